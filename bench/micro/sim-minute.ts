@@ -1,5 +1,5 @@
 import { tuneForBatchRun } from '../../src/testing/simulator/batch-run.js'
-import { randomFaultPlan } from '../../src/testing/simulator/plans/draw-plan.js'
+import { randomFaultPlan } from '../../src/testing/simulator/plans/random-plan.js'
 import type { FaultPlan } from '../../src/testing/simulator/plans/fault-plan.js'
 import { type SimulationResult, simulateSeed } from '../../src/testing/simulator/simulation.js'
 import { SeededRandom } from '../../src/testing/simulator/world/random.js'

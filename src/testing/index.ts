@@ -26,17 +26,8 @@ export {
   validateHistory,
 } from './simulator/histories/check-history.js'
 export { formatOperation, HistoryFileError, parseHistory, parseOperation } from './simulator/histories/history-file.js'
-export {
-  type CasOperation,
-  type LinearizabilityOptions,
-  checkLinearizability,
-  type DeleteOperation,
-  describeOperations,
-  type GetOperation,
-  type Operation,
-  type PutOperation,
-  type LinearizabilityVerdict,
-} from './simulator/histories/linearizability.js'
+export { type LinearizabilityOptions, checkLinearizability, describeOperations, type LinearizabilityVerdict } from './simulator/histories/linearizability.js'
+export type { CasOperation, DeleteOperation, GetOperation, Operation, PutOperation } from './simulator/histories/operation.js'
 export type { PartitionedFrom, SimulatedAppOptions, SimulatedHost } from './simulator/hosts/types.js'
 export type { PartitionShape, FaultTarget } from './simulator/plans/fault-plan.js'
 export { SeededRandom } from './simulator/world/random.js'

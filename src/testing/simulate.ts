@@ -8,13 +8,13 @@ import type { App } from '../app/host/types.js'
 import { SimCluster } from './simulator/cluster.js'
 import { FaultInjector } from './simulator/faults/fault-injector.js'
 import type { SimHost } from './simulator/hosts/host.js'
-import { afflict, HOST_FAULTS } from './simulator/hosts/host-faults.js'
+import { scheduleHostFaults, HOST_FAULTS } from './simulator/hosts/host-faults.js'
 import { SimHosts } from './simulator/hosts/hosts.js'
 import type { SimulatedAppOptions, SimulatedHost } from './simulator/hosts/types.js'
-import { randomFaultPlan } from './simulator/plans/draw-plan.js'
+import { randomFaultPlan } from './simulator/plans/random-plan.js'
 import type { FaultPlan, PartitionShape, FaultTarget } from './simulator/plans/fault-plan.js'
 import { expectNodeId, type InjectedFault, type ScheduledFault, toFaultAction, toPlannedFault } from './faults.js'
-import { Acknowledged } from './simulator/workload/acknowledged.js'
+import { AcknowledgedWrites } from './simulator/workload/acknowledged-writes.js'
 import { healthyLink } from './simulator/world/network.js'
 import { SeededRandom } from './simulator/world/random.js'
 import { inVirtualTime, isInVirtualTime, withoutRealTimers } from './simulator/world/timer-guard.js'
@@ -148,7 +148,7 @@ export function simulate(options: SimulateOptions): SimulatedCluster {
   expectArgument('the options', options, 'an object')
   // The faults are validated when the plan is built.
   expectOptions({ ...options, faults: undefined }, expected)
-  return new Simulated(options)
+  return new SimulatedClusterImpl(options)
 }
 
 const expected = {
@@ -171,25 +171,25 @@ const CHECK_EVERY_MS = 100
  * links.
  */
 const CHECK_APPS_MS = 600_000
-const FROM_MS = 1_000
+const FIRST_FAULT_MS = 1_000
 const HOST_FAULTS_GAP_MS = 4_000
 /** A time that is never reached, for plans that must not heal the faults that the user injects. */
 const NEVER_MS = Number.MAX_SAFE_INTEGER
 
 /** Implements the public interface on top of the internal `SimCluster`. */
-class Simulated implements SimulatedCluster {
+class SimulatedClusterImpl implements SimulatedCluster {
   readonly db: Holdfast
   readonly clock: VirtualClock
   readonly nodes: readonly number[]
   readonly #cluster: SimCluster
-  readonly #acknowledged: Acknowledged
+  readonly #acknowledged: AcknowledgedWrites
   readonly #injector: FaultInjector
   readonly #hosts: SimHosts
   /** How long hosts get random faults, counted from the start of the cluster. */
-  #hostsFaultyMs: number
+  #hostFaultDurationMs: number
   #startedMs = 0
   #started = false
-  #underWay: 'run' | 'verify' | null = null
+  #activeCall: 'run' | 'verify' | null = null
   /** Errors thrown by callbacks of the clock that have not been reported yet. */
   readonly #thrown: unknown[] = []
 
@@ -198,14 +198,14 @@ class Simulated implements SimulatedCluster {
     const { seed, keepEvents = 200 } = options
     const { nodes, replicas, quality, syncMsMax, clockOffsetsMs } = plan
     this.#cluster = new SimCluster({ seed, nodes, replicas, quality, syncMsMax, clockOffsetsMs, keepEvents, limits: USER_LIMITS })
-    this.#acknowledged = new Acknowledged(this.#cluster.records, (violation) => this.#cluster.report(violation))
+    this.#acknowledged = new AcknowledgedWrites(this.#cluster.records, (violation) => this.#cluster.report(violation))
     const { core, process } = this.#clientCore()
     this.db = new HoldfastClient(core, 'msgpack')
     this.clock = virtualClockOf(process.clock, (error) => this.#thrown.push(error))
     this.nodes = this.#cluster.nodes.map(({ id }) => id)
     this.#injector = new FaultInjector(this.#cluster, plan, new SeededRandom(seed).fork('harm'))
-    this.#hosts = new SimHosts(this.#cluster, (writes, result) => this.#acknowledged.wrote(writes, result))
-    this.#hostsFaultyMs = options.faults === 'random' ? plan.healedMs : 0
+    this.#hosts = new SimHosts(this.#cluster, (writes, result) => this.#acknowledged.onAcknowledged(writes, result))
+    this.#hostFaultDurationMs = options.faults === 'random' ? plan.healedMs : 0
   }
 
   get hash(): string {
@@ -222,9 +222,9 @@ class Simulated implements SimulatedCluster {
 
   async host(options: SimulatedAppOptions): Promise<SimulatedHost> {
     const host = await this.#open('host', options)
-    const untilMs = this.#startedMs + this.#hostsFaultyMs
-    const mayStrike = () => this.#hostsFaultyMs > 0
-    afflict(this.#hosts, host, { untilMs, kinds: HOST_FAULTS, gapMs: HOST_FAULTS_GAP_MS, mayStrike })
+    const untilMs = this.#startedMs + this.#hostFaultDurationMs
+    const mayInject = () => this.#hostFaultDurationMs > 0
+    scheduleHostFaults(this.#hosts, host, { untilMs, kinds: HOST_FAULTS, gapMs: HOST_FAULTS_GAP_MS, mayInject })
     return host
   }
 
@@ -234,11 +234,11 @@ class Simulated implements SimulatedCluster {
 
   async run<T>(body: () => Promise<T>, options: SimulatedRunOptions = {}): Promise<T> {
     expectArgument('body', body, 'a function')
-    const limitMs = timeoutOf(options, '60s')
-    return this.#letTimePass('run', async () => {
+    const timeoutMs = timeoutOf(options, '60s')
+    return this.#withVirtualTime('run', async () => {
       const result = inVirtualTime(async () => body())
       result.catch(() => {})
-      await this.#drive(result, limitMs)
+      await this.#drive(result, timeoutMs)
       return await result
     })
   }
@@ -287,57 +287,57 @@ class Simulated implements SimulatedCluster {
   }
 
   async verify(options: SimulatedRunOptions = {}): Promise<void> {
-    const limitMs = timeoutOf(options, '30s')
-    return this.#letTimePass('verify', async () => {
-      this.#hostsFaultyMs = 0
+    const timeoutMs = timeoutOf(options, '30s')
+    return this.#withVirtualTime('verify', async () => {
+      this.#hostFaultDurationMs = 0
       this.heal()
-      await this.#hosts.whilePaused(() => this.#check(limitMs))
+      await this.#hosts.whilePaused(() => this.#check(timeoutMs))
     })
   }
 
   async #open(role: 'host' | 'caller', options: SimulatedAppOptions): Promise<SimHost> {
     expectArgument('the options', options, 'an object')
-    assert(this.#underWay === 'run', 'cluster.host and cluster.app need virtual time to pass: call them inside cluster.run')
+    assert(this.#activeCall === 'run', 'cluster.host and cluster.app need virtual time to pass: call them inside cluster.run')
     return this.#hosts.add(role, options)
   }
 
-  async #check(limitMs: number): Promise<void> {
+  async #check(timeoutMs: number): Promise<void> {
     const cluster = this.#cluster
-    const whole = await this.#runWhile(() => (cluster.whyNotCaughtUp ?? cluster.whyNotRecovered) !== null, cluster.nowMs + limitMs)
-    if (!whole) throw new Error(`the cluster has not recovered ${limitMs} ms after all faults ended: ${cluster.whyNotCaughtUp ?? cluster.whyNotRecovered}`)
+    const recovered = await this.#runWhile(() => (cluster.whyNotCaughtUp ?? cluster.whyNotRecovered) !== null, cluster.nowMs + timeoutMs)
+    if (!recovered) throw new Error(`the cluster has not recovered ${timeoutMs} ms after all faults ended: ${cluster.whyNotCaughtUp ?? cluster.whyNotRecovered}`)
     cluster.checkConverged()
-    this.#acknowledged.checkHeld(cluster.nodes)
+    this.#acknowledged.checkReplicated(cluster.nodes)
     await cluster.checkStored()
-    this.#throwFound()
+    this.#throwIfFailed()
     const checked = this.#hosts.check(this.db)
     await this.#drive(checked, CHECK_APPS_MS)
     await checked
   }
 
-  async #letTimePass<T>(what: 'run' | 'verify', drive: () => Promise<T>): Promise<T> {
-    const other = this.#underWay
+  async #withVirtualTime<T>(call: 'run' | 'verify', drive: () => Promise<T>): Promise<T> {
+    const other = this.#activeCall
     assert(
       other !== 'run',
-      `run is in progress: ${what === 'run' ? 'do both things in one body, with Promise.all' : 'call verify when it has ended'}`,
+      `run is in progress: ${call === 'run' ? 'do both things in one body, with Promise.all' : 'call verify when it has ended'}`,
     )
-    assert(other !== 'verify', `verify is in progress: call ${what} when it has ended`)
+    assert(other !== 'verify', `verify is in progress: call ${call} when it has ended`)
     assert(
       !isInVirtualTime(),
-      `${what} was called inside the run of another cluster: call it outside, since each cluster has its own time`,
+      `${call} was called inside the run of another cluster: call it outside, since each cluster has its own time`,
     )
-    this.#underWay = what
+    this.#activeCall = call
     try {
       return await withoutRealTimers(async () => {
         await this.#maybeStart()
         return await drive()
       })
     } finally {
-      this.#underWay = null
+      this.#activeCall = null
     }
   }
 
   #clientCore(): ReturnType<SimCluster['clientCore']> {
-    return this.#cluster.clientCore((writes, result) => this.#acknowledged.wrote(writes, result))
+    return this.#cluster.clientCore((writes, result) => this.#acknowledged.onAcknowledged(writes, result))
   }
 
   async #maybeStart(): Promise<void> {
@@ -348,23 +348,23 @@ class Simulated implements SimulatedCluster {
     this.#injector.begin()
   }
 
-  async #drive(result: Promise<unknown>, limitMs: number): Promise<void> {
+  async #drive(result: Promise<unknown>, timeoutMs: number): Promise<void> {
     const cluster = this.#cluster
     let isSettled = false
     const settle = () => {
       isSettled = true
     }
     result.then(settle, settle)
-    const untilMs = cluster.nowMs + limitMs
+    const untilMs = cluster.nowMs + timeoutMs
     for (let atMs = cluster.nowMs; !isSettled && atMs < untilMs; ) {
       atMs = Math.min(atMs + CHECK_EVERY_MS, untilMs)
       await this.#runWhile(() => !isSettled, atMs)
       cluster.checkNow()
-      this.#throwFound()
+      this.#throwIfFailed()
     }
     if (isSettled) return
     throw new Error(
-      `run has not ended within ${limitMs} ms of virtual time. Only the cluster and cluster.clock make progress in it: ` +
+      `run has not ended within ${timeoutMs} ms of virtual time. Only the cluster and cluster.clock make progress in it: ` +
         'do not wait for real timers, sockets or files',
     )
   }
@@ -373,7 +373,7 @@ class Simulated implements SimulatedCluster {
   async #runWhile(condition: () => boolean, untilMs: number): Promise<boolean> {
     const { scheduler } = this.#cluster
     const ended = await scheduler.runWhile(() => this.#thrown.length === 0 && condition(), untilMs)
-    this.#throwFound()
+    this.#throwIfFailed()
     return ended
   }
 
@@ -381,7 +381,7 @@ class Simulated implements SimulatedCluster {
     return target === 'leader' ? (this.#cluster.busiestNode() ?? 1) : expectNodeId(target, this.nodes.length)
   }
 
-  #throwFound(): void {
+  #throwIfFailed(): void {
     const { violations } = this.#cluster
     if (violations.length > 0) throw new Error(`the cluster violated a guarantee: ${violations.join('; ')}`)
     const thrown = this.#thrown.splice(0)
@@ -397,9 +397,9 @@ function timeoutOf(options: SimulatedRunOptions, defaultTimeout: Duration): numb
 
 /** Builds the fault plan for the user's options. The plan's workload, limits and rare paths are not used. */
 function planOf({ seed, nodes = 3, faults = 'none', faultDuration = '30s' }: SimulateOptions): FaultPlan & { replicas: number } {
-  const untilMs = Math.max(durationMs('faultDuration', faultDuration), FROM_MS)
+  const untilMs = Math.max(durationMs('faultDuration', faultDuration), FIRST_FAULT_MS)
   const plan = {
-    ...randomFaultPlan(new SeededRandom(seed).fork('plan'), { nodes, ranges: 1, fromMs: FROM_MS, untilMs }),
+    ...randomFaultPlan(new SeededRandom(seed).fork('plan'), { nodes, ranges: 1, fromMs: FIRST_FAULT_MS, untilMs }),
     replicas: Math.min(nodes, REPLICAS),
   }
   // A plan's splits name keys of the built-in workload, which does not run here.

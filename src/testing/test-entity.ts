@@ -35,7 +35,7 @@ export interface TestEntity<S, E, C, V> {
   rejectLastMessage(code: string, details?: unknown): void
 }
 
-const TIMERS_AT_ONCE_MAX = 10_000
+const ZERO_DELAY_TIMERS_MAX = 10_000
 
 /**
  * Creates a single entity for a unit test, without a cluster. After every call the entity is reloaded from its stored
@@ -52,10 +52,10 @@ const TIMERS_AT_ONCE_MAX = 10_000
  */
 export function testEntity<S, E, C, V>(of: Entity<S, E, C, V>, id = 'test'): TestEntity<S, E, C, V> {
   expectId('the id', id)
-  return new LoneEntity(definitionOf(of), id) as unknown as TestEntity<S, E, C, V>
+  return new InMemoryEntity(definitionOf(of), id) as unknown as TestEntity<S, E, C, V>
 }
 
-class LoneEntity {
+class InMemoryEntity {
   readonly events: StoredEvent[] = []
   readonly #definition: EntityDefinition
   readonly #key: EntityKey
@@ -84,10 +84,10 @@ class LoneEntity {
   }
 
   as(caller: string | null): object {
-    const call = (name: string, ...given: unknown[]) => {
-      const args = encodeChecked('the arguments', given, appLimits)
+    const call = (name: string, ...values: unknown[]) => {
+      const args = encodeChecked('the arguments', values, appLimits)
       const { step, outcome, failure } = this.#machine.call({ id: '', issuedAt: 0, name, caller, args }, this.#nowMs)
-      this.#take(() => step)
+      this.#applyAndReload(() => step)
       if (failure !== null) throw failure
       return unwrapOutcome(decode<Outcome>(outcome))
     }
@@ -96,18 +96,18 @@ class LoneEntity {
 
   query(view: string, ...args: unknown[]): unknown {
     const outcome = this.#machine.view(view, encodeChecked('the arguments', args, appLimits))
-    this.#take(() => null)
+    this.#applyAndReload(() => null)
     return unwrapOutcome(decode<Outcome>(outcome))
   }
 
   advance(duration: Duration): void {
     const endMs = this.#nowMs + durationMs('duration', duration)
-    for (let atOnce = 0; this.#machine.pending.firstTimerMs <= endMs; atOnce++) {
+    for (let zeroDelayTimers = 0; this.#machine.pending.firstTimerMs <= endMs; zeroDelayTimers++) {
       const [name, dueMs] = [...this.#machine.pending.timers].sort(([, a], [, b]) => a - b)[0]!
-      if (dueMs > this.#nowMs) atOnce = 0
-      if (atOnce > TIMERS_AT_ONCE_MAX) throw new Error(`the timer ${name} is set again and again without a delay`)
+      if (dueMs > this.#nowMs) zeroDelayTimers = 0
+      if (zeroDelayTimers > ZERO_DELAY_TIMERS_MAX) throw new Error(`the timer ${name} is set again and again without a delay`)
       this.#nowMs = dueMs
-      this.#take(() => this.#machine.fireTimer(name, dueMs))
+      this.#applyAndReload(() => this.#machine.fireTimer(name, dueMs))
     }
     this.#nowMs = endMs
   }
@@ -115,10 +115,10 @@ class LoneEntity {
   rejectLastMessage(code: string, details?: unknown): void {
     const message = [...this.#machine.pending.messages.values()].at(-1)
     if (message === undefined) throw new Error('the entity has no pending message to reject')
-    this.#take(() => this.#machine.settleMessage(message, rejectionOutcome(new RejectedError(code, details)), this.#nowMs))
+    this.#applyAndReload(() => this.#machine.settleMessage(message, rejectionOutcome(new RejectedError(code, details)), this.#nowMs))
   }
 
-  #take(takeStep: () => Step | null): void {
+  #applyAndReload(takeStep: () => Step | null): void {
     try {
       const step = takeStep()
       const loaded = this.#load(step === null ? [] : [decode<Commit>(encode(step.commit))])

@@ -1,11 +1,8 @@
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
 import type { HoldfastError } from '../../src/common/base/errors.js'
-import {
-  checkLinearizability,
-  describeOperations,
-  type Operation,
-} from '../../src/testing/simulator/histories/linearizability.js'
+import { checkLinearizability, describeOperations } from '../../src/testing/simulator/histories/linearizability.js'
+import type { Operation } from '../../src/testing/simulator/histories/operation.js'
 import { times } from '../support/property.js'
 import { type Arrival, asNode, raw, route, settled } from './fake-cluster.js'
 import { ModelCluster } from './model-cluster.js'

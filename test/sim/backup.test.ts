@@ -10,8 +10,8 @@ import { shardNumber, keys } from '../../src/app/entity/rows.js'
 import { readAppRegistry } from '../../src/app/host/routing/directory.js'
 import { SimCluster, type SimClusterOptions } from '../../src/testing/simulator/cluster.js'
 import { SimHosts } from '../../src/testing/simulator/hosts/hosts.js'
-import { checkRestores, restoredCluster } from '../../src/testing/simulator/restore.js'
-import { Backups } from '../../src/testing/simulator/workload/backups.js'
+import { checkRestores, startRestoredCluster } from '../../src/testing/simulator/restore.js'
+import { BackupWorkload } from '../../src/testing/simulator/workload/backups.js'
 import { rawKey } from '../../src/testing/simulator/workload/registers.js'
 import { EPOCH_MS } from '../../src/testing/simulator/world/process.js'
 import { SeededRandom } from '../../src/testing/simulator/world/random.js'
@@ -21,7 +21,7 @@ async function started(options: Partial<SimClusterOptions> = {}) {
   const cluster = new SimCluster({ seed: 'backup', splitAt: [rawKey('m')], ...options })
   await cluster.start()
   const db = cluster.client()
-  const backups = new Backups(cluster, new SeededRandom(1))
+  const backups = new BackupWorkload(cluster, new SeededRandom(1))
   const put = (value: unknown, ...names: string[]) =>
     cluster.run(() => Promise.all(names.map((name) => db.put(name, value))))
   const picture = (isFull = false) => cluster.run(() => backups.backup().picture({ isFull }), 600_000)
@@ -34,7 +34,7 @@ async function started(options: Partial<SimClusterOptions> = {}) {
     const stop = new AbortController()
     return cluster.run(() => backups.backup(stop.signal).follow(1, () => stop.abort()))
   }
-  const kinds = async () => (await backups.store.frozen().catalog()).layers.map(({ kind }) => kind)
+  const kinds = async () => (await backups.store.snapshotRepository().catalog()).layers.map(({ kind }) => kind)
   return { cluster, db, backups, put, picture, follow, kinds, check }
 }
 
@@ -108,7 +108,7 @@ describe('a backup', () => {
         await put(failures[what], 'a', 'z')
         backups.store.operationsLeft = failures[what]
         isDone = (await errorOf(action())) === 'no error'
-        expect((await backups.store.frozen().verify()).problems).toEqual([])
+        expect((await backups.store.snapshotRepository().verify()).problems).toEqual([])
       }
       backups.store.operationsLeft = Number.POSITIVE_INFINITY
     }
@@ -133,8 +133,8 @@ describe('a backup', () => {
         if (damaged === null && path.startsWith(`layers/${version}`)) continue
         if (damaged === null) files.delete(path)
         else files.set(path, damaged)
-        expect((await backups.store.frozen().verify()).problems, path).toHaveLength(1)
-        const restoring = restoredCluster(cluster, backups, { version, seed: 1 })
+        expect((await backups.store.snapshotRepository().verify()).problems, path).toHaveLength(1)
+        const restoring = startRestoredCluster(cluster, backups, { version, seed: 1 })
         expect(await restoring.then(({ violations }) => violations.join(), String), path).toMatch(/is damaged|missing/)
         files.set(path, bytes)
       }
@@ -164,7 +164,7 @@ describe('a backup', () => {
     await put(2, 'a')
     const { layer, manifest } = await picture()
     await cluster.run(() => backups.repository.commit(layer, { ...manifest, parts: [] }))
-    const { violations } = await restoredCluster(cluster, backups, { version: null, seed: 1 })
+    const { violations } = await startRestoredCluster(cluster, backups, { version: null, seed: 1 })
     expect(violations[0]).toMatch(/range 2 is restored as of .* with 1 records with digest \d+; expected 1 records/)
   })
 
@@ -173,7 +173,7 @@ describe('a backup', () => {
     const first = versionMs((await picture()).layer.to)
     await cluster.runFor(1_000)
     const { to } = (await picture()).layer
-    const repository = backups.store.frozen()
+    const repository = backups.store.snapshotRepository()
     expect((await planRestore(repository, { ms: versionMs(to) })).version).toBe(to)
     const times = [first, versionMs(to)].map((ms) => new Date(ms).toISOString())
     await expect(planRestore(repository, { ms: first + 5 })).rejects.toThrow(`next to it: ${times.join(' and ')}`)
@@ -233,7 +233,7 @@ describe('a follower', () => {
   it('that was down while a picture was taken covers that time too', async () => {
     const { backups, put, picture, follow, check } = await started()
     for (const step of [follow, follow, picture, follow]) await put(1, 'a').then<unknown>(() => step())
-    expect((await backups.store.frozen().catalog()).covered).toHaveLength(1)
+    expect((await backups.store.snapshotRepository().catalog()).covered).toHaveLength(1)
     await check()
   })
 
@@ -256,7 +256,7 @@ describe('a restored cluster', () => {
     await cluster.run(() => db.delete('a2'))
     await follow()
     const limits = { historyRetentionMs: 2_000, readPinMs: 1_000, sessionRetentionMs: 5_000 }
-    const second = await restoredCluster(cluster, backups, { version: null, seed: 2, limits })
+    const second = await startRestoredCluster(cluster, backups, { version: null, seed: 2, limits })
     const there = second.client()
     second.wipe(2)
     await second.run(() => there.cluster.split('a5', { timeout: 20_000 }))
@@ -265,7 +265,7 @@ describe('a restored cluster', () => {
     await second.runWhile(() => second.uncollectedGarbage !== null, 60_000)
     await second.checkStored()
     expect(second.uncollectedGarbage).toBeNull()
-    const again = new Backups(second, new SeededRandom(3))
+    const again = new BackupWorkload(second, new SeededRandom(3))
     const { ranges } = (await second.run(() => again.backup().picture())).manifest
     expect(ranges.map(({ rows }) => rows)).toEqual([3, 5, 1])
     await checkRestores(second, again, new SeededRandom(4))
@@ -277,9 +277,9 @@ describe('a restored cluster', () => {
     for (const step of [follow, follow, () => picture(true), picture, follow])
       await put(1, 'a').then<unknown>(() => step())
     const { files } = backups.store
-    const { layers, newest } = await backups.store.frozen().catalog()
+    const { layers, newest } = await backups.store.snapshotRepository().catalog()
     for (const layer of layers.slice(2, 4)) files.delete(`layers/${idOf(layer)}.json`)
-    expect((await planRestore(backups.store.frozen(), null)).version).toBe(newest)
+    expect((await planRestore(backups.store.snapshotRepository(), null)).version).toBe(newest)
     await check()
   })
 
@@ -289,7 +289,7 @@ describe('a restored cluster', () => {
     await follow()
     await cluster.run(() => db.delete(keys.apps('gone')))
     await follow()
-    const second = await restoredCluster(cluster, backups, { version: null, seed: 2 })
+    const second = await startRestoredCluster(cluster, backups, { version: null, seed: 2 })
     expect(await second.run(() => second.client().get(keys.restored('gone')))).toBeUndefined()
   })
 })
@@ -324,7 +324,7 @@ describe('an app', () => {
     expect(done.splice(0)).toEqual(['consumed'])
 
     isRestored = true
-    const second = await restoredCluster(cluster, backups, { version: null, seed: 2 })
+    const second = await startRestoredCluster(cluster, backups, { version: null, seed: 2 })
     const [others, there] = [new SimHosts(second), second.client()]
     const open = () => others.add('host', { name: 'test', modules: [List, flow, slow, notes] })
     await second.run(async () => {
@@ -360,7 +360,7 @@ describe('an app', () => {
     const commitOf = (id: string, back: number) => {
       const key = encodeKey(keys.entity({ shard: ['test', 'list', shardNumber(id, GROUPS)], id }))
       const versions = cluster.records
-        .keysWith(key)
+        .keysWithPrefix(key)
         .flatMap((each) => cluster.records.recordsOf(each).map(({ version }) => version))
       return [...new Set(versions)].sort().at(-back)!
     }

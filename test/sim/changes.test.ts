@@ -31,10 +31,10 @@ async function started(options: Partial<SimClusterOptions> = {}) {
   const lengths = (queue: string) =>
     cluster.nodes.map(({ store }) => store?.queues().find(({ name }) => name === queue)?.length ?? 0)
   const isolate = (id: number) => {
-    const { place } = cluster.node(id)
+    const { endpoint } = cluster.node(id)
     for (const other of cluster.nodes) {
-      cluster.network.block(place, other.place)
-      cluster.network.block(other.place, place)
+      cluster.network.block(endpoint, other.endpoint)
+      cluster.network.block(other.endpoint, endpoint)
     }
   }
   /** The node that `db` asks for changes first. */
@@ -149,7 +149,7 @@ describe('a watcher', () => {
     } else {
       const pick = (puts: readonly DbRow[]) => puts.find(({ key }) => isJournal(key))
       const beyondCorrection = { pick, below: () => 0, chance: () => false } as unknown as SeededRandom
-      expect(disk.db.rot(beyondCorrection)).toBe(true)
+      expect(disk.db.corrupt(beyondCorrection)).toBe(true)
     }
     expect((await watch({ from }).take(3)).flat()).toEqual(['a=1', 'a=2', 'a=3'])
   })

@@ -91,10 +91,10 @@ describe('the SDK on the simulated cluster', () => {
     const [old, other] = [cluster.client(), cluster.client()]
     await cluster.run(() => old.put('x', 'before'))
     const leader = cluster.leaderOf(DATA_RANGE)!
-    for (const { place } of cluster.nodes) {
-      if (place === `node ${leader}`) continue
-      cluster.network.block(place, `node ${leader}`)
-      cluster.network.block(`node ${leader}`, place)
+    for (const { endpoint } of cluster.nodes) {
+      if (endpoint === `node ${leader}`) continue
+      cluster.network.block(endpoint, `node ${leader}`)
+      cluster.network.block(`node ${leader}`, endpoint)
     }
     // One client knows only the old leader, the other one has found the new one.
     const deadlineMs = 20_000

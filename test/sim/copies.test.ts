@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { SimCluster } from '../../src/testing/simulator/cluster.js'
-import type { NodeObserver, SimNode } from '../../src/testing/simulator/node.js'
+import type { SimNode } from '../../src/testing/simulator/node.js'
+import type { NodeObserver } from '../../src/testing/simulator/node-options.js'
 
 /**
  * Starts a second process of a node on a copy of its disk. Resolves to a function that tells whether it was refused.
@@ -8,26 +9,26 @@ import type { NodeObserver, SimNode } from '../../src/testing/simulator/node.js'
  */
 async function startCopy(cluster: SimCluster, id: number, rejoins: boolean): Promise<() => boolean> {
   let isOut = false
-  const rejected = (node: SimNode) => {
+  const onRejected = (node: SimNode) => {
     isOut = true
     cluster.scheduler.schedule(0, () => node.crash(), true)
   }
-  const observer: NodeObserver = {
+  const observer: NodeObserver<SimNode> = {
     ...{
-      opened() {},
-      logs: () => () => {},
-      sends() {},
-      applied() {},
-      stores() {},
-      deletes() {},
-      serves() {},
-      forgot() {},
+      onWalOpened() {},
+      onWalWrite: () => () => {},
+      onSent() {},
+      onApplied() {},
+      onStateWrite() {},
+      onStateDelete() {},
+      onServing() {},
+      onWalLost() {},
     },
-    failed: rejected,
-    rejected,
+    onFailed: onRejected,
+    onRejected,
   }
   const original = cluster.node(id)
-  const copy = original.beside(original.disk.copy(), { random: cluster.random.fork(`copy of ${id}`), observer })
+  const copy = original.cloneOnDisk(original.disk.copy(), { random: cluster.random.fork(`copy of ${id}`), observer })
   if (rejoins) await copy.rejoin()
   copy.start()
   return () => isOut

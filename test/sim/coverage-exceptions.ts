@@ -1,6 +1,6 @@
-import { CELLS, type Cell } from '../../src/testing/simulator/plans/directed.js'
+import { COVERAGE_CELLS, type CoverageCell } from '../../src/testing/simulator/plans/directed.js'
 
-interface Exception extends Cell {
+interface Exception extends CoverageCell {
   readonly reason: string
 }
 
@@ -10,6 +10,6 @@ const exceptions: readonly Exception[] = [
 ]
 
 /** All combinations of fault and phase without the exceptions. */
-export const cellsToMeet: readonly Cell[] = CELLS.filter(
+export const cellsToMeet: readonly CoverageCell[] = COVERAGE_CELLS.filter(
   ({ name, phase }) => !exceptions.some((each) => each.name === name && each.phase === phase),
 )

@@ -77,7 +77,7 @@ describe('a damaged log entry that was already applied', () => {
     await cluster.start()
     const db = cluster.client()
     await cluster.run(() => db.put('a', 'before'))
-    const others = ['node 1', 'node 2', ...cluster.clientPlaces]
+    const others = ['node 1', 'node 2', ...cluster.clientEndpoints]
     for (const place of others) cluster.network.block('node 3', place)
     for (const place of others) cluster.network.block(place, 'node 3')
     await cluster.run(() => db.put('b', 'DAMAGE ME'))

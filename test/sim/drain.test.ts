@@ -63,8 +63,8 @@ async function restart(cluster: SimCluster, id: number): Promise<void> {
   const most = (range: number) =>
     Math.max(...cluster.nodes.map((node) => node.store?.replica(range as never)?.applied ?? 0))
   await until(cluster, () => {
-    const { store: again, serves } = cluster.node(id)
-    if (again === null || !serves) return false
+    const { store: again, isServing } = cluster.node(id)
+    if (again === null || !isServing) return false
     return [...again.replicas].every(
       ({ applied, range, leaderNode }) => leaderNode !== null && applied + 100 >= most(range),
     )

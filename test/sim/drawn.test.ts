@@ -2,12 +2,12 @@ import { describe, expect, it } from 'vitest'
 import { checkLimits, limits } from '../../src/common/base/limits.js'
 import { RARE_PATHS } from '../../src/common/base/ports.js'
 import { SimCluster } from '../../src/testing/simulator/cluster.js'
-import { simulatedLimits } from '../../src/testing/simulator/plans/draw-limits.js'
-import { randomFaultPlan } from '../../src/testing/simulator/plans/draw-plan.js'
+import { simulatedLimits } from '../../src/testing/simulator/plans/random-limits.js'
+import { randomFaultPlan } from '../../src/testing/simulator/plans/random-plan.js'
 import type { FaultPlan } from '../../src/testing/simulator/plans/fault-plan.js'
-import { KINDS, kindOf } from '../../src/testing/simulator/plans/kinds.js'
+import { RUN_KINDS, runKindOf } from '../../src/testing/simulator/plans/run-kinds.js'
 import type { RareChances } from '../../src/testing/simulator/plans/rare-paths.js'
-import { planOf, simulateSeed } from '../../src/testing/simulator/simulation.js'
+import { planForSeed, simulateSeed } from '../../src/testing/simulator/simulation.js'
 import { SeededRandom } from '../../src/testing/simulator/world/random.js'
 
 const often: RareChances = {
@@ -58,14 +58,14 @@ describe('rare code paths', () => {
 
 describe('the plans for seeds', () => {
   const seeds = Array.from({ length: 1_000 }, (_, at) => 1 + at)
-  const minutes = seeds.filter((seed) => kindOf(seed) === 'minute').slice(0, 200)
-  const plans: readonly FaultPlan[] = minutes.map((seed) => planOf({ seed }))
+  const minutes = seeds.filter((seed) => runKindOf(seed) === 'minute').slice(0, 200)
+  const plans: readonly FaultPlan[] = minutes.map((seed) => planForSeed({ seed }))
 
   it('are of every kind, and one in a hundred lasts an hour', () => {
-    const kinds = seeds.map(kindOf)
-    expect(new Set(kinds)).toEqual(new Set(KINDS))
+    const kinds = seeds.map(runKindOf)
+    expect(new Set(kinds)).toEqual(new Set(RUN_KINDS))
     expect(kinds.filter((kind) => kind === 'hour').length).toBeGreaterThan(10)
-    expect(planOf({ seed: seeds[kinds.indexOf('hour')]! }).healedMs).toBe(3_600_000)
+    expect(planForSeed({ seed: seeds[kinds.indexOf('hour')]! }).healedMs).toBe(3_600_000)
   })
 
   it('contain every rare code path', () => {

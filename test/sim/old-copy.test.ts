@@ -6,9 +6,9 @@ const DATA = 2
 
 /** Both directions between a node and all others. */
 function links(cluster: SimCluster, id: number): (readonly [string, string])[] {
-  const { place } = cluster.node(id)
+  const { endpoint } = cluster.node(id)
   const others = cluster.nodes.filter((node) => node.id !== id)
-  return others.flatMap((other) => [[place, other.place] as const, [other.place, place] as const])
+  return others.flatMap((other) => [[endpoint, other.endpoint] as const, [other.endpoint, endpoint] as const])
 }
 
 /**
@@ -48,7 +48,7 @@ describe('a node with an older copy of its disk does not help to elect a leader 
       cluster.crash(old)
       const copy = cluster.node(old).disk.copy()
       cluster.restart(old)
-      const isBack = () => cluster.node(old).isLetInByAll && cluster.isCaughtUp
+      const isBack = () => cluster.node(old).isAcceptedByAllPeers && cluster.isCaughtUp
       expect(await cluster.runWhile(() => !isBack(), 10_000)).toBe(true)
       return copy
     })

@@ -84,7 +84,7 @@ describe('the only node with a range', () => {
     const check = { check: NAMES[7]!, ifValue: `of ${NAMES[7]}` }
     await cluster.run(() => Promise.all([db.batch([check, { put: 'x', value: 1 }]), db.put('y', 1)]))
     // Replay writes another journal record than the original execution.
-    cluster.node(1).disk.db.isAltered = true
+    cluster.node(1).disk.db.isTampered = true
     cluster.markTampered(1, DATA)
     await lose(cluster, NAMES[7]!)
     expect(await cluster.run(codeOf(() => firstChanged(db, from)))).toBe('DATA_LOSS')

@@ -3,7 +3,7 @@ import type { NodeId, RangeId } from '../../src/common/base/ids.js'
 import type { PlacementReport } from '../../src/client/index.js'
 import { MetaPublisher } from '../../src/store/replicas/index/meta-publisher.js'
 import { readinessOf } from '../../src/server/health.js'
-import { JOURNAL, storageOf } from '../../src/testing/simulator/faults/state-damage.js'
+import { CHANGE_LOG_STORAGE, storageOf } from '../../src/testing/simulator/storage-ids.js'
 import { rangeOfChangeLogKey } from '../../src/store/storage/state/keys.js'
 import { keysOf, type Stage, staged } from './placement-stage.js'
 
@@ -132,7 +132,7 @@ describe('decommission', () => {
   it('leaves none of the 100 journal records of a range on the node', () =>
     staged({ ranges: 1, nodes: 4, replicas: 3 }, async ({ db, cluster, left, sleep }) => {
       const journal = () =>
-        [...cluster.node(1).disk.db.keys()].filter((key) => storageOf(key) === JOURNAL && rangeOfChangeLogKey(key) === 2)
+        [...cluster.node(1).disk.db.keys()].filter((key) => storageOf(key) === CHANGE_LOG_STORAGE && rangeOfChangeLogKey(key) === 2)
       for (const key of keysOf(100)) await db.put(key, 1)
       await sleep(500)
       expect(journal()).toHaveLength(100)

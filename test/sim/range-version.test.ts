@@ -19,7 +19,7 @@ async function restart(cluster: SimCluster, id: number, rangeVersion: number): P
   cluster.crash(id)
   cluster.node(id).rangeVersion = rangeVersion
   cluster.restart(id)
-  await cluster.runWhile(() => !cluster.node(id).serves, WAIT_MS)
+  await cluster.runWhile(() => !cluster.node(id).isServing, WAIT_MS)
 }
 
 describe('the range version', () => {

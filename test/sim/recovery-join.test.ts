@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { META_RANGE } from '../../src/common/base/ids.js'
-import { infoOf } from '../../src/testing/simulator/birth.js'
+import { simNodeInfo } from '../../src/testing/simulator/bootstrap.js'
 import { SimCluster } from '../../src/testing/simulator/cluster.js'
 
 it('a node that began to join before a recovery gets no id that was given up', async () => {
@@ -12,7 +12,7 @@ it('a node that began to join before a recovery gets no id that was given up', a
   for (const id of lost) cluster.crash(id)
   const ids: number[] = []
   const join = () =>
-    survivor.store!.join({ ...infoOf(4), token: 'new' }, (result) => {
+    survivor.store!.join({ ...simNodeInfo(4), token: 'new' }, (result) => {
       if (result.kind === 'joined') ids.push(result.node)
     })
   join()

@@ -33,7 +33,7 @@ function lose(cluster: SimCluster, id: number, name: string): void {
 /** Damages one record on a node's disk, beyond a single bit. Reading it shows that. */
 function damage(cluster: SimCluster, id: number, pick: (puts: readonly DbRow[]) => DbRow | undefined): void {
   const one = { pick, below: () => 0, chance: () => false } as unknown as SeededRandom
-  expect(cluster.node(id).disk.db.rot(one)).toBe(true)
+  expect(cluster.node(id).disk.db.corrupt(one)).toBe(true)
 }
 
 function whileDown(cluster: SimCluster, ids: readonly number[], harm: (id: number) => void): void {
@@ -154,7 +154,7 @@ describe('records that a damaged state lacks are fetched from other replicas, wi
 
   it('if one of the others has not applied them yet: it is not asked to tell what is there', async () => {
     const { cluster, db, lines } = await filled('behind')
-    const others = ['node 2', 'node 3', ...cluster.clientPlaces]
+    const others = ['node 2', 'node 3', ...cluster.clientEndpoints]
     for (const place of others) cluster.network.block('node 1', place)
     for (const place of others) cluster.network.block(place, 'node 1')
     const key = NAMES[7]!

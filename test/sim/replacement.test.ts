@@ -71,7 +71,7 @@ describe('a node that was down for too long', () => {
       const away = [1, 2, 3].find((id) => id !== cluster.leaderOf(DATA) && id !== cluster.leaderOf(1))!
       const others = [1, 2, 3].filter((id) => id !== away)
       const ways = others.flatMap((id) => {
-        const [one, other] = [cluster.node(away).place, cluster.node(id).place]
+        const [one, other] = [cluster.node(away).endpoint, cluster.node(id).endpoint]
         return [[one, other] as const, [other, one] as const]
       })
       cluster.crash(away)
@@ -186,7 +186,7 @@ describe('a replica that has lost its state', () => {
     cluster.crash(3)
     cluster.node(3).loseState()
     cluster.restart(3)
-    await cluster.runWhile(() => !cluster.node(3).serves, 1_000)
+    await cluster.runWhile(() => !cluster.node(3).isServing, 1_000)
     const replica = cluster.node(3).store!.replica(DATA as RangeId)!
     expect(replica.hasState).toBe(false)
     expect(replica.raft.term).toBeGreaterThanOrEqual(term)
@@ -232,10 +232,10 @@ describe('a voter that was removed', () => {
     const out = leader === 3 ? 2 : 3
     const store = cluster.node(leader).store!
     const replica = store.replica(DATA as RangeId)!
-    const others = cluster.nodes.filter(({ id }) => id !== out).map(({ place }) => place)
+    const others = cluster.nodes.filter(({ id }) => id !== out).map(({ endpoint }) => endpoint)
     for (const place of others) {
-      cluster.network.block(place, cluster.node(out).place)
-      cluster.network.block(cluster.node(out).place, place)
+      cluster.network.block(place, cluster.node(out).endpoint)
+      cluster.network.block(cluster.node(out).endpoint, place)
     }
     const { replicas, nextReplica } = replica.descriptor
     const joint = replicas.map((each) => (each.node === out ? ({ ...each, role: 'outgoing' } as const) : each))
@@ -279,7 +279,7 @@ describe('a tombstone', () => {
     await cluster.runFor(200)
     cluster.crash(out)
     cluster.restart(out)
-    await cluster.runWhile(() => !at.serves, 1_000)
+    await cluster.runWhile(() => !at.isServing, 1_000)
     await cluster.runFor(500)
     expect(at.store!.replica(DATA as RangeId)).toBeUndefined()
     expect(at.store!.replica(child)).toMatchObject({ id: out, hasState: true })

@@ -22,7 +22,7 @@ async function restingCluster(limits = { unquiescingMax: 4 }) {
 
 /** These nodes run only now and then. Their connections stay open, unlike those of a process that is stopped for long. */
 async function starve(cluster: SimCluster, ids: number[], { everyMs, forMs }: { everyMs: number; forMs: number }) {
-  for (const id of ids) cluster.node(id).answers = () => true
+  for (const id of ids) cluster.node(id).answersKeepalive = () => true
   for (let ms = 0; ms < forMs; ms += everyMs) {
     for (const id of ids) cluster.pause(id)
     await cluster.runFor(everyMs)
@@ -93,7 +93,7 @@ describe('ranges at rest', () => {
     const { cluster, rafts, terms } = await restingCluster({ unquiescingMax: 500 })
     const db = cluster.client()
     await cluster.run(() => Promise.all(KEYS.map((key) => db.get(key))))
-    if (isCut) cluster.network.block(cluster.node(1).place, cluster.node(2).place)
+    if (isCut) cluster.network.block(cluster.node(1).endpoint, cluster.node(2).endpoint)
     await cluster.runFor(1_500)
     const expected = rafts(1).map(({ term, role }) => term + (role === 'leader' ? 1 : 0))
     await cluster.run(() => Promise.all(KEYS.map((key) => db.put(key, 1))))
@@ -148,7 +148,7 @@ describe('ranges at rest', () => {
   it('stay so if one node does not hear another', async () => {
     const { cluster, awake, terms } = await restingCluster()
     const before = terms()
-    cluster.network.block(cluster.node(1).place, cluster.node(2).place)
+    cluster.network.block(cluster.node(1).endpoint, cluster.node(2).endpoint)
     await cluster.runFor(3_000)
     expect([awake(1, 2, 3), terms()]).toEqual([0, before])
     await cluster.runFor(20_000)

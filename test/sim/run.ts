@@ -5,7 +5,7 @@ import { parseArgs } from 'node:util'
 import { tuneForBatchRun } from '../../src/testing/simulator/batch-run.js'
 import { describePlan } from '../../src/testing/simulator/plans/fault-plan.js'
 import { formatPlanFile, parsePlanFile } from './runner/plan-file.js'
-import { planOf } from '../../src/testing/simulator/simulation.js'
+import { planForSeed } from '../../src/testing/simulator/simulation.js'
 import { runAllScenarios, runCi } from './runner/ci.js'
 import { type Job, type Outcome, seedsFrom } from './runner/jobs.js'
 import { runJobs } from './runner/pool.js'
@@ -59,7 +59,7 @@ async function main(): Promise<number> {
   if (values.seeds !== undefined || values.minutes !== undefined) return runMany()
   const job: Job =
     values.plan === undefined ? { seed: numberOf('seed', values.seed ?? values.from) } : readPlan(values.plan)
-  const plan = job.plan ?? planOf(job)
+  const plan = job.plan ?? planForSeed(job)
   if (values.save !== undefined) save(values.save, formatPlanFile({ seed: job.seed, plan }))
   if (values.verbose) say(describePlan(plan))
   return runOne({ ...job, shrinkTo: values.out })
@@ -74,7 +74,7 @@ async function runOne(job: Job): Promise<number> {
 }
 
 async function runMany(): Promise<number> {
-  const seeds = seedsFrom(numberOf('from', values.from), values.moves ? (seed) => planOf({ seed }) : null)
+  const seeds = seedsFrom(numberOf('from', values.from), values.moves ? (seed) => planForSeed({ seed }) : null)
   const count = values.seeds === undefined ? Number.POSITIVE_INFINITY : numberOf('seeds', values.seeds)
   const msMax = values.minutes === undefined ? Number.POSITIVE_INFINITY : numberOf('minutes', values.minutes) * 60_000
   const outcomes: Outcome[] = []

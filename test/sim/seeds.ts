@@ -1,4 +1,4 @@
-import { kindOf } from '../../src/testing/simulator/plans/kinds.js'
+import { runKindOf } from '../../src/testing/simulator/plans/run-kinds.js'
 
 /** Number of simulated minutes that must count in every full build; chosen for two cores. */
 export const COUNTED = 200
@@ -16,7 +16,7 @@ function seedsWithMinutes(count: number): readonly number[] {
   const seeds: number[] = []
   for (let seed = 1, minutes = 0; minutes < count; seed++) {
     seeds.push(seed)
-    if (kindOf(seed) === 'minute') minutes++
+    if (runKindOf(seed) === 'minute') minutes++
   }
   return seeds
 }

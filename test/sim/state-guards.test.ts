@@ -41,10 +41,10 @@ const hidden = timesMs.map(
 const deletes = { historyRetentionMs: 200, sessionRetentionMs: 1_000, latestCacheBytes: 0 }
 
 const cases: readonly (readonly [StateSafeguard, Case])[] = [
-  ['sync of all files', { faults: everywhere }],
-  ['wait for the sync', { faults: everywhere }],
+  ['sync all files', { faults: everywhere }],
+  ['await sync', { faults: everywhere }],
   ['read barrier', { faults: everywhere, limits: deletes }],
-  ['walk over the files', { faults: hidden }],
+  ['scrub', { faults: hidden }],
 ]
 
 async function firstViolation(of: Case, without: readonly StateSafeguard[]): Promise<string | null> {

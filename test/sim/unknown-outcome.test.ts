@@ -15,9 +15,9 @@ it.each([1, 2, 3])(
     const db = cluster.client()
     await cluster.run(() => db.put('a', 'before'))
     const leader = cluster.leaderOf(DATA)!
-    const { place, store } = cluster.node(leader)
+    const { endpoint, store } = cluster.node(leader)
     // The entries of the leader arrive, but no answers return.
-    for (const other of cluster.nodes) if (other.id !== leader) cluster.network.block(other.place, place)
+    for (const other of cluster.nodes) if (other.id !== leader) cluster.network.block(other.endpoint, endpoint)
     let said = ''
     await cluster.run(async () => {
       await db.put('a', 'after', { timeout: DEADLINE_MS }).catch((error: unknown) => {

@@ -69,7 +69,7 @@ class Scene {
   }
 
   part(one: NodeId, other: NodeId): void {
-    const [a, b] = [this.cluster.node(one).place, this.cluster.node(other).place]
+    const [a, b] = [this.cluster.node(one).endpoint, this.cluster.node(other).endpoint]
     this.cluster.network.block(a, b)
     this.cluster.network.block(b, a)
   }
@@ -291,7 +291,7 @@ describe('a clock that is set back', () => {
     const scene = await Scene.open(13)
     const { cluster, leader } = scene
     const [behind] = scene.others as [NodeId]
-    const [one, other] = [cluster.node(behind).place, cluster.node(leader).place]
+    const [one, other] = [cluster.node(behind).endpoint, cluster.node(leader).endpoint]
     cluster.network.block(one, other)
     cluster.network.block(other, one)
     await scene.put('news')

@@ -3,14 +3,14 @@
  * `SimulationResult.met`.
  */
 export const clientsMeet: readonly string[] = [
-  'sent again',
+  'retried',
   'aborted',
   'aborted, may have been applied',
   'slept',
   'watched changes',
   'watched a snapshot',
   'watch interrupted',
-  'refused SESSION_EXPIRED',
+  'rejected SESSION_EXPIRED',
   'ended CONDITION_FAILED',
   'ended CROSSES_RANGES',
   'ended OUTCOME_UNKNOWN',

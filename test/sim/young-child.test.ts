@@ -32,7 +32,7 @@ it.each(Array.from({ length: 20 }, (_, at) => at + 1))(
     cluster.node(leader).store!.submit([split('k')], new Client())
     expect(await cluster.runWhile(() => replica.raft.lastIndex === before, 5_000)).toBe(true)
     const others = cluster.nodes.filter((node) => node !== late)
-    for (const { place } of others) cluster.network.block(place, late.place)
+    for (const { endpoint } of others) cluster.network.block(endpoint, late.endpoint)
     expect(await cluster.runWhile(() => rangesOf(leader).length < 3, 5_000)).toBe(true)
     const child = rangesOf(leader).at(-1)!
     await fillSome(120)

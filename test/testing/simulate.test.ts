@@ -9,7 +9,7 @@ import { ClientCore } from '../../src/client/core.js'
 import { HoldfastClient } from '../../src/client/holdfast.js'
 import type { Holdfast } from '../../src/client/types.js'
 import { SimCluster } from '../../src/testing/simulator/cluster.js'
-import { Acknowledged } from '../../src/testing/simulator/workload/acknowledged.js'
+import { AcknowledgedWrites } from '../../src/testing/simulator/workload/acknowledged-writes.js'
 import { RealTimeError } from '../../src/testing/simulator/world/timer-guard.js'
 import { simulate } from '../../src/testing/simulate.js'
 
@@ -45,11 +45,11 @@ describe('a simulated cluster for users', () => {
     const cluster = simulate({ seed: 2 })
     await cluster.run(async () => {
       await cluster.db.put('x', 'before')
-      const mend = cluster.partition('leader', 'peers')
+      const endPartition = cluster.partition('leader', 'peers')
       await cluster.client().put('x', 'after', { timeout: 20_000 })
       expect(await cluster.db.get('x', { timeout: 20_000 })).toBe('after')
-      mend()
-      mend()
+      endPartition()
+      endPartition()
       const paused = cluster.pause(2)
       expect(paused).toBe(2)
       expect(cluster.pause(2)).toBe(null)
@@ -207,15 +207,15 @@ describe('an acknowledged write', () => {
   it('is reported if a replica lacks it at the end', async () => {
     const cluster = new SimCluster({ seed: 1 })
     await cluster.start()
-    const acknowledged = new Acknowledged(cluster.records, (violation) => cluster.report(violation))
-    const { core } = cluster.clientCore((...written) => acknowledged.wrote(...written))
+    const acknowledged = new AcknowledgedWrites(cluster.records, (violation) => cluster.report(violation))
+    const { core } = cluster.clientCore((...written) => acknowledged.onAcknowledged(...written))
     await cluster.run(() => new HoldfastClient(core, 'msgpack').put('a', 1))
     await cluster.runWhile(() => cluster.whyNotCaughtUp !== null, 5_000)
-    acknowledged.checkHeld(cluster.nodes)
+    acknowledged.checkReplicated(cluster.nodes)
     expect(cluster.violations).toEqual([])
-    const { place, store } = cluster.node(2)
+    const { endpoint, store } = cluster.node(2)
     const replicas = [...store!.replicas].map(({ range, descriptor }) => ({ range, descriptor, clock: 5 }))
-    acknowledged.checkHeld([{ place, store: { replicas } as never }])
+    acknowledged.checkReplicated([{ endpoint, store: { replicas } as never }])
     expect(cluster.violations).toEqual([
       expect.stringMatching(/^range 2 on node 2 is at version 5 and lacks "a" of version \d+, which was acknowledged$/),
     ])
@@ -257,18 +257,18 @@ describe('real time inside run', () => {
     const cluster = simulate({ seed: 1, nodes: 1 })
     const stored = new AsyncLocalStorage<string>()
     const found: unknown[] = []
-    const look = () => {
+    const tryRealTimer = () => {
       try {
         setTimeout(() => {}, 1)
       } catch (error) {
         found.push(error instanceof RealTimeError, stored.getStore())
       }
     }
-    stored.run('before', () => cluster.clock.setTimer(1, look))
+    stored.run('before', () => cluster.clock.setTimer(1, tryRealTimer))
     await cluster.run(async () => {
-      stored.run('inside', () => cluster.clock.setTimer(5, look))
+      stored.run('inside', () => cluster.clock.setTimer(5, tryRealTimer))
       await cluster.clock.sleep(10)
-      stored.run('later', () => cluster.clock.setTimer(1, look))
+      stored.run('later', () => cluster.clock.setTimer(1, tryRealTimer))
       cluster.crash(1)
     })
     await cluster.verify()
@@ -298,7 +298,7 @@ describe('real time inside run', () => {
     await expect(cluster.run(() => cluster.db.put('a', 1))).resolves.toBeDefined()
   })
 
-  it('a second run at the same time is refused', async () => {
+  it('a second run at the same time is rejected', async () => {
     const cluster = simulate({ seed: 1, nodes: 1 })
     const first = cluster.run(() => cluster.db.put('a', 1))
     await expect(cluster.run(() => cluster.db.put('a', 2))).rejects.toThrow('run is in progress')
@@ -309,7 +309,7 @@ describe('real time inside run', () => {
     await verified
   })
 
-  it('advancing a cluster inside a run is refused', async () => {
+  it('advancing a cluster inside a run is rejected', async () => {
     const cluster = simulate({ seed: 1, nodes: 1 })
     const other = simulate({ seed: 2, nodes: 1 })
     await cluster.run(async () => {

@@ -4,27 +4,27 @@ import type { RarePath } from '../../common/base/ports.js'
 import type { ClientCore } from '../../client/core.js'
 import { HoldfastClient } from '../../client/holdfast.js'
 import type { Holdfast } from '../../client/types.js'
-import { birthOf } from './birth.js'
+import { simBootstrapConfig } from './bootstrap.js'
 import { CallChecker } from './checkers/calls.js'
 import { ClusterCheckers } from './checkers/cluster.js'
-import { keptTooLongOn } from './checkers/kept-too-long.js'
-import { leftoverOn } from './checkers/leftovers.js'
-import { checkAllStored, checkMoment, checkRest } from './checkers/moments.js'
+import { findExpiredDataOn } from './checkers/expired-data.js'
+import { findOrphanedData } from './checkers/orphaned-data.js'
+import { checkAllStored, checkInvariants, checkConvergedInvariants } from './checkers/invariants.js'
 import type { RecordsModel } from './checkers/records.js'
-import { remainsOf, stateBytesOf } from './checkers/remains.js'
+import { findUncollectedGarbage, stateBytesOf } from './checkers/garbage.js'
 import type { SimClusterOptions } from './cluster-options.js'
-import { Phases } from './faults/phases.js'
-import { type Restore, SimNode } from './node.js'
-import { observerOf } from './observer.js'
-import { simulatedLimits } from './plans/draw-limits.js'
+import { PhaseDetector } from './faults/phases.js'
+import { type RestoreReplicas, SimNode } from './node.js'
+import { createNodeObserver } from './observer.js'
+import { simulatedLimits } from './plans/random-limits.js'
 import { Trace } from './trace.js'
-import { lackOf, unrestOf } from './wholeness.js'
-import type { ClientTally } from './workload/client-tally.js'
+import { whyNotRecovered, whyNotCaughtUp } from './health.js'
+import type { ClientCounters } from './workload/client-counters.js'
 import { SimClients } from './workload/clients.js'
 import type { SimListener } from './world/connector.js'
 import type { DiskCopy } from './world/disk.js'
 import { healthyLink, SimNetwork } from './world/network.js'
-import { PeerWires } from './world/peer-wires.js'
+import { SimPeerNetwork } from './world/peer-network.js'
 import type { SimProcess } from './world/process.js'
 import { SeededRandom } from './world/random.js'
 import { Scheduler } from './world/scheduler.js'
@@ -32,7 +32,7 @@ import { Scheduler } from './world/scheduler.js'
 export type { SimClusterOptions }
 
 /** Both ends close a connection on which nothing was transferred for this long. */
-const SILENCE_MS = 3_000
+const KEEPALIVE_TIMEOUT_MS = 3_000
 
 /**
  * A whole cluster in one process, in virtual time: the real store, consensus, state machine, storage and client, with a
@@ -46,13 +46,13 @@ export class SimCluster {
   readonly trace: Trace
   readonly network: SimNetwork
   /** Reports what the cluster is doing, such as an election or a split, so that faults can be aimed at it. */
-  readonly phases: Phases
+  readonly phases: PhaseDetector
   readonly random: SeededRandom
   readonly #options: SimClusterOptions
   readonly #limits: Limits
   readonly #cluster: ClusterId
   readonly #nodes: SimNode[]
-  readonly #wires: PeerWires
+  readonly #peerNetwork: SimPeerNetwork
   readonly #clients: SimClients
   readonly #checkers: ClusterCheckers
   /** Whether rare code paths are currently forced, with the probabilities of the `rare` option. */
@@ -63,7 +63,7 @@ export class SimCluster {
    * Called when a node must not run because it or a peer found that its disk may have lost votes. By default this is a
    * violation.
    */
-  onRejected: (node: SimNode, why: string) => void = (node, why) => this.report(`${node.place} was kept out: ${why}`)
+  onRejected: (node: SimNode, reason: string) => void = (node, reason) => this.report(`${node.endpoint} was rejected by the cluster: ${reason}`)
 
   constructor(options: SimClusterOptions) {
     this.#options = options
@@ -77,12 +77,12 @@ export class SimCluster {
     this.#limits = { ...limits, ...simulatedLimits, ...options.limits, hit }
     checkLimits(this.#limits)
     const { entryBytesMax, historyRetentionMs, sessionRetentionMs, sessionOutcomesMax } = this.#limits
-    const mayBeTooMany = sessionOutcomesMax < limits.sessionOutcomesMax
+    const mayEvictOutcomes = sessionOutcomesMax < limits.sessionOutcomesMax
     this.#checkers = new ClusterCheckers({
-      kept: { historyMs: historyRetentionMs, sessionsMs: mayBeTooMany ? null : sessionRetentionMs },
+      retention: { historyMs: historyRetentionMs, sessionsMs: mayEvictOutcomes ? null : sessionRetentionMs },
       entryBytesMax,
       nowMs: () => this.scheduler.nowMs,
-      onFirst: () => this.scheduler.stop(),
+      onFirstViolation: () => this.scheduler.stop(),
       termAt: (node, range, index) => this.node(node).store?.replica(range)?.termAt(index) ?? null,
     })
     this.#clients = new SimClients({
@@ -92,16 +92,16 @@ export class SimCluster {
       random: this.random,
       nodes: () => this.#nodes,
       freeze: options.freeze ?? false,
-      silenceMs: SILENCE_MS,
+      keepaliveTimeoutMs: KEEPALIVE_TIMEOUT_MS,
       report: (violation) => this.report(violation),
-      answered: (place, request, reply) => this.#checkers.answers.answered(place, request, reply),
+      onReadReply: (endpoint, request, reply) => this.#checkers.readReplies.onReply(endpoint, request, reply),
     })
     const { scheduler, trace, network } = this
-    this.#wires = new PeerWires({ scheduler, trace, network, node: (id) => this.node(id) })
-    const draw = this.random.fork('cluster')
-    this.#cluster = Array.from({ length: 32 }, () => draw.below(16).toString(16)).join('') as ClusterId
+    this.#peerNetwork = new SimPeerNetwork({ scheduler, trace, network, node: (id) => this.node(id) })
+    const idRandom = this.random.fork('cluster')
+    this.#cluster = Array.from({ length: 32 }, () => idRandom.below(16).toString(16)).join('') as ClusterId
     this.#nodes = this.#makeNodes(options.nodes ?? 3)
-    this.phases = new Phases(this.#nodes)
+    this.phases = new PhaseDetector(this.#nodes)
   }
 
   get nodes(): readonly SimNode[] {
@@ -109,13 +109,13 @@ export class SimCluster {
   }
 
   /** The network endpoints of all clients. */
-  get clientPlaces(): readonly string[] {
-    return this.#clients.places
+  get clientEndpoints(): readonly string[] {
+    return this.#clients.endpoints
   }
 
   /** Counts of what the clients have encountered. */
-  get clientCounters(): ClientTally {
-    return this.#clients.tally
+  get clientCounters(): ClientCounters {
+    return this.#clients.counters
   }
 
   /** How often each rare code path was forced. */
@@ -137,7 +137,7 @@ export class SimCluster {
 
   /** What the checkers have reported. */
   get violations(): readonly string[] {
-    return this.#checkers.violations.found
+    return this.#checkers.violations.messages
   }
 
   /** Number of leader changes: terms with a leader, except the first one of each range. */
@@ -181,11 +181,11 @@ export class SimCluster {
   // ---- node lifecycle ----
 
   /** Starts all nodes and runs until each range has a leader. Throws after 30 seconds of virtual time. */
-  async start(restore?: Restore): Promise<void> {
+  async start(restore?: RestoreReplicas): Promise<void> {
     const failed = (error: Error) => this.report(`a node was not restored: ${error.stack}`)
     for (const node of this.#nodes) node.format(restore).then(() => node.start(), failed)
-    const led = await this.runWhile(() => !this.#isLed(), 30_000)
-    if (!led && this.violations.length === 0) throw new Error('the cluster did not come up')
+    const hasLeaders = await this.runWhile(() => !this.#allRangesHaveLeaders(), 30_000)
+    if (!hasLeaders && this.violations.length === 0) throw new Error('the cluster did not come up')
   }
 
   /**
@@ -198,7 +198,7 @@ export class SimCluster {
     this.node(leader).admit(this.#nodes.length + 1, (node) => {
       if (node.id <= this.#nodes.length) return
       this.#nodes.push(node)
-      void node.enrol().then(() => node.start())
+      void node.formatForJoin().then(() => node.start())
     })
   }
 
@@ -207,9 +207,9 @@ export class SimCluster {
     const node = this.node(id)
     const { listener } = node
     if (listener === null) return
-    this.trace.event(this.scheduler.nowMs, node.place, 'crash')
+    this.trace.event(this.scheduler.nowMs, node.endpoint, 'crash')
     node.crash()
-    this.#connectionsEnd(node, listener)
+    this.#closeConnections(node, listener)
   }
 
   /** Kills the process, like `kill -9`. Unsynced writes survive in the operating system's cache. */
@@ -217,9 +217,9 @@ export class SimCluster {
     const node = this.node(id)
     const { listener } = node
     if (listener === null) return
-    this.trace.event(this.scheduler.nowMs, node.place, 'kill')
+    this.trace.event(this.scheduler.nowMs, node.endpoint, 'kill')
     node.kill()
-    this.#connectionsEnd(node, listener)
+    this.#closeConnections(node, listener)
   }
 
   /** Like `crash`, but the node's connections are not closed, so the other ends notice only through timeouts. */
@@ -227,18 +227,18 @@ export class SimCluster {
     const node = this.node(id)
     const { listener } = node
     if (listener === null) return
-    this.trace.event(this.scheduler.nowMs, node.place, 'off')
+    this.trace.event(this.scheduler.nowMs, node.endpoint, 'off')
     node.switchOff()
-    this.#clients.silenceLater(listener)
+    this.#clients.dropSilently(listener)
   }
 
   /** Crashes the node, if it is running, and replaces its disk by an empty one. It rejoins before its next start. */
   wipe(id: number): void {
     this.crash(id)
     const node = this.node(id)
-    this.trace.event(this.scheduler.nowMs, node.place, 'wipe')
+    this.trace.event(this.scheduler.nowMs, node.endpoint, 'wipe')
     node.wipe()
-    this.#checkers.wiped(node.id)
+    this.#checkers.onDiskWiped(node.id)
   }
 
   /**
@@ -246,23 +246,23 @@ export class SimCluster {
    * `injectDivergentRecord`.
    */
   markTampered(id: number, range: RangeId): void {
-    this.#checkers.applied.altered(this.node(id).id, range)
+    this.#checkers.applied.markTampered(this.node(id).id, range)
   }
 
   /** Crashes the node, if it is running, and replaces its disk by an older copy. */
   rollBack(id: number, copy: DiskCopy): void {
     this.crash(id)
     const node = this.node(id)
-    this.trace.event(this.scheduler.nowMs, node.place, 'roll back')
-    node.disk.putBack(copy)
-    this.#checkers.wiped(node.id)
+    this.trace.event(this.scheduler.nowMs, node.endpoint, 'roll back')
+    node.disk.restoreCopy(copy)
+    this.#checkers.onDiskWiped(node.id)
   }
 
   /** Does what `holdfast node rejoin` does for a node that is down, and starts it without its former replicas. */
   async rejoin(id: number): Promise<void> {
     const node = this.node(id)
-    this.trace.event(this.scheduler.nowMs, node.place, 'rejoin')
-    this.#checkers.wiped(node.id)
+    this.trace.event(this.scheduler.nowMs, node.endpoint, 'rejoin')
+    this.#checkers.onDiskWiped(node.id)
     await node.rejoin()
     this.restart(id)
   }
@@ -283,24 +283,24 @@ export class SimCluster {
   }
 
   /** Makes the node's inbound connections half-open: the node drops them without notifying the other ends. */
-  forgetConnections(id: number): void {
+  halfOpenConnections(id: number): void {
     const node = this.node(id)
     const { listener } = node
     if (listener === null) return
-    this.#clients.silenceLater(listener)
+    this.#clients.dropSilently(listener)
     for (const other of this.#nodes) if (other !== node) node.forgetConnection(other.id)
   }
 
-  #connectionsEnd(node: SimNode, listener: SimListener): void {
+  #closeConnections(node: SimNode, listener: SimListener): void {
     this.#clients.listenerEnded(listener)
-    for (const other of this.#nodes) if (other !== node) this.#wires.tellDown(other, node)
+    for (const other of this.#nodes) if (other !== node) this.#peerNetwork.notifyDown(other, node)
   }
 
   restart(id: number): void {
     const node = this.node(id)
     if (node.isUp) return
     if (node.isBlank) return void this.rejoin(id)
-    this.trace.event(this.scheduler.nowMs, node.place, 'start')
+    this.trace.event(this.scheduler.nowMs, node.endpoint, 'start')
     node.start()
   }
 
@@ -309,17 +309,17 @@ export class SimCluster {
     const node = this.node(id)
     const { listener } = node
     if (listener === null || node.isPaused) return
-    this.trace.event(this.scheduler.nowMs, node.place, 'pause')
+    this.trace.event(this.scheduler.nowMs, node.endpoint, 'pause')
     node.pause(how)
-    this.scheduler.schedule(SILENCE_MS, () => {
-      if (node.isPaused && node.listener === listener) this.#clients.listenerSilent(listener)
+    this.scheduler.schedule(KEEPALIVE_TIMEOUT_MS, () => {
+      if (node.isPaused && node.listener === listener) this.#clients.timeOutConnections(listener)
     })
   }
 
   resume(id: number): void {
     const node = this.node(id)
     if (!node.isPaused) return
-    this.trace.event(this.scheduler.nowMs, node.place, 'resume')
+    this.trace.event(this.scheduler.nowMs, node.endpoint, 'resume')
     node.resume()
   }
 
@@ -352,8 +352,8 @@ export class SimCluster {
   }
 
   /** Creates the SDK's core in a new simulated process. See `SimClients.create` for the arguments. */
-  clientCore(...options: Parameters<SimClients['make']>): { core: ClientCore; process: SimProcess } {
-    return this.#clients.make(...options)
+  clientCore(...options: Parameters<SimClients['create']>): { core: ClientCore; process: SimProcess } {
+    return this.#clients.create(...options)
   }
 
   // ---- time ----
@@ -368,19 +368,19 @@ export class SimCluster {
   }
 
   /** Runs while `condition` is true, for at most `limitMs`. Returns whether it ended because the condition became false. */
-  runWhile(condition: () => boolean, limitMs: number): Promise<boolean> {
-    return this.scheduler.runWhile(condition, this.scheduler.nowMs + limitMs)
+  runWhile(condition: () => boolean, timeoutMs: number): Promise<boolean> {
+    return this.scheduler.runWhile(condition, this.scheduler.nowMs + timeoutMs)
   }
 
   /** Runs until the promise of `body` settles, and returns its result. Throws after `limitMs`, default 60,000. */
-  async run<T>(body: () => Promise<T>, limitMs = 60_000): Promise<T> {
+  async run<T>(body: () => Promise<T>, timeoutMs = 60_000): Promise<T> {
     let settled = false
     const result = body().finally(() => {
       settled = true
     })
     result.catch(() => {})
-    const ended = await this.runWhile(() => !settled, limitMs)
-    if (!ended && !settled) throw new Error(`not settled after ${limitMs} ms of virtual time${this.#violationText()}`)
+    const ended = await this.runWhile(() => !settled, timeoutMs)
+    if (!ended && !settled) throw new Error(`not settled after ${timeoutMs} ms of virtual time${this.#violationText()}`)
     return result
   }
 
@@ -391,18 +391,18 @@ export class SimCluster {
 
   /** The reason why `isCaughtUp` is false, or null if it is true. */
   get whyNotCaughtUp(): string | null {
-    return unrestOf(this.#nodes)
+    return whyNotCaughtUp(this.#nodes)
   }
 
   /** The reason why the cluster has not fully recovered, such as a missing or corrupt replica. Null if it has. */
   get whyNotRecovered(): string | null {
-    return lackOf(this.#nodes)
+    return whyNotRecovered(this.#nodes)
   }
 
   /** Describes a stored record that belongs to no replica, or is null if there is none. Reads every record. */
   get orphanedData(): string | null {
     for (const node of this.#nodes) {
-      const found = leftoverOn(node)
+      const found = findOrphanedData(node)
       if (found !== null) return found
     }
     return null
@@ -412,9 +412,9 @@ export class SimCluster {
    * Describes garbage that is older than `ms` and still stored, or returns null if there is none. Reads every record.
    */
   findExpiredData(ms: number): string | null {
-    const old = (range: RangeId) => this.#checkers.floors.appliedBefore(range, ms)
+    const expiredUpTo = (range: RangeId) => this.#checkers.retention.appliedBefore(range, ms)
     for (const node of this.#nodes) {
-      const found = keptTooLongOn(node, old)
+      const found = findExpiredDataOn(node, expiredUpTo)
       if (found !== null) return found
     }
     return null
@@ -427,7 +427,7 @@ export class SimCluster {
 
   /** Describes data that nodes should have released long after the last write, or is null if there is none. */
   get uncollectedGarbage(): string | null {
-    return remainsOf(this.#nodes, this.#limits)
+    return findUncollectedGarbage(this.#nodes, this.#limits)
   }
 
   get limits(): LimitValues {
@@ -436,12 +436,12 @@ export class SimCluster {
 
   /** Checks the invariants that must hold at any time, even during faults. */
   checkNow(): void {
-    checkMoment(this.#checkers, this.#nodes)
+    checkInvariants(this.#checkers, this.#nodes)
   }
 
   /** Runs the checks for a cluster without faults and calls in progress: replicas are equal, and ranges partition the keys. */
   checkConverged(): void {
-    checkRest(this.#checkers, this.#nodes)
+    checkConvergedInvariants(this.#checkers, this.#nodes)
   }
 
   /**
@@ -456,8 +456,8 @@ export class SimCluster {
   // ---- composition ----
 
   #makeNodes(count: number): SimNode[] {
-    const birth = birthOf({ ...this.#options, nodes: count })
-    const observer = observerOf({
+    const bootstrap = simBootstrapConfig({ ...this.#options, nodes: count })
+    const observer = createNodeObserver({
       scheduler: this.scheduler,
       trace: this.trace,
       checkers: this.#checkers,
@@ -466,19 +466,19 @@ export class SimCluster {
       report: (violation) => this.report(violation),
       kill: (id) => this.kill(id),
       crash: (id) => this.crash(id),
-      onRejected: (node, why) => this.onRejected(node, why),
+      onRejected: (node, reason) => this.onRejected(node, reason),
     })
     const { syncMsMax = 1, clockOffsetsMs = [], logger } = this.#options
-    return birth.nodes.map(
+    return bootstrap.nodes.map(
       (info, at) =>
         new SimNode({
           cluster: this.#cluster,
           info,
-          birth,
+          bootstrap,
           scheduler: this.scheduler,
           random: this.random,
           observer,
-          wire: (node) => this.#wires.of(node),
+          wire: (node) => this.#peerNetwork.forNode(node),
           syncMsMax,
           clockOffsetMs: clockOffsetsMs[at] ?? 0,
           limits: this.#limits,
@@ -489,7 +489,7 @@ export class SimCluster {
     )
   }
 
-  #isLed(): boolean {
+  #allRangesHaveLeaders(): boolean {
     const ranges = 2 + (this.#options.splitAt?.length ?? 0)
     return Array.from({ length: ranges }, (_, at) => this.leaderOf(at + 1)).every((leader) => leader !== null)
   }

@@ -10,7 +10,7 @@ export type CoverageTable = Readonly<Record<string, Readonly<Partial<Record<Phas
 export class Coverage {
   readonly #counts = new Map<string, Map<Phase, number>>()
 
-  took(name: string, phases: readonly Phase[]): void {
+  record(name: string, phases: readonly Phase[]): void {
     for (const phase of phases) this.#add(name, phase, 1)
   }
 

@@ -2,41 +2,41 @@ import { planRestore, restoreReplicas } from '../../server/backup/restore.js'
 import type { Version } from '../../common/base/ids.js'
 import { DATA_SPAN } from '../../common/base/keyspace.js'
 import { readRecord } from '../../store/storage/state/read-record.js'
-import { checkBackups, differenceOf } from './checkers/backups.js'
+import { checkBackups, describeDifference } from './checkers/backups.js'
 import { SimCluster } from './cluster.js'
 import type { SimClusterOptions } from './cluster-options.js'
-import type { Backups } from './workload/backups.js'
+import type { BackupWorkload } from './workload/backups.js'
 import type { SeededRandom } from './world/random.js'
 
 /**
  * Starts a new cluster from a backup of `original`. Its virtual time starts at the original's current time, and
  * advances independently.
  */
-export async function restoredCluster(
+export async function startRestoredCluster(
   original: SimCluster,
-  { store }: Backups,
+  { store }: BackupWorkload,
   { version, ...options }: { version: Version | null } & Pick<SimClusterOptions, 'seed' | 'limits'>,
 ): Promise<SimCluster> {
-  const repository = store.frozen()
+  const repository = store.snapshotRepository()
   const plan = await planRestore(repository, version === null ? null : { version })
   const cluster = new SimCluster({ ...options, splitAt: plan.picture.ranges.slice(1).map(({ start }) => start) })
   await cluster.runFor(original.nowMs)
   // Restore awaits the simulated state database, whose events do not normally flush microtasks.
-  const settling =
+  const withFlush =
     <Args extends unknown[]>(done: (...args: Args) => void) =>
     (...args: Args) => {
-      cluster.scheduler.settle()
+      cluster.scheduler.requestMicrotaskFlush()
       done(...args)
     }
   await cluster.start((target) =>
     restoreReplicas(repository, plan, {
       ...target,
       db: {
-        range: (bounds, done) => target.db.range(bounds, settling(done)),
-        sync: (done) => target.db.sync(settling(done)),
+        range: (bounds, done) => target.db.range(bounds, withFlush(done)),
+        sync: (done) => target.db.sync(withFlush(done)),
         batch(puts, done) {
-          cluster.records.restored(puts.map(readRecord))
-          target.db.batch(puts, settling(done))
+          cluster.records.addRestored(puts.map(readRecord))
+          target.db.batch(puts, withFlush(done))
         },
       },
     }),
@@ -48,13 +48,13 @@ export async function restoredCluster(
  * Checks the backups of a run. Then restores a random point in time into a new cluster, which must contain what the
  * original contained at that time.
  */
-export async function checkRestores(original: SimCluster, backups: Backups, random: SeededRandom): Promise<void> {
+export async function checkRestores(original: SimCluster, backups: BackupWorkload, random: SeededRandom): Promise<void> {
   const report = (violation: string) => original.report(violation)
-  const version = random.pick(await checkBackups(backups.store.frozen(), original.records, { random, report }))
-  const restored = await restoredCluster(original, backups, { version, seed: random.id() })
+  const version = random.pick(await checkBackups(backups.store.snapshotRepository(), original.records, { random, report }))
+  const restored = await startRestoredCluster(original, backups, { version, seed: random.id() })
   await restored.runWhile(() => !restored.isCaughtUp, 10_000)
   await restored.checkStored()
-  const difference = differenceOf(
+  const difference = describeDifference(
     restored.records.visible(DATA_SPAN, version),
     original.records.visible(DATA_SPAN, version),
   )

@@ -1,19 +1,19 @@
 import { type LimitName, limits } from '../../common/base/limits.js'
 import type { CallChecker } from './checkers/calls.js'
-import { checkOneFault } from './checkers/one-fault.js'
-import { checkSettles } from './checkers/settled.js'
+import { checkFailover } from './checkers/failover.js'
+import { checkPlacementConverges } from './checkers/placement.js'
 import { SimCluster, type SimClusterOptions } from './cluster.js'
 import type { CoverageTable } from './coverage.js'
 import { FaultInjector } from './faults/fault-injector.js'
 import { checkLinearizability, describeOperations } from './histories/linearizability.js'
-import { LogTally } from './log-tally.js'
+import { LogCounters } from './log-counters.js'
 import { describePlan, type FaultPlan } from './plans/fault-plan.js'
-import { drawPlanOf, kindOf } from './plans/kinds.js'
+import { randomPlanOfKind, runKindOf } from './plans/run-kinds.js'
 import { checkRestores } from './restore.js'
-import { descriptorsOf } from './wholeness.js'
-import { Backups } from './workload/backups.js'
-import { History } from './workload/history.js'
-import { type Keys, keysOf, namesOf, REGISTERS, rawKey, registerAt } from './workload/registers.js'
+import { descriptorsOf } from './health.js'
+import { BackupWorkload } from './workload/backups.js'
+import { WorkloadHistory } from './workload/history.js'
+import { type WorkloadKeys, workloadKeys, allKeyNames, REGISTERS, rawKey, registerAt } from './workload/registers.js'
 import { Watcher } from './workload/watcher.js'
 import { WorkloadClient } from './workload/workload.js'
 import { SeededRandom } from './world/random.js'
@@ -64,9 +64,9 @@ export interface SimulationResult {
   /** How often nodes and clients reached each limit. */
   readonly limitsHit: Readonly<Partial<Record<LimitName, number>>>
   /** How often the nodes logged each message, such as for installed snapshots or repaired entries. */
-  readonly happened: Readonly<Record<string, number>>
+  readonly logCounts: Readonly<Record<string, number>>
   /** How often clients encountered each event: error codes from nodes, repeated requests, abandoned calls. */
-  readonly met: Readonly<Record<string, number>>
+  readonly clientCounts: Readonly<Record<string, number>>
   readonly restarts: number
   readonly leaderChanges: number
   /** Number of data ranges at the end. */
@@ -79,57 +79,57 @@ export interface SimulationResult {
  * Extra recovery time for runs that limit the duration of a snapshot transfer. A range may then need two transfers to
  * regain its quorum.
  */
-const BEGUN_ANEW_MS = 10_000
+const SNAPSHOT_RESTART_MS = 10_000
 /** In such runs a large state takes several transfers. This is the longest pause between two of them. */
-const PAUSED_MS = 2_000
+const SNAPSHOT_PAUSE_MS = 2_000
 /** The workload continues for this long after the last fault. */
-const CALM_MS = 3_000
+const COOLDOWN_MS = 3_000
 /** All keys must be readable within this time after the last fault. */
 const RECOVERY_MS = 10_000
 /** Watchers get this multiple of the recovery time, because their pages may hold only one command each. */
-const CATCH_UP = 3
+const CATCH_UP_FACTOR = 3
 /** All replicas must be complete within this time: ten of them may have to be replaced, two at a time. */
-const WHOLE_MS = 30_000
+const REPAIR_MS = 30_000
 /**
  * The cluster must be balanced within this time. It allows for a placement operation to be aborted and its target to be
  * avoided for a while.
  */
-const SETTLED_MS = 120_000
+const REBALANCE_MS = 120_000
 /** Orphaned data must be deleted within this time. */
-const CLEANED_MS = 20_000
+const CLEANUP_MS = 20_000
 /** The time allowed for garbage collection, which runs every 250 ticks and deletes only after a state sync. */
-const REST_TICKS = 1_000
+const GC_TICKS = 1_000
 /** A run does not wait for garbage collection if that would take longer than both this and its fault phase. */
-const REST_MS_MAX = 100_000
+const GC_WAIT_MS_MAX = 100_000
 /** Runs whose retention is at most this long also check garbage collection under constant writes. */
-const RESTLESS_KEPT_MS_MAX = 3_000
+const SHORT_RETENTION_MS_MAX = 3_000
 /**
  * How long garbage may outlive its retention. Thresholds advance in steps, the state must be synced first, and garbage
  * collection runs periodically.
  */
-const COLLECTED_MS = 15_000
+const GC_LAG_MS = 15_000
 const CHECK_EVERY_MS = 100
 /** How often every key is written while a disk is full. This is more than the node may keep in memory. */
-const FULL_ROUNDS = 4
+const FULL_DISK_ROUNDS = 4
 const WRITE_EVERY_MS = 40
 /** The fraction of runs that stall the state database, which is expensive to simulate. */
-const STALLED = 0.25
+const STALL_CHANCE = 0.25
 const STALLS = 6
 const STALL_MS = 250
 const STALLED_CALLERS = 8
 const MESSAGES_PER_READ = 4
 /** Links with at most this delay do not slow down a run. */
-const SWIFT_MS = 20
+const FAST_LINK_MS = 20
 /**
  * The target rate of successful calls. Clients slow down above it and speed up below it, so that a run is meaningful
  * but not too expensive. Long runs aim at a total of `TARGET_CALLS` instead.
  */
-const ENOUGH_CALLS_PER_MS = 0.028
-const ENOUGH_CALLS = 6_000
-const LEISURE = 4
-const HASTE = 0.1
+const TARGET_CALLS_PER_MS = 0.028
+const TARGET_CALLS = 6_000
+const SLOW_PAUSE_FACTOR = 4
+const FAST_PAUSE_FACTOR = 0.1
 /** Ids of clients that only read begin here. */
-const READERS_FROM = 1_000
+const FIRST_READER_ID = 1_000
 
 /**
  * Runs one of Holdfast's own simulations: a cluster under a random workload and the plan's faults. Afterwards it heals
@@ -146,22 +146,22 @@ class Simulation {
   readonly #options: SimulationOptions
   readonly #plan: FaultPlan
   readonly #random: SeededRandom
-  readonly #keys: Keys
+  readonly #keys: WorkloadKeys
   /** Factor for all times that depend on elections, as some runs have longer ticks. */
-  readonly #slowness: number
+  readonly #timeScale: number
   readonly #cluster: SimCluster
   readonly #injector: FaultInjector
   readonly #calls: CallChecker
-  readonly #history: History
-  readonly #logTally = new LogTally()
+  readonly #history: WorkloadHistory
+  readonly #logCounters = new LogCounters()
 
   constructor(options: SimulationOptions) {
     this.#options = options
     this.#random = new SeededRandom(options.seed).fork('simulation')
-    this.#plan = options.plan ?? planOf(options)
-    const { nodes, replicas = nodes, ranges, registers = REGISTERS, limits: own = {}, rare = {} } = this.#plan
-    this.#keys = keysOf(registers)
-    this.#slowness = (own.tickMs ?? limits.tickMs) / limits.tickMs
+    this.#plan = options.plan ?? planForSeed(options)
+    const { nodes, replicas = nodes, ranges, registers = REGISTERS, limits: overrides = {}, rare = {} } = this.#plan
+    this.#keys = workloadKeys(registers)
+    this.#timeScale = (overrides.tickMs ?? limits.tickMs) / limits.tickMs
     this.#cluster = new SimCluster({
       seed: options.seed,
       nodes,
@@ -172,15 +172,15 @@ class Simulation {
       quality: this.#plan.quality,
       syncMsMax: this.#plan.syncMsMax,
       clockOffsetsMs: this.#plan.clockOffsetsMs,
-      limits: own,
-      logger: this.#logTally,
+      limits: overrides,
+      logger: this.#logCounters,
       disabledSafeguards: options.disabledSafeguards ?? [],
       rare,
       freeze: options.freeze ?? false,
       keepEvents: options.keepEvents ?? 0,
     })
     this.#calls = this.#cluster.callChecker(rawKey)
-    this.#history = new History(this.#calls)
+    this.#history = new WorkloadHistory(this.#calls)
     this.#injector = new FaultInjector(this.#cluster, this.#plan, this.#random.fork('harm'))
   }
 
@@ -200,82 +200,82 @@ class Simulation {
     this.#injector.begin()
     const { callers = 1, readers: readerCount = 0 } = this.#plan
     const clients = Array.from({ length: this.#plan.clients }, (_, at) =>
-      this.#clients(1 + at * callers, callers),
+      this.#createClients(1 + at * callers, callers),
     ).flat()
     // These reads are not counted as calls of the workload.
-    const apart = new History(this.#calls)
+    const readerHistory = new WorkloadHistory(this.#calls)
     const readers = Array.from({ length: readerCount }, (_, at) =>
-      this.#clients(READERS_FROM + at, 1, { history: apart }),
+      this.#createClients(FIRST_READER_ID + at, 1, { history: readerHistory }),
     ).flat()
-    const loops = Promise.all([...clients.map((client) => client.run()), ...readers.map((reader) => reader.watch())])
+    const loops = Promise.all([...clients.map((client) => client.run()), ...readers.map((reader) => reader.runReadOnly())])
     const watchers = Array.from({ length: this.#plan.watchers ?? 0 }, (_, at) => this.#startWatcher(at))
-    const backups = this.#plan.backups ? new Backups(cluster, this.#random.fork('backups')) : null
+    const backups = this.#plan.backups ? new BackupWorkload(cluster, this.#random.fork('backups')) : null
     const backedUp = backups?.run().catch((error: Error) => cluster.report(`a backup failed: ${error.stack}`))
     await this.#runChecked(this.#plan.healedMs)
     backups?.stop()
-    for (const watcher of watchers) watcher.hurry()
-    const recoveryMs = this.#recoveryMs() + this.#sendingMs
-    const [server] = this.#clients(clients.length + 2, 1)
-    const served = server!.readAll(recoveryMs)
+    for (const watcher of watchers) watcher.catchUp()
+    const recoveryMs = this.#recoveryMs() + this.#snapshotTransferMs
+    const [prober] = this.#createClients(clients.length + 2, 1)
+    const probed = prober!.readAll(recoveryMs)
     // The error is reported below.
-    served.catch(() => {})
-    await this.#runChecked(CALM_MS * this.#slowness)
+    probed.catch(() => {})
+    await this.#runChecked(COOLDOWN_MS * this.#timeScale)
     for (const client of [...clients, ...readers]) client.stop()
     await cluster.run(() => loops, recoveryMs)
-    await cluster.run(() => served, recoveryMs)
-    const [last] = this.#clients(clients.length + 1, 1)
+    await cluster.run(() => probed, recoveryMs)
+    const [last] = this.#createClients(clients.length + 1, 1)
     await cluster.run(() => last!.readAll(recoveryMs), recoveryMs)
-    await this.#endWatchers(watchers, CATCH_UP * recoveryMs)
+    await this.#endWatchers(watchers, CATCH_UP_FACTOR * recoveryMs)
     if (backups !== null) {
-      await cluster.run(() => backedUp!.then(() => backups.backup().picture()), CATCH_UP * recoveryMs)
+      await cluster.run(() => backedUp!.then(() => backups.backup().picture()), CATCH_UP_FACTOR * recoveryMs)
       await checkRestores(cluster, backups, this.#random.fork('restores'))
     }
     const hasSpareNodes = cluster.nodes.length > (this.#plan.replicas ?? this.#plan.nodes)
-    if (hasSpareNodes) await checkSettles(cluster, SETTLED_MS * this.#slowness + this.#sendingMs)
-    await this.#becomeWhole()
-    if (this.#random.fork('stalls').chance(STALLED)) {
-      await this.#writeBesideStalls(this.#clients(clients.length + 3, STALLED_CALLERS, { pace: () => HASTE }))
+    if (hasSpareNodes) await checkPlacementConverges(cluster, REBALANCE_MS * this.#timeScale + this.#snapshotTransferMs)
+    await this.#awaitRecovery()
+    if (this.#random.fork('stalls').chance(STALL_CHANCE)) {
+      await this.#writeDuringStalls(this.#createClients(clients.length + 3, STALLED_CALLERS, { pauseFactor: () => FAST_PAUSE_FACTOR }))
     }
-    await this.#writeBesideFullDisk(last!)
-    await this.#writeWithoutPause(last!)
-    await this.#becomeWhole()
+    await this.#writeWithFullDisk(last!)
+    await this.#checkGcUnderLoad(last!)
+    await this.#awaitRecovery()
     cluster.checkConverged()
-    await this.#awaitCleaned()
+    await this.#awaitOrphanCleanup()
     await cluster.checkStored()
-    await this.#checkRemains()
-    this.#calls.finish(namesOf(this.#keys))
+    await this.#checkGcWhenIdle()
+    this.#calls.finish(allKeyNames(this.#keys))
     this.#checkHistory()
-    await checkOneFault(cluster, this.#random.fork('one fault'))
+    await checkFailover(cluster, this.#random.fork('one fault'))
   }
 
   #startWatcher(at: number): Watcher {
     const cluster = this.#cluster
-    const parts = { random: this.#random.fork(`watcher ${at}`), keys: this.#keys, calls: this.#calls }
-    const watcher = new Watcher({ ...cluster.clientCore(), ...parts, tally: cluster.clientCounters })
+    const deps = { random: this.#random.fork(`watcher ${at}`), keys: this.#keys, calls: this.#calls }
+    const watcher = new Watcher({ ...cluster.clientCore(), ...deps, counters: cluster.clientCounters })
     watcher.run().catch((error: Error) => cluster.report(`a watcher failed: ${error.stack}`))
     return watcher
   }
 
-  async #endWatchers(watchers: readonly Watcher[], withinMs: number): Promise<void> {
+  async #endWatchers(watchers: readonly Watcher[], timeoutMs: number): Promise<void> {
     for (const watcher of watchers) {
-      const hasAll = await this.#cluster.runWhile(() => watcher.lack !== null, withinMs)
-      if (!hasAll) this.#cluster.report(`${withinMs} ms after the last call a watcher still lacks ${watcher.lack}`)
+      const hasAll = await this.#cluster.runWhile(() => watcher.missing !== null, timeoutMs)
+      if (!hasAll) this.#cluster.report(`${timeoutMs} ms after the last call, a watcher still lacks ${watcher.missing}`)
       watcher.stop()
     }
   }
 
-  async #becomeWhole(): Promise<void> {
+  async #awaitRecovery(): Promise<void> {
     const cluster = this.#cluster
-    const wholeMs = WHOLE_MS * this.#slowness + this.#sendingMs
-    const whole = await cluster.runWhile(() => (cluster.whyNotCaughtUp ?? cluster.whyNotRecovered) !== null, wholeMs)
-    if (!whole) cluster.report(`${wholeMs} ms after the last call ${cluster.whyNotCaughtUp ?? cluster.whyNotRecovered}`)
+    const repairMs = REPAIR_MS * this.#timeScale + this.#snapshotTransferMs
+    const recovered = await cluster.runWhile(() => (cluster.whyNotCaughtUp ?? cluster.whyNotRecovered) !== null, repairMs)
+    if (!recovered) cluster.report(`${repairMs} ms after the last call, ${cluster.whyNotCaughtUp ?? cluster.whyNotRecovered}`)
   }
 
   /**
    * Repeatedly stalls the state database of the node that leads the most ranges, while clients write more than its
    * write buffer holds.
    */
-  async #writeBesideStalls(clients: readonly WorkloadClient[]): Promise<void> {
+  async #writeDuringStalls(clients: readonly WorkloadClient[]): Promise<void> {
     const cluster = this.#cluster
     const { disk } = cluster.node(cluster.busiestNode() ?? 1)
     const loops = Promise.all(clients.map((client) => client.run()))
@@ -293,14 +293,14 @@ class Simulation {
    * Writes while the disk of the node that leads the most ranges is full. The other nodes have free space, so all
    * writes must succeed.
    */
-  async #writeBesideFullDisk(client: WorkloadClient): Promise<void> {
+  async #writeWithFullDisk(client: WorkloadClient): Promise<void> {
     const cluster = this.#cluster
     const { nodes, replicas = nodes } = this.#plan
     if (replicas === 1) return
     const { disk } = cluster.node(cluster.busiestNode() ?? 1)
     const recoveryMs = this.#recoveryMs()
     disk.isFull = true
-    for (let round = 0; round < FULL_ROUNDS && cluster.violations.length === 0; round++) {
+    for (let round = 0; round < FULL_DISK_ROUNDS && cluster.violations.length === 0; round++) {
       await cluster.run(() => client.writeAll(recoveryMs), this.#keys.registers.length * recoveryMs)
       cluster.checkNow()
     }
@@ -308,72 +308,72 @@ class Simulation {
   }
 
   /** Checks that garbage is collected even while a client writes continuously. */
-  async #writeWithoutPause(client: WorkloadClient): Promise<void> {
+  async #checkGcUnderLoad(client: WorkloadClient): Promise<void> {
     const cluster = this.#cluster
     const { historyRetentionMs, sessionRetentionMs } = cluster.limits
-    const keptMs = Math.max(historyRetentionMs, sessionRetentionMs)
+    const retentionMs = Math.max(historyRetentionMs, sessionRetentionMs)
     const recoveryMs = this.#recoveryMs()
-    if (keptMs > RESTLESS_KEPT_MS_MAX || recoveryMs > RECOVERY_MS) return
-    const oldMs = 1.2 * keptMs + COLLECTED_MS
-    const untilMs = cluster.nowMs + oldMs + 2 * keptMs
+    if (retentionMs > SHORT_RETENTION_MS_MAX || recoveryMs > RECOVERY_MS) return
+    const maxAgeMs = 1.2 * retentionMs + GC_LAG_MS
+    const untilMs = cluster.nowMs + maxAgeMs + 2 * retentionMs
     while (cluster.nowMs < untilMs && cluster.violations.length === 0) {
       await cluster.run(() => client.writeAll(recoveryMs, WRITE_EVERY_MS), this.#keys.registers.length * recoveryMs)
     }
-    const old = cluster.findExpiredData(oldMs)
-    if (old !== null) cluster.report(`though nothing is kept for longer than ${keptMs} ms, ${old}`)
+    const expired = cluster.findExpiredData(maxAgeMs)
+    if (expired !== null) cluster.report(`although the retention is only ${retentionMs} ms, ${expired}`)
   }
 
   /** Checks that orphaned data is deleted in the background. */
-  async #awaitCleaned(): Promise<void> {
+  async #awaitOrphanCleanup(): Promise<void> {
     const cluster = this.#cluster
-    const cleanedMs = CLEANED_MS * this.#slowness
-    const untilMs = cluster.nowMs + cleanedMs
+    const cleanupMs = CLEANUP_MS * this.#timeScale
+    const untilMs = cluster.nowMs + cleanupMs
     // After a violation time stands still.
-    const goesOn = () => cluster.nowMs < untilMs && cluster.violations.length === 0
-    while (cluster.orphanedData !== null && goesOn()) await cluster.runFor(cleanedMs / 10)
+    const mayWait = () => cluster.nowMs < untilMs && cluster.violations.length === 0
+    while (cluster.orphanedData !== null && mayWait()) await cluster.runFor(cleanupMs / 10)
     const { orphanedData } = cluster
-    if (orphanedData !== null) cluster.report(`${cleanedMs} ms after all was whole ${orphanedData}`)
+    if (orphanedData !== null) cluster.report(`${cleanupMs} ms after the cluster recovered, ${orphanedData}`)
   }
 
   /** Returns the time allowed for reading all keys one by one, which is longer on slow or lossy links. */
   #recoveryMs(): number {
     const { delayMs, jitterMs, loss } = this.#plan.quality
-    const readMs = 10 * Math.max(0, delayMs + jitterMs - SWIFT_MS) + MESSAGES_PER_READ * loss * RESEND_MS
-    return RECOVERY_MS * this.#slowness + namesOf(this.#keys).length * readMs
+    const readMs = 10 * Math.max(0, delayMs + jitterMs - FAST_LINK_MS) + MESSAGES_PER_READ * loss * RESEND_MS
+    return RECOVERY_MS * this.#timeScale + allKeyNames(this.#keys).length * readMs
   }
 
   /**
    * The time allowed for snapshots. In the worst case the whole state is sent to one node after another, with a round
    * trip per chunk.
    */
-  get #sendingMs(): number {
+  get #snapshotTransferMs(): number {
     const { limits = {}, nodes, quality } = this.#plan
     const { snapshotBytesPerSecond = Number.POSITIVE_INFINITY, snapshotMsMax } = limits
-    const [begunAnewMs, pauses] = snapshotMsMax === undefined ? [0, 1] : [BEGUN_ANEW_MS, 1 + PAUSED_MS / snapshotMsMax]
+    const [restartMs, pauses] = snapshotMsMax === undefined ? [0, 1] : [SNAPSHOT_RESTART_MS, 1 + SNAPSHOT_PAUSE_MS / snapshotMsMax]
     const bytes = this.#cluster.stateBytes * (nodes - 1)
     const roundTripMs = 2 * (quality.delayMs + quality.jitterMs + quality.loss * RESEND_MS)
     const chunks = bytes / this.#cluster.limits.snapshotChunkBytes
-    return begunAnewMs + pauses * ((bytes * 1_000) / snapshotBytesPerSecond + chunks * roundTripMs)
+    return restartMs + pauses * ((bytes * 1_000) / snapshotBytesPerSecond + chunks * roundTripMs)
   }
 
   async #runChecked(ms: number): Promise<void> {
     const untilMs = this.#cluster.nowMs + ms
     while (this.#cluster.nowMs < untilMs && this.#cluster.violations.length === 0) {
-      await this.#cluster.runFor(Math.min(CHECK_EVERY_MS * this.#slowness, untilMs - this.#cluster.nowMs))
+      await this.#cluster.runFor(Math.min(CHECK_EVERY_MS * this.#timeScale, untilMs - this.#cluster.nowMs))
       this.#cluster.checkNow()
     }
   }
 
-  #pace(callers: number): () => number {
-    const enoughPerMs = Math.min(ENOUGH_CALLS_PER_MS, ENOUGH_CALLS / this.#plan.healedMs)
-    return () => (this.#history.acknowledged > this.#cluster.nowMs * enoughPerMs ? LEISURE * callers : HASTE)
+  #pauseFactor(callers: number): () => number {
+    const targetPerMs = Math.min(TARGET_CALLS_PER_MS, TARGET_CALLS / this.#plan.healedMs)
+    return () => (this.#history.acknowledged > this.#cluster.nowMs * targetPerMs ? SLOW_PAUSE_FACTOR * callers : FAST_PAUSE_FACTOR)
   }
 
   /** Creates one client process with this many simultaneous callers. */
-  #clients(
+  #createClients(
     firstId: number,
     callers: number,
-    { history = this.#history, pace = this.#pace(callers) } = {},
+    { history = this.#history, pauseFactor = this.#pauseFactor(callers) } = {},
   ): WorkloadClient[] {
     const { core, process } = this.#cluster.clientCore()
     return Array.from({ length: callers }, (_, at) => {
@@ -386,30 +386,30 @@ class Simulation {
         history,
         keys: this.#keys,
         thinkMsMax: this.#plan.thinkMsMax,
-        fillBytesMax: this.#plan.fillBytesMax ?? 0,
-        tally: this.#cluster.clientCounters,
+        paddingBytesMax: this.#plan.paddingBytesMax ?? 0,
+        counters: this.#cluster.clientCounters,
         writtenAt: (name, version) => this.#calls.textAt(name, version),
-        pace,
+        pauseFactor,
         report: (violation) => this.#cluster.report(violation),
       })
     })
   }
 
   /** Waits until all retention times have expired after the last write, and checks that no garbage remains. */
-  async #checkRemains(): Promise<void> {
+  async #checkGcWhenIdle(): Promise<void> {
     const cluster = this.#cluster
     const { historyRetentionMs, sessionRetentionMs, readPinMs, tickMs } = cluster.limits
-    const restMs = 1.2 * Math.max(historyRetentionMs, sessionRetentionMs) + 2 * readPinMs + REST_TICKS * tickMs
-    if (restMs > Math.max(REST_MS_MAX, this.#plan.healedMs)) return
-    let untilMs = cluster.nowMs + restMs
+    const waitMs = 1.2 * Math.max(historyRetentionMs, sessionRetentionMs) + 2 * readPinMs + GC_TICKS * tickMs
+    if (waitMs > Math.max(GC_WAIT_MS_MAX, this.#plan.healedMs)) return
+    let untilMs = cluster.nowMs + waitMs
     while (cluster.nowMs < untilMs && cluster.violations.length === 0) {
       const ranges = descriptorsOf(cluster.nodes).size
-      await cluster.runFor(restMs / 20)
+      await cluster.runFor(waitMs / 20)
       // A range created by a size-based split counts retention from its creation, so the wait starts over.
-      if (descriptorsOf(cluster.nodes).size !== ranges) untilMs = cluster.nowMs + restMs
+      if (descriptorsOf(cluster.nodes).size !== ranges) untilMs = cluster.nowMs + waitMs
       if (cluster.uncollectedGarbage === null) return
     }
-    cluster.report(`${restMs} ms after the last call ${cluster.uncollectedGarbage}`)
+    cluster.report(`${waitMs} ms after the last call, ${cluster.uncollectedGarbage}`)
   }
 
   #checkHistory(): void {
@@ -436,8 +436,8 @@ class Simulation {
       coverage: this.#injector.coverage,
       rarePaths: this.#cluster.rarePaths,
       limitsHit: this.#cluster.limitsHit,
-      happened: this.#logTally.counts,
-      met: this.#cluster.clientCounters.counts,
+      logCounts: this.#logCounters.counts,
+      clientCounts: this.#cluster.clientCounters.counts,
       restarts: this.#injector.restarts,
       leaderChanges,
       ranges: descriptorsOf(this.#cluster.nodes).size - 1,
@@ -460,8 +460,8 @@ export function describeFailure(result: SimulationResult, replay?: string): stri
 }
 
 /** Generates the plan for a seed. */
-export function planOf({ seed, faultDurationMs, thinkMsMax }: SimulationOptions): FaultPlan {
+export function planForSeed({ seed, faultDurationMs, thinkMsMax }: SimulationOptions): FaultPlan {
   const bounds = thinkMsMax === undefined ? {} : { thinkMsMax }
-  if (faultDurationMs === undefined) return drawPlanOf(kindOf(seed), seed, bounds)
-  return drawPlanOf('minute', seed, { ...bounds, untilMs: faultDurationMs })
+  if (faultDurationMs === undefined) return randomPlanOfKind(runKindOf(seed), seed, bounds)
+  return randomPlanOfKind('minute', seed, { ...bounds, untilMs: faultDurationMs })
 }

@@ -9,7 +9,7 @@ export class Trace {
   #high = 0x9747b28c
   #events = 0
   readonly #keep: number
-  readonly #kept: string[] = []
+  readonly #recent: string[] = []
   /** Caches the hashes of endpoint names and event kinds, which are few and repeat often. */
   readonly #texts = new Map<string, number>()
 
@@ -28,34 +28,34 @@ export class Trace {
   }
 
   get last(): readonly string[] {
-    return this.#kept
+    return this.#recent
   }
 
   /** Adds an event. `endpoint` names where it happened, such as 'node 1' or 'client 2'. */
-  event(atMs: number, place: string, kind: string, ...fields: readonly (number | string | boolean | null)[]): void {
+  event(atMs: number, endpoint: string, kind: string, ...fields: readonly (number | string | boolean | null)[]): void {
     this.#events++
     // Times are hashed as whole microseconds, which is precise enough and the same on every platform.
-    this.#number(Math.round(atMs * 1000))
-    this.#text(place)
-    this.#text(kind)
+    this.#mixNumber(Math.round(atMs * 1000))
+    this.#mixText(endpoint)
+    this.#mixText(kind)
     for (const field of fields) {
-      if (typeof field === 'number') this.#number(field)
-      else this.#text(String(field))
+      if (typeof field === 'number') this.#mixNumber(field)
+      else this.#mixText(String(field))
     }
-    if (this.#keep > 0) this.#remember(`${atMs.toFixed(3).padStart(11)} ${place.padEnd(9)} ${kind} ${fields.join(' ')}`)
+    if (this.#keep > 0) this.#remember(`${atMs.toFixed(3).padStart(11)} ${endpoint.padEnd(9)} ${kind} ${fields.join(' ')}`)
   }
 
   #remember(line: string): void {
-    this.#kept.push(line)
-    if (this.#kept.length > 2 * this.#keep) this.#kept.splice(0, this.#kept.length - this.#keep)
+    this.#recent.push(line)
+    if (this.#recent.length > 2 * this.#keep) this.#recent.splice(0, this.#recent.length - this.#keep)
   }
 
-  #number(value: number): void {
+  #mixNumber(value: number): void {
     this.#mix((value % 0x1_0000_0000) | 0)
     this.#mix(Math.floor(value / 0x1_0000_0000) | 0)
   }
 
-  #text(text: string): void {
+  #mixText(text: string): void {
     let hash = this.#texts.get(text)
     if (hash === undefined) {
       hash = hashOf(text)

@@ -2,11 +2,8 @@ import { isDeepStrictEqual } from 'node:util'
 import { HoldfastError } from '../../../src/common/base/errors.js'
 import { type Outcome, RejectedError, rejectionOutcome } from '../../../src/app/entity/outcome.js'
 import type { EntityAddress } from '../../../src/app/host/messages.js'
-import {
-  checkLinearizability,
-  describeOperations,
-  type Operation,
-} from '../../../src/testing/simulator/histories/linearizability.js'
+import { checkLinearizability, describeOperations } from '../../../src/testing/simulator/histories/linearizability.js'
+import type { Operation } from '../../../src/testing/simulator/histories/operation.js'
 import type { SimHost } from '../../../src/testing/simulator/hosts/host.js'
 import type { SimProcess } from '../../../src/testing/simulator/world/process.js'
 import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'

@@ -2,7 +2,7 @@ import type { Holdfast } from '../../../src/client/types.js'
 import { type AppLimitName, type AppLimits, appLimits } from '../../../src/app/entity/limits.js'
 import { FaultInjector } from '../../../src/testing/simulator/faults/fault-injector.js'
 import type { SimHost } from '../../../src/testing/simulator/hosts/host.js'
-import { afflict } from '../../../src/testing/simulator/hosts/host-faults.js'
+import { scheduleHostFaults } from '../../../src/testing/simulator/hosts/host-faults.js'
 import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import { APP } from './model.js'
 import type { World } from './world.js'
@@ -86,9 +86,9 @@ export class Fleet {
     const world = this.#world
     await Promise.all(world.hosts.all.map((host) => host.close()))
     await world.hosts.check(db)
-    for (const { place, logs } of world.hosts.all) {
+    for (const { endpoint, logs } of world.hosts.all) {
       const unexpected = logs.filter((line) => ![...USUAL_LINES, ...expected].some((pattern) => pattern.test(line)))
-      world.report(unexpected.map((line) => `${place} logged ${line}`))
+      world.report(unexpected.map((line) => `${endpoint} logged ${line}`))
     }
   }
 
@@ -170,11 +170,11 @@ export class Fleet {
 
   #injectFaults(host: SimHost): void {
     const { hosts, plan } = this.#world
-    const mayStrike = (kind: string) => {
+    const mayInject = (kind: string) => {
       this.#world.count(`fault: ${kind}`)
       return true
     }
-    afflict(hosts, host, { untilMs: this.#untilMs, kinds: plan.hostFaults, gapMs: plan.faultGapMs, mayStrike })
+    scheduleHostFaults(hosts, host, { untilMs: this.#untilMs, kinds: plan.hostFaults, gapMs: plan.faultGapMs, mayInject })
   }
 
   #definitions(version: 1 | 2): readonly object[] {

@@ -38,7 +38,7 @@ export class Ledger {
 
   constructor(cluster: SimCluster) {
     this.#cluster = cluster
-    for (const key of cluster.records.keysWith(storedKey(KEYSPACES.tuple, ''))) this.#addRow(key)
+    for (const key of cluster.records.keysWithPrefix(storedKey(KEYSPACES.tuple, ''))) this.#addRow(key)
     for (const { commits } of this.logs.values()) commits.sort((a, b) => a.revision - b.revision)
   }
 

@@ -1,8 +1,8 @@
 import type { AppLimitName } from '../../../src/app/entity/limits.js'
 import { HOST_FAULTS, type HostFault } from '../../../src/testing/simulator/hosts/host-faults.js'
-import { randomFaultPlan } from '../../../src/testing/simulator/plans/draw-plan.js'
+import { randomFaultPlan } from '../../../src/testing/simulator/plans/random-plan.js'
 import type { FaultPlan } from '../../../src/testing/simulator/plans/fault-plan.js'
-import { withMoves } from '../../../src/testing/simulator/plans/moving.js'
+import { withPlacementFaults } from '../../../src/testing/simulator/plans/random-placement.js'
 import { healthyLink } from '../../../src/testing/simulator/world/network.js'
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 
@@ -98,9 +98,9 @@ export function randomEntityPlan(seed: number): EntityPlan {
 
 function randomStorePlan(random: SeededRandom, untilMs: number): FaultPlan {
   const nodes = random.chance(0.2) ? 3 : 1
-  const planned = randomFaultPlan(random, { nodes, ranges: 1, fromMs: 0, untilMs, tempo: 0.7 })
+  const planned = randomFaultPlan(random, { nodes, ranges: 1, fromMs: 0, untilMs, timeScale: 0.7 })
   const moves = random.fork('moves')
-  const plan = moves.chance(MEMBERSHIP_CHANGE_RATIO) ? withMoves(planned, moves) : planned
+  const plan = moves.chance(MEMBERSHIP_CHANGE_RATIO) ? withPlacementFaults(planned, moves) : planned
   // A single node gets no clock faults, because its clock is the cluster time and timers would have to follow it.
   const faults = plan.faults.filter(({ kind }) => kind !== 'split' && (nodes > 1 || kind !== 'clock'))
   const quality = random.chance(0.3) ? plan.quality : { ...healthyLink, jitterMs: random.pick([0.2, 5, 15]) }

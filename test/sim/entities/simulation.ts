@@ -145,9 +145,9 @@ class Run {
     world.count('checks for leaks')
     world.report(new Ledger(world.cluster).inTimerIndex.map((name) => `the idle entity ${name} still has a timer index entry`))
     const { hosts } = await readAppRegistry(this.#db, APP)
-    for (const { place, host } of world.hosts.all.filter(({ state, host }) => state === 'up' && host !== null)) {
+    for (const { endpoint, host } of world.hosts.all.filter(({ state, host }) => state === 'up' && host !== null)) {
       const activations = hosts.get(host!)?.activations
-      if (activations !== 0) world.cluster.report(`while idle, ${place} keeps ${activations} entities in memory`)
+      if (activations !== 0) world.cluster.report(`while idle, ${endpoint} keeps ${activations} entities in memory`)
     }
     this.#fleet.peaks.clear()
     for (const handle of ACCOUNTS.flatMap((type) => ['0', '1', '2'].map((id) => app.entity(type, id)))) {

@@ -5,9 +5,9 @@ import type { Logger } from '../../../src/common/base/ports.js'
 import { contains } from '../../../src/common/base/span.js'
 import { encodeKey } from '../../../src/client/data/keys.js'
 import type { Holdfast } from '../../../src/client/index.js'
-import { partitionFault } from '../../../src/testing/simulator/checkers/spans.js'
+import { findGapOrOverlap } from '../../../src/testing/simulator/checkers/spans.js'
 import { SimCluster } from '../../../src/testing/simulator/cluster.js'
-import { descriptorsOf } from '../../../src/testing/simulator/wholeness.js'
+import { descriptorsOf } from '../../../src/testing/simulator/health.js'
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 
 /** Log messages of a node in the middle of a step. */
@@ -108,10 +108,10 @@ export class Disaster {
     const [cluster, random] = [this.#cluster, this.#random]
     const replicas = () => cluster.nodes.flatMap(({ store }) => [...(store?.replicas ?? [])])
     await cluster.runFor(random.below(1_500))
-    const { id, place } = random.pick(cluster.nodes)
+    const { id, endpoint } = random.pick(cluster.nodes)
     const trouble = random.pick(['down', 'cut off', 'wiped', 'catching up', 'splitting', 'decommissioning'])
     if (trouble === 'wiped') cluster.wipe(id)
-    else if (trouble === 'cut off') for (const other of cluster.nodes) cluster.network.block(place, other.place)
+    else if (trouble === 'cut off') for (const other of cluster.nodes) cluster.network.block(endpoint, other.endpoint)
     else if (trouble === 'decommissioning')
       await cluster.run(() =>
         cluster
@@ -205,7 +205,7 @@ export class Disaster {
       )
       assert(isNamed, `${key} is missing, and a survivor has no record of that`)
     }
-    assert.equal(partitionFault([...descriptorsOf(cluster.nodes).values()]), null)
+    assert.equal(findGapOrOverlap([...descriptorsOf(cluster.nodes).values()]), null)
     return values
   }
 
@@ -216,7 +216,7 @@ export class Disaster {
     for (const id of lost) cluster.restart(id)
     assert(await cluster.runWhile(() => refused.size < lost.length, 5_000), 'a lost node was let in')
     for (const id of lost) await cluster.run(() => cluster.rejoin(id))
-    const isBack = (id: number) => cluster.node(id).isLetInByAll && cluster.node(id).recoveries.length > 0
+    const isBack = (id: number) => cluster.node(id).isAcceptedByAllPeers && cluster.node(id).recoveries.length > 0
     assert(
       await cluster.runWhile(() => !lost.every(isBack), 10_000),
       'a node that has rejoined is kept out, or has no record',

@@ -1,6 +1,6 @@
 import type { Coverage } from '../../../src/testing/simulator/coverage.js'
-import type { Cell } from '../../../src/testing/simulator/plans/directed.js'
-import { kindOf } from '../../../src/testing/simulator/plans/kinds.js'
+import type { CoverageCell } from '../../../src/testing/simulator/plans/directed.js'
+import { runKindOf } from '../../../src/testing/simulator/plans/run-kinds.js'
 import { cellsToMeet } from '../coverage-exceptions.js'
 import { limitExceptions } from '../limit-exceptions.js'
 import { COUNTED, fixed, twice } from '../seeds.js'
@@ -57,8 +57,8 @@ export async function runCi({ processes, shrinkTo }: CiOptions): Promise<number>
   })
   const met = await runScenarios(run, added)
   const inScenarios = coverageOf(met)
-  const hits = (cell: Cell): number => countOf(coverage, cell) + countOf(inScenarios, cell)
-  const minutes = outcomes.filter(({ seed }) => kindOf(seed) === 'minute')
+  const hits = (cell: CoverageCell): number => countOf(coverage, cell) + countOf(inScenarios, cell)
+  const minutes = outcomes.filter(({ seed }) => runKindOf(seed) === 'minute')
   const uncounted = minutes.flatMap(countLack)
   for (const lack of uncounted) console.log(lack)
   const counted = minutes.length - uncounted.length
@@ -104,11 +104,11 @@ async function runScenarios(run: (jobs: readonly Job[]) => ReturnType<typeof run
   return outcomes
 }
 
-function countOf(coverage: Coverage, { name, phase }: Cell): number {
+function countOf(coverage: Coverage, { name, phase }: CoverageCell): number {
   return coverage.count(name, phase)
 }
 
-function describeCell({ name, phase }: Cell): string {
+function describeCell({ name, phase }: CoverageCell): string {
   return `${name} took effect during ${phase}`
 }
 

@@ -1,13 +1,13 @@
 import type { LimitName } from '../../../src/common/base/limits.js'
 import type { CoverageTable } from '../../../src/testing/simulator/coverage.js'
-import type { Cell } from '../../../src/testing/simulator/plans/directed.js'
+import type { CoverageCell } from '../../../src/testing/simulator/plans/directed.js'
 import type { FaultPlan } from '../../../src/testing/simulator/plans/fault-plan.js'
 
 /** A seed to be run. Plain data, as it is sent to a worker process. */
 export interface Job {
   readonly seed: number
   /** Runs a directed scenario instead: this fault must take effect in this phase, with this seed or one of the next. */
-  readonly cell?: Cell
+  readonly cell?: CoverageCell
   /** Used instead of a plan generated from the seed. */
   readonly plan?: FaultPlan
   /** Length of the faulty part, in milliseconds. Default: depends on the seed. */

@@ -3,9 +3,9 @@ import { formatArgument } from '../../../src/common/base/arguments.js'
 import { checkLimits, LIMIT_NAMES, limits } from '../../../src/common/base/limits.js'
 import { RARE_PATHS } from '../../../src/common/base/ports.js'
 import { PHASES } from '../../../src/testing/simulator/faults/phases.js'
-import { simulatedLimits } from '../../../src/testing/simulator/plans/draw-limits.js'
+import { simulatedLimits } from '../../../src/testing/simulator/plans/random-limits.js'
 import { type Fault, type FaultAction, type FaultPlan, PARTITION_SHAPES, type FaultTarget } from '../../../src/testing/simulator/plans/fault-plan.js'
-import { PLACEMENT_ACTS } from '../../../src/testing/simulator/plans/placement-acts.js'
+import { PLACEMENT_ACTIONS } from '../../../src/testing/simulator/plans/placement-actions.js'
 
 const FORMAT = 2
 
@@ -26,7 +26,7 @@ const node = count
 const target = z.union([node, z.literal('leader')], { error: "expected a node's number or 'leader'" })
 const targets = z.array(target).min(1)
 
-const way = z.enum(['in', 'out'])
+const direction = z.enum(['in', 'out'])
 const quality = z.strictObject({
   delayMs: ms,
   jitterMs: ms,
@@ -85,8 +85,8 @@ const kinds = {
   'logs swapped': z.strictObject({ kind: z.literal('logs swapped'), ...when, target }),
   slow: z.strictObject({ kind: z.literal('slow'), ...when, target, factor: z.number().min(1) }),
   drift: z.strictObject({ kind: z.literal('drift'), ...when, target, rate: z.number().gt(-1) }),
-  link: z.strictObject({ kind: z.literal('link'), ...when, target, way, quality }),
-  clog: z.strictObject({ kind: z.literal('clog'), ...when, target, way }),
+  link: z.strictObject({ kind: z.literal('link'), ...when, target, direction, quality }),
+  clog: z.strictObject({ kind: z.literal('clog'), ...when, target, direction }),
   connections: z.strictObject({ kind: z.literal('connections'), ...when, target, how: z.enum(['reset', 'half open']) }),
   'slow reader': z.strictObject({
     kind: z.literal('slow reader'),
@@ -96,7 +96,7 @@ const kinds = {
   }),
   transfer: z.strictObject({ kind: z.literal('transfer'), ...when, target }),
   drain: z.strictObject({ kind: z.literal('drain'), ...when, target }),
-  placement: z.strictObject({ kind: z.literal('placement'), ...when, target, act: z.enum(PLACEMENT_ACTS) }),
+  placement: z.strictObject({ kind: z.literal('placement'), ...when, target, action: z.enum(PLACEMENT_ACTIONS) }),
   clock: z.strictObject({ kind: z.literal('clock'), ...when, target, byMs: z.number() }),
   links: z.strictObject({ kind: z.literal('links'), ...when, quality }),
   split: z.strictObject({ kind: z.literal('split'), ...when, key: z.string().min(1) }),
@@ -120,7 +120,7 @@ const planSchema: z.ZodType<FaultPlan> = z
     backups: z.boolean().exactOptional(),
     thinkMsMax: ms,
     registers: count.exactOptional(),
-    fillBytesMax: whole.exactOptional(),
+    paddingBytesMax: whole.exactOptional(),
     faults: z.array(fault),
     healedMs: ms,
     clockOffsetsMs: z.array(z.number()),
@@ -169,7 +169,7 @@ export function parsePlanFile(text: string): PlanFile {
     const { format: _, ...file } = parsed.data
     return file
   }
-  throw new Error(`this is no plan file:\n  ${describeIssues(parsed.error, json).join('\n  ')}`)
+  throw new Error(`invalid plan file:\n  ${describeIssues(parsed.error, json).join('\n  ')}`)
 }
 
 function describeIssues({ issues }: z.ZodError, value: unknown): string[] {
@@ -180,7 +180,7 @@ function parseJson(text: string): unknown {
   try {
     return JSON.parse(text)
   } catch (error) {
-    throw new Error(`this is no plan file: ${(error as Error).message}`)
+    throw new Error(`invalid plan file: ${(error as Error).message}`)
   }
 }
 

@@ -2,7 +2,7 @@ import { LIMIT_NAMES, type LimitName } from '../../../src/common/base/limits.js'
 import { Coverage } from '../../../src/testing/simulator/coverage.js'
 import { PHASES } from '../../../src/testing/simulator/faults/phases.js'
 import { FAULT_NAMES } from '../../../src/testing/simulator/plans/fault-groups.js'
-import { kindOf } from '../../../src/testing/simulator/plans/kinds.js'
+import { runKindOf } from '../../../src/testing/simulator/plans/run-kinds.js'
 import { limitExceptions } from '../limit-exceptions.js'
 import type { Outcome } from './jobs.js'
 
@@ -39,7 +39,7 @@ export function summaryOf(outcomes: readonly Outcome[], wallMs: number): string 
   const failed = outcomes.filter(({ violation }) => violation !== null).length
   const lowest = measures.map((measure) => `${Math.min(...outcomes.map((each) => each[measure]))} ${nameOf(measure)}`)
   const virtualMs = outcomes.reduce((sum, each) => sum + each.virtualMs, 0)
-  const kinds = totals(outcomes.map(({ seed }) => ({ [kindOf(seed)]: 1 })))
+  const kinds = totals(outcomes.map(({ seed }) => ({ [runKindOf(seed)]: 1 })))
   const workMs = outcomes.reduce((sum, each) => sum + each.tookMs, 0)
   const speed = `${(virtualMs / wallMs).toFixed(0)} times real time, ${(virtualMs / workMs).toFixed(0)} per process`
   return [

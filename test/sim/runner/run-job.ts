@@ -1,6 +1,6 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { type Cell, scenarioOf } from '../../../src/testing/simulator/plans/directed.js'
+import { type CoverageCell, scenarioPlan } from '../../../src/testing/simulator/plans/directed.js'
 import { describePlan } from '../../../src/testing/simulator/plans/fault-plan.js'
 import { formatPlanFile } from './plan-file.js'
 import { kindOfViolation, shrinkPlan } from '../../../src/testing/simulator/plans/shrink.js'
@@ -24,10 +24,10 @@ export async function runJob(job: Job): Promise<Outcome> {
 }
 
 /** Tries several seeds, as a shift of a few milliseconds can make a fault miss its phase. */
-async function runScenario(job: Job, cell: Cell): Promise<Outcome> {
+async function runScenario(job: Job, cell: CoverageCell): Promise<Outcome> {
   for (let seed = job.seed; ; seed++) {
     const { cell: _, ...rest } = job
-    const outcome = await runSeed({ ...rest, seed, plan: scenarioOf(cell, seed) })
+    const outcome = await runSeed({ ...rest, seed, plan: scenarioPlan(cell, seed) })
     const met = (outcome.coverage[cell.name]?.[cell.phase] ?? 0) > 0
     if (met || outcome.violation !== null) return outcome
     if (seed + 1 < job.seed + SCENARIO_SEEDS) continue
@@ -43,7 +43,7 @@ async function runSeed(job: Job): Promise<Outcome> {
   const tookMs = performance.now() - began
   const { seed, hash, acknowledged, unknown, faults, restarts, leaderChanges, ranges, entries } = result
   const counts = { acknowledged, unknown, faults, restarts, leaderChanges, ranges, entries }
-  const { virtualMs, faultsByKind, coverage, limitsHit, happened, met } = result
+  const { virtualMs, faultsByKind, coverage, limitsHit, logCounts, clientCounts } = result
   const report = violation === null ? '' : await reportOf(job, result)
   return {
     seed,
@@ -57,8 +57,8 @@ async function runSeed(job: Job): Promise<Outcome> {
     faultsByKind,
     coverage,
     limitsHit,
-    happened,
-    met,
+    happened: logCounts,
+    met: clientCounts,
   }
 }
 
@@ -88,7 +88,7 @@ async function shrink(job: Job, failed: SimulationResult, folder: string): Promi
   const { plan, tries } = await shrinkPlan({
     plan: failed.plan,
     failedAtMs: failed.virtualMs,
-    isOver: () => performance.now() - began > SHRINK_MS_MAX,
+    isOutOfTime: () => performance.now() - began > SHRINK_MS_MAX,
     fails: async (smaller) => {
       // Refused if the remaining limits contradict each other.
       const result = await simulateSeed({ ...optionsOf(job), plan: smaller }).catch(() => null)

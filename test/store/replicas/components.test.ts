@@ -20,7 +20,7 @@ function process() {
   const fail = (what: unknown) => {
     throw what
   }
-  return { scheduler, process: new SimProcess({ scheduler, settles: false, onFatal: fail, onBug: fail }) }
+  return { scheduler, process: new SimProcess({ scheduler, flushMicrotasks: false, onFatal: fail, onBug: fail }) }
 }
 
 describe('ticks', () => {

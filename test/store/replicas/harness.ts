@@ -10,7 +10,7 @@ import type { Request } from '../../../src/common/protocol/requests.js'
 import type { PeerMessage } from '../../../src/store/replicas/ports.js'
 import type { Replica } from '../../../src/store/replicas/replica.js'
 import { Store } from '../../../src/store/replicas/store.js'
-import { ObservedLog } from '../../../src/testing/simulator/observed-log.js'
+import { ObservedWal } from '../../../src/testing/simulator/observed-wal.js'
 import { MemoryFiles } from '../../../src/testing/simulator/world/files.js'
 import { SimProcess } from '../../../src/testing/simulator/world/process.js'
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
@@ -151,7 +151,7 @@ export class StoreHarness {
   #newProcess(): SimProcess {
     const process = new SimProcess({
       scheduler: this.scheduler,
-      settles: false,
+      flushMicrotasks: false,
       onFatal: (reason) => this.failures.push(reason),
       onBug: (error) => this.failures.push(String((error as Error).stack)),
     })
@@ -184,7 +184,7 @@ export class StoreHarness {
       fatal,
       logger: silentLogger,
     })
-    const wal = new ObservedLog(opened, (items) => {
+    const wal = new ObservedWal(opened, (items) => {
       const batch = { iteration: this.#iteration, items, durable: false }
       this.batches.push(batch)
       return () => {

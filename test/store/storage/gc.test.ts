@@ -252,7 +252,7 @@ describe('MVCC garbage collection', () => {
       const fixture = new Fixture()
       fixture.put('k', 1, 'x')
       fixture.steps.runAll()
-      fixture.db.rot(new SeededRandom(seed), storage)
+      fixture.db.corrupt(new SeededRandom(seed), storage)
       fixture.collect(9)
       outcomes.add(`${fixture.latest('k', 9)}, ${fixture.failures.length} reported`)
     }
@@ -307,7 +307,7 @@ describe('MVCC garbage collection', () => {
     const fixture = new Fixture()
     fixture.put('a', 1, 'x')
     fixture.put('a', 2, 'y')
-    fixture.db.isMadeBusy = true
+    fixture.db.forceBusy = true
     fixture.store.gc({ storage, span: ALL, gcThreshold: v(9), checkpointVersion: v(9) }, () => {})
     for (let i = 0; i < 30; i++) fixture.steps.step()
     let found: readonly StateRecord[] | null = []
@@ -317,7 +317,7 @@ describe('MVCC garbage collection', () => {
     })
     for (let i = 0; i < 9; i++) fixture.steps.step()
     expect(found).toHaveLength(2)
-    fixture.db.isMadeBusy = false
+    fixture.db.forceBusy = false
     fixture.steps.runAll()
     expect(fixture.records()).toEqual(['a2'])
   })
@@ -330,7 +330,7 @@ describe('MVCC garbage collection', () => {
       fixture.put('a', 2, 'y', into)
     }
     fixture.steps.runAll()
-    fixture.db.isMadeBusy = true
+    fixture.db.forceBusy = true
     let left = storages.length
     for (const storage of storages) {
       fixture.store.gc({ storage, span: ALL, gcThreshold: v(9), checkpointVersion: v(9) }, () => left--)
@@ -346,7 +346,7 @@ describe('MVCC garbage collection', () => {
     fixture.put('a', 1, 'x')
     fixture.put('a', 2, 'y')
     fixture.steps.runAll()
-    fixture.db.isMadeBusy = true
+    fixture.db.forceBusy = true
     fixture.store.gc({ storage, span: ALL, gcThreshold: v(9), checkpointVersion: v(9) }, () => {})
     for (let i = 0; i < 9; i++) fixture.steps.step()
     fixture.put('b', 3, 'z')
@@ -369,9 +369,9 @@ describe('MVCC garbage collection', () => {
     let batches = 0
     db.onBatch = () => {
       const batch = ++batches
-      db.isMadeBusy = true
+      db.forceBusy = true
       steps.schedule(500, () => {
-        if (batches === batch) db.isMadeBusy = false
+        if (batches === batch) db.forceBusy = false
       })
     }
     for (let version = 1; version <= 100; version++) {

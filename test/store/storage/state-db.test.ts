@@ -286,7 +286,7 @@ describe('power loss in the simulated database', () => {
   })
 
   test('a missing record is reported on open, while a corrupt one may be left for the scrub', () => {
-    for (const corrupt of ['hide', 'rot'] as const) {
+    for (const corrupt of ['hide', 'corrupt'] as const) {
       const steps = new StepScheduler()
       const db = new MemoryStateDb({ schedule: steps.schedule, random: { next: () => 0.9 } })
       db.open({ disk: 'd', marker: 0, written: EXTENT })
@@ -299,7 +299,7 @@ describe('power loss in the simulated database', () => {
       const health = db.open({ disk: 'd', marker: 1, written: EXTENT })
       if (corrupt === 'hide') expect(health).toMatchObject({ kind: 'corrupt', corruption: { storages: [7], changeLogs: [] } })
       else expect(health).toEqual({ kind: 'intact' })
-      expect(db.isRotten).toBe(corrupt === 'rot')
+      expect(db.hasCorruption).toBe(corrupt === 'corrupt')
     }
   })
 
@@ -310,13 +310,13 @@ describe('power loss in the simulated database', () => {
     steps.runAll()
     db.sync(() => {})
     steps.runAll()
-    expect(db.rot(new SeededRandom(1))).toBe(true)
+    expect(db.corrupt(new SeededRandom(1))).toBe(true)
     for (const isLost of [true, false]) {
       db.batch([put('a', 'x')], () => {})
       steps.runAll()
-      expect(db.isRotten).toBe(false)
+      expect(db.hasCorruption).toBe(false)
       if (isLost) db.crash()
-      expect(db.isRotten).toBe(isLost)
+      expect(db.hasCorruption).toBe(isLost)
     }
   })
 
@@ -329,10 +329,10 @@ describe('power loss in the simulated database', () => {
     steps.runAll()
     db.sync(() => {})
     steps.runAll()
-    expect(db.rot(new SeededRandom(1))).toBe(true)
+    expect(db.corrupt(new SeededRandom(1))).toBe(true)
     // A snapshot has replaced the change log above the range's session expiry threshold, and this record is below it.
     db.markRepaired({ changeLog: range })
-    expect(db.isRotten).toBe(false)
+    expect(db.hasCorruption).toBe(false)
     // A snapshot of a range split from it, which has a lower threshold, writes the record again.
     db.batch([record], () => {})
     steps.runAll()

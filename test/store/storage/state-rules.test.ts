@@ -541,7 +541,7 @@ describe('the state store', () => {
       for (const [at, key] of ['a', 'b'].entries()) store.write(batchOf(key, at + 1, key), 0)
       steps.runAll()
       const random = new SeededRandom(seed)
-      for (const key of ['a', 'b']) inner.rot(only(key, random), storage)
+      for (const key of ['a', 'b']) inner.corrupt(only(key, random), storage)
       const lookups = ['a', 'b'].map((key) => ({ storage, key, upTo: 9 as Version }))
       store.fetch(lookups, (found) => answers.add(found === null ? 'corrupt' : found.map(text).join()))
       steps.runAll()
@@ -557,7 +557,7 @@ describe('the state store', () => {
       store.write(batchOf('a', 1, 'old'), 0)
       store.write(batchOf('a', 2, null), 0)
       steps.runAll()
-      expect(inner.rot(new SeededRandom(seed), storage)).toBe(true)
+      expect(inner.corrupt(new SeededRandom(seed), storage)).toBe(true)
       store.scan(PAGE, (rows) => shown.add(rows === null ? 'corrupt' : rows.map(text).join()))
       store.readSnapshot({ storage, span: ALL, after: null, upTo: 9 as Version, bytesMax: 999 }, (records) =>
         shown.add(records === null ? 'corrupt' : `${records.length} records`),

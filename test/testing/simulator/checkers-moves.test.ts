@@ -13,11 +13,11 @@ function setUp() {
   const violations = new Violations(() => {})
   const checker = new MoveChecker(violations)
   const apply = (descriptor: Descriptor, effects = {}) =>
-    checker.applied(descriptor, { records: [], replicas: null, split: null, ...effects } as never)
+    checker.onApplied(descriptor, { records: [], replicas: null, split: null, ...effects } as never)
   const send = (node: number, from: number) =>
-    checker.sent(node as never, [{ type: 'appendAccepted', range: 2, from, boot: 1 }] as never)
+    checker.onSent(node as never, [{ type: 'appendAccepted', range: 2, from, boot: 1 }] as never)
   apply(descriptorOf(['voter', 'voter', 'voter', 'learner']))
-  return { found: violations.found, apply, send }
+  return { found: violations.messages, apply, send }
 }
 
 it('reports a range that writes a key which it has split off', () => {
@@ -28,7 +28,7 @@ it('reports a range that writes a key which it has split off', () => {
   write(3, 2)
   expect(found).toEqual([])
   write(2, 2)
-  expect(found).toEqual(['range 2 writes "k", which has gone to range 3'])
+  expect(found).toEqual(['range 2 writes "k", which now belongs to range 3'])
 })
 
 it.each([
@@ -43,7 +43,7 @@ it.each([
 
 it.each([
   [true, []],
-  [false, ['a change leaves range 2 2 of 3 voters']],
+  [false, ['a membership change leaves range 2 with 2 of 3 voters']],
 ])('counts a new voter only if it has acknowledged entries: %s', (hasAcknowledged, violations) => {
   const { found, apply, send } = setUp()
   if (hasAcknowledged) send(4, 4)

@@ -9,12 +9,12 @@ import { DurabilityChecker } from '../../../src/testing/simulator/checkers/durab
 import { LogChecker } from '../../../src/testing/simulator/checkers/logs.js'
 import { RecordsModel } from '../../../src/testing/simulator/checkers/records.js'
 import { SessionTableChecker } from '../../../src/testing/simulator/checkers/session-tables.js'
-import { StateOrderChecker } from '../../../src/testing/simulator/checkers/state-order.js'
+import { WriteAheadChecker } from '../../../src/testing/simulator/checkers/write-ahead.js'
 import { Violations } from '../../../src/testing/simulator/checkers/violations.js'
 import { recordKey } from '../../../src/store/storage/state/keys.js'
 import type { WalItem, Wal } from '../../../src/store/storage/types.js'
 
-function violations(): Violations {
+function newViolations(): Violations {
   return new Violations(() => {})
 }
 
@@ -30,8 +30,8 @@ function record(key: string, version: number, text: string | null): StateRecord 
 
 /** A model of what ranges have written. */
 function modelOf(...written: readonly (readonly [range: number, ...records: StateRecord[]])[]): RecordsModel {
-  const model = new RecordsModel(violations())
-  for (const [range, ...records] of written) model.applied(range as never, entryOf({ records }), 0)
+  const model = new RecordsModel(newViolations())
+  for (const [range, ...records] of written) model.onApplied(range as never, entryOf({ records }), 0)
   return model
 }
 
@@ -42,16 +42,16 @@ describe('the outcomes in a session table', () => {
   })
   const requests = [request(1, 1, 10), request(3, 1, 20), request(4, 3, 30)]
 
-  function scene() {
-    const found = violations()
-    const checker = new SessionTableChecker(found)
+  function setUp() {
+    const violations = newViolations()
+    const checker = new SessionTableChecker(violations)
     requests.forEach((outcome, at) => {
       const journal = { timestamp: outcome.outcome as never, outcomes: [outcome], changes: [] }
-      checker.applied({ range: 2, index: at + 1 } as never, entryOf({ journal }))
+      checker.onApplied({ range: 2, index: at + 1 } as never, entryOf({ journal }))
     })
-    const look = (sessions: SessionTable, { range = 2, applied = 3 } = {}) =>
-      checker.look(NODE, { range, applied, incarnation: 0, machine: { sessions } } as never)
-    return { found, checker, look }
+    const check = (sessions: SessionTable, { range = 2, applied = 3 } = {}) =>
+      checker.check(NODE, { range, applied, incarnation: 0, machine: { sessions } } as never)
+    return { violations, checker, check }
   }
 
   function tableOf(...remembered: typeof requests): SessionTable {
@@ -61,47 +61,47 @@ describe('the outcomes in a session table', () => {
   }
 
   it('cover all executed requests, except those that the client has finished or that have expired', () => {
-    const { found, look } = scene()
-    look(tableOf(...requests))
-    look(tableOf(...requests.slice(0, 2)), { applied: 2 })
+    const { violations, check } = setUp()
+    check(tableOf(...requests))
+    check(tableOf(...requests.slice(0, 2)), { applied: 2 })
     const old = tableOf(...requests)
     old.raiseFloor(25 as Version)
-    look(old)
-    expect(found.found).toEqual([])
+    check(old)
+    expect(violations.messages).toEqual([])
   })
 
   it('are reported if some or all are missing', () => {
-    const { found, look } = scene()
-    look(tableOf(requests[0]!, requests[2]!))
-    look(new SessionTable())
-    expect(found.found).toEqual([
-      'node 1 at entry 3 of range 2 remembers 4 from 3 on of session s, not 3, 4 from 3 on',
-      'node 1 at entry 3 of range 2 remembers nothing of session s, not 3, 4 from 3 on',
+    const { violations, check } = setUp()
+    check(tableOf(requests[0]!, requests[2]!))
+    check(new SessionTable())
+    expect(violations.messages).toEqual([
+      'node 1 at entry 3 of range 2 has outcomes 4 (lowest 3) for session s; expected outcomes 3, 4 (lowest 3)',
+      'node 1 at entry 3 of range 2 has nothing for session s; expected outcomes 3, 4 (lowest 3)',
     ])
   })
 
   it('are inherited by the child range of a split', () => {
-    const { found, checker, look } = scene()
+    const { violations, checker, check } = setUp()
     const split = { bookkeeping: { descriptor: { range: 5 } } } as never
-    checker.applied({ range: 2, index: 4 } as never, entryOf({ split }))
-    look(tableOf(...requests), { range: 5, applied: 1 })
-    expect(found.found).toEqual([])
-    look(new SessionTable(), { range: 5, applied: 1 })
-    expect(found.found).toHaveLength(1)
+    checker.onApplied({ range: 2, index: 4 } as never, entryOf({ split }))
+    check(tableOf(...requests), { range: 5, applied: 1 })
+    expect(violations.messages).toEqual([])
+    check(new SessionTable(), { range: 5, applied: 1 })
+    expect(violations.messages).toHaveLength(1)
   })
 
   it('are checked once for each new table', () => {
-    const { found, checker } = scene()
+    const { violations, checker } = setUp()
     const replica = (incarnation: number) =>
       ({ range: 2, applied: 3, incarnation, machine: { sessions: new SessionTable() } }) as never
-    checker.maybeLook(NODE, replica(0))
-    checker.maybeLook(NODE, replica(0))
-    expect(found.found).toHaveLength(1)
-    checker.maybeLook(NODE, replica(1))
-    expect(found.found).toHaveLength(2)
-    checker.restarted(NODE)
-    checker.maybeLook(NODE, replica(0))
-    expect(found.found).toHaveLength(3)
+    checker.checkIfNew(NODE, replica(0))
+    checker.checkIfNew(NODE, replica(0))
+    expect(violations.messages).toHaveLength(1)
+    checker.checkIfNew(NODE, replica(1))
+    expect(violations.messages).toHaveLength(2)
+    checker.onRestart(NODE)
+    checker.checkIfNew(NODE, replica(0))
+    expect(violations.messages).toHaveLength(3)
   })
 })
 
@@ -115,10 +115,10 @@ describe('a page of a scan', () => {
   ]
 
   function scanned(at: number, rows: readonly StateRecord[], seen: number | null = null): readonly string[] {
-    const found = violations()
-    const checker = new CallChecker(found, modelOf([2, ...written]), (name) => name as never)
-    checker.scanned({ client: 1, span: { start: 'a', end: 'c' }, at, rows, seen } as never)
-    return found.found
+    const violations = newViolations()
+    const checker = new CallChecker(violations, modelOf([2, ...written]), (name) => name as never)
+    checker.onScanPage({ client: 1, span: { start: 'a', end: 'c' }, at, rows, seen } as never)
+    return violations.messages
   }
 
   it('shows what was written to its span up to its version', () => {
@@ -130,32 +130,32 @@ describe('a page of a scan', () => {
   it('from any replica is at least as new as what the client has seen', () => {
     expect(scanned(5, [written[2]!], 5)).toEqual([])
     expect(scanned(4, [written[2]!, written[1]!], 5)).toEqual([
-      'client 1 had seen version 5 and was shown a page at version 4',
+      'client 1 had seen version 5 and received a page at version 4',
     ])
   })
 
   it('is reported if it contains later records, or lacks some', () => {
     expect(scanned(2, [written[2]!, written[1]!])).toEqual([
-      'client 1 scanned at version 2 and was shown "a" of version 3; written up to then was version 1',
+      'client 1 scanned at version 2 and received "a" of version 3; expected version 1',
     ])
-    expect(scanned(2, [written[0]!])).toEqual(['client 1 scanned at version 2 and was not shown "b" of version 2'])
-    expect(scanned(5, [written[2]!, written[1]!])[0]).toContain('was shown "b" of version 2')
+    expect(scanned(2, [written[0]!])).toEqual(['client 1 scanned at version 2 and did not receive "b" of version 2'])
+    expect(scanned(5, [written[2]!, written[1]!])[0]).toContain('received "b" of version 2')
   })
 })
 
 describe('removed replica ids', () => {
   it('are reported if they are forgotten after a restart', () => {
-    const found = violations()
-    const checker = new LogChecker(found)
+    const violations = newViolations()
+    const checker = new LogChecker(violations)
     const reopened = (lowest: number) =>
-      checker.reopened(NODE, { recovered: new Map(), tombstones: new Map([[2, lowest]]) } as unknown as Wal)
+      checker.onWalOpened(NODE, { recovered: new Map(), tombstones: new Map([[2, lowest]]) } as unknown as Wal)
     const tombstone = (lowest: number) => [{ kind: 'tombstone', range: 2, lowest }] as unknown as WalItem[]
-    checker.wrote(NODE, tombstone(4))()
-    checker.wrote(NODE, tombstone(5))
+    checker.onWalWrite(NODE, tombstone(4))()
+    checker.onWalWrite(NODE, tombstone(5))
     reopened(4)
-    expect(found.found).toEqual([])
+    expect(violations.messages).toEqual([])
     reopened(3)
-    expect(found.found[0]).toContain('replica ids of range 2 to be out below 3; it had made 4 durable')
+    expect(violations.messages[0]).toContain('minimum replica id of 3 for range 2; it had made 4 durable')
   })
 })
 
@@ -166,43 +166,43 @@ describe('a replica whose log is deleted', () => {
     replicas: [...voters, { node: 3, replica: 4, role: 'learner' }],
   } as unknown as Descriptor
 
-  function scene() {
-    const found = violations()
-    const held = { holds: () => true, held: () => true, lowest: () => 0 as ReplicaId }
-    const checker = new DurabilityChecker(found, held)
-    checker.committed({ index: 5 as LogIndex, term: 1 as Term, descriptor })
-    return { found, checker }
+  function setUp() {
+    const violations = newViolations()
+    const logs = { isDurable: () => true, wasDurable: () => true, minReplicaId: () => 0 as ReplicaId }
+    const checker = new DurabilityChecker(violations, logs)
+    checker.onCommitted({ index: 5 as LogIndex, term: 1 as Term, descriptor })
+    return { violations, checker }
   }
 
   it('may be a voter that lost data, or a removed replica', () => {
-    const { found, checker } = scene()
-    checker.forgot(3 as NodeId)
-    checker.tombstoned(3 as NodeId, 2 as RangeId, 4 as ReplicaId)
+    const { violations, checker } = setUp()
+    checker.onDataLost(3 as NodeId)
+    checker.onTombstone(3 as NodeId, 2 as RangeId, 4 as ReplicaId)
     const without = { ...descriptor, replicas: descriptor.replicas.filter(({ replica }) => replica !== 2) }
-    checker.committed({ index: 6 as LogIndex, term: 1 as Term, descriptor: without })
-    checker.tombstoned(2 as NodeId, 2 as RangeId, 3 as ReplicaId)
-    expect(found.found).toEqual([])
+    checker.onCommitted({ index: 6 as LogIndex, term: 1 as Term, descriptor: without })
+    checker.onTombstone(2 as NodeId, 2 as RangeId, 3 as ReplicaId)
+    expect(violations.messages).toEqual([])
   })
 
   it('is reported only if it has a checkpointed state, because a child without one depends on its parent', () => {
-    const { found, checker } = scene()
-    const log = new LogChecker(found, undefined, (...tombstoned) => checker.tombstoned(...tombstoned))
-    const wrote = (item: object) => log.wrote(3 as NodeId, [{ range: 2, ...item }] as unknown as WalItem[])()
+    const { violations, checker } = setUp()
+    const log = new LogChecker(violations, undefined, (...tombstoned) => checker.onTombstone(...tombstoned))
+    const wrote = (item: object) => log.onWalWrite(3 as NodeId, [{ range: 2, ...item }] as unknown as WalItem[])()
     const checkpointOf = (storages: object[]) => ({ replica: 3, truncated: { index: 0, term: 0 }, storages })
     wrote({ kind: 'entries', entries: [{ index: 1, term: 1, kind: 'commands', payload: new Uint8Array() }] })
     wrote({ kind: 'tombstone', lowest: 4 })
     wrote({ kind: 'checkpoint', checkpoint: checkpointOf([]) })
     wrote({ kind: 'tombstone', lowest: 4 })
-    expect(found.found).toEqual([])
+    expect(violations.messages).toEqual([])
     wrote({ kind: 'checkpoint', checkpoint: checkpointOf([{ storage: 1 }]) })
     wrote({ kind: 'tombstone', lowest: 4 })
-    expect(found.found).toEqual(['node 3 gives up replica 3 of range 2, a voter that had forgotten nothing'])
+    expect(violations.messages).toEqual(['node 3 deletes replica 3 of range 2, a voter that has not lost data'])
   })
 
   it('may not be a voter that lost nothing', () => {
-    const { found, checker } = scene()
-    checker.tombstoned(3 as NodeId, 2 as RangeId, 4 as ReplicaId)
-    expect(found.found).toEqual(['node 3 gives up replica 3 of range 2, a voter that had forgotten nothing'])
+    const { violations, checker } = setUp()
+    checker.onTombstone(3 as NodeId, 2 as RangeId, 4 as ReplicaId)
+    expect(violations.messages).toEqual(['node 3 deletes replica 3 of range 2, a voter that has not lost data'])
   })
 })
 
@@ -218,34 +218,34 @@ describe('the write-ahead rule', () => {
     }) as never
 
   /** In every range, entries up to `durable` are on disk. */
-  function scene({ durable }: { durable: number }) {
-    const found = violations()
-    const checker = new StateOrderChecker(found, { holds: (_node, _range, { index }) => index <= durable })
-    checker.applied({ range: 2, index: 1, term: 1 } as never, [record('a', 1, 'x')])
-    checker.applied({ range: 2, index: 3, term: 1 } as never, [record('a', 7, 'y')])
+  function setUp({ durable }: { durable: number }) {
+    const violations = newViolations()
+    const checker = new WriteAheadChecker(violations, { isDurable: (_node, _range, { index }) => index <= durable })
+    checker.onApplied({ range: 2, index: 1, term: 1 } as never, [record('a', 1, 'x')])
+    checker.onApplied({ range: 2, index: 3, term: 1 } as never, [record('a', 7, 'y')])
     return {
-      found,
+      violations,
       stored: (...keys: Uint8Array[]) =>
-        checker.stored(NODE, [replica(2, 'a', 'k', 4), replica(5, 'k', null, 9)], keys),
+        checker.onStateWrite(NODE, [replica(2, 'a', 'k', 4), replica(5, 'k', null, 9)], keys),
     }
   }
 
   it('accepts records whose entry is durable in the WAL, and records under a storage id that no replica uses', () => {
-    const { found, stored } = scene({ durable: 3 })
+    const { violations, stored } = setUp({ durable: 3 })
     stored(keyOf('a', 1), keyOf('a', 7))
     stored(keyOf('a', 9, 8))
-    expect(found.found).toEqual([])
+    expect(violations.messages).toEqual([])
   })
 
   it('reports records whose entry is not durable, including the entry being applied', () => {
-    const { found, stored } = scene({ durable: 2 })
+    const { violations, stored } = setUp({ durable: 2 })
     stored(keyOf('a', 1), keyOf('a', 7))
     stored(keyOf('b', 8))
     stored(keyOf('k', 8))
-    expect(found.found.map((text) => text.split(' before ')[1])).toEqual([
-      'entry 3 of range 2 was durable in its log',
-      'entry 4 of range 2 was durable in its log',
-      'entry 9 of range 5 was durable in its log',
+    expect(violations.messages.map((text) => text.split(' before ')[1])).toEqual([
+      'entry 3 of range 2 was durable in its WAL',
+      'entry 4 of range 2 was durable in its WAL',
+      'entry 9 of range 5 was durable in its WAL',
     ])
   })
 })

@@ -5,11 +5,11 @@ import { AppliedChecker, type AppliedState } from '../../../src/testing/simulato
 import { ClusterCheckers } from '../../../src/testing/simulator/checkers/cluster.js'
 import { LeaderChecker } from '../../../src/testing/simulator/checkers/leaders.js'
 import { LogChecker } from '../../../src/testing/simulator/checkers/logs.js'
-import { overlapFault, partitionFault } from '../../../src/testing/simulator/checkers/spans.js'
+import { findOverlap, findGapOrOverlap } from '../../../src/testing/simulator/checkers/spans.js'
 import { Violations } from '../../../src/testing/simulator/checkers/violations.js'
 import type { WalItem, Wal } from '../../../src/store/storage/types.js'
 
-function violations() {
+function newViolations() {
   return new Violations(() => {})
 }
 
@@ -45,103 +45,103 @@ function reopenedLog(terms: readonly number[]): Wal {
 
 describe('one leader per term', () => {
   it('reports two replicas that lead in one term, on one node or two', () => {
-    const found = violations()
-    const checker = new LeaderChecker(found)
-    checker.sent(1 as never, [heartbeat(1, 5)])
-    checker.sent(2 as never, [heartbeat(2, 6), heartbeat(3, 5, 3)])
-    expect(found.found).toEqual([])
-    checker.sent(2 as never, [heartbeat(2, 5)])
-    expect(found.found).toHaveLength(1)
-    expect(found.found[0]).toContain('two leaders of range 2 in term 5')
+    const violations = newViolations()
+    const checker = new LeaderChecker(violations)
+    checker.onSent(1 as never, [heartbeat(1, 5)])
+    checker.onSent(2 as never, [heartbeat(2, 6), heartbeat(3, 5, 3)])
+    expect(violations.messages).toEqual([])
+    checker.onSent(2 as never, [heartbeat(2, 5)])
+    expect(violations.messages).toHaveLength(1)
+    expect(violations.messages[0]).toContain('two leaders of range 2 in term 5')
   })
 
   it('counts a change of leader for every later term that has one', () => {
-    const checker = new LeaderChecker(violations())
-    checker.sent(1 as never, [heartbeat(1, 5), heartbeat(1, 5), heartbeat(2, 7), heartbeat(1, 8)])
+    const checker = new LeaderChecker(newViolations())
+    checker.onSent(1 as never, [heartbeat(1, 5), heartbeat(1, 5), heartbeat(2, 7), heartbeat(1, 8)])
     expect(checker.changes).toBe(2)
   })
 })
 
 describe('log matching', () => {
   it('accepts the same entries on two nodes, and a suffix replaced in a later term', () => {
-    const found = violations()
-    const checker = new LogChecker(found)
-    checker.wrote(1 as never, entries(entry(1, 1), entry(2, 1), entry(3, 1)))
-    checker.wrote(2 as never, entries(entry(1, 1)))
-    checker.wrote(2 as never, entries(entry(2, 2), entry(3, 2)))
-    checker.wrote(1 as never, entries(entry(2, 2), entry(3, 2)))
-    expect(found.found).toEqual([])
+    const violations = newViolations()
+    const checker = new LogChecker(violations)
+    checker.onWalWrite(1 as never, entries(entry(1, 1), entry(2, 1), entry(3, 1)))
+    checker.onWalWrite(2 as never, entries(entry(1, 1)))
+    checker.onWalWrite(2 as never, entries(entry(2, 2), entry(3, 2)))
+    checker.onWalWrite(1 as never, entries(entry(2, 2), entry(3, 2)))
+    expect(violations.messages).toEqual([])
   })
 
   it('reports a different payload with the same index and term', () => {
-    const found = violations()
-    const checker = new LogChecker(found)
-    checker.wrote(1 as never, entries(entry(1, 1, 'this')))
-    checker.wrote(2 as never, entries(entry(1, 1, 'that')))
-    expect(found.found[0]).toContain('another entry 1 of term 1')
+    const violations = newViolations()
+    const checker = new LogChecker(violations)
+    checker.onWalWrite(1 as never, entries(entry(1, 1, 'this')))
+    checker.onWalWrite(2 as never, entries(entry(1, 1, 'that')))
+    expect(violations.messages[0]).toContain('a different entry 1 of term 1')
   })
 
   it('reports the same entry after a different one', () => {
-    const found = violations()
-    const checker = new LogChecker(found)
-    checker.wrote(1 as never, entries(entry(1, 1), entry(2, 3)))
-    checker.wrote(2 as never, entries(entry(1, 2), entry(2, 3)))
-    expect(found.found[0]).toContain('another entry 2 of term 3')
+    const violations = newViolations()
+    const checker = new LogChecker(violations)
+    checker.onWalWrite(1 as never, entries(entry(1, 1), entry(2, 3)))
+    checker.onWalWrite(2 as never, entries(entry(1, 2), entry(2, 3)))
+    expect(violations.messages[0]).toContain('a different entry 2 of term 3')
   })
 
   it('reports a gap', () => {
-    const found = violations()
-    new LogChecker(found).wrote(1 as never, entries(entry(5, 1)))
-    expect(found.found[0]).toContain('after a gap')
+    const violations = newViolations()
+    new LogChecker(violations).onWalWrite(1 as never, entries(entry(5, 1)))
+    expect(violations.messages[0]).toContain('after a gap')
   })
 
   it('reports a node that drops a committed entry, but not an uncommitted one', () => {
-    const found = violations()
+    const violations = newViolations()
     const committed = new Map([[2, 1]])
-    const checker = new LogChecker(found, (_range, index) => (committed.get(index) ?? null) as never)
-    checker.wrote(1 as never, entries(entry(1, 1), entry(2, 1), entry(3, 1)))
-    checker.wrote(1 as never, entries(entry(3, 2)))
-    expect(found.found).toEqual([])
-    checker.wrote(1 as never, entries(entry(1, 3)))
-    expect(found.found).toEqual(['node 1 replaced entry 2 of term 1 of range 2, which is committed'])
+    const checker = new LogChecker(violations, (_range, index) => (committed.get(index) ?? null) as never)
+    checker.onWalWrite(1 as never, entries(entry(1, 1), entry(2, 1), entry(3, 1)))
+    checker.onWalWrite(1 as never, entries(entry(3, 2)))
+    expect(violations.messages).toEqual([])
+    checker.onWalWrite(1 as never, entries(entry(1, 3)))
+    expect(violations.messages).toEqual(['node 1 replaced entry 2 of term 1 of range 2, which is committed'])
   })
 
   it('treats entries as durable if they are synced or below a durable truncation point', () => {
-    const checker = new LogChecker(violations())
-    const holds = (index: number, term: number) => checker.holds(1 as never, 2 as never, { index, term } as never)
-    const synced = checker.wrote(1 as never, entries(entry(1, 1), entry(2, 1)))
+    const checker = new LogChecker(newViolations())
+    const holds = (index: number, term: number) => checker.isDurable(1 as never, 2 as never, { index, term } as never)
+    const synced = checker.onWalWrite(1 as never, entries(entry(1, 1), entry(2, 1)))
     expect(holds(1, 1)).toBe(false)
     synced()
     expect([holds(1, 1), holds(2, 1), holds(2, 2), holds(3, 1)]).toEqual([true, true, false, false])
-    const installed = checker.wrote(1 as never, checkpoint(9, 4))
+    const installed = checker.onWalWrite(1 as never, checkpoint(9, 4))
     expect(holds(9, 4)).toBe(false)
     installed()
     expect([holds(9, 4), holds(5, 2), holds(10, 4)]).toEqual([true, true, false])
-    checker.forget(1 as never)
+    checker.onDiskWiped(1 as never)
     expect(holds(9, 4)).toBe(false)
     // The disk was replaced by an older copy for some time. Messages that were sent before may still be counted.
-    checker.reopened(1 as never, reopenedLog([1, 1]))
-    checker.forget(1 as never)
-    expect(checker.held(1 as never, 2 as never, { index: 9, term: 4 } as never)).toBe(true)
+    checker.onWalOpened(1 as never, reopenedLog([1, 1]))
+    checker.onDiskWiped(1 as never)
+    expect(checker.wasDurable(1 as never, 2 as never, { index: 9, term: 4 } as never)).toBe(true)
   })
 
   it('reports a durable checkpoint that is missing after a restart', () => {
-    const found = violations()
-    const checker = new LogChecker(found)
-    checker.wrote(1 as never, [...entries(entry(1, 1), entry(2, 1)), ...checkpoint(1, 1, 2)])()
-    checker.reopened(1 as never, reopenedLog([1, 1]))
-    expect(found.found[0]).toContain('node 1 begins range 2 at entry 0; it had made 2 durable')
+    const violations = newViolations()
+    const checker = new LogChecker(violations)
+    checker.onWalWrite(1 as never, [...entries(entry(1, 1), entry(2, 1)), ...checkpoint(1, 1, 2)])()
+    checker.onWalOpened(1 as never, reopenedLog([1, 1]))
+    expect(violations.messages[0]).toContain('node 1 restarted range 2 at entry 0; it had made 2 durable')
   })
 
   it('reports a synced entry that is missing after a restart, but not one that was never synced', () => {
-    const found = violations()
-    const checker = new LogChecker(found)
-    checker.wrote(1 as never, entries(entry(1, 1), entry(2, 1)))()
-    checker.wrote(1 as never, entries(entry(3, 1)))
-    checker.reopened(1 as never, reopenedLog([1, 1]))
-    expect(found.found).toEqual([])
-    checker.reopened(1 as never, reopenedLog([1]))
-    expect(found.found[0]).toContain('lost synced entry 2')
+    const violations = newViolations()
+    const checker = new LogChecker(violations)
+    checker.onWalWrite(1 as never, entries(entry(1, 1), entry(2, 1)))()
+    checker.onWalWrite(1 as never, entries(entry(3, 1)))
+    checker.onWalOpened(1 as never, reopenedLog([1, 1]))
+    expect(violations.messages).toEqual([])
+    checker.onWalOpened(1 as never, reopenedLog([1]))
+    expect(violations.messages[0]).toContain('lost synced entry 2')
   })
 })
 
@@ -150,49 +150,49 @@ describe('equal state at equal index', () => {
     ({ range: 2, index, term: 1, clock: index * 10, digest, generation: 1 }) as unknown as AppliedState
 
   it('accepts equal replicas, and a replay after a restart', () => {
-    const found = violations()
-    const checker = new AppliedChecker(found)
-    for (const index of [1, 2, 3]) checker.applied(1 as never, state(index, index))
-    checker.applied(2 as never, state(1, 1))
-    checker.restarted(1 as never)
-    checker.applied(1 as never, state(2, 2))
-    checker.applied(1 as never, state(3, 3))
-    expect(found.found).toEqual([])
+    const violations = newViolations()
+    const checker = new AppliedChecker(violations)
+    for (const index of [1, 2, 3]) checker.onApplied(1 as never, state(index, index))
+    checker.onApplied(2 as never, state(1, 1))
+    checker.onRestart(1 as never)
+    checker.onApplied(1 as never, state(2, 2))
+    checker.onApplied(1 as never, state(3, 3))
+    expect(violations.messages).toEqual([])
     expect(checker.count).toBe(3)
   })
 
   it('returns whether an entry was applied for the first time anywhere', () => {
-    const checker = new AppliedChecker(violations())
-    expect(checker.applied(1 as never, state(1, 1))).toBe(true)
-    expect(checker.applied(2 as never, state(1, 1))).toBe(false)
+    const checker = new AppliedChecker(newViolations())
+    expect(checker.onApplied(1 as never, state(1, 1))).toBe(true)
+    expect(checker.onApplied(2 as never, state(1, 1))).toBe(false)
     expect(checker.termAt(2 as never, 1 as never)).toBe(1)
     expect(checker.termAt(2 as never, 2 as never)).toBe(null)
   })
 
   it('reports a term or a clock that goes back along the log', () => {
     for (const back of [{ term: 0 }, { clock: 5 }]) {
-      const found = violations()
-      const checker = new AppliedChecker(found)
-      checker.applied(1 as never, state(1, 1))
-      checker.applied(1 as never, { ...state(2, 2), ...back } as never)
-      expect(found.found[0]).toContain('node 1 went back: range 2 index 2')
+      const violations = newViolations()
+      const checker = new AppliedChecker(violations)
+      checker.onApplied(1 as never, state(1, 1))
+      checker.onApplied(1 as never, { ...state(2, 2), ...back } as never)
+      expect(violations.messages[0]).toContain('node 1 went back: range 2 index 2')
     }
   })
 
   it('reports a replica whose digest differs', () => {
-    const found = violations()
-    const checker = new AppliedChecker(found)
-    checker.applied(1 as never, state(1, 1))
-    checker.applied(2 as never, state(1, 2))
-    expect(found.found[0]).toContain('node 2 differs')
+    const violations = newViolations()
+    const checker = new AppliedChecker(violations)
+    checker.onApplied(1 as never, state(1, 1))
+    checker.onApplied(2 as never, state(1, 2))
+    expect(violations.messages[0]).toContain('node 2 differs')
   })
 
   it('reports an applied index that skips or goes back', () => {
-    const found = violations()
-    const checker = new AppliedChecker(found)
-    checker.applied(1 as never, state(1, 1))
-    checker.applied(1 as never, state(3, 3))
-    expect(found.found[0]).toContain('applied entry 3 of range 2 after 1')
+    const violations = newViolations()
+    const checker = new AppliedChecker(violations)
+    checker.onApplied(1 as never, state(1, 1))
+    checker.onApplied(1 as never, state(3, 3))
+    expect(violations.messages[0]).toContain('applied entry 3 of range 2 after 1')
   })
 })
 
@@ -200,19 +200,19 @@ describe('leader completeness', () => {
   it('reports a leader without an entry that was applied in an earlier term', () => {
     const terms = new Map([[1, 1]])
     const checkers = new ClusterCheckers({
-      kept: { historyMs: 0, sessionsMs: 0 },
+      retention: { historyMs: 0, sessionsMs: 0 },
       entryBytesMax: 1,
       nowMs: () => 0,
-      onFirst: () => {},
+      onFirstViolation: () => {},
       termAt: (_node, _range, index) => (terms.get(index) ?? 0) as never,
     })
     const applied = { range: 2, index: 1, term: 1, clock: 1, digest: 0, generation: 1 } as unknown as AppliedState
-    checkers.applied.applied(1 as never, applied)
-    checkers.leaders.sent(2 as never, [heartbeat(2, 2)])
-    expect(checkers.violations.found).toEqual([])
+    checkers.applied.onApplied(1 as never, applied)
+    checkers.leaders.onSent(2 as never, [heartbeat(2, 2)])
+    expect(checkers.violations.messages).toEqual([])
     terms.set(1, 2)
-    checkers.leaders.sent(3 as never, [heartbeat(3, 3)])
-    expect(checkers.violations.found[0]).toContain('leads range 2 in term 3 without entry 1 of term 1')
+    checkers.leaders.onSent(3 as never, [heartbeat(3, 3)])
+    expect(checkers.violations.messages[0]).toContain('leads range 2 in term 3 without entry 1 of term 1')
   })
 })
 
@@ -224,15 +224,15 @@ describe('spans partition the key space', () => {
     ['whole', [descriptor(1, '', 'b'), descriptor(2, 'b', null)], null],
     ['a gap', [descriptor(1, '', 'b'), descriptor(2, 'c', null)], 'no range between ranges 1 and 2'],
     ['an overlap', [descriptor(1, '', 'c'), descriptor(2, 'b', null)], 'ranges 1 and 2 overlap'],
-    ['no beginning', [descriptor(2, 'b', null)], 'no range begins where the keys begin'],
+    ['no beginning', [descriptor(2, 'b', null)], 'no range covers the start of the key space'],
     ['no end', [descriptor(1, '', 'b')], 'no range follows range 1'],
     ['an open end too early', [descriptor(1, '', null), descriptor(2, 'b', null)], 'ranges 1 and 2 overlap'],
   ] as const)('%s', (_name, descriptors, fault) => {
-    expect(partitionFault(descriptors)).toBe(fault)
+    expect(findGapOrOverlap(descriptors)).toBe(fault)
   })
 
   it('the spans on one node may have gaps but never overlap', () => {
-    expect(overlapFault([descriptor(3, 'x', null), descriptor(1, 'a', 'c')])).toBe(null)
-    expect(overlapFault([descriptor(3, 'b', 'd'), descriptor(1, 'a', 'c')])).toBe('ranges 1 and 3 overlap')
+    expect(findOverlap([descriptor(3, 'x', null), descriptor(1, 'a', 'c')])).toBe(null)
+    expect(findOverlap([descriptor(3, 'b', 'd'), descriptor(1, 'a', 'c')])).toBe('ranges 1 and 3 overlap')
   })
 })

@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { parseHistory } from '../../../src/testing/simulator/histories/history-file.js'
-import type { Operation } from '../../../src/testing/simulator/histories/linearizability.js'
+import type { Operation } from '../../../src/testing/simulator/histories/operation.js'
 import { root } from '../../conventions/project.js'
 
 export interface Case {

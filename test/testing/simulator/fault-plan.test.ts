@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { randomFaultPlan } from '../../../src/testing/simulator/plans/draw-plan.js'
+import { randomFaultPlan } from '../../../src/testing/simulator/plans/random-plan.js'
 import { FAULT_NAMES } from '../../../src/testing/simulator/plans/fault-groups.js'
 import { describePlan, type FaultPlan, faultName } from '../../../src/testing/simulator/plans/fault-plan.js'
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'

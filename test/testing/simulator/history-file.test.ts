@@ -6,7 +6,7 @@ import {
   parseHistory,
   parseOperation,
 } from '../../../src/testing/simulator/histories/history-file.js'
-import type { Operation } from '../../../src/testing/simulator/histories/linearizability.js'
+import type { Operation } from '../../../src/testing/simulator/histories/operation.js'
 import { corpus } from './corpus.js'
 
 const line =

@@ -1,6 +1,7 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { checkLinearizability, type Operation } from '../../../src/testing/simulator/histories/linearizability.js'
+import { checkLinearizability } from '../../../src/testing/simulator/histories/linearizability.js'
+import type { Operation } from '../../../src/testing/simulator/histories/operation.js'
 import { condenseClusters } from '../../../src/testing/simulator/histories/linearizability-clusters.js'
 import { isFullVolume } from '../../support/volume.js'
 import { isExplainable } from './brute-force.js'
@@ -83,8 +84,8 @@ describe('histories generated from a sequential run', () => {
         )
         const verdict = checkLinearizability(mutated)
         expect(verdict.kind).toBe('illegal')
-        const piece = verdict.kind === 'illegal' ? verdict.counterexample : []
-        expect(piece.some((operation) => operation.op === 'get' && operation.result === 'never written')).toBe(true)
+        const counterexample = verdict.kind === 'illegal' ? verdict.counterexample : []
+        expect(counterexample.some((operation) => operation.op === 'get' && operation.result === 'never written')).toBe(true)
       }),
       { numRuns: 300, seed: 23 },
     )
@@ -243,7 +244,7 @@ function sequentialRun(maxLength: number, overlap = 40): fc.Arbitrary<Operation[
   })
   return fc.array(part, { maxLength }).map((parts) => {
     let state: string | null = null
-    return parts.map(({ kind, before, after, unknown, hit, told }, at): Operation => {
+    return parts.map(({ kind, before, after, unknown, hit, told: reportsFound }, at): Operation => {
       const moment = at * 10
       const timed = {
         client: at,
@@ -261,7 +262,7 @@ function sequentialRun(maxLength: number, overlap = 40): fc.Arbitrary<Operation[
       if (kind === 'delete') return { ...timed, op: 'delete', result: was !== null }
       const expect = hit ? was : 'other'
       if (hit) state = value
-      return { ...timed, op: 'cas', expect, value, result: hit, ...(told && !hit ? { found: was } : {}) }
+      return { ...timed, op: 'cas', expect, value, result: hit, ...(reportsFound && !hit ? { found: was } : {}) }
     })
   })
 }

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import type { ConnectionEvents } from '../../../src/common/grpc/connector-port.js'
 import type { Reply, ReplySink, Request } from '../../../src/common/protocol/requests.js'
 import { Trace } from '../../../src/testing/simulator/trace.js'
-import { ClientTally } from '../../../src/testing/simulator/workload/client-tally.js'
+import { ClientCounters } from '../../../src/testing/simulator/workload/client-counters.js'
 import { SimConnector, type SimListener } from '../../../src/testing/simulator/world/connector.js'
 import { healthyLink, type LinkQuality, SimNetwork } from '../../../src/testing/simulator/world/network.js'
 import { SimProcess } from '../../../src/testing/simulator/world/process.js'
@@ -76,9 +76,9 @@ function connected(quality: Partial<LinkQuality> = {}) {
   const { scheduler, net } = network(quality)
   const log: string[] = []
   const makeProcess = () =>
-    new SimProcess({ scheduler, settles: true, onFatal: (reason) => log.push(reason), onBug: (e) => log.push(`${e}`) })
+    new SimProcess({ scheduler, flushMicrotasks: true, onFatal: (reason) => log.push(reason), onBug: (e) => log.push(`${e}`) })
   const listener: SimListener = {
-    place: 'node 1',
+    endpoint: 'node 1',
     process: makeProcess(),
     hello: () => ({ cluster: 'c' as never, node: 1 as never, nodes: [], version: 0 as never }),
     submit(requests: readonly Request[], sink: ReplySink) {
@@ -86,24 +86,24 @@ function connected(quality: Partial<LinkQuality> = {}) {
       sink.replies(requests.map(({ id }) => ({ id, version: 0 as never, kind: 'page', rows: [], next: null })))
     },
   }
-  const place = { listener: listener as SimListener | null }
+  const server = { listener: listener as SimListener | null }
   const connector = new SimConnector({
     scheduler,
     network: net,
-    place: 'client 1',
+    endpoint: 'client 1',
     process: makeProcess(),
-    listener: () => place.listener,
+    listener: () => server.listener,
     freeze: true,
-    silenceMs: 3_000,
-    tally: new ClientTally(),
-    answered: () => {},
+    keepaliveTimeoutMs: 3_000,
+    counters: new ClientCounters(),
+    onReadReply: () => {},
   })
   const events: ConnectionEvents = {
     onOpen: (hello) => log.push(`open to ${hello.node}`),
     onReplies: (replies: readonly Reply[]) => log.push(`client got ${replies.map((reply) => reply.id).join(' ')}`),
     onClose: (error) => log.push(`close: ${error.message}`),
   }
-  return { scheduler, net, log, listener, place, connector, connection: connector.connect('node1:7400', events) }
+  return { scheduler, net, log, listener, server, connector, connection: connector.connect('node1:7400', events) }
 }
 
 const request = (id: number): Request => ({ kind: 'status', id, deadlineMs: 1_000 })
@@ -139,7 +139,7 @@ describe('client streams', () => {
     net.block('node 1', 'client 1')
     connection.send([request(1)])
     await scheduler.runUntil(5_000)
-    expect(log).toEqual(['open to 1', 'node got 1', 'close: the connection fell silent'])
+    expect(log).toEqual(['open to 1', 'node got 1', 'close: the connection timed out'])
     net.unblock('node 1', 'client 1')
     await scheduler.runUntil(9_000)
     expect(log).toHaveLength(3)
@@ -158,8 +158,8 @@ describe('client streams', () => {
   })
 
   it('are refused if no process listens', async () => {
-    const { scheduler, log, place } = connected()
-    place.listener = null
+    const { scheduler, log, server } = connected()
+    server.listener = null
     await scheduler.runUntil(100)
     expect(log).toEqual(['close: connection to node1:7400 refused'])
   })
@@ -168,7 +168,7 @@ describe('client streams', () => {
     const { scheduler, log, listener } = connected()
     listener.process.pause()
     await scheduler.runUntil(5_000)
-    expect(log).toEqual(['close: the connection fell silent'])
+    expect(log).toEqual(['close: the connection timed out'])
   })
 
   it('report nothing to a client that has closed them', async () => {

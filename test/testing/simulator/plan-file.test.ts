@@ -1,19 +1,19 @@
 import { describe, expect, it } from 'vitest'
-import { CELLS } from '../../../src/testing/simulator/plans/directed.js'
+import { COVERAGE_CELLS } from '../../../src/testing/simulator/plans/directed.js'
 import { FAULT_NAMES } from '../../../src/testing/simulator/plans/fault-groups.js'
 import { type FaultPlan, faultName } from '../../../src/testing/simulator/plans/fault-plan.js'
-import { PLACEMENT_ACTS } from '../../../src/testing/simulator/plans/placement-acts.js'
+import { PLACEMENT_ACTIONS } from '../../../src/testing/simulator/plans/placement-actions.js'
 import { formatPlanFile, parsePlanFile } from '../../sim/runner/plan-file.js'
-import { planOf } from '../../../src/testing/simulator/simulation.js'
+import { planForSeed } from '../../../src/testing/simulator/simulation.js'
 
-const some = planOf({ seed: 5 })
+const some = planForSeed({ seed: 5 })
 const parse = (plan: unknown) => () => parsePlanFile(JSON.stringify({ format: 2, seed: 5, plan }))
 
 describe('a plan file', () => {
   it('can hold any generated plan, with every kind of fault', () => {
     const seen = new Set<string>()
-    for (let seed = 1; seed <= CELLS.length; seed++) {
-      const plan = planOf({ seed })
+    for (let seed = 1; seed <= COVERAGE_CELLS.length; seed++) {
+      const plan = planForSeed({ seed })
       expect(parsePlanFile(formatPlanFile({ seed, plan, reason: 'a test' }))).toEqual({
         seed,
         plan,
@@ -21,12 +21,12 @@ describe('a plan file', () => {
       })
       for (const fault of plan.faults) seen.add(faultName(fault))
     }
-    expect([...seen].sort()).toEqual([...FAULT_NAMES, ...PLACEMENT_ACTS.map((act) => `placement ${act}`)].sort())
+    expect([...seen].sort()).toEqual([...FAULT_NAMES, ...PLACEMENT_ACTIONS.map((action) => `placement ${action}`)].sort())
   })
 
   it('is rejected with the path, the actual value and the expected one', () => {
     expect(parse({ ...some, nodes: 'three' })).toThrow(
-      /^this is no plan file:\n {2}plan\.nodes: .*expected number.*, found "three"$/,
+      /^invalid plan file:\n {2}plan\.nodes: .*expected number.*, found "three"$/,
     )
     expect(parse({ ...some, extra: 1 })).toThrow(/plan: .*extra/)
     expect(parse(withFault({ kind: 'flood' }))).toThrow(
@@ -40,7 +40,7 @@ describe('a plan file', () => {
       /faults\[0\]\.during: .*, found "lunch"/,
     )
     expect(parse(undefined)).toThrow(/plan: .*, found nothing/)
-    expect(() => parsePlanFile('{')).toThrow(/^this is no plan file: /)
+    expect(() => parsePlanFile('{')).toThrow(/^invalid plan file: /)
     expect(() => parsePlanFile('{"format":1}')).toThrow(/format: .*2.*, found 1/)
   })
 })

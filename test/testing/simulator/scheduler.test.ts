@@ -6,7 +6,7 @@ import { Scheduler } from '../../../src/testing/simulator/world/scheduler.js'
 function processOn(scheduler: Scheduler, ended: string[] = []) {
   return new SimProcess({
     scheduler,
-    settles: false,
+    flushMicrotasks: false,
     onFatal: (reason) => ended.push(`fatal: ${reason}`),
     onBug: (error) => ended.push(`bug: ${error}`),
   })
@@ -71,7 +71,7 @@ describe('the scheduler', () => {
     const scheduler = new Scheduler()
     const seen: string[] = []
     const work = async () => {
-      scheduler.settle()
+      scheduler.requestMicrotaskFlush()
       for (let i = 0; i < 20; i++) await null
       seen.push('promise')
     }

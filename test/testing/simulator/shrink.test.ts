@@ -2,15 +2,15 @@ import { describe, expect, it } from 'vitest'
 import type { SimCluster } from '../../../src/testing/simulator/cluster.js'
 import type { FaultPlan } from '../../../src/testing/simulator/plans/fault-plan.js'
 import { kindOfViolation, shrinkPlan } from '../../../src/testing/simulator/plans/shrink.js'
-import { planOf, type SimulationResult, simulateSeed } from '../../../src/testing/simulator/simulation.js'
+import { planForSeed, type SimulationResult, simulateSeed } from '../../../src/testing/simulator/simulation.js'
 
-const plan = planOf({ seed: 5 })
+const plan = planForSeed({ seed: 5 })
 const failedAtMs = plan.healedMs
 
 /** Returns the first run that triggers the planted bug. Which seed does so changes with the code. */
 async function firstFailure(): Promise<SimulationResult> {
   for (let seed = 1; seed <= 100; seed++) {
-    const quiet = { ...planOf({ seed, faultDurationMs: 4_000 }), clients: 1, thinkMsMax: 100 }
+    const quiet = { ...planForSeed({ seed, faultDurationMs: 4_000 }), clients: 1, thinkMsMax: 100 }
     const result = await simulateSeed({ seed, plan: quiet, prepare: plantBug })
     if (result.violations.length > 0) return result
   }
@@ -37,7 +37,7 @@ describe('shrinking a plan', () => {
     const fails = async () => true
     expect((await shrinkPlan({ plan, failedAtMs, fails, triesMax: 3 })).tries).toBe(3)
     let left = 5
-    expect((await shrinkPlan({ plan, failedAtMs, fails, isOver: () => left-- <= 0 })).tries).toBe(5)
+    expect((await shrinkPlan({ plan, failedAtMs, fails, isOutOfTime: () => left-- <= 0 })).tries).toBe(5)
   })
 
   it(
@@ -65,12 +65,12 @@ describe('shrinking a plan', () => {
 
 /** An artificial bug: a paused node counts as a violation if another one is down. */
 function plantBug(cluster: SimCluster): void {
-  const look = () => {
+  const poll = () => {
     const paused = cluster.nodes.find((node) => node.isPaused)
     const down = cluster.nodes.find((node) => !node.isUp)
     if (paused !== undefined && down !== undefined)
-      cluster.report(`planted: ${paused.place} stands, ${down.place} is down`)
-    else cluster.scheduler.schedule(5, look)
+      cluster.report(`planted: ${paused.endpoint} is paused, ${down.endpoint} is down`)
+    else cluster.scheduler.schedule(5, poll)
   }
-  look()
+  poll()
 }

@@ -4,16 +4,16 @@ import { WaitingFaults } from '../../../src/testing/simulator/faults/waiting-fau
 import type { Fault } from '../../../src/testing/simulator/plans/fault-plan.js'
 import { Scheduler } from '../../../src/testing/simulator/world/scheduler.js'
 
-function setUp(strikes: (fault: Fault, phases: Set<Phase>) => boolean) {
+function setUp(tryInject: (fault: Fault, phases: Set<Phase>) => boolean) {
   const scheduler = new Scheduler()
   const phases = new Set<Phase>()
-  const struck: string[] = []
+  const injected: string[] = []
   const waiting = new WaitingFaults({
     scheduler,
     isIn: (phase) => phases.has(phase),
-    strike: (fault) => {
-      const tookEffect = strikes(fault, phases)
-      if (tookEffect) struck.push(`${fault.forMs} at ${scheduler.nowMs}`)
+    tryInject: (fault) => {
+      const tookEffect = tryInject(fault, phases)
+      if (tookEffect) injected.push(`${fault.forMs} at ${scheduler.nowMs}`)
       return tookEffect
     },
   })
@@ -21,7 +21,7 @@ function setUp(strikes: (fault: Fault, phases: Set<Phase>) => boolean) {
     scheduler.schedule(atMs, () => phases.add(phase))
     scheduler.schedule(atMs + forMs, () => phases.delete(phase))
   }
-  return { scheduler, waiting, struck, enter }
+  return { scheduler, waiting, struck: injected, enter }
 }
 
 /** `forMs` distinguishes the faults. */
@@ -31,49 +31,49 @@ function fault(forMs: number, during?: Phase): Fault {
 
 describe('a fault that waits for a phase', () => {
   it('starts once, when its phase begins, even if that begins again', async () => {
-    const { scheduler, waiting, struck, enter } = setUp(() => true)
+    const { scheduler, waiting, struck: injected, enter } = setUp(() => true)
     waiting.add(fault(1, 'split'), 100)
     enter('split', { atMs: 11, forMs: 5 })
     enter('split', { atMs: 51, forMs: 5 })
     await scheduler.runUntil(200)
-    expect(struck).toEqual(['1 at 12'])
+    expect(injected).toEqual(['1 at 12'])
   })
 
   it('is retried in the same phase, and in the next one, until it takes effect', async () => {
     let tries = 0
-    const { scheduler, waiting, struck, enter } = setUp(() => ++tries > 3)
+    const { scheduler, waiting, struck: injected, enter } = setUp(() => ++tries > 3)
     waiting.add(fault(1, 'split'), 100)
     enter('split', { atMs: 11, forMs: 5 })
     enter('split', { atMs: 51, forMs: 5 })
     await scheduler.runUntil(200)
-    expect(struck).toEqual(['1 at 54'])
+    expect(injected).toEqual(['1 at 54'])
   })
 
   it('is dropped after its deadline', async () => {
-    const { scheduler, waiting, struck, enter } = setUp(() => true)
+    const { scheduler, waiting, struck: injected, enter } = setUp(() => true)
     waiting.add(fault(1, 'split'), 10)
     enter('split', { atMs: 11, forMs: 5 })
     await scheduler.runUntil(200)
-    expect(struck).toEqual([])
+    expect(injected).toEqual([])
   })
 
   it('checks the phase again if an earlier fault has ended it', async () => {
-    const { scheduler, waiting, struck, enter } = setUp((_, phases) => phases.delete('split'))
+    const { scheduler, waiting, struck: injected, enter } = setUp((_, phases) => phases.delete('split'))
     waiting.add(fault(1, 'split'), 100)
     waiting.add(fault(2, 'split'), 100)
     enter('split', { atMs: 11, forMs: 5 })
     await scheduler.runUntil(200)
-    expect(struck).toEqual(['1 at 12'])
+    expect(injected).toEqual(['1 at 12'])
   })
 
   it('without a phase is retried until it takes effect', async () => {
-    let isWhole = false
-    const { scheduler, waiting, struck } = setUp(() => isWhole)
+    let isRecovered = false
+    const { scheduler, waiting, struck: injected } = setUp(() => isRecovered)
     waiting.add(fault(1), 100)
     scheduler.schedule(31, () => {
-      isWhole = true
+      isRecovered = true
     })
     await scheduler.runUntil(200)
-    expect(struck).toEqual(['1 at 32'])
+    expect(injected).toEqual(['1 at 32'])
   })
 })

@@ -24,7 +24,7 @@ export class AppliedChecker {
   readonly #states = new Map<RangeId, AppliedState[]>()
   readonly #applied = new Map<string, LogIndex>()
   /** The replicas whose state a test has tampered with. They are excluded from comparisons. */
-  readonly #altered = new Set<string>()
+  readonly #tampered = new Set<string>()
 
   constructor(violations: Violations) {
     this.#violations = violations
@@ -41,16 +41,16 @@ export class AppliedChecker {
   }
 
   /** Returns whether this is the first replica that applies the entry. */
-  applied(node: NodeId, state: AppliedState): boolean {
+  onApplied(node: NodeId, state: AppliedState): boolean {
     const { range, index } = state
-    const place = placeOf(node, state)
-    const before = this.#applied.get(place)
+    const key = replicaKey(node, state)
+    const before = this.#applied.get(key)
     this.#violations.require(
       before === undefined || index === before + 1,
       () => `node ${node} applied entry ${index} of range ${range} after ${before}`,
     )
-    this.#applied.set(place, index)
-    if (this.isAltered(node, state)) return false
+    this.#applied.set(key, index)
+    if (this.isTampered(node, state)) return false
     let states = this.#states.get(range)
     if (states === undefined) {
       states = []
@@ -60,21 +60,21 @@ export class AppliedChecker {
     if (known !== undefined) {
       this.#violations.require(
         isSame(known, state),
-        () => `node ${node} differs: ${show(state)}, others have ${show(known)}`,
+        () => `node ${node} differs: ${describeState(state)}, others have ${describeState(known)}`,
       )
       return false
     }
     states[index] = state
-    this.#ascends(node, state, states[index - 1])
+    this.#checkMonotonic(node, state, states[index - 1])
     return true
   }
 
   /** Neither the term nor the clock decreases along a log. */
-  #ascends(node: NodeId, state: AppliedState, before: AppliedState | undefined): void {
+  #checkMonotonic(node: NodeId, state: AppliedState, before: AppliedState | undefined): void {
     if (before === undefined) return
     this.#violations.require(
       state.term >= before.term && state.clock > before.clock,
-      () => `node ${node} went back: ${show(state)} after ${show(before)}`,
+      () => `node ${node} went back: ${describeState(state)} after ${describeState(before)}`,
     )
   }
 
@@ -84,21 +84,21 @@ export class AppliedChecker {
   }
 
   /** Records that a test tampers with the replica's state while its node is down. The store itself must detect that. */
-  altered(node: NodeId, range: RangeId): void {
-    this.#altered.add(placeOf(node, { range, incarnation: 0 }))
+  markTampered(node: NodeId, range: RangeId): void {
+    this.#tampered.add(replicaKey(node, { range, incarnation: 0 }))
   }
 
-  isAltered(node: NodeId, state: Pick<AppliedState, 'range' | 'incarnation'>): boolean {
-    return this.#altered.has(placeOf(node, state))
+  isTampered(node: NodeId, state: Pick<AppliedState, 'range' | 'incarnation'>): boolean {
+    return this.#tampered.has(replicaKey(node, state))
   }
 
   /**
    * Records a restart of the node, or of only one of its replicas. Replayed entries are still compared, but replay may
    * start at any index.
    */
-  restarted(node: NodeId, only?: RangeId): void {
+  onRestart(node: NodeId, only?: RangeId): void {
     const prefix = only === undefined ? `${node}/` : `${node}/${only}/`
-    for (const place of [...this.#applied.keys()]) if (place.startsWith(prefix)) this.#applied.delete(place)
+    for (const key of [...this.#applied.keys()]) if (key.startsWith(prefix)) this.#applied.delete(key)
   }
 
   /** The highest applied entry of an earlier term than `term`: the leader of `term` must have it. */
@@ -111,10 +111,10 @@ function isSame(a: AppliedState, b: AppliedState): boolean {
   return a.term === b.term && a.clock === b.clock && a.digest === b.digest && a.generation === b.generation
 }
 
-function show({ range, index, term, clock, digest, generation }: AppliedState): string {
+function describeState({ range, index, term, clock, digest, generation }: AppliedState): string {
   return `range ${range} index ${index} term ${term} clock ${clock} digest ${digest} generation ${generation}`
 }
 
-function placeOf(node: NodeId, { range, incarnation }: Pick<AppliedState, 'range' | 'incarnation'>): string {
+function replicaKey(node: NodeId, { range, incarnation }: Pick<AppliedState, 'range' | 'incarnation'>): string {
   return `${node}/${range}/${incarnation}`
 }

@@ -1,8 +1,8 @@
 import type { Span } from '../../../common/base/descriptor.js'
 import type { Key, Version } from '../../../common/base/ids.js'
-import { textOf } from '../workload/filled.js'
-import type { EndedCall, FollowedRead, HistoryObserver, ScannedPage, View } from '../workload/history.js'
-import { AskedOrderChecker } from './asked-order.js'
+import { textOf } from '../workload/padding.js'
+import type { EndedCall, FollowerRead, HistoryObserver, ScannedPage, SnapshotRead } from '../workload/history.js'
+import { ProgramOrderChecker } from './program-order.js'
 import type { RecordsModel } from './records.js'
 import { VersionChecker } from './versions.js'
 import type { Violations } from './violations.js'
@@ -16,14 +16,14 @@ export class CallChecker implements HistoryObserver {
   readonly #violations: Violations
   readonly #records: RecordsModel
   readonly #versions: VersionChecker
-  readonly #order: AskedOrderChecker
+  readonly #order: ProgramOrderChecker
   readonly #keyOf: (name: string) => Key
   /** For each value, the keys to which one batch wrote it. */
   readonly #batches = new Map<string, readonly string[]>()
   /** The status of every put, by key and value. 'fail' means that it certainly had no effect. */
   readonly #writes = new Map<string, EndedCall['status']>()
   /** The results of each client's latest snapshot read. The next page of a scan continues the same snapshot. */
-  readonly #views = new Map<number | string, readonly EndedCall[]>()
+  readonly #snapshotReads = new Map<number | string, readonly EndedCall[]>()
   /** For each client, the highest version in any reply. */
   readonly #highestSeen = new Map<number | string, Version>()
   /** For each key, the number of deletes of unknown outcome and the versions of acknowledged deletes. */
@@ -33,62 +33,62 @@ export class CallChecker implements HistoryObserver {
     this.#violations = violations
     this.#records = records
     this.#versions = new VersionChecker(violations)
-    this.#order = new AskedOrderChecker(violations, records, keyOf)
+    this.#order = new ProgramOrderChecker(violations, records, keyOf)
     this.#keyOf = keyOf
   }
 
   /** Creates the checker for a watcher that is about to begin. */
-  watcher(asked: Span & { readonly snapshot: boolean }): WatchChecker {
-    return new WatchChecker(this.#violations, this.#records, asked)
+  createWatchChecker(requested: Span & { readonly snapshot: boolean }): WatchChecker {
+    return new WatchChecker(this.#violations, this.#records, requested)
   }
 
-  ended(calls: readonly EndedCall[], isOneView: View): void {
+  onCallEnded(calls: readonly EndedCall[], isSnapshot: SnapshotRead): void {
     for (const call of calls) {
-      this.#order.ended(call)
+      this.#order.onCallEnded(call)
       const { version } = call
       if (version !== undefined && call.status === 'ok' && version > 0) {
-        this.#versions.saw({ ...call, version })
-        this.#saw(call.client, version)
+        this.#versions.check({ ...call, version })
+        this.#recordSeen(call.client, version)
       }
-      if (call.op === 'get') this.#read(call)
-      else this.#write(call, calls)
+      if (call.op === 'get') this.#checkRead(call)
+      else this.#checkWrite(call, calls)
     }
     const client = calls[0]?.client
-    if (isOneView === false || client === undefined) return
-    const view = isOneView === 'goes on' ? [...(this.#views.get(client) ?? []), ...calls] : calls
-    this.#views.set(client, view)
-    this.#view(view)
+    if (isSnapshot === false || client === undefined) return
+    const snapshot = isSnapshot === 'continued' ? [...(this.#snapshotReads.get(client) ?? []), ...calls] : calls
+    this.#snapshotReads.set(client, snapshot)
+    this.#checkAtomicRead(snapshot)
   }
 
-  followed(reads: readonly FollowedRead[], seen: Version | null): void {
-    for (const read of reads) this.#named(read)
+  onFollowerReads(reads: readonly FollowerRead[], seen: Version | null): void {
+    for (const read of reads) this.#checkRecordExists(read)
     if (seen === null) return
-    for (const { client } of reads) this.#remembers(client, seen)
+    for (const { client } of reads) this.#checkMonotonicRead(client, seen)
     for (const read of reads) {
-      this.#isNoOlder(read, seen)
-      this.#saw(read.client, read.version)
+      this.#checkNotOlder(read, seen)
+      this.#recordSeen(read.client, read.version)
     }
   }
 
-  #isNoOlder(call: FollowedRead, seen: Version): void {
-    let least = 0 as Version
+  #checkNotOlder(call: FollowerRead, seen: Version): void {
+    let minVersion = 0 as Version
     for (const { version } of this.#records.recordsOf(this.#keyOf(call.key))) {
-      if (version <= seen && version > least) least = version
+      if (version <= seen && version > minVersion) minVersion = version
     }
     this.#violations.require(
-      least === 0 || this.#isAtLeast(call, least),
+      minVersion === 0 || this.#isAtLeast(call, minVersion),
       () =>
-        `client ${call.client} had seen version ${seen} and read ${call.key} = ${call.result} of version ${call.version} from a follower: version ${least} is there`,
+        `client ${call.client} had seen version ${seen} and read ${call.key} = ${call.result} of version ${call.version} from a follower; expected at least version ${minVersion}`,
     )
   }
 
   /** A page of a scan must show exactly what was written up to its version. */
-  scanned({ client, span, at, rows, keysOnly, seen }: ScannedPage): void {
+  onScanPage({ client, span, at, rows, keysOnly, seen }: ScannedPage): void {
     if (seen !== null) {
-      this.#remembers(client, seen)
+      this.#checkMonotonicRead(client, seen)
       this.#violations.require(
         at >= seen,
-        () => `client ${client} had seen version ${seen} and was shown a page at version ${at}`,
+        () => `client ${client} had seen version ${seen} and received a page at version ${at}`,
       )
     }
     const expected = this.#records.visible(span, at)
@@ -98,45 +98,45 @@ export class CallChecker implements HistoryObserver {
       this.#violations.require(
         record?.version === version && value !== null && (keysOnly || textOf(value) === textOf(record.value!)),
         () =>
-          `client ${client} scanned at version ${at} and was shown ${JSON.stringify(key)} of version ${version}; written up to then was ${record === undefined ? 'nothing that is left' : `version ${record.version}`}`,
+          `client ${client} scanned at version ${at} and received ${JSON.stringify(key)} of version ${version}; expected ${record === undefined ? 'no row' : `version ${record.version}`}`,
       )
     }
     const [missing] = expected.values()
     this.#violations.require(
       missing === undefined,
       () =>
-        `client ${client} scanned at version ${at} and was not shown ${JSON.stringify(missing!.key)} of version ${missing!.version}`,
+        `client ${client} scanned at version ${at} and did not receive ${JSON.stringify(missing!.key)} of version ${missing!.version}`,
     )
   }
 
-  #saw(client: number | string, version: Version): void {
+  #recordSeen(client: number | string, version: Version): void {
     if (version > (this.#highestSeen.get(client) ?? 0)) this.#highestSeen.set(client, version)
   }
 
   /** Checks monotonic reads: a follower read must request at least the highest version that its client has seen. */
-  #remembers(client: number | string, seen: Version): void {
+  #checkMonotonicRead(client: number | string, seen: Version): void {
     const known = this.#highestSeen.get(client) ?? 0
     this.#violations.require(
       seen >= known,
-      () => `client ${client} has seen version ${known} and asks for version ${seen} only`,
+      () => `client ${client} has seen version ${known} but requests version ${seen} only`,
     )
   }
 
-  #read({ status, version, key, result, client }: EndedCall & { op: 'get' }): void {
-    if (status === 'ok' && version !== undefined) this.#named({ key, result, client, version })
+  #checkRead({ status, version, key, result, client }: EndedCall & { op: 'get' }): void {
+    if (status === 'ok' && version !== undefined) this.#checkRecordExists({ key, result, client, version })
   }
 
   /** The record that was read must exist. */
-  #named({ version, key, result, client }: FollowedRead): void {
+  #checkRecordExists({ version, key, result, client }: FollowerRead): void {
     if (result === null) return
     const found = this.textAt(key, version)
     this.#violations.require(
       found === result,
-      () => `client ${client} read ${key} = ${result} at version ${version}; written there was ${found}`,
+      () => `client ${client} read ${key} = ${result} at version ${version}; expected ${found}`,
     )
   }
 
-  #write(call: EndedCall & { op: 'put' | 'delete' | 'cas' }, calls: readonly EndedCall[]): void {
+  #checkWrite(call: EndedCall & { op: 'put' | 'delete' | 'cas' }, calls: readonly EndedCall[]): void {
     const { status, key, version, client } = call
     const isWritten = status === 'ok' && (call.op === 'put' || call.result === true)
     if (call.op === 'delete') {
@@ -148,7 +148,7 @@ export class CallChecker implements HistoryObserver {
       if (status === 'info') deletes.unknown++
       else if (isWritten && version !== undefined) deletes.known.add(version)
     } else {
-      this.#writes.set(nameOf(key, call.value), isWritten || status === 'info' ? status : 'fail')
+      this.#writes.set(writeId(key, call.value), isWritten || status === 'info' ? status : 'fail')
       const puts = calls.filter(({ op }) => op === 'put' || op === 'cas').map((each) => each.key)
       if (puts.length > 1) this.#batches.set(call.value, puts)
     }
@@ -158,7 +158,7 @@ export class CallChecker implements HistoryObserver {
     this.#violations.require(
       found === expected,
       () =>
-        `client ${client} was told that ${key} = ${expected} is written under version ${version}; there is ${found}`,
+        `client ${client} was told that ${key} = ${expected} is written at version ${version}; the stored value is ${found}`,
     )
   }
 
@@ -166,24 +166,24 @@ export class CallChecker implements HistoryObserver {
    * Batches are atomic: a read that sees a batch's write to one key must see its writes to the batch's other keys, or
    * newer ones.
    */
-  #view(calls: readonly EndedCall[]): void {
+  #checkAtomicRead(calls: readonly EndedCall[]): void {
     for (const call of calls) {
       if (call.op !== 'get' || call.status !== 'ok' || call.result === null) continue
       for (const other of this.#batches.get(call.result) ?? []) {
-        const beside = calls.find(({ key, op }) => key === other && op === 'get')
-        if (beside === undefined || call.version === undefined) continue
+        const otherRead = calls.find(({ key, op }) => key === other && op === 'get')
+        if (otherRead === undefined || call.version === undefined) continue
         this.#violations.require(
-          this.#isAtLeast(beside, call.version),
+          this.#isAtLeast(otherRead, call.version),
           () =>
-            `client ${call.client} saw half a batch: ${call.key} = ${call.result} at version ${call.version}, ${other} at version ${beside.version ?? 'none'}`,
+            `client ${call.client} saw half a batch: ${call.key} = ${call.result} at version ${call.version}, ${other} at version ${otherRead.version ?? 'none'}`,
         )
       }
     }
   }
 
-  #isAtLeast({ key, version }: Pick<EndedCall, 'key' | 'version'>, least: Version): boolean {
-    if (version !== undefined && version > 0) return version >= least
-    return this.#records.recordsOf(this.#keyOf(key)).some((record) => record.value === null && record.version >= least)
+  #isAtLeast({ key, version }: Pick<EndedCall, 'key' | 'version'>, minVersion: Version): boolean {
+    if (version !== undefined && version > 0) return version >= minVersion
+    return this.#records.recordsOf(this.#keyOf(key)).some((record) => record.value === null && record.version >= minVersion)
   }
 
   /**
@@ -192,9 +192,9 @@ export class CallChecker implements HistoryObserver {
    */
   finish(names: readonly string[]): void {
     this.#order.finish(names)
-    const asked = new Set(names.map((name) => this.#keyOf(name)))
-    for (const key of this.#records.keysWith(this.#keyOf(''))) {
-      this.#violations.require(asked.has(key), () => `${JSON.stringify(key)} is written, and nobody asked for it`)
+    const requested = new Set(names.map((name) => this.#keyOf(name)))
+    for (const key of this.#records.keysWithPrefix(this.#keyOf(''))) {
+      this.#violations.require(requested.has(key), () => `${JSON.stringify(key)} is stored, but no client wrote it`)
     }
     for (const name of names) {
       const seen = new Set<string>()
@@ -205,18 +205,18 @@ export class CallChecker implements HistoryObserver {
           continue
         }
         const text = textOf(value)
-        const status = this.#writes.get(nameOf(name, text))
+        const status = this.#writes.get(writeId(name, text))
         this.#violations.require(
           status === 'ok' || status === 'info',
           () =>
-            `${name} = ${text} is written under version ${version}, ${status === 'fail' ? 'by a call that failed' : 'by nobody'}`,
+            `${name} = ${text} is written at version ${version}, ${status === 'fail' ? 'by a call that failed' : 'by no client'}`,
         )
         this.#violations.require(
           !seen.has(text),
-          () => `${name} = ${text} is written twice, again under version ${version}`,
+          () => `${name} = ${text} is written twice, again at version ${version}`,
         )
         seen.add(text)
-        this.#wholeBatch(name, text, version)
+        this.#checkAtomicWrite(name, text, version)
       }
       const unknown = this.#deletes.get(name)?.unknown ?? 0
       this.#violations.require(
@@ -226,11 +226,11 @@ export class CallChecker implements HistoryObserver {
     }
   }
 
-  #wholeBatch(name: string, text: string, version: Version): void {
+  #checkAtomicWrite(name: string, text: string, version: Version): void {
     for (const other of this.#batches.get(text) ?? []) {
       this.#violations.require(
         this.textAt(other, version) === text,
-        () => `half a batch is written: ${name} = ${text} under version ${version}, and not ${other}`,
+        () => `half a batch is written: ${name} = ${text} at version ${version}, and not ${other}`,
       )
     }
   }
@@ -245,6 +245,6 @@ export class CallChecker implements HistoryObserver {
   }
 }
 
-function nameOf(key: string, value: string): string {
+function writeId(key: string, value: string): string {
   return `${key}=${value}`
 }

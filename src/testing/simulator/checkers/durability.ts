@@ -3,7 +3,7 @@ import type { LogIndex, NodeId, RangeId, ReplicaId, Term } from '../../../common
 import type { LogChecker } from './logs.js'
 import type { Violations } from './violations.js'
 
-interface Committed {
+interface CommittedEntry {
   readonly index: LogIndex
   readonly term: Term
   readonly descriptor: Descriptor
@@ -16,12 +16,12 @@ interface Committed {
  */
 export class DurabilityChecker {
   readonly #violations: Violations
-  readonly #logs: Pick<LogChecker, 'holds' | 'held' | 'lowest'>
-  readonly #newest = new Map<RangeId, Committed>()
+  readonly #logs: Pick<LogChecker, 'isDurable' | 'wasDurable' | 'minReplicaId'>
+  readonly #newest = new Map<RangeId, CommittedEntry>()
   /** Replicas that have lost votes or data and must never vote again. */
-  readonly #gone = new Set<string>()
+  readonly #lostReplicas = new Set<string>()
 
-  constructor(violations: Violations, logs: Pick<LogChecker, 'holds' | 'held' | 'lowest'>) {
+  constructor(violations: Violations, logs: Pick<LogChecker, 'isDurable' | 'wasDurable' | 'minReplicaId'>) {
     this.#violations = violations
     this.#logs = logs
   }
@@ -30,38 +30,38 @@ export class DurabilityChecker {
    * Checks an entry that has just been applied for the first time. `descriptor` is the range's descriptor after that
    * entry.
    */
-  committed({ index, term, descriptor }: Committed): void {
+  onCommitted({ index, term, descriptor }: CommittedEntry): void {
     const { range } = descriptor
     // Once the entry that enters a joint configuration is applied, the leader may append the entry that leaves it. From
     // then on only the new voters count.
     const last = this.#newest.get(range)
-    const mayBeLeft = last !== undefined && last.descriptor.epoch === descriptor.epoch
-    for (const voters of voterSets(descriptor).slice(0, mayBeLeft ? 1 : 2)) {
-      const holders = voters.filter(({ node }) => this.#logs.held(node, range, { index, term }))
+    const mayHaveLeftJoint = last !== undefined && last.descriptor.epoch === descriptor.epoch
+    for (const voters of voterSets(descriptor).slice(0, mayHaveLeftJoint ? 1 : 2)) {
+      const holders = voters.filter(({ node }) => this.#logs.wasDurable(node, range, { index, term }))
       this.#violations.require(
         isMajority(holders.length, voters),
         () =>
-          `entry ${index} of term ${term} of range ${range} was applied when ${namesOf(holders)} of ${namesOf(voters)} held it`,
+          `entry ${index} of term ${term} of range ${range} was applied when ${describeReplicas(holders)} of ${describeReplicas(voters)} held it`,
       )
     }
     this.#newest.set(range, { index, term, descriptor })
   }
 
   /** Records a split. A node that has lost the parent range's data has also lost the child's. */
-  split(parent: Descriptor, child: Descriptor): void {
+  onSplit(parent: Descriptor, child: Descriptor): void {
     if (this.#newest.has(child.range)) return
     for (const { node, replica } of child.replicas) {
-      const of = parent.replicas.find((each) => each.node === node)
-      if (of !== undefined && this.#isGone(parent.range, of)) this.#gone.add(nameOf(child.range, replica))
+      const parentReplica = parent.replicas.find((each) => each.node === node)
+      if (parentReplica !== undefined && this.#isLost(parent.range, parentReplica)) this.#lostReplicas.add(replicaKey(child.range, replica))
     }
     this.#newest.set(child.range, { index: 0 as LogIndex, term: 0 as Term, descriptor: child })
   }
 
   /** Records that the node has lost all its data, or only that of one range. */
-  forgot(node: NodeId, only?: RangeId): void {
+  onDataLost(node: NodeId, only?: RangeId): void {
     for (const [range, { descriptor }] of this.#newest) {
       if (only !== undefined && only !== range) continue
-      for (const each of descriptor.replicas) if (each.node === node) this.#gone.add(nameOf(range, each.replica))
+      for (const each of descriptor.replicas) if (each.node === node) this.#lostReplicas.add(replicaKey(range, each.replica))
     }
   }
 
@@ -69,33 +69,33 @@ export class DurabilityChecker {
    * Called when a node deletes its data of a range because the replica ids below `lowest` were removed. Such a replica
    * must not still be a voter, unless it had already lost its data.
    */
-  tombstoned(node: NodeId, range: RangeId, lowest: ReplicaId): void {
+  onTombstone(node: NodeId, range: RangeId, lowest: ReplicaId): void {
     const replicas = this.#newest.get(range)?.descriptor.replicas ?? []
     const lost = replicas.find((each) => each.node === node && each.replica < lowest && each.role !== 'learner')
     this.#violations.require(
-      lost === undefined || this.#gone.has(nameOf(range, lost.replica)),
-      () => `node ${node} gives up replica ${lost!.replica} of range ${range}, a voter that had forgotten nothing`,
+      lost === undefined || this.#lostReplicas.has(replicaKey(range, lost.replica)),
+      () => `node ${node} deletes replica ${lost!.replica} of range ${range}, a voter that has not lost data`,
     )
   }
 
   /** Checks whether a leader without the last committed entries could be elected. */
-  look(): void {
+  checkQuorums(): void {
     for (const [range, { index, term, descriptor }] of this.#newest) {
       if (index === 0) continue
       const lacks = (voter: ReplicaDescriptor) =>
-        !this.#isGone(range, voter) && !this.#logs.holds(voter.node, range, { index, term })
+        !this.#isLost(range, voter) && !this.#logs.isDurable(voter.node, range, { index, term })
       this.#violations.require(
         !voterSets(descriptor).every((voters) => isMajority(voters.filter(lacks).length, voters)),
         () => {
           const missing = descriptor.replicas.filter(lacks)
-          return `entry ${index} of term ${term} of range ${range} is missing on a majority: ${namesOf(missing)}`
+          return `entry ${index} of term ${term} of range ${range} is missing on a majority: ${describeReplicas(missing)}`
         },
       )
     }
   }
 
-  #isGone(range: RangeId, { node, replica }: ReplicaDescriptor): boolean {
-    return this.#gone.has(nameOf(range, replica)) || this.#logs.lowest(node, range) > replica
+  #isLost(range: RangeId, { node, replica }: ReplicaDescriptor): boolean {
+    return this.#lostReplicas.has(replicaKey(range, replica)) || this.#logs.minReplicaId(node, range) > replica
   }
 }
 
@@ -108,14 +108,14 @@ function voterSets({ replicas }: Descriptor): ReplicaDescriptor[][] {
   return now.length === before.length && now.every((each, at) => each === before[at]) ? [now] : [now, before]
 }
 
-function isMajority(count: number, of: readonly unknown[]): boolean {
-  return 2 * count > of.length
+function isMajority(count: number, voters: readonly unknown[]): boolean {
+  return 2 * count > voters.length
 }
 
-function nameOf(range: RangeId, replica: ReplicaId): string {
+function replicaKey(range: RangeId, replica: ReplicaId): string {
   return `${range}/${replica}`
 }
 
-function namesOf(replicas: readonly ReplicaDescriptor[]): string {
+function describeReplicas(replicas: readonly ReplicaDescriptor[]): string {
   return `[${replicas.map(({ replica, node }) => `replica ${replica} on node ${node}`).join(', ')}]`
 }

@@ -25,14 +25,14 @@ export class LeaderChecker {
     return this.#changes
   }
 
-  sent(node: NodeId, messages: readonly PeerMessage[]): void {
+  onSent(node: NodeId, messages: readonly PeerMessage[]): void {
     for (const message of messages) {
       if (message.type !== 'append' && message.type !== 'heartbeat') continue
-      this.#leads(node, message)
+      this.#recordLeader(node, message)
     }
   }
 
-  #leads(node: NodeId, { range, term, from }: { range: RangeId; term: Term; from: ReplicaId }): void {
+  #recordLeader(node: NodeId, { range, term, from }: { range: RangeId; term: Term; from: ReplicaId }): void {
     let terms = this.#leaders.get(range)
     if (terms === undefined) {
       terms = new Map()

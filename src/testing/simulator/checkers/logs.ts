@@ -5,7 +5,7 @@ import type { Checkpoint, WalItem, Wal, RecoveredRange } from '../../../store/st
 import type { Violations } from './violations.js'
 
 /** A model of one node's Raft log for one range. */
-interface Copy {
+interface LogModel {
   /** Term by index; terms of truncated entries remain. */
   readonly terms: Term[]
   /** The last synced index. */
@@ -16,7 +16,7 @@ interface Copy {
   checkpoint: Checkpoint | null
 }
 
-interface Place {
+interface LogPosition {
   readonly index: LogIndex
   readonly term: Term
 }
@@ -30,15 +30,15 @@ export class LogChecker {
   readonly #violations: Violations
   /** For each range, a fingerprint of each entry and of the term before it, by (index, term). */
   readonly #entries = new Map<RangeId, Map<number, number>>()
-  readonly #copies = new Map<NodeId, Map<RangeId, Copy>>()
+  readonly #models = new Map<NodeId, Map<RangeId, LogModel>>()
   /**
    * The logs that nodes had made durable and then lost. A node can lose several, for example if its disk is first
    * rolled back and then wiped.
    */
-  readonly #forgotten = new Map<NodeId, Map<RangeId, Copy[]>>()
-  readonly #lowest = new Map<NodeId, Map<RangeId, ReplicaId>>()
+  readonly #lostLogs = new Map<NodeId, Map<RangeId, LogModel[]>>()
+  readonly #minReplicaIds = new Map<NodeId, Map<RangeId, ReplicaId>>()
   /** The minimum replica ids whose tombstones are already durable. */
-  readonly #buriedFor = new Map<NodeId, Map<RangeId, ReplicaId>>()
+  readonly #durableMinReplicaIds = new Map<NodeId, Map<RangeId, ReplicaId>>()
   readonly #committed: (range: RangeId, index: LogIndex) => Term | null
   readonly #onTombstone: (node: NodeId, range: RangeId, lowest: ReplicaId) => void
 
@@ -59,102 +59,102 @@ export class LogChecker {
   }
 
   /** Whether the node durably has this entry, or a state that includes it. */
-  holds(node: NodeId, range: RangeId, place: Place): boolean {
-    return isHeld(this.#copies.get(node)?.get(range), place)
+  isDurable(node: NodeId, range: RangeId, position: LogPosition): boolean {
+    return hasDurableEntry(this.#models.get(node)?.get(range), position)
   }
 
   /** Like `isDurable`, but also true if the node has since lost the entry. */
-  held(node: NodeId, range: RangeId, place: Place): boolean {
-    const forgotten = this.#forgotten.get(node)?.get(range) ?? []
-    return this.holds(node, range, place) || forgotten.some((copy) => isHeld(copy, place))
+  wasDurable(node: NodeId, range: RangeId, position: LogPosition): boolean {
+    const lostLogs = this.#lostLogs.get(node)?.get(range) ?? []
+    return this.isDurable(node, range, position) || lostLogs.some((model) => hasDurableEntry(model, position))
   }
 
   /** The newest durable checkpoint of each range on this node. */
   checkpoints(node: NodeId): readonly Checkpoint[] {
-    return [...(this.#copies.get(node)?.values() ?? [])].flatMap(({ checkpoint }) => checkpoint ?? [])
+    return [...(this.#models.get(node)?.values() ?? [])].flatMap(({ checkpoint }) => checkpoint ?? [])
   }
 
   /** The lowest replica id of the range that is still allowed on this node. */
-  lowest(node: NodeId, range: RangeId): ReplicaId {
-    return this.#lowest.get(node)?.get(range) ?? (0 as ReplicaId)
+  minReplicaId(node: NodeId, range: RangeId): ReplicaId {
+    return this.#minReplicaIds.get(node)?.get(range) ?? (0 as ReplicaId)
   }
 
   /** Records that a node starts writing `items` to its WAL. Returns a function to call once they are durable. */
-  wrote(node: NodeId, items: readonly WalItem[]): () => void {
-    const written: { copy: Copy; last: LogIndex }[] = []
-    const checkpoints: { copy: Copy; checkpoint: Checkpoint }[] = []
+  onWalWrite(node: NodeId, items: readonly WalItem[]): () => void {
+    const written: { model: LogModel; last: LogIndex }[] = []
+    const checkpoints: { model: LogModel; checkpoint: Checkpoint }[] = []
     const tombstones = items.filter((item) => item.kind === 'tombstone')
-    for (const tombstone of tombstones) this.#tombstoned(node, tombstone)
+    for (const tombstone of tombstones) this.#applyTombstone(node, tombstone)
     for (const item of items) {
       if (item.kind === 'checkpoint') {
         const { range, checkpoint } = item
-        const copy = this.#copy(node, range)
-        this.#truncated(copy, checkpoint.truncated)
-        checkpoints.push({ copy, checkpoint })
+        const model = this.#modelOf(node, range)
+        this.#truncate(model, checkpoint.truncated)
+        checkpoints.push({ model, checkpoint })
       }
       if (item.kind !== 'entries' || item.entries.length === 0) continue
-      const copy = this.#copy(node, item.range)
-      for (const entry of item.entries) this.#entry(node, item.range, copy, entry)
-      written.push({ copy, last: item.entries.at(-1)!.index })
+      const model = this.#modelOf(node, item.range)
+      for (const entry of item.entries) this.#appendEntry(node, item.range, model, entry)
+      written.push({ model, last: item.entries.at(-1)!.index })
     }
     return () => {
-      for (const { range, minReplicaId } of tombstones) ofNode(this.#buriedFor, node).set(range, minReplicaId)
-      for (const { copy, checkpoint } of checkpoints) {
-        copy.checkpoint = checkpoint
-        copy.base = checkpoint.truncated.index
-        copy.syncedLast = Math.max(copy.syncedLast, copy.base) as LogIndex
+      for (const { range, minReplicaId } of tombstones) rangesOfNode(this.#durableMinReplicaIds, node).set(range, minReplicaId)
+      for (const { model, checkpoint } of checkpoints) {
+        model.checkpoint = checkpoint
+        model.base = checkpoint.truncated.index
+        model.syncedLast = Math.max(model.syncedLast, model.base) as LogIndex
       }
       // Entries that were replaced during the sync do not count.
-      for (const { copy, last } of written) copy.syncedLast = Math.min(last, copy.terms.length - 1) as LogIndex
+      for (const { model, last } of written) model.syncedLast = Math.min(last, model.terms.length - 1) as LogIndex
     }
   }
 
-  #tombstoned(node: NodeId, { range, minReplicaId }: { range: RangeId; minReplicaId: ReplicaId }): void {
-    const state = this.#copies.get(node)?.get(range)?.checkpoint
+  #applyTombstone(node: NodeId, { range, minReplicaId }: { range: RangeId; minReplicaId: ReplicaId }): void {
+    const state = this.#models.get(node)?.get(range)?.checkpoint
     if (state != null && state.storages.length > 0 && !state.isInvalidated) this.#onTombstone(node, range, minReplicaId)
-    this.#copies.get(node)?.delete(range)
-    ofNode(this.#lowest, node).set(range, minReplicaId)
+    this.#models.get(node)?.delete(range)
+    rangesOfNode(this.#minReplicaIds, node).set(range, minReplicaId)
   }
 
   /**
    * Handles an installed snapshot. If the log does not contain the snapshot's last entry, it restarts after that entry.
    */
-  #truncated(copy: Copy, { index, term }: { index: LogIndex; term: Term }): void {
-    if (index === 0 || copy.terms[index] === term) return
-    copy.terms.length = index
-    copy.terms[index] = term
-    copy.syncedLast = Math.min(copy.syncedLast, index - 1) as LogIndex
+  #truncate(model: LogModel, { index, term }: { index: LogIndex; term: Term }): void {
+    if (index === 0 || model.terms[index] === term) return
+    model.terms.length = index
+    model.terms[index] = term
+    model.syncedLast = Math.min(model.syncedLast, index - 1) as LogIndex
   }
 
   /** The node's disk was replaced by an empty one. */
-  forget(node: NodeId): void {
-    for (const [range, copy] of this.#copies.get(node) ?? []) this.#forgot(node, range, copy)
-    this.#copies.delete(node)
-    this.#lowest.delete(node)
-    this.#buriedFor.delete(node)
+  onDiskWiped(node: NodeId): void {
+    for (const [range, model] of this.#models.get(node) ?? []) this.#recordLostLog(node, range, model)
+    this.#models.delete(node)
+    this.#minReplicaIds.delete(node)
+    this.#durableMinReplicaIds.delete(node)
   }
 
-  #forgot(node: NodeId, range: RangeId, copy: Copy): void {
-    const ranges = ofNode(this.#forgotten, node)
-    ranges.set(range, [...(ranges.get(range) ?? []), copy])
+  #recordLostLog(node: NodeId, range: RangeId, model: LogModel): void {
+    const ranges = rangesOfNode(this.#lostLogs, node)
+    ranges.set(range, [...(ranges.get(range) ?? []), model])
   }
 
   /** Checks that everything that was synced is still there when a node reopens its WAL. */
-  reopened(node: NodeId, log: Wal): void {
-    const before = this.#copies.get(node)
-    this.#copies.delete(node)
-    for (const [range, recovered] of log.recovered) this.#recovered({ node, range, recovered, log })
-    this.#tombstonesAreBack(node, log)
-    for (const [range, copy] of before ?? []) {
-      const { terms, syncedLast } = copy
+  onWalOpened(node: NodeId, log: Wal): void {
+    const before = this.#models.get(node)
+    this.#models.delete(node)
+    for (const [range, recovered] of log.recovered) this.#loadRecovered({ node, range, recovered, log })
+    this.#checkTombstonesSurvived(node, log)
+    for (const [range, model] of before ?? []) {
+      const { terms, syncedLast } = model
       const recovered = log.recovered.get(range)
       // The node has noticed that it may have lost votes, and never uses that replica id again.
       if (recovered?.hasLostData === true) {
-        this.#forgot(node, range, copy)
+        this.#recordLostLog(node, range, model)
         continue
       }
-      this.#checkpointIsBack(node, range, copy.checkpoint, recovered?.checkpoint ?? null)
-      const after = this.#copy(node, range)
+      this.#checkCheckpointSurvived(node, range, model.checkpoint, recovered?.checkpoint ?? null)
+      const after = this.#modelOf(node, range)
       for (let index = 1; index <= syncedLast; index++) {
         // Entries up to the truncation point are not needed any more.
         if (after.terms[index] === undefined && index <= after.base) continue
@@ -167,27 +167,27 @@ export class LogChecker {
   }
 
   /** Removed replica ids must stay removed. */
-  #tombstonesAreBack(node: NodeId, log: Wal): void {
-    for (const [range, lowest] of this.#buriedFor.get(node) ?? []) {
+  #checkTombstonesSurvived(node: NodeId, log: Wal): void {
+    for (const [range, lowest] of this.#durableMinReplicaIds.get(node) ?? []) {
       const now = log.tombstones.get(range) ?? 0
       this.#violations.require(
         now >= lowest,
-        () => `node ${node} knows replica ids of range ${range} to be out below ${now}; it had made ${lowest} durable`,
+        () => `node ${node} restarted with a minimum replica id of ${now} for range ${range}; it had made ${lowest} durable`,
       )
     }
   }
 
   /** Everything that was applied in the last durable checkpoint must be applied after a restart. */
-  #checkpointIsBack(node: NodeId, range: RangeId, before: Checkpoint | null, now: Checkpoint | null): void {
+  #checkCheckpointSurvived(node: NodeId, range: RangeId, before: Checkpoint | null, now: Checkpoint | null): void {
     if (before === null || (now !== null && now.replica !== before.replica)) return
     const applied = now?.applied.index ?? 0
     this.#violations.require(
       applied >= before.applied.index,
-      () => `node ${node} begins range ${range} at entry ${applied}; it had made ${before.applied.index} durable`,
+      () => `node ${node} restarted range ${range} at entry ${applied}; it had made ${before.applied.index} durable`,
     )
   }
 
-  #recovered({
+  #loadRecovered({
     node,
     range,
     recovered,
@@ -198,31 +198,31 @@ export class LogChecker {
     recovered: RecoveredRange
     log: Wal
   }): void {
-    const copy = this.#copy(node, range)
+    const model = this.#modelOf(node, range)
     const truncated = recovered.checkpoint?.truncated
     if (truncated !== undefined) {
-      copy.terms[truncated.index] = truncated.term
-      copy.base = truncated.index
+      model.terms[truncated.index] = truncated.term
+      model.base = truncated.index
     }
-    copy.checkpoint = recovered.checkpoint
+    model.checkpoint = recovered.checkpoint
     // After data loss the log may have gaps, so it is not read.
     if (recovered.hasLostData) return
     const reader = log.reader(range)
     for (let index = (truncated?.index ?? 0) + 1; index <= recovered.lastIndex; index++) {
-      copy.terms[index] = reader.term(index as LogIndex)
+      model.terms[index] = reader.term(index as LogIndex)
     }
-    copy.syncedLast = recovered.lastIndex
+    model.syncedLast = recovered.lastIndex
   }
 
-  #entry(node: NodeId, range: RangeId, copy: Copy, entry: Entry): void {
+  #appendEntry(node: NodeId, range: RangeId, model: LogModel, entry: Entry): void {
     const { index, term } = entry
-    const { terms } = copy
+    const { terms } = model
     const previous = index === 1 ? 0 : (terms[index - 1] ?? -1)
     this.#violations.require(previous >= 0, () => `node ${node} wrote entry ${index} of range ${range} after a gap`)
-    this.#drops({ node, range, copy, index, term })
+    this.#checkOverwrite({ node, range, model, index, term })
     terms.length = index
     terms[index] = term
-    copy.syncedLast = Math.min(copy.syncedLast, index - 1) as LogIndex
+    model.syncedLast = Math.min(model.syncedLast, index - 1) as LogIndex
     const entries = this.#entriesOf(range)
     const name = index * 2 ** 20 + term
     const fingerprint = crc32(`${previous}/${entry.timestamp}/${entry.kind}`, crc32(entry.payload))
@@ -230,14 +230,14 @@ export class LogChecker {
     if (known === undefined) entries.set(name, fingerprint)
     else {
       const message = () =>
-        `node ${node} wrote another entry ${index} of term ${term} in range ${range} than others did`
+        `node ${node} wrote a different entry ${index} of term ${term} in range ${range} than others did`
       this.#violations.require(known === fingerprint, message)
     }
   }
 
   /** Writing an entry overwrites the log from its index on. Checks that no overwritten entry is committed. */
-  #drops({ node, range, copy, index, term }: { node: NodeId; range: RangeId; copy: Copy } & Place): void {
-    const { terms } = copy
+  #checkOverwrite({ node, range, model, index, term }: { node: NodeId; range: RangeId; model: LogModel } & LogPosition): void {
+    const { terms } = model
     for (let at = index as number; at < terms.length; at++) {
       const dropped = terms[at]
       if (dropped === undefined || (at === index && dropped === term)) continue
@@ -257,18 +257,18 @@ export class LogChecker {
     return entries
   }
 
-  #copy(node: NodeId, range: RangeId): Copy {
-    const ranges = ofNode(this.#copies, node)
-    let copy = ranges.get(range)
-    if (copy === undefined) {
-      copy = { terms: [], syncedLast: 0 as LogIndex, base: 0 as LogIndex, checkpoint: null }
-      ranges.set(range, copy)
+  #modelOf(node: NodeId, range: RangeId): LogModel {
+    const ranges = rangesOfNode(this.#models, node)
+    let model = ranges.get(range)
+    if (model === undefined) {
+      model = { terms: [], syncedLast: 0 as LogIndex, base: 0 as LogIndex, checkpoint: null }
+      ranges.set(range, model)
     }
-    return copy
+    return model
   }
 }
 
-function ofNode<T>(nodes: Map<NodeId, Map<RangeId, T>>, node: NodeId): Map<RangeId, T> {
+function rangesOfNode<T>(nodes: Map<NodeId, Map<RangeId, T>>, node: NodeId): Map<RangeId, T> {
   let ranges = nodes.get(node)
   if (ranges === undefined) {
     ranges = new Map()
@@ -277,7 +277,7 @@ function ofNode<T>(nodes: Map<NodeId, Map<RangeId, T>>, node: NodeId): Map<Range
   return ranges
 }
 
-function isHeld(copy: Copy | undefined, { index, term }: Place): boolean {
-  if (copy === undefined) return false
-  return index <= copy.base || (index <= copy.syncedLast && copy.terms[index] === term)
+function hasDurableEntry(model: LogModel | undefined, { index, term }: LogPosition): boolean {
+  if (model === undefined) return false
+  return index <= model.base || (index <= model.syncedLast && model.terms[index] === term)
 }

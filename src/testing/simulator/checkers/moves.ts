@@ -25,14 +25,14 @@ export class MoveChecker {
     this.#violations = violations
   }
 
-  sent(node: NodeId, messages: readonly PeerMessage[]): void {
+  onSent(node: NodeId, messages: readonly PeerMessage[]): void {
     for (const message of messages) {
-      if (message.type === 'place') this.#isAssigned(node, message.descriptor.range, message.replica)
+      if (message.type === 'place') this.#checkIdAssigned(node, message.descriptor.range, message.replica)
       if (!('boot' in message)) continue
       const { range, from, type } = message
       this.#senders[range] ??= []
       const senders = this.#senders[range]
-      if (senders[from] === undefined) this.#isAssigned(node, range, from)
+      if (senders[from] === undefined) this.#checkIdAssigned(node, range, from)
       senders[from] ??= { node, hasAcknowledged: false }
       const sender = senders[from]
       sender.hasAcknowledged ||= type === 'appendAccepted'
@@ -41,7 +41,7 @@ export class MoveChecker {
     }
   }
 
-  #isAssigned(node: NodeId, range: RangeId, id: ReplicaId): void {
+  #checkIdAssigned(node: NodeId, range: RangeId, id: ReplicaId): void {
     this.#violations.require(
       id < (this.#descriptors.get(range)?.nextReplica ?? Number.POSITIVE_INFINITY),
       () => `node ${node} uses id ${id} of range ${range} before the entry that assigns it is applied`,
@@ -52,7 +52,7 @@ export class MoveChecker {
    * Checks an entry that has just been applied for the first time. `descriptor` is the range's descriptor after that
    * entry.
    */
-  applied(descriptor: Descriptor, { records, replicas, split }: AppliedEntry): void {
+  onApplied(descriptor: Descriptor, { records, replicas, split }: AppliedEntry): void {
     const { range } = descriptor
     // The writes of an entry come before its split.
     const generation = descriptor.generation - (split === null ? 0 : 1)
@@ -62,22 +62,22 @@ export class MoveChecker {
       const last = this.#writers.get(key) ?? writer
       this.#writers.set(key, writer)
       if (last.range === range || last.generation < generation) continue
-      this.#violations.report(`range ${range} writes ${JSON.stringify(key)}, which has gone to range ${last.range}`)
+      this.#violations.report(`range ${range} writes ${JSON.stringify(key)}, which now belongs to range ${last.range}`)
     }
     const before = this.#descriptors.get(range)
     this.#descriptors.set(range, descriptor)
-    if (replicas !== null && before !== undefined) this.#changed(before, descriptor)
+    if (replicas !== null && before !== undefined) this.#checkVoterCount(before, descriptor)
   }
 
-  #changed(before: Descriptor, { range, replicas }: Descriptor): void {
+  #checkVoterCount(before: Descriptor, { range, replicas }: Descriptor): void {
     const live = replicas.filter(
       ({ role, replica }) =>
         role === 'voter' || (role === 'incoming' && this.#senders[range]?.[replica]?.hasAcknowledged),
     )
-    const least = Math.min(voterNodes(before).length, this.#replicasMin)
+    const minVoters = Math.min(voterNodes(before).length, this.#replicasMin)
     this.#violations.require(
-      live.length >= least,
-      () => `a change leaves range ${range} ${live.length} of ${least} voters`,
+      live.length >= minVoters,
+      () => `a membership change leaves range ${range} with ${live.length} of ${minVoters} voters`,
     )
   }
 }

@@ -16,7 +16,7 @@ export class QueueChecker {
     return Object.fromEntries(this.#longest)
   }
 
-  saw(node: NodeId, queues: readonly QueueUsage[]): void {
+  check(node: NodeId, queues: readonly QueueUsage[]): void {
     for (const { name, length, bound } of queues) {
       this.#violations.require(
         length >= 0 && length <= bound,

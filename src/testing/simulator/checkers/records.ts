@@ -27,7 +27,7 @@ export class RecordsModel {
    * Adds the records of an entry that was applied for the first time, and checks the replica's running `digest` against
    * the model's.
    */
-  applied(range: RangeId, { records, split }: AppliedEntry, digest: number): void {
+  onApplied(range: RangeId, { records, split }: AppliedEntry, digest: number): void {
     let sum = 0
     for (const record of records) {
       sum = (sum + digestOf(record)) % MODULUS
@@ -52,7 +52,7 @@ export class RecordsModel {
   }
 
   /** Adds the records that a cluster starts with when it is restored from a backup. */
-  restored(records: readonly StateRecord[]): void {
+  addRestored(records: readonly StateRecord[]): void {
     for (const record of records) this.#add(0 as RangeId, record)
   }
 
@@ -76,7 +76,7 @@ export class RecordsModel {
   }
 
   /** All keys ever written that begin with `prefix`. */
-  keysWith(prefix: Key): Key[] {
+  keysWithPrefix(prefix: Key): Key[] {
     return [...this.#keys.keys()].filter((key) => key.startsWith(prefix))
   }
 
@@ -100,7 +100,7 @@ export class RecordsModel {
     const known = versions.get(record.version)
     this.#violations.require(
       known === undefined || isSameRecord(known, record),
-      () => `range ${range} wrote two records of ${JSON.stringify(record.key)} under version ${record.version}`,
+      () => `range ${range} wrote two records of ${JSON.stringify(record.key)} at version ${record.version}`,
     )
     versions.set(record.version, record)
   }

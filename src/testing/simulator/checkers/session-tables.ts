@@ -4,7 +4,7 @@ import type { AppliedEntry } from '../../../store/kv/types.js'
 import type { Violations } from './violations.js'
 
 /** A request that was executed by a range, or by one that it was split from. */
-interface Executed {
+interface ExecutedRequest {
   /** Index of the entry; 0 if an ancestor has executed it. */
   readonly index: LogIndex
   readonly session: SessionId
@@ -14,7 +14,7 @@ interface Executed {
 }
 
 /** The part of a replica that is checked. */
-interface Remembering {
+interface CheckedReplica {
   readonly range: RangeId
   readonly applied: LogIndex
   readonly stateEpoch: number
@@ -28,16 +28,16 @@ interface Remembering {
  */
 export class SessionTableChecker {
   readonly #violations: Violations
-  readonly #executed = new Map<RangeId, Executed[]>()
+  readonly #executed = new Map<RangeId, ExecutedRequest[]>()
   /** Session tables that were already checked since they were created. */
-  readonly #looked = new Set<string>()
+  readonly #checked = new Set<string>()
 
   constructor(violations: Violations) {
     this.#violations = violations
   }
 
   /** Records the requests of an entry that was applied for the first time. */
-  applied({ range, index }: { range: RangeId; index: LogIndex }, { journal, split }: AppliedEntry): void {
+  onApplied({ range, index }: { range: RangeId; index: LogIndex }, { journal, split }: AppliedEntry): void {
     const executed = this.#executed.get(range) ?? []
     this.#executed.set(range, executed)
     for (const { origin, outcome } of journal?.outcomes ?? []) {
@@ -52,38 +52,38 @@ export class SessionTableChecker {
   }
 
   /** The node's session tables were recreated. */
-  restarted(node: NodeId, only?: RangeId): void {
+  onRestart(node: NodeId, only?: RangeId): void {
     const prefix = only === undefined ? `${node}/` : `${node}/${only}/`
-    for (const table of [...this.#looked]) if (table.startsWith(prefix)) this.#looked.delete(table)
+    for (const table of [...this.#checked]) if (table.startsWith(prefix)) this.#checked.delete(table)
   }
 
   /** Checks the replica's session table, unless it has already been checked since it was created. */
-  maybeLook(node: NodeId, replica: Remembering): void {
+  checkIfNew(node: NodeId, replica: CheckedReplica): void {
     const table = `${node}/${replica.range}/${replica.stateEpoch}`
-    if (this.#looked.has(table)) return
-    this.#looked.add(table)
-    this.look(node, replica)
+    if (this.#checked.has(table)) return
+    this.#checked.add(table)
+    this.check(node, replica)
   }
 
-  look(node: NodeId, { range, applied, machine }: Remembering): void {
+  check(node: NodeId, { range, applied, machine }: CheckedReplica): void {
     const { sessions } = machine
     const expected = this.#expected(range, applied, sessions.floor)
-    const held = new Map(sessions.image().map(({ session, lowest, outcomes }) => [session, { lowest, outcomes }]))
-    for (const session of new Set([...expected.keys(), ...held.keys()])) {
-      const should = describe(expected.get(session))
-      const does = describe(held.get(session))
+    const actual = new Map(sessions.image().map(({ session, lowest, outcomes }) => [session, { lowest, outcomes }]))
+    for (const session of new Set([...expected.keys(), ...actual.keys()])) {
+      const expectedText = describe(expected.get(session))
+      const actualText = describe(actual.get(session))
       this.#violations.require(
-        should === does,
+        expectedText === actualText,
         () =>
-          `node ${node} at entry ${applied} of range ${range} remembers ${does} of session ${session}, not ${should}`,
+          `node ${node} at entry ${applied} of range ${range} has ${actualText} for session ${session}; expected ${expectedText}`,
       )
     }
   }
 
-  #expected(range: RangeId, upTo: LogIndex, floor: Version): Map<SessionId, { lowest: number; outcomes: Executed[] }> {
-    const expected = new Map<SessionId, { lowest: number; outcomes: Executed[] }>()
+  #expected(range: RangeId, upTo: LogIndex, expiryThreshold: Version): Map<SessionId, { lowest: number; outcomes: ExecutedRequest[] }> {
+    const expected = new Map<SessionId, { lowest: number; outcomes: ExecutedRequest[] }>()
     for (const executed of this.#executed.get(range) ?? []) {
-      if (executed.index > upTo || executed.version < floor) continue
+      if (executed.index > upTo || executed.version < expiryThreshold) continue
       const { session, lowest } = executed
       const known = expected.get(session) ?? { lowest: 0, outcomes: [] }
       known.lowest = Math.max(known.lowest, lowest)
@@ -100,5 +100,5 @@ export class SessionTableChecker {
 function describe(table: { lowest: number; outcomes: readonly { sequence: number }[] } | undefined): string {
   if (table === undefined) return 'nothing'
   const sequences = table.outcomes.map(({ sequence }) => sequence).sort((a, b) => a - b)
-  return `${sequences.join(', ')} from ${table.lowest} on`
+  return `outcomes ${sequences.join(', ')} (lowest ${table.lowest})`
 }

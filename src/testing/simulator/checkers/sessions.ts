@@ -3,7 +3,7 @@ import type { JournalRecord } from '../../../store/kv/types.js'
 import type { Violations } from './violations.js'
 
 /** Marks a request that was overtaken by a later one. It was not executed, and must never be. */
-const NEVER = 'no entry, since it was overtaken'
+const NEVER = 'no entry (it was rejected as overtaken)'
 
 /**
  * Checks that every request is executed at most once, however often it is retried: a pair of session and sequence
@@ -22,7 +22,7 @@ export class SessionChecker {
    * Checks an entry that was applied for the first time. Its change log record lists the requests that it executed,
    * without retries that were answered from the session table.
    */
-  applied({ range, index }: { range: RangeId; index: LogIndex }, journal: JournalRecord | null): void {
+  onApplied({ range, index }: { range: RangeId; index: LogIndex }, journal: JournalRecord | null): void {
     if (journal === null) return
     for (const { origin, outcome } of journal.outcomes) {
       let sequences = this.#executed.get(origin.session)
@@ -36,12 +36,12 @@ export class SessionChecker {
         if (known === undefined) sequences.set(origin.sequence, NEVER)
         continue
       }
-      const place = `entry ${index} of range ${range}`
+      const entry = `entry ${index} of range ${range}`
       this.#violations.require(
         known === undefined,
-        () => `request ${origin.sequence} of session ${origin.session} was executed by ${known} and by ${place}`,
+        () => `request ${origin.sequence} of session ${origin.session} was executed by ${known} and by ${entry}`,
       )
-      sequences.set(origin.sequence, place)
+      sequences.set(origin.sequence, entry)
     }
   }
 }

@@ -1,10 +1,10 @@
 import type { Descriptor } from '../../../common/base/descriptor.js'
 
 /** Describes a gap or an overlap between the spans, or returns null if they partition the key space. */
-export function partitionFault(descriptors: readonly Descriptor[]): string | null {
+export function findGapOrOverlap(descriptors: readonly Descriptor[]): string | null {
   const sorted = [...descriptors].sort((a, b) => (a.span.start < b.span.start ? -1 : 1))
   const [first] = sorted
-  if (first === undefined || first.span.start !== '') return 'no range begins where the keys begin'
+  if (first === undefined || first.span.start !== '') return 'no range covers the start of the key space'
   for (const [at, { range, span }] of sorted.entries()) {
     const next = sorted[at + 1]
     if (next === undefined) return span.end === null ? null : `no range follows range ${range}`
@@ -15,7 +15,7 @@ export function partitionFault(descriptors: readonly Descriptor[]): string | nul
 }
 
 /** Describes an overlap between two spans, or returns null if there is none. */
-export function overlapFault(descriptors: readonly Descriptor[]): string | null {
+export function findOverlap(descriptors: readonly Descriptor[]): string | null {
   const sorted = [...descriptors].sort((a, b) => (a.span.start < b.span.start ? -1 : 1))
   for (const [at, { range, span }] of sorted.entries()) {
     const next = sorted[at + 1]

@@ -13,7 +13,7 @@ const PAGE_BYTES = 256 * 1024
  * exactly the right keys, versions and values. `done` is called when everything was read, which takes virtual time.
  */
 export function checkStored(
-  place: string,
+  endpoint: string,
   { replica, state }: { replica: Replica; state: StateStore },
   { model, violations }: { model: RecordsModel; violations: Violations },
   done: () => void,
@@ -21,7 +21,7 @@ export function checkStored(
   const { range, descriptor, storages, clock: at } = replica
   readAll(state, { storages, at }, (rows) => {
     const expected = model.visible(descriptor.span, at)
-    const where = `range ${range} on ${place}`
+    const where = `range ${range} on ${endpoint}`
     if (!violations.require(rows !== null, () => `${where} can't be read`)) return done()
     for (const { key, version, codec, value } of rows!) {
       const record = expected.get(key)
@@ -29,7 +29,7 @@ export function checkStored(
       violations.require(
         record !== undefined && record.version === version && isSameRecord(record, { key, version, codec, value }),
         () =>
-          `${where} holds ${JSON.stringify(key)} at version ${version}; written was ${record === undefined ? 'nothing that is left' : `version ${record.version}`}`,
+          `${where} holds ${JSON.stringify(key)} at version ${version}; expected ${record === undefined ? 'no row' : `version ${record.version}`}`,
       )
     }
     const [missing] = expected.values()
@@ -48,16 +48,16 @@ function readAll(
   done: (rows: readonly Row[] | null) => void,
 ): void {
   const all: Row[] = []
-  const next = (place: number, start: Key): void => {
-    const piece = storages[place]
-    if (piece === undefined) return done(all)
-    const { storage, span } = piece
+  const next = (index: number, start: Key): void => {
+    const slice = storages[index]
+    if (slice === undefined) return done(all)
+    const { storage, span } = slice
     const page = { at, reverse: false, limit: PAGE_ROWS, bytesMax: PAGE_BYTES, keysOnly: false }
-    state.scan({ storage, span: { start, end: span.end }, ...page }, (rows, rest) => {
+    state.scan({ storage, span: { start, end: span.end }, ...page }, (rows, nextKey) => {
       if (rows === null) return done(null)
       all.push(...rows)
-      if (rest !== null) next(place, rest)
-      else next(place + 1, storages[place + 1]?.span.start ?? ('' as Key))
+      if (nextKey !== null) next(index, nextKey)
+      else next(index + 1, storages[index + 1]?.span.start ?? ('' as Key))
     })
   }
   next(0, storages[0]?.span.start ?? ('' as Key))

@@ -2,7 +2,7 @@ import type { RangeId, ReplicaId, Term } from '../../../common/base/ids.js'
 import type { PeerMessage } from '../../../store/replicas/ports.js'
 import type { Violations } from './violations.js'
 
-interface Known {
+interface VoteState {
   term: Term
   /** The replica that this one voted for in that term, possibly itself. */
   vote: ReplicaId | null
@@ -14,60 +14,60 @@ interface Known {
  */
 export class TermChecker {
   readonly #violations: Violations
-  readonly #replicas = new Map<RangeId, Map<ReplicaId, Known>>()
+  readonly #replicas = new Map<RangeId, Map<ReplicaId, VoteState>>()
 
   constructor(violations: Violations) {
     this.#violations = violations
   }
 
-  sent(messages: readonly PeerMessage[]): void {
+  onSent(messages: readonly PeerMessage[]): void {
     for (const message of messages) {
       switch (message.type) {
         case 'vote':
-          this.#votes(message, message.from)
+          this.#checkVote(message, message.from)
           break
         case 'voteReply':
-          if (message.granted) this.#votes(message, message.to)
+          if (message.granted) this.#checkVote(message, message.to)
           break
         case 'append':
         case 'heartbeat':
-          this.#inTerm(message)
+          this.#checkTerm(message)
           break
         default:
       }
     }
   }
 
-  #votes(message: { range: RangeId; from: ReplicaId; term: Term }, vote: ReplicaId): void {
-    const known = this.#inTerm(message)
+  #checkVote(message: { range: RangeId; from: ReplicaId; term: Term }, vote: ReplicaId): void {
+    const state = this.#checkTerm(message)
     const { range, from, term } = message
     this.#violations.require(
-      known.vote === null || known.vote === vote,
-      () => `replica ${from} of range ${range} voted for ${known.vote} and for ${vote} in term ${term}`,
+      state.vote === null || state.vote === vote,
+      () => `replica ${from} of range ${range} voted for ${state.vote} and for ${vote} in term ${term}`,
     )
-    known.vote = vote
+    state.vote = vote
   }
 
-  #inTerm({ range, from, term }: { range: RangeId; from: ReplicaId; term: Term }): Known {
+  #checkTerm({ range, from, term }: { range: RangeId; from: ReplicaId; term: Term }): VoteState {
     let replicas = this.#replicas.get(range)
     if (replicas === undefined) {
       replicas = new Map()
       this.#replicas.set(range, replicas)
     }
-    let known = replicas.get(from)
-    if (known === undefined) {
-      known = { term, vote: null }
-      replicas.set(from, known)
+    let state = replicas.get(from)
+    if (state === undefined) {
+      state = { term, vote: null }
+      replicas.set(from, state)
     }
-    const before = known.term
+    const before = state.term
     this.#violations.require(
       term >= before,
       () => `replica ${from} of range ${range} went back from term ${before} to ${term}`,
     )
     if (term > before) {
-      known.term = term
-      known.vote = null
+      state.term = term
+      state.vote = null
     }
-    return known
+    return state
   }
 }

@@ -1,7 +1,7 @@
 import type { Violations } from './violations.js'
 
 /** How the highest observed version of a key has grown: `versions[i]` was seen by a call that ended at `ends[i]`. */
-interface Seen {
+interface VersionTimeline {
   readonly ends: number[]
   readonly versions: number[]
 }
@@ -13,14 +13,14 @@ interface Seen {
  */
 export class VersionChecker {
   readonly #violations: Violations
-  readonly #keys = new Map<string, Seen>()
+  readonly #keys = new Map<string, VersionTimeline>()
 
   constructor(violations: Violations) {
     this.#violations = violations
   }
 
   /** Checks a call that read or wrote the key at this version. Calls must be passed in the order in which they end. */
-  saw(call: {
+  check(call: {
     readonly client: string | number
     readonly key: string
     readonly invoke: number
@@ -34,11 +34,11 @@ export class VersionChecker {
       this.#keys.set(key, seen)
     }
     const { ends, versions } = seen
-    const least = leastFor(seen, invoke)
+    const minVersion = minVersionFor(seen, invoke)
     this.#violations.require(
-      version >= least,
+      version >= minVersion,
       () =>
-        `client ${client} saw ${key} at version ${version} in a call that began at ${invoke}, after one that saw version ${least} had ended`,
+        `client ${client} saw ${key} at version ${version} in a call that began at ${invoke}, after one that saw version ${minVersion} had ended`,
     )
     if (version <= (versions.at(-1) ?? -1)) return
     ends.push(complete)
@@ -47,7 +47,7 @@ export class VersionChecker {
 }
 
 /** Returns the highest version seen by any call that ended before `invoke`, or -1 if there is none. */
-function leastFor({ ends, versions }: Seen, invoke: number): number {
+function minVersionFor({ ends, versions }: VersionTimeline, invoke: number): number {
   let low = 0
   let high = ends.length
   while (low < high) {

@@ -22,35 +22,35 @@ export class WatchChecker {
   readonly #records: RecordsModel
   readonly #span: Span
   /** The length of the model's history when the checker was created. */
-  readonly #before: number
-  #known = 0
+  readonly #initialHistoryLength: number
+  #historyOffset = 0
   #first: WatchPosition | null = null
   /** The rows of the initial snapshot so far. Null once the snapshot has ended, or if none was requested. */
   #rows: StoredChange[] | null
   /** The changes that are applied but not yet delivered, by the range that wrote them. */
-  readonly #owed = new Map<RangeId, StoredChange[]>()
+  readonly #undelivered = new Map<RangeId, StoredChange[]>()
   readonly #delivered = new Map<Key, Version>()
 
-  constructor(violations: Violations, records: RecordsModel, asked: Span & { readonly snapshot: boolean }) {
+  constructor(violations: Violations, records: RecordsModel, request: Span & { readonly snapshot: boolean }) {
     this.#violations = violations
     this.#records = records
-    this.#span = asked
-    this.#before = records.history.length
-    this.#rows = asked.snapshot ? [] : null
+    this.#span = request
+    this.#initialHistoryLength = records.history.length
+    this.#rows = request.snapshot ? [] : null
   }
 
   /** Describes something that the watcher has yet to receive. Null if it has caught up. */
-  get lack(): string | null {
+  get missing(): string | null {
     if (this.#first === null || this.#rows !== null) return 'its first batch or the rest of its snapshot'
-    this.#learn(this.#first)
-    const owed = [...this.#owed.values()].find((changes) => changes.length > 0)
-    return owed === undefined ? null : nameOf(owed[0]!)
+    this.#collectApplied(this.#first)
+    const undelivered = [...this.#undelivered.values()].find((changes) => changes.length > 0)
+    return undelivered === undefined ? null : describeChange(undelivered[0]!)
   }
 
-  got({ changes, cursor, snapshot }: StoredBatch): void {
+  onBatch({ changes, cursor, snapshot }: StoredBatch): void {
     const position = decodeCursor(cursor)
     this.#first ??= position
-    this.#learn(this.#first)
+    this.#collectApplied(this.#first)
     if (snapshot) {
       this.#require(this.#rows !== null, 'got a snapshot among its changes')
       this.#rows?.push(...changes)
@@ -58,24 +58,24 @@ export class WatchChecker {
     }
     if (this.#rows !== null) this.#checkSnapshot(this.#rows, this.#first.frontier[0]!.after)
     this.#rows = null
-    const rests = changes.map((change) => this.#deliver(change))
+    const remaining = changes.map((change) => this.#deliver(change))
     for (const [at, change] of changes.entries()) {
-      this.#require(rests[at]![0]?.version !== change.version, 'got only a part of the command with', change)
-      this.#require(isBehind(position, change), 'got a cursor that would repeat', change)
+      this.#require(remaining[at]![0]?.version !== change.version, 'got only a part of the command with', change)
+      this.#require(isCoveredBy(position, change), 'got a cursor that would repeat', change)
     }
-    const skipped = [...this.#owed.values()].flat().find((change) => isBehind(position, change))
+    const skipped = [...this.#undelivered.values()].flat().find((change) => isCoveredBy(position, change))
     this.#require(skipped === undefined, 'got a cursor that skips', skipped)
   }
 
-  #learn(first: WatchPosition): void {
+  #collectApplied(first: WatchPosition): void {
     const { history } = this.#records
-    for (; this.#known < history.length; this.#known++) {
-      const { range, record } = history[this.#known]!
+    for (; this.#historyOffset < history.length; this.#historyOffset++) {
+      const { range, record } = history[this.#historyOffset]!
       if (!contains(this.#span, record.key)) continue
-      if (isBehind(first, record)) continue
-      this.#require(this.#known >= this.#before, 'started in the past, before', record)
-      if (!this.#owed.has(range)) this.#owed.set(range, [])
-      this.#owed.get(range)!.push(record)
+      if (isCoveredBy(first, record)) continue
+      this.#require(this.#historyOffset >= this.#initialHistoryLength, 'started in the past, before', record)
+      if (!this.#undelivered.has(range)) this.#undelivered.set(range, [])
+      this.#undelivered.get(range)!.push(record)
     }
   }
 
@@ -84,11 +84,11 @@ export class WatchChecker {
     const { key, version } = change
     this.#require(version > (this.#delivered.get(key) ?? 0), 'got a duplicate or out-of-order change:', change)
     this.#delivered.set(key, version)
-    for (const owed of this.#owed.values()) {
-      const at = owed[0]?.version === version ? owed.findIndex((each) => isSame(each, change)) : -1
+    for (const undelivered of this.#undelivered.values()) {
+      const at = undelivered[0]?.version === version ? undelivered.findIndex((each) => isSame(each, change)) : -1
       if (at < 0) continue
-      owed.splice(at, 1)
-      return owed
+      undelivered.splice(at, 1)
+      return undelivered
     }
     this.#require(false, 'got a change that is not the next one of any range:', change)
     return []
@@ -96,16 +96,16 @@ export class WatchChecker {
 
   #checkSnapshot(rows: readonly StoredChange[], at: Version): void {
     const expected = [...this.#records.visible(this.#span, at).values()].sort((a, b) => (a.key < b.key ? -1 : 1))
-    const isRight = rows.length === expected.length && rows.every((row, place) => isSame(row, expected[place]!))
-    this.#require(isRight, `got a snapshot that is not the state at version ${at}`)
+    const matches = rows.length === expected.length && rows.every((row, index) => isSame(row, expected[index]!))
+    this.#require(matches, `got a snapshot that is not the state at version ${at}`)
   }
 
   #require(holds: boolean, what: string, change?: StoredChange): void {
-    this.#violations.require(holds, () => `a watcher ${what}${change === undefined ? '' : ` ${nameOf(change)}`}`)
+    this.#violations.require(holds, () => `a watcher ${what}${change === undefined ? '' : ` ${describeChange(change)}`}`)
   }
 }
 
-function isBehind({ frontier }: WatchPosition, { key, version }: StoredChange): boolean {
+function isCoveredBy({ frontier }: WatchPosition, { key, version }: StoredChange): boolean {
   return version <= (frontier.findLast(({ start }) => start <= key)?.after ?? 0)
 }
 
@@ -113,6 +113,6 @@ function isSame(a: StoredChange, b: StoredChange): boolean {
   return a.key === b.key && a.version === b.version && isSameRecord(a, b)
 }
 
-function nameOf({ key, version }: StoredChange): string {
+function describeChange({ key, version }: StoredChange): string {
   return `version ${version} of ${JSON.stringify(key)}`
 }

@@ -19,12 +19,12 @@ import { NetworkFaults } from './network-faults.js'
 import type { Phase } from './phases.js'
 import { PlacementFaults } from './placement-faults.js'
 import { ProcessFaults } from './process-faults.js'
-import type { Undo } from './tools.js'
+import type { EndFault } from './context.js'
 import { WaitingFaults } from './waiting-faults.js'
 
 const WAIT_MS = 3_000
-const ADMIN_DEADLINE_MS = 5_000
-const ILL: ReadonlySet<ErrorCode> = new Set(['UNAVAILABLE', 'DEADLINE_EXCEEDED', 'OVERLOADED', 'OUTCOME_UNKNOWN'])
+const ADMIN_TIMEOUT_MS = 5_000
+const TRANSIENT_ERRORS: ReadonlySet<ErrorCode> = new Set(['UNAVAILABLE', 'DEADLINE_EXCEEDED', 'OVERLOADED', 'OUTCOME_UNKNOWN'])
 
 /**
  * Executes a fault plan on a cluster and counts the faults that took effect. A fault does not count if its node is
@@ -39,7 +39,7 @@ export class FaultInjector {
   readonly #disks: DiskFaults
   readonly #random: SeededRandom
   /** Keys at which a split was requested. */
-  readonly #asked: Key[] = []
+  readonly #requestedSplits: Key[] = []
   readonly #waiting: WaitingFaults
   readonly #coverage = new Coverage()
   readonly #byKind: Record<string, number> = {}
@@ -53,7 +53,7 @@ export class FaultInjector {
     this.#plan = plan
     this.#random = random
     this.#client = cluster.clientCore().core
-    const tools = {
+    const context = {
       cluster,
       plan,
       random,
@@ -63,12 +63,12 @@ export class FaultInjector {
     this.#waiting = new WaitingFaults({
       scheduler: cluster.scheduler,
       isIn: (phase) => cluster.phases.isIn(phase),
-      strike: (fault) => this.#strike(fault),
+      tryInject: (fault) => this.#tryInject(fault),
     })
-    this.#network = new NetworkFaults(tools)
-    this.#processes = new ProcessFaults(tools)
-    this.#placement = new PlacementFaults(tools, this.#client)
-    this.#disks = new DiskFaults(tools)
+    this.#network = new NetworkFaults(context)
+    this.#processes = new ProcessFaults(context)
+    this.#placement = new PlacementFaults(context, this.#client)
+    this.#disks = new DiskFaults(context)
   }
 
   get tookEffect(): number {
@@ -93,20 +93,20 @@ export class FaultInjector {
   begin(): void {
     const { scheduler } = this.#cluster
     this.#healedAtMs = scheduler.nowMs + this.#plan.healedMs
-    for (const fault of this.#plan.faults) scheduler.schedule(fault.atMs, () => this.#come(fault))
+    for (const fault of this.#plan.faults) scheduler.schedule(fault.atMs, () => this.#onDue(fault))
     scheduler.schedule(this.#plan.healedMs, () => this.heal())
   }
 
   /** Injects a fault that is not in the plan. Returns a function that ends it, or null if it had no effect. */
   inject(action: Exclude<FaultAction, { kind: 'split' | 'crash after' }>): (() => void) | null {
-    return this.#do({ ...action, atMs: this.#cluster.scheduler.nowMs, forMs: 0 })
+    return this.#dispatch({ ...action, atMs: this.#cluster.scheduler.nowMs, forMs: 0 })
   }
 
-  #come(fault: Fault): void {
+  #onDue(fault: Fault): void {
     const { scheduler, trace } = this.#cluster
     trace.event(scheduler.nowMs, 'plan', describeFault(fault))
     const waitMs = waitMsOf(fault)
-    if (waitMs === 0) return void this.#strike(fault)
+    if (waitMs === 0) return void this.#tryInject(fault)
     // The fault stops waiting once it could no longer end before the cluster is healed.
     this.#waiting.add(fault, Math.min(scheduler.nowMs + waitMs, this.#healedAtMs - fault.forMs))
   }
@@ -115,32 +115,32 @@ export class FaultInjector {
    * Tries to inject the fault, and returns false if it cannot take effect now. A split counts as injected once it is
    * requested, and a 'crash after' once it is armed.
    */
-  #strike(fault: Fault): boolean {
+  #tryInject(fault: Fault): boolean {
     const { scheduler, phases } = this.#cluster
     const before = phases.now()
     if (fault.kind === 'split') {
-      this.#split(fault.key, () => this.#took(fault, before))
+      this.#split(fault.key, () => this.#recordEffect(fault, before))
       return true
     }
     if (fault.kind === 'crash after') return this.#crashAfter(fault)
     const hasEffect = this.#network.hasEffect(fault)
     if (!hasEffect && waitMsOf(fault) > 0) return false
-    const undo = this.#do(fault)
+    const undo = this.#dispatch(fault)
     if (undo === null) return false
-    if (hasEffect) this.#took(fault, before)
+    if (hasEffect) this.#recordEffect(fault, before)
     scheduler.schedule(fault.forMs, undo)
     return true
   }
 
-  #took(fault: Fault, phases: readonly Phase[]): void {
+  #recordEffect(fault: Fault, phases: readonly Phase[]): void {
     const { scheduler, trace } = this.#cluster
     const name = faultName(fault)
     trace.event(scheduler.nowMs, 'plan', name, 'took effect during', ...phases)
     this.#byKind[name] = (this.#byKind[name] ?? 0) + 1
-    this.#coverage.took(name, phases)
+    this.#coverage.record(name, phases)
   }
 
-  #do(fault: Exclude<Fault, { kind: 'split' | 'crash after' }>): Undo {
+  #dispatch(fault: Exclude<Fault, { kind: 'split' | 'crash after' }>): EndFault {
     switch (fault.kind) {
       case 'crash':
       case 'kill':
@@ -151,23 +151,23 @@ export class FaultInjector {
       case 'drift':
       case 'transfer':
       case 'drain':
-        return this.#processes.do(fault)
+        return this.#processes.inject(fault)
       case 'disk fault':
       case 'full':
       case 'hang':
       case 'fsync':
       case 'torn tail':
       case 'logs swapped':
-        return this.#disks.do(fault)
+        return this.#disks.inject(fault)
       case 'partition':
       case 'links':
       case 'link':
       case 'clog':
       case 'connections':
       case 'slow reader':
-        return this.#network.do(fault)
+        return this.#network.inject(fault)
       case 'placement':
-        return this.#placement.do(fault)
+        return this.#placement.inject(fault)
       default:
         return assertNever(fault)
     }
@@ -181,7 +181,7 @@ export class FaultInjector {
     disk.afterOperations(fault.operations, () => {
       const before = phases.now()
       this.#cluster.crash(id)
-      this.#took(fault, before)
+      this.#recordEffect(fault, before)
       scheduler.schedule(fault.forMs, () => this.#restart(id))
     })
     return true
@@ -194,36 +194,36 @@ export class FaultInjector {
   #split(key: string, done: () => void): void {
     const at = rawKey(key)
     const { initialSplitKeys, nodes, scheduler } = this.#cluster
-    this.#asked.push(at)
+    this.#requestedSplits.push(at)
     // The key may already be a range boundary: from the start, through another requested split, or through a size-based
     // split.
-    const mayBeCut = () =>
+    const mayBeBoundary = () =>
       initialSplitKeys.includes(at) ||
-      this.#asked.filter((key) => key === at).length > 1 ||
+      this.#requestedSplits.filter((key) => key === at).length > 1 ||
       'splitBytes' in this.#cluster.limitsHit
     const to = this.#random.pick(nodes).id as NodeId
     const transfer = (range: RangeId): void => {
       done()
-      this.#client.transfer({ range, to }, { timeout: ADMIN_DEADLINE_MS }).catch((error) => {
+      this.#client.transfer({ range, to }, { timeout: ADMIN_TIMEOUT_MS }).catch((error) => {
         // The voters may be changing.
-        this.#judge(error, error.message.includes('holds no voter'))
+        this.#checkAdminError(error, error.message.includes('holds no voter'))
       })
     }
-    const ask = (): void => {
+    const requestSplit = (): void => {
       this.#client
-        .split(at, { timeout: ADMIN_DEADLINE_MS })
-        .then(transfer, (error) => this.#judge(error, mayBeCut()))
+        .split(at, { timeout: ADMIN_TIMEOUT_MS })
+        .then(transfer, (error) => this.#checkAdminError(error, mayBeBoundary()))
     }
-    scheduler.schedule(0, ask, true)
+    scheduler.schedule(0, requestSplit, true)
   }
 
   /**
    * Reports a failed admin call as a violation, unless the error is transient or the request may really have been
    * invalid.
    */
-  #judge(error: unknown, isRefusable: boolean): void {
+  #checkAdminError(error: unknown, mayBeInvalid: boolean): void {
     const code = error instanceof HoldfastError ? error.code : null
-    if (code !== null && (ILL.has(code) || (code === 'INVALID_ARGUMENT' && isRefusable))) return
+    if (code !== null && (TRANSIENT_ERRORS.has(code) || (code === 'INVALID_ARGUMENT' && mayBeInvalid))) return
     this.#cluster.report(`a split, or the leadership transfer after it, failed unexpectedly: ${error}`)
   }
 

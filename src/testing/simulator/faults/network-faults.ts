@@ -1,22 +1,22 @@
 import { assertNever } from '../../../common/base/assert.js'
 import type { Fault, FaultAction, PartitionShape, FaultTarget } from '../plans/fault-plan.js'
-import type { Place } from '../world/network.js'
-import type { FaultTools, Undo } from './tools.js'
+import type { SimEndpoint } from '../world/network.js'
+import type { FaultContext, EndFault } from './context.js'
 
 export type NetworkFault = Fault & { kind: 'partition' | 'links' | 'link' | 'clog' | 'connections' | 'slow reader' }
 
-type Way = readonly [from: Place, to: Place]
+type Link = readonly [from: SimEndpoint, to: SimEndpoint]
 type Partition = FaultAction & { kind: 'partition' }
 
 /** Injects the network faults of a plan. */
 export class NetworkFaults {
-  readonly #tools: FaultTools
+  readonly #context: FaultContext
 
-  constructor(tools: FaultTools) {
-    this.#tools = tools
+  constructor(context: FaultContext) {
+    this.#context = context
   }
 
-  do(fault: NetworkFault): Undo {
+  inject(fault: NetworkFault): EndFault {
     switch (fault.kind) {
       case 'partition':
         return this.#partition(fault)
@@ -41,114 +41,114 @@ export class NetworkFaults {
   hasEffect(fault: Fault): boolean {
     switch (fault.kind) {
       case 'partition':
-        return this.#waysOf(fault).some((way) => this.#run(way))
+        return this.#partitionLinks(fault).some((link) => this.#areRunning(link))
       case 'link':
-        return this.#run(this.#wayOfLink(fault))
+        return this.#areRunning(this.#targetLink(fault))
       case 'clog':
-        return this.#waysOfClog(fault).some((way) => this.#run(way))
+        return this.#cloggedLinks(fault).some((link) => this.#areRunning(link))
       case 'slow reader':
-        return this.#run(this.#readers(fault))
+        return this.#areRunning(this.#readers(fault))
       default:
         return true
     }
   }
 
   /** Whether all of these endpoints are running. Clients always are. */
-  #run(places: readonly Place[]): boolean {
-    return this.#tools.cluster.nodes.every(({ place, isUp }) => isUp || !places.includes(place))
+  #areRunning(endpoints: readonly SimEndpoint[]): boolean {
+    return this.#context.cluster.nodes.every(({ endpoint, isUp }) => isUp || !endpoints.includes(endpoint))
   }
 
   heal(): void {
-    const { cluster, plan } = this.#tools
+    const { cluster, plan } = this.#context
     cluster.network.healAll()
     cluster.network.quality = plan.quality
   }
 
-  #partition(fault: Partition & Fault): Undo {
-    const { network, scheduler } = this.#tools.cluster
-    const ways = this.#waysOf(fault)
-    if (ways.length === 0) return null
-    let isCut = false
+  #partition(fault: Partition & Fault): EndFault {
+    const { network, scheduler } = this.#context.cluster
+    const links = this.#partitionLinks(fault)
+    if (links.length === 0) return null
+    let isBlocked = false
     let isOver = false
-    const cut = (): void => {
-      isCut = !isCut
-      for (const [from, to] of ways) {
-        if (isCut) network.block(from, to)
+    const toggle = (): void => {
+      isBlocked = !isBlocked
+      for (const [from, to] of links) {
+        if (isBlocked) network.block(from, to)
         else network.unblock(from, to)
       }
     }
     const flap = (everyMs: number): void => {
       if (isOver) return
-      cut()
+      toggle()
       scheduler.schedule(everyMs, () => flap(everyMs))
     }
-    if (fault.flapMs === undefined) cut()
+    if (fault.flapMs === undefined) toggle()
     else flap(fault.flapMs)
     return () => {
       isOver = true
-      if (isCut) cut()
+      if (isBlocked) toggle()
     }
   }
 
-  #waysOf({ shape, targets }: Partition): readonly Way[] {
-    const ids = this.#tools.resolve(targets)
-    const { nodes } = this.#tools.cluster
+  #partitionLinks({ shape, targets }: Partition): readonly Link[] {
+    const ids = this.#context.resolve(targets)
+    const { nodes } = this.#context.cluster
     switch (shape) {
       case 'halves':
-        return cutBetween(nodes.filter(({ id }) => ids.includes(id)).map(placeOf), this.#others(ids))
+        return linksBetween(nodes.filter(({ id }) => ids.includes(id)).map(endpointOf), this.#others(ids))
       case 'ring':
         return this.#ring()
       case 'bridge':
         return this.#bridge(ids[0]!)
       default:
-        return ids.flatMap((id) => this.#waysAround(shape, id))
+        return ids.flatMap((id) => this.#linksAround(shape, id))
     }
   }
 
-  #others(ids: readonly number[]): Place[] {
-    return this.#tools.cluster.nodes.filter(({ id }) => !ids.includes(id)).map(placeOf)
+  #others(ids: readonly number[]): SimEndpoint[] {
+    return this.#context.cluster.nodes.filter(({ id }) => !ids.includes(id)).map(endpointOf)
   }
 
   /** Each node can only communicate with its two neighbours. */
-  #ring(): readonly Way[] {
-    const places = this.#tools.cluster.nodes.map(placeOf)
-    return places.flatMap((place, at) => {
-      const beside = [places.at(at - 1), places[(at + 1) % places.length]]
-      return places
-        .filter((other) => other !== place && !beside.includes(other))
-        .map((other) => [place, other] as const)
+  #ring(): readonly Link[] {
+    const endpoints = this.#context.cluster.nodes.map(endpointOf)
+    return endpoints.flatMap((endpoint, at) => {
+      const neighbours = [endpoints.at(at - 1), endpoints[(at + 1) % endpoints.length]]
+      return endpoints
+        .filter((other) => other !== endpoint && !neighbours.includes(other))
+        .map((other) => [endpoint, other] as const)
     })
   }
 
   /** The other nodes are split into two halves, and only this node can communicate with both. */
-  #bridge(id: number): readonly Way[] {
+  #bridge(id: number): readonly Link[] {
     const others = this.#others([id])
     const half = others.length >> 1
-    return cutBetween(others.slice(0, half), others.slice(half))
+    return linksBetween(others.slice(0, half), others.slice(half))
   }
 
-  #waysAround(shape: Exclude<PartitionShape, 'halves' | 'ring' | 'bridge'>, id: number): readonly Way[] {
-    const { nodes, clientPlaces } = this.#tools.cluster
-    const own = this.#tools.cluster.node(id).place
+  #linksAround(shape: Exclude<PartitionShape, 'halves' | 'ring' | 'bridge'>, id: number): readonly Link[] {
+    const { nodes, clientEndpoints } = this.#context.cluster
+    const own = this.#context.cluster.node(id).endpoint
     const others = this.#others([id])
     switch (shape) {
       case 'isolate':
-        return cutBetween([own], [...others, ...clientPlaces])
+        return linksBetween([own], [...others, ...clientEndpoints])
       case 'peers':
-        return cutBetween([own], others)
+        return linksBetween([own], others)
       case 'clients':
-        return cutBetween([own], clientPlaces)
+        return linksBetween([own], clientEndpoints)
       case 'deaf':
-        return others.map((place) => [place, own])
+        return others.map((endpoint) => [endpoint, own])
       case 'mute':
-        return others.map((place) => [own, place])
+        return others.map((endpoint) => [own, endpoint])
       case 'pair':
-        return cutBetween([own], [nodes[id % nodes.length]!.place])
+        return linksBetween([own], [nodes[id % nodes.length]!.endpoint])
     }
   }
 
-  #setLinks({ quality }: FaultAction & { kind: 'links' }): Undo {
-    const { cluster, plan } = this.#tools
+  #setLinks({ quality }: FaultAction & { kind: 'links' }): EndFault {
+    const { cluster, plan } = this.#context
     const { network } = cluster
     network.quality = quality
     return () => {
@@ -157,70 +157,70 @@ export class NetworkFaults {
     }
   }
 
-  #setLink(fault: FaultAction & { kind: 'link' }): Undo {
-    const [from, to] = this.#wayOfLink(fault)
-    return this.#tools.cluster.network.setLink(from, to, fault.quality)
+  #setLink(fault: FaultAction & { kind: 'link' }): EndFault {
+    const [from, to] = this.#targetLink(fault)
+    return this.#context.cluster.network.setLink(from, to, fault.quality)
   }
 
-  #wayOfLink({ target, way }: FaultAction & { kind: 'link' }): Way {
-    const { cluster } = this.#tools
-    const id = this.#one(target)
-    const [own, next] = [cluster.node(id).place, cluster.nodes[id % cluster.nodes.length]!.place]
-    return way === 'out' ? [own, next] : [next, own]
+  #targetLink({ target, direction }: FaultAction & { kind: 'link' }): Link {
+    const { cluster } = this.#context
+    const id = this.#resolveOne(target)
+    const [own, next] = [cluster.node(id).endpoint, cluster.nodes[id % cluster.nodes.length]!.endpoint]
+    return direction === 'out' ? [own, next] : [next, own]
   }
 
-  #clog(fault: FaultAction & { kind: 'clog' }): Undo {
-    const { network } = this.#tools.cluster
-    const ways = this.#waysOfClog(fault)
-    for (const [from, to] of ways) network.clog(from, to)
+  #clog(fault: FaultAction & { kind: 'clog' }): EndFault {
+    const { network } = this.#context.cluster
+    const links = this.#cloggedLinks(fault)
+    for (const [from, to] of links) network.clog(from, to)
     return () => {
-      for (const [from, to] of ways) network.unclog(from, to)
+      for (const [from, to] of links) network.unclog(from, to)
     }
   }
 
-  #waysOfClog({ target, way }: FaultAction & { kind: 'clog' }): readonly Way[] {
-    const { cluster } = this.#tools
-    const id = this.#one(target)
-    const own = cluster.node(id).place
-    const others = [...this.#others([id]), ...cluster.clientPlaces]
-    return others.map((place) => (way === 'out' ? [own, place] : [place, own]))
+  #cloggedLinks({ target, direction }: FaultAction & { kind: 'clog' }): readonly Link[] {
+    const { cluster } = this.#context
+    const id = this.#resolveOne(target)
+    const own = cluster.node(id).endpoint
+    const others = [...this.#others([id]), ...cluster.clientEndpoints]
+    return others.map((endpoint) => (direction === 'out' ? [own, endpoint] : [endpoint, own]))
   }
 
-  #connections({ target, how }: FaultAction & { kind: 'connections' }): Undo {
-    const { cluster } = this.#tools
-    const id = this.#one(target)
-    if (!cluster.node(id).serves) return null
+  #connections({ target, how }: FaultAction & { kind: 'connections' }): EndFault {
+    const { cluster } = this.#context
+    const id = this.#resolveOne(target)
+    if (!cluster.node(id).isServing) return null
     if (how === 'reset') cluster.resetConnections(id)
-    else cluster.forgetConnections(id)
+    else cluster.halfOpenConnections(id)
     return () => {}
   }
 
-  #slowDown(fault: FaultAction & { kind: 'slow reader' }): Undo {
-    const { network } = this.#tools.cluster
-    const undos = this.#readers(fault).map((place) => network.slowDown(place, fault.everyMs))
+  #slowDown(fault: FaultAction & { kind: 'slow reader' }): EndFault {
+    const { network } = this.#context.cluster
+    const undos = this.#readers(fault).map((endpoint) => network.slowDown(endpoint, fault.everyMs))
     return () => {
       for (const undo of undos) undo()
     }
   }
 
-  #readers({ target }: FaultAction & { kind: 'slow reader' }): readonly Place[] {
-    const { cluster } = this.#tools
-    return target === 'clients' ? cluster.clientPlaces : [cluster.node(this.#one(target)).place]
+  #readers({ target }: FaultAction & { kind: 'slow reader' }): readonly SimEndpoint[] {
+    const { cluster } = this.#context
+    return target === 'clients' ? cluster.clientEndpoints : [cluster.node(this.#resolveOne(target)).endpoint]
   }
 
-  #one(target: FaultTarget): number {
-    return this.#tools.resolve([target])[0]!
+  #resolveOne(target: FaultTarget): number {
+    return this.#context.resolve([target])[0]!
   }
 }
 
-function placeOf({ place }: { readonly place: Place }): Place {
-  return place
+function endpointOf({ endpoint }: { readonly endpoint: SimEndpoint }): SimEndpoint {
+  return endpoint
 }
 
 /** Returns the links in both directions between every endpoint of `some` and every endpoint of `others`. */
-function cutBetween(some: readonly Place[], others: readonly Place[]): readonly Way[] {
+function linksBetween(some: readonly SimEndpoint[], others: readonly SimEndpoint[]): readonly Link[] {
   return some.flatMap((a) =>
-    others.flatMap((b): Way[] => [
+    others.flatMap((b): Link[] => [
       [a, b],
       [b, a],
     ]),

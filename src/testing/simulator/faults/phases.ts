@@ -2,7 +2,7 @@ import type { Descriptor } from '../../../common/base/descriptor.js'
 import type { LogIndex, NodeId, RangeId, Term } from '../../../common/base/ids.js'
 import type { Replica } from '../../../store/replicas/replica.js'
 import type { SimNode } from '../node.js'
-import { descriptorsOf, isPassing } from '../wholeness.js'
+import { descriptorsOf, hasTransitionalRole } from '../health.js'
 
 /**
  * What a cluster can be doing while a fault occurs; several phases can apply at once.
@@ -34,7 +34,7 @@ type BusyPhase = Exclude<Phase, 'idle'>
 const busyPhases = PHASES.filter((phase): phase is BusyPhase => phase !== 'idle')
 
 /** Determines the current phases from the state of the nodes. */
-export class Phases {
+export class PhaseDetector {
   readonly #nodes: readonly SimNode[]
   /** The index that each replica of a node must apply before the node has recovered from its last start. */
   readonly #toApply = new Map<NodeId, Map<RangeId, LogIndex>>()
@@ -47,7 +47,7 @@ export class Phases {
    * Called when a node starts serving. `appliedAnywhere` returns the highest index of a range that any replica has
    * applied.
    */
-  served(node: SimNode, appliedAnywhere: (range: RangeId) => LogIndex): void {
+  onServing(node: SimNode, appliedAnywhere: (range: RangeId) => LogIndex): void {
     const replicas = [...(node.store?.replicas ?? [])]
     this.#toApply.set(node.id, new Map(replicas.map(({ range }) => [range, appliedAnywhere(range)])))
   }
@@ -73,21 +73,21 @@ export class Phases {
       case 'transfer':
         return this.#running().some(({ store }) => some(store!.replicas, ({ raft }) => raft.isTransferring))
       case 'membership':
-        return this.#changesReplicas()
+        return this.#isChangingMembership()
       case 'restart':
-        return this.#nodes.some((node) => node.isUp && !node.serves)
+        return this.#nodes.some((node) => node.isUp && !node.isServing)
       case 'recovery':
-        return this.#nodes.some((node) => node.serves && this.#recovers(node))
+        return this.#nodes.some((node) => node.isServing && this.#isRecovering(node))
     }
   }
 
   #running(): SimNode[] {
-    return this.#nodes.filter((node) => node.serves && !node.isPaused)
+    return this.#nodes.filter((node) => node.isServing && !node.isPaused)
   }
 
-  #changesReplicas(): boolean {
+  #isChangingMembership(): boolean {
     for (const descriptor of descriptorsOf(this.#nodes).values()) {
-      if (descriptor.replicas.some((each) => isPassing(each, descriptor))) return true
+      if (descriptor.replicas.some((each) => hasTransitionalRole(each, descriptor))) return true
     }
     return this.#running().some(({ store }) =>
       some(store!.replicas, ({ isLeader, raft, descriptor }) => {
@@ -97,7 +97,7 @@ export class Phases {
     )
   }
 
-  #recovers(node: SimNode): boolean {
+  #isRecovering(node: SimNode): boolean {
     const { store } = node
     if (some(store!.replicas, ({ hasState }) => !hasState)) return true
     const toApply = this.#toApply.get(node.id)

@@ -4,70 +4,70 @@ import { DEAD_AFTER_MS } from '../../../common/base/placement.js'
 import type { ClientCore } from '../../../client/core.js'
 import { swapped } from '../../../store/placement/layout.js'
 import type { FaultAction } from '../plans/fault-plan.js'
-import { descriptorsOf } from '../wholeness.js'
-import type { FaultTools, Undo } from './tools.js'
+import { descriptorsOf } from '../health.js'
+import type { FaultContext, EndFault } from './context.js'
 
-const AGAIN_MS = 500
-const EXPECTED: readonly string[] = ['PERMISSION_DENIED', 'UNAVAILABLE', 'DEADLINE_EXCEEDED', 'OVERLOADED', 'OUTCOME_UNKNOWN']
+const RETRY_MS = 500
+const EXPECTED_ERRORS: readonly string[] = ['PERMISSION_DENIED', 'UNAVAILABLE', 'DEADLINE_EXCEEDED', 'OVERLOADED', 'OUTCOME_UNKNOWN']
 
 /**
  * Acts as an operator who adds, drains and decommissions nodes, and as a faulty allocator that sends arbitrary
  * placement operations.
  */
 export class PlacementFaults {
-  readonly #tools: FaultTools
+  readonly #context: FaultContext
   readonly #client: ClientCore
 
-  constructor(tools: FaultTools, client: ClientCore) {
-    this.#tools = tools
+  constructor(context: FaultContext, client: ClientCore) {
+    this.#context = context
     this.#client = client
   }
 
-  do({ act, target }: FaultAction & { kind: 'placement' }): Undo {
-    const { cluster, plan, resolve } = this.#tools
+  inject({ action, target }: FaultAction & { kind: 'placement' }): EndFault {
+    const { cluster, plan, resolve } = this.#context
     const id = resolve([target])[0]!
     const active = { node: { id, intent: 'active' } } as const
     const { nodes, replicas = nodes } = plan
-    switch (act) {
+    switch (action) {
       case 'join': {
         const before = cluster.nodes.length
         return this.#repeat(() => cluster.nodes.length === before && cluster.join())
       }
-      case 'orders':
-        return this.#repeat(() => this.#order())
+      case 'random operations':
+        return this.#repeat(() => this.#sendRandomOperations())
       case 'drain':
         return this.#configure({ node: { id, intent: 'draining' } }, active)
       case 'decommission':
         return this.#configure({ node: { id, intent: 'decommissioning' } })
       case 'decommission cancelled':
         return this.#configure({ node: { id, intent: 'decommissioning' } }, active)
-      case 'more copies':
+      case 'more replicas':
         return this.#configure({ replicas: replicas + 1 }, { replicas })
-      case 'early death':
+      case 'short dead timeout':
         return this.#configure({ deadAfterMs: DEAD_AFTER_MS.min })
       default:
-        return assertNever(act)
+        return assertNever(action)
     }
   }
 
-  #configure(...[change, undo]: Parameters<ClientCore['configure']>[0][]): Undo {
-    const { cluster } = this.#tools
-    const ask = (changes: typeof change) => {
+  #configure(...[change, undo]: Parameters<ClientCore['configure']>[0][]): EndFault {
+    const { cluster } = this.#context
+    const configure = (changes: typeof change) => {
       if (changes === undefined) return
       this.#client.configure(changes).catch((error) => {
-        if (!EXPECTED.includes(error.code)) cluster.report(`a settings change failed unexpectedly: ${error}`)
+        if (!EXPECTED_ERRORS.includes(error.code)) cluster.report(`a settings change failed unexpectedly: ${error}`)
       })
     }
-    ask(change)
-    return () => ask(undo)
+    configure(change)
+    return () => configure(undo)
   }
 
-  #repeat(action: () => void): Undo {
+  #repeat(action: () => void): EndFault {
     let isOver = false
     const again = () => {
       if (isOver) return
       action()
-      this.#tools.cluster.scheduler.schedule(AGAIN_MS, again)
+      this.#context.cluster.scheduler.schedule(RETRY_MS, again)
     }
     again()
     return () => {
@@ -76,8 +76,8 @@ export class PlacementFaults {
   }
 
   /** Sends random placement operations for some ranges. Any node may be the target, even one that is down. */
-  #order(): void {
-    const { cluster, random } = this.#tools
+  #sendRandomOperations(): void {
+    const { cluster, random } = this.#context
     for (const descriptor of descriptorsOf(cluster.nodes).values()) {
       if (!random.chance(0.3)) continue
       const { range, epoch, generation } = descriptor

@@ -1,7 +1,7 @@
 import { assertNever } from '../../../common/base/assert.js'
 import type { SimNode } from '../node.js'
 import type { Fault, FaultAction, FaultTarget } from '../plans/fault-plan.js'
-import type { FaultTools, Undo } from './tools.js'
+import type { FaultContext, EndFault } from './context.js'
 
 export type ProcessFault = Fault & {
   kind: 'crash' | 'kill' | 'off' | 'pause' | 'slow' | 'clock' | 'drift' | 'transfer' | 'drain'
@@ -9,20 +9,20 @@ export type ProcessFault = Fault & {
 
 /** Injects the process and clock faults of a plan. */
 export class ProcessFaults {
-  readonly #tools: FaultTools
+  readonly #context: FaultContext
 
-  constructor(tools: FaultTools) {
-    this.#tools = tools
+  constructor(context: FaultContext) {
+    this.#context = context
   }
 
-  do(fault: ProcessFault): Undo {
+  inject(fault: ProcessFault): EndFault {
     switch (fault.kind) {
       case 'crash':
-        return this.#end(fault.targets, (id) => this.#tools.cluster.crash(id))
+        return this.#end(fault.targets, (id) => this.#context.cluster.crash(id))
       case 'kill':
-        return this.#end(fault.targets, (id) => this.#tools.cluster.kill(id))
+        return this.#end(fault.targets, (id) => this.#context.cluster.kill(id))
       case 'off':
-        return this.#end([fault.target], (id) => this.#tools.cluster.switchOff(id))
+        return this.#end([fault.target], (id) => this.#context.cluster.switchOff(id))
       case 'pause':
         return this.#pause(fault)
       case 'slow':
@@ -41,54 +41,54 @@ export class ProcessFaults {
   }
 
   heal(): void {
-    for (const { id } of this.#tools.cluster.nodes) {
-      this.#tools.restart(id)
-      this.#tools.cluster.resume(id)
+    for (const { id } of this.#context.cluster.nodes) {
+      this.#context.restart(id)
+      this.#context.cluster.resume(id)
     }
   }
 
-  #end(targets: readonly FaultTarget[], end: (id: number) => void): Undo {
-    const { cluster } = this.#tools
-    const struck = this.#tools.resolve(targets).filter((id) => cluster.node(id).isUp)
-    for (const id of struck) end(id)
-    if (struck.length === 0) return null
+  #end(targets: readonly FaultTarget[], end: (id: number) => void): EndFault {
+    const { cluster } = this.#context
+    const victims = this.#context.resolve(targets).filter((id) => cluster.node(id).isUp)
+    for (const id of victims) end(id)
+    if (victims.length === 0) return null
     return () => {
-      for (const id of struck) this.#tools.restart(id)
+      for (const id of victims) this.#context.restart(id)
     }
   }
 
-  #pause({ targets, suspended }: FaultAction & { kind: 'pause' }): Undo {
-    const { cluster } = this.#tools
-    const struck = this.#tools.resolve(targets).filter((id) => cluster.node(id).isUp && !cluster.node(id).isPaused)
-    for (const id of struck) cluster.pause(id, { suspended })
-    if (struck.length === 0) return null
+  #pause({ targets, suspended }: FaultAction & { kind: 'pause' }): EndFault {
+    const { cluster } = this.#context
+    const victims = this.#context.resolve(targets).filter((id) => cluster.node(id).isUp && !cluster.node(id).isPaused)
+    for (const id of victims) cluster.pause(id, { suspended })
+    if (victims.length === 0) return null
     return () => {
-      for (const id of struck) cluster.resume(id)
+      for (const id of victims) cluster.resume(id)
     }
   }
 
-  #onServing(target: FaultTarget, act: (node: SimNode) => Undo): Undo {
-    const node = this.#tools.cluster.node(this.#tools.resolve([target])[0]!)
-    return node.serves && !node.isPaused ? act(node) : null
+  #onServing(target: FaultTarget, act: (node: SimNode) => EndFault): EndFault {
+    const node = this.#context.cluster.node(this.#context.resolve([target])[0]!)
+    return node.isServing && !node.isPaused ? act(node) : null
   }
 
   /** Transfers each leadership of the node to a random other voter, even one that is down. */
-  #transfer(node: SimNode): Undo {
-    const led = [...node.store!.replicas].filter(({ isLeader }) => isLeader)
+  #transfer(node: SimNode): EndFault {
+    const leaders = [...node.store!.replicas].filter(({ isLeader }) => isLeader)
     let begun = 0
     node.listener!.process.enter(() => {
-      for (const replica of led) {
+      for (const replica of leaders) {
         const { voters } = replica.raft.configuration
         replica.syncTicks()
         const others = voters.filter((id) => id !== replica.id)
-        if (replica.raft.transferLead(this.#tools.random.pick(others))) begun++
+        if (replica.raft.transferLead(this.#context.random.pick(others))) begun++
       }
     })
     return begun === 0 ? null : () => {}
   }
 
-  #drain(node: SimNode): Undo {
-    const { cluster } = this.#tools
+  #drain(node: SimNode): EndFault {
+    const { cluster } = this.#context
     const { store, listener } = node
     const end = (): void => {
       if (node.listener === listener) cluster.crash(node.id)
@@ -98,7 +98,7 @@ export class ProcessFaults {
     listener!.process.enter(() => store!.drain(() => store!.stop(ended)))
     return () => {
       end()
-      this.#tools.restart(node.id)
+      this.#context.restart(node.id)
     }
   }
 }

@@ -3,9 +3,9 @@ import type { Scheduler } from '../world/scheduler.js'
 import type { Phase } from './phases.js'
 
 /** Interval between checks. The shortest phase, a split, lasts for a few milliseconds. */
-const LOOK_EVERY_MS = 2
+const POLL_MS = 2
 
-interface Waiting {
+interface WaitingFault {
   readonly fault: Fault
   readonly untilMs: number
 }
@@ -14,7 +14,7 @@ export interface WaitingFaultsOptions {
   readonly scheduler: Scheduler
   isIn(phase: Phase): boolean
   /** Tries to inject the fault, and returns whether it took effect. */
-  strike(fault: Fault): boolean
+  tryInject(fault: Fault): boolean
 }
 
 /**
@@ -23,10 +23,10 @@ export interface WaitingFaultsOptions {
  */
 export class WaitingFaults {
   readonly #options: WaitingFaultsOptions
-  #waiting: Waiting[] = []
-  #willLook = false
+  #waiting: WaitingFault[] = []
+  #isPollScheduled = false
   /** Caches `isIn` during one poll. It is cleared after every injection attempt, which may change the phase. */
-  readonly #known = new Map<Phase, boolean>()
+  readonly #phaseCache = new Map<Phase, boolean>()
 
   constructor(options: WaitingFaultsOptions) {
     this.#options = options
@@ -34,36 +34,36 @@ export class WaitingFaults {
 
   /** Tries the fault until it takes effect, at most until `untilMs`. */
   add(fault: Fault, untilMs: number): void {
-    this.#known.clear()
-    if (this.#isOver({ fault, untilMs })) return
+    this.#phaseCache.clear()
+    if (this.#injectOrExpire({ fault, untilMs })) return
     this.#waiting.push({ fault, untilMs })
-    this.#lookLater()
+    this.#schedulePoll()
   }
 
-  #lookLater(): void {
-    if (this.#willLook || this.#waiting.length === 0) return
-    this.#willLook = true
-    this.#options.scheduler.schedule(LOOK_EVERY_MS, () => this.#look())
+  #schedulePoll(): void {
+    if (this.#isPollScheduled || this.#waiting.length === 0) return
+    this.#isPollScheduled = true
+    this.#options.scheduler.schedule(POLL_MS, () => this.#poll())
   }
 
-  #look(): void {
-    this.#willLook = false
-    this.#known.clear()
-    this.#waiting = this.#waiting.filter((waiting) => !this.#isOver(waiting))
-    this.#lookLater()
+  #poll(): void {
+    this.#isPollScheduled = false
+    this.#phaseCache.clear()
+    this.#waiting = this.#waiting.filter((waiting) => !this.#injectOrExpire(waiting))
+    this.#schedulePoll()
   }
 
-  #isOver({ fault, untilMs }: Waiting): boolean {
+  #injectOrExpire({ fault, untilMs }: WaitingFault): boolean {
     if (this.#options.scheduler.nowMs > untilMs) return true
     if (fault.during !== undefined && !this.#isIn(fault.during)) return false
-    const tookEffect = this.#options.strike(fault)
-    this.#known.clear()
+    const tookEffect = this.#options.tryInject(fault)
+    this.#phaseCache.clear()
     return tookEffect
   }
 
   #isIn(phase: Phase): boolean {
-    const known = this.#known.get(phase) ?? this.#options.isIn(phase)
-    this.#known.set(phase, known)
+    const known = this.#phaseCache.get(phase) ?? this.#options.isIn(phase)
+    this.#phaseCache.set(phase, known)
     return known
   }
 }

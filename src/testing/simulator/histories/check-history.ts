@@ -1,11 +1,6 @@
 import { type ExpectedType, expectOptions } from '../../../common/base/arguments.js'
-import {
-  type LinearizabilityOptions,
-  checkLinearizability,
-  expectOperations,
-  type Operation,
-  type LinearizabilityVerdict,
-} from './linearizability.js'
+import { type LinearizabilityOptions, checkLinearizability, expectOperations, type LinearizabilityVerdict } from './linearizability.js'
+import type { Operation } from './operation.js'
 
 /** Minimum requirements for a history, so that the result "legal" is meaningful. */
 export interface HistoryRequirements extends LinearizabilityOptions {
@@ -90,15 +85,15 @@ export function validateHistory(
   expectOperations(operations)
   expectOptions(requirements, expected)
   if (requirements.minBusyKeys !== undefined) expectOptions(requirements.minBusyKeys, { keys: 'a number', ok: 'a number' })
-  return malformed(operations) ?? tooLittle(operations, requirements)
+  return checkWellFormed(operations) ?? checkRequirements(operations, requirements)
 }
 
 function rejection(reason: HistoryRejectionReason, message: string): HistoryVerdict & { readonly kind: 'rejected' } {
   return { kind: 'rejected', reason, message }
 }
 
-function malformed(operations: readonly Operation[]): ReturnType<typeof validateHistory> {
-  const overlap = overlapOf(operations)
+function checkWellFormed(operations: readonly Operation[]): ReturnType<typeof validateHistory> {
+  const overlap = findClientOverlap(operations)
   if (overlap !== null) return rejection('CLIENT_OVERLAPS', overlap)
   const written = new Set<string>()
   for (const operation of operations) {
@@ -112,7 +107,7 @@ function malformed(operations: readonly Operation[]): ReturnType<typeof validate
   return null
 }
 
-function overlapOf(operations: readonly Operation[]): string | null {
+function findClientOverlap(operations: readonly Operation[]): string | null {
   const latest = new Map<string | number, { readonly invoke: number; end: number }>()
   for (const { client, invoke, complete, status, op, key } of [...operations].sort((a, b) => a.invoke - b.invoke)) {
     const end = status === 'info' && op !== 'get' ? Number.POSITIVE_INFINITY : complete
@@ -125,7 +120,7 @@ function overlapOf(operations: readonly Operation[]): string | null {
   return null
 }
 
-function tooLittle(operations: readonly Operation[], requirements: HistoryRequirements): ReturnType<typeof validateHistory> {
+function checkRequirements(operations: readonly Operation[], requirements: HistoryRequirements): ReturnType<typeof validateHistory> {
   const { minSuccessful = 1, minBusyKeys = { keys: 1, ok: 1 } } = requirements
   const { minReadRatio = 0.1, minFoundRatio = 0.1, minUnknownRatio = 0 } = requirements
   const ok = operations.filter(({ status }) => status === 'ok')

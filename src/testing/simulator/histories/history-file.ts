@@ -1,5 +1,6 @@
 import { expectArgument } from '../../../common/base/arguments.js'
-import { expectOperations, type Operation } from './linearizability.js'
+import { expectOperations } from './linearizability.js'
+import type { Operation } from './operation.js'
 
 /** Thrown if a line of a history file is not a valid operation. */
 export class HistoryFileError extends Error {

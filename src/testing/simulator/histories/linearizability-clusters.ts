@@ -1,4 +1,4 @@
-import type { CasOperation, Operation, PutOperation } from './linearizability.js'
+import type { CasOperation, Operation, PutOperation } from './operation.js'
 
 type Write = PutOperation | CasOperation
 
@@ -48,13 +48,13 @@ class Clusters {
 
   constructor(history: readonly Operation[]) {
     this.#history = history.filter(({ status }) => status !== 'fail')
-    for (const operation of this.#history) this.#note(operation)
+    for (const operation of this.#history) this.#addOperation(operation)
     for (const [value, { readers, successors }] of this.#clusters) {
       if (readers.length > 0 || successors.some(({ status }) => status === 'ok')) this.#needed.add(value)
     }
     // The set grows during the iteration: a conditional write of a needed value needs the value of its condition.
     for (const value of this.#needed) {
-      for (const writer of this.#of(value).writers) {
+      for (const writer of this.#clusterOf(value).writers) {
         if (writer.op === 'cas' && writer.expect !== null) this.#needed.add(writer.expect)
       }
     }
@@ -65,27 +65,27 @@ class Clusters {
       const [head] = writers
       if (head !== undefined && (head.op === 'put' || head.expect === null)) this.#condenseFrom(head)
     }
-    const rest = this.#history.filter((operation) => !this.#condensed.has(operation) && !this.#isIdle(operation))
+    const rest = this.#history.filter((operation) => !this.#condensed.has(operation) && !this.#isIrrelevant(operation))
     return [...this.#zones, ...rest]
   }
 
-  #note(operation: Operation): void {
-    if (operation.op === 'put') this.#of(operation.value).writers.push(operation)
+  #addOperation(operation: Operation): void {
+    if (operation.op === 'put') this.#clusterOf(operation.value).writers.push(operation)
     if (operation.op === 'get' && operation.status === 'ok' && operation.result !== null) {
-      this.#of(operation.result).readers.push(operation)
+      this.#clusterOf(operation.result).readers.push(operation)
     }
     if (operation.op !== 'cas') return
     const { status, expect, value, result, found } = operation
     if (status === 'info' || result) {
-      this.#of(value).writers.push(operation)
-      if (expect !== null) this.#of(expect).successors.push(operation)
+      this.#clusterOf(value).writers.push(operation)
+      if (expect !== null) this.#clusterOf(expect).successors.push(operation)
     } else if (found === undefined || found === expect) {
       this.#vague.push(operation)
-      if (expect !== null) this.#of(expect).isDenied = true
-    } else if (found !== null) this.#of(found).readers.push(operation)
+      if (expect !== null) this.#clusterOf(expect).isDenied = true
+    } else if (found !== null) this.#clusterOf(found).readers.push(operation)
   }
 
-  #of(value: string): Cluster {
+  #clusterOf(value: string): Cluster {
     let cluster = this.#clusters.get(value)
     if (cluster === undefined) {
       cluster = { writers: [], readers: [], successors: [], isDenied: false }
@@ -103,9 +103,9 @@ class Clusters {
    * Whether this is a conditional write of unknown outcome whose value is never observed. Any valid order stays valid
    * without it.
    */
-  #isIdle(operation: Operation): boolean {
+  #isIrrelevant(operation: Operation): boolean {
     if (operation.op !== 'cas' || operation.status === 'ok' || operation.expect === null) return false
-    return !this.#needed.has(operation.value) && !this.#of(operation.expect).isDenied
+    return !this.#needed.has(operation.value) && !this.#clusterOf(operation.expect).isDenied
   }
 
   /** Replaces the operations of the chain that begins with `head`, if this is possible. */
@@ -114,7 +114,7 @@ class Clusters {
     let begin = Number.POSITIVE_INFINITY
     let end = Number.NEGATIVE_INFINITY
     for (let writer: Write | undefined = head; writer !== undefined; ) {
-      const { writers, readers, successors, isDenied } = this.#of(writer.value)
+      const { writers, readers, successors, isDenied } = this.#clusterOf(writer.value)
       if (writers.length > 1 || isDenied) return
       members.push(writer, ...readers)
       end = Math.max(end, writer.invoke)

@@ -1,8 +1,8 @@
-import type { CasOperation, Operation } from './linearizability.js'
+import type { CasOperation, Operation } from './operation.js'
 import { condenseClusters } from './linearizability-clusters.js'
 
 /** The operations of one key. */
-export type History = readonly Operation[]
+export type KeyHistory = readonly Operation[]
 
 /**
  * The register's value as a number. 0 means absent. 1 stands for all values that are never read or used in a condition,
@@ -16,7 +16,7 @@ const KEEP = -3
 const UNSEEN = 1
 
 /** Marks an operation in `#neededUntil` that has been dropped from the search. */
-const FORGOTTEN = -2
+const DROPPED = -2
 
 /**
  * A transition of a register: from the states that `from` matches (one state, ANY or PRESENT), except `not`, to the
@@ -29,13 +29,13 @@ interface Effect {
 }
 
 /** Operations with the same effect. */
-interface Kind extends Effect {
+interface EffectGroup extends Effect {
   /** The pending operations, ordered by return time. Operations of unknown outcome come last. */
   readonly pending: number[]
 }
 
 interface Step {
-  readonly kind: Kind
+  readonly group: EffectGroup
   readonly mustReturn: boolean
 }
 
@@ -55,7 +55,7 @@ interface Configuration {
 }
 
 /** Checks the operations of one key. */
-export function checkKey(history: History, maxSteps: number): 'legal' | 'illegal' | 'undecided' {
+export function checkKey(history: KeyHistory, maxSteps: number): 'legal' | 'illegal' | 'undecided' {
   return new JitSearch(condenseClusters(history), maxSteps).run()
 }
 
@@ -76,91 +76,91 @@ export class JitSearch {
   readonly #returnsAt: number[] = []
   readonly #neededUntil: number[] = []
   readonly #expiring: number[] = []
-  readonly #kinds = new Map<string, Kind>()
+  readonly #effectGroups = new Map<string, EffectGroup>()
   /** The effect groups that have pending operations. */
-  readonly #pending = new Set<Kind>()
+  readonly #pending = new Set<EffectGroup>()
   #configurations: Configuration[] = [{ state: 0, applied: [] }]
   #stepsLeft: number
 
-  constructor(history: History, maxSteps: number) {
+  constructor(history: KeyHistory, maxSteps: number) {
     this.#stepsLeft = maxSteps
     const values = new Values(history)
     for (const operation of history) {
       const effect = effectOf(operation, values)
       if (effect === null) continue
       const mustReturn = operation.status === 'ok'
-      const slot = this.#steps.push({ kind: this.#kindOf(effect), mustReturn }) - 1
+      const slot = this.#steps.push({ group: this.#effectGroupOf(effect), mustReturn }) - 1
       this.#events.push({ at: operation.invoke, operation: slot, returns: false })
       if (mustReturn) this.#events.push({ at: operation.complete, operation: slot, returns: true })
     }
     this.#events.sort((a, b) => a.at - b.at || Number(a.returns) - Number(b.returns))
-    this.#findNeeds()
+    this.#computeLifetimes()
   }
 
   run(): 'legal' | 'illegal' | 'undecided' {
-    for (const [place, event] of this.#events.entries()) {
+    for (const [index, event] of this.#events.entries()) {
       if (!event.returns) {
         this.#begin(event.operation)
         continue
       }
-      this.#forgetUseless(place)
+      this.#dropExpired(index)
       const next = this.#afterReturn(event.operation)
       if (next === null) return 'undecided'
       if (next.length === 0) return 'illegal'
       this.#end(event.operation)
       this.#configurations = next
-      this.#settleCommon()
+      this.#dropCommon()
     }
     return 'legal'
   }
 
-  #kindOf(effect: Effect): Kind {
+  #effectGroupOf(effect: Effect): EffectGroup {
     const name = `${effect.from} ${effect.not} ${effect.to}`
-    const kind = this.#kinds.get(name) ?? { ...effect, pending: [] }
-    this.#kinds.set(name, kind)
-    return kind
+    const group = this.#effectGroups.get(name) ?? { ...effect, pending: [] }
+    this.#effectGroups.set(name, group)
+    return group
   }
 
   #begin(slot: number): void {
-    if (this.#neededUntil[slot] === FORGOTTEN) return
-    const { kind } = this.#steps[slot]!
-    const later = kind.pending.findIndex((other) => this.#returnsAt[other]! > this.#returnsAt[slot]!)
-    kind.pending.splice(later < 0 ? kind.pending.length : later, 0, slot)
-    this.#pending.add(kind)
+    if (this.#neededUntil[slot] === DROPPED) return
+    const { group } = this.#steps[slot]!
+    const later = group.pending.findIndex((other) => this.#returnsAt[other]! > this.#returnsAt[slot]!)
+    group.pending.splice(later < 0 ? group.pending.length : later, 0, slot)
+    this.#pending.add(group)
   }
 
   #end(slot: number): void {
-    const { kind } = this.#steps[slot]!
-    const at = kind.pending.indexOf(slot)
-    if (at >= 0) kind.pending.splice(at, 1)
-    if (kind.pending.length === 0) this.#pending.delete(kind)
+    const { group } = this.#steps[slot]!
+    const at = group.pending.indexOf(slot)
+    if (at >= 0) group.pending.splice(at, 1)
+    if (group.pending.length === 0) this.#pending.delete(group)
   }
 
   /** Determines up to which event each operation of unknown outcome can be relevant. */
-  #findNeeds(): void {
+  #computeLifetimes(): void {
     const lastSeen = new Map<State, number>()
     let lastUnspecific = -1
-    for (const [place, event] of this.#events.entries()) {
+    for (const [index, event] of this.#events.entries()) {
       if (!event.returns) continue
-      this.#returnsAt[event.operation] = place
-      const { from, not } = this.#steps[event.operation]!.kind
-      if (from >= 0) lastSeen.set(from, place)
-      else if (from === PRESENT || not !== ANY) lastUnspecific = place
+      this.#returnsAt[event.operation] = index
+      const { from, not } = this.#steps[event.operation]!.group
+      if (from >= 0) lastSeen.set(from, index)
+      else if (from === PRESENT || not !== ANY) lastUnspecific = index
     }
     // A conditional write of unknown outcome may be the one that makes its result visible, so its condition must be
     // possible until then.
     for (let changed = true; changed; ) {
       changed = false
-      for (const { kind, mustReturn } of this.#steps) {
-        if (mustReturn || kind.from < 0) continue
-        const until = lastSeen.get(kind.to) ?? -1
-        if (until <= (lastSeen.get(kind.from) ?? -1)) continue
-        lastSeen.set(kind.from, until)
+      for (const { group, mustReturn } of this.#steps) {
+        if (mustReturn || group.from < 0) continue
+        const until = lastSeen.get(group.to) ?? -1
+        if (until <= (lastSeen.get(group.from) ?? -1)) continue
+        lastSeen.set(group.from, until)
         changed = true
       }
     }
-    for (const [slot, { kind, mustReturn }] of this.#steps.entries()) {
-      this.#neededUntil.push(mustReturn ? -1 : Math.max(lastSeen.get(kind.to) ?? -1, lastUnspecific))
+    for (const [slot, { group, mustReturn }] of this.#steps.entries()) {
+      this.#neededUntil.push(mustReturn ? -1 : Math.max(lastSeen.get(group.to) ?? -1, lastUnspecific))
       if (mustReturn) continue
       this.#returnsAt[slot] = Number.POSITIVE_INFINITY
       this.#expiring.push(slot)
@@ -168,17 +168,17 @@ export class JitSearch {
     this.#expiring.sort((a, b) => this.#neededUntil[b]! - this.#neededUntil[a]!)
   }
 
-  #forgetUseless(place: number): void {
-    let hasForgotten = false
+  #dropExpired(index: number): void {
+    let hasDropped = false
     for (;;) {
       const slot = this.#expiring.at(-1)
-      if (slot === undefined || this.#neededUntil[slot]! >= place) break
+      if (slot === undefined || this.#neededUntil[slot]! >= index) break
       this.#expiring.pop()
-      this.#neededUntil[slot] = FORGOTTEN
+      this.#neededUntil[slot] = DROPPED
       this.#end(slot)
-      hasForgotten = true
+      hasDropped = true
     }
-    if (hasForgotten) this.#dropFromApplied((slot) => this.#neededUntil[slot] === FORGOTTEN)
+    if (hasDropped) this.#dropFromApplied((slot) => this.#neededUntil[slot] === DROPPED)
   }
 
   /** Returns all reachable configurations in which `target` has been applied, or null if the step limit is reached. */
@@ -186,19 +186,19 @@ export class JitSearch {
     const results = new Frontier(this.#steps)
     const seen = new Frontier(this.#steps)
     const open: Configuration[] = []
-    const meet = (state: State, applied: readonly number[]) => {
+    const visit = (state: State, applied: readonly number[]) => {
       const configuration = this.#withReads(state, applied)
       if (configuration.applied.includes(target)) results.add(without(configuration, target))
       else if (seen.add(configuration)) open.push(configuration)
     }
-    for (const { state, applied } of this.#configurations) meet(state, applied)
+    for (const { state, applied } of this.#configurations) visit(state, applied)
     for (let at = 0; at < open.length; at++) {
       const { state, applied } = open[at]!
-      for (const kind of this.#pending) {
+      for (const group of this.#pending) {
         if (--this.#stepsLeft < 0) return null
-        const next = kind.to === KEEP ? null : apply(kind, state)
-        const slot = next === null ? undefined : kind.pending.find((each) => !applied.includes(each))
-        if (next !== null && slot !== undefined) meet(next, withSlot(applied, slot))
+        const next = group.to === KEEP ? null : apply(group, state)
+        const slot = next === null ? undefined : group.pending.find((each) => !applied.includes(each))
+        if (next !== null && slot !== undefined) visit(next, withSlot(applied, slot))
       }
     }
     return results.list()
@@ -207,15 +207,15 @@ export class JitSearch {
   /** Applies pending operations that change nothing as soon as possible: this never excludes a solution. */
   #withReads(state: State, applied: readonly number[]): Configuration {
     let all = applied
-    for (const kind of this.#pending) {
-      if (kind.to !== KEEP || apply(kind, state) === null) continue
-      for (const slot of kind.pending) if (!all.includes(slot)) all = withSlot(all, slot)
+    for (const group of this.#pending) {
+      if (group.to !== KEEP || apply(group, state) === null) continue
+      for (const slot of group.pending) if (!all.includes(slot)) all = withSlot(all, slot)
     }
     return { state, applied: all }
   }
 
   /** Operations that were applied in every configuration need not be stored. */
-  #settleCommon(): void {
+  #dropCommon(): void {
     const [first, ...others] = this.#configurations
     if (first === undefined || first.applied.length === 0) return
     const common = first.applied.filter(
@@ -282,17 +282,17 @@ class Frontier {
 class Values {
   readonly #numbers = new Map<string, State>()
 
-  constructor(history: History) {
+  constructor(history: KeyHistory) {
     for (const operation of history) {
       if (operation.status === 'fail') continue
-      if (operation.op === 'get' && operation.status === 'ok') this.#see(operation.result)
+      if (operation.op === 'get' && operation.status === 'ok') this.#register(operation.result)
       if (operation.op !== 'cas') continue
-      if (!isRead(operation)) this.#see(operation.expect)
-      this.#see(operation.found ?? null)
+      if (!isRead(operation)) this.#register(operation.expect)
+      this.#register(operation.found ?? null)
     }
   }
 
-  #see(value: string | null): void {
+  #register(value: string | null): void {
     if (value !== null && !this.#numbers.has(value)) this.#numbers.set(value, UNSEEN + 1 + this.#numbers.size)
   }
 
@@ -316,8 +316,8 @@ function effectOf(operation: Operation, values: Values): Effect | null {
     case 'get':
       return isKnown ? { from: values.number(operation.result), not: ANY, to: KEEP } : null
     case 'delete': {
-      const told = isKnown ? operation.result : undefined
-      return { from: told === undefined ? ANY : told ? PRESENT : 0, not: ANY, to: 0 }
+      const existed = isKnown ? operation.result : undefined
+      return { from: existed === undefined ? ANY : existed ? PRESENT : 0, not: ANY, to: 0 }
     }
     case 'cas': {
       const expect = values.number(operation.expect)

@@ -1,21 +1,21 @@
-import type { Operation } from './linearizability.js'
-import { checkKey, type History } from './linearizability-search.js'
+import type { Operation } from './operation.js'
+import { checkKey, type KeyHistory } from './linearizability-search.js'
 
 const CHECKS_MAX = 3_000
 
 /** Shrinks a non-linearizable history of one key to a small subset that is still not linearizable. */
-export function smallestIllegalPiece(history: History, maxSteps: number): readonly Operation[] {
+export function shrinkCounterexample(history: KeyHistory, maxSteps: number): readonly Operation[] {
   let checksLeft = CHECKS_MAX
-  const isIllegal = (counterexample: History) => checksLeft-- > 0 && checkKey(counterexample, maxSteps) === 'illegal'
-  let counterexample = weaken(shortestIllegalPrefix(history, isIllegal), isIllegal)
-  for (let size = counterexample.length >> 1; size >= 1; ) {
-    const before = counterexample.length
-    counterexample = dropPieces(counterexample, size, isIllegal)
+  const isIllegal = (candidate: KeyHistory) => checksLeft-- > 0 && checkKey(candidate, maxSteps) === 'illegal'
+  let candidate = weaken(shortestIllegalPrefix(history, isIllegal), isIllegal)
+  for (let size = candidate.length >> 1; size >= 1; ) {
+    const before = candidate.length
+    candidate = dropChunks(candidate, size, isIllegal)
     // Repeat size 1 until nothing changes, because removing one operation, such as a read, can make another removable.
-    if (size > 1 || counterexample.length === before) size >>= 1
+    if (size > 1 || candidate.length === before) size >>= 1
   }
   // Report the operations in their original form. Their additional information can only rule out more orders.
-  return counterexample.map((operation) => originals.get(operation) ?? operation)
+  return candidate.map((operation) => originals.get(operation) ?? operation)
 }
 
 const originals = new WeakMap<Operation, Operation>()
@@ -24,25 +24,25 @@ const originals = new WeakMap<Operation, Operation>()
  * Removes what deletes and conditional writes reveal about the previous value, as long as the history stays illegal.
  * That information makes operations depend on each other, which prevents dropping them.
  */
-function weaken(history: History, isIllegal: (counterexample: History) => boolean): History {
+function weaken(history: KeyHistory, isIllegal: (candidate: KeyHistory) => boolean): KeyHistory {
   const all = history.map(weakened)
   if (isIllegal(all)) return all
-  let counterexample = history
+  let candidate = history
   for (let at = 0; at < history.length; at++) {
     if (all[at] === history[at]) continue
-    const weaker = counterexample.with(at, all[at]!)
-    if (isIllegal(weaker)) counterexample = weaker
+    const weaker = candidate.with(at, all[at]!)
+    if (isIllegal(weaker)) candidate = weaker
   }
-  return counterexample
+  return candidate
 }
 
 function weakened(operation: Operation): Operation {
-  const weaker = withoutBefore(operation)
+  const weaker = withoutPreviousValue(operation)
   if (weaker !== operation) originals.set(weaker, operation)
   return weaker
 }
 
-function withoutBefore(operation: Operation): Operation {
+function withoutPreviousValue(operation: Operation): Operation {
   if (operation.status !== 'ok') return operation
   const { client, key, invoke, complete, status } = operation
   const timed = { client, key, invoke, complete, status }
@@ -51,18 +51,18 @@ function withoutBefore(operation: Operation): Operation {
   return operation
 }
 
-function dropPieces(history: History, size: number, isIllegal: (counterexample: History) => boolean): History {
-  let counterexample = history
-  for (let from = counterexample.length - size; from > -size; from -= size) {
-    const rest = counterexample.filter((_, at) => at < from || at >= from + size)
-    const dropped = counterexample.slice(Math.max(from, 0), from + size)
-    if (mayDrop(dropped, rest) && isIllegal(rest)) counterexample = rest
+function dropChunks(history: KeyHistory, size: number, isIllegal: (candidate: KeyHistory) => boolean): KeyHistory {
+  let candidate = history
+  for (let from = candidate.length - size; from > -size; from -= size) {
+    const rest = candidate.filter((_, at) => at < from || at >= from + size)
+    const dropped = candidate.slice(Math.max(from, 0), from + size)
+    if (mayDrop(dropped, rest) && isIllegal(rest)) candidate = rest
   }
-  return counterexample
+  return candidate
 }
 
 /** The history up to the first event that can't be explained, without later returns. */
-function shortestIllegalPrefix(history: History, isIllegal: (counterexample: History) => boolean): History {
+function shortestIllegalPrefix(history: KeyHistory, isIllegal: (candidate: KeyHistory) => boolean): KeyHistory {
   const ends = history.filter((operation) => operation.status === 'ok').map((operation) => operation.complete)
   ends.sort((a, b) => a - b)
   let low = 0
@@ -75,7 +75,7 @@ function shortestIllegalPrefix(history: History, isIllegal: (counterexample: His
   return prefix(history, ends[low]!)
 }
 
-function prefix(history: History, end: number): Operation[] {
+function prefix(history: KeyHistory, end: number): Operation[] {
   return history
     .filter((operation) => operation.invoke <= end && operation.status !== 'fail')
     .map((operation) => (operation.complete > end ? { ...operation, status: 'info' as const } : operation))
@@ -86,7 +86,7 @@ function prefix(history: History, end: number): Operation[] {
  * Whether `dropped` may be removed. If no remaining operation saw a value that `dropped` wrote, a legal history stays
  * legal without `dropped`. So if the rest is illegal, the original was too, and the smaller part is a proof.
  */
-function mayDrop(dropped: History, rest: History): boolean {
+function mayDrop(dropped: KeyHistory, rest: KeyHistory): boolean {
   const written = new Set(dropped.map(writtenBy).filter((value) => value !== undefined))
   if (written.size === 0) return true
   return rest.every((operation) => {

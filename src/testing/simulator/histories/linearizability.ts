@@ -1,70 +1,7 @@
 import { expectArgument, invalidArgument } from '../../../common/base/arguments.js'
 import { checkKey } from './linearizability-search.js'
-import { smallestIllegalPiece } from './linearizability-shrink.js'
-
-/**
- * One client's operation on one key. `invoke` and `complete` are positions on a common real-time axis; if the end of
- * one operation equals the start of another, they overlap.
- */
-interface OperationBase {
-  /** The id of the client that made the call. */
-  readonly client: string | number
-  /** The key that was read or written. */
-  readonly key: string
-  /** When the operation was called. */
-  readonly invoke: number
-  /**
-   * When the operation returned. Ignored for the status 'info', because such an operation may take effect at any later
-   * time, or never.
-   */
-  readonly complete: number
-  /**
-   * The outcome, as in Jepsen: 'ok' if the operation completed, 'fail' if it certainly had no effect, and 'info' if
-   * that is unknown.
-   */
-  readonly status: 'ok' | 'fail' | 'info'
-}
-
-/** An unconditional write. */
-export interface PutOperation extends OperationBase {
-  /** The type of the operation. */
-  readonly op: 'put'
-  /** The value to write. */
-  readonly value: string
-}
-
-/** A read. */
-export interface GetOperation extends OperationBase {
-  /** The type of the operation. */
-  readonly op: 'get'
-  /** The value that was read, or null if the key was absent. Used only if the status is 'ok'. */
-  readonly result: string | null
-}
-
-/** An unconditional delete. */
-export interface DeleteOperation extends OperationBase {
-  /** The type of the operation. */
-  readonly op: 'delete'
-  /** Whether the key had a value, if that is known. Used only if the status is 'ok'. */
-  readonly result?: boolean
-}
-
-/** A compare-and-swap, which writes `value` if the key's current value is `expect`. */
-export interface CasOperation extends OperationBase {
-  /** The type of the operation. */
-  readonly op: 'cas'
-  /** The expected value, or null if the key must be absent. */
-  readonly expect: string | null
-  /** The value to write. */
-  readonly value: string
-  /** Whether the condition was met. Used only if the status is 'ok'. */
-  readonly result: boolean
-  /** The actual value, if the condition was not met and the reply included it. */
-  readonly found?: string | null
-}
-
-/** One operation of a history: a client's call on one key, with its times and its outcome. */
-export type Operation = PutOperation | GetOperation | DeleteOperation | CasOperation
+import { shrinkCounterexample } from './linearizability-shrink.js'
+import type { Operation } from './operation.js'
 
 /** The result of {@link checkLinearizability}. `'legal'` means that the history is linearizable. */
 export type LinearizabilityVerdict =
@@ -104,7 +41,7 @@ export function checkLinearizability(operations: readonly Operation[], options: 
   for (const [key, history] of byKey(operations)) {
     const result = checkKey(history, maxSteps)
     if (result === 'undecided') undecided.push(key)
-    if (result === 'illegal') return { kind: 'illegal', key, counterexample: smallestIllegalPiece(history, maxSteps) }
+    if (result === 'illegal') return { kind: 'illegal', key, counterexample: shrinkCounterexample(history, maxSteps) }
   }
   return undecided.length > 0 ? { kind: 'undecided', keys: undecided } : { kind: 'legal' }
 }
@@ -112,18 +49,18 @@ export function checkLinearizability(operations: readonly Operation[], options: 
 /** @throws HoldfastError INVALID_ARGUMENT, which names the first invalid operation. */
 export function expectOperations(operations: unknown): void {
   expectArgument('operations', operations, 'an array')
-  const odd = (operations as unknown[]).findIndex((operation) => !isOperation(operation))
-  if (odd < 0) return
+  const invalidIndex = (operations as unknown[]).findIndex((operation) => !isOperation(operation))
+  if (invalidIndex < 0) return
   const expected = `an operation: client, key, op (${OPS.join(', ')}), status (${STATUSES.join(', ')}), invoke, and complete not before that`
-  throw invalidArgument(`operations[${odd}]`, (operations as unknown[])[odd], expected)
+  throw invalidArgument(`operations[${invalidIndex}]`, (operations as unknown[])[invalidIndex], expected)
 }
 
 const OPS: readonly Operation['op'][] = ['put', 'get', 'delete', 'cas']
 const STATUSES: readonly Operation['status'][] = ['ok', 'fail', 'info']
 
-function isOperation(given: unknown): boolean {
-  if (typeof given !== 'object' || given === null) return false
-  const { client, complete, expect, found, invoke, key, op, result, status, value } = given as Record<string, unknown>
+function isOperation(candidate: unknown): boolean {
+  if (typeof candidate !== 'object' || candidate === null) return false
+  const { client, complete, expect, found, invoke, key, op, result, status, value } = candidate as Record<string, unknown>
   const isTimed = typeof invoke === 'number' && typeof complete === 'number'
   const isNamed = typeof key === 'string' && (typeof client === 'string' || typeof client === 'number')
   const isPlain = [value, expect, result, found].every(

@@ -5,13 +5,13 @@ import type { SimHosts } from './hosts.js'
 const HOUR_MS = 3_600_000
 
 /** Starts a fault on a host, and returns a function that ends it. */
-type Strike = (host: SimHost, hosts: SimHosts, random: SeededRandom) => () => void
+type StartHostFault = (host: SimHost, hosts: SimHosts, random: SeededRandom) => () => void
 
-const strikes = {
+const hostFaults = {
   crash(host, hosts) {
     const { process } = host
     host.crash()
-    return () => host.state === 'crashed' && host.process === process && hosts.revive(host)
+    return () => host.state === 'crashed' && host.process === process && hosts.restartInBackground(host)
   },
   pause(host) {
     host.pause()
@@ -29,56 +29,56 @@ const strikes = {
   /** The host can still write to the store, while all other hosts and callers consider it dead. */
   zombie: (host) => host.partition('apps'),
   /** The host's writes are applied, but it never receives the replies. */
-  'deaf to nodes'({ place }, { cluster }) {
+  'deaf to nodes'({ endpoint }, { cluster }) {
     const { network } = cluster
     const nodes = [...cluster.nodes]
-    for (const node of nodes) network.block(node.place, place)
+    for (const node of nodes) network.block(node.endpoint, endpoint)
     return () => {
-      for (const node of nodes) network.unblock(node.place, place)
+      for (const node of nodes) network.unblock(node.endpoint, endpoint)
     }
   },
   reset(host, hosts) {
-    hosts.wires.reset(host.place)
+    hosts.network.reset(host.endpoint)
     return () => {}
   },
   clock(host, _, random) {
     host.skewClock(random.pick([-HOUR_MS, HOUR_MS]))
     return () => host.skewClock(0)
   },
-} satisfies Record<string, Strike>
+} satisfies Record<string, StartHostFault>
 
-export type HostFault = keyof typeof strikes
-export const HOST_FAULTS = Object.keys(strikes) as readonly HostFault[]
+export type HostFault = keyof typeof hostFaults
+export const HOST_FAULTS = Object.keys(hostFaults) as readonly HostFault[]
 
-export interface HostFaultBounds {
+export interface HostFaultOptions {
   /** The virtual time by which all faults have ended. */
   readonly untilMs: number
   readonly kinds: readonly HostFault[]
   /** Mean time between the end of a fault and the next. */
   readonly gapMs: number
   /** Called when a fault is due. If it returns false, the fault is skipped. */
-  mayStrike(kind: HostFault): boolean
+  mayInject(kind: HostFault): boolean
 }
 
 /**
  * Schedules a sequence of random faults for a host. Most are short, but some outlast the timeouts of its calls to the
  * store.
  */
-export function afflict(hosts: SimHosts, host: SimHost, bounds: HostFaultBounds): void {
+export function scheduleHostFaults(hosts: SimHosts, host: SimHost, options: HostFaultOptions): void {
   const { scheduler, trace } = hosts.cluster
-  const random = hosts.cluster.random.fork(`faults of ${host.place}`)
+  const random = hosts.cluster.random.fork(`faults of ${host.endpoint}`)
   for (let inMs = 0; ; ) {
-    inMs += random.between(0, 2 * bounds.gapMs)
-    const kind = random.pick(bounds.kinds)
+    inMs += random.between(0, 2 * options.gapMs)
+    const kind = random.pick(options.kinds)
     const longestMs = random.pick(kind === 'deaf to nodes' ? [6_000] : [300, 2_500, 6_000])
-    const forMs = Math.min(random.between(0.2, 1) * longestMs, bounds.untilMs - scheduler.nowMs - inMs)
+    const forMs = Math.min(random.between(0.2, 1) * longestMs, options.untilMs - scheduler.nowMs - inMs)
     if (forMs <= 0) return
-    const strike = () => {
-      if (host.state !== 'up' || host.process.isPaused || !bounds.mayStrike(kind)) return
-      trace.event(scheduler.nowMs, host.place, kind, 'for', Math.round(forMs))
-      scheduler.schedule(forMs, strikes[kind](host, hosts, random), true)
+    const inject = () => {
+      if (host.state !== 'up' || host.process.isPaused || !options.mayInject(kind)) return
+      trace.event(scheduler.nowMs, host.endpoint, kind, 'for', Math.round(forMs))
+      scheduler.schedule(forMs, hostFaults[kind](host, hosts, random), true)
     }
-    scheduler.schedule(inMs, strike, true)
+    scheduler.schedule(inMs, inject, true)
     inMs += forMs
   }
 }

@@ -11,17 +11,27 @@ import { openApp } from '../../../app/host/app.js'
 import { type AppPorts, noWatchdog } from '../../../app/host/ports.js'
 import { retryTransient } from '../../../app/host/timing.js'
 import type { App, AppDefinitions } from '../../../app/host/types.js'
-import type { Place } from '../world/network.js'
+import type { SimEndpoint } from '../world/network.js'
 import type { SimProcess } from '../world/process.js'
-import type { SimHosts } from './hosts.js'
+import type { SimCluster } from '../cluster.js'
+import type { OnAcknowledged } from '../workload/observed-core.js'
+import type { SimHostNetwork } from './network.js'
 import type { PartitionedFrom, SimulatedAppOptions, SimulatedHost } from './types.js'
+
+/** What all hosts of a cluster share. `SimHosts` provides it. */
+interface SimHostDeps {
+  readonly cluster: SimCluster
+  readonly network: SimHostNetwork
+  readonly onAcknowledged: OnAcknowledged | undefined
+  partition(host: SimHost, from: PartitionedFrom): () => void
+}
 
 /**
  * A simulated machine that runs an app, either as a host or only as a caller. Each restart creates a new process at the
  * same address.
  */
 export class SimHost implements SimulatedHost {
-  readonly place: Place
+  readonly endpoint: SimEndpoint
   readonly logs: string[] = []
   options: SimulatedAppOptions
   state: 'starting' | 'up' | 'stopping' | 'stopped' | 'crashed' = 'stopped'
@@ -29,7 +39,7 @@ export class SimHost implements SimulatedHost {
   process!: SimProcess
   db!: Holdfast
   #app!: App
-  readonly #hosts: SimHosts
+  readonly #deps: SimHostDeps
   #starts = 0
   #skewMs = 0
   /**
@@ -39,9 +49,9 @@ export class SimHost implements SimulatedHost {
   #ended = Promise.resolve()
   #onEnd = () => {}
 
-  constructor(hosts: SimHosts, place: Place, options: SimulatedAppOptions) {
-    this.#hosts = hosts
-    this.place = place
+  constructor(deps: SimHostDeps, endpoint: SimEndpoint, options: SimulatedAppOptions) {
+    this.#deps = deps
+    this.endpoint = endpoint
     this.options = options
   }
 
@@ -77,9 +87,9 @@ export class SimHost implements SimulatedHost {
     if (this.state === 'stopping') return this.#ended
     if (this.state !== 'up') return void this.#end('stopped')
     const { process } = this
-    this.#become('stopping')
+    this.#setState('stopping')
     await Promise.race([this.#ended, new Promise((resolve) => process.enter(() => resolve(this.#app.close())))])
-    if (process.isAlive && this.#end('stopped') > 0) this.#hosts.cluster.report(`${this.place} left connections open`)
+    if (process.isAlive && this.#end('stopped') > 0) this.#deps.cluster.report(`${this.endpoint} left connections open`)
   }
 
   crash(): void {
@@ -99,7 +109,7 @@ export class SimHost implements SimulatedHost {
       const isAlive = () => process.isAlive
       // Retry while the store is unreachable, as a process supervisor would.
       this.#app = await retryTransient(ports, isAlive, () => openApp(ports, options))
-      if (isAlive()) this.#become('up')
+      if (isAlive()) this.#setState('up')
     }
     await Promise.race([this.#ended, open()]).catch((error) => {
       this.#end('stopped')
@@ -118,7 +128,7 @@ export class SimHost implements SimulatedHost {
   }
 
   partition(from: PartitionedFrom = 'everything'): () => void {
-    return this.#hosts.partition(this, from)
+    return this.#deps.partition(this, from)
   }
 
   skewClock(offset: Duration): void {
@@ -126,21 +136,21 @@ export class SimHost implements SimulatedHost {
   }
 
   #spawn(): AppPorts {
-    const { cluster, wires, onAcknowledged } = this.#hosts
-    const { core, process } = cluster.clientCore(onAcknowledged, this.place)
+    const { cluster, network, onAcknowledged } = this.#deps
+    const { core, process } = cluster.clientCore(onAcknowledged, this.endpoint)
     process.wallOffsetMs = this.#skewMs
     this.process = process
     this.db = new HoldfastClient(core, 'msgpack')
     this.#ended = new Promise((resolve) => {
       this.#onEnd = resolve
     })
-    this.#become('starting')
+    this.#setState('starting')
     return {
       db: this.db,
       versions: core,
       clock: process.clock,
-      random: cluster.random.fork(`${this.place} ${++this.#starts}`),
-      network: wires.of(this.place, process),
+      random: cluster.random.fork(`${this.endpoint} ${++this.#starts}`),
+      network: network.forProcess(this.endpoint, process),
       watchdog: noWatchdog,
       logger: { log: (level, message) => this.#log(level, message) },
       limits: { ...appLimits, ...this.options.limits },
@@ -149,13 +159,13 @@ export class SimHost implements SimulatedHost {
 
   /** Ends the process, and returns the number of its connections that were still open. */
   #end(state: 'stopped' | 'crashed'): number {
-    this.#become(state)
+    this.#setState(state)
     this.process.end()
     this.#onEnd()
-    return this.#hosts.wires.closeAll(this.process)
+    return this.#deps.network.closeAll(this.process)
   }
 
-  #become(state: SimHost['state']): void {
+  #setState(state: SimHost['state']): void {
     this.state = state
     this.#trace(state)
   }
@@ -166,7 +176,7 @@ export class SimHost implements SimulatedHost {
   }
 
   #trace(what: string): void {
-    const { trace, nowMs } = this.#hosts.cluster
-    trace.event(nowMs, this.place, what)
+    const { trace, nowMs } = this.#deps.cluster
+    trace.event(nowMs, this.endpoint, what)
   }
 }

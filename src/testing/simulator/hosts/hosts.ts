@@ -4,10 +4,10 @@ import { type EntityDefinition, definitionsIn, listedDefinitions } from '../../.
 import { check } from '../../../app/host/inspect/check.js'
 import type { SimCluster } from '../cluster.js'
 import type { OnAcknowledged } from '../workload/observed-core.js'
-import type { Place } from '../world/network.js'
+import type { SimEndpoint } from '../world/network.js'
 import { describeBug } from '../world/process.js'
 import { SimHost } from './host.js'
-import { HostWires } from './network.js'
+import { SimHostNetwork } from './network.js'
 import type { PartitionedFrom, SimulatedAppOptions } from './types.js'
 
 type Role = 'node' | 'host' | 'caller'
@@ -21,23 +21,23 @@ const ROLES: Readonly<Record<PartitionedFrom, readonly Role[]>> = {
 }
 
 interface Partition {
-  readonly place: Place
+  readonly endpoint: SimEndpoint
   readonly roles: readonly Role[]
-  readonly blocked: Place[]
+  readonly blocked: SimEndpoint[]
 }
 
 /** The hosts and callers of a simulated cluster. */
 export class SimHosts {
   readonly cluster: SimCluster
-  readonly wires: HostWires
+  readonly network: SimHostNetwork
   readonly onAcknowledged: OnAcknowledged | undefined
   readonly all: SimHost[] = []
-  readonly #roles = new Map<Place, Role>()
+  readonly #roles = new Map<SimEndpoint, Role>()
   readonly #partitions = new Set<Partition>()
 
   constructor(cluster: SimCluster, onAcknowledged?: OnAcknowledged) {
     this.cluster = cluster
-    this.wires = new HostWires(cluster)
+    this.network = new SimHostNetwork(cluster)
     this.onAcknowledged = onAcknowledged
   }
 
@@ -46,8 +46,8 @@ export class SimHosts {
     const number = [...this.#roles.values()].filter((each) => each === role).length + 1
     const host = new SimHost(this, `${role} ${number}`, options)
     this.all.push(host)
-    this.#roles.set(host.place, role)
-    for (const partition of this.#partitions) this.#extend(partition)
+    this.#roles.set(host.endpoint, role)
+    for (const partition of this.#partitions) this.#blockLinks(partition)
     await host.restart().catch((error) => {
       this.all.splice(this.all.indexOf(host), 1)
       throw error
@@ -55,27 +55,27 @@ export class SimHosts {
     return host
   }
 
-  partition({ place }: SimHost, from: PartitionedFrom): () => void {
+  partition({ endpoint }: SimHost, from: PartitionedFrom): () => void {
     if (!Object.hasOwn(ROLES, from)) throw invalidArgument('from', from, Object.keys(ROLES).join(', '))
-    const partition = { place, roles: ROLES[from], blocked: [] }
-    this.cluster.trace.event(this.cluster.nowMs, place, 'partitioned from', from)
+    const partition = { endpoint, roles: ROLES[from], blocked: [] }
+    this.cluster.trace.event(this.cluster.nowMs, endpoint, 'partitioned from', from)
     this.#partitions.add(partition)
-    this.#extend(partition)
-    return () => this.#mend(partition)
+    this.#blockLinks(partition)
+    return () => this.#endPartition(partition)
   }
 
   /** Restarts a host without waiting for it. */
-  revive(host: SimHost): void {
-    host.restart().catch((error) => this.cluster.report(`${host.place} did not start again: ${describeBug(error)}`))
+  restartInBackground(host: SimHost): void {
+    host.restart().catch((error) => this.cluster.report(`${host.endpoint} did not start again: ${describeBug(error)}`))
   }
 
   /** Ends all host faults and restarts crashed hosts. Hosts that were closed gracefully stay stopped. */
   heal(): void {
-    for (const partition of this.#partitions) this.#mend(partition)
+    for (const partition of this.#partitions) this.#endPartition(partition)
     for (const host of this.all) {
       host.skewClock(0)
       host.resume()
-      if (host.state === 'crashed') this.revive(host)
+      if (host.state === 'crashed') this.restartInBackground(host)
     }
   }
 
@@ -104,21 +104,21 @@ export class SimHosts {
     }
   }
 
-  #extend({ place, roles, blocked }: Partition): void {
-    for (const node of this.cluster.nodes) this.#roles.set(node.place, 'node')
+  #blockLinks({ endpoint, roles, blocked }: Partition): void {
+    for (const node of this.cluster.nodes) this.#roles.set(node.endpoint, 'node')
     for (const [other, role] of this.#roles) {
-      if (other === place || !roles.includes(role) || blocked.includes(other)) continue
+      if (other === endpoint || !roles.includes(role) || blocked.includes(other)) continue
       blocked.push(other)
-      this.cluster.network.block(place, other)
-      this.cluster.network.block(other, place)
+      this.cluster.network.block(endpoint, other)
+      this.cluster.network.block(other, endpoint)
     }
   }
 
-  #mend(partition: Partition): void {
+  #endPartition(partition: Partition): void {
     if (!this.#partitions.delete(partition)) return
     for (const other of partition.blocked) {
-      this.cluster.network.unblock(partition.place, other)
-      this.cluster.network.unblock(other, partition.place)
+      this.cluster.network.unblock(partition.endpoint, other)
+      this.cluster.network.unblock(other, partition.endpoint)
     }
   }
 }

@@ -1,13 +1,13 @@
 import type { HostConnection, HostConnectionEvents, HostNetwork } from '../../../app/host/ports.js'
 import type { SimCluster } from '../cluster.js'
-import type { Place } from '../world/network.js'
+import type { SimEndpoint } from '../world/network.js'
 import type { SimProcess } from '../world/process.js'
 import { Pipe } from '../world/stream.js'
 
 /** The TCP timeout: a connection is reset if its data cannot be delivered for this long. */
-const STUCK_MS = 120_000
+const TCP_TIMEOUT_MS = 120_000
 
-interface End {
+interface ConnectionEnd {
   /** Null if this end is closed or has not been accepted yet. */
   events: HostConnectionEvents | null
   process: SimProcess | null
@@ -23,25 +23,25 @@ interface Listener {
  * Simulates the TCP connections between hosts and callers. A host's address is its endpoint name, so it survives
  * restarts.
  */
-export class HostWires {
+export class SimHostNetwork {
   readonly #cluster: SimCluster
-  readonly #listeners = new Map<Place, Listener>()
+  readonly #listeners = new Map<SimEndpoint, Listener>()
   /** The open ends, each with its other end. */
-  readonly #ends = new Map<End, End>()
+  readonly #ends = new Map<ConnectionEnd, ConnectionEnd>()
 
   constructor(cluster: SimCluster) {
     this.#cluster = cluster
   }
 
-  of(place: Place, process: SimProcess): HostNetwork {
+  forProcess(endpoint: SimEndpoint, process: SimProcess): HostNetwork {
     return {
       listen: async (accept) => {
-        this.#listeners.set(place, { process, accept })
-        return { address: place, close: async () => void this.#listeners.delete(place) }
+        this.#listeners.set(endpoint, { process, accept })
+        return { address: endpoint, close: async () => void this.#listeners.delete(endpoint) }
       },
       connect: (address, events) => {
-        const near: End = { events, process, out: this.#pipe(place, address, () => this.#break(near, far)) }
-        const far: End = { events: null, process: null, out: this.#pipe(address, place, () => this.#break(near, far)) }
+        const near: ConnectionEnd = { events, process, out: this.#pipe(endpoint, address, () => this.#break(near, far)) }
+        const far: ConnectionEnd = { events: null, process: null, out: this.#pipe(address, endpoint, () => this.#break(near, far)) }
         near.out.send(() => this.#accept(address, far, near))
         return this.#open(near, far)
       },
@@ -56,16 +56,16 @@ export class HostWires {
   }
 
   /** Resets all connections of an endpoint. Both ends notice immediately, and data in flight is lost. */
-  reset(place: Place): void {
-    for (const [end, other] of [...this.#ends]) if (end.out.from === place) this.#break(end, other)
+  reset(endpoint: SimEndpoint): void {
+    for (const [end, other] of [...this.#ends]) if (end.out.from === endpoint) this.#break(end, other)
   }
 
-  #pipe(from: Place, to: Place, onSilence: () => void): Pipe {
+  #pipe(from: SimEndpoint, to: SimEndpoint, onTimeout: () => void): Pipe {
     const { scheduler, network } = this.#cluster
-    return new Pipe({ scheduler, network, from, to, settles: true, silenceMs: STUCK_MS, onSilence })
+    return new Pipe({ scheduler, network, from, to, flushMicrotasks: true, keepaliveTimeoutMs: TCP_TIMEOUT_MS, onTimeout })
   }
 
-  #accept(address: Place, end: End, other: End): void {
+  #accept(address: SimEndpoint, end: ConnectionEnd, other: ConnectionEnd): void {
     const listener = this.#listeners.get(address)
     if (listener?.process.isAlive !== true) return end.out.send(() => this.#fail(other, 'the connection was refused'))
     end.process = listener.process
@@ -76,7 +76,7 @@ export class HostWires {
     })
   }
 
-  #open(end: End, other: End): HostConnection {
+  #open(end: ConnectionEnd, other: ConnectionEnd): HostConnection {
     const { trace, scheduler } = this.#cluster
     this.#ends.set(end, other)
     return {
@@ -90,17 +90,17 @@ export class HostWires {
     }
   }
 
-  #close(end: End, other: End): void {
+  #close(end: ConnectionEnd, other: ConnectionEnd): void {
     end.events = null
     if (this.#ends.delete(end)) end.out.send(() => this.#fail(other, 'the connection was closed'))
   }
 
-  #break(...ends: readonly End[]): void {
+  #break(...ends: readonly ConnectionEnd[]): void {
     for (const end of ends) end.out.close()
     for (const end of ends) this.#fail(end, 'the connection was reset')
   }
 
-  #fail(end: End, reason: string): void {
+  #fail(end: ConnectionEnd, reason: string): void {
     end.process?.enter(() => {
       const { events } = end
       end.events = null

@@ -1,17 +1,17 @@
 import { PHASES, type Phase } from '../faults/phases.js'
 import { healthyLink } from '../world/network.js'
 import { SeededRandom } from '../world/random.js'
-import { drawAction, drawSplit, FAULT_NAMES } from './fault-groups.js'
+import { randomFaultAction, randomSplit, FAULT_NAMES } from './fault-groups.js'
 import type { Fault, FaultAction, FaultPlan, DiskFaultMode } from './fault-plan.js'
 
 /** A cell of the coverage table: a fault, and the phase in which it should take effect. */
-export interface Cell {
+export interface CoverageCell {
   readonly name: string
   readonly phase: Phase
 }
 
 /** Every fault in every phase. */
-export const CELLS: readonly Cell[] = FAULT_NAMES.flatMap((name) => PHASES.map((phase) => ({ name, phase })))
+export const COVERAGE_CELLS: readonly CoverageCell[] = FAULT_NAMES.flatMap((name) => PHASES.map((phase) => ({ name, phase })))
 
 /**
  * How often the cells of each phase are chosen. Elections, snapshots, membership changes and recoveries are often
@@ -39,7 +39,7 @@ const RARE_WEIGHT = 5
 const RAREST_WEIGHT = 24
 /** Weight of a partial partition, which needs a middle node and both sides to be running. */
 const PARTIAL_WEIGHT = 8
-const RARE: ReadonlySet<string> = new Set<DiskFaultMode>([
+const RARE_FAULTS: ReadonlySet<string> = new Set<DiskFaultMode>([
   'entry corrupt',
   'log corrupt',
   'record corrupt',
@@ -47,13 +47,13 @@ const RARE: ReadonlySet<string> = new Set<DiskFaultMode>([
   'snapshot corrupt',
   'rolled back',
 ])
-const WALK = CELLS.flatMap((cell) => Array.from({ length: weightOf(cell) }, () => cell))
+const WEIGHTED_CELLS = COVERAGE_CELLS.flatMap((cell) => Array.from({ length: weightOf(cell) }, () => cell))
 
 /**
  * The step through `WEIGHTED_CELLS`. It is large, so that consecutive cells differ in fault and phase, and coprime to
  * the length, so that every cell is reached.
  */
-const STRIDE = coprimeTo(WALK.length, Math.round(WALK.length * 0.618))
+const STRIDE = coprimeTo(WEIGHTED_CELLS.length, Math.round(WEIGHTED_CELLS.length * 0.618))
 /** Number of cells per plan, distributed evenly over its time. */
 const CELLS_PER_PLAN = 26
 /** A phase usually begins within this time after the fault that is meant to cause it. */
@@ -62,44 +62,44 @@ const WAIT_MS = 3_500
  * How long a fault waits for its phase in total. If the intended trigger fails, another fault may still cause the
  * phase.
  */
-const PATIENCE_MS = 20_000
+const PHASE_WAIT_MS = 20_000
 /** How long a triggering fault may itself wait, for data loss to be allowed or for a phase of its own. */
-const BRING_WAIT_MS = 1_500
+const TRIGGER_WAIT_MS = 1_500
 /** A node that was down for this long needs a snapshot afterwards. */
 const SNAPSHOT_AFTER_MS = 2_000
 const SCENARIO_FROM_MS = 1_000
 
-interface Bounds {
+interface DirectedFaultOptions {
   readonly nodes: number
   readonly fromMs: number
   readonly untilMs: number
   /** The plan's position in the rotation through all cells. Plans with consecutive values together cover every cell. */
-  readonly turn: number
+  readonly rotation: number
 }
 
-function weightOf({ name, phase }: Cell): number {
+function weightOf({ name, phase }: CoverageCell): number {
   // Only a snapshot in transit can be corrupted, and then the cluster is not idle.
   if (name === 'snapshot corrupt' && phase === 'idle') return 0
   if (name === 'snapshot corrupt' && phase === 'restart') return RAREST_WEIGHT
   if (name === 'partition partial' && phase === 'idle') return PARTIAL_WEIGHT
-  return RARE.has(name) ? RARE_WEIGHT : WEIGHTS[phase]
+  return RARE_FAULTS.has(name) ? RARE_WEIGHT : WEIGHTS[phase]
 }
 
 /**
  * Generates the faults for this plan's share of the coverage cells, each with a second fault that should trigger its
  * phase.
  */
-export function drawDirected(random: SeededRandom, { nodes, fromMs, untilMs, turn }: Bounds): Fault[] {
+export function randomDirectedFaults(random: SeededRandom, { nodes, fromMs, untilMs, rotation }: DirectedFaultOptions): Fault[] {
   const slotMs = (untilMs - fromMs - WAIT_MS) / CELLS_PER_PLAN
   return Array.from({ length: CELLS_PER_PLAN }, (_, at) => {
-    const cell = WALK[((turn * CELLS_PER_PLAN + at) * STRIDE) % WALK.length]!
+    const cell = WEIGHTED_CELLS[((rotation * CELLS_PER_PLAN + at) * STRIDE) % WEIGHTED_CELLS.length]!
     const atMs = Math.round(fromMs + (at + random.between(0, 0.3)) * slotMs)
     return faultsFor(cell, random, { atMs, nodes })
   }).flat()
 }
 
 /** Returns a short plan for an otherwise healthy cluster that aims at one coverage cell. */
-export function scenarioOf(cell: Cell, seed: number): FaultPlan {
+export function scenarioPlan(cell: CoverageCell, seed: number): FaultPlan {
   const random = new SeededRandom(seed).fork(streamLabel(cell))
   const nodes = 3
   return {
@@ -117,21 +117,21 @@ export function scenarioOf(cell: Cell, seed: number): FaultPlan {
 }
 
 function faultsFor(
-  { name, phase }: Cell,
+  { name, phase }: CoverageCell,
   random: SeededRandom,
   { atMs, nodes }: { atMs: number; nodes: number },
 ): Fault[] {
-  const drawn = drawAction(name, { random, nodes })
+  const generated = randomFaultAction(name, { random, nodes })
   const node = 1 + random.below(nodes)
-  const action = soon(drawn.action, phase, node)
-  const forMs = drawn.isMomentary ? 0 : Math.round(random.between(100, 1_000))
+  const action = hastenCrash(generated.action, phase, node)
+  const forMs = generated.isMomentary ? 0 : Math.round(random.between(100, 1_000))
   // With three nodes a partial partition needs all of them.
-  const forHarm = action.kind === 'disk fault' || name === 'partition partial'
-  const causes =
+  const forDataLoss = action.kind === 'disk fault' || name === 'partition partial'
+  const triggers =
     name === 'snapshot corrupt'
       ? duringSnapshot(phase, random, { atMs, node, other: 1 + (node % nodes) })
-      : causesOf(phase, random, { atMs, node, forHarm })
-  return [...causes, { atMs: atMs + 1, forMs, during: phase, waitMs: PATIENCE_MS, ...action }]
+      : triggersOf(phase, random, { atMs, node, forDataLoss })
+  return [...triggers, { atMs: atMs + 1, forMs, during: phase, waitMs: PHASE_WAIT_MS, ...action }]
 }
 
 /** Faults that make a node receive a snapshot while the phase occurs. */
@@ -141,12 +141,12 @@ function duringSnapshot(
   { atMs, node, other }: { atMs: number; node: number; other: number },
 ): Fault[] {
   // A new replica receives a snapshot too.
-  const snapshot = causesOf(phase === 'membership' ? phase : 'snapshot', random, { atMs, node, forHarm: false })
+  const snapshot = triggersOf(phase === 'membership' ? phase : 'snapshot', random, { atMs, node, forDataLoss: false })
   if (phase === 'snapshot' || phase === 'membership' || phase === 'recovery') return snapshot
-  const meanwhile = causesOf(phase, random, { atMs: atMs + 1, node: other, forHarm: false })
+  const meanwhile = triggersOf(phase, random, { atMs: atMs + 1, node: other, forDataLoss: false })
   // The other node must be up again before the snapshot is installed.
   const briefly = phase === 'restart' ? { forMs: 2 } : {}
-  const waits = { during: 'snapshot', waitMs: BRING_WAIT_MS + WAIT_MS } as const
+  const waits = { during: 'snapshot', waitMs: TRIGGER_WAIT_MS + WAIT_MS } as const
   return [...snapshot, ...meanwhile.map((fault): Fault => ({ ...fault, ...briefly, ...waits }))]
 }
 
@@ -154,35 +154,35 @@ function duringSnapshot(
  * Shortens the countdown of a 'crash after' fault so that it fires before the phase ends. In the 'restart' phase it
  * targets the restarting node, which performs enough disk operations.
  */
-function soon(action: FaultAction, phase: Phase, node: number): FaultAction {
+function hastenCrash(action: FaultAction, phase: Phase, node: number): FaultAction {
   if (action.kind !== 'crash after') return action
   return { ...action, operations: 1 + (action.operations % 4), ...(phase === 'restart' ? { target: node } : {}) }
 }
 
 /** Faults that usually cause the phase. */
-function causesOf(
+function triggersOf(
   phase: Phase,
   random: SeededRandom,
-  { atMs, node, forHarm }: { atMs: number; node: number; forHarm: boolean },
+  { atMs, node, forDataLoss }: { atMs: number; node: number; forDataLoss: boolean },
 ): Fault[] {
   switch (phase) {
     case 'idle':
       return []
     case 'election':
       // No node may lose data while another one is down.
-      if (forHarm) return [{ atMs, forMs: 1_500, kind: 'partition', shape: 'peers', targets: ['leader'] }]
+      if (forDataLoss) return [{ atMs, forMs: 1_500, kind: 'partition', shape: 'peers', targets: ['leader'] }]
       return [{ atMs, forMs: 1_500, kind: 'crash', targets: ['leader'] }]
     case 'snapshot':
       // Data loss may hit only nodes that have already lost data. Sometimes trigger the snapshot with a long outage
       // instead, so that the node still has data to corrupt.
-      if (forHarm && random.chance(0.5)) return [{ atMs, forMs: SNAPSHOT_AFTER_MS, kind: 'crash', targets: [node] }]
-      return [{ atMs, forMs: 50, waitMs: BRING_WAIT_MS, kind: 'disk fault', mode: 'state lost', target: node }]
+      if (forDataLoss && random.chance(0.5)) return [{ atMs, forMs: SNAPSHOT_AFTER_MS, kind: 'crash', targets: [node] }]
+      return [{ atMs, forMs: 50, waitMs: TRIGGER_WAIT_MS, kind: 'disk fault', mode: 'state lost', target: node }]
     case 'split':
-      return [{ atMs, forMs: 0, ...drawSplit({ random }) }]
+      return [{ atMs, forMs: 0, ...randomSplit({ random }) }]
     case 'transfer':
       return [{ atMs, forMs: 0, kind: 'transfer', target: 'leader' }]
     case 'membership':
-      return [{ atMs, forMs: 50, waitMs: BRING_WAIT_MS, kind: 'disk fault', mode: 'wiped', target: node }]
+      return [{ atMs, forMs: 50, waitMs: TRIGGER_WAIT_MS, kind: 'disk fault', mode: 'wiped', target: node }]
     case 'restart':
       return [{ atMs, forMs: 100, kind: 'crash', targets: [node] }]
     case 'recovery':
@@ -191,13 +191,13 @@ function causesOf(
 }
 
 function coprimeTo(count: number, from: number): number {
-  const divisor = (a: number, b: number): number => (b === 0 ? a : divisor(b, a % b))
+  const gcd = (a: number, b: number): number => (b === 0 ? a : gcd(b, a % b))
   let number = from
-  while (divisor(number, count) !== 1) number++
+  while (gcd(number, count) !== 1) number++
   return number
 }
 
 /** Labels a scenario's random stream. Corruption faults keep a fixed label so that known seeds reproduce their runs. */
-function streamLabel({ name, phase }: Cell): string {
+function streamLabel({ name, phase }: CoverageCell): string {
   return `${name.replace('corrupt', 'rotten')} in ${phase}`
 }

@@ -4,7 +4,7 @@ import type { SeededRandom } from '../world/random.js'
 import type { FaultAction, PartitionShape, FaultTarget } from './fault-plan.js'
 
 /** The inputs for generating a fault's parameters. */
-export interface ActionDraw {
+export interface GeneratorInput {
   readonly random: SeededRandom
   readonly nodes: number
 }
@@ -14,7 +14,7 @@ export interface FaultGroup {
   /** Probability that a run has this group. */
   readonly chance: number
   /** A generator for each fault, keyed by its `faultName`. */
-  readonly faults: Readonly<Record<string, (draw: ActionDraw) => FaultAction>>
+  readonly faults: Readonly<Record<string, (input: GeneratorInput) => FaultAction>>
   /** The fault has no duration. Default false. */
   readonly isMomentary?: boolean
 }
@@ -25,202 +25,202 @@ const RARE = 0.4
 const RATE_MAX = 0.09
 
 /** All faults that a random plan can contain, except placement actions. */
-export const groups: readonly FaultGroup[] = [
+export const FAULT_GROUPS: readonly FaultGroup[] = [
   {
     // Every run has crashes: a run without any proves little.
     chance: 1,
-    faults: { crash: (draw) => ({ kind: 'crash', targets: [drawTarget(draw)] }) },
+    faults: { crash: (input) => ({ kind: 'crash', targets: [randomTarget(input)] }) },
   },
-  { chance: RARE, faults: { 'crash of many': (draw) => ({ kind: 'crash', targets: drawMany(draw) }) } },
+  { chance: RARE, faults: { 'crash of many': (input) => ({ kind: 'crash', targets: randomMajority(input) }) } },
   {
     chance: RARE,
     faults: {
-      kill: (draw) => ({ kind: 'kill', targets: draw.random.chance(0.7) ? [drawTarget(draw)] : drawMany(draw) }),
-      off: (draw) => ({ kind: 'off', target: drawTarget(draw) }),
+      kill: (input) => ({ kind: 'kill', targets: input.random.chance(0.7) ? [randomTarget(input)] : randomMajority(input) }),
+      off: (input) => ({ kind: 'off', target: randomTarget(input) }),
     },
   },
   {
     chance: COMMON,
     faults: {
-      'crash after': (draw) => ({
+      'crash after': (input) => ({
         kind: 'crash after',
-        target: drawTarget(draw),
-        operations: 1 + draw.random.below(30),
+        target: randomTarget(input),
+        operations: 1 + input.random.below(30),
       }),
-      'torn tail': (draw) => ({ kind: 'torn tail', target: drawTarget(draw) }),
+      'torn tail': (input) => ({ kind: 'torn tail', target: randomTarget(input) }),
     },
   },
   {
     chance: COMMON,
     faults: {
-      pause: (draw) => ({ kind: 'pause', targets: [drawTarget(draw)], suspended: false }),
-      suspend: (draw) => ({ kind: 'pause', targets: [drawTarget(draw)], suspended: true }),
+      pause: (input) => ({ kind: 'pause', targets: [randomTarget(input)], suspended: false }),
+      suspend: (input) => ({ kind: 'pause', targets: [randomTarget(input)], suspended: true }),
     },
   },
   {
     chance: COMMON,
     faults: {
-      'partition isolate': (draw) => ({ kind: 'partition', shape: 'isolate', targets: [drawTarget(draw)] }),
-      'partition peers': (draw) => ({ kind: 'partition', shape: 'peers', targets: [drawTarget(draw)] }),
-      'partition deaf': (draw) => ({ kind: 'partition', shape: 'deaf', targets: [drawTarget(draw)] }),
-      'partition mute': (draw) => ({ kind: 'partition', shape: 'mute', targets: [drawTarget(draw)] }),
-      'partition clients': (draw) => ({ kind: 'partition', shape: 'clients', targets: [drawTarget(draw)] }),
-      'partition halves': (draw) => ({ kind: 'partition', shape: 'halves', targets: drawMinority(draw) }),
-      'partition partial': (draw) => ({ kind: 'partition', shape: drawPartial(draw), targets: [drawTarget(draw)] }),
-      'partition flapping': drawFlapping,
-      'partition pair': (draw) => ({ kind: 'partition', shape: 'pair', targets: [drawTarget(draw)] }),
+      'partition isolate': (input) => ({ kind: 'partition', shape: 'isolate', targets: [randomTarget(input)] }),
+      'partition peers': (input) => ({ kind: 'partition', shape: 'peers', targets: [randomTarget(input)] }),
+      'partition deaf': (input) => ({ kind: 'partition', shape: 'deaf', targets: [randomTarget(input)] }),
+      'partition mute': (input) => ({ kind: 'partition', shape: 'mute', targets: [randomTarget(input)] }),
+      'partition clients': (input) => ({ kind: 'partition', shape: 'clients', targets: [randomTarget(input)] }),
+      'partition halves': (input) => ({ kind: 'partition', shape: 'halves', targets: randomMinority(input) }),
+      'partition partial': (input) => ({ kind: 'partition', shape: randomPartialShape(input), targets: [randomTarget(input)] }),
+      'partition flapping': randomFlappingPartition,
+      'partition pair': (input) => ({ kind: 'partition', shape: 'pair', targets: [randomTarget(input)] }),
     },
   },
   {
     chance: COMMON,
     faults: {
-      links: ({ random }) => ({ kind: 'links', quality: drawQuality(random, 1) }),
-      link: (draw) => ({
+      links: ({ random }) => ({ kind: 'links', quality: randomLinkQuality(random, 1) }),
+      link: (input) => ({
         kind: 'link',
-        target: drawTarget(draw),
-        way: drawWay(draw),
-        quality: drawQuality(draw.random, 2),
+        target: randomTarget(input),
+        direction: randomDirection(input),
+        quality: randomLinkQuality(input.random, 2),
       }),
-      clog: (draw) => ({ kind: 'clog', target: drawTarget(draw), way: drawWay(draw) }),
+      clog: (input) => ({ kind: 'clog', target: randomTarget(input), direction: randomDirection(input) }),
     },
   },
   {
     chance: RARE,
     faults: {
-      'slow reader': (draw) => ({
+      'slow reader': (input) => ({
         kind: 'slow reader',
-        target: draw.random.chance(0.3) ? 'clients' : drawTarget(draw),
-        everyMs: draw.random.pick([1, 5, 20]),
+        target: input.random.chance(0.3) ? 'clients' : randomTarget(input),
+        everyMs: input.random.pick([1, 5, 20]),
       }),
     },
   },
   {
     chance: RARE,
     faults: {
-      'connections reset': (draw) => ({ kind: 'connections', how: 'reset', target: drawTarget(draw) }),
-      'connections half open': (draw) => ({ kind: 'connections', how: 'half open', target: drawTarget(draw) }),
+      'connections reset': (input) => ({ kind: 'connections', how: 'reset', target: randomTarget(input) }),
+      'connections half open': (input) => ({ kind: 'connections', how: 'half open', target: randomTarget(input) }),
     },
     isMomentary: true,
   },
   {
     chance: RARE,
     faults: {
-      wiped: (draw) => ({ kind: 'disk fault', mode: 'wiped', target: drawTarget(draw) }),
-      'state lost': (draw) => ({ kind: 'disk fault', mode: 'state lost', target: drawTarget(draw) }),
-      'entry corrupt': (draw) => ({ kind: 'disk fault', mode: 'entry corrupt', target: drawTarget(draw) }),
-      'log corrupt': (draw) => ({ kind: 'disk fault', mode: 'log corrupt', target: drawTarget(draw) }),
-      'record corrupt': (draw) => ({ kind: 'disk fault', mode: 'record corrupt', target: drawTarget(draw) }),
-      'record hidden': (draw) => ({
+      wiped: (input) => ({ kind: 'disk fault', mode: 'wiped', target: randomTarget(input) }),
+      'state lost': (input) => ({ kind: 'disk fault', mode: 'state lost', target: randomTarget(input) }),
+      'entry corrupt': (input) => ({ kind: 'disk fault', mode: 'entry corrupt', target: randomTarget(input) }),
+      'log corrupt': (input) => ({ kind: 'disk fault', mode: 'log corrupt', target: randomTarget(input) }),
+      'record corrupt': (input) => ({ kind: 'disk fault', mode: 'record corrupt', target: randomTarget(input) }),
+      'record hidden': (input) => ({
         kind: 'disk fault',
         mode: 'record hidden',
-        target: drawTarget(draw),
-        ...(draw.random.fork('everywhere').chance(1 / 2) ? { isEverywhere: true } : {}),
+        target: randomTarget(input),
+        ...(input.random.fork('everywhere').chance(1 / 2) ? { isEverywhere: true } : {}),
       }),
-      'snapshot corrupt': (draw) => ({ kind: 'disk fault', mode: 'snapshot corrupt', target: drawNode(draw) }),
-      'rolled back': (draw) => ({ kind: 'disk fault', mode: 'rolled back', target: drawTarget(draw) }),
+      'snapshot corrupt': (input) => ({ kind: 'disk fault', mode: 'snapshot corrupt', target: randomNode(input) }),
+      'rolled back': (input) => ({ kind: 'disk fault', mode: 'rolled back', target: randomTarget(input) }),
     },
   },
   {
     chance: RARE,
     faults: {
-      full: (draw) => ({ kind: 'full', target: drawTarget(draw) }),
-      hang: (draw) => ({
+      full: (input) => ({ kind: 'full', target: randomTarget(input) }),
+      hang: (input) => ({
         kind: 'hang',
-        target: drawTarget(draw),
-        part: draw.random.fork('part').pick(['all', 'state']),
+        target: randomTarget(input),
+        part: input.random.fork('part').pick(['all', 'state']),
       }),
-      fsync: (draw) => ({ kind: 'fsync', target: drawTarget(draw) }),
+      fsync: (input) => ({ kind: 'fsync', target: randomTarget(input) }),
     },
   },
-  { chance: RARE, faults: { 'logs swapped': (draw) => ({ kind: 'logs swapped', target: drawTarget(draw) }) } },
+  { chance: RARE, faults: { 'logs swapped': (input) => ({ kind: 'logs swapped', target: randomTarget(input) }) } },
   {
     chance: RARE,
     faults: {
-      slow: (draw) => ({ kind: 'slow', target: drawTarget(draw), factor: draw.random.pick([5, 50, 300]) }),
+      slow: (input) => ({ kind: 'slow', target: randomTarget(input), factor: input.random.pick([5, 50, 300]) }),
     },
   },
   { chance: RARE, faults: { transfer: () => ({ kind: 'transfer', target: 'leader' }) }, isMomentary: true },
-  { chance: RARE, faults: { drain: (draw) => ({ kind: 'drain', target: drawTarget(draw) }) } },
+  { chance: RARE, faults: { drain: (input) => ({ kind: 'drain', target: randomTarget(input) }) } },
   {
     chance: RARE,
     faults: {
-      clock: (draw) => ({ kind: 'clock', target: drawTarget(draw), byMs: drawJump(draw.random) }),
-      drift: (draw) => ({ kind: 'drift', target: drawTarget(draw), rate: draw.random.between(-RATE_MAX, RATE_MAX) }),
+      clock: (input) => ({ kind: 'clock', target: randomTarget(input), byMs: randomClockJump(input.random) }),
+      drift: (input) => ({ kind: 'drift', target: randomTarget(input), rate: input.random.between(-RATE_MAX, RATE_MAX) }),
     },
   },
-  { chance: RARE, faults: { split: drawSplit }, isMomentary: true },
+  { chance: RARE, faults: { split: randomSplit }, isMomentary: true },
 ]
 
 /** The names of all faults. */
-export const FAULT_NAMES: readonly string[] = groups.flatMap(({ faults }) => Object.keys(faults))
+export const FAULT_NAMES: readonly string[] = FAULT_GROUPS.flatMap(({ faults }) => Object.keys(faults))
 
 /** Creates a fault with random parameters by its name. */
-export function drawAction(
+export function randomFaultAction(
   name: string,
-  draw: ActionDraw,
+  input: GeneratorInput,
 ): { readonly action: FaultAction; readonly isMomentary: boolean } {
-  for (const { faults, isMomentary = false } of groups) {
+  for (const { faults, isMomentary = false } of FAULT_GROUPS) {
     const make = faults[name]
-    if (make !== undefined) return { action: make(draw), isMomentary }
+    if (make !== undefined) return { action: make(input), isMomentary }
   }
   throw new RangeError(`there is no fault '${name}'; there are ${FAULT_NAMES.join(', ')}`)
 }
 
 /** Generates a split at a random register, which never separates the two keys of a pair. */
-export function drawSplit({ random }: Pick<ActionDraw, 'random'>): FaultAction {
+export function randomSplit({ random }: Pick<GeneratorInput, 'random'>): FaultAction {
   return { kind: 'split', key: registerAt(1 + random.below(REGISTERS - 1)) }
 }
 
 /** Generates a random link quality. A `severity` of 0 is a healthy link, and 1 is a bad one. */
-export function drawQuality(random: SeededRandom, badness: number): LinkQuality {
+export function randomLinkQuality(random: SeededRandom, severity: number): LinkQuality {
   return {
-    delayMs: random.between(0.05, 0.5 + 10 * badness),
-    jitterMs: random.between(0, 1 + 20 * badness),
-    loss: random.chance(0.5) ? random.between(0, 0.15 * badness) : 0,
-    duplicate: random.chance(0.5) ? random.between(0, 0.1 * badness) : 0,
-    straggle: random.chance(0.5) ? random.between(0, 0.1 * badness) : 0,
+    delayMs: random.between(0.05, 0.5 + 10 * severity),
+    jitterMs: random.between(0, 1 + 20 * severity),
+    loss: random.chance(0.5) ? random.between(0, 0.15 * severity) : 0,
+    duplicate: random.chance(0.5) ? random.between(0, 0.1 * severity) : 0,
+    straggle: random.chance(0.5) ? random.between(0, 0.1 * severity) : 0,
     straggleMs: random.between(10, 400),
   }
 }
 
-function drawTarget(draw: ActionDraw): FaultTarget {
-  return draw.random.chance(0.6) ? 'leader' : drawNode(draw)
+function randomTarget(input: GeneratorInput): FaultTarget {
+  return input.random.chance(0.6) ? 'leader' : randomNode(input)
 }
 
-function drawNode({ random, nodes }: ActionDraw): number {
+function randomNode({ random, nodes }: GeneratorInput): number {
   return 1 + random.below(nodes)
 }
 
 /** Picks the largest minority of the nodes. */
-function drawMinority(draw: ActionDraw): FaultTarget[] {
-  const first = drawNode(draw)
-  return Array.from({ length: (draw.nodes - 1) >> 1 }, (_, at) => 1 + ((first - 1 + at) % draw.nodes))
+function randomMinority(input: GeneratorInput): FaultTarget[] {
+  const first = randomNode(input)
+  return Array.from({ length: (input.nodes - 1) >> 1 }, (_, at) => 1 + ((first - 1 + at) % input.nodes))
 }
 
 /** Picks the shape of a partial partition. A ring needs at least four nodes, or it would block nothing. */
-function drawPartial({ random, nodes }: ActionDraw): PartitionShape {
+function randomPartialShape({ random, nodes }: GeneratorInput): PartitionShape {
   return nodes > 3 && random.chance(0.5) ? 'ring' : 'bridge'
 }
 
-function drawFlapping(draw: ActionDraw): FaultAction {
-  const { random } = draw
+function randomFlappingPartition(input: GeneratorInput): FaultAction {
+  const { random } = input
   const shape = random.pick(['isolate', 'peers', 'deaf', 'mute', 'pair'] as const)
-  return { kind: 'partition', shape, targets: [drawTarget(draw)], flapMs: Math.round(random.between(20, 700)) }
+  return { kind: 'partition', shape, targets: [randomTarget(input)], flapMs: Math.round(random.between(20, 700)) }
 }
 
-function drawWay({ random }: ActionDraw): 'in' | 'out' {
+function randomDirection({ random }: GeneratorInput): 'in' | 'out' {
   return random.chance(0.5) ? 'in' : 'out'
 }
 
 /** Picks a majority of the nodes, or all of them. */
-function drawMany({ random, nodes }: ActionDraw): FaultTarget[] {
+function randomMajority({ random, nodes }: GeneratorInput): FaultTarget[] {
   const count = random.chance(0.5) ? nodes : (nodes >> 1) + 1
   const first = random.below(nodes)
   return Array.from({ length: count }, (_, at) => 1 + ((first + at) % nodes))
 }
 
 /** Picks a clock jump of up to 300 ms, 5 s or an hour, in either direction. */
-function drawJump(random: SeededRandom): number {
+function randomClockJump(random: SeededRandom): number {
   const size = random.pick([300, 5_000, 3_600_000])
   return Math.round(random.between(0.5, 1) * size) * (random.chance(0.5) ? 1 : -1)
 }

@@ -2,7 +2,7 @@ import type { LimitValues } from '../../../common/base/limits.js'
 import type { Phase } from '../faults/phases.js'
 import type { DiskPart } from '../world/disk.js'
 import type { LinkQuality } from '../world/network.js'
-import type { PlacementAct } from './placement-acts.js'
+import type { PlacementAction } from './placement-actions.js'
 import type { RareChances } from './rare-paths.js'
 
 /** The node that a fault affects: a node id, or `'leader'` for the node that leads the most ranges at that time. */
@@ -122,9 +122,9 @@ export type FaultAction =
    */
   | { readonly kind: 'drift'; readonly target: FaultTarget; readonly rate: number }
   /** The link from the target to the node with the next id ('out'), or back ('in'), has this quality. */
-  | { readonly kind: 'link'; readonly target: FaultTarget; readonly way: 'in' | 'out'; readonly quality: LinkQuality }
+  | { readonly kind: 'link'; readonly target: FaultTarget; readonly direction: 'in' | 'out'; readonly quality: LinkQuality }
   /** Everything that the target sends ('out') or receives ('in') is held back and delivered when the fault ends. */
-  | { readonly kind: 'clog'; readonly target: FaultTarget; readonly way: 'in' | 'out' }
+  | { readonly kind: 'clog'; readonly target: FaultTarget; readonly direction: 'in' | 'out' }
   /**
    * 'reset': all connections of the target are closed. 'half open': the target forgets the connections that others have
    * opened, and they are not notified.
@@ -135,7 +135,7 @@ export type FaultAction =
   /** All links have this quality. */
   | { readonly kind: 'links'; readonly quality: LinkQuality }
   /** Nodes join or leave, or replicas move. The cluster may reject the operator's request. */
-  | { readonly kind: 'placement'; readonly act: PlacementAct; readonly target: FaultTarget }
+  | { readonly kind: 'placement'; readonly action: PlacementAction; readonly target: FaultTarget }
   /** A client requests a split at this key of the workload. It takes effect if it succeeds. */
   | { readonly kind: 'split'; readonly key: string }
 
@@ -166,7 +166,7 @@ export interface FaultPlan {
   /** Number of keys that are written individually; some more are written in pairs. Default 16. */
   readonly registers?: number
   /** Values are padded to random sizes up to this number of bytes. Default 0: they are as short as possible. */
-  readonly fillBytesMax?: number
+  readonly paddingBytesMax?: number
   readonly faults: readonly Fault[]
   /** From this time on there are no faults: all links are open, all nodes run. */
   readonly healedMs: number
@@ -197,7 +197,7 @@ export function faultName(fault: FaultAction): string {
     case 'connections':
       return `connections ${fault.how}`
     case 'placement':
-      return `placement ${fault.act}`
+      return `placement ${fault.action}`
     default:
       return fault.kind
   }
@@ -207,7 +207,7 @@ export function faultName(fault: FaultAction): string {
 export function describePlan(plan: FaultPlan): string {
   const { nodes, replicas = nodes, ranges, clients, callers = 1, readers = 0, watchers = 0 } = plan
   const { thinkMsMax, faults, clockOffsetsMs, syncMsMax } = plan
-  const calls = `${clients} clients with ${callers} calls at once that pause up to ${Math.round(thinkMsMax)} ms`
+  const calls = `${clients} clients with ${callers} concurrent callers that pause up to ${Math.round(thinkMsMax)} ms`
   const size = `${nodes} nodes, ${ranges} data ranges with ${replicas} replicas, ${calls}${readers === 0 ? '' : `, ${readers} that only read`}${watchers === 0 ? '' : `, ${watchers} that watch`}${plan.backups ? ', backups' : ''}`
   const rest = `clocks off by ${clockOffsetsMs.join(', ')} ms, syncs up to ${syncMsMax} ms`
   const limits = Object.entries(plan.limits ?? {}).map(([name, value]) => `${name} ${value}`)
@@ -253,9 +253,9 @@ function detailsOf(fault: FaultAction): string {
     case 'drift':
       return `${fault.target} by ${fault.rate}`
     case 'link':
-      return `${fault.way} of ${fault.target} ${describeQuality(fault.quality)}`
+      return `${fault.direction} of ${fault.target} ${describeQuality(fault.quality)}`
     case 'clog':
-      return `${fault.way} of ${fault.target}`
+      return `${fault.direction} of ${fault.target}`
     case 'slow reader':
       return `${fault.target} every ${fault.everyMs} ms`
     case 'clock':

@@ -11,11 +11,11 @@ export interface ShrinkOptions {
   /** Maximum number of runs. Default 150. */
   readonly triesMax?: number
   /** Called before each run. Shrinking stops once it returns true. */
-  isOver?(): boolean
+  isOutOfTime?(): boolean
 }
 
 /** The smallest failing plan that was found, and the number of runs that it took. */
-export interface Shrunk {
+export interface ShrinkResult {
   readonly plan: FaultPlan
   readonly tries: number
 }
@@ -24,7 +24,7 @@ export interface Shrunk {
  * Looks for a smaller plan that fails in the same way: with fewer faults (delta debugging, Zeller and Hildebrandt
  * 2002), fewer clients and ranges, a shorter run, a healthy network and correct clocks. The given plan must fail.
  */
-export async function shrinkPlan(options: ShrinkOptions): Promise<Shrunk> {
+export async function shrinkPlan(options: ShrinkOptions): Promise<ShrinkResult> {
   const shrinker = new Shrinker(options)
   await shrinker.run()
   return { plan: shrinker.best, tries: shrinker.tries }
@@ -59,22 +59,22 @@ class Shrinker {
     do {
       before = this.best
       await this.#dropFaults()
-      await this.#again(fewerClients)
-      await this.#again(fewerRanges)
-      await this.#once({ quality: healthyLink })
-      await this.#once({ rare: {} })
-      await this.#again(fewerCallers)
+      await this.#shrinkRepeatedly(fewerClients)
+      await this.#shrinkRepeatedly(fewerRanges)
+      await this.#tryEdit({ quality: healthyLink })
+      await this.#tryEdit({ rare: {} })
+      await this.#shrinkRepeatedly(fewerCallers)
       await this.#dropLimits()
-      await this.#once({ clockOffsetsMs: this.best.clockOffsetsMs.map(() => 0) })
+      await this.#tryEdit({ clockOffsetsMs: this.best.clockOffsetsMs.map(() => 0) })
       await this.#shorten()
     } while (this.best !== before)
   }
 
   async #endWhereItFailed(): Promise<void> {
     const { plan, failedAtMs } = this.#options
-    await this.#once({ faults: plan.faults.filter(({ atMs }) => atMs <= failedAtMs) })
+    await this.#tryEdit({ faults: plan.faults.filter(({ atMs }) => atMs <= failedAtMs) })
     // Leave time for the longest fault, because the injector skips waiting faults that would outlast `healedMs`.
-    await this.#once({ healedMs: Math.min(plan.healedMs, Math.ceil(failedAtMs) + FAULT_MS_MAX) })
+    await this.#tryEdit({ healedMs: Math.min(plan.healedMs, Math.ceil(failedAtMs) + FAULT_MS_MAX) })
   }
 
   /** Tries to remove halves, then quarters, and so on down to single faults. */
@@ -82,7 +82,7 @@ class Shrinker {
     for (let size = this.best.faults.length; size >= 1; size = size === 1 ? 0 : Math.ceil(size / 2)) {
       for (let at = 0; at < this.best.faults.length; ) {
         const { faults } = this.best
-        const dropped = await this.#keeps({
+        const dropped = await this.#tryPlan({
           ...this.best,
           faults: [...faults.slice(0, at), ...faults.slice(at + size)],
         })
@@ -95,7 +95,7 @@ class Shrinker {
   async #dropLimits(): Promise<void> {
     for (const name of Object.keys(this.best.limits ?? {}) as LimitName[]) {
       const { [name]: _, ...limits } = this.best.limits ?? {}
-      await this.#keeps({ ...this.best, limits })
+      await this.#tryPlan({ ...this.best, limits })
     }
   }
 
@@ -103,31 +103,31 @@ class Shrinker {
   async #shorten(): Promise<void> {
     for (let at = 0; at < this.best.faults.length; at++) {
       for (const edit of [withoutPhase, fewerTargets, shorterFault]) {
-        await this.#again((plan) => {
+        await this.#shrinkRepeatedly((plan) => {
           const smaller = edit(plan.faults[at]!)
           return smaller === null ? null : { ...plan, faults: plan.faults.with(at, smaller) }
         })
       }
     }
-    await this.#again(shorterRun)
+    await this.#shrinkRepeatedly(shorterRun)
   }
 
-  async #once(edit: Partial<FaultPlan>): Promise<void> {
+  async #tryEdit(edit: Partial<FaultPlan>): Promise<void> {
     const plan = { ...this.best, ...edit }
-    if (JSON.stringify(plan) !== JSON.stringify(this.best)) await this.#keeps(plan)
+    if (JSON.stringify(plan) !== JSON.stringify(this.best)) await this.#tryPlan(plan)
   }
 
-  async #again(edit: (plan: FaultPlan) => FaultPlan | null): Promise<void> {
+  async #shrinkRepeatedly(edit: (plan: FaultPlan) => FaultPlan | null): Promise<void> {
     for (;;) {
       const plan = edit(this.best)
-      if (plan === null || !(await this.#keeps(plan))) return
+      if (plan === null || !(await this.#tryPlan(plan))) return
     }
   }
 
   /** Runs the candidate, and makes it the best plan if it fails in the same way. Returns whether it did. */
-  async #keeps(plan: FaultPlan): Promise<boolean> {
-    const { triesMax = TRIES_MAX, isOver } = this.#options
-    if (this.tries >= triesMax || isOver?.() === true) return false
+  async #tryPlan(plan: FaultPlan): Promise<boolean> {
+    const { triesMax = TRIES_MAX, isOutOfTime } = this.#options
+    if (this.tries >= triesMax || isOutOfTime?.() === true) return false
     this.tries++
     if (!(await this.#options.fails(plan))) return false
     this.best = plan

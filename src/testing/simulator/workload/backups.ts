@@ -9,15 +9,15 @@ import type { SimProcess } from '../world/process.js'
 import type { SeededRandom } from '../world/random.js'
 
 const NO_USERS = '{"users":[],"roles":[]}'
-const DEADLINE_MS = 8_000
+const TIMEOUT_MS = 8_000
 /** A backup reads many ranges concurrently, so its client needs larger queues than some runs allow. */
-const ROOMY = { clientRequestsWaitingMax: 1_000, clientBytesWaitingMax: 1_000_000 }
+const LARGE_QUEUES = { clientRequestsWaitingMax: 1_000, clientBytesWaitingMax: 1_000_000 }
 
 /**
  * Simulates an operator's backup jobs: full, incremental and continuous backups, and pruning. They run concurrently and
  * are often interrupted.
  */
-export class Backups {
+export class BackupWorkload {
   readonly store: MemoryBackupStore
   readonly repository: Repository
   readonly #cluster: SimCluster
@@ -28,7 +28,7 @@ export class Backups {
   constructor(cluster: SimCluster, random: SeededRandom) {
     this.#cluster = cluster
     this.#random = random
-    this.#client = cluster.clientCore(undefined, undefined, ROOMY)
+    this.#client = cluster.clientCore(undefined, undefined, LARGE_QUEUES)
     this.store = new MemoryBackupStore(this.#clock, random.fork('store'))
     this.repository = new Repository(this.store)
   }
@@ -44,7 +44,7 @@ export class Backups {
   /** Creates a backup job that `signal` aborts. */
   backup(signal?: AbortSignal): Backup {
     const { limits, clientCounters } = this.#cluster
-    const call = { timeout: DEADLINE_MS, signal }
+    const call = { timeout: TIMEOUT_MS, signal }
     return new Backup({
       source: { core: this.core, clock: this.#clock, call, limits, policy: async () => NO_USERS },
       repository: this.repository,
@@ -57,16 +57,16 @@ export class Backups {
   /** Takes backups until `stop` is called. Rejects if a backup fails with an unexpected error. */
   async run(): Promise<void> {
     const { signal } = this.#stop
-    const followed = this.backup(signal).follow(this.#random.pick([500, 3_000]), () =>
+    const continuous = this.backup(signal).follow(this.#random.pick([500, 3_000]), () =>
       this.#cluster.clientCounters.count('backup followed'),
     )
-    const pictures = async () => {
+    const takeSnapshots = async () => {
       while (!signal.aborted) {
         await this.#round(signal).catch((error: unknown) => (isPassing(error) ? null : Promise.reject(error)))
         this.store.operationsLeft = Number.POSITIVE_INFINITY
       }
     }
-    await Promise.all([followed, pictures()])
+    await Promise.all([continuous, takeSnapshots()])
   }
 
   stop(): void {

@@ -3,69 +3,69 @@ import type { Limits, LimitValues } from '../../../common/base/limits.js'
 import { ClientCore } from '../../../client/core.js'
 import type { SimNode } from '../node.js'
 import { type ConnectorOptions, SimConnector, type SimListener } from '../world/connector.js'
-import type { Place, SimNetwork } from '../world/network.js'
+import type { SimEndpoint, SimNetwork } from '../world/network.js'
 import { describeBug, SimProcess } from '../world/process.js'
 import type { SeededRandom } from '../world/random.js'
 import type { Scheduler } from '../world/scheduler.js'
-import { ClientTally } from './client-tally.js'
+import { ClientCounters } from './client-counters.js'
 import { ObservedCore, type OnAcknowledged } from './observed-core.js'
 
-interface Parts {
+interface SimClientsDeps {
   readonly limits: Limits
   readonly scheduler: Scheduler
   readonly network: SimNetwork
   readonly random: SeededRandom
   readonly nodes: () => readonly SimNode[]
   readonly freeze: boolean
-  readonly silenceMs: number
+  readonly keepaliveTimeoutMs: number
   report(violation: string): void
-  readonly answered: ConnectorOptions['answered']
+  readonly onReadReply: ConnectorOptions['onReadReply']
 }
 
 type AddressOf = (node: SimNode) => string
 /** The probability that a client reaches the nodes through other addresses than they advertise. */
-const OUTSIDE = 0.3
+const EXTERNAL_CHANCE = 0.3
 
 /** The client processes of a simulated cluster. */
 export class SimClients {
-  readonly #parts: Parts
-  readonly #places: Place[] = []
+  readonly #deps: SimClientsDeps
+  readonly #endpoints: SimEndpoint[] = []
   readonly #connectors: SimConnector[] = []
   /** Counts for all clients together. */
-  readonly tally = new ClientTally()
+  readonly counters = new ClientCounters()
 
-  constructor(parts: Parts) {
-    this.#parts = parts
+  constructor(deps: SimClientsDeps) {
+    this.#deps = deps
   }
 
-  get places(): readonly Place[] {
-    return this.#places
+  get endpoints(): readonly SimEndpoint[] {
+    return this.#endpoints
   }
 
   /**
    * Creates a client process that knows all current nodes, by default at a new endpoint. `onAcknowledged` is called
    * with each acknowledged write.
    */
-  make(
+  create(
     onAcknowledged?: OnAcknowledged,
-    at?: Place,
+    at?: SimEndpoint,
     limits: Partial<LimitValues> = {},
   ): { core: ClientCore; process: SimProcess } {
     const name = `client ${this.#connectors.length + 1}`
-    const place = at ?? name
-    if (!this.#places.includes(place)) this.#places.push(place)
-    const random = this.#parts.random.fork(name)
-    const process = this.#process(place)
+    const endpoint = at ?? name
+    if (!this.#endpoints.includes(endpoint)) this.#endpoints.push(endpoint)
+    const random = this.#deps.random.fork(name)
+    const process = this.#process(endpoint)
     // An external client uses addresses that the nodes do not know, as with published container ports or a tunnel. It
     // reaches nodes that join later at their advertised addresses.
-    const known = this.#parts.nodes().length
-    const addressOf: AddressOf = random.chance(OUTSIDE)
+    const known = this.#deps.nodes().length
+    const addressOf: AddressOf = random.chance(EXTERNAL_CHANCE)
       ? ({ info }) => (info.node <= known ? `outside.${info.clientAddress}` : info.clientAddress)
       : ({ info }) => info.clientAddress
     const options = {
-      limits: { ...this.#parts.limits, ...limits },
-      connector: this.#connector(place, process, addressOf),
-      endpoints: this.#parts.nodes().map(addressOf),
+      limits: { ...this.#deps.limits, ...limits },
+      connector: this.#connector(endpoint, process, addressOf),
+      endpoints: this.#deps.nodes().map(addressOf),
       clock: process.clock,
       random,
       defaultTimeoutMs: 5_000,
@@ -87,30 +87,30 @@ export class SimClients {
   }
 
   /** Drops the node's end of all client connections without notifying the clients. */
-  silenceLater(listener: SimListener): void {
-    for (const connector of this.#connectors) connector.silenceLater(listener)
+  dropSilently(listener: SimListener): void {
+    for (const connector of this.#connectors) connector.dropSilently(listener)
   }
 
-  listenerSilent(listener: SimListener): void {
-    for (const connector of this.#connectors) connector.listenerSilent(listener)
+  timeOutConnections(listener: SimListener): void {
+    for (const connector of this.#connectors) connector.timeOutConnections(listener)
   }
 
-  #process(place: Place): SimProcess {
-    const { scheduler, report } = this.#parts
+  #process(endpoint: SimEndpoint): SimProcess {
+    const { scheduler, report } = this.#deps
     return new SimProcess({
       scheduler,
-      settles: true,
-      onFatal: (reason) => report(`${place} ended itself: ${reason}`),
-      onBug: (error) => report(`${place} failed: ${describeBug(error)}`),
+      flushMicrotasks: true,
+      onFatal: (reason) => report(`${endpoint} exited: ${reason}`),
+      onBug: (error) => report(`${endpoint} failed: ${describeBug(error)}`),
     })
   }
 
-  #connector(place: Place, process: SimProcess, addressOf: AddressOf): SimConnector {
-    const { scheduler, network, freeze, silenceMs, nodes, answered } = this.#parts
+  #connector(endpoint: SimEndpoint, process: SimProcess, addressOf: AddressOf): SimConnector {
+    const { scheduler, network, freeze, keepaliveTimeoutMs, nodes, onReadReply } = this.#deps
     const listener = (address: string) => nodes().find((node) => addressOf(node) === address)?.listener ?? null
     const connector = new SimConnector({
-      ...{ scheduler, network, place, process, listener, freeze, silenceMs, answered },
-      tally: this.tally,
+      ...{ scheduler, network, endpoint, process, listener, freeze, keepaliveTimeoutMs, onReadReply },
+      counters: this.counters,
     })
     this.#connectors.push(connector)
     return connector

@@ -1,7 +1,7 @@
 import type { Span } from '../../../common/base/descriptor.js'
 import type { Version } from '../../../common/base/ids.js'
 import type { Row } from '../../../common/protocol/rows.js'
-import type { Operation } from '../histories/linearizability.js'
+import type { Operation } from '../histories/operation.js'
 
 type Untimed<T> = T extends Operation ? Omit<T, 'client' | 'invoke' | 'complete' | 'status'> : never
 
@@ -9,7 +9,7 @@ type Untimed<T> = T extends Operation ? Omit<T, 'client' | 'invoke' | 'complete'
  * The effect of a call on one key. `version` is the version that was read or written. It is 0 if the key was absent,
  * and omitted if unknown.
  */
-export type Call = Untimed<Operation> & { readonly version?: Version }
+export type KeyEffect = Untimed<Operation> & { readonly version?: Version }
 
 export type EndedCall = Operation & { readonly version?: Version }
 
@@ -17,17 +17,17 @@ export type EndedCall = Operation & { readonly version?: Version }
  * Whether a read saw all its keys at one version. 'continued' means the same version as the client's previous read, as
  * for the later pages of a scan.
  */
-export type View = boolean | 'goes on'
+export type SnapshotRead = boolean | 'continued'
 
 export interface HistoryObserver {
   /** A call with one or several keys has ended. */
-  ended(calls: readonly EndedCall[], isOneView: View): void
+  onCallEnded(calls: readonly EndedCall[], isSnapshot: SnapshotRead): void
   /**
    * Follower or stale reads have ended. They may be outdated, but must include the version `seen` unless that is null.
    */
-  followed(reads: readonly FollowedRead[], seen: Version | null): void
+  onFollowerReads(reads: readonly FollowerRead[], seen: Version | null): void
   /** One page of a scan. */
-  scanned(page: ScannedPage): void
+  onScanPage(page: ScannedPage): void
 }
 
 export interface ScannedPage {
@@ -43,7 +43,7 @@ export interface ScannedPage {
   readonly seen: Version | null
 }
 
-export interface FollowedRead {
+export interface FollowerRead {
   readonly client: number | string
   readonly key: string
   readonly result: string | null
@@ -52,10 +52,10 @@ export interface FollowedRead {
 }
 
 /** The calls of all clients, in the order in which they ended. */
-export class History {
+export class WorkloadHistory {
   readonly operations: Operation[] = []
   readonly #observer: HistoryObserver | null
-  #moment = 0
+  #time = 0
   #acknowledged = 0
   #unknown = 0
 
@@ -74,22 +74,22 @@ export class History {
   }
 
   /** Advances the logical clock that orders the starts and ends of calls, and returns its new value. */
-  moment(): number {
-    return ++this.#moment
+  tick(): number {
+    return ++this.#time
   }
 
   /**
    * Passes follower or stale reads to the observer. They are not added to the history, because they need not be
    * linearizable.
    */
-  followed(reads: readonly FollowedRead[], seen: Version | null): void {
+  onFollowerReads(reads: readonly FollowerRead[], seen: Version | null): void {
     this.#acknowledged++
-    this.#observer?.followed(reads, seen)
+    this.#observer?.onFollowerReads(reads, seen)
   }
 
   /** Passes one page of a scan to the observer. */
-  scanned(page: ScannedPage): void {
-    this.#observer?.scanned(page)
+  onScanPage(page: ScannedPage): void {
+    this.#observer?.onScanPage(page)
   }
 
   /** A call has ended; `calls` has its effect on each key. */
@@ -97,14 +97,14 @@ export class History {
     client: number,
     invoke: number,
     status: Operation['status'],
-    calls: readonly Call[],
-    isOneView: View = false,
+    calls: readonly KeyEffect[],
+    isSnapshot: SnapshotRead = false,
   ): void {
     if (status === 'ok') this.#acknowledged++
     if (status === 'info') this.#unknown++
-    const complete = this.moment()
+    const complete = this.tick()
     const ended = calls.map((call) => ({ ...call, client, invoke, complete, status }) as EndedCall)
     this.operations.push(...ended)
-    this.#observer?.ended(ended, isOneView)
+    this.#observer?.onCallEnded(ended, isSnapshot)
   }
 }

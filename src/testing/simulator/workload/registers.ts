@@ -10,23 +10,23 @@ export function registerAt(at: number, count = REGISTERS): string {
 }
 
 /** Names of registers, and of pairs whose keys are always written together: the pair `05` has the keys `05/a` and `05/b`. */
-export interface Keys {
+export interface WorkloadKeys {
   readonly registers: readonly string[]
   readonly pairs: readonly string[]
 }
 
-export function keysOf(count: number): Keys {
+export function workloadKeys(count: number): WorkloadKeys {
   const registers = Array.from({ length: count }, (_, at) => registerAt(at, count))
   return { registers, pairs: registers.filter((_, at) => at % 4 === 1) }
 }
 
 /** All keys that a workload writes. */
-export function namesOf({ registers, pairs }: Keys): string[] {
-  return [...registers, ...pairs.flatMap(halvesOf)]
+export function allKeyNames({ registers, pairs }: WorkloadKeys): string[] {
+  return [...registers, ...pairs.flatMap(keysOfPair)]
 }
 
 /** The two keys of a pair. */
-export function halvesOf(pair: string): [string, string] {
+export function keysOfPair(pair: string): [string, string] {
   return [`${pair}/a`, `${pair}/b`]
 }
 

@@ -5,16 +5,16 @@ import type { CallChecker } from '../checkers/calls.js'
 import type { WatchChecker } from '../checkers/watch.js'
 import type { SimProcess } from '../world/process.js'
 import type { SeededRandom } from '../world/random.js'
-import type { ClientTally } from './client-tally.js'
-import { type Keys, rawKey } from './registers.js'
+import type { ClientCounters } from './client-counters.js'
+import { type WorkloadKeys, rawKey } from './registers.js'
 
 /** The probability, after each batch, that the watcher ends its call and resumes from the cursor. */
-const RESUMES = 0.05
-const SLEEPS = 0.02
+const RESUME_CHANCE = 0.05
+const SLEEP_CHANCE = 0.02
 const SLEEP_MS_MAX = [100, 1_000, 6_000]
 /** The probability that the watcher starts over on another span instead of resuming. */
-const BEGINS_ANEW = 0.1
-const AGAIN_MS = 100
+const START_OVER_CHANCE = 0.1
+const RETRY_MS = 100
 /** The errors after which the watcher resumes from its cursor. */
 const TRANSIENT: readonly ErrorCode[] = ['UNAVAILABLE', 'DEADLINE_EXCEEDED', 'OVERLOADED', 'CANCELLED', 'CLOCK_SKEW']
 
@@ -22,9 +22,9 @@ interface WatcherOptions {
   readonly core: ClientCore
   readonly process: SimProcess
   readonly random: SeededRandom
-  readonly keys: Keys
-  readonly tally: ClientTally
-  readonly calls: Pick<CallChecker, 'watcher'>
+  readonly keys: WorkloadKeys
+  readonly counters: ClientCounters
+  readonly calls: Pick<CallChecker, 'createWatchChecker'>
 }
 
 interface Watch extends Pick<FeedRequest, 'start' | 'end'> {
@@ -37,21 +37,21 @@ export class Watcher {
   readonly #options: WatcherOptions
   readonly #stop = new AbortController()
   #watch: Watch
-  #isHurried = false
+  #isCatchingUp = false
 
   constructor(options: WatcherOptions) {
     this.#options = options
-    this.#watch = this.#draw()
+    this.#watch = this.#randomWatch()
   }
 
   /** Describes something that the watcher has yet to receive. Null if it has caught up. */
-  get lack(): string | null {
-    return this.#watch.checker.lack
+  get missing(): string | null {
+    return this.#watch.checker.missing
   }
 
   /** Stops the random pauses and interruptions, so that the watcher can catch up. */
-  hurry(): void {
-    this.#isHurried = true
+  catchUp(): void {
+    this.#isCatchingUp = true
   }
 
   stop(): void {
@@ -63,43 +63,43 @@ export class Watcher {
     while (!this.#stop.signal.aborted) {
       try {
         await this.#follow(this.#watch)
-        if (this.#happens(BEGINS_ANEW)) this.#watch = this.#draw()
+        if (this.#shouldDisturb(START_OVER_CHANCE)) this.#watch = this.#randomWatch()
       } catch (error) {
         if (!(error instanceof HoldfastError)) throw error
-        if (error.code === 'COMPACTED') this.#watch = this.#draw()
+        if (error.code === 'COMPACTED') this.#watch = this.#randomWatch()
         else if (!TRANSIENT.includes(error.code)) throw error
-        this.#options.tally.count(`watch ended ${error.code}`)
-        await this.#pause(AGAIN_MS)
+        this.#options.counters.count(`watch ended ${error.code}`)
+        await this.#pause(RETRY_MS)
       }
     }
   }
 
-  #draw(): Watch {
+  #randomWatch(): Watch {
     const { random, keys, calls } = this.#options
     const [first, last] = random.chance(0.5)
       ? ['', '~']
       : [random.pick(keys.registers), random.pick(keys.registers)].sort()
     const span = { start: rawKey(first!), end: rawKey(`${last}/~`) }
     const snapshot = random.chance(0.5)
-    return { ...span, from: snapshot ? 'snapshot' : 'now', checker: calls.watcher({ ...span, snapshot }) }
+    return { ...span, from: snapshot ? 'snapshot' : 'now', checker: calls.createWatchChecker({ ...span, snapshot }) }
   }
 
   async #follow(watch: Watch): Promise<void> {
-    const { core, random, tally } = this.#options
+    const { core, random, counters } = this.#options
     const { start, end, from } = watch
     const size = { changesMax: random.pick([1, 3, 1_000]), bytesMax: random.pick([300, 100_000]) }
-    const asked = { start, end, from, ...size, keysOnly: false, lingerMs: random.pick([0, 0, 200]) }
-    for await (const batch of core.changes(asked, { timeout: 8_000, signal: this.#stop.signal })) {
-      watch.checker.got(batch)
+    const request = { start, end, from, ...size, keysOnly: false, lingerMs: random.pick([0, 0, 200]) }
+    for await (const batch of core.changes(request, { timeout: 8_000, signal: this.#stop.signal })) {
+      watch.checker.onBatch(batch)
       watch.from = { cursor: batch.cursor }
-      if (batch.changes.length > 0) tally.count(batch.snapshot ? 'watched a snapshot' : 'watched changes')
-      if (this.#happens(SLEEPS)) await this.#pause(random.between(0, random.pick(SLEEP_MS_MAX)))
-      if (this.#happens(RESUMES)) return tally.count('watch interrupted')
+      if (batch.changes.length > 0) counters.count(batch.snapshot ? 'watched a snapshot' : 'watched changes')
+      if (this.#shouldDisturb(SLEEP_CHANCE)) await this.#pause(random.between(0, random.pick(SLEEP_MS_MAX)))
+      if (this.#shouldDisturb(RESUME_CHANCE)) return counters.count('watch interrupted')
     }
   }
 
-  #happens(probability: number): boolean {
-    return !this.#isHurried && this.#options.random.chance(probability)
+  #shouldDisturb(probability: number): boolean {
+    return !this.#isCatchingUp && this.#options.random.chance(probability)
   }
 
   #pause(ms: number): Promise<void> {

@@ -7,11 +7,11 @@ import type { Row } from '../../../common/protocol/rows.js'
 import type { Write } from '../../../common/protocol/writes.js'
 import type { SimProcess } from '../world/process.js'
 import type { SeededRandom } from '../world/random.js'
-import type { ClientTally } from './client-tally.js'
-import { filled } from './filled.js'
-import type { Call, History } from './history.js'
-import { type AnyReplica, type Found, NotedCalls, textIn, type Written } from './noted-calls.js'
-import { halvesOf, type Keys, namesOf, rawKey } from './registers.js'
+import type { ClientCounters } from './client-counters.js'
+import { paddedValue } from './padding.js'
+import type { KeyEffect, WorkloadHistory } from './history.js'
+import { type AnyReplicaRead, type ActualValue, RecordingClient, rowText, type BatchResult } from './recording-client.js'
+import { keysOfPair, type WorkloadKeys, allKeyNames, rawKey } from './registers.js'
 
 /** The longest pause of a slow reader between two pages of a scan. */
 const LONG_PAUSE_MS_MAX = 800
@@ -19,34 +19,34 @@ const LONG_PAUSE_MS_MAX = 800
  * The probability that a caller aborts its call. The three delays below aim at calls that are being sent, in progress,
  * or stuck.
  */
-const GIVEN_UP = 0.04
-const PATIENCE_MS_MAX = [1, 10, 500]
+const ABORT_CHANCE = 0.04
+const ABORT_DELAYS_MS = [1, 10, 500]
 /**
  * The probability that a client sleeps after a call. In some runs the sleep is long enough for its session to expire.
  */
-const SLEEPS = 1 / 250
+const SLEEP_CHANCE = 1 / 250
 const SLEEP_MS_MIN = 1_500
 const SLEEP_MS_MAX = 9_000
 /** The timeout and the maximum staleness for the reads of read-only clients. */
-const WATCHED_MS_MAX = 10_000
-const WATCH_PAUSE_MS_MAX = 20
+const READER_TIMEOUT_MS = 10_000
+const READER_PAUSE_MS_MAX = 20
 /** The timeout of one attempt at a write that is retried until it succeeds. */
-const TRY_MS = 1_000
-const AGAIN_MS = 50
+const ATTEMPT_TIMEOUT_MS = 1_000
+const RETRY_MS = 50
 
 /**
  * The number of clients that share a counter. Each increments its own digit in base `COUNTER_BASE`, so the total shows
  * how many increments of each client were applied.
  */
-const ADDERS = 5
-const ADDITIONS_MAX = 1_000
-const DIGITS = 1_024
+const CLIENTS_PER_COUNTER = 5
+const INCREMENTS_MAX = 1_000
+const COUNTER_BASE = 1_024
 
 /** The probability that a client makes a burst of concurrent calls on one key. */
-const BURSTS = 0.04
+const BURST_CHANCE = 0.04
 const BURST_MAX = 8
 
-interface Known {
+interface KnownValue {
   readonly value: string | null
   readonly version: Version
 }
@@ -55,10 +55,10 @@ interface Known {
  * One key of a batch. A 'guard' has only a condition and is not written. `expected` is the value that the key must
  * have, or null if there is no condition.
  */
-interface BatchPart {
+interface BatchItem {
   readonly name: string
   readonly kind: 'put' | 'delete' | 'guard'
-  readonly expected: Known | null
+  readonly expected: KnownValue | null
 }
 
 export interface WorkloadClientOptions {
@@ -66,15 +66,15 @@ export interface WorkloadClientOptions {
   readonly core: ClientCore
   readonly process: SimProcess
   readonly random: SeededRandom
-  readonly history: History
-  readonly keys: Keys
-  readonly tally: ClientTally
+  readonly history: WorkloadHistory
+  readonly keys: WorkloadKeys
+  readonly counters: ClientCounters
   /** Maximum pause between two calls, in milliseconds. */
   readonly thinkMsMax: number
   /** Maximum size to which values are padded, in bytes. */
-  readonly fillBytesMax: number
+  readonly paddingBytesMax: number
   /** Returns the factor by which pauses between calls are currently scaled. */
-  pace(): number
+  pauseFactor(): number
   /**
    * Returns the value written to the key at this version, null for a delete, or undefined if there is no such record.
    */
@@ -90,19 +90,19 @@ export interface WorkloadClientOptions {
 export class WorkloadClient {
   readonly #options: WorkloadClientOptions
   readonly #random: SeededRandom
-  readonly #calls: NotedCalls
+  readonly #calls: RecordingClient
   /** What the client believes to be the current values, used for conditions. */
-  readonly #known = new Map<string, Known>()
+  readonly #known = new Map<string, KnownValue>()
   #written = 0
   /** How many of this client's increments were acknowledged, and how many have an unknown outcome. */
-  readonly #added = { done: 0, unknown: 0 }
+  readonly #increments = { done: 0, unknown: 0 }
   #stopping = false
   #endPause: () => void = () => {}
 
   constructor(options: WorkloadClientOptions) {
     this.#options = options
     this.#random = options.random
-    this.#calls = new NotedCalls({ ...options, client: options.id, saw: (name, row) => this.#saw(name, row) })
+    this.#calls = new RecordingClient({ ...options, client: options.id, onRead: (name, row) => this.#onRead(name, row) })
   }
 
   /** Stops the client after its current call, and interrupts a pause. */
@@ -114,19 +114,19 @@ export class WorkloadClient {
   /** Makes random calls. Resolves after `stop`, once the last call has ended. */
   async run(): Promise<void> {
     while (!this.#stopping) {
-      if (this.#random.chance(BURSTS)) await this.#burst(this.#someName())
-      else await this.#withPatience((call) => this.#callOnce(this.#someName(), call))
-      await this.#rest(this.#random.between(0, this.#options.thinkMsMax) * this.#options.pace())
-      if (this.#random.chance(SLEEPS)) await this.#sleep()
+      if (this.#random.chance(BURST_CHANCE)) await this.#burst(this.#randomName())
+      else await this.#withRandomTimeout((call) => this.#callOnce(this.#randomName(), call))
+      await this.#pauseUnlessStopped(this.#random.between(0, this.#options.thinkMsMax) * this.#options.pauseFactor())
+      if (this.#random.chance(SLEEP_CHANCE)) await this.#sleep()
     }
   }
 
   /** Repeatedly reads all registers with stale reads. Resolves after `stop`, once the last read has ended. */
-  async watch(): Promise<void> {
+  async runReadOnly(): Promise<void> {
     while (!this.#stopping) {
-      const call = { timeout: WATCHED_MS_MAX }
-      await this.#calls.getAnywhere(this.#options.keys.registers, call, { kind: 'stale', maxStaleMs: WATCHED_MS_MAX })
-      await this.#rest(this.#random.between(0, WATCH_PAUSE_MS_MAX))
+      const call = { timeout: READER_TIMEOUT_MS }
+      await this.#calls.getFromAnyReplica(this.#options.keys.registers, call, { kind: 'stale', maxStaleMs: READER_TIMEOUT_MS })
+      await this.#pauseUnlessStopped(this.#random.between(0, READER_PAUSE_MS_MAX))
     }
   }
 
@@ -134,23 +134,23 @@ export class WorkloadClient {
   async readAll(timeout: number): Promise<void> {
     const { clock } = this.#options.process
     const untilMs = clock.monotonicMs() + timeout
-    for (const name of namesOf(this.#options.keys)) {
-      const ended = await this.#calls.get([name], { timeout: Math.max(1, untilMs - clock.monotonicMs()) })
-      if (ended !== null)
-        throw new Error(`${name} could not be read within ${timeout} ms of all being healed`, { cause: ended })
+    for (const name of allKeyNames(this.#options.keys)) {
+      const error = await this.#calls.get([name], { timeout: Math.max(1, untilMs - clock.monotonicMs()) })
+      if (error !== null)
+        throw new Error(`${name} could not be read within ${timeout} ms after all faults ended`, { cause: error })
     }
     const [sum] = await this.#options.core.get([this.#counter], { timeout })
-    this.#checkSum(Number(textIn(sum ?? null)))
+    this.#checkSum(Number(rowText(sum ?? null)))
   }
 
   /** Writes every register in turn, retrying failures. Throws if a register cannot be written within the timeout. */
-  async writeAll(deadlineMs: number, pauseMs = 0): Promise<void> {
+  async writeAll(timeoutMs: number, pauseMs = 0): Promise<void> {
     const { clock } = this.#options.process
     for (const name of this.#options.keys.registers) {
-      const untilMs = clock.monotonicMs() + deadlineMs
-      while (!(await this.#putOnce(name, { timeout: TRY_MS }))) {
-        if (clock.monotonicMs() > untilMs) throw new Error(`${name} could not be written within ${deadlineMs} ms`)
-        await this.#pause(AGAIN_MS)
+      const untilMs = clock.monotonicMs() + timeoutMs
+      while (!(await this.#putOnce(name, { timeout: ATTEMPT_TIMEOUT_MS }))) {
+        if (clock.monotonicMs() > untilMs) throw new Error(`${name} could not be written within ${timeoutMs} ms`)
+        await this.#pause(RETRY_MS)
       }
       if (pauseMs > 0) await this.#pause(pauseMs)
     }
@@ -159,10 +159,10 @@ export class WorkloadClient {
   /** Makes several calls without waiting for the previous ones: they must still take effect in this order. */
   async #burst(name: string): Promise<void> {
     const calls = Array.from({ length: 2 + this.#random.below(BURST_MAX - 1) }, () =>
-      this.#withPatience((call) => this.#callInBurst(name, call)),
+      this.#withRandomTimeout((call) => this.#callInBurst(name, call)),
     )
     await Promise.all(calls)
-    this.#options.tally.count('burst')
+    this.#options.counters.count('burst')
   }
 
   async #callInBurst(name: string, call: CoreCallOptions): Promise<void> {
@@ -175,16 +175,16 @@ export class WorkloadClient {
   }
 
   /** Makes a call with a random timeout, and sometimes aborts it early. */
-  async #withPatience(act: (call: CoreCallOptions) => Promise<void>): Promise<void> {
-    const { process, tally } = this.#options
+  async #withRandomTimeout(act: (call: CoreCallOptions) => Promise<void>): Promise<void> {
+    const { process, counters } = this.#options
     const timeout = this.#random.between(500, 6_000)
-    if (!this.#random.chance(GIVEN_UP)) return act({ timeout })
-    const patience = new AbortController()
-    const patienceMs = this.#random.between(0, this.#random.pick(PATIENCE_MS_MAX))
-    const cancel = process.clock.setTimer(patienceMs, () => patience.abort())
-    await act({ timeout, signal: patience.signal })
+    if (!this.#random.chance(ABORT_CHANCE)) return act({ timeout })
+    const controller = new AbortController()
+    const abortAfterMs = this.#random.between(0, this.#random.pick(ABORT_DELAYS_MS))
+    const cancel = process.clock.setTimer(abortAfterMs, () => controller.abort())
+    await act({ timeout, signal: controller.signal })
     cancel()
-    if (patience.signal.aborted) tally.count('aborted')
+    if (controller.signal.aborted) counters.count('aborted')
   }
 
   /**
@@ -192,13 +192,13 @@ export class WorkloadClient {
    * longer count as old.
    */
   async #sleep(): Promise<void> {
-    await this.#rest(this.#random.between(SLEEP_MS_MIN, SLEEP_MS_MAX))
-    this.#options.tally.count('slept')
-    await this.#withPatience((call) => this.#put(this.#someName(), call))
+    await this.#pauseUnlessStopped(this.#random.between(SLEEP_MS_MIN, SLEEP_MS_MAX))
+    this.#options.counters.count('slept')
+    await this.#withRandomTimeout((call) => this.#put(this.#randomName(), call))
   }
 
   /** Some keys are used more often, as conditions and the order of calls matter most when writes coincide. */
-  #someName(): string {
+  #randomName(): string {
     const { registers } = this.#options.keys
     return this.#random.chance(0.4) ? registers[5]! : this.#random.pick(registers)
   }
@@ -207,22 +207,22 @@ export class WorkloadClient {
     const pair = this.#random.pick(this.#options.keys.pairs)
     const dice = this.#random.below(100)
     if (dice < 24) return this.#put(name, call)
-    if (dice < 27) return this.#add(call)
-    if (dice < 41) return void (await this.#calls.get(this.#someNames(name), call))
+    if (dice < 27) return this.#increment(call)
+    if (dice < 41) return void (await this.#calls.get(this.#randomNames(name), call))
     if (dice < 42) return void (await this.#calls.get(this.#options.keys.registers, call))
-    if (dice < 47) return void (await this.#calls.get(this.#someNames(name), call, { weak: { kind: 'leaderLease' } }))
-    if (dice < 52) return this.#calls.getAnywhere(this.#someNames(name), call, this.#someWeakness())
+    if (dice < 47) return void (await this.#calls.get(this.#randomNames(name), call, { weak: { kind: 'leaderLease' } }))
+    if (dice < 52) return this.#calls.getFromAnyReplica(this.#randomNames(name), call, this.#randomWeakRead())
     if (dice < 72) return this.#conditionalPut(name, call)
     if (dice < 76) return this.#delete([name], call)
-    if (dice < 77) return this.#delete(halvesOf(pair), call)
+    if (dice < 77) return this.#delete(keysOfPair(pair), call)
     if (dice < 83) return this.#scan(call)
     if (dice < 87) return this.#mixedBatch([name, this.#neighbourOf(name)], call)
-    if (dice < 93) return this.#putBoth(halvesOf(pair), call)
+    if (dice < 93) return this.#putBoth(keysOfPair(pair), call)
     // A read of both keys that one range answers never sees half a batch.
-    return void (await this.#calls.get(halvesOf(pair), call, { isOneView: true }))
+    return void (await this.#calls.get(keysOfPair(pair), call, { isSnapshot: true }))
   }
 
-  #someNames(first: string): string[] {
+  #randomNames(first: string): string[] {
     const names = new Set([first])
     while (this.#random.chance(0.3)) names.add(this.#random.pick(this.#options.keys.registers))
     return [...names]
@@ -234,7 +234,7 @@ export class WorkloadClient {
     return registers[(registers.indexOf(name) + 1) % registers.length]!
   }
 
-  #someWeakness(): AnyReplica {
+  #randomWeakRead(): AnyReplicaRead {
     if (this.#random.chance(0.7)) return { kind: 'follower' }
     return { kind: 'stale', maxStaleMs: this.#random.pick([0, 100, 5_000]) }
   }
@@ -253,26 +253,26 @@ export class WorkloadClient {
     const written = await this.#calls.write([this.#putOf(name, value)], [], call, () => [
       { op: 'put', key: name, value },
     ])
-    this.#knows(name, written === null ? undefined : { value, version: written.version })
+    this.#remember(name, written === null ? undefined : { value, version: written.version })
     return written !== null
   }
 
   get #counter(): Key {
-    return encodeKey(['counter', Math.floor(this.#options.id / ADDERS)])
+    return encodeKey(['counter', Math.floor(this.#options.id / CLIENTS_PER_COUNTER)])
   }
 
-  async #add(call: CoreCallOptions): Promise<void> {
-    const added = this.#added
-    if (added.done + added.unknown >= ADDITIONS_MAX) return this.#put(this.#someName(), call)
-    const by = DIGITS ** (this.#options.id % ADDERS)
+  async #increment(call: CoreCallOptions): Promise<void> {
+    const increments = this.#increments
+    if (increments.done + increments.unknown >= INCREMENTS_MAX) return this.#put(this.#randomName(), call)
+    const by = COUNTER_BASE ** (this.#options.id % CLIENTS_PER_COUNTER)
     const write: Write = { kind: 'add', key: this.#counter, by, codec: 'utf8' }
     try {
       const { results } = await this.#options.core.write({ conditions: [], writes: [write], returnCurrent: false }, call)
-      added.done += 1
+      increments.done += 1
       this.#checkSum(Number(results[0]))
     } catch (error) {
       const { code, mayHaveBeenApplied } = error as HoldfastError
-      if (mayHaveBeenApplied) added.unknown += 1
+      if (mayHaveBeenApplied) increments.unknown += 1
       if (code === 'INVALID_ARGUMENT') throw error
     }
   }
@@ -283,10 +283,10 @@ export class WorkloadClient {
    */
   #checkSum(sum: number): void {
     const { id, report } = this.#options
-    const { done, unknown } = this.#added
-    const counted = Math.floor(sum / DIGITS ** (id % ADDERS)) % DIGITS
+    const { done, unknown } = this.#increments
+    const counted = Math.floor(sum / COUNTER_BASE ** (id % CLIENTS_PER_COUNTER)) % COUNTER_BASE
     if (counted >= done && counted <= done + unknown) return
-    report(`client ${id} has added ${done} times, perhaps ${unknown} more: the sum ${sum} says ${counted}`)
+    report(`client ${id} made ${done} acknowledged increments and ${unknown} of unknown outcome, but the counter ${sum} shows ${counted}`)
   }
 
   async #delete(names: readonly string[], call: CoreCallOptions): Promise<void> {
@@ -298,7 +298,7 @@ export class WorkloadClient {
         ...(result === null ? {} : { result: result.results[at] === true }),
       })),
     )
-    for (const name of names) this.#knows(name, written === null ? undefined : { value: null, version: 0 as Version })
+    for (const name of names) this.#remember(name, written === null ? undefined : { value: null, version: 0 as Version })
   }
 
   async #conditionalPut(name: string, call: CoreCallOptions): Promise<void> {
@@ -306,57 +306,57 @@ export class WorkloadClient {
     const value = this.#newValue()
     const cas = { op: 'cas', key: name, expect: known.value, value } as const
     const conditions = [this.#conditionOn(name, known)]
-    const written = await this.#calls.write([this.#putOf(name, value)], conditions, call, (result, found): Call[] => [
+    const written = await this.#calls.write([this.#putOf(name, value)], conditions, call, (result, found): KeyEffect[] => [
       { ...cas, result: result !== null, ...(found === null ? {} : { found: found.value }) },
     ])
-    this.#knows(name, written === null ? undefined : { value, version: written.version })
+    this.#remember(name, written === null ? undefined : { value, version: written.version })
   }
 
-  #conditionOn(name: string, { value, version }: Known): Condition {
+  #conditionOn(name: string, { value, version }: KnownValue): Condition {
     const key = rawKey(name)
     if (value === null) return { kind: 'absent', key }
     if (this.#random.chance(0.5)) return { kind: 'version', key, version }
-    return { kind: 'value', key, codec: 'utf8', value: filled(value, this.#options.fillBytesMax) }
+    return { kind: 'value', key, codec: 'utf8', value: paddedValue(value, this.#options.paddingBytesMax) }
   }
 
   /** Writes the keys in one batch, sometimes with conditions on their expected values. */
   #putBoth(names: readonly string[], call: CoreCallOptions): Promise<void> {
     return this.#batch(
-      names.map((name) => this.#part(name, 'put', 0.5)),
+      names.map((name) => this.#batchItem(name, 'put', 0.5)),
       call,
     )
   }
 
   /** Sends a batch that mixes puts, deletes and guards. It is rejected if the two registers are in different ranges. */
   #mixedBatch(names: readonly [string, string], call: CoreCallOptions): Promise<void> {
-    const parts = names.map((name) => this.#part(name, this.#random.pick(['put', 'put', 'delete', 'guard']), 0.7))
+    const items = names.map((name) => this.#batchItem(name, this.#random.pick(['put', 'put', 'delete', 'guard']), 0.7))
     return this.#batch(
-      parts.every(({ kind }) => kind === 'guard') ? parts.map((part) => ({ ...part, kind: 'put' })) : parts,
+      items.every(({ kind }) => kind === 'guard') ? items.map((item) => ({ ...item, kind: 'put' })) : items,
       call,
     )
   }
 
-  #part(name: string, kind: BatchPart['kind'], conditionChance: number): BatchPart {
+  #batchItem(name: string, kind: BatchItem['kind'], conditionChance: number): BatchItem {
     const expected = this.#random.chance(conditionChance) ? (this.#known.get(name) ?? null) : null
     return { name, expected, kind: kind === 'guard' && expected === null ? 'put' : kind }
   }
 
-  async #batch(parts: readonly BatchPart[], call: CoreCallOptions): Promise<void> {
+  async #batch(items: readonly BatchItem[], call: CoreCallOptions): Promise<void> {
     const value = this.#newValue()
-    const conditions = parts.flatMap(({ name, expected }) =>
+    const conditions = items.flatMap(({ name, expected }) =>
       expected === null ? [] : [this.#conditionOn(name, expected)],
     )
-    const writes = parts.flatMap(({ name, kind }): Write[] => {
+    const writes = items.flatMap(({ name, kind }): Write[] => {
       if (kind === 'guard') return []
       return [kind === 'put' ? this.#putOf(name, value) : { kind: 'delete', key: rawKey(name) }]
     })
     const written = await this.#calls.write(writes, conditions, call, (result, found) =>
-      found === null ? callsOf(parts, value, result) : [readOf(found)],
+      found === null ? callsOf(items, value, result) : [readOf(found)],
     )
-    for (const { name, kind } of parts) {
-      if (written === null) this.#knows(name, undefined)
-      else if (kind === 'put') this.#knows(name, { value, version: written.version })
-      else if (kind === 'delete') this.#knows(name, { value: null, version: 0 as Version })
+    for (const { name, kind } of items) {
+      if (written === null) this.#remember(name, undefined)
+      else if (kind === 'put') this.#remember(name, { value, version: written.version })
+      else if (kind === 'delete') this.#remember(name, { value: null, version: 0 as Version })
     }
   }
 
@@ -364,7 +364,7 @@ export class WorkloadClient {
     const { registers } = this.#options.keys
     const [first, last] = [this.#random.pick(registers), this.#random.pick(registers)].sort() as [string, string]
     const pauseMsMax = this.#random.chance(0.1) ? LONG_PAUSE_MS_MAX : 0
-    const weak = this.#random.chance(0.2) ? this.#someWeakness() : undefined
+    const weak = this.#random.chance(0.2) ? this.#randomWeakRead() : undefined
     await this.#calls.scan(
       {
         weak,
@@ -374,28 +374,28 @@ export class WorkloadClient {
         keysOnly: this.#random.chance(0.2),
         limit: () => 1 + this.#random.below(Math.min(12, this.#options.core.pageRowsMax)),
         pause: async () => {
-          if (pauseMsMax > 0) await this.#rest(this.#random.between(0, pauseMsMax))
+          if (pauseMsMax > 0) await this.#pauseUnlessStopped(this.#random.between(0, pauseMsMax))
         },
       },
       call,
     )
   }
 
-  #saw(name: string, row: Row | null): void {
-    this.#knows(name, row === null ? undefined : { value: textIn(row), version: row.version })
+  #onRead(name: string, row: Row | null): void {
+    this.#remember(name, row === null ? undefined : { value: rowText(row), version: row.version })
   }
 
-  #knows(name: string, known: Known | undefined): void {
+  #remember(name: string, known: KnownValue | undefined): void {
     if (known === undefined) this.#known.delete(name)
     else this.#known.set(name, known)
   }
 
   #putOf(name: string, value: string): Write {
-    return { kind: 'put', key: rawKey(name), codec: 'utf8', value: filled(value, this.#options.fillBytesMax) }
+    return { kind: 'put', key: rawKey(name), codec: 'utf8', value: paddedValue(value, this.#options.paddingBytesMax) }
   }
 
   /** Pauses for `ms`, or until the client is stopped. */
-  #rest(ms: number): Promise<void> {
+  #pauseUnlessStopped(ms: number): Promise<void> {
     if (this.#stopping) return Promise.resolve()
     return new Promise((resolve) => {
       const cancel = this.#options.process.clock.setTimer(ms, resolve)
@@ -415,13 +415,13 @@ export class WorkloadClient {
  * The effect of a batch on each key if it was written, or may have been. A condition that was met counts as a read of
  * the expected value.
  */
-function callsOf(parts: readonly BatchPart[], value: string, written: Written | null): Call[] {
+function callsOf(items: readonly BatchItem[], value: string, written: BatchResult | null): KeyEffect[] {
   const results = [...(written?.results ?? [])]
-  return parts.flatMap(({ name: key, kind, expected }): Call[] => {
-    const held: Call[] = written === null || expected === null ? [] : [{ op: 'get', key, result: expected.value }]
-    if (kind === 'guard') return held
+  return items.flatMap(({ name: key, kind, expected }): KeyEffect[] => {
+    const reads: KeyEffect[] = written === null || expected === null ? [] : [{ op: 'get', key, result: expected.value }]
+    if (kind === 'guard') return reads
     if (kind === 'delete') {
-      return [...held, { op: 'delete', key, ...(written === null ? {} : { result: results.shift() === true }) }]
+      return [...reads, { op: 'delete', key, ...(written === null ? {} : { result: results.shift() === true }) }]
     }
     if (expected === null) return [{ op: 'put', key, value }]
     return [{ op: 'cas', key, expect: expected.value, value, result: written !== null }]
@@ -429,6 +429,6 @@ function callsOf(parts: readonly BatchPart[], value: string, written: Written | 
 }
 
 /** A condition that was not met shows the actual value. */
-function readOf({ key, value }: Found): Call {
+function readOf({ key, value }: ActualValue): KeyEffect {
   return { op: 'get', key, result: value }
 }

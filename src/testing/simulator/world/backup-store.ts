@@ -25,7 +25,7 @@ export class MemoryBackupStore implements BackupStore {
   }
 
   /** Returns a repository over a copy of the files, which can be read without advancing virtual time. */
-  frozen(): Repository {
+  snapshotRepository(): Repository {
     const copy = new MemoryBackupStore(null, this.#random)
     for (const [path, bytes] of this.files) copy.files.set(path, bytes)
     return new Repository(copy)

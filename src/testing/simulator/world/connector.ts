@@ -2,15 +2,15 @@ import { NO_VERSION } from '../../../common/base/ids.js'
 import type { ClientConnection, ConnectionEvents, Connector } from '../../../common/grpc/connector-port.js'
 import type { GetRequest, Reply, ReplySink, Request, ScanRequest, ServerHello } from '../../../common/protocol/requests.js'
 import { deepFreeze } from '../freeze.js'
-import type { ClientTally } from '../workload/client-tally.js'
-import type { Place, SimNetwork } from './network.js'
+import type { ClientCounters } from '../workload/client-counters.js'
+import type { SimEndpoint, SimNetwork } from './network.js'
 import type { SimProcess } from './process.js'
 import type { Scheduler } from './scheduler.js'
 import { Pipe } from './stream.js'
 
 /** The client-facing listener of one node process. */
 export interface SimListener {
-  readonly place: Place
+  readonly endpoint: SimEndpoint
   readonly process: SimProcess
   /** Returns the handshake message, or null if the node is not serving yet. */
   hello(): ServerHello | null
@@ -21,17 +21,17 @@ export interface ConnectorOptions {
   readonly scheduler: Scheduler
   readonly network: SimNetwork
   /** The client's endpoint in the network. */
-  readonly place: Place
+  readonly endpoint: SimEndpoint
   readonly process: SimProcess
   /** Returns the current listener at an address, or null if connections to it are refused. */
   listener(address: string): SimListener | null
   /** Freeze frames, so that changing one after it was sent throws. Costs time. */
   readonly freeze: boolean
   /** A connection is closed if it cannot open, or cannot deliver data, for this many milliseconds. */
-  readonly silenceMs: number
-  readonly tally: ClientTally
+  readonly keepaliveTimeoutMs: number
+  readonly counters: ClientCounters
   /** A node has answered a read; the reply may not reach the client. */
-  answered(place: Place, request: GetRequest | ScanRequest, reply: Reply): void
+  onReadReply(endpoint: SimEndpoint, request: GetRequest | ScanRequest, reply: Reply): void
 }
 
 /** Implements the client's `Connector` port on the simulated network, in place of gRPC. */
@@ -60,13 +60,13 @@ export class SimConnector implements Connector {
   }
 
   /** Drops the node's end of the connections silently. The client closes its end after `keepaliveTimeoutMs`. */
-  silenceLater(listener: SimListener): void {
-    for (const connection of [...this.#open]) connection.silenceLater(listener)
+  dropSilently(listener: SimListener): void {
+    for (const connection of [...this.#open]) connection.dropSilently(listener)
   }
 
   /** Closes the connections to a node that has not responded for `keepaliveTimeoutMs`. */
-  listenerSilent(listener: SimListener): void {
-    for (const connection of [...this.#open]) connection.listenerSilent(listener)
+  timeOutConnections(listener: SimListener): void {
+    for (const connection of [...this.#open]) connection.timeOutConnections(listener)
   }
 }
 
@@ -76,7 +76,7 @@ export class SimConnector implements Connector {
 class SimConnection implements ClientConnection, ReplySink {
   readonly #options: ConnectorOptions
   readonly #events: ConnectionEvents
-  readonly #gone: () => void
+  readonly #onClosed: () => void
   #listener: SimListener | null = null
   #toServer: Pipe | null = null
   #toClient: Pipe | null = null
@@ -84,20 +84,20 @@ class SimConnection implements ClientConnection, ReplySink {
   readonly #awaited = new Set<number>()
   /** Reads that were not answered yet, by id. */
   readonly #reads = new Map<number, GetRequest | ScanRequest>()
-  #greeted = false
+  #isOpen = false
   #closed = false
 
-  constructor(options: ConnectorOptions, address: string, events: ConnectionEvents, gone: () => void) {
+  constructor(options: ConnectorOptions, address: string, events: ConnectionEvents, onClosed: () => void) {
     this.#options = options
     this.#events = events
-    this.#gone = gone
-    options.scheduler.schedule(options.network.drawDelayMs(options.place, address), () => this.#dial(address), true)
+    this.#onClosed = onClosed
+    options.scheduler.schedule(options.network.randomDelayMs(options.endpoint, address), () => this.#dial(address), true)
   }
 
   send(requests: readonly Request[]): void {
     if (this.#closed) return
     if (this.#options.freeze) deepFreeze(requests)
-    this.#options.tally.sends(requests)
+    this.#options.counters.countRequests(requests)
     for (const request of requests)
       if (request.kind === 'get' || request.kind === 'scan') this.#reads.set(request.id, request)
     this.#toServer!.send(() => {
@@ -130,8 +130,8 @@ class SimConnection implements ClientConnection, ReplySink {
     const due = replies.filter(({ id }) => this.#awaited.delete(id))
     if (due.length === 0) return
     if (this.#options.freeze) deepFreeze(due)
-    for (const reply of due) this.#answered(reply)
-    this.#toClient?.send(() => this.#atClient(() => this.#hear(due)))
+    for (const reply of due) this.#reportReadReply(reply)
+    this.#toClient?.send(() => this.#atClient(() => this.#deliverReplies(due)))
   }
 
   /** Called by the node. */
@@ -139,15 +139,15 @@ class SimConnection implements ClientConnection, ReplySink {
     return this.#awaited.has(id)
   }
 
-  #answered(reply: Reply): void {
+  #reportReadReply(reply: Reply): void {
     const read = this.#reads.get(reply.id)
     if (read === undefined) return
     this.#reads.delete(reply.id)
-    this.#options.answered(this.#listener!.place, read, reply)
+    this.#options.onReadReply(this.#listener!.endpoint, read, reply)
   }
 
-  #hear(replies: readonly Reply[]): void {
-    this.#options.tally.hears(replies)
+  #deliverReplies(replies: readonly Reply[]): void {
+    this.#options.counters.countReplies(replies)
     this.#events.onReplies(replies)
   }
 
@@ -162,63 +162,63 @@ class SimConnection implements ClientConnection, ReplySink {
     this.#fail('the connection was reset')
   }
 
-  silenceLater(listener: SimListener): void {
+  dropSilently(listener: SimListener): void {
     if (this.#listener !== listener || this.#closed) return
     this.#toServer!.close()
     this.#toClient!.close()
-    const { scheduler, silenceMs } = this.#options
-    scheduler.schedule(silenceMs, () => this.#broken(listener, true), true)
+    const { scheduler, keepaliveTimeoutMs } = this.#options
+    scheduler.schedule(keepaliveTimeoutMs, () => this.#timeOutIf(listener, true), true)
   }
 
   #dial(address: string): void {
     if (this.#closed) return
-    const { network, scheduler, place, silenceMs } = this.#options
+    const { network, scheduler, endpoint, keepaliveTimeoutMs } = this.#options
     const listener = this.#options.listener(address)
     if (listener === null) {
       this.#fail(`connection to ${address} refused`)
       return
     }
-    if (!network.isOpen(place, listener.place) || !network.isOpen(listener.place, place)) {
-      scheduler.schedule(silenceMs, () => this.#fail(`no answer from ${address}`), true)
+    if (!network.isOpen(endpoint, listener.endpoint) || !network.isOpen(listener.endpoint, endpoint)) {
+      scheduler.schedule(keepaliveTimeoutMs, () => this.#fail(`no answer from ${address}`), true)
       return
     }
     this.#listener = listener
-    this.#toServer = this.#pipe(place, listener.place, false)
-    this.#toClient = this.#pipe(listener.place, place, true)
-    this.#greet(listener, address)
-    scheduler.schedule(silenceMs, () => this.#broken(listener, !this.#greeted), true)
+    this.#toServer = this.#pipe(endpoint, listener.endpoint, false)
+    this.#toClient = this.#pipe(listener.endpoint, endpoint, true)
+    this.#handshake(listener, address)
+    scheduler.schedule(keepaliveTimeoutMs, () => this.#timeOutIf(listener, !this.#isOpen), true)
   }
 
-  #greet(listener: SimListener, address: string): void {
+  #handshake(listener: SimListener, address: string): void {
     listener.process.enter(() => {
       const hello = listener.hello()
       this.#toClient!.send(() => {
-        if (hello === null) this.#fail(`${address} does not serve yet`)
+        if (hello === null) this.#fail(`${address} is not serving yet`)
         else this.#atClient(() => this.#open(hello))
       })
     })
   }
 
   #open(hello: ServerHello): void {
-    this.#greeted = true
+    this.#isOpen = true
     this.#events.onOpen(hello)
   }
 
-  #pipe(from: Place, to: Place, settles: boolean): Pipe {
-    const { scheduler, network, silenceMs } = this.#options
-    const onSilence = () => this.listenerSilent(this.#listener!)
-    return new Pipe({ scheduler, network, from, to, settles, silenceMs, onSilence })
+  #pipe(from: SimEndpoint, to: SimEndpoint, flushMicrotasks: boolean): Pipe {
+    const { scheduler, network, keepaliveTimeoutMs } = this.#options
+    const onTimeout = () => this.timeOutConnections(this.#listener!)
+    return new Pipe({ scheduler, network, from, to, flushMicrotasks, keepaliveTimeoutMs, onTimeout })
   }
 
   /** Closes the connection to an unresponsive node, as keepalives do in the real transport. */
-  listenerSilent(listener: SimListener): void {
-    this.#broken(listener, true)
+  timeOutConnections(listener: SimListener): void {
+    this.#timeOutIf(listener, true)
   }
 
-  #broken(listener: SimListener, broken: boolean): void {
-    if (!broken || this.#listener !== listener || this.#closed) return
+  #timeOutIf(listener: SimListener, condition: boolean): void {
+    if (!condition || this.#listener !== listener || this.#closed) return
     this.#toServer!.close()
-    this.#fail('the connection fell silent')
+    this.#fail('the connection timed out')
   }
 
   #atClient(action: () => void): void {
@@ -238,6 +238,6 @@ class SimConnection implements ClientConnection, ReplySink {
   #end(): void {
     this.#closed = true
     this.#toClient?.close()
-    this.#gone()
+    this.#onClosed()
   }
 }

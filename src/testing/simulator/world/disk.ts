@@ -33,7 +33,7 @@ export class SimDisk {
   #db: MemoryStateDb
   #process: SimProcess | null = null
   /** Which part of the disk hangs, and the completions that are held back. Null if the disk does not hang. */
-  #unanswered: { readonly part: DiskPart; readonly answers: (() => void)[] } | null = null
+  #hang: { readonly part: DiskPart; readonly completions: (() => void)[] } | null = null
   /** The countdown set by `afterOperations`, or null if there is none. */
   #operationsLeft: { count: number; readonly then: () => void } | null = null
 
@@ -51,24 +51,24 @@ export class SimDisk {
     return this.#db
   }
 
-  get hangs(): boolean {
-    return this.#unanswered !== null
+  get isHanging(): boolean {
+    return this.#hang !== null
   }
 
   /** Whether the next crash tears the WAL write in progress, so that only its first part survives. */
-  tearsNext = false
+  tearNextWrite = false
 
   /** Sets the process that receives the disk's completions. Pass null to work on the disk of a stopped node. */
-  serve(process: SimProcess | null): void {
+  attach(process: SimProcess | null): void {
     this.#process = process
   }
 
   /** The power fails: unsynced data is lost, completely or in part. */
   crash(): void {
     this.#end()
-    this.#files.crash({ torn: this.tearsNext })
+    this.#files.crash({ torn: this.tearNextWrite })
     this.#db.crash()
-    this.tearsNext = false
+    this.tearNextWrite = false
   }
 
   /** Simulates the death of the process. Unsynced writes survive in the operating system's cache. */
@@ -80,11 +80,11 @@ export class SimDisk {
 
   #end(): void {
     this.#process = null
-    this.#unanswered = null
-    this.#mendSyncs()
+    this.#hang = null
+    this.#clearSyncFaults()
   }
 
-  #mendSyncs(): void {
+  #clearSyncFaults(): void {
     this.#operationsLeft = null
     this.#files.syncFailure = null
     this.#db.syncFailure = null
@@ -92,7 +92,7 @@ export class SimDisk {
 
   /** Ends all disk faults, and delivers the completions that were held back. */
   heal(): void {
-    this.#mendSyncs()
+    this.#clearSyncFaults()
     this.isFull = false
     this.release()
   }
@@ -102,14 +102,14 @@ export class SimDisk {
    * in a LevelDB write stall, and the WAL keeps working.
    */
   hang(part: DiskPart = 'all'): void {
-    this.#unanswered ??= { part, answers: [] }
+    this.#hang ??= { part, completions: [] }
   }
 
   release(): void {
-    const { answers } = this.#unanswered ?? { answers: [] }
-    this.#unanswered = null
-    if (answers.length > 0) this.#options.scheduler.settle()
-    for (const answer of answers) answer()
+    const { completions } = this.#hang ?? { completions: [] }
+    this.#hang = null
+    if (completions.length > 0) this.#options.scheduler.requestMicrotaskFlush()
+    for (const complete of completions) complete()
   }
 
   /** Whether syncs are currently set to fail. */
@@ -151,7 +151,7 @@ export class SimDisk {
   }
 
   /** Restores the copy, which can be used only once. */
-  putBack({ files, db }: DiskCopy): void {
+  restoreCopy({ files, db }: DiskCopy): void {
     this.#files = files
     this.#db = db
   }
@@ -163,8 +163,8 @@ export class SimDisk {
 
   #newFiles(): MemoryFiles {
     const { scheduler, random } = this.#options
-    const atOnce = () => scheduler.settle()
-    return new MemoryFiles({ schedule: this.#schedule('log'), random: random.fork('files'), atOnce })
+    const onImmediateCompletion = () => scheduler.requestMicrotaskFlush()
+    return new MemoryFiles({ schedule: this.#schedule('log'), random: random.fork('files'), onImmediateCompletion })
   }
 
   #newDb(): MemoryStateDb {
@@ -178,18 +178,18 @@ export class SimDisk {
     const { scheduler, random, syncMsMax } = this.#options
     return (latencyMs, action) => {
       const process = this.#process
-      const answer = () => (process === null ? action() : process.enter(action))
+      const complete = () => (process === null ? action() : process.enter(action))
       const arrive = () => {
         if (process !== this.#process) return
-        if (this.#unanswered?.part === 'all' || this.#unanswered?.part === part) this.#unanswered.answers.push(answer)
-        else if (!this.#isLast()) answer()
+        if (this.#hang?.part === 'all' || this.#hang?.part === part) this.#hang.completions.push(complete)
+        else if (!this.#countDown()) complete()
       }
       // File operations resolve promises, so microtasks must be flushed. The state store uses only callbacks.
       scheduler.schedule(latencyMs + random.next() * syncMsMax, arrive, part === 'log')
     }
   }
 
-  #isLast(): boolean {
+  #countDown(): boolean {
     const left = this.#operationsLeft
     if (left === null || --left.count > 0) return false
     this.#operationsLeft = null

@@ -20,7 +20,7 @@ export interface MemoryFilesOptions {
    * Called for operations that complete without `schedule`, so that the scheduler can run their continuations before
    * time advances.
    */
-  readonly atOnce?: () => void
+  readonly onImmediateCompletion?: () => void
 }
 
 /**
@@ -58,7 +58,7 @@ export class MemoryFiles implements Files {
   #inodes = new Map<string, Inode>()
   /** The directory as it is on the disk. Differs from #inodes if the directory was not synced. */
   #durable = new Map<string, Inode>()
-  #life = 1
+  #epoch = 1
   /**
    * When set, every sync of a WAL file fails with this error. The data stays readable, but is lost at the next power
    * failure unless it is written again (Rebello et al., ATC 2020).
@@ -124,7 +124,7 @@ export class MemoryFiles implements Files {
 
   /** The process ends, but the machine continues: everything written remains readable, and unsynced. */
   kill(): void {
-    this.#life += 1
+    this.#epoch += 1
   }
 
   /** Durably deletes what is in `directory`, or the file of that name. Returns whether there was anything. */
@@ -151,12 +151,12 @@ export class MemoryFiles implements Files {
 
   /** Exchanges a directory between two disks that are not in use. All of it must be durable. */
   swap(other: MemoryFiles, directory: string): void {
-    const [own, theirs] = [this.#taken(directory), other.#taken(directory)]
+    const [own, theirs] = [this.#takeDirectory(directory), other.#takeDirectory(directory)]
     for (const [path, bytes] of theirs) this.put(path, bytes)
     for (const [path, bytes] of own) other.put(path, bytes)
   }
 
-  #taken(directory: string): (readonly [string, Uint8Array])[] {
+  #takeDirectory(directory: string): (readonly [string, Uint8Array])[] {
     const paths = this.paths().filter((path) => path.startsWith(`${directory}/`))
     const taken = paths.map((path) => [path, this.contents(path)] as const)
     this.drop(directory)
@@ -199,7 +199,7 @@ export class MemoryFiles implements Files {
   }
 
   async list(directory: string): Promise<string[]> {
-    this.#atOnce()
+    this.#onImmediateCompletion()
     const prefix = `${directory}/`
     return this.paths()
       .filter((path) => path.startsWith(prefix))
@@ -207,11 +207,11 @@ export class MemoryFiles implements Files {
   }
 
   async makeDirectory(_directory: string): Promise<void> {
-    this.#atOnce()
+    this.#onImmediateCompletion()
   }
 
   async createWalFile(path: string, size: number): Promise<WalFile> {
-    await this.#later(this.#syncLatencyMs())
+    await this.#delay(this.#syncLatencyMs())
     if (this.failure !== null) throw this.failure
     if (this.isFull) throw Object.assign(new Error('ENOSPC: no space left on device'), { code: 'ENOSPC' })
     this.#add(path, new Uint8Array(size), 0)
@@ -219,56 +219,56 @@ export class MemoryFiles implements Files {
   }
 
   async openWalFile(path: string): Promise<WalFile> {
-    this.#atOnce()
+    this.#onImmediateCompletion()
     const inode = this.#inodes.get(path)
     if (inode === undefined) throw Object.assign(new Error(`ENOENT: no such file, open '${path}'`), { code: 'ENOENT' })
-    return new MemoryLogFile(inode, this.#handle())
+    return new MemoryWalFile(inode, this.#handle())
   }
 
   async read(path: string): Promise<Uint8Array | null> {
-    this.#atOnce()
+    this.#onImmediateCompletion()
     const inode = this.#inodes.get(path)
     return inode === undefined ? null : new Uint8Array(inode.bytes)
   }
 
   async replace(path: string, bytes: Uint8Array): Promise<void> {
     const copy = new Uint8Array(bytes)
-    await this.#later(this.#syncLatencyMs())
+    await this.#delay(this.#syncLatencyMs())
     this.#add(path, copy, copy.length)
   }
 
   async remove(path: string): Promise<void> {
-    this.#atOnce()
+    this.#onImmediateCompletion()
     this.#inodes.delete(path)
   }
 
   async syncDirectory(directory: string): Promise<void> {
-    await this.#later(this.#syncLatencyMs())
+    await this.#delay(this.#syncLatencyMs())
     for (const path of this.#durable.keys()) {
       if (path.startsWith(`${directory}/`) && !this.#inodes.has(path)) this.#durable.delete(path)
     }
   }
 
-  #atOnce(): void {
-    this.#options.atOnce?.()
+  #onImmediateCompletion(): void {
+    this.#options.onImmediateCompletion?.()
   }
 
   /** Resolves after the latency, or never if the process ends first. */
-  #later(latencyMs: number): Promise<void> {
+  #delay(latencyMs: number): Promise<void> {
     const { schedule } = this.#handle()
     return new Promise((resolve) => schedule(latencyMs, resolve))
   }
 
   #handle(): Handle {
-    const life = this.#life
+    const epoch = this.#epoch
     return {
-      isAlive: () => this.#life === life,
+      isAlive: () => this.#epoch === epoch,
       failure: () => this.failure ?? this.syncFailure,
       syncLatencyMs: () => this.#syncLatencyMs(),
-      atOnce: () => this.#atOnce(),
+      onImmediateCompletion: () => this.#onImmediateCompletion(),
       schedule: (latencyMs, action) => {
         this.#options.schedule(latencyMs, () => {
-          if (this.#life === life) action()
+          if (this.#epoch === epoch) action()
         })
       },
     }
@@ -296,11 +296,11 @@ interface Handle {
   isAlive(): boolean
   failure(): Error | null
   syncLatencyMs(): number
-  atOnce(): void
+  onImmediateCompletion(): void
   schedule(latencyMs: number, action: () => void): void
 }
 
-class MemoryLogFile implements WalFile {
+class MemoryWalFile implements WalFile {
   readonly #inode: Inode
   readonly #handle: Handle
   #isWriting = false
@@ -340,7 +340,7 @@ class MemoryLogFile implements WalFile {
   }
 
   async close(): Promise<void> {
-    this.#handle.atOnce()
+    this.#handle.onImmediateCompletion()
   }
 
   #write(bytes: Uint8Array, at: number): void {
@@ -356,8 +356,8 @@ class MemoryLogFile implements WalFile {
     inode.zerosFrom = Math.max(inode.zerosFrom, end)
     inode.bytes.set(bytes, at)
     for (const block of inode.unreadable) {
-      const isWhole = at <= block * BLOCK_BYTES && (block + 1) * BLOCK_BYTES <= at + bytes.length
-      if (isWhole) inode.unreadable.delete(block)
+      const coversBlock = at <= block * BLOCK_BYTES && (block + 1) * BLOCK_BYTES <= at + bytes.length
+      if (coversBlock) inode.unreadable.delete(block)
     }
   }
 
@@ -375,8 +375,8 @@ function sectorsIn(bytes: number): number {
 
 /** Returns a function that returns true for its first `count` calls. */
 function firstOf(count: number): () => boolean {
-  let asked = 0
-  return () => asked++ < count
+  let calls = 0
+  return () => calls++ < count
 }
 
 /** Reverts a sector to its earlier content. The file's last sector may be partial. */

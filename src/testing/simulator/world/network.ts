@@ -3,7 +3,7 @@ import type { SeededRandom } from './random.js'
 import type { Scheduler } from './scheduler.js'
 
 /** The name of a machine in the simulated network, such as 'node 1' or 'client 2'. */
-export type Place = string
+export type SimEndpoint = string
 
 /** The properties of a link. Probabilities are in [0, 1). */
 export interface LinkQuality {
@@ -39,7 +39,7 @@ export interface NetworkCounters {
   /** Held back by a clogged link, and delivered afterwards. */
   clogged: number
   /** Dropped because a slow reader had too many waiting. */
-  refused: number
+  overflowed: number
 }
 
 /** Limit for datagrams that wait for a slow reader. Further ones are dropped, as by a sender with full buffers. */
@@ -53,10 +53,10 @@ interface SlowReader {
 }
 
 /** A frame or a stream that waits for a link to open. */
-export interface Held {
-  readonly from: Place
-  readonly to: Place
-  released(): void
+export interface LinkWaiter {
+  readonly from: SimEndpoint
+  readonly to: SimEndpoint
+  onLinkOpen(): void
 }
 
 /**
@@ -73,7 +73,7 @@ export class SimNetwork {
     duplicated: 0,
     straggled: 0,
     clogged: 0,
-    refused: 0,
+    overflowed: 0,
   }
   readonly #scheduler: Scheduler
   readonly #random: SeededRandom
@@ -83,8 +83,8 @@ export class SimNetwork {
   /** Number of faults that clog each direction now. */
   readonly #clogged = new Map<string, number>()
   readonly #links = new Map<string, LinkQuality>()
-  readonly #slow = new Map<Place, SlowReader>()
-  readonly #holding = new Set<Held>()
+  readonly #slow = new Map<SimEndpoint, SlowReader>()
+  readonly #waiters = new Set<LinkWaiter>()
 
   constructor(options: { scheduler: Scheduler; random: SeededRandom; trace: Trace }) {
     this.#scheduler = options.scheduler
@@ -93,40 +93,40 @@ export class SimNetwork {
   }
 
   /** Nothing passes from `from` to `to` until `unblock` was called as often as this. */
-  block(from: Place, to: Place): void {
-    raise(this.#blocked, wayOf(from, to))
+  block(from: SimEndpoint, to: SimEndpoint): void {
+    increment(this.#blocked, linkKey(from, to))
   }
 
-  unblock(from: Place, to: Place): void {
-    lower(this.#blocked, wayOf(from, to))
-    this.#maybeRelease(wayOf(from, to))
+  unblock(from: SimEndpoint, to: SimEndpoint): void {
+    decrement(this.#blocked, linkKey(from, to))
+    this.#maybeRelease(linkKey(from, to))
   }
 
   /** Messages from `from` to `to` are held back until `unclog` was called as often as this, and are then delivered. */
-  clog(from: Place, to: Place): void {
-    raise(this.#clogged, wayOf(from, to))
+  clog(from: SimEndpoint, to: SimEndpoint): void {
+    increment(this.#clogged, linkKey(from, to))
   }
 
-  unclog(from: Place, to: Place): void {
-    lower(this.#clogged, wayOf(from, to))
-    this.#maybeRelease(wayOf(from, to))
+  unclog(from: SimEndpoint, to: SimEndpoint): void {
+    decrement(this.#clogged, linkKey(from, to))
+    this.#maybeRelease(linkKey(from, to))
   }
 
   /** Sets the quality of one direction. Returns a function that resets it, unless it has been changed again. */
-  setLink(from: Place, to: Place, quality: LinkQuality): () => void {
-    const way = wayOf(from, to)
-    this.#links.set(way, quality)
+  setLink(from: SimEndpoint, to: SimEndpoint, quality: LinkQuality): () => void {
+    const link = linkKey(from, to)
+    this.#links.set(link, quality)
     return () => {
-      if (this.#links.get(way) === quality) this.#links.delete(way)
+      if (this.#links.get(link) === quality) this.#links.delete(link)
     }
   }
 
   /** Makes the endpoint read only one frame every `everyMs` milliseconds. Returns a function that ends the slowdown. */
-  slowDown(place: Place, everyMs: number): () => void {
+  slowDown(endpoint: SimEndpoint, everyMs: number): () => void {
     const reader = { everyMs, freeMs: this.#scheduler.nowMs }
-    this.#slow.set(place, reader)
+    this.#slow.set(endpoint, reader)
     return () => {
-      if (this.#slow.get(place) === reader) this.#slow.delete(place)
+      if (this.#slow.get(endpoint) === reader) this.#slow.delete(endpoint)
     }
   }
 
@@ -134,26 +134,26 @@ export class SimNetwork {
   healAll(): void {
     this.#links.clear()
     this.#slow.clear()
-    const ways = [...this.#blocked.keys(), ...this.#clogged.keys()]
+    const links = [...this.#blocked.keys(), ...this.#clogged.keys()]
     this.#blocked.clear()
     this.#clogged.clear()
-    for (const way of ways) this.#maybeRelease(way)
+    for (const link of links) this.#maybeRelease(link)
   }
 
-  isBlocked(from: Place, to: Place): boolean {
-    return this.#blocked.size > 0 && this.#blocked.has(wayOf(from, to))
+  isBlocked(from: SimEndpoint, to: SimEndpoint): boolean {
+    return this.#blocked.size > 0 && this.#blocked.has(linkKey(from, to))
   }
 
   /** Whether the link is neither blocked nor clogged. */
-  isOpen(from: Place, to: Place): boolean {
-    return (this.#blocked.size === 0 && this.#clogged.size === 0) || this.#isOpenWay(wayOf(from, to))
+  isOpen(from: SimEndpoint, to: SimEndpoint): boolean {
+    return (this.#blocked.size === 0 && this.#clogged.size === 0) || this.#isLinkOpen(linkKey(from, to))
   }
 
   /**
    * Sends a frame that may be lost, duplicated or reordered. `deliver` is called when it arrives. Set `flushMicrotasks`
    * if delivery may resolve promises.
    */
-  datagram(from: Place, to: Place, deliver: () => void, settles = false): void {
+  datagram(from: SimEndpoint, to: SimEndpoint, deliver: () => void, flushMicrotasks = false): void {
     const { loss, duplicate } = this.#qualityOf(from, to)
     if (this.isBlocked(from, to)) {
       this.counters.blocked++
@@ -165,19 +165,19 @@ export class SimNetwork {
       return
     }
     if (this.#isFull(to)) {
-      this.counters.refused++
+      this.counters.overflowed++
       return
     }
-    this.#arriveLater(from, to, deliver, settles)
+    this.#arriveLater(from, to, deliver, flushMicrotasks)
     if (duplicate > 0 && this.#random.chance(duplicate)) {
       this.counters.duplicated++
-      this.#arriveLater(from, to, deliver, settles)
+      this.#arriveLater(from, to, deliver, flushMicrotasks)
     }
   }
 
   /** A random time until a frame is read, in milliseconds. */
-  drawDelayMs(from: Place, to: Place): number {
-    const delayMs = this.#drawWayMs(from, to)
+  randomDelayMs(from: SimEndpoint, to: SimEndpoint): number {
+    const delayMs = this.#randomLatencyMs(from, to)
     const reader = this.#slow.size > 0 ? this.#slow.get(to) : undefined
     if (reader === undefined) return delayMs
     const { nowMs } = this.#scheduler
@@ -186,7 +186,7 @@ export class SimNetwork {
   }
 
   /** Whether a frame of a reliable stream is lost and must be sent again. */
-  drawLoss(from: Place, to: Place): boolean {
+  randomLoss(from: SimEndpoint, to: SimEndpoint): boolean {
     const { loss } = this.#qualityOf(from, to)
     const lost = loss > 0 && this.#random.chance(loss)
     if (lost) this.counters.lost++
@@ -194,15 +194,15 @@ export class SimNetwork {
   }
 
   /** Calls `waiter.onLinkOpen` when the link opens. */
-  hold(held: Held): void {
-    this.#holding.add(held)
+  waitForLink(waiter: LinkWaiter): void {
+    this.#waiters.add(waiter)
   }
 
-  #qualityOf(from: Place, to: Place): LinkQuality {
-    return this.#links.size === 0 ? this.quality : (this.#links.get(wayOf(from, to)) ?? this.quality)
+  #qualityOf(from: SimEndpoint, to: SimEndpoint): LinkQuality {
+    return this.#links.size === 0 ? this.quality : (this.#links.get(linkKey(from, to)) ?? this.quality)
   }
 
-  #drawWayMs(from: Place, to: Place): number {
+  #randomLatencyMs(from: SimEndpoint, to: SimEndpoint): number {
     const { delayMs, jitterMs, straggle, straggleMs } = this.#qualityOf(from, to)
     const usual = delayMs + this.#random.next() * jitterMs
     if (straggle === 0 || !this.#random.chance(straggle)) return usual
@@ -210,30 +210,30 @@ export class SimNetwork {
     return usual + this.#random.next() * straggleMs
   }
 
-  #isFull(to: Place): boolean {
+  #isFull(to: SimEndpoint): boolean {
     const reader = this.#slow.size > 0 ? this.#slow.get(to) : undefined
     return reader !== undefined && reader.freeMs - this.#scheduler.nowMs > READER_WAITING_MAX * reader.everyMs
   }
 
-  #isOpenWay(way: string): boolean {
-    return !this.#blocked.has(way) && !this.#clogged.has(way)
+  #isLinkOpen(link: string): boolean {
+    return !this.#blocked.has(link) && !this.#clogged.has(link)
   }
 
-  #maybeRelease(way: string): void {
-    if (!this.#isOpenWay(way)) return
-    for (const held of [...this.#holding]) {
-      if (wayOf(held.from, held.to) !== way) continue
-      this.#holding.delete(held)
-      held.released()
+  #maybeRelease(link: string): void {
+    if (!this.#isLinkOpen(link)) return
+    for (const waiter of [...this.#waiters]) {
+      if (linkKey(waiter.from, waiter.to) !== link) continue
+      this.#waiters.delete(waiter)
+      waiter.onLinkOpen()
     }
   }
 
-  #arriveLater(from: Place, to: Place, deliver: () => void, settles: boolean): void {
-    this.#scheduler.schedule(this.drawDelayMs(from, to), () => this.#arrive({ from, to, deliver, settles }), settles)
+  #arriveLater(from: SimEndpoint, to: SimEndpoint, deliver: () => void, flushMicrotasks: boolean): void {
+    this.#scheduler.schedule(this.randomDelayMs(from, to), () => this.#arrive({ from, to, deliver, flushMicrotasks }), flushMicrotasks)
   }
 
-  #arrive(frame: { from: Place; to: Place; deliver: () => void; settles: boolean }): void {
-    const { from, to, deliver, settles } = frame
+  #arrive(frame: { from: SimEndpoint; to: SimEndpoint; deliver: () => void; flushMicrotasks: boolean }): void {
+    const { from, to, deliver, flushMicrotasks } = frame
     if (this.isOpen(from, to)) {
       this.counters.delivered++
       deliver()
@@ -242,21 +242,21 @@ export class SimNetwork {
       this.counters.blocked++
     } else {
       this.counters.clogged++
-      this.hold({ from, to, released: () => this.#arriveLater(from, to, deliver, settles) })
+      this.waitForLink({ from, to, onLinkOpen: () => this.#arriveLater(from, to, deliver, flushMicrotasks) })
     }
   }
 }
 
-function wayOf(from: Place, to: Place): string {
+function linkKey(from: SimEndpoint, to: SimEndpoint): string {
   return `${from}>${to}`
 }
 
-function raise(faults: Map<string, number>, way: string): void {
-  faults.set(way, (faults.get(way) ?? 0) + 1)
+function increment(faults: Map<string, number>, link: string): void {
+  faults.set(link, (faults.get(link) ?? 0) + 1)
 }
 
-function lower(faults: Map<string, number>, way: string): void {
-  const count = faults.get(way) ?? 0
-  if (count > 1) faults.set(way, count - 1)
-  else faults.delete(way)
+function decrement(faults: Map<string, number>, link: string): void {
+  const count = faults.get(link) ?? 0
+  if (count > 1) faults.set(link, count - 1)
+  else faults.delete(link)
 }

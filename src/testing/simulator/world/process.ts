@@ -2,7 +2,7 @@ import type { Clock, Fatal } from '../../../common/base/ports.js'
 import type { Scheduler } from './scheduler.js'
 
 /** Thrown by `fatal` of a simulated process. It is caught outside the process's code, and ends the process. */
-export class ProcessEnded extends Error {
+export class ProcessExitError extends Error {
   override readonly name = 'ProcessEnded'
 }
 
@@ -45,7 +45,7 @@ export class SimProcess {
    */
   constructor(options: {
     scheduler: Scheduler
-    settles: boolean
+    flushMicrotasks: boolean
     deferMs?: number
     onFatal(reason: string): void
     onBug(error: unknown): void
@@ -56,10 +56,10 @@ export class SimProcess {
     this.#onBug = options.onBug
     this.fatal = (reason, cause) => {
       // Some code calls `fatal` for every error that it catches, including this one. Keep the original reason.
-      if (cause instanceof ProcessEnded) throw cause
-      throw new ProcessEnded(cause === undefined ? reason : `${reason}: ${describeBug(cause)}`)
+      if (cause instanceof ProcessExitError) throw cause
+      throw new ProcessExitError(cause === undefined ? reason : `${reason}: ${describeBug(cause)}`)
     }
-    this.clock = this.#makeClock(options.settles)
+    this.clock = this.#makeClock(options.flushMicrotasks)
   }
 
   get isAlive(): boolean {
@@ -100,7 +100,7 @@ export class SimProcess {
     try {
       action()
     } catch (error) {
-      if (error instanceof ProcessEnded) this.#onFatal(error.message)
+      if (error instanceof ProcessExitError) this.#onFatal(error.message)
       else this.#onBug(error)
     }
   }
@@ -127,23 +127,23 @@ export class SimProcess {
     // Measuring on the process's own clock keeps this correct if the drift rate changed during the suspension.
     if (this.#suspendedAtMs !== null) this.#suspendedMs += this.clock.monotonicMs() - this.#suspendedAtMs
     this.#suspendedAtMs = null
-    if (waiting.length > 0) this.#scheduler.settle()
+    if (waiting.length > 0) this.#scheduler.requestMicrotaskFlush()
     for (const action of waiting) this.enter(action)
   }
 
-  #makeClock(settles: boolean): Clock {
+  #makeClock(flushMicrotasks: boolean): Clock {
     const scheduler = this.#scheduler
     return {
       wallMs: () => EPOCH_MS + Math.floor(scheduler.nowMs + this.#gainMs + this.wallOffsetMs),
       monotonicMs: () => scheduler.nowMs + this.#gainMs - this.#suspendedMs,
-      setTimer: (delayMs, action) => this.#cancellable(Math.max(0, delayMs) / (1 + this.#rate), action, settles),
+      setTimer: (delayMs, action) => this.#cancellable(Math.max(0, delayMs) / (1 + this.#rate), action, flushMicrotasks),
       defer: (action) => {
-        scheduler.schedule(this.#deferMs * this.slowness, () => this.enter(action), settles)
+        scheduler.schedule(this.#deferMs * this.slowness, () => this.enter(action), flushMicrotasks)
       },
     }
   }
 
-  #cancellable(delayMs: number, action: () => void, settles: boolean): () => void {
+  #cancellable(delayMs: number, action: () => void, flushMicrotasks: boolean): () => void {
     let cancelled = false
     const enter = () =>
       this.enter(() => {
@@ -152,8 +152,8 @@ export class SimProcess {
       })
     // After a suspension, rounding can leave a client waiting for a remainder that is too small to advance virtual
     // time. A minimum delay prevents an endless loop.
-    const leastMs = settles && this.#suspendedMs > 0 ? 0.001 : 0
-    const cancel = this.#scheduler.schedule(Math.max(leastMs, delayMs), enter, settles)
+    const leastMs = flushMicrotasks && this.#suspendedMs > 0 ? 0.001 : 0
+    const cancel = this.#scheduler.schedule(Math.max(leastMs, delayMs), enter, flushMicrotasks)
     return () => {
       cancelled = true
       cancel()

@@ -6,7 +6,7 @@ interface Event {
   /** Null if the event was cancelled. */
   action: (() => void) | null
   /** Whether the event may resolve promises, whose continuations must run before the next event. */
-  readonly settles: boolean
+  readonly flushMicrotasks: boolean
 }
 
 /**
@@ -17,7 +17,7 @@ export class Scheduler {
   #nowMs = 0
   #order = 0
   #stopped = false
-  #mustSettle = false
+  #mustFlush = false
   readonly #heap: Event[] = []
 
   get nowMs(): number {
@@ -28,9 +28,9 @@ export class Scheduler {
    * Runs `action` after `delayMs` of virtual time, and returns a function that cancels it. Set `flushMicrotasks` if the
    * action may resolve promises. It is off by default because flushing is slow.
    */
-  schedule(delayMs: number, action: () => void, settles = false): () => void {
+  schedule(delayMs: number, action: () => void, flushMicrotasks = false): () => void {
     assert(delayMs >= 0, 'the delay must not be negative', delayMs)
-    const event: Event = { atMs: this.#nowMs + delayMs, order: this.#order++, action, settles }
+    const event: Event = { atMs: this.#nowMs + delayMs, order: this.#order++, action, flushMicrotasks }
     this.#push(event)
     return () => {
       event.action = null
@@ -41,8 +41,8 @@ export class Scheduler {
    * Flushes microtasks after the current event. Call it if the event resolves promises but was scheduled without
    * `flushMicrotasks`.
    */
-  settle(): void {
-    this.#mustSettle = true
+  requestMicrotaskFlush(): void {
+    this.#mustFlush = true
   }
 
   /** Runs all events up to `untilMs` and advances the clock to that time. */
@@ -56,7 +56,7 @@ export class Scheduler {
    * because the condition became false.
    */
   async runWhile(condition: () => boolean, untilMs: number): Promise<boolean> {
-    await this.#settled()
+    await this.#flush()
     while (!this.#stopped) {
       if (!condition()) return true
       const next = this.#heap[0]
@@ -65,7 +65,7 @@ export class Scheduler {
       if (next.action === null) continue
       this.#nowMs = next.atMs
       next.action()
-      if (next.settles || this.#mustSettle) await this.#settled()
+      if (next.flushMicrotasks || this.#mustFlush) await this.#flush()
     }
     return false
   }
@@ -75,9 +75,9 @@ export class Scheduler {
     this.#stopped = true
   }
 
-  async #settled(): Promise<void> {
-    await settled()
-    this.#mustSettle = false
+  async #flush(): Promise<void> {
+    await microtasksDrained()
+    this.#mustFlush = false
   }
 
   #push(event: Event): void {
@@ -115,6 +115,6 @@ function before(a: Event, b: Event): boolean {
 }
 
 /** Resolves once the microtask queue is empty. Waiting for an immediate is the only way to know that. */
-function settled(): Promise<void> {
+function microtasksDrained(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve))
 }

@@ -24,8 +24,8 @@ export class SortedRecords {
 
   /** Returns the former record. */
   put(key: string, put: DbRow): DbRow | null {
-    const place = this.#chunkOf(key)
-    const chunk = this.#chunks[place]!
+    const index = this.#chunkOf(key)
+    const chunk = this.#chunks[index]!
     const at = lowerBound(chunk.keys, key)
     if (chunk.keys[at] === key) {
       const before = chunk.puts[at]!
@@ -34,19 +34,19 @@ export class SortedRecords {
     }
     chunk.keys.splice(at, 0, key)
     chunk.puts.splice(at, 0, put)
-    if (chunk.keys.length > CHUNK_RECORDS_MAX) this.#cut(place)
+    if (chunk.keys.length > CHUNK_RECORDS_MAX) this.#splitChunk(index)
     return null
   }
 
   /** Returns the removed record. */
   remove(key: string): DbRow | null {
-    const place = this.#chunkOf(key)
-    const chunk = this.#chunks[place]!
+    const index = this.#chunkOf(key)
+    const chunk = this.#chunks[index]!
     const at = lowerBound(chunk.keys, key)
     if (chunk.keys[at] !== key) return null
     chunk.keys.splice(at, 1)
     const [before] = chunk.puts.splice(at, 1)
-    if (chunk.keys.length === 0 && this.#chunks.length > 1) this.#chunks.splice(place, 1)
+    if (chunk.keys.length === 0 && this.#chunks.length > 1) this.#chunks.splice(index, 1)
     return before ?? null
   }
 
@@ -59,13 +59,13 @@ export class SortedRecords {
     const rows: DbRow[] = []
     if (gte >= lt) return rows
     const step = reverse ? -1 : 1
-    let place = this.#chunkOf(reverse ? lt : gte)
-    let at = lowerBound(this.#chunks[place]!.keys, reverse ? lt : gte) - (reverse ? 1 : 0)
+    let index = this.#chunkOf(reverse ? lt : gte)
+    let at = lowerBound(this.#chunks[index]!.keys, reverse ? lt : gte) - (reverse ? 1 : 0)
     for (let bytes = 0; rows.length < limit && bytes < bytesMax; at += step) {
-      let chunk = this.#chunks[place]!
+      let chunk = this.#chunks[index]!
       while (at < 0 || at >= chunk.keys.length) {
-        place += step
-        const next = this.#chunks[place]
+        index += step
+        const next = this.#chunks[index]
         if (next === undefined) return rows
         chunk = next
         at = reverse ? chunk.keys.length - 1 : 0
@@ -91,10 +91,10 @@ export class SortedRecords {
     return low
   }
 
-  #cut(place: number): void {
-    const chunk = this.#chunks[place]!
+  #splitChunk(index: number): void {
+    const chunk = this.#chunks[index]!
     const half = chunk.keys.length >>> 1
-    this.#chunks.splice(place + 1, 0, { keys: chunk.keys.splice(half), puts: chunk.puts.splice(half) })
+    this.#chunks.splice(index + 1, 0, { keys: chunk.keys.splice(half), puts: chunk.puts.splice(half) })
   }
 }
 

@@ -2,8 +2,8 @@ import { assert } from '../../../common/base/assert.js'
 import { bytesEqual } from '../../../common/base/bytes.js'
 import type { Random } from '../../../common/base/ports.js'
 import type { StateExtent, DbRow, StateGap, CorruptionRepair, ScrubStatus, StateCorruption, StateDb, StateDbHealth } from '../../../store/storage/types.js'
-import { isOf } from '../faults/state-damage.js'
-import { isDamaged, StateRot } from '../faults/state-rot.js'
+import { isInStorage } from '../storage-ids.js'
+import { isCorruptRecord, CorruptionTracker } from '../faults/state-corruption.js'
 import type { SeededRandom } from './random.js'
 import { SortedRecords } from './sorted-records.js'
 
@@ -26,7 +26,7 @@ const READ_LINGERS_MS = 20
  * - 'read barrier': without it, deletes run while reads are open.
  * - 'scrub': without it, records hidden by a corrupt index are silently missing.
  */
-export type StateSafeguard = 'sync of all files' | 'wait for the sync' | 'read barrier' | 'walk over the files'
+export type StateSafeguard = 'sync all files' | 'await sync' | 'read barrier' | 'scrub'
 
 export interface MemoryStateDbOptions {
   readonly schedule: Schedule
@@ -40,15 +40,15 @@ export interface MemoryStateDbOptions {
   /** The database is busy for this time after each write, so under constant writes it always is. Default 0. */
   readonly busyMs?: number
   /** The safeguards to disable. Default: none. */
-  readonly without?: readonly StateSafeguard[]
+  readonly disabledSafeguards?: readonly StateSafeguard[]
 }
 
 /** A batch that was not synced yet. */
-interface Unsynced {
+interface UnsyncedBatch {
   readonly puts: readonly DbRow[]
   readonly removed: readonly string[]
   /** The former records, in the order of the changes. */
-  undo: { readonly key: string; readonly before: DbRow | null; readonly wasRotten: boolean }[]
+  undo: { readonly key: string; readonly before: DbRow | null; readonly wasCorrupt: boolean }[]
   /** The memtable to which the batch was written. */
   table: number
 }
@@ -66,34 +66,34 @@ export class MemoryStateDb implements StateDb {
   readonly #busyChance: number
   readonly #busyMs: number
   /** Number of writes during the last `busyMs`. */
-  #lately = 0
-  readonly #without: readonly StateSafeguard[]
+  #recentWrites = 0
+  readonly #disabledSafeguards: readonly StateSafeguard[]
   #records = new SortedRecords()
   /** Finished but unsynced batches, in order. */
-  #unsynced: Unsynced[] = []
-  #begun: Unsynced[] = []
+  #unsynced: UnsyncedBatch[] = []
+  #inFlight: UnsyncedBatch[] = []
   #table = 0
   #tableBytes = 0
   /** Incremented whenever the process dies. Operations from an earlier epoch never complete. */
-  #opening = 0
-  #open = 0
+  #epoch = 0
+  #pendingOperations = 0
   #reads = 0
   #removing = false
   #whenIdle: (() => void)[] = []
   #disk: string | null = null
   #marker = 0
-  #rot = new StateRot()
+  #corruption = new CorruptionTracker()
   /** The disk is full: every write fails. */
   isFull = false
   /**
    * Whether a test has injected a record that no entry wrote. Later records may then differ from those of other
    * replicas, and a snapshot may overwrite them with different contents.
    */
-  isAltered = false
+  isTampered = false
   /** When set, every sync fails with this error. */
   syncFailure: Error | null = null
   /** Set by tests to make the database busy. */
-  isMadeBusy = false
+  forceBusy = false
   onCorruptTable: () => void = () => {}
   /** Called for each batch when it is started, with the physical keys that it writes. */
   onBatch: (keys: readonly Uint8Array[]) => void = () => {}
@@ -107,11 +107,11 @@ export class MemoryStateDb implements StateDb {
     syncLatencyMs = 5,
     busyChance = 0,
     busyMs = 0,
-    without = [],
+    disabledSafeguards = [],
   }: MemoryStateDbOptions) {
     this.#busyChance = busyChance
     this.#busyMs = busyMs
-    this.#without = without
+    this.#disabledSafeguards = disabledSafeguards
     this.#schedule = schedule
     this.#random = random
     this.#latencyMs = latencyMs
@@ -119,7 +119,7 @@ export class MemoryStateDb implements StateDb {
   }
 
   get isBusy(): boolean {
-    return this.isMadeBusy || this.#lately > 0 || (this.#busyChance > 0 && this.#random.next() < this.#busyChance)
+    return this.forceBusy || this.#recentWrites > 0 || (this.#busyChance > 0 && this.#random.next() < this.#busyChance)
   }
 
   get marker(): number {
@@ -141,32 +141,32 @@ export class MemoryStateDb implements StateDb {
     if (reason !== null) this.wipe()
     this.#disk = disk
     if (reason !== null) return { kind: 'lost', reason }
-    if (this.#lacks('walk over the files')) return { kind: 'intact' }
+    if (this.#isDisabled('scrub')) return { kind: 'intact' }
     // Some corrupt records are left for the scrub, as if they were in files that are not verified at startup. Hidden
     // records are always found now: a checksum catches a corrupt record when it is read, but not one that the index
     // omits.
-    for (const key of this.#rot.keys) {
-      if (!this.#records.has(key) || this.#random.next() < 0.5) this.#rot.find(key)
+    for (const key of this.#corruption.keys) {
+      if (!this.#records.has(key) || this.#random.next() < 0.5) this.#corruption.markDetected(key)
       else this.#scrubLater(key)
     }
-    this.#rot.mend(this.#records, written)
-    const { damage: corruption } = this.#rot
+    this.#corruption.repair(this.#records, written)
+    const { corruption } = this.#corruption
     return corruption === null ? { kind: 'intact' } : { kind: 'corrupt', corruption }
   }
 
   /** Whether there is corruption that the store is expected to detect. */
-  get isRotten(): boolean {
-    return this.#rot.keys.size > 0 && !this.#lacks('walk over the files')
+  get hasCorruption(): boolean {
+    return this.#corruption.keys.size > 0 && !this.#isDisabled('scrub')
   }
 
   /**
    * Corrupts the value of a random record, optionally under the given storage id. Returns false if there is no such
    * record.
    */
-  rot(random: SeededRandom, storage?: number): boolean {
-    const found = this.all().filter(({ key, value }) => value.length > 0 && isOf(key, storage))
+  corrupt(random: SeededRandom, storage?: number): boolean {
+    const found = this.all().filter(({ key, value }) => value.length > 0 && isInStorage(key, storage))
     if (found.length === 0) return false
-    this.#scrubLater(this.#rot.rot(this.#records, random.pick(found), random))
+    this.#scrubLater(this.#corruption.corrupt(this.#records, random.pick(found), random))
     return true
   }
 
@@ -179,7 +179,7 @@ export class MemoryStateDb implements StateDb {
     const newest = keys.filter((key, at) => at === 0 || withoutVersion(key) !== withoutVersion(keys[at - 1]!))
     if (newest.length === 0) return false
     const key = random.pick(newest)
-    this.#rot.hide(this.#records, key)
+    this.#corruption.hide(this.#records, key)
     this.#scrubLater(key)
     return true
   }
@@ -191,10 +191,10 @@ export class MemoryStateDb implements StateDb {
 
   /** Makes the scrub find the corrupt record after a random delay, unless it is repaired first or the process ends. */
   #scrubLater(key: string): void {
-    if (this.#lacks('walk over the files')) return
+    if (this.#isDisabled('scrub')) return
     this.#schedule(this.#random.next() * SCRUB_MS_MAX, () => {
-      if (!this.#rot.keys.has(key)) return
-      this.#rot.find(key)
+      if (!this.#corruption.keys.has(key)) return
+      this.#corruption.markDetected(key)
       this.onCorruptTable()
     })
   }
@@ -202,9 +202,9 @@ export class MemoryStateDb implements StateDb {
   /** The disk was replaced by an empty one. */
   wipe(): void {
     this.#records = new SortedRecords()
-    this.#rot.clear()
+    this.#corruption.clear()
     this.#unsynced = []
-    this.#begun = []
+    this.#inFlight = []
     this.#disk = null
     this.#marker = 0
   }
@@ -217,7 +217,7 @@ export class MemoryStateDb implements StateDb {
 
   remove(keys: readonly Uint8Array[], done: (error: Error | null) => void): void {
     if (this.#reads > 0) {
-      assert(this.#lacks('read barrier'), 'a delete ran concurrently with a read: LevelDB may lose other keys (google/leveldb#320)')
+      assert(this.#isDisabled('read barrier'), 'a delete ran concurrently with a read: LevelDB may lose other keys (google/leveldb#320)')
       this.#loseNeighbour(keys.at(-1)!)
     }
     assert(!this.#removing, 'two deletes ran concurrently')
@@ -271,37 +271,37 @@ export class MemoryStateDb implements StateDb {
 
   reopen(written: Omit<StateExtent, 'highestStorage'>, done: (error: Error | null, damage: StateCorruption | null) => void): void {
     this.#after(this.#latencyMs, () =>
-      this.isFull ? done(diskFull(), null) : done(null, this.#rot.mend(this.#records, written)),
+      this.isFull ? done(diskFull(), null) : done(null, this.#corruption.repair(this.#records, written)),
     )
   }
 
   findCorruptTable({ gte, lt }: { gte: Uint8Array; lt: Uint8Array }, done: (isFound: boolean) => void): void {
-    this.#after(this.#latencyMs, () => done(this.#rot.locate(stringOf(gte), stringOf(lt))))
+    this.#after(this.#latencyMs, () => done(this.#corruption.locate(stringOf(gte), stringOf(lt))))
   }
 
   get gaps(): readonly StateGap[] {
-    return this.#rot.gaps
+    return this.#corruption.gaps
   }
 
   markCorrupt(damage: StateCorruption, done: (error: Error | null) => void): void {
-    this.#rot.note(damage)
+    this.#corruption.markCorrupt(damage)
     this.#after(this.#latencyMs, () => done(null))
   }
 
   markRepaired(what: CorruptionRepair): void {
-    this.#rot.healed(what)
+    this.#corruption.markRepaired(what)
   }
 
   /** Resolves when all operations in progress are done. */
   close(): Promise<void> {
-    if (this.#open === 0) return Promise.resolve()
+    if (this.#pendingOperations === 0) return Promise.resolve()
     return new Promise((resolve) => this.#whenIdle.push(resolve))
   }
 
   /** Simulates the death of the process. Completed writes survive, and so does a random subset of those in progress. */
   kill(): void {
     this.#end()
-    for (const batch of this.#begun.splice(0)) {
+    for (const batch of this.#inFlight.splice(0)) {
       if (this.#random.next() < 0.5) continue
       this.#unsynced.push(batch)
       this.#apply(batch)
@@ -317,10 +317,10 @@ export class MemoryStateDb implements StateDb {
       syncLatencyMs: this.#syncLatencyMs,
       busyChance: this.#busyChance,
       busyMs: this.#busyMs,
-      without: this.#without,
+      disabledSafeguards: this.#disabledSafeguards,
     })
     for (const put of this.all()) copy.#records.put(stringOf(put.key), put)
-    copy.#rot = this.#rot.copy()
+    copy.#corruption = this.#corruption.copy()
     copy.#disk = this.#disk
     copy.#marker = this.#marker
     return copy
@@ -332,75 +332,75 @@ export class MemoryStateDb implements StateDb {
   }
 
   #end(): void {
-    this.#opening++
-    this.#open = 0
+    this.#epoch++
+    this.#pendingOperations = 0
     this.#reads = 0
     this.#removing = false
-    this.#lately = 0
+    this.#recentWrites = 0
     this.#whenIdle = []
   }
 
   /** Power loss: operations in progress are never finished, and any selection of the unsynced batches is lost. */
   crash(): void {
     this.#end()
-    const unsynced = [...this.#unsynced, ...this.#begun]
+    const unsynced = [...this.#unsynced, ...this.#inFlight]
     for (const { undo } of this.#unsynced.toReversed()) {
-      for (const { key, before, wasRotten } of undo.toReversed()) {
+      for (const { key, before, wasCorrupt } of undo.toReversed()) {
         if (before === null) this.#records.remove(key)
         else this.#records.put(key, before)
-        if (wasRotten) this.#rot.keys.add(key)
-        else this.#rot.keys.delete(key)
+        if (wasCorrupt) this.#corruption.keys.add(key)
+        else this.#corruption.keys.delete(key)
       }
     }
     this.#unsynced = []
-    this.#begun = []
+    this.#inFlight = []
     for (const batch of unsynced) if (this.#random.next() < 0.5) this.#apply(batch)
   }
 
-  #change(batch: Unsynced, done: (error: Error | null) => void): void {
+  #change(batch: UnsyncedBatch, done: (error: Error | null) => void): void {
     if (this.isFull) return this.#after(this.#latencyMs, () => done(diskFull()))
-    this.#begun.push(batch)
+    this.#inFlight.push(batch)
     this.#after(this.#latencyMs, () => {
-      this.#begun.splice(this.#begun.indexOf(batch), 1)
+      this.#inFlight.splice(this.#inFlight.indexOf(batch), 1)
       this.#unsynced.push(batch)
       this.#apply(batch)
-      this.#intoMemory(batch)
+      this.#addToMemtable(batch)
       done(null)
     })
   }
 
   /** A full memtable is written to a table file, which is synced, while the next one is being filled. */
-  #intoMemory(batch: Unsynced): void {
+  #addToMemtable(batch: UnsyncedBatch): void {
     batch.table = this.#table
-    this.#isWrittenTo()
+    this.#markBusy()
     for (const { key, value } of batch.puts) this.#tableBytes += key.length + value.length
     if (this.#tableBytes < MEMTABLE_BYTES) return
     this.#tableBytes = 0
     const full = this.#table++
-    const opening = this.#opening
+    const epoch = this.#epoch
     this.#schedule(TABLE_MS, () => {
-      if (opening === this.#opening) this.#unsynced = this.#unsynced.filter(({ table }) => table !== full)
+      if (epoch === this.#epoch) this.#unsynced = this.#unsynced.filter(({ table }) => table !== full)
     })
   }
 
-  #isWrittenTo(): void {
+  #markBusy(): void {
     if (this.#busyMs === 0) return
-    this.#lately++
-    const opening = this.#opening
+    this.#recentWrites++
+    const epoch = this.#epoch
     this.#schedule(this.#busyMs, () => {
-      if (opening === this.#opening) this.#lately--
+      if (epoch === this.#epoch) this.#recentWrites--
     })
   }
 
   /** The batches that a sync makes durable. */
-  #covered(): readonly Unsynced[] {
-    if (this.#lacks('wait for the sync')) return []
-    if (!this.#lacks('sync of all files')) return this.#unsynced
+  #covered(): readonly UnsyncedBatch[] {
+    if (this.#isDisabled('await sync')) return []
+    if (!this.#isDisabled('sync all files')) return this.#unsynced
     return this.#unsynced.filter(({ table }) => table === this.#table)
   }
 
-  #lacks(guard: StateSafeguard): boolean {
-    return this.#without.length > 0 && this.#without.includes(guard)
+  #isDisabled(guard: StateSafeguard): boolean {
+    return this.#disabledSafeguards.length > 0 && this.#disabledSafeguards.includes(guard)
   }
 
   /** Simulates google/leveldb#320, in which a later compaction also loses the record after a deleted one. */
@@ -410,21 +410,21 @@ export class MemoryStateDb implements StateDb {
     if (next !== undefined) this.#records.remove(stringOf(next.key))
   }
 
-  #apply(batch: Unsynced): void {
+  #apply(batch: UnsyncedBatch): void {
     batch.undo = []
     for (const put of batch.puts) {
       const key = stringOf(put.key)
       const before = this.#records.put(key, put)
-      const wasRotten = this.#rot.keys.delete(key)
-      batch.undo.push({ key, before, wasRotten })
-      if (before !== null && !isDamaged(before) && !this.isAltered) {
+      const wasCorrupt = this.#corruption.keys.delete(key)
+      batch.undo.push({ key, before, wasCorrupt })
+      if (before !== null && !isCorruptRecord(before) && !this.isTampered) {
         assert(bytesEqual(before.value, put.value), 'a record was written twice with different contents', key)
       }
     }
     for (const key of batch.removed) {
       const before = this.#records.remove(key)
-      const wasRotten = this.#rot.keys.delete(key)
-      if (before !== null || wasRotten) batch.undo.push({ key, before, wasRotten })
+      const wasCorrupt = this.#corruption.keys.delete(key)
+      if (before !== null || wasCorrupt) batch.undo.push({ key, before, wasCorrupt })
     }
   }
 
@@ -432,20 +432,20 @@ export class MemoryStateDb implements StateDb {
     assert(!this.#removing, 'a read ran concurrently with a delete: LevelDB may lose other keys (google/leveldb#320)')
     this.#reads++
     this.#after(this.#latencyMs, () => {
-      if (this.#lacks('read barrier')) this.#after(READ_LINGERS_MS, () => this.#reads--)
+      if (this.#isDisabled('read barrier')) this.#after(READ_LINGERS_MS, () => this.#reads--)
       else this.#reads--
       answer()
     })
   }
 
   #after(latencyMs: number, action: () => void): void {
-    const opening = this.#opening
-    this.#open++
+    const epoch = this.#epoch
+    this.#pendingOperations++
     this.#schedule(latencyMs, () => {
-      if (opening !== this.#opening) return
-      this.#open--
+      if (epoch !== this.#epoch) return
+      this.#pendingOperations--
       action()
-      if (this.#open > 0) return
+      if (this.#pendingOperations > 0) return
       for (const resolve of this.#whenIdle.splice(0)) resolve()
     })
   }

@@ -1,4 +1,4 @@
-import type { Held, Place, SimNetwork } from './network.js'
+import type { LinkWaiter, SimEndpoint, SimNetwork } from './network.js'
 import type { Scheduler } from './scheduler.js'
 
 /** A lost segment of a stream is sent again after this time, in milliseconds, like TCP's minimum retransmission time-out. */
@@ -7,20 +7,20 @@ export const RESEND_MS = 200
 interface PipeOptions {
   readonly scheduler: Scheduler
   readonly network: SimNetwork
-  readonly from: Place
-  readonly to: Place
+  readonly from: SimEndpoint
+  readonly to: SimEndpoint
   /** Whether deliveries may resolve promises. See `Scheduler.schedule`. */
-  readonly settles: boolean
+  readonly flushMicrotasks: boolean
   /** `onTimeout` is called when data has been undeliverable for this many milliseconds. */
-  readonly silenceMs: number
-  onSilence(): void
+  readonly keepaliveTimeoutMs: number
+  onTimeout(): void
 }
 
 /**
  * One direction of a simulated TCP connection. It delivers everything in order until it is closed, and buffers while
  * its link is not open.
  */
-export class Pipe implements Held {
+export class Pipe implements LinkWaiter {
   readonly #options: PipeOptions
   readonly #stuck: (() => void)[] = []
   #lastArrivalMs = 0
@@ -30,22 +30,22 @@ export class Pipe implements Held {
     this.#options = options
   }
 
-  get from(): Place {
+  get from(): SimEndpoint {
     return this.#options.from
   }
 
-  get to(): Place {
+  get to(): SimEndpoint {
     return this.#options.to
   }
 
   /** Calls `arrive` at the other end, after everything sent earlier, unless the pipe is closed first. */
   send(arrive: () => void): void {
     if (this.#closed) return
-    const { scheduler, network, settles } = this.#options
-    const resendMs = network.drawLoss(this.from, this.to) ? RESEND_MS : 0
-    const delayMs = network.drawDelayMs(this.from, this.to)
+    const { scheduler, network, flushMicrotasks } = this.#options
+    const resendMs = network.randomLoss(this.from, this.to) ? RESEND_MS : 0
+    const delayMs = network.randomDelayMs(this.from, this.to)
     this.#lastArrivalMs = Math.max(this.#lastArrivalMs, scheduler.nowMs + delayMs + resendMs)
-    scheduler.schedule(this.#lastArrivalMs - scheduler.nowMs, () => this.#arrive(arrive), settles)
+    scheduler.schedule(this.#lastArrivalMs - scheduler.nowMs, () => this.#arrive(arrive), flushMicrotasks)
   }
 
   /** Closes the pipe and drops everything in flight. */
@@ -54,15 +54,15 @@ export class Pipe implements Held {
     this.#stuck.length = 0
   }
 
-  released(): void {
-    const { scheduler, network, settles } = this.#options
+  onLinkOpen(): void {
+    const { scheduler, network, flushMicrotasks } = this.#options
     scheduler.schedule(
-      network.drawDelayMs(this.from, this.to),
+      network.randomDelayMs(this.from, this.to),
       () => {
-        if (!network.isOpen(this.from, this.to)) network.hold(this)
+        if (!network.isOpen(this.from, this.to)) network.waitForLink(this)
         else for (const arrive of this.#stuck.splice(0)) if (!this.#closed) arrive()
       },
-      settles,
+      flushMicrotasks,
     )
   }
 
@@ -78,14 +78,14 @@ export class Pipe implements Held {
   }
 
   #becomeStuck(): void {
-    const { scheduler, network, silenceMs, onSilence } = this.#options
+    const { scheduler, network, keepaliveTimeoutMs, onTimeout } = this.#options
     network.counters.blocked++
-    network.hold(this)
+    network.waitForLink(this)
     const first = this.#stuck[0]
     scheduler.schedule(
-      silenceMs,
+      keepaliveTimeoutMs,
       () => {
-        if (!this.#closed && this.#stuck[0] === first) onSilence()
+        if (!this.#closed && this.#stuck[0] === first) onTimeout()
       },
       true,
     )

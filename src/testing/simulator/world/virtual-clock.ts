@@ -19,7 +19,7 @@ export interface VirtualClock {
 }
 
 /** Wraps a simulated process's clock for users. `onError` receives errors thrown by timer callbacks. */
-export function virtualClockOf({ wallMs, setTimer }: Clock, threw: (error: unknown) => void): VirtualClock {
+export function virtualClockOf({ wallMs, setTimer }: Clock, onError: (error: unknown) => void): VirtualClock {
   return {
     now: wallMs,
     setTimer: (delay, action) => {
@@ -30,7 +30,7 @@ export function virtualClockOf({ wallMs, setTimer }: Clock, threw: (error: unkno
         try {
           bound()
         } catch (error) {
-          threw(error)
+          onError(error)
         }
       })
     },

@@ -1,0 +1,37 @@
+import type { Descriptor, NodeInfo, Span } from '../../common/base/descriptor.js'
+import type { Generation, Key, NodeId, RangeId, ReplicaId } from '../../common/base/ids.js'
+import { META_RANGE } from '../../common/base/ids.js'
+import { DATA_SPAN, META_SPAN } from '../../common/base/keyspace.js'
+import type { BootstrapConfig } from '../../store/replicas/factory.js'
+
+interface BootstrapOptions {
+  readonly nodes: number
+  /** The number of replicas per range, placed on the first nodes. Default: one per node. */
+  readonly replicas?: number
+  /** The initial split keys. Default: none, so there is one data range. */
+  readonly splitAt?: readonly Key[]
+}
+
+/** Returns the bootstrap config of a simulated cluster: its nodes, the meta range and the data ranges. */
+export function simBootstrapConfig({ nodes, replicas = nodes, splitAt = [] }: BootstrapOptions): BootstrapConfig {
+  const infos = Array.from({ length: nodes }, (_, at) => simNodeInfo(at + 1))
+  return { nodes: infos, ranges: initialRanges(infos.slice(0, replicas), splitAt) }
+}
+
+export function simNodeInfo(id: number): NodeInfo {
+  return { node: id as NodeId, clientAddress: `node${id}:7400`, peerAddress: `node${id}:7500`, pid: id }
+}
+
+/** The meta range and the data ranges, each with a replica on all of these nodes. */
+function initialRanges(nodes: readonly NodeInfo[], splitAt: readonly Key[]): Descriptor[] {
+  const starts = [DATA_SPAN.start, ...splitAt]
+  const spans: Span[] = [META_SPAN, ...starts.map((start, at) => ({ start, end: starts[at + 1] ?? DATA_SPAN.end }))]
+  return spans.map((span, at) => ({
+    range: (META_RANGE + at) as RangeId,
+    span,
+    generation: 1 as Generation,
+    epoch: 0,
+    replicas: nodes.map(({ node }, index) => ({ replica: (index + 1) as ReplicaId, node, role: 'voter' })),
+    nextReplica: (nodes.length + 1) as ReplicaId,
+  }))
+}

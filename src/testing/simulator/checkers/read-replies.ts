@@ -1,0 +1,77 @@
+import type { Span } from '../../../common/base/descriptor.js'
+import type { Key, Version } from '../../../common/base/ids.js'
+import type { StateRecord } from '../../../store/kv/types.js'
+import type { GetRequest, Reply, ScanRequest } from '../../../common/protocol/requests.js'
+import type { Row } from '../../../common/protocol/rows.js'
+import { isSameRecord, type RecordsModel } from './records.js'
+import type { Violations } from './violations.js'
+
+/**
+ * Checks every read reply at the moment that a node sends it. At any consistency level, the reply must show exactly
+ * what was written up to the version that it reports. `CallChecker` checks that this version is recent enough.
+ */
+export class ReadReplyChecker {
+  readonly #violations: Violations
+  readonly #records: Pick<RecordsModel, 'newest' | 'visible'>
+
+  constructor(violations: Violations, records: Pick<RecordsModel, 'newest' | 'visible'>) {
+    this.#violations = violations
+    this.#records = records
+  }
+
+  onReply(endpoint: string, request: GetRequest | ScanRequest, reply: Reply): void {
+    const context = `${endpoint} answered a ${request.weak?.kind ?? 'linearizable'} ${request.kind} of range ${request.range}`
+    const { version } = reply
+    if (request.kind === 'get' && reply.kind === 'rows') {
+      // A reply may cover only the first keys. The client then requests the others again.
+      request.keys.slice(0, reply.rows.length).forEach((key, at) => {
+        const written = this.#records.newest(key, version)
+        const expected = written === undefined || written.value === null ? undefined : written
+        this.#compare(context, { key, version, row: reply.rows[at] ?? undefined, expected })
+      })
+    }
+    if (request.kind === 'scan' && reply.kind === 'page') {
+      const covered = coveredBy(request, reply)
+      const expected = this.#records.visible(covered, version)
+      const rows = new Map(reply.rows.map((row) => [row.key, row]))
+      for (const key of new Set([...expected.keys(), ...rows.keys()])) {
+        const row = rows.get(key)
+        const record = expected.get(key)
+        const actual =
+          row === undefined || record === undefined || !request.keysOnly
+            ? row
+            : { ...record, ...row, value: record.value! }
+        this.#compare(context, { key, version, row: actual, expected: record })
+      }
+    }
+  }
+
+  #compare(
+    context: string,
+    {
+      key,
+      version,
+      row,
+      expected,
+    }: { key: Key; version: Version; row: Row | undefined; expected: StateRecord | undefined },
+  ): void {
+    const matches =
+      row === undefined || expected === undefined
+        ? row === expected
+        : row.version === expected.version && isSameRecord(row, expected)
+    this.#violations.require(
+      matches,
+      () =>
+        `${context} at version ${version}: it returned ${describeVersion(row)} for ${JSON.stringify(key)}; expected ${describeVersion(expected)}`,
+    )
+  }
+}
+
+function coveredBy({ start, end, reverse }: ScanRequest, { next }: Reply & { kind: 'page' }): Span {
+  if (next === null) return { start, end }
+  return reverse ? { start: next, end } : { start, end: next }
+}
+
+function describeVersion(found: { readonly version: Version } | undefined): string {
+  return found === undefined ? 'nothing' : `version ${found.version}`
+}

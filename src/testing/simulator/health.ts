@@ -1,0 +1,70 @@
+import { type Descriptor, type ReplicaDescriptor, voterNodes } from '../../common/base/descriptor.js'
+import { type LogIndex, META_RANGE, type RangeId } from '../../common/base/ids.js'
+import type { SimNode } from './node.js'
+
+/** The newest descriptor of each range that a running node has applied. */
+export function descriptorsOf(nodes: readonly SimNode[]): Map<RangeId, Descriptor> {
+  const descriptors = new Map<RangeId, Descriptor>()
+  for (const node of nodes) {
+    for (const { range, descriptor, hasState } of node.store?.replicas ?? []) {
+      const known = descriptors.get(range)
+      if (hasState && (known === undefined || isNewer(descriptor, known))) descriptors.set(range, descriptor)
+    }
+  }
+  return descriptors
+}
+
+function isNewer(a: Descriptor, b: Descriptor): boolean {
+  return a.generation > b.generation || (a.generation === b.generation && a.epoch > b.epoch)
+}
+
+/**
+ * Whether the replica's role exists only during a membership change. The meta range has permanent learners on the nodes
+ * that have no voter of it.
+ */
+export function hasTransitionalRole({ node, role }: Omit<ReplicaDescriptor, 'replica'>, descriptor: Descriptor): boolean {
+  if (role !== 'learner') return role !== 'voter'
+  return descriptor.range !== META_RANGE || voterNodes(descriptor).includes(node)
+}
+
+/**
+ * Returns why the cluster has not fully recovered, or null if it has: a node is unhealthy, or a replica is missing,
+ * orphaned or part of a membership change.
+ */
+export function whyNotRecovered(nodes: readonly SimNode[]): string | null {
+  for (const { endpoint, whyUnhealthy } of nodes) if (whyUnhealthy !== null) return `${endpoint} ${whyUnhealthy}`
+  for (const [range, descriptor] of descriptorsOf(nodes)) {
+    for (const { id, store } of nodes) {
+      const isOrphaned = store!.replica(range) !== undefined && !descriptor.replicas.some(({ node }) => node === id)
+      if (isOrphaned) return `node ${id} keeps a replica of range ${range} that was removed`
+    }
+    for (const { replica, node, role } of descriptor.replicas) {
+      const actualId = nodes[node - 1]!.store!.replica(range)?.id
+      if (hasTransitionalRole({ node, role }, descriptor))
+        return `replica ${replica} of range ${range} on node ${node} is ${role}`
+      if (actualId !== replica) return `node ${node} has replica ${actualId} of range ${range} and not ${replica}`
+    }
+  }
+  return null
+}
+
+/**
+ * Returns why the cluster is not idle, or null if it is: a range has no leader, or a replica has not applied and
+ * released all entries.
+ */
+export function whyNotCaughtUp(nodes: readonly SimNode[]): string | null {
+  const last = new Map<RangeId, LogIndex>()
+  for (const { endpoint, isServing, store } of nodes) {
+    if (!isServing) return `${endpoint} is not serving`
+    for (const { range, raft, applied } of store!.replicas) {
+      const known = last.get(range) ?? applied
+      last.set(range, known)
+      if (raft.leader === null) return `${endpoint} knows no leader of range ${range}`
+      if (applied !== raft.lastIndex || applied !== known) {
+        return `${endpoint} applied ${applied} of ${raft.lastIndex} of range ${range}, while another replica applied ${known}`
+      }
+      if (raft.spareBytes > 0) return `${endpoint} holds entries of range ${range} in memory that every replica has persisted`
+    }
+  }
+  return null
+}
