@@ -30,14 +30,14 @@ const RUNNING_LENGTH = 2_048
  */
 export class WatchdogThread implements Watchdog {
   readonly #running = new Int32Array(new SharedArrayBuffer(RUNNING_LENGTH * Int32Array.BYTES_PER_ELEMENT))
-  readonly #kinds: readonly string[]
+  readonly #entityTypes: readonly string[]
   readonly #worker: Worker
 
   constructor(data: Omit<WatchdogData, 'running'>, logger: Logger) {
     // Locate the worker through the package name, because this module may have been bundled.
     const root = dirname(createRequire(import.meta.url).resolve('holdfast/package.json'))
     const workerData: WatchdogData = { ...data, running: this.#running }
-    this.#kinds = data.entityTypes
+    this.#entityTypes = data.entityTypes
     this.#worker = new Worker(join(root, 'dist/src/app/watchdog-worker.js'), { workerData, execArgv: [] })
     this.#worker.on('error', (error) => logger.log('error', `the watchdog has failed: ${error.message}`, { error }))
     this.#worker.unref()
@@ -45,7 +45,7 @@ export class WatchdogThread implements Watchdog {
 
   enter({ shard, id }: EntityKey): void {
     const running = this.#running
-    running[1] = this.#kinds.indexOf(shard[1])
+    running[1] = this.#entityTypes.indexOf(shard[1])
     running[2] = shard[2]
     running[3] = id.length
     for (let at = 0; at < id.length; at++) running[4 + at] = id.charCodeAt(at)

@@ -86,11 +86,11 @@ describe('the command line', () => {
     const { host } = await openHere('cli', [List])
     const inApp = (line: string) => holdfast(`${line} --app cli`)
     expect((await inApp('call list/a add {"n":9007199254740993} --as ann')).json).toEqual([1])
-    expect(await inApp('call list/a refuse -7')).toMatchObject({ exit: 5, err: 'refused: NO -7\n' })
+    expect(await inApp('call list/a reject -7')).toMatchObject({ exit: 5, err: 'rejected: NO -7\n' })
     expect((await inApp('call list/a --view items')).json).toEqual([[{ n: { $bigint: '9007199254740993' } }]])
-    expect((await inApp('entity list/a --at 0')).json).toEqual([{ n: 0, state: { items: [] } }])
+    expect((await inApp('entity list/a --at 0')).json).toEqual([{ revision: 0, state: { items: [] } }])
     expect((await inApp('entity list/a --log')).out).toMatch(
-      /^1 \S+Z call add by ann\n +event added .*\n +reply 1\n2 \S+Z call refuse\n +refused NO -7\n$/,
+      /^1 \S+Z call add by ann\n +event added .*\n +reply 1\n2 \S+Z call reject\n +rejected NO -7\n$/,
     )
     expect((await inApp('entities list')).out).toBe('list/a\n')
     expect((await inApp('hosts')).out).toMatch(new RegExp(`\\ncli +${host} +127.0.0.1:.* list\\n$`))

@@ -1,3 +1,4 @@
+import type { Task, Workflow } from '../workflow/types.js'
 import type { Duration } from '../../common/base/duration.js'
 import type { Consumer, ConsumerHandle } from '../consumer/types.js'
 import type { Patch } from '../entity/patch.js'
@@ -9,9 +10,9 @@ export interface AppDefinitions {
   /** Entity types, as returned by `entity()`. */
   readonly entities?: readonly Entity[] | undefined
   /** Workflows, as returned by `workflow()`. Their tasks are listed separately, because other hosts may run them. */
-  readonly workflows?: readonly object[] | undefined
+  readonly workflows?: readonly Workflow[] | undefined
   /** Tasks, as returned by `task()`. */
-  readonly tasks?: readonly object[] | undefined
+  readonly tasks?: readonly Task[] | undefined
   /** Consumers, as returned by `consumer()`. */
   readonly consumers?: readonly Consumer[] | undefined
   /**
@@ -153,9 +154,10 @@ export interface App extends WorkflowClient {
    * ```
    */
   entity<S, E, C, V>(definition: Entity<S, E, C, V>, id: string): Handle<S, E, C, V>
+  /** Returns an untyped handle, for a caller that does not have the definition. */
   entity(type: string, id: string): Handle<unknown, Untyped, Untyped, Untyped>
-  /** A handle; it costs nothing. */
-  consumer(of: Consumer | string): ConsumerHandle
+  /** Returns a handle to a consumer, given its definition or its name. This does no I/O. */
+  consumer(definition: Consumer | string): ConsumerHandle
   /** Resumes a suspended entity. Does nothing if the entity is not suspended. */
   resumeEntity(definition: Entity | string, id: string): Promise<void>
   /** Returns this process's estimate of the cluster's time, in milliseconds since the Unix epoch. */

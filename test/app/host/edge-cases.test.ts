@@ -1,3 +1,4 @@
+import { HoldfastError } from '../../../src/common/base/errors.js'
 import { describe, expect, it, vi } from 'vitest'
 import { entity, RejectedError } from '../../../src/app/index.js'
 import { appLimits } from '../../../src/app/entity/limits.js'
@@ -24,10 +25,10 @@ function cellEntity(onRun = () => {}) {
           ctx.emit('set', value)
         },
         tick: (ctx, delayMs: number | null) => (delayMs === null ? ctx.cancelTimer('tick') : ctx.setTimer('tick', delayMs)),
-        refuse(_, code: string): void {
+        reject(_, code: string): void {
           throw new RejectedError(code)
         },
-        provoke: (ctx, code: string): void => ctx.send(Cell, 'other').refuse(code),
+        provoke: (ctx, code: string): void => ctx.send(Cell, 'other').reject(code),
         tellList: (ctx) => ctx.send(List, 'a').add(1),
       },
       timers: {
@@ -53,7 +54,7 @@ describe('a rejection does not bring down its shard', () => {
   it('if its details are nested as deep as arguments can be', () =>
     scenario({}, async ({ app }) => {
       const details = upTo(128).reduce<unknown>((inner) => [inner], 0)
-      expect(await errorOf(app.entity(List, 'a').refuse(details))).toMatch(/^COMMAND_FAILED: .*nested over 128/)
+      expect(await errorOf(app.entity(List, 'a').reject(details))).toMatch(/^COMMAND_FAILED: .*nested over 128/)
     }))
 
   it('if its code and the rejected message do not fit into one row', () =>
@@ -134,6 +135,21 @@ describe("an entity's log", () => {
       }
       const { tail } = await readTail({ scan: slowScan } as never, { shard: ['test', 'list', 0], id: 'a' })
       expect(tail!.revision).toBeGreaterThan(40)
+    }))
+
+  it('is read again if its scan falls below the GC threshold', () =>
+    scenario({ modules: [listEntity({ shards: 1 })] }, async ({ app, hosts }) => {
+      await app.entity(List, 'a').add(1)
+      const { db } = hosts[0]!
+      const scan = db.scan.bind(db)
+      let logScans = 0
+      vi.spyOn(db, 'scan').mockImplementation((options) => {
+        const isOfLog = (options?.start as readonly unknown[] | undefined)?.[1] === 'b'
+        if (isOfLog && ++logScans === 1) throw new HoldfastError('COMPACTED', 'the scan has expired')
+        return scan(options)
+      })
+      expect(await app.entity(List, 'b').add(1)).toBe(1)
+      expect(logScans).toBe(2)
     }))
 
   it('is trimmed in batches as large as those that wrote it', () =>

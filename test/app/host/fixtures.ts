@@ -34,10 +34,10 @@ export function listEntity(settings: Settings = {}) {
         },
         clear: (ctx) => ctx.emit('cleared'),
         ring: (ctx, name: string, delayMs: number | null) => (delayMs === null ? ctx.cancelTimer(name) : ctx.setTimer(name, delayMs)),
-        tell(ctx, to: string, command: 'add' | 'refuse', items: unknown[]): void {
+        tell(ctx, to: string, command: 'add' | 'reject', items: unknown[]): void {
           for (const item of items) ctx.send(List, to)[command](item)
         },
-        refuse(_, details: unknown): void {
+        reject(_, details: unknown): void {
           throw new RejectedError('NO', details)
         },
         misbehave(ctx, how: 'throws' | 'rejects' | 'waits' | 'replies with a Map' | 'replies too much'): unknown {

@@ -95,11 +95,11 @@ describe('without any call', () => {
   it('messages arrive in order after a crash, and a rejected one without a handler is dead-lettered', () =>
     scenario({ limits: { requestCallsMax: 3 } }, async ({ app, cluster, hosts }) => {
       const sender = app.entity(List, 'a')
-      await Promise.all([sender.tell('b', 'add', upTo(20)), sender.tell('b', 'refuse', [0])])
+      await Promise.all([sender.tell('b', 'add', upTo(20)), sender.tell('b', 'reject', [0])])
       await hosts[0]!.restart()
       await cluster.clock.sleep(2_000)
       const { warnings } = await check(cluster.db, 'test')
-      expect(warnings).toEqual(['list/a: the message refuse to list/b of commit 2 was dead-lettered: NO'])
+      expect(warnings).toEqual(['list/a: the message reject to list/b of commit 2 was dead-lettered: NO'])
       expect(await app.entity(List, 'b').query('items')).toEqual(upTo(20))
     }))
 })

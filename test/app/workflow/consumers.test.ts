@@ -36,7 +36,7 @@ describe('a consumer', () => {
       await list.add(2)
       await cluster.clock.sleep(1_000)
       host.crash()
-      await Promise.all([list.add(3), errorOf(list.refuse(0))])
+      await Promise.all([list.add(3), errorOf(list.reject(0))])
       expect(await app.consumer(notes).status()).toEqual({ source: 'list', partitions: 3, lag: 1, deadLetters: [], gaps: 0 })
       await host.restart()
       await cluster.clock.sleep(1_000)

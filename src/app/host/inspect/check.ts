@@ -78,7 +78,8 @@ export async function check(db: Holdfast, app: string, options: CheckOptions = {
   if (entityTypes.size === 0) throw invalidArgument('app', app, 'the name of an app that a host has opened')
   const result: CheckResult = { entities: 0, commits: 0, problems: [], warnings: [] }
   let shard = null as ShardCheck | null
-  // A shard lies in one range, so the scan reads it at a single version.
+  // A shard lies in one range, so the scan reads it at a single version. The end key has a number in the position of
+  // the type name, because numbers sort after all strings.
   for await (const row of db.scan({ start: [[APP_KEY_TAG, app, '']], end: [[APP_KEY_TAG, app, -Number.MAX_VALUE]], reverse: true })) {
     const key = shardOfRow(row.key as RowKey)
     const [, type, number] = key

@@ -224,8 +224,8 @@ export class Activation implements ActiveEntity {
    */
   erase(rows: readonly RowWrite[]): void {
     const { timeMs, listing } = this.#machine!
-    const tally = this.shard.commits.add(rows, { id: this.key.id, before: listing, after: null })
-    tally.erasedAt = Math.max(tally.erasedAt, timeMs)
+    const stats = this.shard.commits.add(rows, { id: this.key.id, before: listing, after: null })
+    stats.erasedAt = Math.max(stats.erasedAt, timeMs)
     this.#machine = null
     this.#recent = null
     this.#lastTimerRevision = 0
@@ -420,7 +420,7 @@ export class Activation implements ActiveEntity {
     if (revision !== null && revision > last) throw invalidArgument('revision', revision, `at most ${last}, the latest revision of ${entityName(this.key)}`)
     if (revision !== null && revision < last) tail = (await readTail(db, this.key, revision)).tail
     if (tail === null && revision !== null && revision > 0) throw trimmedError(this.key, revision)
-    const reply = { n: revision ?? last, state: this.#replay(tail).state }
+    const reply = { revision: revision ?? last, state: this.#replay(tail).state }
     return { type: 'outcomes', outcomes: [encodeChecked('the state', { reply }, limits)] }
   }
 

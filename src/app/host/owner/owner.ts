@@ -95,8 +95,8 @@ export class ShardOwner implements LocalHost, ShardHost {
     this.slice = new TimeSlice(ports.clock)
     this.memory = new MemoryManager(ports, this.shards)
     for (const [type, definition] of definitions) {
-      const slots = Array.from({ length: definition.shards }, (_, number): ShardSlot => {
-        const key = [router.directory.app, type, number] as const
+      const slots = Array.from({ length: definition.shards }, (_, index): ShardSlot => {
+        const key = [router.directory.app, type, index] as const
         return { definition, key, shard: null, incoming: null, losses: 0, lostMs: 0, claimableMs: 0, idleAtSequence: null }
       })
       this.#slots.set(type, slots)
@@ -119,8 +119,8 @@ export class ShardOwner implements LocalHost, ShardHost {
     else respond(unavailable('the shard is moving to another host'))
   }
 
-  release(type: string, number: number, done: () => void): void {
-    const shard = this.#slots.get(type)?.[number]?.shard
+  release(type: string, index: number, done: () => void): void {
+    const shard = this.#slots.get(type)?.[index]?.shard
     if (shard) this.#outgoing.add(shard, done)
     else done()
   }
@@ -142,8 +142,8 @@ export class ShardOwner implements LocalHost, ShardHost {
 
   onEnded(shard: Shard, error: unknown): void {
     const { clock, logger, random } = this.ports
-    const [, type, number] = shard.key
-    const slot = this.#slots.get(type)![number]!
+    const [, type, index] = shard.key
+    const slot = this.#slots.get(type)![index]!
     slot.shard = null
     this.shards.delete(shard)
     if (this.shards.size === 0) this.#onEmpty()
@@ -152,14 +152,14 @@ export class ShardOwner implements LocalHost, ShardHost {
       this.#unchecked.add(slot)
       return this.#onReleased()
     }
-    if (error instanceof FencedError) this.router.raiseMinVersion(type, number, error.record?.schemaVersion ?? 1)
-    else logger.log('error', `shard ${number} of ${type} was unloaded after an error: ${messageOf(error)}`, { error })
+    if (error instanceof FencedError) this.router.raiseMinVersion(type, index, error.record?.schemaVersion ?? 1)
+    else logger.log('error', `shard ${index} of ${type} was unloaded after an error: ${messageOf(error)}`, { error })
     const nowMs = clock.monotonicMs()
     if (nowMs - slot.lostMs > LOSS_REMEMBERED_MS) slot.losses = 0
     slot.lostMs = nowMs
     slot.claimableMs = nowMs + backoffMs(random, slot.losses++, CLAIM_BACKOFF)
     // If two hosts cannot reach each other, only the top-ranked one reclaims the shard just to fire its timers.
-    if (!(error instanceof FencedError) || this.router.ranking(type, number)[0] === this) this.#unchecked.add(slot)
+    if (!(error instanceof FencedError) || this.router.ranking(type, index)[0] === this) this.#unchecked.add(slot)
     this.router.directory.refresh().catch(() => {})
   }
 
@@ -223,15 +223,15 @@ export class ShardOwner implements LocalHost, ShardHost {
 
   /** Claims the shard if it is assigned to this host and has work due soon. Also detects that a claim has been lost. */
   async #check(slot: ShardSlot, read: Promise<ShardRecord | undefined>): Promise<void> {
-    const [, type, number] = slot.key
+    const [, type, index] = slot.key
     const owned = slot.shard?.phase === 'owned' ? slot.shard : null
     const record = await read
-    const isMine = () => this.router.hostOf(type, number) === this
+    const isMine = () => this.router.hostOf(type, index) === this
     // Drivers have work even without calls or timers: a consumer's always, and a workflow's once it has runs.
     const isDriven = slot.definition.category === 'consumer' || record?.counts !== undefined
     if (isDriven && slot.shard === null) return void (isMine() && this.#ensureClaimed(slot))
     if (record === undefined) return
-    this.router.raiseMinVersion(type, number, record.schemaVersion)
+    this.router.raiseMinVersion(type, index, record.schemaVersion)
     const { shard } = slot
     if (shard !== null) {
       if (record.claimId === shard.fence.claimId) return
