@@ -20,7 +20,7 @@ export async function withCluster<T>(
 ): Promise<T> {
   const db = await context.connect({
     endpoints: endpointsOf(options, context.terminal.env),
-    timeout: options.deadline,
+    timeout: options.timeout,
     ...credentialsOf(options, context.terminal.env),
     audit: true,
   })

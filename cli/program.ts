@@ -1,60 +1,69 @@
-import { Command } from 'commander'
-import { certsOption } from './input/arguments.js'
+import { Command, Help } from 'commander'
+import { CONNECTION_OPTIONS } from './command.js'
 import type { Context } from './context.js'
 import { reportFailure } from './output/failure.js'
 import { packageVersion } from './package-version.js'
 
-/** In the order of the help. Commands are loaded on demand, to start quickly and save memory. */
-const commands: Readonly<Record<string, () => Promise<(context: Context) => Command>>> = {
-  dev: async () => (await import('./commands/dev.js')).devCommand,
-  start: async () => (await import('./commands/start.js')).startCommand,
-  init: async () => (await import('./commands/init.js')).initCommand,
-  status: async () => (await import('./commands/status.js')).statusCommand,
-  nodes: async () => (await import('./commands/nodes.js')).nodesCommand,
-  node: async () => (await import('./commands/node-rejoin.js')).nodeCommand,
-  recover: async () => (await import('./commands/recover.js')).recoverCommand,
-  backup: async () => (await import('./commands/backup.js')).backupCommand,
-  backups: async () => (await import('./commands/backups.js')).backupsCommand,
-  restore: async () => (await import('./commands/restore.js')).restoreCommand,
-  resume: async () => (await import('./commands/resume.js')).resumeCommand,
-  fork: async () => (await import('./commands/fork.js')).forkCommand,
-  cert: async () => (await import('./commands/cert.js')).certCommand,
-  user: async () => (await import('./commands/user.js')).userCommand,
-  role: async () => (await import('./commands/role.js')).roleCommand,
-  login: async () => (await import('./commands/login.js')).loginCommand,
-  whoami: async () => (await import('./commands/whoami.js')).whoamiCommand,
-  ranges: async () => (await import('./commands/ranges.js')).rangesCommand,
-  get: async () => (await import('./commands/get.js')).getCommand,
-  put: async () => (await import('./commands/put.js')).putCommand,
-  add: async () => (await import('./commands/add.js')).addCommand,
-  del: async () => (await import('./commands/del.js')).delCommand,
-  scan: async () => (await import('./commands/scan.js')).scanCommand,
-  watch: async () => (await import('./commands/watch.js')).watchCommand,
-  split: async () => (await import('./commands/split.js')).splitCommand,
-  transfer: async () => (await import('./commands/transfer.js')).transferCommand,
-  placement: async () => (await import('./commands/placement.js')).placementCommand,
-  explain: async () => (await import('./commands/explain.js')).explainCommand,
-  drain: async () => (await import('./commands/drain.js')).drainCommand,
-  decommission: async () => (await import('./commands/decommission.js')).decommissionCommand,
-  import: async () => (await import('./commands/import.js')).importCommand,
-  export: async () => (await import('./commands/export.js')).exportCommand,
-  hosts: async () => (await import('./commands/hosts.js')).hostsCommand,
-  entities: async () => (await import('./commands/entities.js')).entitiesCommand,
-  entity: async () => (await import('./commands/entity.js')).entityCommand,
-  call: async () => (await import('./commands/call.js')).callCommand,
-  runs: async () => (await import('./commands/runs.js')).runsCommand,
-  run: async () => (await import('./commands/run.js')).runCommand,
-  consumers: async () => (await import('./commands/consumers.js')).consumersCommand,
-  console: async () => (await import('./commands/console.js')).consoleCommand,
-  check: async () => (await import('./commands/check.js')).checkCommand,
-  debug: async () => (await import('./commands/debug.js')).debugCommand,
-  bench: async () => (await import('./commands/bench.js')).benchCommand,
+type CommandLoader = () => Promise<(context: Context) => Command>
+
+/** The top-level commands under their help headings. They are loaded on demand, to start quickly and save memory. */
+const COMMANDS: Readonly<Record<string, Record<string, CommandLoader>>> = {
+  'Keys and values:': {
+    get: async () => (await import('./commands/get.js')).getCommand,
+    put: async () => (await import('./commands/put.js')).putCommand,
+    delete: async () => (await import('./commands/delete.js')).deleteCommand,
+    increment: async () => (await import('./commands/increment.js')).incrementCommand,
+    scan: async () => (await import('./commands/scan.js')).scanCommand,
+    watch: async () => (await import('./commands/watch.js')).watchCommand,
+    import: async () => (await import('./commands/import.js')).importCommand,
+    export: async () => (await import('./commands/export.js')).exportCommand,
+  },
+  'Running a cluster:': {
+    dev: async () => (await import('./commands/dev.js')).devCommand,
+    start: async () => (await import('./commands/start.js')).startCommand,
+    init: async () => (await import('./commands/init.js')).initCommand,
+    status: async () => (await import('./commands/status.js')).statusCommand,
+    node: async () => (await import('./commands/node.js')).nodeCommand,
+    range: async () => (await import('./commands/range.js')).rangeCommand,
+    placement: async () => (await import('./commands/placement.js')).placementCommand,
+    backup: async () => (await import('./commands/backup.js')).backupCommand,
+    recovery: async () => (await import('./commands/recovery.js')).recoveryCommand,
+  },
+  'Apps:': {
+    app: async () => (await import('./commands/app.js')).appCommand,
+    host: async () => (await import('./commands/host.js')).hostCommand,
+    entity: async () => (await import('./commands/entity.js')).entityCommand,
+    workflow: async () => (await import('./commands/workflow.js')).workflowCommand,
+    consumer: async () => (await import('./commands/consumer.js')).consumerCommand,
+  },
+  'Security:': {
+    cert: async () => (await import('./commands/cert.js')).certCommand,
+    user: async () => (await import('./commands/user.js')).userCommand,
+    role: async () => (await import('./commands/role.js')).roleCommand,
+    auth: async () => (await import('./commands/auth.js')).authCommand,
+  },
+  'Tools:': {
+    console: async () => (await import('./commands/console.js')).consoleCommand,
+    bench: async () => (await import('./commands/bench.js')).benchCommand,
+    debug: async () => (await import('./commands/debug.js')).debugCommand,
+  },
 }
 
-/** Runs a command line (without node and script) and returns the exit code. Never rejects. */
+const GENERAL_HELP = `
+Run "holdfast COMMAND --help" for the subcommands, options and examples of a command.
+
+Keys        A key is a string, unless it begins with [. Then it is a tuple in JSON: '["user",7]'.
+Durations   Milliseconds, or a number with a unit: 500ms, 5s, 10m, 2h, 7d.
+Sizes       Bytes, or a number with a unit: 256B, 4KiB, 64MiB, 1GiB.
+TLS         Pass --certs or set HOLDFAST_CERTS. Without a client certificate, also set
+            HOLDFAST_USER and HOLDFAST_PASSWORD, or HOLDFAST_TOKEN.
+Exit codes  0 success, 1 not found or condition failed, 2 usage error, 3 unavailable or timed out,
+            4 outcome unknown, 5 rejected.`
+
+/** Runs a command line, given without the paths of Node.js and the script, and returns its exit code. Never rejects. */
 export async function runCli(argv: readonly string[], context: Context): Promise<number> {
   try {
-    const program = await createProgram(argv[0], context)
+    const program = await createProgram(context, argv[0])
     await program.parseAsync([...argv], { from: 'user' })
     return context.exitCode
   } catch (error) {
@@ -63,56 +72,66 @@ export async function runCli(argv: readonly string[], context: Context): Promise
 }
 
 /**
- * Loads only the command that was named. For the general help, completion and suggestions after a typing error it loads
- * all of them.
+ * Builds the command tree. If `firstArgument` names a command, only that one is loaded. Otherwise all are, for the general
+ * help, for shell completion, and for suggestions after a typing error.
  */
-async function createProgram(named: string | undefined, context: Context): Promise<Command> {
+export async function createProgram(context: Context, firstArgument?: string): Promise<Command> {
   const program = new Command('holdfast')
-    .description('A Raft-replicated, sharded, disk-durable key-value store, with entities and workflows on it')
+    .description('A replicated, sharded, durable key-value store, with entities and workflows on top')
     .version(packageVersion())
-    .exitOverride()
-    .configureOutput({
-      writeOut: (text) => void context.terminal.write(text),
-      writeErr: (text) => context.terminal.note(text),
-    })
-    .showHelpAfterError('(use --help for usage and examples)')
-    .addHelpText(
-      'after',
-      `
-Keys: an argument is a string key, unless it begins with [: then it is a tuple key in JSON, as in
-'["user",7]'.
-
-With TLS: --certs or HOLDFAST_CERTS; to be known by a secret also HOLDFAST_USER and HOLDFAST_PASSWORD, or HOLDFAST_TOKEN.
-
-Exit codes: 0 success, 1 not found or a condition failed, 2 wrong usage, 3 unavailable or deadline exceeded,
-4 outcome unknown, 5 refused.`,
-    )
-  if (named === '--version' || named === '-V') return program
-  const isNamed = named !== undefined && Object.hasOwn(commands, named)
-  for (const load of isNamed ? [commands[named]!] : Object.values(commands)) {
+    .enablePositionalOptions()
+    .addHelpText('after', GENERAL_HELP)
+  const all = Object.entries(COMMANDS).flatMap(([heading, loaders]) =>
+    Object.entries(loaders).map(([name, load]) => ({ heading, name, load })),
+  )
+  const named = all.filter(({ name }) => name === firstArgument)
+  const needsAll = named.length === 0 && firstArgument !== '--version' && firstArgument !== '-V'
+  for (const { heading, load } of needsAll ? all : named) {
     const create = await load()
-    program.addCommand(fitted(create(context), program))
+    program.addCommand(create(context).helpGroup(heading))
   }
-  if (isNamed) return program
+  if (needsAll) await addCompletion(program.commandsGroup('Tools:').helpCommand(true))
+  configureTree(program, context)
+  return program
+}
+
+async function addCompletion(program: Command): Promise<void> {
   const { default: tab } = await import('@bomb.sh/tab/commander')
   tab(program, { completionCommandName: 'completion' })
   program.commands
     .find((command) => command.name() === 'completion')!
-    .description('print a script that completes commands and options in a shell')
+    .description('print a shell completion script')
     .addHelpText(
       'after',
       `
 Examples:
-  source <(holdfast completion bash)      # in ~/.bashrc; the same with zsh in ~/.zshrc
+  source <(holdfast completion bash)      # in ~/.bashrc; likewise with zsh in ~/.zshrc
   holdfast completion fish | source       # in ~/.config/fish/config.fish`,
     )
-  return program
 }
 
-/** Whatever connects to a cluster can do so with TLS. */
-function fitted(command: Command, parent: Command): Command {
-  command.copyInheritedSettings(parent)
-  if (command.options.some(({ long }) => long === '--endpoint')) command.addOption(certsOption())
-  for (const each of command.commands) fitted(each, command)
-  return command
+/** Makes a command and its subcommands print to the context's terminal, and throw instead of exiting the process. */
+function configureTree(command: Command, context: Context): void {
+  command
+    .exitOverride()
+    .showHelpAfterError('(use --help for usage and examples)')
+    .configureHelp({ subcommandTerm: (subcommand) => subcommand.name(), groupItems: connectionOptionsLast })
+    .configureOutput({
+      writeOut: (text) => void context.terminal.write(text),
+      writeErr: (text) => context.terminal.note(text),
+      outputError: (text, write) => write(text + dashHint(command, text)),
+    })
+  for (const subcommand of command.commands) configureTree(subcommand, context)
+}
+
+const connectionOptionsLast: Help['groupItems'] = (...args) => {
+  const groups = [...new Help().groupItems(...args)]
+  return new Map(groups.sort(([a], [b]) => Number(a === CONNECTION_OPTIONS) - Number(b === CONNECTION_OPTIONS)))
+}
+
+/** An "unknown option" may be a key or value that begins with a dash. */
+function dashHint(command: Command, error: string): string {
+  const [, text] = /unknown option '(.*)'/.exec(error) ?? []
+  if (text === undefined || command.registeredArguments.length === 0) return ''
+  return `(to pass it as an argument, end the options with -- first: … -- ${text})\n`
 }

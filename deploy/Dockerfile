@@ -25,7 +25,7 @@ COPY --from=build /build/package /opt/holdfast
 ENV UV_THREADPOOL_SIZE=8
 ENV NODE_OPTIONS=--max-semi-space-size=32
 # Not the root of the volume, which may belong to root.
-ENV HOLDFAST_DATA=/var/lib/holdfast/data
+ENV HOLDFAST_DATA_DIR=/var/lib/holdfast/data
 USER 10001:10001
 WORKDIR /var/lib/holdfast
 EXPOSE 7400 7500 7600

@@ -44,8 +44,8 @@ services:
     entrypoint: [sh, -ec]
     command:
       - |
-        holdfast cert certs --node all=holdfast-0,holdfast-1,holdfast-2
-        holdfast cert certs --renew
+        holdfast cert create certs --node all=holdfast-0,holdfast-1,holdfast-2
+        holdfast cert renew certs
         cp certs/node-all/* /etc/holdfast/certs/
     volumes: ["authority:/var/lib/holdfast", "node-certs:/etc/holdfast/certs"]
 

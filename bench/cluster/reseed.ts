@@ -41,7 +41,7 @@ await runCommand(
     if (process.platform !== 'linux')
       throw new Skip('anonymous memory is read from /proc, which this system does not have')
     const cluster = await ProcessCluster.start({
-      flags: ['--split-mib', String(4 * (mib + SERVICE_MIB))],
+      flags: ['--range-max-size', `${4 * (mib + SERVICE_MIB)}MiB`],
       onMade: (made) => scope.defer('processes', () => made.stop()),
     })
     const db = await cluster.connect({ timeout: 60_000 })
@@ -52,7 +52,7 @@ await runCommand(
     const victim = cluster.nodes.find((node) => node !== leader)!
     const serving = await inService(cluster, db, { victim, from: rowsOf(mib) })
     await victim.end('SIGTERM')
-    console.log((await runCli(['node', 'rejoin', '--data', victim.directory])).trim())
+    console.log((await runCli(['node', 'rejoin', '--data-dir', victim.directory])).trim())
 
     const before = anonymousBytes(leader.pid)
     const sender = new MemoryWatch(() => [leader.pid], 50)

@@ -71,7 +71,7 @@ await runCommand(
     let version = 0
     for (const kind of ['full', 'incremental']) {
       const output = await timed(`${kind} backup`, () =>
-        runCli(['backup', location, '--json', '-e', cluster.endpoints.join()]),
+        runCli(['backup', 'create', location, '--json', '-e', cluster.endpoints.join()]),
       )
       const written = JSON.parse(output) as { version: number; records: number; bytes: number }
       console.log(`  ${written.records} records, ${(written.bytes / MiB).toFixed(1)} MiB`)
@@ -138,9 +138,9 @@ async function restored(
   })
   const cluster = new ProcessCluster(nodes)
   scope.defer('new processes', () => cluster.stop())
-  const same = ['restore', location, '--peers', peers.join(), '--name', 'bench']
+  const same = ['backup', 'restore', location, '--peers', peers.join(), '--name', 'bench']
   for (const [at, { directory }] of nodes.entries())
-    await timed(`restore of node ${at + 1}`, () => runCli([...same, '--data', directory, '--node', String(at + 1)]))
+    await timed(`restore of node ${at + 1}`, () => runCli([...same, '--data-dir', directory, '--node', String(at + 1)]))
   for (const node of nodes) node.start()
   for (const node of nodes)
     await eventually('the start', PATIENCE.timeout, async () => (await node.isReady()) || null)

@@ -108,7 +108,7 @@ async function wipe(
   const node = cluster.nodes[WIPED - 1]!
   const received = async () => (await Page.of(node.httpAddress)).snapshotsIn
   await node.end('SIGTERM')
-  await runCli(['node', 'rejoin', '--data', node.directory])
+  await runCli(['node', 'rejoin', '--data-dir', node.directory])
   console.log(`without the node: ${await load.during(() => sleep(WITHOUT_MS))}`)
   node.start()
   // Before it has other threads, which inherit this.

@@ -52,12 +52,12 @@ export class Rows {
 interface Filling extends Pick<ClusterOptions, 'dataFolder'> {
   readonly rows: Rows
   readonly ranges: number
-  /** The value of --snapshot-mib, or empty. */
+  /** The value of --snapshot-rate in MiB, or empty. */
   readonly pace: string
 }
 
 export async function startFilled(scope: Scope, { rows, ranges, pace, ...folders }: Filling) {
-  const flags = pace === '' ? [] : ['--snapshot-mib', pace]
+  const flags = pace === '' ? [] : ['--snapshot-rate', `${pace}MiB`]
   const onMade = (made: ProcessCluster) => scope.defer('processes', () => made.stop())
   const cluster = await ProcessCluster.start({ splitAt: rows.cuts(ranges), flags, onMade, ...folders })
   const db = await cluster.connect()

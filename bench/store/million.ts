@@ -85,7 +85,7 @@ async function startCluster(scope: Scope): Promise<ProcessCluster> {
   const onMade = (made: ProcessCluster): void => scope.defer('processes', () => made.stop())
   const cluster = await ProcessCluster.start({ onMade })
   // Written at the start to check that the cluster serves; not part of the data.
-  await runCli(['del', 'ready', ...endpoints(cluster)])
+  await runCli(['delete', 'ready', ...endpoints(cluster)])
   return cluster
 }
 

@@ -1,76 +1,67 @@
-import { Argument, type Command, InvalidArgumentError, Option } from 'commander'
-import { type App, createApp } from '../../src/app/index.js'
-import { invalidArgument } from '../../src/common/base/arguments.js'
-import { HoldfastError } from '../../src/common/base/errors.js'
-import type { Holdfast } from '../../src/client/index.js'
+import { Option, Argument, InvalidArgumentError } from 'commander'
 import type { ConsoleSecurity } from '../../src/app/console/console.js'
 import type { EntityCategory } from '../../src/app/entity/definition.js'
 import { decode } from '../../src/app/entity/values.js'
 import { readApps, readEntityTypes } from '../../src/app/host/inspect/lists.js'
-import { type ClusterOptions, deadlineOption, endpointOption, jsonOption } from '../input/arguments.js'
+import { type App, createApp } from '../../src/app/index.js'
+import type { Holdfast } from '../../src/client/index.js'
+import { invalidArgument } from '../../src/common/base/arguments.js'
+import { HoldfastError } from '../../src/common/base/errors.js'
+import { type Context, withCluster } from '../context.js'
+import type { ClusterOptions } from '../input/arguments.js'
 import { bytesOfArgument } from '../input/values.js'
 
 export interface AppCommandOptions extends ClusterOptions {
   readonly app?: string
 }
 
+/** An entity or workflow run, as named by a `type/id` argument. */
 export interface EntityName {
-  readonly kind: string
+  readonly type: string
   readonly id: string
 }
 
-export const appOption = (about = 'the app, if several have this kind') => new Option('--app <name>', about)
+export const appOption = (description = 'the app, if several apps use this name') => new Option('--app <name>', description)
 
-/** Adds the options of `AppCommandOptions`. */
-export function withAppOptions(command: Command): Command {
-  return command.addOption(appOption()).addOption(endpointOption()).addOption(deadlineOption()).addOption(jsonOption())
-}
-
-export const entityArgument = (name = '<kind/id>', about = 'the entity') =>
-  new Argument(name, about).argParser((text): EntityName => {
-    const [, kind, id] = /^([^/]+)\/(.+)$/s.exec(text) ?? []
-    if (kind === undefined || id === undefined)
-      throw new InvalidArgumentError(`Expected ${name.slice(1, -1).toUpperCase()}, joined by a slash.`)
-    return { kind, id }
+export const entityArgument = (name = '<type/id>', description = 'the entity') =>
+  new Argument(name, description).argParser((text): EntityName => {
+    const [, type, id] = /^([^/]+)\/(.+)$/s.exec(text) ?? []
+    if (type !== undefined && id !== undefined) return { type, id }
+    throw new InvalidArgumentError(`Expected ${name.slice(1, -1).toUpperCase()}, joined by a slash.`)
   })
 
-/** The named app, or all of the cluster. */
-export async function chosenApps(db: Holdfast, app: string | undefined): Promise<readonly string[]> {
+/** Returns all apps of the cluster, or only `app` after checking that it exists. */
+export async function selectApps(db: Holdfast, app: string | undefined): Promise<readonly string[]> {
   const apps = await readApps(db)
   if (app === undefined) return apps
   if (apps.includes(app)) return [app]
-  throw invalidArgument('the app', app, apps.join(', ') || 'one that a host has opened, and there is none yet')
+  throw invalidArgument('the app', app, apps.join(', ') || 'an app that a host has run, but there is none yet')
 }
 
-/** By default of any type. */
-export async function storedKinds(db: Holdfast, options: AppCommandOptions, type?: EntityCategory) {
-  return (await readEntityTypes(db, await chosenApps(db, options.app))).filter((kind) => kind.category === (type ?? kind.category))
-}
-
-/** @throws HoldfastError INVALID_ARGUMENT, unless exactly one of the chosen apps has the kind. */
-export async function storedKind(db: Holdfast, options: AppCommandOptions, kind: string, type?: EntityCategory) {
-  const all = await storedKinds(db, options, type)
-  const found = all.filter((each) => each.type === kind)
-  if (found.length === 1) return found[0]!
-  if (found.length > 1) {
-    const apps = found.map(({ app }) => app).join(', ')
-    throw new HoldfastError('INVALID_ARGUMENT', `the apps ${apps} all have a kind ${kind}; choose one with --app`)
+/**
+ * Looks up the entity types that hosts have registered. Workflows and consumers are entity types too, of their own
+ * `category`. Without `name` it returns all types of the category, and with `name` exactly one.
+ *
+ * @throws HoldfastError `INVALID_ARGUMENT` if `name` is unknown, or exists in several apps and --app is not given.
+ */
+export async function findTypes(db: Holdfast, options: AppCommandOptions, category: EntityCategory | 'any', name?: string) {
+  const registered = await readEntityTypes(db, await selectApps(db, options.app))
+  const candidates = registered.filter((each) => category === 'any' || each.category === category)
+  if (name === undefined) return candidates
+  const matches = candidates.filter(({ type }) => type === name)
+  if (matches.length === 1) return matches
+  if (matches.length > 1) {
+    const apps = matches.map(({ app }) => app).join(', ')
+    throw new HoldfastError('INVALID_ARGUMENT', `the apps ${apps} all define ${name}; choose one with --app`)
   }
-  const kinds = [...new Set(all.map((each) => each.type))].join(', ')
-  throw invalidArgument(
-    `the ${type === undefined || type === 'entity' ? 'kind' : type}`,
-    kind,
-    kinds || 'one that a host has run, and there is none yet',
-  )
+  const noun = category === 'any' || category === 'entity' ? 'entity type' : category
+  const names = [...new Set(candidates.map(({ type }) => type))].join(', ')
+  throw invalidArgument(`the ${noun}`, name, names || 'one that a host has run, but there is none yet')
 }
 
-/** Opens an app as a caller, runs `action`, and closes the app in any case. */
-export async function withApp<T>(
-  db: Holdfast,
-  options: { readonly app: string; readonly deadlineMs: number },
-  action: (app: App) => Promise<T>,
-): Promise<T> {
-  const app = await createApp(db, { name: options.app, timeout: options.deadlineMs })
+/** Runs `action` with a client of the app `name`, which hosts nothing itself, and always closes that client. */
+export async function withApp<T>(db: Holdfast, name: string, { timeout }: ClusterOptions, action: (app: App) => Promise<T>): Promise<T> {
+  const app = await createApp(db, { name, timeout })
   try {
     return await action(app)
   } finally {
@@ -78,16 +69,32 @@ export async function withApp<T>(
   }
 }
 
-export async function serveConsole(db: Holdfast, listen: string, security?: ConsoleSecurity) {
-  const { startConsole } = await import('../../src/app/console/console.js')
-  return startConsole({ db, open: (name, as) => createApp(as, { name }) }, listen, security)
+/** Connects to the cluster, and runs `action` with a client of the app that defines this entity type, workflow or consumer. */
+export function withAppOf<T>(
+  context: Context,
+  options: AppCommandOptions,
+  [category, name]: readonly [EntityCategory, string],
+  action: (app: App, connection: { db: Holdfast; appName: string }) => Promise<T>,
+): Promise<T> {
+  return withCluster(context, options, async (db) => {
+    const { app: appName } = (await findTypes(db, options, category, name))[0]!
+    return withApp(db, appName, options, (app) => action(app, { db, appName }))
+  })
 }
 
-export function parseValue(what: string, text: string): unknown {
+/** Starts the web console on the address `listen`. */
+export async function serveConsole(db: Holdfast, listen: string, security?: ConsoleSecurity) {
+  const { startConsole } = await import('../../src/app/console/console.js')
+  return startConsole({ db, open: (name, client) => createApp(client, { name }) }, listen, security)
+}
+
+/** Parses a JSON argument for an entity or workflow, including forms such as `{"$bigint":"…"}`. `name` is used in errors. */
+export function parseValue(name: string, text: string | undefined): unknown {
+  if (text === undefined) return undefined
   try {
     JSON.parse(text)
   } catch {
-    throw invalidArgument(what, text, `JSON; a string is written as in '"ann"'`)
+    throw invalidArgument(name, text, `JSON; write a string as '"ann"'`)
   }
   return decode(bytesOfArgument(text, 'msgpack'))
 }

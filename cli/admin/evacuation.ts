@@ -1,80 +1,95 @@
-import { Argument, Command } from 'commander'
+import type { Command } from 'commander'
+import type { NodeMembership, NodePlacement, Holdfast, PlacementReport } from '../../src/client/index.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
-import type { Holdfast, NodeMembership, NodePlacement } from '../../src/client/index.js'
-import { type ClusterOptions, deadlineOption, endpointOption, integer, jsonOption } from '../input/arguments.js'
+import { pluralize } from '../../src/common/base/placement.js'
 import { type Context, withCluster } from '../context.js'
+import { integer, type ClusterOptions } from '../input/arguments.js'
+import { formatSize } from '../input/size.js'
 import { placementReports } from '../output/placement-reports.js'
-import { type Terminal, writeJson, writeLine } from '../output/terminal.js'
+import { writeResult, type Terminal } from '../output/terminal.js'
 
-/** What `drain` and `decommission` differ in. */
+/** An operation that moves work off a node. `node drain` and `node decommission` differ only in these fields. */
 interface Evacuation {
-  readonly name: 'drain' | 'decommission'
-  readonly intent: NodeMembership
-  /** What the node has yet to give up; null: nothing. */
-  remainder(node: NodePlacement): string | null
-  readonly success: string
+  readonly verb: 'drain' | 'decommission'
+  /** The node's membership while the operation is in progress. */
+  readonly membership: NodeMembership
+  /** Describes what is still on the node. Returns null once the operation is complete. */
+  remaining(node: NodePlacement): string | null
+  /** Completes the sentence "node 3 …". */
+  readonly successMessage: string
 }
 
-export function evacuationCommand(context: Context, evacuation: Evacuation): Command {
+export const DRAIN: Evacuation = {
+  verb: 'drain',
+  membership: 'draining',
+  remaining: ({ leaders }) => (leaders === 0 ? null : `${pluralize(leaders, 'leadership')} left to transfer`),
+  successMessage: 'is drained and leads no range',
+}
+
+export const DECOMMISSION: Evacuation = {
+  verb: 'decommission',
+  membership: 'decommissioning',
+  remaining({ membership, replicas, bytes }) {
+    if (membership === 'decommissioned') return null
+    return replicas === 0 ? 'no voter left, finishing' : `${pluralize(replicas, 'replica')} (${formatSize(bytes)}) left to move`
+  },
+  successMessage: 'is decommissioned and can be shut down',
+}
+
+/** Adds the argument, options and action that `node drain` and `node decommission` share to `command`. */
+export function withEvacuation(context: Context, evacuation: Evacuation, command: Command): Command {
   const { terminal } = context
-  return new Command(evacuation.name)
-    .addArgument(
-      new Argument('<node>', 'id of the node, see `holdfast nodes`').argParser(integer({ min: 1, max: 2 ** 32 - 1 })),
-    )
-    .option('--cancel', 'make it an ordinary node again')
-    .option('--no-wait', 'only start it; without this, Ctrl-C ends the waiting and nothing else')
-    .addOption(endpointOption())
-    .addOption(deadlineOption())
-    .addOption(jsonOption())
+  return command
+    .argument('<node>', 'the node id, from `holdfast node list`', integer({ min: 1, max: 2 ** 32 - 1 }))
+    .option('--cancel', 'return the node to normal service')
+    .option('--no-wait', 'return immediately; the operation continues, as it does after Ctrl-C')
     .action(async (node: number, options: ClusterOptions & { cancel?: true; wait: boolean }) => {
       const waits = options.wait && !options.cancel
-      const intent = await withCluster(context, options, async (db) => {
-        if (options.cancel) await refuseOther(evacuation, db, node)
-        await db.cluster[options.cancel ? 'recommission' : evacuation.name](node)
-        if (waits) return follow(evacuation, { db, terminal, node })
-        return options.cancel ? 'active' : evacuation.intent
+      const membership = await withCluster(context, options, async (db) => {
+        if (options.cancel) await checkCancelMatches(evacuation, db, node)
+        await db.cluster[options.cancel ? 'recommission' : evacuation.verb](node)
+        if (waits) return waitUntilEvacuated(evacuation, db, terminal, node)
+        return options.cancel ? 'active' : evacuation.membership
       })
-      if (options.json) await writeJson(terminal, { node, intent })
-      else await writeLine(terminal, `node ${node} ${waits ? evacuation.success : `is ${intent}`}`)
+      const text = `node ${node} ${waits ? evacuation.successMessage : `is ${membership}`}`
+      await writeResult(terminal, options, { node, membership }, text)
     })
 }
 
-/** A script that ends its maintenance with `drain --cancel` must not bring back a node that was retired meanwhile. */
-async function refuseOther({ name }: Evacuation, db: Holdfast, node: number): Promise<void> {
+/** A script that ends its maintenance with `drain --cancel` must not bring back a node that was decommissioned meanwhile. */
+async function checkCancelMatches({ verb }: Evacuation, db: Holdfast, node: number): Promise<void> {
   const { membership = 'active' } = (await db.cluster.placement()).nodes.find(({ id }) => id === node) ?? {}
-  const begunBy = membership === 'draining' ? 'drain' : 'decommission'
-  if (membership === 'active' || begunBy === name) return
-  const state = membership === 'decommissioned' ? 'has left' : `is ${membership}`
-  throw new HoldfastError(
-    'PERMISSION_DENIED',
-    `node ${node} ${state}: \`holdfast ${begunBy} ${node} --cancel\` undoes that`,
-  )
+  const startedBy = membership === 'draining' ? 'drain' : 'decommission'
+  if (membership === 'active' || startedBy === verb) return
+  const undo = `holdfast node ${startedBy} ${node} --cancel`
+  throw new HoldfastError('PERMISSION_DENIED', `node ${node} is ${membership}: \`${undo}\` undoes that`)
 }
 
-async function follow(
-  { name, intent, remainder }: Evacuation,
-  { db, terminal, node }: { db: Holdfast; terminal: Terminal; node: number },
-) {
-  let last = ''
-  const tell = (line: string) => {
-    if (line !== last) terminal.note(`${line}\n`)
-    last = line
+/** Prints progress until nothing remains on the node, and returns the node's final membership. */
+async function waitUntilEvacuated(evacuation: Evacuation, db: Holdfast, terminal: Terminal, id: number) {
+  let lastLine = ''
+  const printIfChanged = (line: string) => {
+    if (line !== lastLine) terminal.note(`${line}\n`)
+    lastLine = line
   }
   for await (const report of placementReports(db)) {
     if (typeof report === 'string') {
-      tell(report)
+      printIfChanged(report)
       continue
     }
-    const found = report.nodes.find(({ id }) => id === node)!
-    const left = remainder(found)
-    if (left === null) return found.membership
-    if (found.membership !== intent) break
-    const [problem] = found.replicas > 0 ? report.problems : []
-    const hindrance = report.settings.paused
-      ? '; placement is paused, until `holdfast placement --resume`'
-      : problem && `; range ${problem.range}: ${problem.reason}`
-    const moving = report.running.filter(({ from }) => from === node).length
-    tell(`node ${node}: ${left}${moving > 0 ? `, ${moving} under way` : (hindrance ?? '')}`)
+    const node = report.nodes.find((each) => each.id === id)!
+    const remaining = evacuation.remaining(node)
+    if (remaining === null) return node.membership
+    if (node.membership !== evacuation.membership) break
+    printIfChanged(`node ${id}: ${remaining}${progressDetail(report, node)}`)
   }
-  throw new HoldfastError('CANCELLED', `the ${name} of node ${node} was cancelled`)
+  throw new HoldfastError('CANCELLED', `the ${evacuation.verb} of node ${id} was cancelled`)
+}
+
+/** Says how many moves off the node are running, or else what blocks them. */
+function progressDetail({ running, settings, problems: [problem] }: PlacementReport, node: NodePlacement): string {
+  const moves = running.filter(({ from }) => from === node.id).length
+  if (moves > 0) return `, ${moves} in progress`
+  if (settings.paused) return '; placement is paused until you run `holdfast placement resume`'
+  return problem !== undefined && node.replicas > 0 ? `; range ${problem.range}: ${problem.reason}` : ''
 }

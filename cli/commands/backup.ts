@@ -1,120 +1,223 @@
-import { Command, Option } from 'commander'
-import { Backup, type Written } from '../../src/server/backup/backup.js'
+import { type Command, Argument, Option, InvalidArgumentError } from 'commander'
+import { connectionOf } from '../../src/client/connections.js'
+import type { Holdfast } from '../../src/client/index.js'
+import { realRandom, realClock } from '../../src/client/real-ports.js'
+import { HoldfastError } from '../../src/common/base/errors.js'
+import { limits } from '../../src/common/base/limits.js'
+import { pluralize, REPLICAS_MAX } from '../../src/common/base/placement.js'
+import { type Written, Backup } from '../../src/server/backup/backup.js'
 import { timeOf } from '../../src/server/backup/layers.js'
 import { addTo, emptyTally } from '../../src/server/backup/parts.js'
 import type { Source } from '../../src/server/backup/source.js'
 import { withRepository } from '../../src/server/backup/stores/open.js'
-import { invalidArgument } from '../../src/common/base/arguments.js'
-import { limits } from '../../src/common/base/limits.js'
-import { pluralize } from '../../src/common/base/placement.js'
-import { connectionOf } from '../../src/client/connections.js'
-import type { Holdfast } from '../../src/client/index.js'
-import { realClock, realRandom } from '../../src/client/real-ports.js'
-import { type ClusterOptions, deadlineOption, duration, endpointOption, jsonOption } from '../input/arguments.js'
-import { locationArgument, sizeText } from '../admin/backups.js'
+import { commandGroup, clusterCommand, localCommand } from '../command.js'
 import { type Context, withCluster } from '../context.js'
-import { writeLine } from '../output/terminal.js'
+import { type ClusterOptions, duration, addressList, integer } from '../input/arguments.js'
+import { formatSize } from '../input/size.js'
+import { interruptible } from '../interrupt.js'
+import { table } from '../output/tables.js'
+import { writeLine, type OutputOptions, writeResult } from '../output/terminal.js'
 
-const BACKUP_DEADLINE_MS = 60_000
-const EVERY_MS = 10_000
-const SIGNALS = ['SIGINT', 'SIGTERM'] as const
-
-interface BackupFlags extends ClusterOptions {
-  readonly full?: true
-  readonly follow?: true
-  readonly every?: number
-}
+const DEFAULT_INTERVAL_MS = 10_000
+/** A continuous backup must read the changes well before the cluster garbage-collects them. */
+const INTERVAL_MS_MAX = limits.historyRetentionMs / 2
+const DEFAULT_PEER = '127.0.0.1:7500'
+const ISO_TIME_WITH_ZONE = /^\d{4}-\d\d-\d\dT\d\d:\d\d(:\d\d(\.\d{1,3})?)?(Z|[+-]\d\d:\d\d)$/
 
 export function backupCommand(context: Context): Command {
-  return new Command('backup')
-    .description('write a picture of the cluster at one version, while it serves')
-    .addArgument(locationArgument())
-    .addOption(new Option('--full', 'write all rows, not only those that differ from the last backup'))
-    .addOption(
-      new Option('--follow', 'keep writing all changes, so that every moment can be restored').conflicts('full'),
-    )
-    .addOption(
-      new Option('--every <time>', 'how often --follow writes, from 1s to 5m (default: 10s)')
-        .argParser(duration)
-        .implies({ follow: true })
-        .conflicts('full'),
-    )
-    .addOption(endpointOption())
-    .addOption(deadlineOption(BACKUP_DEADLINE_MS))
-    .addOption(jsonOption())
-    .addHelpText(
-      'after',
-      `
-It has every write that was acknowledged before the command began, and the users and roles. All after
-the first are incremental. One that fails or is killed leaves the others as they are. With TLS it
-needs the right "backup". S3 is reached with AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION,
-and AWS_ENDPOINT_URL for other stores. See also "backups", "restore", and docs/guides/backup.md.
-
-Examples:
-  holdfast backup /mnt/backups/shop
-  holdfast backup s3://backups/shop --follow`,
-    )
-    .action((location: string, flags: BackupFlags) => run(context, location, flags))
+  const spec = {
+    summary: 'create, list, verify, prune and restore backups',
+    details: `
+Only "create" needs a running cluster. S3 is configured with AWS_ACCESS_KEY_ID,
+AWS_SECRET_ACCESS_KEY and AWS_REGION, plus AWS_ENDPOINT_URL for S3-compatible stores.
+See docs/guides/backup.md.`,
+  }
+  return commandGroup('backup', spec, [createCommand(context), listCommand(context), verifyCommand(context), pruneCommand(context), restoreCommand(context)])
 }
 
-async function run(context: Context, location: string, flags: BackupFlags): Promise<void> {
+const locationArgument = () => new Argument('<location>', 'a folder, or s3://BUCKET/PREFIX')
+
+interface CreateFlags extends ClusterOptions {
+  readonly full?: true
+  readonly follow?: true
+  readonly interval?: number
+}
+
+function createCommand(context: Context): Command {
+  return clusterCommand('create', {
+    summary: 'back up a consistent snapshot of a running cluster',
+    details: `
+The backup contains every write that was acknowledged before the command began, and all users and
+roles. The first backup in a location is full, and later ones are incremental. A backup that fails
+or is killed does not affect the others. With TLS, the command needs the "backup" permission.`,
+    examples: ['holdfast backup create /mnt/backups/shop', 'holdfast backup create s3://backups/shop --follow'],
+    timeoutMs: 60_000,
+  })
+    .addArgument(locationArgument())
+    .addOption(new Option('--full', 'write all rows, not only those that changed since the last backup').conflicts(['follow', 'interval']))
+    .option('--follow', 'keep running and back up every change, for point-in-time restore')
+    .addOption(
+      new Option('--interval <duration>', 'how often --follow writes, from 1s to 5m (default: 10s)')
+        .argParser(duration({ minMs: 1_000, maxMs: INTERVAL_MS_MAX }))
+        .implies({ follow: true }),
+    )
+    .action((location: string, flags: CreateFlags) => createBackup(context, location, flags))
+}
+
+function createBackup(context: Context, location: string, flags: CreateFlags): Promise<void> {
   const { terminal } = context
-  const { every: everyMs = EVERY_MS } = flags
-  if (everyMs > limits.historyRetentionMs / 2)
-    throw invalidArgument('--every', `${everyMs / 1_000}s`, 'at most 5m, as the cluster keeps its changes for 10m')
-  const stop = new AbortController()
-  const onSignal = () => stop.abort()
-  const print = (written: Written) =>
-    writeLine(terminal, flags.json ? JSON.stringify(summaryOf(written)) : lineOf(written))
-  await withRepository(location, (repository) =>
-    withCluster(context, flags, async (db) => {
-      const source = sourceOf(db, { timeout: flags.deadline, signal: stop.signal })
-      const backup = new Backup({
-        source,
-        repository,
-        random: realRandom,
-        note: (text) => terminal.note(`${new Date().toISOString()} ${text}\n`),
-      })
-      for (const signal of SIGNALS) process.once(signal, onSignal)
-      try {
-        if (flags.follow) await backup.follow(everyMs, (written) => void print(written))
+  const print = (result: Written) => writeLine(terminal, flags.json ? JSON.stringify(summarize(result)) : formatBackup(result))
+  const note = (text: string) => terminal.note(`${new Date().toISOString()} ${text}\n`)
+  return withRepository(location, (repository) =>
+    withCluster(context, flags, (db) =>
+      interruptible(async (signal) => {
+        const backup = new Backup({ source: backupSource(db, flags.timeout, signal), repository, random: realRandom, note })
+        if (flags.follow) await backup.follow(flags.interval ?? DEFAULT_INTERVAL_MS, (result) => void print(result))
         else await print(await backup.picture({ isFull: flags.full ?? false }))
-      } finally {
-        for (const signal of SIGNALS) process.off(signal, onSignal)
-      }
-    }),
+      }),
+    ),
   )
 }
 
-function sourceOf(db: Holdfast, call: Source['call']): Source {
+function backupSource(db: Holdfast, timeout: number, signal: AbortSignal): Source {
   const { core, auth } = connectionOf(db)
-  const dump = async (deadlineMs: number) => (await auth.call('dump', {}, deadlineMs)).json
-  // Nodes of 0.1.0 would be asked again until the deadline.
-  const policy = () =>
-    dump(1_000).catch((error: Error) =>
-      error.message.includes('a release without users') ? '{"users":[],"roles":[]}' : dump(call.timeout as number),
-    )
-  return { core, call, clock: realClock, limits, policy }
+  const policy = async () => (await auth.call('dump', {}, timeout)).json
+  return { core, call: { timeout, signal }, clock: realClock, limits, policy }
 }
 
-function summaryOf({ layer, manifest: { parts, ranges } }: Written) {
+function summarize({ layer, manifest: { parts, ranges } }: Written) {
   const { rows, digest } = ranges.reduce(addTo, emptyTally())
   return {
     kind: layer.kind,
     version: layer.to,
     time: timeOf(layer.to),
-    records: parts.reduce((sum, part) => sum + part.records, 0),
-    bytes: parts.reduce((sum, part) => sum + part.bytes, 0),
+    records: parts.reduce((sum, chunk) => sum + chunk.records, 0),
+    bytes: parts.reduce((sum, chunk) => sum + chunk.bytes, 0),
     ...(layer.kind !== 'changes' && { rows, digest }),
   }
 }
 
-function lineOf(written: Written): string {
-  const { kind, version, time, records, bytes, rows } = summaryOf(written)
-  const what = {
+function formatBackup(result: Written): string {
+  const { kind, version, time, records, bytes, rows } = summarize(result)
+  const descriptions = {
     full: `full backup of ${pluralize(records, 'row')}`,
     incremental: `incremental backup of ${pluralize(rows ?? 0, 'row')}, ${records} written or deleted`,
     changes: pluralize(records, 'change'),
   }
-  return `${time} (version ${version}): ${what[kind]}, ${sizeText(bytes)}`
+  return `${time} (version ${version}): ${descriptions[kind]}, ${formatSize(bytes)}`
+}
+
+function listCommand({ terminal }: Context): Command {
+  return localCommand('list', {
+    summary: 'show the points in time that can be restored',
+    examples: ['holdfast backup list /mnt/backups/shop'],
+  })
+    .addArgument(locationArgument())
+    .action(async (location: string, flags: OutputOptions) => {
+      const catalog = await withRepository(location, (repository) => repository.filledCatalog())
+      const { cluster } = catalog.layers[0]!
+      const restorable = catalog.covered.map(({ from, to }) => {
+        const backups = catalog.layers.filter((backup) => from <= backup.to && backup.to <= to)
+        return { from: timeOf(from), to: timeOf(to), version: to, kinds: [...new Set(backups.map(({ kind }) => kind))] }
+      })
+      const rows = restorable.map(({ from, to, version, kinds }) => [from, to === from ? '-' : to, version, kinds.join(', ')])
+      const text = `backups of cluster ${cluster}\n${table(['FROM', 'TO', 'LAST VERSION', 'KINDS'], rows)}`
+      await writeResult(terminal, flags, { cluster, restorable }, text)
+    })
+}
+
+function verifyCommand({ terminal }: Context): Command {
+  return localCommand('verify', {
+    summary: 'read every backup file and check its checksum',
+    examples: ['holdfast backup verify /mnt/backups/shop'],
+  })
+    .addArgument(locationArgument())
+    .action((location: string, flags: OutputOptions) =>
+      withRepository(location, async (repository) => {
+        const { problems, layers: backups, bytes } = await repository.verify()
+        if (problems.length > 0) {
+          const advice = 'Run `holdfast backup create --full` now. docs/guides/backup.md says how to restore despite a corrupt backup'
+          throw new HoldfastError('DATA_LOSS', [...problems, advice].join('\n'))
+        }
+        // This throws for a location without backups, which must not pass as verified.
+        await repository.filledCatalog()
+        await writeResult(terminal, flags, { backups, bytes }, `verified ${pluralize(backups, 'backup')}, ${formatSize(bytes)}`)
+      }),
+    )
+}
+
+function pruneCommand({ terminal }: Context): Command {
+  return localCommand('prune', {
+    summary: 'delete old backups',
+    details: `
+A full backup is kept as long as a later backup builds on it, so pruning frees space only if you
+create a full backup regularly. The oldest backup that remains is verified before any is deleted.`,
+    examples: ['holdfast backup prune s3://backups/shop --retention 7d'],
+  })
+    .addArgument(locationArgument())
+    // The minimum catches "--retention 7", which would mean 7 ms and delete nearly everything.
+    .requiredOption('--retention <duration>', 'how far back from the newest backup restores must stay possible', duration({ minMs: 1_000 }))
+    .action((location: string, flags: OutputOptions & { retention: number }) =>
+      withRepository(location, async (repository) => {
+        const deleted = (await repository.prune(flags.retention)).length
+        // This throws for a location without backups, which is probably misspelled.
+        await repository.filledCatalog()
+        await writeResult(terminal, flags, { deleted }, `deleted ${pluralize(deleted, 'backup')}`)
+      }),
+    )
+}
+
+interface RestoreFlags extends OutputOptions {
+  readonly dataDir: string
+  readonly peers?: readonly string[]
+  readonly node?: number
+  readonly name?: string
+  readonly replicas?: number
+  readonly at?: Date | number
+}
+
+function restoreCommand({ terminal }: Context): Command {
+  return localCommand('restore', {
+    summary: 'create the data directory of one node of a new cluster from a backup',
+    details: `
+Run this once for each node, with the same options except for --node and --data-dir. Then start the
+nodes; they do not need "holdfast init". The restored data is read back and checked against the
+backup. If the command fails, no node will start on the directory until you have run it again.
+Restored apps are paused until you run "holdfast app resume".`,
+    examples: [
+      'holdfast backup restore /mnt/backups/shop --data-dir restored && holdfast start --data-dir restored',
+      `holdfast backup restore s3://backups/shop --at 2027-01-31T12:00:00Z --data-dir /var/lib/holdfast \\
+    --name second --peers 10.0.0.1:7500,10.0.0.2:7500,10.0.0.3:7500 --node 1`,
+    ],
+  })
+    .addArgument(locationArgument())
+    .requiredOption('--data-dir <folder>', 'the data directory, which must be empty or not exist')
+    .option('--at <time>', 'a time with its zone, or a version (default: the newest)', parsePointInTime)
+    .option('--peers <host:port,…>', `peer addresses of all new nodes (default: ${DEFAULT_PEER})`, addressList)
+    .option('--node <n>', "this node's position in --peers, starting at 1", integer({ min: 1, max: 1_000 }))
+    .option('--name <name>', 'name of the new cluster: the same on all of its nodes, and different for each restore')
+    .option('--replicas <n>', 'replicas per range (default: 3, or the number of nodes if that is lower)', integer({ min: 1, max: REPLICAS_MAX }))
+    .action(async (location: string, { dataDir, peers = [DEFAULT_PEER], json, ...flags }: RestoreFlags) => {
+      if (peers.length > 1 && (flags.name === undefined || flags.node === undefined))
+        throw new HoldfastError('INVALID_ARGUMENT', '--name and --node are required when --peers lists several nodes')
+      const { restoreNode } = await import('../../src/server/index.js')
+      const restored = await restoreNode({ ...flags, location, dataDirectory: dataDir, peers })
+      const { node, cluster, from, version, atMs, rows, bytes } = restored
+      const lines = [
+        `restored and verified ${pluralize(rows, 'row')}, ${formatSize(bytes)}, as of ${new Date(atMs).toISOString()}`,
+        `node ${node} of cluster ${cluster}, a copy of cluster ${from}`,
+        `Start it with --data-dir ${dataDir} and the peer address ${peers[node - 1]}. Apps are paused until \`holdfast app resume\`.`,
+      ]
+      if (peers.length > 1) lines.push(`Restore the other nodes with --at ${version}. They must all print the same cluster id.`)
+      await writeResult(terminal, { json }, restored, lines.join('\n'))
+    })
+}
+
+/** Parses the value of --at, which is either a time or a version. */
+function parsePointInTime(text: string): Date | number {
+  if (/^\d{14,16}$/.test(text) && Number.isSafeInteger(Number(text))) return Number(text)
+  // Date would silently turn February 30 into a day in March.
+  const isRealDate = new Date(text.slice(0, 10)).toJSON()?.startsWith(text.slice(0, 10))
+  if (ISO_TIME_WITH_ZONE.test(text) && isRealDate && Date.parse(text) >= 0) return new Date(text)
+  throw new InvalidArgumentError('Expected a time such as 2027-01-31T12:00:00Z, or a version.')
 }

@@ -1,85 +1,60 @@
-import { Command, Option } from 'commander'
+import { type Command, Option } from 'commander'
+import type { Holdfast } from '../../src/client/index.js'
+import { formatDuration } from '../../src/common/base/duration.js'
 import { limits } from '../../src/common/base/limits.js'
-import { type ClusterOptions, deadlineOption, endpointOption, integer, jsonOption } from '../input/arguments.js'
+import { type LoadOptions, LoadGenerator, type LoadResult } from '../bench/load.js'
+import { clusterCommand } from '../command.js'
 import { type Context, withCluster } from '../context.js'
+import { integer, duration, size, type ClusterOptions } from '../input/arguments.js'
+import { interruptible, EXIT_INTERRUPTED } from '../interrupt.js'
 import { EXIT_UNAVAILABLE } from '../output/failure.js'
-import { generateLoad, type LoadResult } from '../bench/load.js'
 import { table } from '../output/tables.js'
-import { writeJson } from '../output/terminal.js'
-
-const SECONDS_MAX = 3_600
-const COUNT_MAX = 1_000_000_000
-const KEYS_MAX = 10_000_000
-
-interface BenchOptions extends ClusterOptions {
-  readonly op: 'put' | 'get'
-  readonly callers: number
-  readonly seconds: number
-  readonly count: number
-  readonly keys: number
-  readonly valueBytes: number
-  readonly prefix: string
-}
+import { writeResult } from '../output/terminal.js'
 
 export function benchCommand(context: Context): Command {
-  return new Command('bench')
-    .description('put load on a running cluster and print throughput and latencies')
+  return clusterCommand('bench', {
+    summary: 'measure the throughput and latency of a running cluster',
+    details: `
+Writes string keys under --prefix and a random id, so it never touches existing keys. It deletes
+them at the end, also after Ctrl-C. If a request fails, the exit code is 3, and the request counts
+as the full --timeout in the latencies.`,
+    examples: ['holdfast bench', 'holdfast bench --op get --concurrency 512 --duration 5s', 'holdfast bench --count 1000 --value-size 4KiB --json'],
+  })
     .addOption(new Option('--op <op>', 'operation to measure').choices(['put', 'get']).default('put'))
-    .addOption(
-      bounded('--callers <n>', 'number of concurrent calls', { max: limits.clientRequestsInFlightMax, fallback: 64 }),
+    .option('--concurrency <n>', 'number of concurrent requests', integer({ min: 1, max: limits.clientRequestsInFlightMax }), 64)
+    .addOption(new Option('--duration <duration>', 'stop after this time').argParser(duration({ maxMs: 3_600_000 })).default(10_000, '10s'))
+    .option('--count <n>', 'stop after this many requests', integer({ min: 1 }))
+    .option('--keys <n>', 'number of distinct keys', integer({ min: 1, max: 10_000_000 }), 10_000)
+    .option('--value-size <size>', 'size of each value', size({ min: 1, max: limits.valueBytesMax }), 256)
+    .option('--prefix <text>', 'prefix of the keys', 'bench/')
+    .action((options: ClusterOptions & LoadOptions) =>
+      withCluster(context, options, (db) => interruptible((stop) => runBench(context, db, options, stop))),
     )
-    .addOption(bounded('--seconds <n>', 'stop after this time', { max: SECONDS_MAX, fallback: 10 }))
-    .addOption(bounded('--count <n>', 'stop after this many calls', { max: COUNT_MAX }).default(COUNT_MAX, 'unlimited'))
-    .addOption(bounded('--keys <n>', 'number of different keys', { max: KEYS_MAX, fallback: 10_000 }))
-    .addOption(bounded('--value-bytes <n>', 'size of each value', { max: limits.valueBytesMax, fallback: 256 }))
-    .addOption(new Option('--prefix <text>', 'prefix of the keys').default('bench/'))
-    .addOption(endpointOption())
-    .addOption(deadlineOption())
-    .addOption(jsonOption())
-    .addHelpText(
-      'after',
-      `
-Writes string keys that begin with --prefix (also to prepare for --op get), and does not delete
-them. If a call fails, the exit code is 3, and the call is counted with the full --deadline in the
-latencies.
-
-Examples:
-  holdfast bench
-  holdfast bench --op get --callers 512 --seconds 5
-  holdfast bench --count 1000 --json`,
-    )
-    .action(async (options: BenchOptions) => {
-      if (context.terminal.stderrIsTty) context.terminal.note(`${options.op}: up to ${options.seconds} s\n`)
-      const result = await withCluster(context, options, (db) => generateLoad(db, options))
-      if (options.json) await writeJson(context.terminal, result)
-      else await context.terminal.write(resultTable(result))
-      if (result.failed > 0) {
-        context.exitCode = EXIT_UNAVAILABLE
-        context.terminal.note(`${result.failed} calls failed: ${JSON.stringify(result.errors)}\n`)
-      }
-    })
 }
 
-function bounded(flags: string, description: string, { max, fallback }: { max: number; fallback?: number }): Option {
-  return new Option(flags, description).argParser(integer({ min: 1, max })).default(fallback)
+async function runBench(context: Context, db: Holdfast, options: ClusterOptions & LoadOptions, stop: AbortSignal) {
+  const { terminal } = context
+  const fail = (message: string) => {
+    context.exitCode = EXIT_UNAVAILABLE
+    terminal.note(`${message}\n`)
+  }
+  if (terminal.stderrIsTty) terminal.note(`measuring ${options.op} for up to ${formatDuration(options.duration)}\n`)
+  const generator = new LoadGenerator(db, options)
+  const cleanUp = () => {
+    if (stop.aborted) terminal.note(`deleting the keys under ${generator.keyPrefix}; press Ctrl-C again to leave them\n`)
+    return generator.cleanUp().catch((error: Error) => fail(`could not delete the keys under ${generator.keyPrefix}: ${error.message}`))
+  }
+  // The keys are deleted before the result is printed, because writing to a closed pipe ends the process.
+  const result = await generator.run(stop).finally(cleanUp)
+  await writeResult(terminal, options, result, resultTable(result))
+  if (result.failed > 0) fail(`${result.failed} requests failed: ${JSON.stringify(result.errors)}`)
+  if (stop.aborted) context.exitCode = EXIT_INTERRUPTED
 }
 
 function resultTable(result: LoadResult): string {
-  const ms = (value: number) => value.toFixed(2)
+  const latencies = [result.p50Ms, result.p99Ms, result.p999Ms, result.maxMs].map((ms) => ms.toFixed(2))
   return table(
-    ['OP', 'CALLERS', 'CALLS', 'SECONDS', 'PER SECOND', 'P50 MS', 'P99 MS', 'P99.9 MS', 'MAX MS'],
-    [
-      [
-        result.op,
-        result.callers,
-        result.done,
-        result.seconds.toFixed(1),
-        result.perSecond,
-        ms(result.p50Ms),
-        ms(result.p99Ms),
-        ms(result.p999Ms),
-        ms(result.maxMs),
-      ],
-    ],
+    ['OP', 'CONCURRENCY', 'REQUESTS', 'SECONDS', 'PER SECOND', 'P50 MS', 'P99 MS', 'P99.9 MS', 'MAX MS'],
+    [[result.op, result.concurrency, result.succeeded, result.seconds.toFixed(1), result.perSecond, ...latencies]],
   )
 }

@@ -1,71 +1,71 @@
 import { isIP } from 'node:net'
-import { Command, InvalidArgumentError } from 'commander'
+import { type Command, Option, InvalidArgumentError } from 'commander'
 import { expectAccessName } from '../../src/common/access/policy.js'
 import type { CertificateRequest } from '../../src/common/security/ca.js'
-import { commaList, integer, jsonOption } from '../input/arguments.js'
+import { localCommand, commandGroup } from '../command.js'
 import type { Context } from '../context.js'
+import { duration, commaList } from '../input/arguments.js'
 import { table } from '../output/tables.js'
-import { writeJson } from '../output/terminal.js'
+import { type OutputOptions, type Terminal, writeResult } from '../output/terminal.js'
 
-interface CertFlags extends Partial<Record<CertificateRequest['kind'], CertificateRequest[]>> {
-  readonly days: number
+const DAY_MS = 86_400_000
+
+interface CertFlags extends OutputOptions, Partial<Record<CertificateRequest['kind'], CertificateRequest[]>> {
+  readonly expiresIn: number
   readonly cluster?: string
   readonly renew?: true
-  readonly json?: true
 }
 
 export function certCommand({ terminal }: Context): Command {
-  return new Command('cert')
-    .description('make an authority, and certificates for the nodes, hosts and users of a cluster')
-    .argument('<folder>', 'where they are kept; an authority that is there is used')
-    .option(
-      '--node <name=address,…>',
-      'a node, with the names and IP addresses under which it is dialled',
-      applicants('node'),
-    )
-    .option(
-      '--host <name=address,…>',
-      'the same for a host of an app, or a console; the name is its user',
-      applicants('host'),
-    )
-    .option('--user <name>', 'a user', applicants('user'))
-    .option('--renew', 'issue all certificates in the folder again')
-    .option('--days <n>', 'for how long they are valid', integer({ min: 1, max: 3_650 }), 365)
-    .option('--cluster <name>', 'the name in all certificates of a new authority (default: holdfast)')
-    .addOption(jsonOption())
-    .addHelpText(
-      'after',
-      `
-Each option can be repeated. Copy each subfolder to whom it is for, who names it with --certs:
-
+  const create = localCommand('create', {
+    summary: 'issue certificates for nodes, app hosts and users, creating a CA if there is none',
+    details: `
+--node, --host and --user can be repeated. Copy each subfolder to its owner, who passes it as --certs:
   node-NAME, host-NAME, user-NAME
-  user-root   may do everything; other users get their rights by "holdfast user put"
-  client      only ca.crt, for users with a secret
-  authority   can issue more: keep it away from the cluster
+  user-root   has all permissions; other users get theirs from "holdfast user put"
+  client      only ca.crt, for users who log in with a password
+  authority   the CA, which can issue any certificate: keep it off the cluster's machines`,
+    examples: [
+      'holdfast cert create certs --node a=10.0.0.1 --node b=10.0.0.2 --node c=10.0.0.3,db.example.org',
+      "holdfast cert create certs --user ann --host 'shop=*.shop.example.org'",
+    ],
+  })
+    .argument('<folder>', 'the folder that holds the CA and all certificates')
+    .option('--node <name=address,…>', 'a node, with the DNS names and IP addresses at which it is reached', subjectParser('node'))
+    .option('--host <name=address,…>', 'likewise for an app host or console; the name is also its user name', subjectParser('host'))
+    .option('--user <name>', 'a user', subjectParser('user'))
+    .option('--cluster <name>', 'the cluster name in the certificates of a new CA (default: holdfast)')
+    .addOption(expiresInOption())
+    .action((folder: string, flags: CertFlags) => issueAndPrint(terminal, folder, flags))
 
-Nodes, hosts and clients take up replaced files without a restart.
+  const renew = localCommand('renew', {
+    summary: 'reissue all certificates in a folder',
+    details: 'Nodes, hosts and clients reload replaced certificate files without a restart.',
+    examples: ['holdfast cert renew certs --expires-in 90d'],
+  })
+    .argument('<folder>', 'the folder that holds the CA and all certificates')
+    .addOption(expiresInOption())
+    .action((folder: string, flags: CertFlags) => issueAndPrint(terminal, folder, { ...flags, renew: true }))
 
-Examples:
-  holdfast cert certs --node a=10.0.0.1 --node b=10.0.0.2 --node c=10.0.0.3,db.example.org
-  holdfast cert certs --user ann --host 'shop=*.shop.example.org'
-  holdfast cert certs --renew`,
-    )
-    .action(async (folder: string, { node = [], host = [], user = [], json, ...order }: CertFlags) => {
-      if (order.cluster !== undefined) expectAccessName('the cluster', order.cluster)
-      const { issueCertificates } = await import('../admin/cert-folder.js')
-      const all = await issueCertificates(folder, { ...order, applicants: [...node, ...host, ...user] })
-      if (json) return writeJson(terminal, all)
-      const rows = all.map((each) => [
-        each.folder,
-        each.hosts.join(',') || '-',
-        each.until.toISOString().slice(0, 10),
-        each.isNew ? 'now' : 'before',
-      ])
-      await terminal.write(table(['FOLDER', 'ADDRESSES', 'VALID UNTIL', 'ISSUED'], rows))
-    })
+  return commandGroup('cert', { summary: 'create and renew TLS certificates' }, [create, renew])
 }
 
-function applicants(kind: CertificateRequest['kind']) {
+const expiresInOption = () =>
+  new Option('--expires-in <duration>', 'how long the certificates are valid')
+    .argParser(duration({ minMs: DAY_MS, maxMs: 3_650 * DAY_MS }))
+    .default(365 * DAY_MS, '365d')
+
+async function issueAndPrint(terminal: Terminal, folder: string, flags: CertFlags): Promise<void> {
+  const { node = [], host = [], user = [], expiresIn, cluster, renew } = flags
+  if (cluster !== undefined) expectAccessName('the cluster', cluster)
+  const { issueCertificates } = await import('../admin/cert-folder.js')
+  const certificates = await issueCertificates(folder, { cluster, renew, days: expiresIn / DAY_MS, applicants: [...node, ...host, ...user] })
+  const rows = certificates.map((each) => [each.folder, each.hosts.join(',') || '-', each.until.toISOString().slice(0, 10), each.isNew ? 'now' : 'earlier'])
+  await writeResult(terminal, flags, certificates, table(['FOLDER', 'ADDRESSES', 'VALID UNTIL', 'ISSUED'], rows))
+}
+
+/** Returns the parser of --node, --host or --user, which collects the values of a repeated flag. */
+function subjectParser(kind: CertificateRequest['kind']) {
   return (text: string, previous: readonly CertificateRequest[] = []): CertificateRequest[] => {
     const [name = '', list] = kind === 'user' ? [text] : text.split(/=(.*)/s)
     expectAccessName(`the name of a ${kind}`, name)
@@ -73,8 +73,6 @@ function applicants(kind: CertificateRequest['kind']) {
     const isHost = (host: string) => isIP(host) !== 0 || /^(\*\.(?=.*\.))?([\w-]+\.)*(?!\d+$)[\w-]+$/.test(host)
     if (previous.some((each) => each.name === name)) throw new InvalidArgumentError('Expected each name once.')
     if (kind === 'user' || (hosts.length > 0 && hosts.every(isHost))) return [...previous, { kind, name, hosts }]
-    throw new InvalidArgumentError(
-      'Expected a name and addresses without ports, as in a=10.0.0.1,a.example.org,*.example.org.',
-    )
+    throw new InvalidArgumentError('Expected a name and addresses without ports, as in a=10.0.0.1,a.example.org,*.example.org.')
   }
 }

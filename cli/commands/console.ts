@@ -1,40 +1,31 @@
 import { once } from 'node:events'
-import { Command, Option } from 'commander'
-import { AuditLog } from '../../src/common/access/audit.js'
+import type { Command } from 'commander'
+import type { ConsoleSecurity } from '../../src/app/console/console.js'
 import { connectionOf } from '../../src/client/connections.js'
 import type { Holdfast } from '../../src/client/index.js'
 import { realClock } from '../../src/client/real-ports.js'
-import type { ConsoleSecurity } from '../../src/app/console/console.js'
+import { AuditLog } from '../../src/common/access/audit.js'
 import { NodeLogger } from '../../src/common/process/node-logger.js'
 import { serveConsole } from '../admin/apps.js'
-import { address, type ClusterOptions, deadlineOption, endpointOption } from '../input/arguments.js'
+import { clusterCommand } from '../command.js'
 import { type Context, withCluster } from '../context.js'
+import { address, type ClusterOptions } from '../input/arguments.js'
 import { processLogger } from '../node/logging.js'
 import { writeLine } from '../output/terminal.js'
 
 export function consoleCommand(context: Context): Command {
-  return new Command('console')
-    .description('serve pages that show the cluster, its hosts, runs, entities and data')
-    .addOption(
-      new Option('--listen <host:port>', 'outside loopback only with the certificate of a host; port 0: any free one')
-        .argParser(address)
-        .default('127.0.0.1:7700'),
-    )
-    .addOption(endpointOption())
-    .addOption(deadlineOption())
-    .addHelpText(
-      'after',
-      `
-Runs until Ctrl-C. \`holdfast dev\` serves the same pages by itself.
-With --certs each visitor logs in with a user and a secret, and has the rights of that user.
-
-Examples:
-  holdfast console
-  holdfast console -e 10.0.0.5:7400 --listen 127.0.0.1:8080`,
-    )
+  return clusterCommand('console', {
+    summary: 'serve the web console, which shows the cluster, its apps and its data',
+    details: `
+Runs until Ctrl-C. "holdfast dev" starts a console by itself. With --certs, each user logs in with a
+password and has only their own permissions. Listening outside loopback requires a host certificate.`,
+    examples: ['holdfast console', 'holdfast console -e 10.0.0.5:7400 --listen 127.0.0.1:8080'],
+    json: false,
+  })
+    .option('--listen <host:port>', 'address to serve on; port 0 picks a free port', address, '127.0.0.1:7700')
     .action((options: ClusterOptions & { listen: string }) =>
       withCluster(context, options, async (db) => {
-        const { url, close } = await serveConsole(db, options.listen, securityOf(db, context))
+        const { url, close } = await serveConsole(db, options.listen, consoleSecurity(db, context))
         const stopped = Promise.race([once(process, 'SIGINT'), once(process, 'SIGTERM')])
         await writeLine(context.terminal, `The console is at ${url}`)
         await stopped
@@ -43,7 +34,8 @@ Examples:
     )
 }
 
-function securityOf(db: Holdfast, context: Context): ConsoleSecurity | undefined {
+/** If the cluster uses TLS, the console requires a login. It serves HTTPS unless it has only a user certificate or none. */
+function consoleSecurity(db: Holdfast, context: Context): ConsoleSecurity | undefined {
   const { dialerOptions, addresses } = connectionOf(db)
   const { certificates } = dialerOptions
   if (!certificates) return undefined

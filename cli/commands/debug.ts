@@ -1,58 +1,42 @@
-import { createReadStream, existsSync } from 'node:fs'
-import { Command } from 'commander'
-import {
-  addressList,
-  type ClusterOptions,
-  credentialsOf,
-  deadlineOption,
-  endpointOption,
-  endpointsOf,
-  splitAddress,
-} from '../input/arguments.js'
+import { existsSync, createReadStream } from 'node:fs'
+import type { Command } from 'commander'
+import { clusterCommand } from '../command.js'
 import { type Context, withCluster } from '../context.js'
-import { fetchPage, recoveriesWithoutKeys, statusWithoutKeys } from '../debug/cluster.js'
+import { statusWithoutKeys, recoveriesWithoutKeys, fetchPage } from '../debug/cluster.js'
 import { LOG_LINES_MAX, readLog } from '../debug/log-lines.js'
-import { certificateReport, filesReport, identityReport, machineReport } from '../debug/machine.js'
+import { machineReport, certificateReport, identityReport, filesReport } from '../debug/machine.js'
+import { type ClusterOptions, addressList, endpointsOf, credentialsOf, splitAddress } from '../input/arguments.js'
 import { CONFIG_FILE, HTTP_PORT_OFFSET, readStartSettings } from '../node/start-config.js'
-import { inputOf, writeLine } from '../output/terminal.js'
+import { writeLine, inputOf } from '../output/terminal.js'
 
-const DEADLINE_MS = 5_000
+const TIMEOUT_MS = 5_000
 
 interface DebugOptions extends ClusterOptions {
-  readonly data?: string
+  readonly dataDir?: string
   readonly config?: string
   readonly http?: readonly string[]
   readonly log?: readonly string[]
 }
 
 export function debugCommand(context: Context): Command {
-  return new Command('debug')
-    .description('print what a bug report needs, as JSON, without data or secrets')
-    .option('--log <file...>', `logs of nodes, of which the last ${LOG_LINES_MAX} lines are taken; - is standard input`)
-    .option('--config <file>', `the settings of a node on this machine (default: ${CONFIG_FILE}, if it exists)`)
-    .option('--data <folder>', 'its data directory, in use or not (default: as in its settings)')
-    .option(
-      '--http <host:port,…>',
-      `monitoring addresses (default: the client address of each node, port + ${HTTP_PORT_OFFSET}); a node without --http serves them on its 127.0.0.1 only`,
-      addressList,
-    )
-    .addOption(endpointOption())
-    .addOption(deadlineOption(DEADLINE_MS))
-    .addHelpText(
-      'after',
-      `
-It has versions, settings, the names and sizes of files, logs and probes; with the right "monitor"
-also status, placement and metrics; with "admin" also past recoveries. What can't be had, as nodes
-are down or refuse, is listed with the reason under "missing", and the exit code is still 0.
+  return clusterCommand('debug', {
+    summary: 'collect diagnostics for a bug report, without user data or secrets',
+    details: `
+Prints JSON with versions, settings, file names and sizes, logs, and health probes. With the "monitor"
+permission it adds the status, placement and metrics, and with "admin" past recoveries. Anything that
+cannot be collected is listed with the reason under "missing", and the exit code is still 0.
 
-It has no keys or values, bounds of ranges, audit, secrets, hashes, tokens or private keys. It does
-have addresses, paths, and the names of users and apps in refusals: read it before you send it.
-
-Examples:
-  holdfast debug > report.json
-  holdfast debug --data /var/lib/holdfast --log node-1.log node-2.log > report.json
-  journalctl -u holdfast | holdfast debug --config /etc/holdfast/holdfast.yaml --log - > report.json`,
-    )
+The report contains no keys, values, range bounds, audit records, passwords, hashes, tokens or
+private keys. It does contain addresses, paths, and the names of users and apps in error messages,
+so read it before you send it.`,
+    examples: ['holdfast debug > report.json', 'holdfast debug --data-dir /var/lib/holdfast --log node-1.log node-2.log > report.json', 'journalctl -u holdfast | holdfast debug --config /etc/holdfast/holdfast.yaml --log - > report.json'],
+    json: false,
+    timeoutMs: TIMEOUT_MS,
+  })
+    .option('--log <file...>', `include the last ${LOG_LINES_MAX} lines of these node logs; - is standard input`)
+    .option('--config <file>', `configuration file of a node on this machine (default: ${CONFIG_FILE}, if it exists)`)
+    .option('--data-dir <folder>', "that node's data directory, which may be in use (default: from its settings)")
+    .option('--http <host:port,…>', `monitoring addresses (default: each node's client port + ${HTTP_PORT_OFFSET}, which is reachable only locally unless the node sets --http)`, addressList)
     .action(async (options: DebugOptions) => {
       await writeLine(context.terminal, JSON.stringify(await collect(context, options), null, 2))
     })
@@ -79,7 +63,7 @@ async function collect(context: Context, options: DebugOptions) {
       throw new Error('the settings are missing or invalid; run `holdfast start` to see why')
     }),
   )
-  const data = options.data ?? settings?.data
+  const data = options.dataDir ?? settings?.['data-dir']
   const certs = options.certs ?? settings?.certs
   // On a node's machine, the node's own settings say how to connect to it.
   const localAddress = env.HOLDFAST_ENDPOINTS ? undefined : (settings?.advertise ?? settings?.listen)
@@ -125,7 +109,7 @@ async function clusterReport(
   )
   const [status, placement, recoveries] = reports ?? []
   const addresses = options.http ?? (status?.nodes.map(({ address }) => address) ?? options.endpoint).map(monitoringAddress)
-  const fetchOptions = { credentials: credentialsOf(options, context.terminal.env), deadlineMs: options.deadline }
+  const fetchOptions = { credentials: credentialsOf(options, context.terminal.env), timeoutMs: options.timeout }
   const monitoring = addresses.map(async (address) => {
     const page = (path: string) => attempt(address + path, () => fetchPage({ address, path }, fetchOptions))
     const [live, ready, metrics] = await Promise.all([page('/livez'), page('/readyz'), page('/metrics')])

@@ -1,18 +1,20 @@
 import { basename } from 'node:path'
-import { setTimeout as sleep } from 'node:timers/promises'
-import { Command, Option } from 'commander'
+import type { Command } from 'commander'
+import type { Holdfast, ClusterStatus } from '../../src/client/index.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
-import type { ClusterStatus, Holdfast } from '../../src/client/index.js'
-import { integer } from '../input/arguments.js'
+import { localCommand } from '../command.js'
 import { type Context, ignoreUnavailable } from '../context.js'
+import { DevDirectory, type DevState, type DevNode } from '../dev/directory.js'
 import { followEvents } from '../dev/events.js'
 import { greeting } from '../dev/greeting.js'
-import { type DevNode, type DevState, DevDirectory } from '../dev/directory.js'
 import { lockFolder } from '../dev/lock.js'
 import { choosePorts, checkPortsFree } from '../dev/ports.js'
-import { Supervisor } from '../dev/supervisor.js'
 import { isServing } from '../dev/status-changes.js'
+import { Supervisor } from '../dev/supervisor.js'
+import { integer } from '../input/arguments.js'
+import { interruptible } from '../interrupt.js'
 import { HTTP_PORT_OFFSET } from '../node/start-config.js'
+import { setTimeout as sleep } from 'node:timers/promises'
 
 const DEFAULT_NODES = 3
 const DEFAULT_PORT = 7400
@@ -22,71 +24,56 @@ const RANGES_MAX = 1_000
 const REPLICAS_MAX = 3
 const STARTUP_TIMEOUT_MS = 60_000
 const POLL_MS = 100
-/** A Ctrl-C may arrive twice, from the terminal and from npm: signals within this time count as one. */
-const SAME_SIGNAL_MS = 1_000
 
 interface DevOptions {
   readonly nodes?: number
   readonly ranges?: number
   readonly port?: number
-  readonly data: string
+  readonly dataDir: string
   readonly restart: boolean
   readonly reset?: true
 }
 
 export function devCommand(context: Context): Command {
-  return new Command('dev')
-    .description('run a whole cluster on this machine, in the foreground')
-    .addOption(
-      new Option('--nodes <n>', `number of nodes, a process each (default: ${DEFAULT_NODES})`).argParser(
-        integer({ min: 1, max: NODES_MAX }),
-      ),
-    )
-    .addOption(
-      new Option('--ranges <n>', 'split the data into this many ranges once there are enough keys').argParser(
-        integer({ min: 1, max: RANGES_MAX }),
-      ),
-    )
-    .addOption(
-      new Option(
-        '--port <n>',
-        `client port of node 1; the others use the next ports. Ports for peers are 100 higher, for metrics 200, for the console 300. 0: any free ports (default: ${DEFAULT_PORT})`,
-      ).argParser(integer({ min: 0, max: 65_000 })),
-    )
-    .addOption(new Option('--data <folder>', 'directory of the cluster').default('.holdfast'))
-    .addOption(new Option('--no-restart', 'do not restart a node that died'))
-    .addOption(new Option('--reset', 'delete existing data first'))
-    .addHelpText(
-      'after',
-      `
-Data and ports are kept for the next start. With another --port the cluster becomes a new one with
-the same data, so a copy of the directory can run beside the original. A node that dies is restarted
-after 2 seconds. The log of each node is the file node.log next to its data.
+  return localCommand('dev', {
+    summary: 'run a development cluster on this machine, in the foreground',
+    details: `
+Node 1 serves clients on --port, and the other nodes on the following ports. Peer ports are 100
+higher, metrics ports 200 higher, and the console is 300 higher. A node that dies is restarted after
+2 seconds. Each node logs to the file node.log next to its data.
 
-Examples:
-  holdfast dev
-  holdfast dev --nodes 5 --ranges 8 --reset
-  holdfast dev --port 0 --data /tmp/cluster`,
-    )
+The data and ports are kept for the next start. With a different --port the cluster keeps its data
+but gets a new identity, so a copy of the directory can run beside the original.`,
+    examples: ['holdfast dev', 'holdfast dev --nodes 5 --ranges 8 --reset', 'holdfast dev --port 0 --data-dir /tmp/cluster'],
+    json: false,
+  })
+    .option('--nodes <n>', `number of nodes, each in its own process (default: ${DEFAULT_NODES})`, integer({ min: 1, max: NODES_MAX }))
+    .option('--ranges <n>', 'split the data into this many ranges once there are enough keys', integer({ min: 1, max: RANGES_MAX }))
+    .option('--port <n>', `client port of node 1, or 0 for any free ports (default: ${DEFAULT_PORT})`, integer({ min: 0, max: 65_000 }))
+    .option('--data-dir <folder>', 'directory of the cluster', '.holdfast')
+    .option('--no-restart', 'do not restart a node that dies')
+    .option('--reset', 'delete the existing data first')
     .action((options: DevOptions) => runDev(options, context))
 }
 
 async function runDev(options: DevOptions, context: Context): Promise<void> {
   const log = (line: string) => void context.terminal.write(`${new Date().toTimeString().slice(0, 8)} ${line}\n`)
-  const directory = new DevDirectory(options.data)
+  const directory = new DevDirectory(options.dataDir)
   const unlock = lockFolder(directory)
   try {
     if (options.reset) for (const path of directory.reset()) log(`removed ${path}`)
     const state = await prepareState(options, directory)
     const supervisor = new Supervisor({ nodes: state.nodes, directory, restart: options.restart, log })
-    const stop = stopSignal(supervisor)
-    try {
-      await serve({ state, directory, supervisor, log, context }, stop)
-    } finally {
-      log('stopping all nodes')
-      await supervisor.stopAll()
-      log('stopped; the data is kept')
+    const serveUntil = async (stop: AbortSignal) => {
+      try {
+        await serve({ state, directory, supervisor, log, context }, stop)
+      } finally {
+        log('stopping all nodes')
+        await supervisor.stopAll()
+        log('stopped; the data is kept')
+      }
     }
+    await interruptible(serveUntil, () => supervisor.killAll())
   } finally {
     unlock()
   }
@@ -135,7 +122,7 @@ function checkNodeCount(saved: DevState, options: DevOptions, directory: DevDire
   if (options.nodes === undefined || options.nodes === saved.nodes.length) return
   throw new HoldfastError(
     'PERMISSION_DENIED',
-    `the cluster in ${directory.folder} has ${saved.nodes.length} nodes, not ${options.nodes}: omit --nodes to start it, add --reset to delete it first, or use another directory with --data`,
+    `the cluster in ${directory.folder} has ${saved.nodes.length} nodes, not ${options.nodes}: omit --nodes to start it, add --reset to delete it first, or use another directory with --data-dir`,
   )
 }
 
@@ -178,21 +165,6 @@ async function waitUntilServing(db: Holdfast, nodes: number, stop: AbortSignal):
     }
     await sleep(POLL_MS)
   }
-}
-
-/** Returns a signal that the first Ctrl-C aborts. A second Ctrl-C kills the nodes immediately. */
-function stopSignal(supervisor: Supervisor): AbortSignal {
-  const controller = new AbortController()
-  let firstAt = Number.POSITIVE_INFINITY
-  const onSignal = () => {
-    const now = performance.now()
-    if (controller.signal.aborted && now - firstAt > SAME_SIGNAL_MS) supervisor.killAll()
-    if (controller.signal.aborted) return
-    firstAt = now
-    controller.abort()
-  }
-  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, onSignal)
-  return controller.signal
 }
 
 /** The command that the user can type to run Holdfast again. */

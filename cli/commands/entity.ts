@@ -1,77 +1,165 @@
-import { Command, Option } from 'commander'
+import type { Command } from 'commander'
+import { jsonOf, timeOf, causeOf, effectsOf } from '../../src/app/console/commit-text.js'
+import { RESERVED_NAMES } from '../../src/app/entity/definition.js'
+import { type Commit, type EntityKey, shardNumber } from '../../src/app/entity/rows.js'
+import { decode } from '../../src/app/entity/values.js'
+import { entityIds } from '../../src/app/host/inspect/lists.js'
+import { rowsOldestFirst, readTail } from '../../src/app/host/log.js'
 import { valueToJson } from '../../src/client/data/value-json.js'
 import type { Holdfast } from '../../src/client/index.js'
-import { causeOf, effectsOf, jsonOf, timeOf } from '../../src/app/console/commit-text.js'
-import { type Commit, type EntityKey, shardNumber, entityName } from '../../src/app/entity/rows.js'
-import { decode } from '../../src/app/entity/values.js'
-import { readTail, rowsOldestFirst } from '../../src/app/host/log.js'
-import { type AppCommandOptions, appOption, type EntityName, entityArgument, storedKind, withApp } from '../admin/apps.js'
-import { deadlineOption, endpointOption, integer, jsonOption } from '../input/arguments.js'
+import { invalidArgument } from '../../src/common/base/arguments.js'
+import { type AppCommandOptions, appOption, findTypes, entityArgument, type EntityName, withApp, parseValue, withAppOf } from '../admin/apps.js'
+import { clusterCommand, commandGroup, JSON_LINES } from '../command.js'
 import { type Context, withCluster } from '../context.js'
+import { integer } from '../input/arguments.js'
 import { EXIT_NOT_FOUND } from '../output/failure.js'
 import { printable } from '../output/tables.js'
-import { type Terminal, writeJson, writeLine } from '../output/terminal.js'
+import { writeLine, writeJson, writeResult, type Terminal } from '../output/terminal.js'
 
-interface EntityOptions extends AppCommandOptions {
-  readonly log?: true
-  readonly at?: number
-  readonly unpark?: true
+interface RevisionOptions extends AppCommandOptions {
+  readonly revision?: number
 }
 
 export function entityCommand(context: Context): Command {
-  return new Command('entity')
-    .description('show the state or the log of an entity')
-    .addArgument(entityArgument())
-    .option('--log', 'print its commits, oldest first')
-    .addOption(
-      new Option('--at <n>', 'the state after this commit, or the log up to it').argParser(
-        integer({ min: 0, max: Number.MAX_SAFE_INTEGER }),
-      ),
-    )
-    .addOption(new Option('--unpark', 'let it take calls again').conflicts(['log', 'at']))
-    .addOption(appOption())
-    .addOption(endpointOption())
-    .addOption(deadlineOption())
-    .addOption(jsonOption())
-    .addHelpText(
-      'after',
-      `
-The state is computed by a host, as that takes the entity's code. The log needs no host.
+  const call = clusterCommand('call', {
+    summary: 'call a command of an entity',
+    details: 'Prints the reply, if there is one, as JSON. Exits with 5 if the entity rejects the call.',
+    examples: ['holdfast entity call table/t-17 bet 50 --as ann'],
+  })
+  const query = clusterCommand('query', {
+    summary: 'query a view of an entity',
+    examples: [`holdfast entity query table/t-17 seat '"ann"'`],
+  })
+  return commandGroup('entity', { summary: 'list, inspect and call entities' }, [
+    listCommand(context), getCommand(context), historyCommand(context), withInvocation(context, 'command', call), withInvocation(context, 'view', query), resumeCommand(context),
+  ])
+}
 
-Examples:
-  holdfast entity table/t-17
-  holdfast entity table/t-17 --log
-  holdfast entity table/t-17 --at 4000`,
-    )
-    .action(({ kind, id }: EntityName, options: EntityOptions) =>
+function listCommand(context: Context): Command {
+  const { terminal } = context
+  return clusterCommand('list', {
+    summary: 'list entities',
+    details: 'Prints one line per entity, in no particular order. It works without a running host.',
+    examples: ['holdfast entity list table', 'holdfast entity list --suspended --limit 0'],
+    json: JSON_LINES,
+  })
+    .argument('[type]', 'only entities of this type')
+    .option('--suspended', 'only entities that accept no calls because their code failed')
+    .option('--limit <n>', 'print at most this many, or all with 0', integer({ min: 0 }), 100)
+    .addOption(appOption('only entities of this app'))
+    .action((name: string | undefined, options: AppCommandOptions & { suspended?: true; limit: number }) =>
       withCluster(context, options, async (db) => {
-        const { terminal } = context
-        const { app, shards } = await storedKind(db, options, kind)
-        const entity: EntityKey = { shard: [app, kind, shardNumber(id, shards)], id }
-        const { tail, suspension } = await readTail(db, entity)
-        if (tail === null && suspension === null) {
-          context.exitCode = EXIT_NOT_FOUND
-          return terminal.note(`${entityName(entity)} was never called\n`)
+        let remaining = options.limit || Number.POSITIVE_INFINITY
+        // Workflow runs and consumer partitions can be suspended too.
+        for (const entityType of await findTypes(db, options, options.suspended ? 'any' : 'entity', name)) {
+          const { app, type } = entityType
+          for await (const id of entityIds(db, entityType, options.suspended ? 'suspended' : 'all')) {
+            if (remaining-- === 0) return terminal.note(`there are more than ${options.limit}; --limit 0 prints all\n`)
+            await writeLine(terminal, options.json ? JSON.stringify({ app, type, id }) : printable(`${type}/${id}`))
+          }
         }
-        if (suspension !== null && !options.unpark) terminal.note(`it is parked: ${printable(suspension.reason)}\n`)
-        if (options.log) return writeLog(terminal, db, entity, options)
-        await withApp(db, { app, deadlineMs: options.deadline }, async (opened) => {
-          if (!options.unpark) return writeJson(terminal, valueToJson(await opened.entity(kind, id).stateAt(options.at)))
-          await opened.resumeEntity(kind, id)
-          if (options.json) await writeJson(terminal, { wasParked: suspension !== null })
-          else await writeLine(terminal, suspension === null ? 'it was not parked' : 'unparked')
-        })
       }),
     )
 }
 
-async function writeLog(terminal: Terminal, db: Holdfast, entity: EntityKey, { at, json }: EntityOptions) {
-  for await (const { rowType, revision, bytes } of rowsOldestFirst(db, entity, at === undefined ? {} : { upTo: at })) {
-    if (rowType !== 'commit') continue
-    const commit = decode<Commit>(bytes)
-    const lines = json
-      ? [jsonOf({ n: revision, ...commit })]
-      : [`${revision} ${timeOf(commit.timeMs)} ${causeOf(commit)}`, ...effectsOf(commit)]
-    await writeLine(terminal, lines.map(printable).join('\n    '))
-  }
+function getCommand(context: Context): Command {
+  return clusterCommand('get', {
+    summary: 'print the state of an entity',
+    details: "A host must be running, because the state is computed by the entity's code.",
+    examples: ['holdfast entity get table/t-17', 'holdfast entity get table/t-17 --revision 4000'],
+  })
+    .addArgument(entityArgument())
+    .option('--revision <n>', 'print the state as of this revision', integer({ min: 0 }))
+    .addOption(appOption())
+    .action((name: EntityName, options: RevisionOptions) =>
+      withEntity(context, name, options, async ({ db, appName, suspendedFor }) => {
+        warnIfSuspended(context.terminal, suspendedFor)
+        const state = await withApp(db, appName, options, (app) => app.entity(name.type, name.id).stateAt(options.revision))
+        await writeJson(context.terminal, valueToJson(state))
+      }),
+    )
+}
+
+function historyCommand(context: Context): Command {
+  return clusterCommand('history', {
+    summary: 'print the commits of an entity, oldest first',
+    details: 'It works without a running host.',
+    examples: ['holdfast entity history table/t-17'],
+    json: JSON_LINES,
+  })
+    .addArgument(entityArgument())
+    .option('--revision <n>', 'stop at this revision', integer({ min: 0 }))
+    .addOption(appOption())
+    .action((name: EntityName, options: RevisionOptions) =>
+      withEntity(context, name, options, async ({ db, key, suspendedFor }) => {
+        warnIfSuspended(context.terminal, suspendedFor)
+        const bounds = options.revision === undefined ? {} : { upTo: options.revision }
+        for await (const { rowType, revision, bytes } of rowsOldestFirst(db, key, bounds)) {
+          if (rowType !== 'commit') continue
+          const commit = decode<Commit>(bytes)
+          const lines = options.json ? [jsonOf({ revision, ...commit })] : [`${revision} ${timeOf(commit.timeMs)} ${causeOf(commit)}`, ...effectsOf(commit)]
+          await writeLine(context.terminal, lines.map(printable).join('\n    '))
+        }
+      }),
+    )
+}
+
+function resumeCommand(context: Context): Command {
+  return clusterCommand('resume', {
+    summary: 'let a suspended entity accept calls again',
+    examples: ['holdfast entity resume table/t-17'],
+  })
+    .addArgument(entityArgument())
+    .addOption(appOption())
+    .action((name: EntityName, options: AppCommandOptions) =>
+      withEntity(context, name, options, async ({ db, appName, suspendedFor }) => {
+        await withApp(db, appName, options, (app) => app.resumeEntity(name.type, name.id))
+        const wasSuspended = suspendedFor !== undefined
+        await writeResult(context.terminal, options, { wasSuspended }, wasSuspended ? 'resumed' : 'the entity was not suspended')
+      }),
+    )
+}
+
+/** Adds the arguments, options and action that `entity call` and `entity query` share to `command`. */
+function withInvocation(context: Context, target: 'command' | 'view', command: Command): Command {
+  return command
+    .addArgument(entityArgument())
+    .argument(`<${target}>`, `the name of the ${target}`)
+    .argument('[arguments...]', 'its arguments, each as JSON')
+    .option('--as <caller>', 'the caller that the entity sees')
+    .addOption(appOption())
+    .action(async ({ type, id }: EntityName, name: string, texts: string[], options: AppCommandOptions & { as?: string }) => {
+      const args = texts.map((text, index) => parseValue(`argument ${index + 1}`, text))
+      if (target === 'command' && RESERVED_NAMES.includes(name)) throw invalidArgument('the name', name, `a command of ${type}`)
+      const reply = await withAppOf(context, options, ['entity', type], (app) => {
+        const anonymous = app.entity(type, id)
+        const handle = options.as === undefined ? anonymous : anonymous.as(options.as)
+        return target === 'view' ? handle.query(name, ...args) : handle[name]!(...args)
+      })
+      if (reply !== undefined || options.json) await writeJson(context.terminal, valueToJson(reply ?? null))
+    })
+}
+
+interface LocatedEntity {
+  readonly db: Holdfast
+  readonly appName: string
+  readonly key: EntityKey
+  /** The reason why the entity is suspended, if it is. */
+  readonly suspendedFor: string | undefined
+}
+
+/** Connects and runs `action` on an existing entity. If the entity does not exist, the command exits with 1. */
+function withEntity(context: Context, { type, id }: EntityName, options: AppCommandOptions, action: (entity: LocatedEntity) => Promise<void>): Promise<void> {
+  return withCluster(context, options, async (db) => {
+    const { app: appName, shards } = (await findTypes(db, options, 'any', type))[0]!
+    const key: EntityKey = { shard: [appName, type, shardNumber(id, shards)], id }
+    const { tail, suspension } = await readTail(db, key)
+    if (tail !== null || suspension !== null) return action({ db, appName, key, suspendedFor: suspension?.reason })
+    context.exitCode = EXIT_NOT_FOUND
+    context.terminal.note(`not found: ${type}/${id} was never called\n`)
+  })
+}
+
+function warnIfSuspended(terminal: Terminal, reason: string | undefined): void {
+  if (reason !== undefined) terminal.note(`the entity is suspended: ${printable(reason)}\n`)
 }

@@ -1,11 +1,12 @@
-import { Command, Option } from 'commander'
+import type { Command } from 'commander'
 import type { Holdfast } from '../../src/client/index.js'
-import { type ClusterOptions, deadlineOption, endpointOption } from '../input/arguments.js'
+import { clusterCommand } from '../command.js'
 import { type Context, withCluster } from '../context.js'
-import { OutputFile } from '../output/output-file.js'
 import { formatRow } from '../data/rows.js'
+import { type ClusterOptions, keyTypeOption } from '../input/arguments.js'
+import { OutputFile } from '../output/output-file.js'
 
-const EXPORT_DEADLINE_MS = 30_000
+const EXPORT_TIMEOUT_MS = 30_000
 /** Output is written in parts of about this size. */
 const FLUSH_CHARACTERS = 64 * 1024
 
@@ -15,33 +16,21 @@ interface ExportOptions extends ClusterOptions {
 }
 
 export function exportCommand(context: Context): Command {
-  return new Command('export')
-    .description('write all keys and values as JSON Lines, in key order')
-    .addOption(
-      new Option(
-        '-o, --output <file>',
-        'write to this file instead of standard output; it appears once it is complete',
-      ),
-    )
-    .addOption(
-      new Option('--key-type <name>', 'string keys (raw), tuple keys, or all')
-        .choices(['raw', 'tuple', 'all'])
-        .default('all'),
-    )
-    .addOption(endpointOption())
-    .addOption(deadlineOption(EXPORT_DEADLINE_MS))
-    .addHelpText(
-      'after',
-      `
-Each line is {"key":…,"value":…,"codec":…}. Tuples are arrays, bytes are {"$bytes":"base64"}, large
-integers are {"$bigint":"…"}. If the value could not be restored exactly from JSON, the line has
-"bytes" in base64 instead of "value": so an import restores every byte. Each range is read at one
-moment, but different ranges are read at different moments.
+  return clusterCommand('export', {
+    summary: 'write all keys and values as JSON Lines, in key order',
+    details: `
+Each line is {"key":…,"value":…,"codec":…}. Tuples are arrays, bytes are {"$bytes":"base64"}, and large
+integers are {"$bigint":"…"}. If JSON cannot represent a value exactly, the line has "bytes" in
+base64 instead of "value", so an import restores every byte. The internal rows of apps are included.
 
-Examples:
-  holdfast export > all.jsonl
-  holdfast export --key-type tuple -o users.jsonl`,
-    )
+Different ranges are read at different times. For a consistent snapshot of the whole cluster, use
+"holdfast backup create".`,
+    examples: ['holdfast export > all.jsonl', 'holdfast export --key-type tuple -o users.jsonl'],
+    json: false,
+    timeoutMs: EXPORT_TIMEOUT_MS,
+  })
+    .option('-o, --output <file>', 'write to this file, which appears only once it is complete')
+    .addOption(keyTypeOption().default('all'))
     .action(async (options: ExportOptions) => {
       const started = performance.now()
       const rows = await withCluster(context, options, (db) => {

@@ -1,21 +1,12 @@
-import { Argument, Command, Option } from 'commander'
-import {
-  type ClusterOptions,
-  consistencyOption,
-  deadlineOption,
-  endpointOption,
-  jsonOption,
-  maxStaleOption,
-  type ReadCommandOptions,
-  rawOption,
-  readOptionsOf,
-} from '../input/arguments.js'
+import { type Command, Option } from 'commander'
+import { clusterCommand } from '../command.js'
 import { type Context, withCluster } from '../context.js'
-import { EXIT_NOT_FOUND } from '../output/failure.js'
+import { type ClusterOptions, type ReadCommandOptions, consistencyOption, maxStalenessOption, rawOption, readOptionsOf } from '../input/arguments.js'
 import { parseKey } from '../input/keys.js'
+import { entryToJson, showValue } from '../input/values.js'
+import { EXIT_NOT_FOUND } from '../output/failure.js'
 import { OutputFile } from '../output/output-file.js'
 import { writeJson, writeLine } from '../output/terminal.js'
-import { entryToJson, showValue } from '../input/values.js'
 
 interface GetOptions extends ClusterOptions, ReadCommandOptions {
   readonly raw?: true
@@ -23,36 +14,23 @@ interface GetOptions extends ClusterOptions, ReadCommandOptions {
 }
 
 export function getCommand(context: Context): Command {
-  return new Command('get')
-    .description('read the value of a key')
-    .addArgument(new Argument('<key>', 'the key'))
-    .addOption(consistencyOption('see below'))
-    .addOption(maxStaleOption())
-    .addOption(rawOption())
-    .addOption(
-      new Option(
-        '-o, --output <file>',
-        'write the stored bytes, and nothing else, to a file; - for standard output',
-      ).conflicts('json'),
-    )
-    .addOption(endpointOption())
-    .addOption(deadlineOption())
-    .addOption(jsonOption())
-    .addHelpText(
-      'after',
-      `
-Consistency:
-  linearizable  sees every write acknowledged before the read
-  leaderLease   the same, as long as no clock runs a fifth too fast or too slow; saves a round trip between nodes
-  follower      any replica answers; sees everything that this client has seen
-  stale         any replica answers, with data at most --max-stale-ms old
+  return clusterCommand('get', {
+    summary: 'read the value of a key',
+    details: `
+Exits with 1 if the key does not exist.
 
-Examples:
-  holdfast get greeting
-  holdfast get greeting --consistency stale --max-stale-ms 1000
-  holdfast get '["user",7]' --json
-  holdfast get notes --output - | gunzip`,
-    )
+Consistency levels:
+  linearizable  sees every write that was acknowledged before the read
+  leaderLease   the same, unless a clock runs 20% fast or slow; saves a round trip between nodes
+  follower      reads from any replica, and sees everything that this client has seen
+  stale         reads from any replica, whose data is at most --max-staleness old`,
+    examples: ['holdfast get greeting', 'holdfast get greeting --consistency stale --max-staleness 1s', `holdfast get '["user",7]' --json`, 'holdfast get notes --output - | gunzip'],
+  })
+    .argument('<key>', 'the key')
+    .addOption(consistencyOption('see below'))
+    .addOption(maxStalenessOption())
+    .addOption(rawOption())
+    .addOption(new Option('-o, --output <file>', 'write exactly the stored bytes to a file, or with - to standard output').conflicts('json'))
     .action(async (text: string, options: GetOptions) => {
       const key = parseKey(text, options)
       const read = { ...readOptionsOf(options), raw: true }

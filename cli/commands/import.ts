@@ -1,19 +1,20 @@
 import { createReadStream } from 'node:fs'
 import { stat } from 'node:fs/promises'
-import { Argument, Command, Option } from 'commander'
-import { HoldfastError } from '../../src/common/base/errors.js'
+import type { Command } from 'commander'
 import type { Codec, Holdfast, KeyInput } from '../../src/client/index.js'
-import { type ClusterOptions, deadlineOption, endpointOption, integer, jsonOption } from '../input/arguments.js'
+import { HoldfastError } from '../../src/common/base/errors.js'
+import { clusterCommand } from '../command.js'
 import { type Context, withCluster } from '../context.js'
 import { importRows } from '../data/import-rows.js'
-import { readLines } from '../input/lines.js'
-import { startProgress } from '../output/progress.js'
 import { parseRow } from '../data/rows.js'
 import { KeySample } from '../data/sampling.js'
-import { inputOf, writeJson, writeLine } from '../output/terminal.js'
+import { type ClusterOptions, integer } from '../input/arguments.js'
+import { readLines } from '../input/lines.js'
 import { codecOption } from '../input/values.js'
+import { startProgress } from '../output/progress.js'
+import { writeJson, writeLine, inputOf } from '../output/terminal.js'
 
-const IMPORT_DEADLINE_MS = 30_000
+const IMPORT_TIMEOUT_MS = 30_000
 const CONCURRENCY_DEFAULT = 512
 const CONCURRENCY_MAX = 4_096
 const PRESPLIT_MAX = 1_000
@@ -27,38 +28,22 @@ interface ImportCommandOptions extends ClusterOptions {
 }
 
 export function importCommand(context: Context): Command {
-  return new Command('import')
-    .description('write all rows of a JSON Lines file')
-    .addArgument(new Argument('[file]', 'the file, or - for standard input').default('-'))
-    .addOption(codecOption('msgpack'))
-    .addOption(
-      new Option('--presplit <n>', 'first split the cluster at keys of the input, into this many parts').argParser(
-        integer({ min: 2, max: PRESPLIT_MAX }),
-      ),
-    )
-    .addOption(
-      new Option('--concurrency <n>', 'number of concurrent puts')
-        .argParser(integer({ min: 1, max: CONCURRENCY_MAX }))
-        .default(CONCURRENCY_DEFAULT),
-    )
-    .addOption(endpointOption())
-    .addOption(deadlineOption(IMPORT_DEADLINE_MS))
-    .addOption(jsonOption())
-    .addHelpText(
-      'after',
-      `
-Each line is {"key":…,"value":…}, with an optional "codec" (default: --codec). A key is a string, or
-an array for a tuple. Integers above 2^53 become bigints, like {"$bigint":"…"}. Lines with values
-that can't be stored exactly are refused. If several rows have the same key, the last one wins, and
-the number of replaced rows is printed (up to a million keys are compared). It is safe to repeat an
-import.
---presplit reads a file twice; from standard input it samples the first 8 MiB.
+  return clusterCommand('import', {
+    summary: 'store all rows of a JSON Lines file',
+    details: `
+Each line is {"key":…,"value":…}, with an optional "codec" that overrides --codec. A key is a string,
+or an array for a tuple. Integers above 2^53 become bigints. Blank lines are skipped, and a value
+that cannot be stored exactly is an error. If several rows have the same key, the last one wins; the
+command reports how many were replaced, among the first million keys. An import is safe to repeat.
 
-Examples:
-  holdfast import users.jsonl
-  holdfast import users.jsonl --presplit 8
-  holdfast export -e 10.0.0.1:7400 | holdfast import`,
-    )
+--presplit reads a file twice. From standard input it samples only the first 8 MiB.`,
+    examples: ['holdfast import users.jsonl', 'holdfast import users.jsonl --presplit 8', 'holdfast export -e 10.0.0.1:7400 | holdfast import'],
+    timeoutMs: IMPORT_TIMEOUT_MS,
+  })
+    .argument('[file]', 'the file, or - for standard input', '-')
+    .addOption(codecOption('msgpack'))
+    .option('--presplit <n>', 'first split the cluster into this many ranges, at keys sampled from the input', integer({ min: 2, max: PRESPLIT_MAX }))
+    .option('--concurrency <n>', 'number of concurrent puts', integer({ min: 1, max: CONCURRENCY_MAX }), CONCURRENCY_DEFAULT)
     .action(async (file: string, options: ImportCommandOptions) => {
       const source = await openSource(file, context)
       const { rows, replaced, seconds, splits } = await withCluster(context, options, (db) =>

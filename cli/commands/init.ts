@@ -1,24 +1,17 @@
-import { setTimeout as sleep } from 'node:timers/promises'
-import { Command, Option } from 'commander'
-import { REPLICAS_MAX } from '../../src/common/base/placement.js'
+import type { Command } from 'commander'
 import type { Holdfast, InitResult } from '../../src/client/index.js'
-import {
-  type ClusterOptions,
-  credentialsOf,
-  deadlineOption,
-  endpointOption,
-  endpointsOf,
-  integer,
-  jsonOption,
-} from '../input/arguments.js'
+import { REPLICAS_MAX } from '../../src/common/base/placement.js'
+import { clusterCommand } from '../command.js'
 import { type Context, ignoreUnavailable, withCluster } from '../context.js'
 import { isServing } from '../dev/status-changes.js'
-import { parseKey, splitKeyList } from '../input/keys.js'
+import { type ClusterOptions, integer, endpointsOf, credentialsOf } from '../input/arguments.js'
+import { splitKeyList, parseKey } from '../input/keys.js'
 import { writeJson, writeLine } from '../output/terminal.js'
+import { setTimeout as sleep } from 'node:timers/promises'
 
 const SERVING_MS_MAX = 5_000
 const POLL_MS = 100
-const INIT_DEADLINE_MS = 30_000
+const INIT_TIMEOUT_MS = 30_000
 
 interface InitCommandOptions extends ClusterOptions {
   readonly replicas?: number
@@ -26,42 +19,25 @@ interface InitCommandOptions extends ClusterOptions {
 }
 
 export function initCommand(context: Context): Command {
-  return new Command('init')
-    .description('create a cluster from nodes that were started with --join; needed once per cluster')
-    .addOption(
-      new Option(
-        '--replicas <n>',
-        'replicas of every range (default: 3, or the number of nodes if there are fewer)',
-      ).argParser(integer({ min: 1, max: REPLICAS_MAX })),
-    )
-    .addOption(
-      new Option('--split-at <key,…...>', 'split the initial data into ranges at these keys').argParser(
-        (text: string, previous: readonly string[] = []) => [...previous, ...splitKeyList(text)],
-      ),
-    )
-    .addOption(endpointOption())
-    .addOption(deadlineOption(INIT_DEADLINE_MS))
-    .addOption(jsonOption())
-    .addHelpText(
-      'after',
-      `
-Contacts one node, the first that can be reached. It finds the other nodes by their peer addresses
-in --join.
-
-Examples:
-  holdfast init -e 127.0.0.1:7400
-  holdfast init -e 10.0.0.1:7400 --replicas 3 --split-at g,n,t
-  holdfast init --split-at '["user",5000]' --split-at '["user",9000]'`,
-    )
+  return clusterCommand('init', {
+    summary: 'form a new cluster from started nodes; needed once per cluster',
+    details: `
+Contacts the first reachable node, which finds the others through the peer addresses in its --join
+setting.`,
+    examples: ['holdfast init -e 127.0.0.1:7400', 'holdfast init -e 10.0.0.1:7400 --replicas 3 --split-at g,n,t', `holdfast init --split-at '["user",5000]' --split-at '["user",9000]'`],
+    timeoutMs: INIT_TIMEOUT_MS,
+  })
+    .option('--replicas <n>', 'replicas per range (default: 3, or the number of nodes if that is lower)', integer({ min: 1, max: REPLICAS_MAX }))
+    .option('--split-at <keys...>', 'create the initial ranges with these split keys', (text, previous: readonly string[] = []) => [...previous, ...splitKeyList(text)])
     .action(async (options: InitCommandOptions) => {
       const result = await context.initCluster(endpointsOf(options, context.terminal.env), {
         ...(options.replicas === undefined ? {} : { replicas: options.replicas }),
         ...(options.splitAt === undefined ? {} : { splitAt: options.splitAt.map((key) => parseKey(key)) }),
-        timeout: options.deadline,
+        timeout: options.timeout,
         ...credentialsOf(options, context.terminal.env),
       })
-      const shortTimeout = { ...options, deadline: Math.min(options.deadline, SERVING_MS_MAX) }
-      if (result.created) await ignoreUnavailable(() => withCluster(context, shortTimeout, (db) => waitUntilServing(db, shortTimeout.deadline)))
+      const shortTimeout = { ...options, timeout: Math.min(options.timeout, SERVING_MS_MAX) }
+      if (result.created) await ignoreUnavailable(() => withCluster(context, shortTimeout, (db) => waitUntilServing(db, shortTimeout.timeout)))
       if (options.json) await writeJson(context.terminal, result)
       else await writeLine(context.terminal, `cluster ${result.cluster} with ${result.nodes.length} nodes`)
       const note = warningFor(result, options)

@@ -1,80 +1,90 @@
-import { Command, Option } from 'commander'
+import type { Command } from 'commander'
+import type { Holdfast } from '../../src/client/index.js'
+import { HoldfastError } from '../../src/common/base/errors.js'
 import { REPLICAS_MAX } from '../../src/common/base/placement.js'
-import { type ClusterOptions, deadlineOption, duration, endpointOption, integer, jsonOption } from '../input/arguments.js'
+import { clusterCommand, commandGroup } from '../command.js'
 import { type Context, withCluster } from '../context.js'
-import { operationsTable, placementText } from '../output/placement-tables.js'
-import { writeJson } from '../output/terminal.js'
+import { type ClusterOptions, integer, duration } from '../input/arguments.js'
+import { placementText, operationsTable } from '../output/placement-tables.js'
+import { writeResult } from '../output/terminal.js'
 
-const REPLICAS_SAFE = 3
-
-interface PlacementFlags extends ClusterOptions {
-  readonly dryRun?: true
-  readonly replicas?: number
-  readonly deadAfter?: number
-  readonly pause?: true
-  readonly resume?: true
-}
+/** With fewer replicas, a range cannot survive the failure of a node. */
+const FAULT_TOLERANT_REPLICAS = 3
 
 export function placementCommand(context: Context): Command {
-  return new Command('placement')
-    .description('show what lies on each node and what moves, or change the settings for that')
-    .addOption(
-      new Option('--dry-run', 'also list the orders that would follow').conflicts([
-        'replicas',
-        'deadAfter',
-        'pause',
-        'resume',
-      ]),
-    )
-    .option('--replicas <n>', 'voters of each range (default: as at init)', integer({ min: 1, max: REPLICAS_MAX }))
-    .option('--dead-after <time>', 'replace a node that has been silent this long (from 5s; default: 5m)', duration)
-    .addOption(new Option('--pause', 'give no more orders, not even for repairs').conflicts('resume'))
-    .option('--resume', 'give orders again')
-    .addOption(endpointOption())
-    .addOption(deadlineOption())
-    .addOption(jsonOption())
-    .addHelpText(
-      'after',
-      `
-HEALTH   up; young: new or back for under a minute; quiet: no answer; dead: quiet for --dead-after
-INTENT   active; draining; leaving, then left: decommissioned
-REPLICAS its voters; holdfast status also counts learners, which only receive
-SIZE     of its ranges on their leaders' disks, without the latest writes (up to 32 MiB a node)
-         (for balance, a node weighs that plus 1 MiB for each replica)
-LOAD     requests a second to the ranges that it leads; 4 KiB count as one more
-BUSY     how much of the time its main loop works
-
-From 50 calls a second on, ranges move at 1 MiB/s. For more, restart the nodes one by one with
---snapshot-mib. Moves for balance are withdrawn while a voter is quiet. If a quiet node will not be
-back, holdfast decommission replaces it at once.
-
-The settings here are stored in the cluster, for all nodes. To see what a change would move:
---pause, make the change, --dry-run, --resume.
-
-Examples:
-  holdfast placement --dry-run
-  holdfast placement --dead-after 30m`,
-    )
-    .action((flags: PlacementFlags) => placement(context, flags))
+  const spec = {
+    summary: 'inspect and configure how replicas are placed on nodes',
+    details: `
+The allocator moves replicas and leaderships to repair and balance the cluster. While clients send
+50 or more requests per second, ranges move at 1 MiB/s. To go faster, restart the nodes one at a
+time with a higher --snapshot-rate. Balancing moves are withdrawn while a voter is suspect. If a
+suspect node will not come back, "holdfast node decommission" replaces its replicas immediately.`,
+  }
+  const pause = clusterCommand('pause', {
+    summary: 'stop starting placement operations, including repairs',
+    examples: ['holdfast placement pause'],
+  }).action((options: ClusterOptions) => configure(context, options, { paused: true }))
+  const resume = clusterCommand('resume', {
+    summary: 'start placement operations again',
+    examples: ['holdfast placement resume'],
+  }).action((options: ClusterOptions) => configure(context, options, { paused: false }))
+  return commandGroup('placement', spec, [statusCommand(context), planCommand(context), configureCommand(context), pause, resume])
 }
 
-async function placement(context: Context, flags: PlacementFlags): Promise<void> {
-  const { terminal } = context
-  const { replicas, deadAfter: deadAfterMs, dryRun } = flags
-  const paused = flags.resume ? false : flags.pause
-  const changes = Object.entries({ replicas, deadAfterMs, paused }).filter(([, value]) => value !== undefined)
-  const report = await withCluster(context, flags, async (db) => {
-    if (changes.length > 0) await db.cluster.configure(Object.fromEntries(changes))
-    return db.cluster.placement({ dryRun })
+function statusCommand(context: Context): Command {
+  return clusterCommand('status', {
+    summary: 'show what each node holds, and which replicas are moving',
+    details: `
+Columns:
+  HEALTH      up; joining: new or back for less than a minute; suspect: not responding;
+              dead: not responding for longer than the --dead-after setting
+  MEMBERSHIP  active, draining, decommissioning or decommissioned
+  REPLICAS    voting replicas ("holdfast status" also counts learners)
+  SIZE        size of the node's ranges on their leaders' disks, excluding up to 32 MiB of
+              recent writes per node
+  LOAD        requests per second to the ranges that the node leads; each 4 KiB counts as one more
+  BUSY        utilization of the node's main loop`,
+    examples: ['holdfast placement status'],
+  }).action(async (options: ClusterOptions) => {
+    const report = await withCluster(context, options, (db) => db.cluster.placement())
+    await writeResult(context.terminal, options, report, placementText(report))
   })
-  if (replicas !== undefined && replicas < REPLICAS_SAFE) {
-    const loss = replicas === 1 ? ', and its data is lost for good with one disk' : ''
-    terminal.note(`warning: with --replicas ${replicas}, a range stops if one of its nodes does${loss}\n`)
-  }
-  if (flags.json) return writeJson(terminal, report)
-  await terminal.write(placementText(report))
-  if (dryRun)
-    await terminal.write(
-      `\n${report.planned.length > 0 ? operationsTable('PLANNED', report.planned) : 'nothing is planned\n'}`,
-    )
+}
+
+function planCommand(context: Context): Command {
+  return clusterCommand('plan', {
+    summary: 'show the operations that the allocator would start next',
+    details: 'To preview a change: pause placement, make the change, look at the plan, then resume.',
+    examples: ['holdfast placement plan'],
+  }).action(async (options: ClusterOptions) => {
+    const report = await withCluster(context, options, (db) => db.cluster.placement({ dryRun: true }))
+    const plan = report.planned.length > 0 ? operationsTable('PLANNED', report.planned) : 'nothing is planned'
+    await writeResult(context.terminal, options, report, `${placementText(report)}\n${plan}`)
+  })
+}
+
+function configureCommand(context: Context): Command {
+  return clusterCommand('configure', {
+    summary: 'change the placement settings of the whole cluster',
+    examples: ['holdfast placement configure --replicas 5', 'holdfast placement configure --dead-after 30m'],
+  })
+    .option('--replicas <n>', 'voting replicas per range', integer({ min: 1, max: REPLICAS_MAX }))
+    .option('--dead-after <duration>', 'replace a node that has been unreachable this long (at least 5s; initially 5m)', duration())
+    .action(async (options: ClusterOptions & { replicas?: number; deadAfter?: number }) => {
+      const { replicas, deadAfter } = options
+      if (!replicas && !deadAfter) throw new HoldfastError('INVALID_ARGUMENT', 'nothing to change: pass --replicas or --dead-after')
+      await configure(context, options, { ...(replicas && { replicas }), ...(deadAfter && { deadAfter }) })
+      if (replicas === undefined || replicas >= FAULT_TOLERANT_REPLICAS) return
+      const loss = replicas === 1 ? ', and losing one disk loses its data' : ''
+      context.terminal.note(`warning: with --replicas ${replicas}, a range is unavailable if one of its nodes is down${loss}\n`)
+    })
+}
+
+/** Changes the placement settings, and prints the resulting placement status. */
+async function configure(context: Context, options: ClusterOptions, settings: Parameters<Holdfast['cluster']['configure']>[0]) {
+  const report = await withCluster(context, options, async ({ cluster }) => {
+    await cluster.configure(settings)
+    return cluster.placement()
+  })
+  await writeResult(context.terminal, options, report, placementText(report))
 }

@@ -1,12 +1,13 @@
-import { Argument, Command, Option } from 'commander'
+import { type Command, Option } from 'commander'
+import type { Codec } from '../../src/client/index.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
 import { limits } from '../../src/common/base/limits.js'
-import type { Codec } from '../../src/client/index.js'
-import { type ClusterOptions, deadlineOption, endpointOption, integer, jsonOption, rawOption } from '../input/arguments.js'
+import { clusterCommand } from '../command.js'
 import { type Context, withCluster } from '../context.js'
+import { type ClusterOptions, integer, rawOption } from '../input/arguments.js'
 import { parseKey, checkValidUtf8 } from '../input/keys.js'
-import { inputOf, type Terminal, writeJson, writeLine } from '../output/terminal.js'
-import { bytesOfArgument, codecOption, textFromBytes } from '../input/values.js'
+import { codecOption, bytesOfArgument, textFromBytes } from '../input/values.js'
+import { writeJson, writeLine, type Terminal, inputOf } from '../output/terminal.js'
 
 /** Enough for a value of the largest size, in base64 or with escapes. */
 const INPUT_BYTES_MAX = 8 * limits.valueBytesMax
@@ -19,33 +20,19 @@ interface PutOptions extends ClusterOptions {
 }
 
 export function putCommand(context: Context): Command {
-  return new Command('put')
-    .description('store a value under a key')
-    .addArgument(new Argument('<key>', 'the key'))
-    .addArgument(new Argument('<value>', 'the value, or - to read it from standard input'))
+  return clusterCommand('put', {
+    summary: 'store a value under a key',
+    details: `
+Prints the version of the write, for use with --if-version. If a condition fails, nothing changes
+and the exit code is 1. Put -- before a key or value that begins with a dash.`,
+    examples: ['holdfast put greeting hello', `holdfast put '["user",7]' '{"name":"Ada"}' --codec json`, 'holdfast put greeting hi --if-absent', 'holdfast put java-options -- -Xmx2g', 'gzip -c notes.txt | holdfast put notes - --codec bytes'],
+  })
+    .argument('<key>', 'the key')
+    .argument('<value>', 'the value, or - to read it from standard input')
     .addOption(codecOption('utf8'))
-    .addOption(
-      new Option('--if-version <n>', 'only if the key has this version (0: only if it does not exist)')
-        .argParser(integer({ min: 0, max: Number.MAX_SAFE_INTEGER }))
-        .conflicts('ifAbsent'),
-    )
-    .addOption(new Option('--if-absent', 'only if the key does not exist'))
+    .option('--if-version <n>', 'only if the key has this version; a missing key has version 0', integer({ min: 0 }))
+    .addOption(new Option('--if-absent', 'only if the key does not exist').conflicts('ifVersion'))
     .addOption(rawOption())
-    .addOption(endpointOption())
-    .addOption(deadlineOption())
-    .addOption(jsonOption())
-    .addHelpText(
-      'after',
-      `
-Prints the version of the write. If a condition does not hold, nothing changes and the exit code is
-1.
-
-Examples:
-  holdfast put greeting hello
-  holdfast put '["user",7]' '{"name":"Ada"}' --codec json
-  holdfast put greeting hi --if-absent
-  gzip -c notes.txt | holdfast put notes - --codec bytes`,
-    )
     .action(async (keyText: string, valueText: string, options: PutOptions) => {
       const key = parseKey(keyText, options)
       const value = await storedValue(valueText, options.codec, context.terminal)
@@ -58,7 +45,7 @@ Examples:
         }),
       )
       if (options.json) await writeJson(context.terminal, { version })
-      else await writeLine(context.terminal, String(version))
+      else await writeLine(context.terminal, `stored (version ${version})`)
     })
 }
 
@@ -68,13 +55,13 @@ async function storedValue(argument: string, codec: Codec, terminal: Terminal): 
     checkValidUtf8(argument, 'the value', 'pass it on standard input, with - as value')
     return bytesOfArgument(argument, codec)
   }
-  const bytes = new Uint8Array(await wholeInput(terminal))
+  const bytes = new Uint8Array(await readAllInput(terminal))
   if (codec === 'bytes') return bytes
   const text = textFromBytes(bytes, `standard input, which codec ${codec} expects as text,`)
   return bytesOfArgument(text, codec)
 }
 
-async function wholeInput(terminal: Terminal): Promise<Buffer> {
+async function readAllInput(terminal: Terminal): Promise<Buffer> {
   const chunks: Uint8Array[] = []
   let size = 0
   for await (const chunk of inputOf(terminal)) {

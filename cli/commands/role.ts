@@ -1,47 +1,47 @@
-import { Command } from 'commander'
-import { accessCommand, type ChangeOptions, change, changeCommand, existed } from '../admin/access.js'
-import type { ClusterOptions } from '../input/arguments.js'
+import type { Command } from 'commander'
+import { finalizeUpgradeOption, type AuthChangeOptions, changeAuth, deleteUserOrRole } from '../admin/auth.js'
+import { clusterCommand, commandGroup } from '../command.js'
 import { type Context, withCluster } from '../context.js'
+import type { ClusterOptions } from '../input/arguments.js'
 import { printable, table } from '../output/tables.js'
-import { writeJson } from '../output/terminal.js'
+import { writeResult } from '../output/terminal.js'
 
-const RIGHTS = `
-Rights:
-  read:KEYS, write:KEYS   KEYS: *, cart/*, one-key, ["user",*], or groups as in [["game",*]]
-  call:APP/KIND           commands of entities; starting runs and posting to them. KIND may be *
-  view:APP/KIND           views of entities; results of runs
-  inspect:APP/KIND        whole states, events, lists and logs
-  repair:APP/KIND         inspect; unpark, retry, cancel, amend, skip
-  host:APP                run the app, and all of the above over it
-  monitor                 status, placement, /metrics
-  operate                 monitor; split, transfer, drain, decommission, settings
-  backup                  monitor; read everything, also the hashes of secrets
-  admin                   everything
-
-Examples:
-  holdfast role put carts 'read:cart/*' 'write:cart/*'
-  holdfast role put players call:game/table view:game/table
-  holdfast role put monitoring monitor`
+const PERMISSIONS = `
+Permissions:
+  read:KEYS, write:KEYS  KEYS is *, a prefix (cart/*), one key, a tuple prefix (["user",*]),
+                         or a prefix of key groups ([["game",*]])
+  call:APP/TYPE          call entity commands, and start and signal runs; TYPE may be *
+  view:APP/TYPE          query entity views, and read the results of runs
+  inspect:APP/TYPE       read whole states, events, lists and histories
+  repair:APP/TYPE        inspect, plus resume, retry, terminate, override and skip
+  host:APP               run the app, which includes all of the above for it
+  monitor                read the status, placement and /metrics
+  operate                monitor, plus split, transfer leadership, drain, decommission and configure
+  backup                 monitor, plus read everything, including password hashes
+  admin                  everything`
 
 export function roleCommand(context: Context): Command {
-  const { terminal } = context
-  const list = accessCommand('list', 'show all roles').action(async (options: ClusterOptions) => {
+  const list = clusterCommand('list', { summary: 'list all roles', examples: ['holdfast role list'] }).action(async (options: ClusterOptions) => {
     const { roles } = await withCluster(context, options, (db) => db.auth.list())
     const rows = roles.map(({ name, permissions }) => [name, printable(permissions.join(' '))])
-    await (options.json ? writeJson(terminal, roles) : terminal.write(table(['ROLE', 'RIGHTS'], rows)))
+    await writeResult(context.terminal, options, roles, table(['ROLE', 'PERMISSIONS'], rows))
   })
-  const put = changeCommand('put', 'create a role, or replace its rights')
-    .arguments('<name> <rights...>')
-    .action((name: string, rights: string[], options: ChangeOptions) =>
-      change(context, options, { said: `role ${name} is stored` }, (access) => access.putRole(name, rights)),
+
+  const put = clusterCommand('put', {
+    summary: 'create a role, or replace its permissions',
+    details: PERMISSIONS,
+    examples: ["holdfast role put carts 'read:cart/*' 'write:cart/*'", 'holdfast role put players call:game/table view:game/table', 'holdfast role put monitoring monitor'],
+  })
+    .argument('<name>', 'the role')
+    .argument('<permissions...>', 'all of its permissions')
+    .addOption(finalizeUpgradeOption())
+    .action((name: string, permissions: string[], options: AuthChangeOptions) =>
+      changeAuth(context, options, { message: `saved role ${name}` }, (auth) => auth.putRole(name, permissions)),
     )
-  const remove = accessCommand('delete', 'delete a role that no user has')
-    .argument('<name>')
-    .action((name: string, options: ChangeOptions) =>
-      change(context, options, { said: `role ${name} is deleted` }, (access) =>
-        access.deleteRole(name).then(existed(`role ${name}`)),
-      ),
-    )
-  const role = new Command('role').description('show and change roles: what their users may do')
-  return role.addCommand(list).addCommand(put).addCommand(remove).addHelpText('afterAll', RIGHTS)
+
+  const remove = clusterCommand('delete', { summary: 'delete a role that no user has', examples: ['holdfast role delete carts'] })
+    .argument('<name>', 'the role')
+    .action((name: string, options: ClusterOptions) => deleteUserOrRole(context, options, 'role', name))
+
+  return commandGroup('role', { summary: 'manage roles, which grant permissions to users' }, [list, put, remove])
 }

@@ -1,22 +1,13 @@
-import { Command, Option } from 'commander'
+import { type Command, Option } from 'commander'
 import { keyToJson } from '../../src/client/data/key-json.js'
-import type { Entry, ScanOptions } from '../../src/client/index.js'
-import {
-  type ClusterOptions,
-  consistencyOption,
-  deadlineOption,
-  endpointOption,
-  integer,
-  maxStaleOption,
-  type ReadCommandOptions,
-  rawOption,
-  readOptionsOf,
-} from '../input/arguments.js'
+import type { ScanOptions, Entry } from '../../src/client/index.js'
+import { clusterCommand, JSON_LINES } from '../command.js'
 import { type Context, withCluster } from '../context.js'
-import { namespaceOf, parseKey, showKey } from '../input/keys.js'
-import { oneLine, table } from '../output/tables.js'
-import { writeLine } from '../output/terminal.js'
+import { type ClusterOptions, type ReadCommandOptions, integer, keyTypeOption, includeInternalOption, consistencyOption, maxStalenessOption, rawOption, readOptionsOf } from '../input/arguments.js'
+import { parseKey, namespaceOf, showKey } from '../input/keys.js'
 import { entryToJson, showValue } from '../input/values.js'
+import { table, oneLine } from '../output/tables.js'
+import { writeLine } from '../output/terminal.js'
 
 const LIMIT_DEFAULT = 100
 /** The scan requests one row more than the limit, to find out whether there are more. */
@@ -30,72 +21,57 @@ interface ScanCommandOptions extends ClusterOptions, ReadCommandOptions {
   readonly limit: number
   readonly reverse?: true
   readonly keysOnly?: true
-  readonly keyType?: 'raw' | 'tuple'
+  readonly keyType?: 'raw' | 'tuple' | 'all'
+  readonly includeInternal?: true
   readonly raw?: true
 }
 
 export function scanCommand(context: Context): Command {
-  return new Command('scan')
-    .description('list keys and values in key order')
+  return clusterCommand('scan', {
+    summary: 'list keys and values in key order',
+    details: `
+Without bounds, the scan lists all string keys and then all tuple keys. With --prefix, --start or
+--end it lists only keys of the same type as the bound.
+
+Each range is read at one point in time, but different ranges are read at different times. To copy
+data exactly, use "holdfast export".`,
+    examples: ['holdfast scan', 'holdfast scan --prefix user/', 'holdfast scan --start a --end m --limit 20', `holdfast scan --prefix '["user"]' --reverse --json`, 'holdfast scan --key-type tuple --keys-only'],
+    json: JSON_LINES,
+  })
     .addOption(new Option('--prefix <key>', 'only keys with this prefix').conflicts(['start', 'end']))
-    .addOption(new Option('--start <key>', 'first key (included)'))
-    .addOption(new Option('--end <key>', 'upper bound (not included)'))
-    .addOption(
-      new Option('--limit <n>', 'maximum number of rows')
-        .argParser(integer({ min: 1, max: LIMIT_MAX }))
-        .default(LIMIT_DEFAULT),
-    )
-    .addOption(new Option('--reverse', 'in descending order of keys'))
-    .addOption(new Option('--keys-only', 'omit the values'))
-    .addOption(
-      new Option(
-        '--key-type <name>',
-        'string keys (raw) or tuple keys (default: that of the given keys, else raw)',
-      ).choices(['raw', 'tuple']),
-    )
+    .option('--start <key>', 'lower bound (inclusive)')
+    .option('--end <key>', 'upper bound (exclusive)')
+    .option('--limit <n>', 'maximum number of rows', integer({ min: 1, max: LIMIT_MAX }), LIMIT_DEFAULT)
+    .option('--reverse', 'list in descending key order')
+    .option('--keys-only', 'omit the values')
+    .addOption(keyTypeOption())
+    .addOption(includeInternalOption())
     .addOption(consistencyOption())
-    .addOption(maxStaleOption())
+    .addOption(maxStalenessOption())
     .addOption(rawOption())
-    .addOption(endpointOption())
-    .addOption(deadlineOption())
-    .addOption(new Option('--json', 'print one JSON object per line'))
-    .addHelpText(
-      'after',
-      `
-A scan lists either string keys or tuple keys (such as \`["user",42]\`), depending on the given
-keys. Without any it lists string keys; use --key-type tuple to list all tuple keys.
-
-Each range is read at one moment, but different ranges are read at different moments. To copy all
-data exactly use \`holdfast export\`.
-
-Examples:
-  holdfast scan --prefix user/
-  holdfast scan --start a --end m --limit 20
-  holdfast scan --prefix '["user"]' --reverse --json
-  holdfast scan --key-type tuple --keys-only`,
-    )
     .action(async (options: ScanCommandOptions) => {
-      const asked = scanOptions(options)
+      const request = scanOptions(options)
       await withCluster(context, options, async (db) => {
-        const rows = new LimitedRows(db.scan<Uint8Array>(asked), options.limit)
+        const rows = new LimitedRows(db.scan<Uint8Array>(request), options.limit)
         if (options.json) await printLines(context, rows, options)
         else await printTable(context, rows, options)
         if (rows.hasMore) context.terminal.note(`stopped after ${rows.count} rows; use --limit to see more\n`)
-        if (rows.count === 0) context.terminal.note(`${KINDS[asked.keyType]}\n`)
+        if (rows.count === 0) context.terminal.note('no keys found\n')
       })
     })
 }
 
-function scanOptions(options: ScanCommandOptions): ScanOptions & { readonly keyType: 'raw' | 'tuple' } {
+function scanOptions(options: ScanCommandOptions): ScanOptions {
   const keys = Object.entries({ prefix: options.prefix, start: options.start, end: options.end })
     .filter((pair): pair is [string, string] => pair[1] !== undefined)
     .map(([name, text]) => [name, parseKey(text, options)] as const)
   const first = keys[0]
   return {
     ...Object.fromEntries(keys),
-    keyType: options.keyType ?? (first === undefined ? 'raw' : namespaceOf(first[1])),
+    keyType: options.keyType ?? (first === undefined ? 'all' : namespaceOf(first[1])),
     limit: options.limit + 1,
     raw: true,
+    includeInternal: options.includeInternal,
     reverse: options.reverse === true,
     keysOnly: options.keysOnly === true,
     ...readOptionsOf(options),
@@ -104,11 +80,7 @@ function scanOptions(options: ScanCommandOptions): ScanOptions & { readonly keyT
 
 type Rows = AsyncIterable<Entry<Uint8Array>>
 
-const KINDS = {
-  raw: 'no string keys found (for tuple keys use --key-type tuple)',
-  tuple: 'no tuple keys found (for string keys use --key-type raw)',
-} as const
-
+/** Passes on up to `limit` rows, and records how many there were and whether more followed. */
 class LimitedRows implements Rows {
   readonly #rows: Rows
   readonly #limit: number

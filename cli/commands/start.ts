@@ -1,30 +1,20 @@
 import { existsSync } from 'node:fs'
 import { isIP } from 'node:net'
-import { Command, Option } from 'commander'
+import { type Command, Option } from 'commander'
 import { errorCatalogue, HoldfastError } from '../../src/common/base/errors.js'
 import type { LogLevel } from '../../src/common/base/ports.js'
 import { endProcess } from '../../src/common/process/end-process.js'
 import type { RunningNode } from '../../src/server/index.js'
-import { address, addressList, addressOrOff, commaList, integer, splitAddress } from '../input/arguments.js'
-import { compileEarly } from '../node/compile-early.js'
+import { localCommand } from '../command.js'
 import type { Context } from '../context.js'
-import { keepHeapRoom } from '../node/heap-room.js'
-import { type ProcessLogger, processLogger } from '../node/logging.js'
-import {
-  CONFIG_FILE,
-  HTTP_PORT_OFFSET,
-  logLevels,
-  readStartSettings,
-  type StartSettings,
-  settingNames,
-  variableOf,
-} from '../node/start-config.js'
-import { STOP_MS_MAX, stopWithTimeout } from '../node/stop.js'
+import { address, addressOrOff, addressList, integer, commaList, size, splitAddress } from '../input/arguments.js'
+import { processLogger, type ProcessLogger } from '../node/logging.js'
+import { logLevels, HTTP_PORT_OFFSET, SIZE_SETTING_MIN, CONFIG_FILE, settingNames, variableOf, readStartSettings, type StartSettings } from '../node/start-config.js'
+import { stopWithTimeout, STOP_MS_MAX } from '../node/stop.js'
 import { notifyParent, watchParent } from '../node/supervised.js'
-import { lowerV8ThreadsOnceLarge } from '../node/v8-threads.js'
 
 const DEFAULTS = {
-  data: 'holdfast-data',
+  dataDir: 'holdfast-data',
   listen: '127.0.0.1:7400',
   peerListen: '127.0.0.1:7500',
   logLevel: 'info',
@@ -37,7 +27,7 @@ const PORT_MAX = 65_535
 interface StartFlags {
   readonly config?: string
   readonly port?: number
-  readonly data?: string
+  readonly dataDir?: string
   readonly listen?: string
   readonly peerListen?: string
   readonly http?: string
@@ -47,94 +37,44 @@ interface StartFlags {
   readonly moved?: true
   readonly certs?: string
   readonly insecure?: true
-  readonly domain?: string[]
-  readonly snapshotMib?: number
-  readonly splitMib?: number
+  readonly locality?: string[]
+  readonly snapshotRate?: number
+  readonly rangeMaxSize?: number
   readonly logLevel?: (typeof logLevels)[number]
 }
 
 export function startCommand(context: Context): Command {
-  return new Command('start')
-    .description('run one node in the foreground')
-    .addOption(new Option('--data <folder>', `data directory (default: ${DEFAULTS.data})`))
-    .addOption(
-      new Option('--listen <host:port>', `address for clients (default: ${DEFAULTS.listen})`).argParser(address),
-    )
-    .addOption(
-      new Option('--peer-listen <host:port>', `address for other nodes (default: ${DEFAULTS.peerListen})`).argParser(
-        address,
-      ),
-    )
-    .addOption(
-      new Option(
-        '--http <host:port>',
-        `address for monitoring: /livez, /readyz, /metrics; off: none (default: loopback, client port + ${HTTP_PORT_OFFSET})`,
-      ).argParser(addressOrOff),
-    )
-    .addOption(
-      new Option('--advertise <host:port>', 'address that clients connect to, if not --listen').argParser(address),
-    )
-    .addOption(
-      new Option('--peer-advertise <host:port>', 'address that other nodes connect to, if not --peer-listen').argParser(
-        address,
-      ),
-    )
-    .addOption(new Option('--join <host:port,…>', 'peer addresses of other nodes').argParser(addressList))
-    .addOption(
-      new Option(
-        '--port <n>',
-        `client port on loopback; the peer port is ${PEER_PORT_OFFSET} higher; 0: any free ports`,
-      )
-        .argParser(integer({ min: 0, max: PORT_MAX - HTTP_PORT_OFFSET }))
-        .conflicts(['listen', 'peerListen']),
-    )
-    .addOption(
-      new Option('--moved', 'confirm that the node was moved here from another peer address, and no longer runs there'),
-    )
-    .option('--certs <folder>', 'require TLS and rights, with the certificate of a node from `holdfast cert`')
-    .option(
-      '--insecure',
-      'let anybody read and change everything without TLS, also outside loopback and in spite of --certs',
-    )
-    .option(
-      '--domain <name=value,…>',
-      'failure domains, the widest first: region=eu,zone=a (default: the host)',
-      commaList,
-    )
-    .option(
-      '--snapshot-mib <n>',
-      'while there are callers, move ranges at this many MiB/s, and repair them at four times that (default: 1)',
-      integer({ min: 1, max: 1e8 }),
-    )
-    .option(
-      '--split-mib <n>',
-      'split a range once it takes this many MiB on disk (default: 64)',
-      integer({ min: 1, max: 1e8 }),
-    )
-    .addOption(
-      new Option('--log-level <level>', `minimum level of log messages (default: ${DEFAULTS.logLevel})`).choices(
-        logLevels,
-      ),
-    )
-    .addOption(new Option('--config <file>', `settings in YAML (default: ${CONFIG_FILE}, if it exists)`))
-    .addHelpText(
-      'after',
-      `
-Settings can be given in a file, in the environment and as flags; flags override the environment,
-which overrides the file. Their names are
-${namesTable()}
-After the nodes of a new cluster have been started, run "holdfast init" once. Nodes that are started
-later join the cluster by themselves. The log is written to standard output as JSON. SIGTERM and
-Ctrl-C stop the node; if that takes more than 15 seconds, it exits with code 3.
+  return localCommand('start', {
+    summary: 'run one node in the foreground',
+    details: `
+Each setting can be given in the configuration file, in the environment, or as a flag. Flags override
+the environment, which overrides the file:
 
-Examples:
-  holdfast start --data /var/lib/holdfast
-  holdfast start --data n2 --port 7401 --join 127.0.0.1:7500
-  holdfast start --config /etc/holdfast.yaml --log-level warn`,
-    )
+${namesTable()}
+
+After starting the nodes of a new cluster, run "holdfast init" once. Nodes that start later join the
+cluster by themselves. The node logs JSON to standard output. SIGTERM or Ctrl-C stops it; if that
+takes more than 15 seconds, it exits with 3.`,
+    examples: ['holdfast start --data-dir /var/lib/holdfast', 'holdfast start --data-dir n2 --port 7401 --join 127.0.0.1:7500', 'holdfast start --config /etc/holdfast.yaml --log-level warn'],
+    json: false,
+  })
+    .option('--data-dir <folder>', `data directory (default: ${DEFAULTS.dataDir})`)
+    .option('--listen <host:port>', `address for clients (default: ${DEFAULTS.listen})`, address)
+    .option('--peer-listen <host:port>', `address for other nodes (default: ${DEFAULTS.peerListen})`, address)
+    .option('--http <host:port>', `address for /livez, /readyz and /metrics, or "off" (default: loopback, client port + ${HTTP_PORT_OFFSET})`, addressOrOff)
+    .option('--advertise <host:port>', 'address that clients connect to (default: --listen)', address)
+    .option('--peer-advertise <host:port>', 'address that other nodes connect to (default: --peer-listen)', address)
+    .option('--join <host:port,…>', 'peer addresses of other nodes', addressList)
+    .addOption(new Option('--port <n>', `listen on loopback with this client port and a peer port ${PEER_PORT_OFFSET} higher; 0 picks free ports`).argParser(integer({ min: 0, max: PORT_MAX - HTTP_PORT_OFFSET })).conflicts(['listen', 'peerListen']))
+    .option('--moved', 'confirm that the node has moved here from another peer address, and no longer runs there')
+    .option('--certs <folder>', 'require TLS and enforce permissions, using a node certificate from `holdfast cert create`')
+    .option('--insecure', 'let anyone read and change everything without TLS, even outside loopback and with --certs')
+    .option('--locality <name=value,…>', 'failure domains of this node, widest first, as in region=eu,zone=a (default: the host)', commaList)
+    .option('--snapshot-rate <size>', 'bytes per second for moving ranges under client load; repairs get four times as much (default: 1MiB)', size({ min: SIZE_SETTING_MIN }))
+    .option('--range-max-size <size>', 'split a range once it takes this much disk space (default: 64MiB)', size({ min: SIZE_SETTING_MIN }))
+    .addOption(new Option('--log-level <level>', `minimum level of log messages (default: ${DEFAULTS.logLevel})`).choices(logLevels))
+    .option('--config <file>', `YAML configuration file (default: ${CONFIG_FILE}, if it exists)`)
     .action(async (flags: StartFlags) => {
-      compileEarly()
-      keepHeapRoom()
       context.exitCode = await runNode(await settingsOf(flags, context))
     })
 }
@@ -145,7 +85,7 @@ function namesTable(): string {
 }
 
 interface NodeSettings {
-  readonly data: string
+  readonly dataDir: string
   readonly listen: string
   readonly peerListen: string
   /** The address of the monitoring endpoints, or null if they are turned off. */
@@ -157,8 +97,8 @@ interface NodeSettings {
   readonly certs: string | undefined
   readonly insecure: boolean
   readonly domains: readonly string[] | undefined
-  readonly snapshotMib: number | undefined
-  readonly splitMib: number | undefined
+  readonly snapshotBytesPerSecond: number | undefined
+  readonly rangeMaxBytes: number | undefined
   readonly logLevel: LogLevel
 }
 
@@ -168,7 +108,7 @@ async function settingsOf(flags: StartFlags, context: Context): Promise<NodeSett
   const listen = settings.listen ?? DEFAULTS.listen
   const http = settings.http ?? defaultHttpAddress(listen)
   return {
-    data: settings.data ?? DEFAULTS.data,
+    dataDir: settings['data-dir'] ?? DEFAULTS.dataDir,
     listen,
     peerListen: settings['peer-listen'] ?? DEFAULTS.peerListen,
     http: http === 'off' ? null : http,
@@ -178,9 +118,9 @@ async function settingsOf(flags: StartFlags, context: Context): Promise<NodeSett
     moved: settings.moved ?? false,
     certs: settings.certs,
     insecure: settings.insecure ?? false,
-    domains: settings.domain,
-    snapshotMib: settings['snapshot-mib'],
-    splitMib: settings['split-mib'],
+    domains: settings.locality,
+    snapshotBytesPerSecond: settings['snapshot-rate'],
+    rangeMaxBytes: settings['range-max-size'],
     logLevel: settings['log-level'] ?? DEFAULTS.logLevel,
   }
 }
@@ -193,8 +133,8 @@ function defaultHttpAddress(listen: string): string {
 }
 
 function settingsOfFlags(flags: StartFlags): StartSettings {
-  const given: StartSettings = {
-    data: flags.data,
+  const settings: StartSettings = {
+    'data-dir': flags.dataDir,
     listen: flags.port === undefined ? flags.listen : `127.0.0.1:${flags.port}`,
     'peer-listen':
       flags.port === undefined ? flags.peerListen : `127.0.0.1:${flags.port === 0 ? 0 : flags.port + PEER_PORT_OFFSET}`,
@@ -205,12 +145,12 @@ function settingsOfFlags(flags: StartFlags): StartSettings {
     moved: flags.moved,
     certs: flags.certs,
     insecure: flags.insecure,
-    domain: flags.domain,
-    'snapshot-mib': flags.snapshotMib,
-    'split-mib': flags.splitMib,
+    locality: flags.locality,
+    'snapshot-rate': flags.snapshotRate,
+    'range-max-size': flags.rangeMaxSize,
     'log-level': flags.logLevel,
   }
-  return Object.fromEntries(Object.entries(given).filter(([, value]) => value !== undefined))
+  return Object.fromEntries(Object.entries(settings).filter(([, value]) => value !== undefined))
 }
 
 /** Runs the node until it has stopped, and returns the exit code. */
@@ -220,9 +160,8 @@ async function runNode(settings: NodeSettings): Promise<number> {
   const stopRequested = waitForStop(logger)
   try {
     const node = await openNode(settings, logger)
-    lowerV8ThreadsOnceLarge(node)
     const { clientAddress, peerAddress, httpAddress } = node
-    logger.log('info', 'ready', { clientAddress, peerAddress, httpAddress, node: node.node, data: settings.data })
+    logger.log('info', 'ready', { clientAddress, peerAddress, httpAddress, node: node.node, data: settings.dataDir })
     notifyParent({ kind: 'ready', clientAddress, peerAddress, node: node.node })
     const ended = await Promise.race([stopRequested, node.ended])
     await stop(node, logger)
@@ -247,10 +186,10 @@ async function openNode(settings: NodeSettings, logger: ProcessLogger): Promise<
   // Loaded on demand, to keep the other commands small and quick.
   const { startNode } = await import('../../src/server/index.js')
   try {
-    const { data, http, advertise, peerAdvertise, logLevel: _, ...same } = settings
+    const { dataDir, http, advertise, peerAdvertise, logLevel: _, ...options } = settings
     return await startNode({
-      ...same,
-      dataDirectory: data,
+      ...options,
+      dataDirectory: dataDir,
       ...(http === null ? {} : { http }),
       ...(advertise === undefined ? {} : { advertise }),
       ...(peerAdvertise === undefined ? {} : { peerAdvertise }),

@@ -31,10 +31,10 @@ export function recoveriesWithoutKeys(recoveries: readonly RecoveryReport[]) {
  */
 export async function fetchPage(
   { address, path }: { address: string; path: string },
-  { credentials, deadlineMs }: { credentials: CredentialOptions; deadlineMs: number },
+  { credentials, timeoutMs }: { credentials: CredentialOptions; timeoutMs: number },
 ): Promise<string[]> {
   const { certificates, authorization } = await dialerOptionsFor(credentials)
-  const options = { agent: false, signal: AbortSignal.timeout(deadlineMs) }
+  const options = { agent: false, signal: AbortSignal.timeout(timeoutMs) }
   const headers = authorization ? { authorization: await authorization() } : {}
   const response = await new Promise<IncomingMessage>((resolve, reject) => {
     if (!certificates) return void httpGet(`http://${address}${path}`, options, resolve).on('error', reject)

@@ -1,25 +1,29 @@
-import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, readFileSync, writeFileSync, renameSync, mkdirSync, readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { z } from 'zod'
 import { HoldfastError } from '../../src/common/base/errors.js'
-import { HTTP_PORT_OFFSET } from '../node/start-config.js'
 
 const FORMAT = 1
 
-const recorded = z
-  .object({ number: z.int().min(1), port: z.int(), peerPort: z.int(), httpPort: z.int().optional() })
-  // Files of older versions have no HTTP port.
-  .transform((node) => ({ ...node, httpPort: node.httpPort ?? node.port + HTTP_PORT_OFFSET }))
-const stateSchema = z.object({
-  format: z.int(),
-  initialised: z.boolean(),
-  ranges: z.int().min(1),
-  nodes: z.array(recorded).min(1),
-})
+export interface DevNode {
+  readonly number: number
+  readonly port: number
+  readonly peerPort: number
+  readonly httpPort: number
+}
 
-/** State that `dev` keeps between runs. Ports must not change, because the nodes know each other by address. */
-export type DevState = z.infer<typeof stateSchema>
-export type DevNode = DevState['nodes'][number]
+/** What `holdfast dev` saves between runs. The ports must not change, because the nodes know each other by address. */
+export interface DevState {
+  readonly format: number
+  readonly initialised: boolean
+  readonly ranges: number
+  readonly nodes: readonly DevNode[]
+}
+
+function isValidState({ format, initialised, ranges, nodes }: DevState): boolean {
+  if (typeof initialised !== 'boolean' || !Array.isArray(nodes) || nodes.length === 0) return false
+  const numbers = [format, ranges, ...nodes.flatMap((node) => [node.number, node.port, node.peerPort, node.httpPort])]
+  return numbers.every((value) => Number.isInteger(value) && value > 0)
+}
 
 /** The directory of a `dev` cluster: its saved state, its lock file, and the data and log of each node. */
 export class DevDirectory {
@@ -57,9 +61,11 @@ export class DevDirectory {
 
   #parse(text: string): DevState {
     try {
-      return stateSchema.parse(JSON.parse(text))
+      const state = JSON.parse(text) as DevState
+      if (!isValidState(state)) throw new Error('a field is missing or invalid')
+      return state
     } catch (error) {
-      const reason = error instanceof z.ZodError ? z.prettifyError(error) : String(error)
+      const reason = (error as Error).message
       throw new HoldfastError(
         'INVALID_ARGUMENT',
         `${this.stateFile} is corrupt (${reason}): repair the file, or start over with --reset, which deletes the data`,

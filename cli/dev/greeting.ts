@@ -19,7 +19,7 @@ ${status.ranges.length} ranges: the meta range and ${data} for data. Try:
   ${command} get greeting${endpoint}
   ${command} scan${endpoint}
   ${command} status${endpoint}
-  ${command} bench --seconds 3${endpoint}
+  ${command} bench --duration 3s${endpoint}
 
 Console: ${consoleUrl}
 Metrics of each node: ${state.nodes.map(({ httpPort }) => `http://127.0.0.1:${httpPort}/metrics`).join(' ')}

@@ -84,7 +84,7 @@ export class NodeProcess {
     const join = this.#others.map((other) => `127.0.0.1:${other.peerPort}`)
     return [
       'start',
-      ...['--data', this.#directory.dataFolder(number)],
+      ...['--data-dir', this.#directory.dataFolder(number)],
       ...['--listen', `127.0.0.1:${port}`],
       ...['--peer-listen', `127.0.0.1:${peerPort}`],
       ...['--http', `127.0.0.1:${httpPort}`],

@@ -1,13 +1,15 @@
 import { InvalidArgumentError, Option } from 'commander'
-import { HoldfastError } from '../../src/common/base/errors.js'
-import { limits } from '../../src/common/base/limits.js'
 import { consistencies } from '../../src/client/data/consistency.js'
-import type { Consistency, ConsistencyOptions, CredentialOptions } from '../../src/client/index.js'
+import type { CredentialOptions, Consistency, ConsistencyOptions } from '../../src/client/index.js'
+import { formatDuration, parseDuration } from '../../src/common/base/duration.js'
+import { HoldfastError } from '../../src/common/base/errors.js'
+import type { OutputOptions } from '../output/terminal.js'
+import { parseSize } from './size.js'
 
 export const DEFAULT_ENDPOINT = '127.0.0.1:7400'
 
 /** Returns a parser for integer arguments from `min` to `max`. */
-export function integer({ min, max }: { min: number; max: number }): (text: string) => number {
+export function integer({ min, max = Number.MAX_SAFE_INTEGER }: { min: number; max?: number }): (text: string) => number {
   return (text) => {
     const value = /^-?\d+$/.test(text) ? Number(text) : Number.NaN
     if (Number.isSafeInteger(value) && value >= min && value <= max) return value
@@ -15,13 +17,39 @@ export function integer({ min, max }: { min: number; max: number }): (text: stri
   }
 }
 
-const UNIT_MS = { s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 }
+/** Returns a parser for durations, given in milliseconds or with a unit. The parser returns milliseconds. */
+export function duration({ minMs = 1, maxMs = 36_500 * 86_400_000 } = {}): (text: string) => number {
+  return (text) => {
+    const ms = durationFromText(text)
+    if (ms >= minMs && ms <= maxMs) return ms
+    const bounds = `from ${formatDuration(minMs)} to ${formatDuration(maxMs)}`
+    throw new InvalidArgumentError(`Expected a duration ${bounds}: milliseconds, or a number followed by ms, s, m, h or d.`)
+  }
+}
 
-/** In milliseconds. */
-export function duration(text: string): number {
-  const match = /^([1-9]\d{0,5})([smhd])$/.exec(text)
-  if (match === null) throw new InvalidArgumentError('Expected a time such as 30s, 5m, 2h or 7d.')
-  return Number(match[1]) * UNIT_MS[match[2] as keyof typeof UNIT_MS]
+function durationFromText(text: string): number {
+  return /^\d+$/.test(text) ? Number(text) : parseDuration(text)
+}
+
+/** Returns a parser for an ISO 8601 time, or a duration from now in `direction`. The parser returns Unix milliseconds. */
+export function pointInTime(direction: 'past' | 'future'): (text: string) => number {
+  return (text) => {
+    // A duration needs its unit here, because a plain number could just as well be a year or a timestamp.
+    const offsetMs = parseDuration(text) * (direction === 'past' ? -1 : 1)
+    const timeMs = /^\d{4}-/.test(text) ? Date.parse(text) : Date.now() + offsetMs
+    if (Number.isSafeInteger(timeMs)) return timeMs
+    throw new InvalidArgumentError('Expected a time such as 2027-01-31T12:00Z, or a duration such as 90s, 10m, 2h or 7d.')
+  }
+}
+
+/** Returns a parser for sizes such as `64MiB`, from `min` to `max` bytes. */
+export function size({ min, max }: { min: number; max?: number }): (text: string) => number {
+  return (text) => {
+    const bytes = parseSize(text)
+    if (bytes >= min && bytes <= (max ?? bytes)) return bytes
+    const bounds = max === undefined ? `of at least ${min}` : `from ${min} to ${max}`
+    throw new InvalidArgumentError(`Expected a size ${bounds} bytes. Units are B, KiB, MiB and GiB.`)
+  }
 }
 
 /** Parses a comma-separated list and appends it to the values of earlier uses of the option. */
@@ -32,7 +60,7 @@ export function commaList(text: string, previous: readonly string[] = []): strin
   return [...previous, ...items]
 }
 
-/** host:port, with [host]:port for IPv6. */
+/** Validates host:port, or [host]:port for IPv6. */
 export function address(text: string): string {
   const match = /^(\[[0-9a-fA-F:.]+\]|[^:[\]\s]+):(\d{1,5})$/.exec(text)
   if (match === null || Number(match[2]) > 65_535)
@@ -40,7 +68,7 @@ export function address(text: string): string {
   return text
 }
 
-/** host:port, or "off". */
+/** Validates host:port, or the word "off". */
 export function addressOrOff(text: string): string {
   return text === 'off' ? text : address(text)
 }
@@ -53,12 +81,6 @@ export function splitAddress(text: string): { readonly host: string; readonly po
   const colon = text.lastIndexOf(':')
   return { host: text.slice(0, colon).replace(/^\[|\]$/g, ''), port: Number(text.slice(colon + 1)) }
 }
-
-export const endpointOption = () =>
-  new Option(
-    '-e, --endpoint <host:port,…>',
-    `client addresses of one or more nodes; one that answers is enough (default: HOLDFAST_ENDPOINTS, else ${DEFAULT_ENDPOINT})`,
-  ).argParser(addressList)
 
 /**
  * The value of --endpoint, else of HOLDFAST_ENDPOINTS, else the default. Throws INVALID_ARGUMENT if HOLDFAST_ENDPOINTS
@@ -79,10 +101,7 @@ export function endpointsOf(
   }
 }
 
-export const certsOption = () =>
-  new Option('--certs <folder>', 'use TLS, with a folder from `holdfast cert` (default: HOLDFAST_CERTS)')
-
-/** Secrets are in no flag, as everybody on a machine sees those. */
+/** Passwords and tokens come only from the environment, because flags are visible to every user of the machine. */
 export function credentialsOf(
   { certs }: { certs?: string },
   env: Readonly<Record<string, string | undefined>>,
@@ -96,37 +115,34 @@ export function credentialsOf(
   }
 }
 
-export const deadlineOption = (defaultMs: number = limits.defaultTimeoutMs) =>
-  new Option('--deadline <ms>', 'fail a call after this many milliseconds')
-    .argParser(integer({ min: 1, max: limits.timeoutMsMax }))
-    .default(defaultMs)
-
-export const consistencyOption = (explained = 'see `holdfast get --help`') =>
-  new Option('--consistency <name>', `consistency of the read (${explained})`)
+export const consistencyOption = (helpHint = 'see `holdfast get --help`') =>
+  new Option('--consistency <name>', `consistency of the read (${helpHint})`)
     .choices(consistencies)
     .default('linearizable')
 
-export const maxStaleOption = () =>
-  new Option('--max-stale-ms <ms>', 'with --consistency stale: maximum age of the data').argParser(
-    integer({ min: 0, max: Number.MAX_SAFE_INTEGER }),
-  )
+export const maxStalenessOption = () =>
+  new Option('--max-staleness <duration>', 'with --consistency stale: the maximum age of the data').argParser(duration({ minMs: 0 }))
 
 export interface ReadCommandOptions {
   readonly consistency: Consistency
-  readonly maxStaleMs?: number
+  readonly maxStaleness?: number
 }
 
-export function readOptionsOf({ consistency, maxStaleMs: maxStaleness }: ReadCommandOptions): ConsistencyOptions {
+export function readOptionsOf({ consistency, maxStaleness }: ReadCommandOptions): ConsistencyOptions {
   return { consistency, ...(maxStaleness === undefined ? {} : { maxStaleness }) }
 }
 
-export const jsonOption = () => new Option('--json', 'print JSON')
+export const keyTypeOption = () =>
+  new Option('--key-type <type>', 'string and byte keys (raw), tuple keys, or both').choices(['raw', 'tuple', 'all'])
+
+export const includeInternalOption = () => new Option('--include-internal', 'also show the internal rows of apps')
 
 export const rawOption = () => new Option('--raw', 'treat keys as plain strings, even if they begin with [ or {')
 
-export interface ClusterOptions {
+/** The flags that every `clusterCommand` has. */
+export interface ClusterOptions extends OutputOptions {
   readonly endpoint?: readonly string[]
   readonly certs?: string
-  readonly deadline: number
-  readonly json?: true
+  /** In milliseconds. */
+  readonly timeout: number
 }

@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs'
 import { HoldfastError } from '../../src/common/base/errors.js'
+import { parseSize } from '../input/size.js'
 
 export const CONFIG_FILE = 'holdfast.yaml'
 /** By default the HTTP port is this much above the client port. */
@@ -37,9 +38,15 @@ const flag: SettingType<boolean> = {
       [false, false],
     ]).get(input),
 }
-const count: SettingType<number> = {
-  expected: 'a whole number from 1',
-  read: (input) => (/^[1-9]\d{0,8}$/.test(String(input)) ? Number(input) : undefined),
+/** The minimum also catches a forgotten unit, as in `range-max-size: 64`. */
+export const SIZE_SETTING_MIN = 2 ** 20
+
+const size: SettingType<number> = {
+  expected: 'a size of at least 1MiB, such as 64MiB',
+  read(input) {
+    const bytes = parseSize(String(input))
+    return bytes >= SIZE_SETTING_MIN ? bytes : undefined
+  },
 }
 const level: SettingType<(typeof logLevels)[number]> = {
   expected: `one of ${logLevels.join(', ')}`,
@@ -51,7 +58,7 @@ const level: SettingType<(typeof logLevels)[number]> = {
  * `--peer-listen` and the environment variable HOLDFAST_PEER_LISTEN.
  */
 const settings = {
-  data: text,
+  'data-dir': text,
   listen: text,
   'peer-listen': text,
   http: text,
@@ -61,9 +68,9 @@ const settings = {
   moved: flag,
   certs: text,
   insecure: flag,
-  domain: list,
-  'snapshot-mib': count,
-  'split-mib': count,
+  locality: list,
+  'snapshot-rate': size,
+  'range-max-size': size,
   'log-level': level,
 } as const
 

@@ -56,3 +56,12 @@ export function inputOf(terminal: Terminal): AsyncIterable<Uint8Array> {
   if (terminal.inputIsTty) terminal.note('reading standard input; Ctrl-D ends it\n')
   return terminal.input
 }
+
+export interface OutputOptions {
+  readonly json?: true | undefined
+}
+
+/** Prints the result of a command: `value` with --json, and `text` otherwise. */
+export function writeResult(terminal: Terminal, { json }: OutputOptions, value: unknown, text: string): Promise<void> {
+  return json ? writeJson(terminal, value) : writeLine(terminal, text.trimEnd())
+}

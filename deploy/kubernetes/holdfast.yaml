@@ -32,7 +32,7 @@ metadata:
   labels: { app.kubernetes.io/name: holdfast }
 spec:
   serviceName: holdfast
-  # Run `holdfast decommission` before you lower it.
+  # Run `holdfast node decommission` before you lower it.
   replicas: 3
   # No node is ready without a majority, so none may wait for another. Updates still go one by one.
   podManagementPolicy: Parallel

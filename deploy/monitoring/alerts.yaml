@@ -51,7 +51,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: The certificate or its authority expires within 30 days. See `holdfast cert --renew`.
+          summary: The certificate or its authority expires within 30 days. See `holdfast cert renew`.
       - alert: HoldfastCertificateExpires
         expr: holdfast_certificate_expiry_seconds < 3 * 86400
         for: 5m

@@ -1,5 +1,5 @@
 # For /etc/holdfast, with your own names. The two that are advertised differ on each machine.
-data: /var/lib/holdfast
+data-dir: /var/lib/holdfast
 certs: /etc/holdfast/certs
 listen: 0.0.0.0:7400
 peer-listen: 0.0.0.0:7500

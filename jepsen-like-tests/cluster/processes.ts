@@ -129,7 +129,7 @@ export class NodeProcess {
     const log = openSync(this.logFile, 'a')
     const listen = ['--listen', place.listen, '--peer-listen', place.peerListen, '--http', place.http]
     const told = [...flag('--advertise', this.#options.advertise), ...flag('--peer-advertise', place.peerAdvertise)]
-    const args = ['start', '--data', this.directory, ...listen, ...told, '--join', others.join(','), ...flags]
+    const args = ['start', '--data-dir', this.directory, ...listen, ...told, '--join', others.join(','), ...flags]
     const [command, ...rest] = [...(place.wrapper ?? []), process.execPath, this.build.program, ...args]
     this.#asked = null
     const fromByte = fstatSync(log).size
@@ -200,7 +200,7 @@ export interface ClusterOptions {
 
 export class ProcessCluster {
   readonly nodes: readonly NodeProcess[]
-  /** The folder of `holdfast cert`, if there is TLS. */
+  /** The folder of `holdfast cert create`, if there is TLS. */
   certs: string | undefined
 
   constructor(nodes: readonly NodeProcess[]) {
@@ -211,7 +211,7 @@ export class ProcessCluster {
   static async start(options: ClusterOptions = {}): Promise<ProcessCluster> {
     const directory = await mkdtemp(join(tmpdir(), 'holdfast-'))
     const certs = options.hasTls ? join(directory, 'certs') : undefined
-    if (certs) await runCli(['cert', certs, '--node', 'all=127.0.0.1'])
+    if (certs) await runCli(['cert', 'create', certs, '--node', 'all=127.0.0.1'])
     const flags = [...(options.flags ?? []), ...flag('--certs', certs && join(certs, 'node-all'))]
     const cluster = new TemporaryCluster(directory, await makeNodes(directory, { ...options, flags }))
     cluster.certs = certs

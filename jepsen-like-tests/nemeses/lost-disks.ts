@@ -83,7 +83,7 @@ async function rejoin(
   let turn = 0
   await eventually('node rejoin', BACK_WITHIN_MS, () => {
     const { peerAddress } = others[turn++ % others.length]!
-    return runCli(['node', 'rejoin', '--data', node.directory, '--node', String(id), '--join', peerAddress])
+    return runCli(['node', 'rejoin', '--data-dir', node.directory, '--node', String(id), '--join', peerAddress])
   })
   node.start()
 }

@@ -52,7 +52,7 @@ class Upgrade {
     await this.#replace(first, THIS_BUILD)
     if (!isShort) await this.#refill(first)
     await this.#replace(second, THIS_BUILD)
-    await this.#isRefused(['--no-way-back'], /runs an older release/)
+    await this.#isRefused(['--finalize-upgrade'], /runs an older release/)
     await this.#replace(last, THIS_BUILD)
     await this.#isRefused([], /can't go back to release .* Nothing was changed/)
     await this.#load.restartHost(old)
@@ -67,7 +67,7 @@ class Upgrade {
 
     const replicas = await this.#replicas()
     await this.#hasUsers('')
-    await this.#putUser(['--no-way-back'])
+    await this.#putUser(['--finalize-upgrade'])
     await this.#whole()
     // After a kill the step may be only in the log, after an orderly stop it is in a checkpoint.
     await this.#refusesOld(first, 'SIGKILL')
@@ -100,7 +100,7 @@ class Upgrade {
     const { cluster, db } = this.#rolling
     const before = await this.#replicas()
     await node.end('SIGTERM')
-    await runCli(['node', 'rejoin', '--data', node.directory], node.build)
+    await runCli(['node', 'rejoin', '--data-dir', node.directory], node.build)
     node.start()
     await eventually('a new voter of each range', STUCK_AFTER_MS, async () => {
       const added = (await this.#replicas()).filter((replica) => !before.includes(replica))
@@ -113,7 +113,7 @@ class Upgrade {
 
   #putUser(flags: readonly string[]): Promise<string> {
     const endpoint = ['--endpoint', this.#rolling.cluster.nodes[0]!.clientAddress]
-    return runCli(['user', 'put', 'ann', ...flags, ...endpoint, '--deadline', `${SLOWLY.timeout}`])
+    return runCli(['user', 'put', 'ann', ...flags, ...endpoint, '--timeout', `${SLOWLY.timeout}`])
   }
 
   async #isRefused(flags: readonly string[], why: RegExp): Promise<void> {

@@ -116,7 +116,7 @@ describe('a fault explains', () => {
       'did not start: the data directory x cannot be used: the file FORMAT is corrupt: found "h" (INVALID_ARGUMENT)',
       [rot],
     ],
-    ['refused by the cluster: node 2 was seen here. `holdfast node rejoin --data x` lets it rejoin', [rot]],
+    ['refused by the cluster: node 2 was seen here. `holdfast node rejoin --data-dir x` lets it rejoin', [rot]],
     ['fatal: the WAL is corrupt: wal/0000000002.seg at offset 4096 (entry 3 of range 2)', [rot]],
     ['fatal: writing to the state database failed: Corruption: block checksum mismatch', [rot]],
     ['SIGBUS', [rot]],

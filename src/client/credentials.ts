@@ -56,7 +56,7 @@ export function credentialsFrom(options: CredentialOptions): CredentialOptions {
     (user === undefined) !== (password === undefined) &&
       'expected both a user and a password (HOLDFAST_USER, HOLDFAST_PASSWORD), or neither',
     user !== undefined && token !== undefined && 'expected a user or a token, not both',
-    token !== undefined && !/^[\w.-]+$/.test(token) && 'the token is malformed; expected what `holdfast login` prints',
+    token !== undefined && !/^[\w.-]+$/.test(token) && 'the token is malformed; expected what `holdfast auth login` prints',
     (user ?? token) !== undefined &&
       certs === undefined &&
       'passwords and tokens are sent only over TLS; set certs (HOLDFAST_CERTS) to a directory with ca.crt',

@@ -60,6 +60,6 @@ function parseDump(json: string): Policy {
   try {
     return { ...(JSON.parse(json) as Policy) }
   } catch {
-    throw new HoldfastError('INVALID_ARGUMENT', 'the dump is not JSON; expected what `holdfast user dump` prints')
+    throw new HoldfastError('INVALID_ARGUMENT', 'the dump is not JSON; expected what `holdfast auth export` prints')
   }
 }

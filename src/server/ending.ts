@@ -25,7 +25,7 @@ export class Ending {
     this.#isEnding = true
     const error = new HoldfastError(
       'PERMISSION_DENIED',
-      `${refusal.message}. This node stops. If it runs nowhere else, \`holdfast node rejoin --data ${this.#dataDirectory}\` lets it rejoin: ` +
+      `${refusal.message}. This node stops. If it runs nowhere else, \`holdfast node rejoin --data-dir ${this.#dataDirectory}\` lets it rejoin: ` +
         'its old data is moved aside, and it gets new replicas from the other nodes. If this is a copy of a node, do not use it',
       { cause: refusal },
     )

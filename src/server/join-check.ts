@@ -59,7 +59,7 @@ export async function refuseCopy(
   const { dataDirectory, peerAddress, boot, hasMoved } = check
   if (address === null || address === peerAddress) return
   const what = `the data directory ${dataDirectory} belongs to node ${node} at ${address}, but was started at ${peerAddress}`
-  const fork = `To turn copies of all nodes into a new cluster, run \`holdfast fork --data ${dataDirectory} --name NAME\` on each`
+  const fork = `To turn copies of all nodes into a new cluster, run \`holdfast node fork --data-dir ${dataDirectory} --name NAME\` on each`
   if (!hasMoved) {
     throw new HoldfastError(
       'PERMISSION_DENIED',

@@ -343,7 +343,7 @@ export class Membership {
       'PERMISSION_DENIED',
       `${peerAddress} is node ${member?.node} of cluster ${cluster}, but has a different data directory than before. It may have ` +
         'forgotten votes and acknowledged writes, so it is refused. Start it with its old data directory, or ' +
-        `run \`holdfast node rejoin --data DIRECTORY --node ${member?.node} --join ${this.#parts.self().peerAddress}\`; with ` +
+        `run \`holdfast node rejoin --data-dir DIRECTORY --node ${member?.node} --join ${this.#parts.self().peerAddress}\`; with ` +
         'another peer address it can join as a new node',
     )
   }

@@ -143,6 +143,6 @@ function holdsOnlyReplicas(
 function stillRuns(node: number, address: string): HoldfastError {
   return new HoldfastError(
     'PERMISSION_DENIED',
-    `node ${node} runs at ${address}: stop it before it rejoins. If this is a copy of its data, do not use it, or see \`holdfast fork --help\``,
+    `node ${node} runs at ${address}: stop it before it rejoins. If this is a copy of its data, do not use it, or see \`holdfast node fork --help\``,
   )
 }

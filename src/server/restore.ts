@@ -26,7 +26,7 @@ import { checkClusterName } from './fork.js'
 import { killingFatal, newToken, realClock } from './real-ports.js'
 
 export interface RestoreOptions {
-  /** Where `holdfast backup` has written: a folder, or `s3://bucket/prefix`. */
+  /** Where `holdfast backup create` has written: a folder, or `s3://bucket/prefix`. */
   readonly location: string
   /** Empty, or created. */
   readonly dataDirectory: string

@@ -60,7 +60,7 @@ export interface NodeOptions {
    */
   readonly moved?: boolean
   /**
-   * Turns on TLS and rights at all listeners: a folder with ca.crt, tls.crt and tls.key, from `holdfast cert --node`. Its
+   * Turns on TLS and rights at all listeners: a folder with ca.crt, tls.crt and tls.key, from `holdfast cert create --node`. Its
    * files may be replaced at any time. Default: none, and only loopback is allowed.
    */
   readonly certs?: string | undefined
@@ -68,18 +68,18 @@ export interface NodeOptions {
   readonly insecure?: boolean
   /** Size of log files; two are created at the first start. Larger batches get larger files. Default 32 MiB. */
   readonly walSegmentBytes?: number
-  /** A range that this node leads is split once it takes more mebibytes than this on disk. Default 64. */
-  readonly splitMib?: number | undefined
+  /** A range that this node leads is split once it takes more bytes than this on disk. Default 64 MiB. */
+  readonly rangeMaxBytes?: number | undefined
   /**
    * What this node may fail together with, the widest first: `['region=eu', 'zone=a']`. The replicas of a range are spread
    * over them. Unless the last one is `host=…`, the host of its peer address is added. Default: only that.
    */
   readonly domains?: readonly string[] | undefined
   /**
-   * Mebibytes a second at which this node sends and receives ranges while clients use either end; four times as many if a
-   * range is short of a copy. Default 1; it never sends above 64.
+   * Bytes per second at which this node sends and receives ranges while clients use either end; four times as many if a
+   * range is short of a copy. Default 1 MiB; it never sends above 64 MiB.
    */
-  readonly snapshotMib?: number | undefined
+  readonly snapshotBytesPerSecond?: number | undefined
   readonly logger: Logger
   /** Called for fatal errors, such as a failed fsync. Default: logs the reason and kills this process. */
   readonly fatal?: Fatal
@@ -119,9 +119,9 @@ const expected = {
   certs: 'a string or nothing',
   insecure: 'true or false or nothing',
   walSegmentBytes: 'a whole number from 1 or nothing',
-  splitMib: 'a whole number from 1 or nothing',
+  rangeMaxBytes: 'a whole number from 1 or nothing',
   domains: 'an array of strings or nothing',
-  snapshotMib: 'a whole number from 1 or nothing',
+  snapshotBytesPerSecond: 'a whole number from 1 or nothing',
   logger: 'an object with a function log',
   fatal: 'a function or nothing',
 } satisfies Readonly<Record<keyof NodeOptions, ExpectedType>>
@@ -385,8 +385,8 @@ function admit({ store, peers }: OpenNode, request: JoinRequest): Promise<JoinAn
   })
 }
 
-function limitsOf({ walSegmentBytes = limits.walSegmentBytes, splitMib, snapshotMib }: NodeOptions): typeof limits {
-  const splitBytes = splitMib === undefined ? limits.splitBytes : splitMib * 2 ** 20
-  const paced = snapshotMib === undefined ? limits.snapshotThrottledBytesPerSecond : snapshotMib * 2 ** 20
+function limitsOf({ walSegmentBytes = limits.walSegmentBytes, rangeMaxBytes, snapshotBytesPerSecond }: NodeOptions): typeof limits {
+  const splitBytes = rangeMaxBytes ?? limits.splitBytes
+  const paced = snapshotBytesPerSecond ?? limits.snapshotThrottledBytesPerSecond
   return { ...limits, walSegmentBytes, splitBytes, snapshotThrottledBytesPerSecond: paced }
 }

@@ -31,7 +31,7 @@ async function openHere(name: string, modules: readonly object[] = []): Promise<
 
 function holdfast(line: string) {
   const cli = new CliHarness((options) => connect({ ...options, endpoints: cluster.endpoints }))
-  return cli.run([...line.split(' '), '--deadline', '120000'])
+  return cli.run([...line.split(' '), '--timeout', '120000'])
 }
 
 describe('a host process', () => {
@@ -55,8 +55,8 @@ describe('a host process', () => {
     expect(await once(host, 'exit')).toEqual([null, 'SIGKILL'])
     await startHost('hang')
     expect(await call).toMatch(/spinner\/a is suspended: its code did not return within 2000 ms/)
-    expect((await holdfast('entities --parked')).out).toBe('spinner/a\n')
-    expect((await holdfast('entity spinner/a --app hang --unpark')).out).toBe('unparked\n')
+    expect((await holdfast('entity list --suspended')).out).toBe('spinner/a\n')
+    expect((await holdfast('entity resume spinner/a --app hang')).out).toBe('resumed\n')
     expect(await app.entity('spinner', 'a').ping!()).toBe('pong')
   })
 
@@ -85,24 +85,24 @@ describe('the command line', () => {
   it('calls entities, and shows them with their hosts', async () => {
     const { host } = await openHere('cli', [List])
     const inApp = (line: string) => holdfast(`${line} --app cli`)
-    expect((await inApp('call list/a add {"n":9007199254740993} --as ann')).json).toEqual([1])
-    expect(await inApp('call list/a reject -7')).toMatchObject({ exit: 5, err: 'rejected: NO -7\n' })
-    expect((await inApp('call list/a --view items')).json).toEqual([[{ n: { $bigint: '9007199254740993' } }]])
-    expect((await inApp('entity list/a --at 0')).json).toEqual([{ revision: 0, state: { items: [] } }])
-    expect((await inApp('entity list/a --log')).out).toMatch(
+    expect((await inApp('entity call list/a add {"n":9007199254740993} --as ann')).json).toEqual([1])
+    expect(await inApp('entity call list/a reject -7')).toMatchObject({ exit: 5, err: 'rejected: NO -7\n' })
+    expect((await inApp('entity query list/a items')).json).toEqual([[{ n: { $bigint: '9007199254740993' } }]])
+    expect((await inApp('entity get list/a --revision 0')).json).toEqual([{ revision: 0, state: { items: [] } }])
+    expect((await inApp('entity history list/a')).out).toMatch(
       /^1 \S+Z call add by ann\n +event added .*\n +reply 1\n2 \S+Z call reject\n +rejected NO -7\n$/,
     )
-    expect((await inApp('entities list')).out).toBe('list/a\n')
-    expect((await inApp('hosts')).out).toMatch(new RegExp(`\\ncli +${host} +127.0.0.1:.* list\\n$`))
-    expect((await holdfast('check cli')).out).toBe('entities: 1, commits: 2, problems: 0, warnings: 0\n')
+    expect((await inApp('entity list list')).out).toBe('list/a\n')
+    expect((await inApp('host list')).out).toMatch(new RegExp(`\\ncli +${host} +127.0.0.1:.* list\\n$`))
+    expect((await holdfast('app check cli')).out).toBe('entities: 1, commits: 2, problems: 0, warnings: 0\n')
   })
 
   it('explains invalid arguments', async () => {
     await Promise.all([openHere('one', [List]), openHere('two', [List])])
-    expect(await holdfast('entity list/z --app one')).toMatchObject({ exit: 1, err: 'list/z was never called\n' })
-    expect((await holdfast('entity list/a')).err).toMatch(/one.*two.*choose one with --app/)
-    expect((await holdfast('entities lost --app one')).err).toMatch(/the kind is "lost"; expected list/)
-    expect((await holdfast('call list/a add ann')).err).toMatch(/argument 1 is "ann"; expected JSON/)
-    expect((await holdfast('check three')).err).toMatch(/the app is "three"; expected .*one/)
+    expect(await holdfast('entity get list/z --app one')).toMatchObject({ exit: 1, err: 'not found: list/z was never called\n' })
+    expect((await holdfast('entity get list/a')).err).toMatch(/one.*two.*choose one with --app/)
+    expect((await holdfast('entity list lost --app one')).err).toMatch(/the entity type is "lost"; expected list/)
+    expect((await holdfast('entity call list/a add ann')).err).toMatch(/argument 1 is "ann"; expected JSON/)
+    expect((await holdfast('app check three')).err).toMatch(/the app is "three"; expected .*one/)
   })
 })

@@ -41,14 +41,14 @@ async function succeeds(...argv: string[]): Promise<string> {
 it('restores a TLS cluster on other nodes to a point in time, with its users, and with its app paused', async () => {
   const { folder, cluster, db } = await startFixture({ hasTls: true, splitAt: ['h', 'q'] })
   const [location, certs] = [join(folder, 'backups'), cluster.certs!]
-  const asRoot = ['--certs', join(certs, 'user-root'), '--deadline', '60000']
+  const asRoot = ['--certs', join(certs, 'user-root'), '--timeout', '60000']
   const ann = { certs: join(certs, 'client'), user: 'ann', password: 'a secret of ann' }
   await db.auth.putRole('saver', ['backup'])
   await db.auth.putUser('ann', { roles: ['saver'], password: ann.password })
   await db.put([['$app'], 'shop'], null)
   await db.put('a', 1)
   const env = { ...process.env, HOLDFAST_CERTS: ann.certs, HOLDFAST_USER: ann.user, HOLDFAST_PASSWORD: ann.password }
-  const follower = new CliProcess(['backup', location, '--every', '1s', '-e', cluster.endpoints.join()], { env })
+  const follower = new CliProcess(['backup', 'create', location, '--interval', '1s', '-e', cluster.endpoints.join()], { env })
   onTestFinished(async () => void (await follower.stop('SIGKILL')))
   await follower.until(/full backup of 3 rows/)
   await db.put('k', 2)
@@ -57,7 +57,9 @@ it('restores a TLS cluster on other nodes to a point in time, with its users, an
   const { version: accident } = await db.delete('a')
   await eventually(() => [...follower.out.matchAll(/version (\d+)/g)].some(([, to]) => Number(to) >= accident))
   expect(await follower.stop('SIGTERM')).toBe(0)
-  expect(await succeeds('backups', location, '--verify')).toMatch(/full, changes\nverified/)
+  expect(await succeeds('backup', 'verify', location)).toMatch(/^verified/)
+  expect(await succeeds('backup', 'prune', location, '--retention', '7d')).toBe('deleted 0 backups\n')
+  expect(await succeeds('backup', 'list', location)).toContain('full, changes')
 
   const addresses = (await freePorts(6)).map((port) => `127.0.0.1:${port}`)
   const peers = addresses.slice(0, 3)
@@ -76,17 +78,17 @@ it('restores a TLS cluster on other nodes to a point in time, with its users, an
   second.certs = certs
   onTestFinished(() => second.stop())
   const restore = (at: number) => [
-    ...['restore', location, '--data', nodes[at]!.directory, '--node', `${at + 1}`, '--at', `${version}`],
+    ...['backup', 'restore', location, '--data-dir', nodes[at]!.directory, '--node', `${at + 1}`, '--at', `${version}`],
     ...['--peers', peers.join(), '--name', 'second', '--replicas', '2'],
   ]
   expect((await runHoldfast(...restore(0), '--at', '2020-01-01T00:00Z')).err).toContain('is not covered')
-  expect((await runHoldfast('start', '--data', nodes[0]!.directory)).err).toContain('run `holdfast backup restore` again')
+  expect((await runHoldfast('start', '--data-dir', nodes[0]!.directory)).err).toContain('run `holdfast backup restore` again')
   await Promise.all(nodes.map((_, at) => succeeds(...restore(at))))
   expect(await runHoldfast(...restore(0))).toMatchObject({
     code: 2,
     err: expect.stringContaining('expected an empty'),
   })
-  expect((await runHoldfast('start', '--data', join(nodes[0]!.directory, 'data'))).err).toContain(
+  expect((await runHoldfast('start', '--data-dir', join(nodes[0]!.directory, 'data'))).err).toContain(
     'it is inside the data',
   )
   for (const node of nodes) node.start()
@@ -101,13 +103,13 @@ it('restores a TLS cluster on other nodes to a point in time, with its users, an
   const withToken = connect({ endpoints: cluster.endpoints, certs: ann.certs, token, timeout: 60_000 })
   await expect(withToken).rejects.toMatchObject({ code: 'UNAUTHENTICATED' })
   const at = ['-e', second.endpoints.join(), ...asRoot]
-  expect(await runHoldfast('backup', location, ...at)).toMatchObject({
+  expect(await runHoldfast('backup', 'create', location, ...at)).toMatchObject({
     code: 5,
     err: expect.stringContaining('WRONG_CLUSTER'),
   })
-  expect(await succeeds('resume', ...at)).toMatch(/^shop /m)
-  await succeeds('resume', 'shop', ...at)
-  expect(await succeeds('resume', ...at)).toBe('no app waits\n')
+  expect(await succeeds('app', 'list', ...at)).toMatch(/^shop +paused/m)
+  await succeeds('app', 'resume', 'shop', ...at)
+  expect(await succeeds('app', 'list', ...at)).toMatch(/^shop +active/m)
 })
 
 // This test needs root to mount a file system of its own.
@@ -117,8 +119,8 @@ if (isFullVolume) {
     const disk = await LoopDisk.make({ directory: folder, name: 'disk', mebibytes: 320 })
     onTestFinished(() => disk.remove())
     const [location, data] = [join(disk.mountPoint, 'backups'), join(disk.mountPoint, 'data')]
-    const backup = ['backup', location, '--full', '-e', cluster.endpoints.join()]
-    const restore = ['restore', location, '--data', data]
+    const backup = ['backup', 'create', location, '--full', '-e', cluster.endpoints.join()]
+    const restore = ['backup', 'restore', location, '--data-dir', data]
     const parts = () => readdirSync(join(location, 'parts')).length
     const cutPower = async (argv: string[], isDue: () => boolean) => {
       await disk.arm()
@@ -129,11 +131,11 @@ if (isFullVolume) {
     }
     for (let n = 0; n < 20; n++) await db.put(`row ${n}`, randomBytes(1_000_000))
     await cutPower(backup, () => false)
-    expect(await succeeds('backups', location, '--verify')).toContain('verified 1 backup')
+    expect(await succeeds('backup', 'verify', location)).toContain('verified 1 backup')
     for (const more of [1, 3, 6]) {
       const before = parts()
       await cutPower(backup, () => parts() >= before + more)
-      await succeeds('backups', location, '--verify')
+      await succeeds('backup', 'verify', location)
     }
     // Deleting these files frees space in steps. The backup gets enough for one chunk, the first restore too little for
     // a WAL, and the second restore enough for a WAL and half of the rows.
@@ -151,13 +153,13 @@ if (isFullVolume) {
 
     await cutPower(restore, () => existsSync(join(data, 'state')))
     if (existsSync(join(data, 'RESTORING'))) {
-      expect((await runHoldfast('start', '--data', data)).err).toContain('run `holdfast backup restore` again')
+      expect((await runHoldfast('start', '--data-dir', data)).err).toContain('run `holdfast backup restore` again')
       await cutPower(restore, () => false)
     }
     const [listen, peerListen] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`)
     const node = new CliProcess([
       'start',
-      '--data',
+      '--data-dir',
       data,
       '--listen',
       listen!,

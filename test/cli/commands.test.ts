@@ -40,8 +40,8 @@ describe('a usage error exits with 2 and says what is wrong', () => {
     [['get', '[{"a":1}]'], /is not a key/],
     [['get', 'a', '-e', 'nowhere'], /Expected host:port/],
     [['get', 'a', '-e', 'a:99999'], /Expected host:port/],
-    [['get', 'a', '--deadline', '0'], /Expected an integer from 1 to/],
-    [['get', 'a', '--deadline', '1e3'], /Expected an integer from 1 to/],
+    [['get', 'a', '--timeout', '0'], /Expected a duration from 1ms to/],
+    [['get', 'a', '--timeout', '1e3'], /Expected a duration from 1ms to/],
     [['put', 'a', 'b', '--codec', 'xml'], /Allowed choices are utf8, json, msgpack, bytes/],
     [['put', 'a', '{', '--codec', 'json'], /the value is not JSON, which codec json expects/],
     [['put', 'a', '!', '--codec', 'bytes'], /the value is not base64/],
@@ -52,6 +52,13 @@ describe('a usage error exits with 2 and says what is wrong', () => {
     [['put', 'a', 'b', '--if-version', '-1'], /Expected an integer from 0/],
     [['put', 'a', 'b', '--if-version', '1', '--if-absent'], /cannot be used with option/],
     [['scan', '--prefix', 'a', '--start', 'b'], /cannot be used with option/],
+    [['put', 'k', '-Xmx2g'], /unknown option '-Xmx2g'\n.* -- -Xmx2g/],
+    [['put', 'k', '-Verbose'], / -- -Verbose/],
+    [['backup'], /Usage: holdfast backup.*prune/s],
+    [['backup', 'prune', '/missing', '--retention', '7'], /Expected a duration from 1s/],
+    [['placement', 'configure'], /nothing to change/],
+    [['start', '--range-max-size', '64'], /Expected a size of at least/],
+    [['bench', '--value-size', '1XB'], /Expected a size/],
     [['scan', '--limit', '0'], /Expected an integer from 1/],
     [['dev', '--nodes', '0'], /Expected an integer from 1 to 9/],
     [['start', '--port', '70000'], /Expected an integer from 0/],
@@ -60,7 +67,7 @@ describe('a usage error exits with 2 and says what is wrong', () => {
     [['start', '--config', '/missing/holdfast.yaml'], /\/missing\/holdfast\.yaml: ENOENT/],
     [['import', '/'], /\/ is a directory: expected a file/],
     [['import', '/missing/rows.jsonl'], /\/missing\/rows\.jsonl/],
-    [['bench', '--callers', '5000'], /Expected an integer from 1 to 4096/],
+    [['bench', '--concurrency', '5000'], /Expected an integer from 1 to 4096/],
   ])('%j', async (argv, message) => {
     const { exit, err, out } = await cli.run(argv)
     expect(err).toMatch(message)
@@ -71,8 +78,18 @@ describe('a usage error exits with 2 and says what is wrong', () => {
 
 describe('get, put and delete', () => {
   it('get returns the written value as text', async () => {
-    expect(await cli.run(['put', 'greeting', 'hello'])).toMatchObject({ exit: 0, out: '1\n' })
+    expect(await cli.run(['put', 'greeting', 'hello'])).toMatchObject({ exit: 0, out: 'stored (version 1)\n' })
     expect(await cli.run(['get', 'greeting'])).toMatchObject({ exit: 0, out: 'hello\n' })
+  })
+
+  it('put stores a value that begins with a dash after --', async () => {
+    await cli.run(['put', 'k', '--', '-Xmx2g'])
+    expect((await cli.run(['get', 'k'])).out).toBe('-Xmx2g\n')
+  })
+
+  it('take a timeout in milliseconds or with a unit', async () => {
+    for (const timeout of ['1500', '1500ms', '1.5s']) await cli.run(['get', 'a', '--timeout', timeout])
+    expect(cli.connected.map(({ timeout }) => timeout)).toEqual([1_500, 1_500, 1_500])
   })
 
   it('get prints key, value, version and codec as JSON', async () => {
@@ -119,7 +136,7 @@ describe('get, put and delete', () => {
   it('get and delete exit with 1 if the key does not exist', async () => {
     expect(await cli.run(['get', 'none'])).toMatchObject({ exit: 1, out: '', err: 'not found: none\n' })
     expect(await cli.run(['get', 'none', '--json'])).toMatchObject({ exit: 1, out: 'null\n' })
-    expect(await cli.run(['del', 'none'])).toMatchObject({ exit: 1, err: 'not found: none\n' })
+    expect(await cli.run(['delete', 'none'])).toMatchObject({ exit: 1, err: 'not found: none\n' })
   })
 
   it('put and delete exit with 1 if a condition fails', async () => {
@@ -127,8 +144,8 @@ describe('get, put and delete', () => {
     const failed = await cli.run(['put', 'a', '2', '--if-absent'])
     expect(failed).toMatchObject({ exit: 1, err: 'error: the key has version 1 (CONDITION_FAILED)\n' })
     expect((await cli.run(['put', 'a', '2', '--if-version', '1'])).exit).toBe(0)
-    expect((await cli.run(['del', 'a', '--if-version', '1'])).exit).toBe(1)
-    expect(await cli.run(['del', 'a', '--json'])).toMatchObject({ exit: 0, json: [{ deleted: true, version: 3 }] })
+    expect((await cli.run(['delete', 'a', '--if-version', '1'])).exit).toBe(1)
+    expect(await cli.run(['delete', 'a', '--json'])).toMatchObject({ exit: 0, json: [{ deleted: true, version: 3 }] })
   })
 
   it('connect to --endpoint, else to HOLDFAST_ENDPOINTS, else to this machine', async () => {
@@ -182,7 +199,8 @@ describe('scan', () => {
   const keysOf = (json: readonly unknown[]) => json.map((row) => (row as { key: unknown }).key)
 
   it.each([
-    [[], ['a', 'b/1', 'b/2', 'c']],
+    [[], ['a', 'b/1', 'b/2', 'c', ['t', 1]]],
+    [['--key-type', 'raw'], ['a', 'b/1', 'b/2', 'c']],
     [
       ['--prefix', 'b/'],
       ['b/1', 'b/2'],
@@ -216,7 +234,7 @@ describe('scan', () => {
     ])
     expect(err).toBe('stopped after 2 rows; use --limit to see more\n')
     expect((await cli.run(['scan', '--limit', '2', '--json'])).err).toBe(err)
-    expect((await cli.run(['scan', '--limit', '4', '--json'])).err).toBe('')
+    expect((await cli.run(['scan', '--limit', '5', '--json'])).err).toBe('')
   })
 
   it('says so if it finds nothing', async () => {
@@ -230,6 +248,12 @@ describe('scan', () => {
     expect(out).toContain('\\u001b[2J\\u000aline')
   })
 
+  it('includes the internal rows of apps only on request, whereas export always does', async () => {
+    const scan = vi.spyOn(cli.cluster, 'scan')
+    for (const argv of [['scan'], ['scan', '--include-internal'], ['export']]) await cli.run(argv)
+    expect(scan.mock.calls.map(([options]) => options?.includeInternal)).toEqual([undefined, true, true])
+  })
+
   it('omits values on request', async () => {
     const { json } = await cli.run(['scan', '--keys-only', '--json', '--limit', '1'])
     expect(json).toEqual([{ key: 'a', version: 1 }])
@@ -239,8 +263,8 @@ describe('scan', () => {
 describe('cluster commands', () => {
   it('status --json is the status of the SDK', async () => {
     expect((await cli.run(['status', '--json'])).json).toEqual([await cli.cluster.status()])
-    expect((await cli.run(['nodes', '--json'])).json).toEqual([(await cli.cluster.status()).nodes])
-    expect((await cli.run(['ranges', '--json'])).json).toEqual([(await cli.cluster.status()).ranges])
+    expect((await cli.run(['node', 'list', '--json'])).json).toEqual([(await cli.cluster.status()).nodes])
+    expect((await cli.run(['range', 'list', '--json'])).json).toEqual([(await cli.cluster.status()).ranges])
   })
 
   it('status says in one line what is wrong', async () => {
@@ -252,27 +276,27 @@ describe('cluster commands', () => {
   })
 
   it('range split splits a range at a key', async () => {
-    expect((await cli.run(['split', '["m"]'])).out).toBe('range 3 now begins at ["m"]\n')
+    expect((await cli.run(['range', 'split', '["m"]'])).out).toBe('range 3 now begins at ["m"]\n')
     expect(cli.cluster.splits).toEqual([['m']])
   })
 
   it('range transfer-leader moves the leadership to a node, or prints why it failed', async () => {
-    expect((await cli.run(['transfer', '2', '3'])).out).toBe('range 2 is led by node 3\n')
-    expect((await cli.run(['transfer', '2', '1', '--json'])).json).toEqual([{ range: 2, leader: 1 }])
+    expect((await cli.run(['range', 'transfer-leader', '2', '3'])).out).toBe('range 2 is led by node 3\n')
+    expect((await cli.run(['range', 'transfer-leader', '2', '1', '--json'])).json).toEqual([{ range: 2, leader: 1 }])
     expect(cli.cluster.transfers).toEqual([
       { range: 2, to: 3 },
       { range: 2, to: 1 },
     ])
-    expect(await cli.run(['transfer', '2', 'three'])).toMatchObject({ exit: 2 })
+    expect(await cli.run(['range', 'transfer-leader', '2', 'three'])).toMatchObject({ exit: 2 })
     cli.cluster.transferLeader = () => Promise.reject(new HoldfastError('OUTCOME_UNKNOWN', 'node 3 has not taken the lead'))
-    const late = await cli.run(['transfer', '2', '3'])
+    const late = await cli.run(['range', 'transfer-leader', '2', '3'])
     expect(late).toMatchObject({ exit: 4, out: '', err: 'error: node 3 has not taken the lead (OUTCOME_UNKNOWN)\n' })
   })
 
   it('increment prints the new value', async () => {
-    expect(await cli.run(['add', 'visits'])).toMatchObject({ exit: 0, out: '1\n' })
-    expect(await cli.run(['add', 'visits', '--json', '--', '-3'])).toMatchObject({ json: [{ sum: -2 }] })
-    expect(await cli.run(['add', 'visits', '0.5'])).toMatchObject({ exit: 2 })
+    expect(await cli.run(['increment', 'visits'])).toMatchObject({ exit: 0, out: '1\n' })
+    expect(await cli.run(['increment', 'visits', '--json', '--', '-3'])).toMatchObject({ json: [{ value: -2 }] })
+    expect(await cli.run(['increment', 'visits', '0.5'])).toMatchObject({ exit: 2 })
   })
 
   it('init passes on the replica count and the split keys', async () => {
@@ -320,23 +344,49 @@ describe('cluster commands', () => {
 
 describe('bench', () => {
   it('makes exactly as many calls as asked and reports them', async () => {
-    const { exit, json } = await cli.run(['bench', '--count', '300', '--callers', '8', '--keys', '10', '--json'])
+    const put = vi.spyOn(cli.cluster, 'put')
+    const { exit, json } = await cli.run(['bench', '--count', '300', '--concurrency', '8', '--keys', '10', '--json'])
     expect(exit).toBe(0)
-    expect(json).toMatchObject([{ op: 'put', callers: 8, done: 300, failed: 0 }])
-    expect(cli.cluster.rows.size).toBe(10)
+    expect(json).toMatchObject([{ op: 'put', concurrency: 8, succeeded: 300, failed: 0 }])
+    expect(new Set(put.mock.calls.map(([key]) => key)).size).toBe(10)
   })
 
   it('fills the keys before it reads', async () => {
+    const put = vi.spyOn(cli.cluster, 'put')
     const { json } = await cli.run(['bench', '--op', 'get', '--count', '5', '--keys', '20', '--json'])
-    expect(json).toMatchObject([{ op: 'get', done: 5 }])
-    expect(cli.cluster.rows.size).toBe(20)
+    expect(json).toMatchObject([{ op: 'get', succeeded: 5 }])
+    expect(new Set(put.mock.calls.map(([key]) => key)).size).toBe(20)
+  })
+
+  it.each(['put', 'get'])('--op %s deletes its own keys, and leaves existing keys with its prefix alone', async (op) => {
+    for (const key of ['bench/0000000', 'bench/mine']) await cli.cluster.put(key, 'mine')
+    const before = new Map(cli.cluster.rows)
+    expect((await cli.run(['bench', '--op', op, '--count', '50', '--keys', '20'])).exit).toBe(0)
+    expect(cli.cluster.rows).toEqual(before)
+  })
+
+  it.each(['put', 'get'])('--op %s deletes its keys after Ctrl-C, including those still being written', async (op) => {
+    const put = cli.cluster.put.bind(cli.cluster)
+    cli.cluster.put = async (...args) => {
+      await new Promise((resolve) => setImmediate(resolve))
+      if (cli.cluster.rows.size === 100) process.listeners('SIGINT').at(-1)!('SIGINT')
+      return put(...args)
+    }
+    expect((await cli.run(['bench', '--op', op, '--duration', '1h'])).exit).toBe(130)
+    expect(cli.cluster.rows.size).toBe(0)
+  })
+
+  it('says where its keys are if it cannot delete them', async () => {
+    cli.cluster.delete = () => Promise.reject(new HoldfastError('UNAVAILABLE', 'no leader'))
+    const { exit, err } = await cli.run(['bench', '--count', '5'])
+    expect([exit, err]).toEqual([3, expect.stringMatching(/could not delete the keys under bench\/\w+\/: no leader/)])
   })
 
   it('counts failed calls by error code and exits with 3', async () => {
     cli.cluster.put = () => Promise.reject(new HoldfastError('OVERLOADED', 'full'))
     const { exit, json } = await cli.run(['bench', '--count', '5', '--json'])
     expect(exit).toBe(3)
-    expect(json).toMatchObject([{ done: 0, failed: 5, errors: { OVERLOADED: 5 }, perSecond: 0 }])
+    expect(json).toMatchObject([{ succeeded: 0, failed: 5, errors: { OVERLOADED: 5 }, perSecond: 0 }])
   })
 })
 
@@ -346,8 +396,8 @@ describe('the latencies that bench reports', () => {
     let calls = 0
     cli.cluster.put = (...requests) =>
       ++calls % 10 === 0 ? Promise.reject(new HoldfastError('DEADLINE_EXCEEDED', 'late')) : put(...requests)
-    const { json } = await cli.run(['bench', '--count', '100', '--deadline', '60000', '--json'])
-    expect(json).toMatchObject([{ done: 90, failed: 10, p99Ms: 60_000, maxMs: 60_000 }])
+    const { json } = await cli.run(['bench', '--count', '100', '--timeout', '60000', '--json'])
+    expect(json).toMatchObject([{ succeeded: 90, failed: 10, p99Ms: 60_000, maxMs: 60_000 }])
     expect((json[0] as { p50Ms: number }).p50Ms).toBeLessThan(60_000)
   })
 })

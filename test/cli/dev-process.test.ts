@@ -26,13 +26,13 @@ afterAll(async () => {
 const data = () => join(folder, 'cluster')
 
 async function startDev(...argv: readonly string[]): Promise<CliProcess> {
-  dev = new CliProcess(['dev', '--data', data(), ...argv])
+  dev = new CliProcess(['dev', '--data-dir', data(), ...argv])
   await dev.until(STARTED)
   endpoint = /-e (127\.0\.0\.1:\d+)/.exec(dev.out)![1]!
   return dev
 }
 
-const at = (...argv: readonly string[]) => runHoldfast(...argv, '-e', endpoint, '--deadline', '20000')
+const at = (...argv: readonly string[]) => runHoldfast(...argv, '-e', endpoint, '--timeout', '20000')
 
 async function status(): Promise<ClusterStatus> {
   return JSON.parse((await at('status', '--json')).out) as ClusterStatus
@@ -64,8 +64,8 @@ describe.sequential('holdfast dev', () => {
     const commands = [...dev!.out.matchAll(/^ {2}npx holdfast (.*)$/gm)].map(([, command]) => command!.split(' '))
     expect(commands.map(([name]) => name)).toEqual(['put', 'get', 'scan', 'status', 'bench'])
     for (const command of commands.slice(0, 4))
-      expect(await runHoldfast(...command, '--deadline', '20000')).toMatchObject({ code: 0 })
-    expect((await runHoldfast(...commands[4]!, '--count', '200', '--deadline', '20000')).code).toBe(0)
+      expect(await runHoldfast(...command, '--timeout', '20000')).toMatchObject({ code: 0 })
+    expect((await runHoldfast(...commands[4]!, '--count', '200', '--timeout', '20000')).code).toBe(0)
   })
 
   it('writes a log for every node next to its data', () => {
@@ -75,7 +75,7 @@ describe.sequential('holdfast dev', () => {
   })
 
   it('rejects a second dev cluster in the same folder and names the first', async () => {
-    const second = await runHoldfast('dev', '--data', data())
+    const second = await runHoldfast('dev', '--data-dir', data())
     expect(second.code).toBe(5)
     expect(second.err).toContain(`process ${dev!.pid} already runs a dev cluster in ${data()}`)
   })
@@ -104,7 +104,7 @@ describe.sequential('holdfast dev', () => {
   })
 
   it('rejects a different number of nodes and says what to do', async () => {
-    const { code, err } = await runHoldfast('dev', '--data', data(), '--nodes', '5')
+    const { code, err } = await runHoldfast('dev', '--data-dir', data(), '--nodes', '5')
     expect(code).toBe(5)
     expect(err).toMatch(/has 3 nodes, not 5: omit --nodes to start it, add --reset/)
   })
@@ -156,17 +156,17 @@ describe.sequential('holdfast dev', () => {
     const folderOfCopy = join(folder, 'copy')
     cpSync(data(), folderOfCopy, { recursive: true })
     await startDev()
-    const refused = await runHoldfast('dev', '--data', folderOfCopy)
+    const refused = await runHoldfast('dev', '--data-dir', folderOfCopy)
     expect(refused.err).toContain('in use by another process: choose others with --port N')
     const running = await eventually(async () => {
       const [node] = await choosePorts({ nodes: 1, port: 0 })
-      copy = new CliProcess(['dev', '--data', folderOfCopy, '--port', String(node!.port)])
+      copy = new CliProcess(['dev', '--data-dir', folderOfCopy, '--port', String(node!.port)])
       // Another process may use a port next to it.
       return copy
         .until(STARTED)
         .catch((error: Error) => (error.message.includes('in use by another') ? null : Promise.reject(error)))
     }).then(() => copy!)
-    const atCopy = ['-e', /-e (127\.0\.0\.1:\d+)/.exec(running.out)![1]!, '--deadline', '20000']
+    const atCopy = ['-e', /-e (127\.0\.0\.1:\d+)/.exec(running.out)![1]!, '--timeout', '20000']
     expect((await runHoldfast('get', 'greeting', ...atCopy)).out).toBe('first\n')
     expect((await runHoldfast('put', 'greeting', 'second', ...atCopy)).code).toBe(0)
     expect((await at('get', 'greeting')).out).toBe('first\n')

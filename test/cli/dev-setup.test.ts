@@ -50,12 +50,6 @@ describe('the saved settings of dev', () => {
     expect(layout.read()).toEqual({ format: 1, ...state })
   })
 
-  it('nodes from a version without an HTTP port get the one above their client port', () => {
-    const nodes = [{ number: 1, port: 7450, peerPort: 7550 }]
-    writeFileSync(layout.stateFile, JSON.stringify({ format: 1, ...state, nodes }))
-    expect(layout.read()?.nodes).toEqual([{ number: 1, port: 7450, peerPort: 7550, httpPort: 7650 }])
-  })
-
   it('a corrupt file is rejected by name', () => {
     writeFileSync(layout.stateFile, '{"format":1,"nodes":')
     expect(() => layout.read()).toThrow(/dev\.json is corrupt/)

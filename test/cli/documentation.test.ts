@@ -1,59 +1,77 @@
-import { readdirSync, readFileSync } from 'node:fs'
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
+import type { Context } from '../../cli/context.js'
 import { greeting } from '../../cli/dev/greeting.js'
+import { createProgram } from '../../cli/program.js'
 import type { ClusterStatus } from '../../src/client/index.js'
 import { root } from '../conventions/project.js'
-import { CliHarness } from './harness.js'
+import { descendantsOf, helpOf, pathOf, renderReference } from './reference.js'
 
-/** From the functions that create them, so that no command is left out. */
-const commands = readdirSync(join(root, 'cli/commands')).map((file) => {
-  const source = readFileSync(join(root, 'cli/commands', file), 'utf8')
-  return /export function (\w+)Command\(/.exec(source)![1]!
-})
+const REFERENCE = 'docs/reference/cli.md'
+/** "holdfast" where a command can begin, and its arguments up to the end of the line, quotation or shell command. */
+const MENTION = /(?<=^[\s*#$]*|[`"'(]|[:|&;] +|npx |bin\/|-- |=\S+ )holdfast ([a-z][^\n`|#&;()]*)/gm
 
-const readme = readFileSync(join(root, 'README.md'), 'utf8')
-const pages = ['README.md', 'CONTRIBUTING.md', ...readdirSync(join(root, 'docs')).map((name) => `docs/${name}`)]
+// No command is run, so none needs a context.
+const program = await createProgram({} as Context)
+const read = (path: string) => readFileSync(join(root, path), 'utf8')
+const readme = read('README.md')
 
-async function helpOf(command: string): Promise<string> {
-  const { exit, out } = await new CliHarness().run([command, '--help'])
-  return exit === 0 ? out : `there is no command ${command}`
+/** Finds the command lines in a text, with each quoted argument replaced by a placeholder. */
+function mentionsIn(text: string): string[] {
+  return [...text.replaceAll(/\\+\n/g, ' ').matchAll(MENTION)].map(([, line]) =>
+    line!.replaceAll(/ '[^' ]*'(?= |$)| "[^" ]*"(?= |$)/g, ' VALUE').replace(/['"\\].*/, '').trim(),
+  )
 }
 
-/** Checks the commands in a text that consists of code, and their options. Returns what does not exist. */
-async function mistakesIn(code: string): Promise<string[]> {
-  const mistakes: string[] = []
-  for (const [call, command, rest] of code
-    .replaceAll('\\\n', ' ')
-    .matchAll(/(?<!--prefix )\bholdfast ([a-z]+)([^\n|#]*)/g)) {
-    const help = await helpOf(command!)
-    const options = [...rest!.replaceAll(/'[^']*'/g, '').matchAll(/\s(--?[a-z][\w-]*)/g)].map(([, option]) => option!)
-    const isKnown = (option: string) => new RegExp(`(^|[\\s,])${option}\\b`, 'm').test(help)
-    if (!help.startsWith('Usage:') || !options.every(isKnown)) mistakes.push(call)
+/** Whether a command line names an existing command or group, and only flags which that command has. */
+function exists(line: string): boolean {
+  const words = line.split(/ +/)
+  let command = program
+  while (command.commands.length > 0 && words.length > 0 && words[0] !== '--help') {
+    const word = words.shift()!
+    if (word.startsWith('${')) return true
+    const subcommand = command.commands.find((each) => each.name() === word)
+    if (subcommand === undefined) return false
+    command = subcommand
   }
-  return mistakes
+  const known = ['--help', ...command.options.flatMap(({ long, short }) => [long, short])]
+  const beforeDashes = words.includes('--') ? words.slice(0, words.indexOf('--')) : words
+  return beforeDashes.flatMap((word) => /^--?[a-z][\w-]*/.exec(word) ?? []).every((flag) => known.includes(flag))
 }
 
-describe('the commands of the command line tool', () => {
-  it.each(commands)('%s has a description, and examples with existing options', async (command) => {
-    const help = await helpOf(command)
-    expect(help).toContain(`Usage: holdfast ${command}`)
-    expect(help).toMatch(new RegExp(`Examples:\n  .*holdfast ${command}`))
-    expect(await mistakesIn(help.slice(help.indexOf('Examples:')))).toEqual([])
+describe('the documentation of the command line', () => {
+  it('gives every command a description and an example', () => {
+    for (const command of descendantsOf(program)) {
+      expect(command.description()).not.toBe('')
+      if (command.commands.length === 0) expect(helpOf(command)).toMatch(new RegExp(`Examples:\n  .*${pathOf(command)}`))
+    }
   })
 
-  it('are all in the general help', async () => {
-    const { exit, out } = await new CliHarness().run(['--help'])
-    expect(exit).toBe(0)
-    for (const command of commands) expect(out).toMatch(new RegExp(`^  ${command}\\b`, 'm'))
+  it('lists every top-level command under a heading', () => {
+    expect(helpOf(program)).toMatch(/^Keys and values:\n {2}get /m)
+    expect(helpOf(program)).not.toMatch(/^Commands:/m)
   })
 
-  it('exist with their options if the documentation mentions them', async () => {
-    const code = pages
-      .filter((page) => page.endsWith('.md'))
-      .flatMap((page) => readFileSync(join(root, page), 'utf8').match(/```(?:sh)?\n[\s\S]*?```|`[^`\n]+`/g) ?? [])
-    expect(code.length).toBeGreaterThan(100)
-    expect(await mistakesIn(code.join('\n'))).toEqual([])
+  it(`in ${REFERENCE} is up to date`, () => {
+    const generated = renderReference(program)
+    if (process.env.UPDATE_DOCS === '1') writeFileSync(join(root, REFERENCE), generated)
+    expect(read(REFERENCE), 'regenerate it with: UPDATE_DOCS=1 npm test -- test/cli/documentation').toBe(generated)
+  })
+
+  it('mentions only commands and flags that exist, also in messages, examples and deployment files', () => {
+    const files = ['cli', 'deploy', 'docs', 'examples', 'proto', 'src']
+      .flatMap((folder) => readdirSync(join(root, folder), { recursive: true }).map((name) => `${folder}/${name}`))
+      .concat(readdirSync(root).filter((name) => name.endsWith('.md')))
+      .filter((path) => /(\.(md|ts|py|proto|yaml|json|service)|Dockerfile)$/.test(path))
+      .filter((path) => path !== 'CHANGELOG.md' && path !== REFERENCE)
+    const mentions = files.flatMap((path) => mentionsIn(read(path)).map((line) => ({ path, line })))
+    expect(mentions.length).toBeGreaterThan(200)
+    expect(mentions.filter(({ line }) => !exists(line)).map(({ path, line }) => `${path}: ${line}`)).toEqual([])
+  })
+
+  it.each(['run `holdfast nodes`', 'holdfast backup /mnt', `see "holdfast get '[1]' --fast"`])('would be wrong with: %s', (text) => {
+    expect(mentionsIn(text).map(exists)).toEqual([false])
   })
 })
 

@@ -55,6 +55,7 @@ describe('export and import', () => {
     expect(json).toMatchObject([
       { key: 'a', bytes: 'e25vdCBqc29u', codec: 'json' },
       { key: 'b', value: 1 },
+      { key: { $stored: 'AAAAET8=' }, value: 1 },
     ])
     expect((await cli.run(['get', 'a'])).out).toBe('{"$bytes":"e25vdCBqc29u"}\n')
     expect((await cli.run(['get', '{"$stored":"AAAAET8="}'])).out).toBe('1\n')
@@ -137,6 +138,11 @@ describe('import', () => {
     const { json } = await cli.run(['import', rowsFile(many), '--json'])
     expect(json).toMatchObject([{ rows: 1_000, splits: 0 }])
     expect([...cli.cluster.rows.values()].every((entry) => entry.codec === 'msgpack')).toBe(true)
+  })
+
+  it('skips lines that contain only white space', async () => {
+    const input = '   \n{"key":"a","value":1}\n\t\r\n{"key":"b","value":2}\n '
+    expect((await cli.run(['import', '--json'], input)).json).toMatchObject([{ rows: 2 }])
   })
 
   it('limits the number of simultaneous puts', async () => {

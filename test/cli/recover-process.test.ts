@@ -19,11 +19,11 @@ it('a cluster that lost two of three nodes is recovered, fences them out, and re
   const client = (at: number) => `127.0.0.1:${ports[2 * at]}`
   const peer = (at: number) => `127.0.0.1:${ports[2 * at + 1]}`
   const start = (at: number) => {
-    const places = ['--data', join(folder, `${at}`), '--listen', client(at), '--peer-listen', peer(at), '--http', 'off']
+    const places = ['--data-dir', join(folder, `${at}`), '--listen', client(at), '--peer-listen', peer(at), '--http', 'off']
     running.push(new CliProcess(['start', ...places, '--join', [0, 1, 2].map(peer).join(',')]))
     return running.at(-1)!
   }
-  const recover = (...argv: string[]) => runHoldfast('recover', '-e', client(0), ...argv)
+  const recover = (...argv: string[]) => runHoldfast('recovery', ...argv, '-e', client(0))
 
   await Promise.all([0, 1, 2].map((at) => start(at).until(/"msg":"ready"/)))
   await initCluster([client(0)], {})
@@ -35,8 +35,8 @@ it('a cluster that lost two of three nodes is recovered, fences them out, and re
   await running[1]!.stop('SIGKILL')
   rmSync(join(folder, '2'), { recursive: true })
 
-  await eventually(async () => (await recover('--plan')).out.includes('holdfast recover --apply --lost 2,3'))
-  const applied = await recover('--apply', '--lost', '2,3')
+  await eventually(async () => (await recover('plan')).out.includes('holdfast recovery apply --lost 2,3'))
+  const applied = await recover('apply', '--lost', '2,3')
   expect(applied).toMatchObject({ code: 0, out: expect.stringContaining('range 2 on node 1') })
   expect(await db.get('a')).toBe('kept')
 
@@ -50,5 +50,5 @@ it('a cluster that lost two of three nodes is recovered, fences them out, and re
   await eventually(async () => (await db.cluster.status()).ranges.every(hasThreeVoters))
   await running[0]!.stop('SIGKILL')
   expect(await db.get('a')).toBe('kept')
-  expect((await runHoldfast('recover', '--history', '-e', client(4))).out).toContain('lost: nodes 2, 3')
+  expect((await runHoldfast('recovery', 'history', '-e', client(4))).out).toContain('lost: nodes 2, 3')
 }, 120_000)

@@ -18,10 +18,10 @@ function configFile(text: string): string {
 
 describe('settings of start', () => {
   it('are taken from the file, then the environment, then flags: the last one wins', async () => {
-    const file = configFile('data: from-file\nlisten: 127.0.0.1:1\npeer-listen: 127.0.0.1:2\n')
+    const file = configFile('data-dir: from-file\nlisten: 127.0.0.1:1\npeer-listen: 127.0.0.1:2\n')
     const env = { HOLDFAST_LISTEN: '127.0.0.1:3', HOLDFAST_PEER_LISTEN: '127.0.0.1:4', PATH: '/bin' }
     expect(await readStartSettings({ file, env, flags: { 'peer-listen': '127.0.0.1:5' } })).toEqual({
-      data: 'from-file',
+      'data-dir': 'from-file',
       listen: '127.0.0.1:3',
       'peer-listen': '127.0.0.1:5',
     })
@@ -30,6 +30,12 @@ describe('settings of start', () => {
   it('take lists and switches as text from the environment', async () => {
     const env = { HOLDFAST_JOIN: 'a:1, b:2', HOLDFAST_INSECURE: 'true' }
     expect(await readStartSettings({ file: null, env, flags: {} })).toEqual({ join: ['a:1', 'b:2'], insecure: true })
+  })
+
+  it('take sizes with units, and reject a size that is too small to be meant as bytes', async () => {
+    const [file, env] = [configFile('range-max-size: 1.5GiB\n'), { HOLDFAST_SNAPSHOT_RATE: '8MB' }]
+    expect(await readStartSettings({ file, env, flags: {} })).toEqual({ 'range-max-size': 1.5 * 2 ** 30, 'snapshot-rate': 8e6 })
+    await expect(readStartSettings({ file: configFile('range-max-size: 64\n'), env, flags: {} })).rejects.toThrow('such as 64MiB')
   })
 
   it('use the same name for the HTTP port everywhere, and accept off', async () => {
@@ -42,7 +48,7 @@ describe('settings of start', () => {
   it('an unknown setting in the file is rejected, naming the setting and the file', async () => {
     const file = configFile('lisen: 127.0.0.1:1\n')
     const read = () => readStartSettings({ file, env: {}, flags: {} })
-    await expect(read()).rejects.toThrow(/holdfast\.yaml: unknown setting lisen: expected data, listen/)
+    await expect(read()).rejects.toThrow(/holdfast\.yaml: unknown setting lisen: expected data-dir, listen/)
   })
 
   it('an unknown HOLDFAST_ environment variable is rejected', async () => {

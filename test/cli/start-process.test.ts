@@ -12,7 +12,7 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { createServer, type Server } from 'node:net'
-import { getPriority, tmpdir } from 'node:os'
+import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
@@ -32,7 +32,7 @@ afterEach(async () => {
 const data = () => join(folder, 'data')
 
 function start(...argv: readonly string[]): CliProcess {
-  const node = new CliProcess(['start', '--data', data(), ...argv], { cwd: folder })
+  const node = new CliProcess(['start', '--data-dir', data(), ...argv], { cwd: folder })
   running.push(node)
   return node
 }
@@ -55,7 +55,7 @@ describe('one node', () => {
 
     // On a slow machine the command may time out before the node responds, so it is retried.
     await eventually(async () => {
-      const early = await runHoldfast('get', 'a', '-e', endpoint, '--deadline', '500')
+      const early = await runHoldfast('get', 'a', '-e', endpoint, '--timeout', '500')
       expect(early.code).toBe(3)
       return early.err.includes('holdfast init')
     })
@@ -71,23 +71,6 @@ describe('one node', () => {
     expect(second.out).toContain('"msg":"stopped"')
   })
 
-  it.runIf(process.platform === 'linux')(
-    "lowers the priority of V8's four threads alone, once it has a thousand replicas (only Linux can)",
-    async () => {
-      const node = start('--port', '0')
-      const address = await ready(node)
-      const lowered = () =>
-        readdirSync(`/proc/${node.pid}/task`).filter((id) => getPriority(Number(id)) > getPriority(node.pid))
-      expect(lowered()).toEqual([])
-      const splitAt = Array.from({ length: 1_000 }, (_, at) => `k${at}`).join()
-      expect(await runHoldfast('init', '-e', address, '--split-at', splitAt)).toMatchObject({ code: 0 })
-      await eventually(() => lowered().length >= 4)
-      const names = lowered().map((id) => readFileSync(`/proc/${node.pid}/task/${id}/comm`, 'utf8').trim())
-      // They have a name of their own since Node 24.
-      expect(names).toEqual(Array(4).fill(expect.stringMatching(/^node$|V8Worker/)))
-    },
-  )
-
   it.each(['SIGINT', 'SIGTERM', 'SIGHUP'] as const)('%s stops it cleanly', async (signal) => {
     const node = start('--port', '0')
     await ready(node)
@@ -96,7 +79,7 @@ describe('one node', () => {
 
   it.skipIf(!existsSync('/dev/full'))("serves and stops cleanly although its log can't be written", async () => {
     const full = openSync('/dev/full', 'w')
-    const argv = [holdfast, 'start', '--data', data(), '--port', '0', '--log-level', 'debug']
+    const argv = [holdfast, 'start', '--data-dir', data(), '--port', '0', '--log-level', 'debug']
     const node = spawn(process.execPath, argv, { stdio: ['ignore', full, 'inherit', 'ipc'] })
     closeSync(full)
     try {
@@ -111,7 +94,7 @@ describe('one node', () => {
   })
 
   it('ends when the pipe to its parent closes', async () => {
-    const node = new CliProcess(['start', '--data', data(), '--port', '0'], { stdio: ['ignore', 'pipe', 'pipe', 'ipc'] })
+    const node = new CliProcess(['start', '--data-dir', data(), '--port', '0'], { stdio: ['ignore', 'pipe', 'pipe', 'ipc'] })
     running.push(node)
     await ready(node)
     node.child.disconnect()
@@ -125,7 +108,7 @@ describe('one node', () => {
   ])('logs an %s and exits', async (kind, code) => {
     const planted = `process.on('SIGUSR2', () => { ${code} })`
     const env = { ...process.env, NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(planted)}` }
-    const node = new CliProcess(['start', '--data', data(), '--port', '0'], { cwd: folder, env })
+    const node = new CliProcess(['start', '--data-dir', data(), '--port', '0'], { cwd: folder, env })
     running.push(node)
     await ready(node)
     node.child.kill('SIGUSR2')
@@ -177,7 +160,7 @@ describe('start fails with an error that names the cause', () => {
       }
       syncBuiltinESMExports()`
     const env = { ...process.env, NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(planted)}` }
-    const node = new CliProcess(['start', '--data', data(), '--port', '0'], { cwd: folder, env })
+    const node = new CliProcess(['start', '--data-dir', data(), '--port', '0'], { cwd: folder, env })
     running.push(node)
     expect((await node.ended).code).not.toBe(0)
     expect(node.err).toContain('EACCES')
@@ -241,7 +224,7 @@ describe('start fails with an error that names the cause', () => {
   })
 
   it('an unknown setting in the environment', async () => {
-    const node = new CliProcess(['start', '--data', data()], { env: { ...process.env, HOLDFAST_LISEN: 'x' } })
+    const node = new CliProcess(['start', '--data-dir', data()], { env: { ...process.env, HOLDFAST_LISEN: 'x' } })
     expect((await node.ended).code).toBe(2)
     expect(node.err).toContain('unknown setting lisen')
   })

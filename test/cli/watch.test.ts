@@ -27,19 +27,19 @@ async function watch(...args: string[]) {
 it('holdfast watch prints a line for each change', async () => {
   const { ran: result, asked: requests } = await watch('["a"]', '--snapshot')
   expect(requests).toMatchObject([{ prefix: ['a'], from: { snapshot: true } }])
-  expect(result.out).toBe('7  put  a  x\n8  del  ["a",1]\n')
+  expect(result.out).toBe('7  put  a  x\n8  delete  ["a",1]\n')
   expect((await watch('--limit', '1')).ran).toMatchObject({ exit: 0, out: '7  put  a  x\n' })
-  expect((await watch('--snapshot', '--from', 't1')).ran.exit).toBe(2)
+  expect((await watch('--snapshot', '--cursor', 't1')).ran.exit).toBe(2)
 })
 
 it('holdfast watch --json prints each cursor after its changes', async () => {
-  const { ran: result, asked: requests } = await watch('--json', '--from', 't0')
+  const { ran: result, asked: requests } = await watch('--json', '--cursor', 't0')
   expect(requests).toMatchObject([{ keyType: 'all', from: 't0' }])
   expect(result.json).toEqual([
     { key: 'a', value: 'x', version: 7, codec: 'utf8' },
-    { token: 't1' },
-    { token: 't2' },
+    { cursor: 't1' },
+    { cursor: 't2' },
     { key: ['a', 1], version: 8, deleted: true },
-    { token: 't3' },
+    { cursor: 't3' },
   ])
 })

@@ -48,13 +48,13 @@ describe('holdfast debug', () => {
     harness.env = {
       HOLDFAST_ENDPOINTS: stage.endpoints.join(),
       HOLDFAST_CERTS: stage.certs(holder),
-      HOLDFAST_DATA: stage.nodes[0]!.directory,
+      HOLDFAST_DATA_DIR: stage.nodes[0]!.directory,
       NODE_OPTIONS: `--max-semi-space-size=32 --title=${PLANTED}`,
       AWS_SECRET_ACCESS_KEY: PLANTED,
       ...env,
     }
     const { exit, out, err } = await harness.run(
-      ['debug', '--http', http, '--log', '-', '--deadline', deadline, ...more],
+      ['debug', '--http', http, '--log', '-', '--timeout', deadline, ...more],
       log,
     )
     expect(exit, err).toBe(0)
@@ -91,7 +91,7 @@ describe('holdfast debug', () => {
     const folder = await stage.folder()
     await writeFile(join(folder, 'node.json'), `${PLANTED}: [`)
     const file = join(folder, 'node.json')
-    const { missing, logs } = await debug('user-root', { more: ['--config', file, '--data', folder, '--log', file] })
+    const { missing, logs } = await debug('user-root', { more: ['--config', file, '--data-dir', folder, '--log', file] })
     expect(Object.keys(missing)).toEqual(['settings', 'identity'])
     expect(logs[file]).toEqual({ omitted: 1, lines: [] })
   })

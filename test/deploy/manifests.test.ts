@@ -88,7 +88,7 @@ it('three pods, moved to loopback, are live before init, ready after it, and end
       const { containerPort } = container.ports.find(({ name }) => name === port)!
       const address = `127.0.0.1:${ports.get(`${number}:${containerPort}`)}`
       const credentials = scheme === 'HTTPS' ? { certs: join(folder, 'certs/client') } : {}
-      return JSON.parse((await fetchPage({ address, path }, { credentials, deadlineMs: 60_000 }))[0]!) as object
+      return JSON.parse((await fetchPage({ address, path }, { credentials, timeoutMs: 60_000 }))[0]!) as object
     }
     return { env, node, probe }
   })

@@ -38,7 +38,7 @@ describe('copies of the directories of a whole cluster', () => {
       'PERMISSION_DENIED',
       expect.stringContaining(`belongs to node 1 at ${nodes[0]!.peer}, but was started at ${copy!.peer}`),
     ])
-    expect(message).toContain(`run \`holdfast fork --data ${copy!.directory} --name NAME\` on each`)
+    expect(message).toContain(`run \`holdfast node fork --data-dir ${copy!.directory} --name NAME\` on each`)
     await Promise.all(nodes.map((node) => node.start()))
     await serving(db, { nodes: 3, ranges: 2 })
     expect((await refusal(copy!.start({ moved: true }))).message).toContain(

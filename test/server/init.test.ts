@@ -90,7 +90,7 @@ describe('init', () => {
     const join = nodes.map(({ peer }) => peer).join()
     const processes = nodes.map(
       ({ directory, client, peer }) =>
-        new CliProcess(['start', '--data', directory, '--listen', client, '--peer-listen', peer, '--join', join]),
+        new CliProcess(['start', '--data-dir', directory, '--listen', client, '--peer-listen', peer, '--join', join]),
     )
     bench.atEnd(() => Promise.all(processes.map((each) => each.stop('SIGKILL'))))
     await Promise.all(processes.map((each) => each.until(/"msg":"ready"/)))

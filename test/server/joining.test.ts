@@ -180,7 +180,7 @@ describe('foreign nodes are refused by name, and no node ends', () => {
     const told = await wiped.lines.find(/so it is refused/)
     expect(told).toContain(`${wiped.peer} is node 3 of cluster`)
     expect(told).toMatch(
-      /Start it with its old data directory, or run `holdfast node rejoin --data DIRECTORY --node 3 --join \S+`/,
+      /Start it with its old data directory, or run `holdfast node rejoin --data-dir DIRECTORY --node 3 --join \S+`/,
     )
     expect(told).toContain('with another peer address it can join as a new node')
     expect(wiped.id).toBeNull()

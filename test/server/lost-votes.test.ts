@@ -47,7 +47,7 @@ describe('a data directory restored from an older copy', () => {
     await rename(`${old.directory}-copy`, old.directory)
 
     // As a process: `holdfast start` must end with exit code 5.
-    const child = new CliProcess(['start', '--data', old.directory, '--listen', old.client, '--peer-listen', old.peer])
+    const child = new CliProcess(['start', '--data-dir', old.directory, '--listen', old.client, '--peer-listen', old.peer])
     bench.atEnd(() => child.stop('SIGKILL'))
     expect((await child.ended).code).toBe(5)
     expect(child.out).toContain('lets it rejoin: its old data is moved aside')
@@ -55,12 +55,12 @@ describe('a data directory restored from an older copy', () => {
     const { code, message } = await old.ended
     expect(code).toBe('PERMISSION_DENIED')
     expect(message).toContain('node 3 was seen here in an incarnation that its data directory does not contain')
-    expect(message).toContain(`\`holdfast node rejoin --data ${old.directory}\``)
+    expect(message).toContain(`\`holdfast node rejoin --data-dir ${old.directory}\``)
     await old.lines.find(/error: refused by the cluster: .*node 3 was seen here/)
     await Promise.any(nodes.slice(0, 2).map(({ lines }) => lines.find(/warn: session from .*: node 3 was seen here/)))
 
     await old.stop()
-    const { code: exit, out } = await runHoldfast('node', 'rejoin', '--data', old.directory)
+    const { code: exit, out } = await runHoldfast('node', 'rejoin', '--data-dir', old.directory)
     expect([exit, out]).toEqual([
       0,
       expect.stringMatching(/^node 3 of cluster \w+ can be started again; .*moved to aside-1 in the data directory\n$/),
@@ -98,7 +98,7 @@ describe('a copy of a data directory that was made while its node ran', () => {
     expect(message).toMatch(
       /node 3 was seen here with a WAL that reached batch \d+, but its next start was recorded in batch \d+/,
     )
-    expect(message).toContain(`\`holdfast node rejoin --data ${old.directory}\``)
+    expect(message).toContain(`\`holdfast node rejoin --data-dir ${old.directory}\``)
   })
 })
 
@@ -138,7 +138,7 @@ describe('files that do not belong together', () => {
       'PERMISSION_DENIED',
       expect.stringContaining('node.json is older than wal/: it records 1 starts, the WAL records 3'),
     ])
-    expect(message).toContain(`Restore the original files, or run \`holdfast node rejoin --data ${node!.directory}\``)
+    expect(message).toContain(`Restore the original files, or run \`holdfast node rejoin --data-dir ${node!.directory}\``)
     await writeFile(inside(node!, 'node.json'), now)
     await node!.start()
   })
@@ -309,7 +309,7 @@ describe('a lost disk', () => {
       const { message } = await refusal(node!.start())
       expect(message).toContain(expected)
       const who = needsPeer ? `${node!.directory} --node 3 --join ${one!.peer}` : node!.directory
-      expect(message).toContain(`run \`holdfast node rejoin --data ${who}\``)
+      expect(message).toContain(`run \`holdfast node rejoin --data-dir ${who}\``)
       const from = needsPeer ? { from: { node: 3, join: one!.peer } } : {}
       const { aside } = await rejoinNode({ dataDirectory: node!.directory, ...from })
       expect((await readdir(inside(node!, aside!))).sort()).toEqual(

@@ -124,7 +124,7 @@ async function load(folder: string, requirements: ListenerRequirements | undefin
     const cas = parseAll(ca)
     if (cas.length === 0) {
       throw new Error(
-        `${CERTIFICATE_FILES.ca} is missing or empty; expected one of the folders that \`holdfast cert\` makes, such as user-root`,
+        `${CERTIFICATE_FILES.ca} is missing or empty; expected one of the folders that \`holdfast cert create\` makes, such as user-root`,
       )
     }
     const hasOwn = cert !== undefined || key !== undefined || requirements !== undefined || before?.own != null
@@ -148,11 +148,11 @@ function validateOwnCertificate(chain: X509Certificate[], cas: X509Certificate[]
   if (!subject) throw new Error(`${CERTIFICATE_FILES.cert} has no certificate with a subject of the form ${SUBJECT}`)
   const { validFrom, validTo } = certificate
   const problem = [
-    expiryOf(certificate) <= Date.now() && `expired on ${validTo}; see \`holdfast cert --renew\``,
+    expiryOf(certificate) <= Date.now() && `expired on ${validTo}; see \`holdfast cert renew\``,
     Date.parse(validFrom) > Date.now() && `is not valid before ${validFrom}`,
     !cas.some(({ publicKey }) => chain.at(-1)!.verify(publicKey)) && `is not signed by any CA in ${CERTIFICATE_FILES.ca}`,
     requirements?.kinds.includes(subject.kind) === false &&
-      `is that of a ${subject.kind}; expected one of \`holdfast cert --${requirements.kinds[0]}\``,
+      `is that of a ${subject.kind}; expected one of \`holdfast cert create --${requirements.kinds[0]}\``,
     ...(requirements?.hosts ?? []).map((host) => hostMismatch(certificate, host)),
   ].find(Boolean)
   if (problem) throw new Error(`${CERTIFICATE_FILES.cert} ${problem}`)

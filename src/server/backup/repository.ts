@@ -78,7 +78,7 @@ export class Repository {
   async filledCatalog(): Promise<Catalog> {
     const catalog = await this.catalog()
     if (catalog.layers.length > 0) return catalog
-    const expected = 'expected a location to which `holdfast backup` has written'
+    const expected = 'expected a location to which `holdfast backup create` has written'
     throw new HoldfastError('INVALID_ARGUMENT', `there is no backup in ${this.location}; ${expected}`)
   }
 

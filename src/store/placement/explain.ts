@@ -27,7 +27,7 @@ function problemOf(range: RangePicture, layout: Layout): string | null {
   if (live < layout.replicas) {
     if (live < voters.length) return `${live} of ${voters.length} voters answer${hasPlace ? '' : nowhere}`
     const hasLeft = layout.nodes.some(({ intent }) => intent === 'decommissioned')
-    const hint = hasLeft ? '; one that has left can after `holdfast decommission N --cancel`' : ''
+    const hint = hasLeft ? '; one that has left can after `holdfast node decommission N --cancel`' : ''
     return `${miscount(range, layout)}${hasPlace ? '' : nowhere + hint}`
   }
   const leaving = voters.find((node) => isLeaving(layout.node(node)))

@@ -225,7 +225,7 @@ async function writeFormat(files: Files): Promise<void> {
 
 /** The command to suggest when the format is unknown. It moves the directory's contents aside. */
 function rejoinCommand(directory: string): string {
-  return `\`holdfast node rejoin --data ${directory}\``
+  return `\`holdfast node rejoin --data-dir ${directory}\``
 }
 
 function unusableError(directory: string, reason: string): HoldfastError {

@@ -193,7 +193,7 @@ export class CorruptIdentityError extends HoldfastError {
       'INVALID_ARGUMENT',
       `${FILE} in the data directory is corrupt, missing or unsupported: ${reason}. ` +
         'It contains the identity of this node, so the node does not start without it: restore the file, or run ' +
-        `\`holdfast node rejoin --data ${rejoinArguments}\` with the id of the node and the peer address of another one`,
+        `\`holdfast node rejoin --data-dir ${rejoinArguments}\` with the id of the node and the peer address of another one`,
     )
     this.reason = reason
   }

@@ -108,7 +108,7 @@ function checkAgainstIdentity({ directoryToken, incarnationCounter }: NodeRecord
 function mismatchError(deps: MemberWalDeps, problem: string): HoldfastError {
   const { dataDirectory } = deps
   const command =
-    `, or run \`holdfast node rejoin --data ${dataDirectory}\`: its data is moved aside, and it gets new ` +
+    `, or run \`holdfast node rejoin --data-dir ${dataDirectory}\`: its data is moved aside, and it gets new ` +
     'replicas from the other nodes'
   return new HoldfastError(
     'PERMISSION_DENIED',

@@ -203,27 +203,27 @@ it('the Data page lists string and tuple keys across pages, without the internal
 
 it('the command line does the same', async () => {
   const cli = new CliHarness((options) => connect({ ...options, endpoints: cluster.endpoints }))
-  const holdfast = (line: string) => cli.run([...line.split(' '), '--deadline', '120000'])
-  const run = (rest: string) => holdfast(`run verify-seller/c-1 ${rest}`)
-  expect(await run('--log')).toMatchObject({ exit: 1, err: expect.stringContaining('never started') })
+  const holdfast = (line: string) => cli.run([...line.split(' '), '--timeout', '120000'])
+  const run = (line: string) => holdfast(line.replace(/^\w+/, 'workflow $& verify-seller/c-1'))
+  expect(await run('history')).toMatchObject({ exit: 1, err: expect.stringContaining('never started') })
   expect((await run('start "a\\u0020b"')).out).toMatch(/is running.*verdict +signal +pending/s)
-  expect(await run('post verdict {"ok":false} --result')).toMatchObject({
+  expect(await run('signal verdict {"ok":false} --wait')).toMatchObject({
     exit: 5,
     err: expect.stringMatching(/^refused: STUCK: notify/),
   })
-  expect((await holdfast('runs --is stuck --since 1h')).out).toMatch(
+  expect((await holdfast('workflow list --status stuck --since 1h')).out).toMatch(
     /^\S+ +stuck +verify-seller\/c-1 +notify: .*invalid email address.*\n$/,
   )
-  expect((await holdfast('runs')).out).toMatch(/shop +verify-seller +\d +1 /)
-  expect((await holdfast('runs --needs')).out).toContain('notify@1')
-  expect([(await holdfast('runs verify-seller --cancel')).exit, (await run('amend verdict')).exit]).toEqual([2, 2])
-  expect((await run('complete notify 7 --result')).json).toEqual([7])
-  expect((await run('--log')).out).toMatch(/skipped approve\n.*\n +approve → skipped, notify → running/)
-  expect((await run('--svg')).out).toMatch(/^<svg /)
+  expect((await holdfast('workflow count')).out).toMatch(/shop +verify-seller +\d +1 /)
+  expect((await holdfast('workflow tasks')).out).toContain('notify@1')
+  expect([(await holdfast('workflow terminate-all verify-seller')).exit, (await run('override verdict')).exit]).toEqual([2, 2])
+  expect((await run('complete notify 7 --wait')).json).toEqual([7])
+  expect((await run('history')).out).toMatch(/skipped approve\n.*\n +approve → skipped, notify → running/)
+  expect((await run('graph --format svg')).out).toMatch(/^<svg /)
   await shop.entity(Counter, 'odd#2').add(1)
   await expect
-    .poll(async () => (await holdfast('consumers')).out, LONG_WAIT)
+    .poll(async () => (await holdfast('consumer list')).out, LONG_WAIT)
     .toMatch(/picky +odd#2#1 +Error: not this one/)
-  await holdfast('consumers picky --skip odd#2#1')
+  await holdfast('consumer skip picky odd#2#1')
   await expect.poll(deadLetters, LONG_WAIT).toBe(0)
 })

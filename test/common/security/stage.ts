@@ -101,7 +101,7 @@ export class Stage extends Bench {
   cli(holder: string, line: string, input = '') {
     const harness = new CliHarness(connect)
     harness.env = { HOLDFAST_ENDPOINTS: this.endpoints.join(), HOLDFAST_CERTS: this.certs(holder) }
-    return harness.run([...line.split(' '), '--deadline', '60000'], input)
+    return harness.run([...line.split(' '), '--timeout', '60000'], input)
   }
 
   /** For node:tls. */

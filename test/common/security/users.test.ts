@@ -90,9 +90,9 @@ it('the audit names who changed what, and no key, value or password', async () =
   await (await stage.as('user-dan')).put('by a service', 1)
   const lines = [
     'put hush hush',
-    'split hush',
-    'placement --pause',
-    'run waiting/hush cancel',
+    'range split hush',
+    'placement pause',
+    'workflow terminate waiting/hush',
     'role put r read:hush*',
     'user put u --password stdin',
   ]

@@ -225,7 +225,7 @@ describe('a data directory', () => {
     // One bit of the digit 2 was flipped.
     await writeFile(join(path, 'FORMAT'), 'holdfast 3\n')
     await expect(openDataDirectory(path)).rejects.toEqual(
-      rejection('INVALID_ARGUMENT', 'format 3', 'FORMAT is corrupt', `holdfast node rejoin --data ${path}`),
+      rejection('INVALID_ARGUMENT', 'format 3', 'FORMAT is corrupt', `holdfast node rejoin --data-dir ${path}`),
     )
     await (await openDataDirectory(path, { repairFormat: true })).release()
     expect(await readFile(join(path, 'FORMAT'), 'utf8')).toBe('holdfast 2\n')

@@ -16,7 +16,7 @@ export function placementReply(arranger: Arranger, self: NodeId, request: Placem
   if (request.explain !== null && asked === undefined) {
     return errorReply(
       id,
-      failure('INVALID_ARGUMENT', `placement knows no range ${request.explain}; \`holdfast ranges\` lists them`),
+      failure('INVALID_ARGUMENT', `placement knows no range ${request.explain}; \`holdfast range list\` lists them`),
     )
   }
   const { intents: _, domains: __, ...settings } = arranger.settings

@@ -1,0 +1,96 @@
+import { pathToFileURL } from 'node:url'
+import type { Command } from 'commander'
+import { messageOf } from '../../src/app/entity/outcome.js'
+import { type RestoredRow, keys } from '../../src/app/entity/rows.js'
+import { check } from '../../src/app/host/inspect/check.js'
+import { readApps } from '../../src/app/host/inspect/lists.js'
+import { HoldfastError } from '../../src/common/base/errors.js'
+import { selectApps } from '../admin/apps.js'
+import { commandGroup, clusterCommand } from '../command.js'
+import { type Context, withCluster } from '../context.js'
+import { type ClusterOptions, commaList } from '../input/arguments.js'
+import { table, printable } from '../output/tables.js'
+import { writeResult } from '../output/terminal.js'
+
+const EXIT_PROBLEMS = 1
+
+export function appCommand(context: Context): Command {
+  return commandGroup('app', { summary: 'list apps, check their stored data, and resume them after a restore' }, [listCommand(context), checkCommand(context), resumeCommand(context)])
+}
+
+function listCommand(context: Context): Command {
+  return clusterCommand('list', {
+    summary: 'list the apps, and show which are paused after a restore',
+    examples: ['holdfast app list'],
+  }).action((options: ClusterOptions) =>
+    withCluster(context, options, async (db) => {
+      const names = await readApps(db)
+      const restores = await db.getMany<RestoredRow>(names.map(keys.restored))
+      const apps = restores.map((restore, index) => ({
+        app: names[index]!,
+        state: restore === undefined ? 'active' : 'paused',
+        restoredTo: restore && new Date(restore.atMs).toISOString(),
+        restoredFrom: restore?.cluster,
+      }))
+      const rows = apps.map(({ app, state, restoredTo = '-', restoredFrom = '-' }) => [app, state, restoredTo, restoredFrom])
+      await writeResult(context.terminal, options, apps, table(['APP', 'STATE', 'RESTORED TO', 'FROM CLUSTER'], rows))
+    }),
+  )
+}
+
+function resumeCommand(context: Context): Command {
+  return clusterCommand('resume', {
+    summary: 'let hosts run an app that was restored from a backup',
+    details: `
+Hosts then carry out everything that was pending at the time of the backup: timers, messages, tasks
+and consumers. Whatever the original cluster has done of this since then is done a second time. So
+stop the original's hosts first, or make sure that the new hosts cannot reach real systems.`,
+    examples: ['holdfast app resume shop'],
+  })
+    .argument('<app>', 'the app')
+    .action((app: string, options: ClusterOptions) =>
+      withCluster(context, options, async (db) => {
+        await selectApps(db, app)
+        const { deleted: resumed } = await db.delete(keys.restored(app))
+        await writeResult(context.terminal, options, { app, resumed }, resumed ? `resumed ${app}` : `${app} was not paused`)
+      }),
+    )
+}
+
+function checkCommand(context: Context): Command {
+  return clusterCommand('check', {
+    summary: "check the consistency of an app's stored entities",
+    details: `
+Reads the whole history, and is safe while the app is running. It checks that logs have no gaps, that
+no call ran twice, that no timer fired early, and that all pending work is indexed. With --modules it
+also replays the events and compares the result with each snapshot. It warns about suspended
+entities, and about messages that are stuck or dead-lettered. Exits with 1 if it finds problems.`,
+    examples: ['holdfast app check game', 'holdfast app check game --modules dist/table.js,dist/wallet.js', "NODE_OPTIONS='--import tsx' holdfast app check game --modules table.ts"],
+  })
+    .argument('<app>', 'the app')
+    .option('--modules <file,…>', "JavaScript modules that export the app's entities", commaList)
+    .action(async (app: string, options: ClusterOptions & { modules?: string[] }) => {
+      const modules = await Promise.all((options.modules ?? []).map(importModule))
+      const result = await withCluster(context, options, async (db) => {
+        await selectApps(db, app)
+        return check(db, app, { modules })
+      })
+      const { entities, commits, problems, warnings } = result
+      if (problems.length > 0) context.exitCode = EXIT_PROBLEMS
+      const lines = [
+        ...warnings.map((text) => `warning: ${text}`),
+        ...problems.map((text) => `problem: ${text}`),
+        `entities: ${entities}, commits: ${commits}, problems: ${problems.length}, warnings: ${warnings.length}`,
+      ]
+      await writeResult(context.terminal, options, result, lines.map(printable).join('\n'))
+    })
+}
+
+async function importModule(file: string): Promise<object> {
+  try {
+    return await import(pathToFileURL(file).href)
+  } catch (error) {
+    const advice = file.endsWith('.ts') ? "; compile it, or set NODE_OPTIONS='--import tsx'" : ''
+    throw new HoldfastError('INVALID_ARGUMENT', `cannot load ${file} from --modules: ${messageOf(error)}${advice}`)
+  }
+}

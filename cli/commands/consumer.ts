@@ -1,0 +1,66 @@
+import { type Command, InvalidArgumentError } from 'commander'
+import { readConsumer } from '../../src/app/host/inspect/consumers.js'
+import { appOption, type AppCommandOptions, withAppOf, findTypes } from '../admin/apps.js'
+import { clusterCommand, commandGroup } from '../command.js'
+import { type Context, withCluster } from '../context.js'
+import { oneLine, table } from '../output/tables.js'
+import { writeResult } from '../output/terminal.js'
+
+export function consumerCommand(context: Context): Command {
+  const retry = clusterCommand('retry', {
+    summary: "retry a consumer's dead letters now",
+    examples: ['holdfast consumer retry leaders'],
+  })
+    .argument('<name>', 'the consumer')
+    .addOption(appOption())
+    .action(async (name: string, options: AppCommandOptions) => {
+      await withAppOf(context, options, ['consumer', name], (app) => app.consumer(name).retry())
+      await writeResult(context.terminal, options, {}, 'retrying')
+    })
+
+  const skip = clusterCommand('skip', {
+    summary: 'permanently skip a dead-lettered commit',
+    examples: ["holdfast consumer skip leaders 't-17#4711'"],
+  })
+    .argument('<name>', 'the consumer')
+    .argument('<id#revision>', 'the commit, as `holdfast consumer list` shows it', parseCommit)
+    .addOption(appOption())
+    .action(async (name: string, [id, revision]: [string, number], options: AppCommandOptions) => {
+      await withAppOf(context, options, ['consumer', name], (app) => app.consumer(name).skip(id, revision))
+      await writeResult(context.terminal, options, {}, 'skipped')
+    })
+
+  return commandGroup('consumer', { summary: 'show the lag of consumers, and handle their dead letters' }, [listCommand(context), retry, skip])
+}
+
+function listCommand(context: Context): Command {
+  return clusterCommand('list', {
+    summary: 'list consumers with their lag and dead letters',
+    details: `
+LAG and DEAD LETTERS count commits. GAPS counts how often an entity's retention deleted commits that
+the consumer may not have processed.`,
+    examples: ['holdfast consumer list'],
+  })
+    .argument('[name]', 'only this consumer')
+    .addOption(appOption('only consumers of this app'))
+    .action(async (name: string | undefined, options: AppCommandOptions) => {
+      const consumers = await withCluster(context, options, async (db) => {
+        const types = await findTypes(db, options, 'consumer', name)
+        return Promise.all(types.map(async (each) => ({ app: each.app, name: each.type, ...(await readConsumer(db, each)) })))
+      })
+      const rows = consumers.map((each) => {
+        const deadLetters = each.deadLetters.reduce((sum, { commits }) => sum + commits, 0)
+        return [each.app, each.name, each.source, each.partitions, each.lag, deadLetters, each.gaps]
+      })
+      const failures = consumers.flatMap((each) => each.deadLetters.map(({ id, revision, error }) => [each.name, `${id}#${revision}`, error].map(oneLine)))
+      const tables = [table(['APP', 'CONSUMER', 'SOURCE', 'PARTITIONS', 'LAG', 'DEAD LETTERS', 'GAPS'], rows)]
+      if (failures.length > 0) tables.push(table(['CONSUMER', 'COMMIT', 'ERROR'], failures))
+      await writeResult(context.terminal, options, consumers, tables.join('\n'))
+    })
+}
+
+function parseCommit(text: string): [id: string, revision: number] {
+  const [, id, revision] = /^(.+)#(\d{1,15})$/s.exec(text) ?? []
+  if (id === undefined) throw new InvalidArgumentError("Expected ID#REVISION, as in 't-17#4711'.")
+  return [id, Number(revision)]
+}

@@ -1,0 +1,30 @@
+import type { Command } from 'commander'
+import { readHosts } from '../../src/app/host/inspect/lists.js'
+import { appOption, type AppCommandOptions, selectApps } from '../admin/apps.js'
+import { clusterCommand, commandGroup } from '../command.js'
+import { type Context, withCluster } from '../context.js'
+import { table } from '../output/tables.js'
+import { writeResult } from '../output/terminal.js'
+
+export function hostCommand(context: Context): Command {
+  const list = clusterCommand('list', {
+    summary: 'list the hosts of all apps',
+    details: `
+Hosts send a heartbeat every second, and count as down after three seconds without one. LAST SEEN is
+measured with this machine's clock. SHARDS counts the shards that a host owns, and ENTITIES the
+entities in its memory.`,
+    examples: ['holdfast host list', 'holdfast host list --app game --json'],
+  })
+    .addOption(appOption('only the hosts of this app'))
+    .action(async (options: AppCommandOptions) => {
+      const hosts = await withCluster(context, options, async (db) => readHosts(db, await selectApps(db, options.app), Date.now()))
+      const rows = hosts.map(({ app, host, address, up, seenMs, shards, entities, entityTypes, tasks }) => {
+        const types = entityTypes.map(({ type, schemaVersion }) => (schemaVersion === 1 ? type : `${type}@${schemaVersion}`))
+        const serves = [...types, ...Object.keys(tasks)].join(',')
+        return [app, host, address, up ? 'up' : 'down', `${Math.round(seenMs / 1_000)}s`, shards, entities, serves]
+      })
+      const headings = ['APP', 'HOST', 'ADDRESS', 'STATE', 'LAST SEEN', 'SHARDS', 'ENTITIES', 'SERVES']
+      await writeResult(context.terminal, options, hosts, table(headings, rows))
+    })
+  return commandGroup('host', { summary: 'list the processes that run entities, workflows and tasks' }, [list])
+}

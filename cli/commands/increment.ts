@@ -1,0 +1,21 @@
+import type { Command } from 'commander'
+import { clusterCommand } from '../command.js'
+import { type Context, withCluster } from '../context.js'
+import { integer, rawOption, type ClusterOptions } from '../input/arguments.js'
+import { parseKey } from '../input/keys.js'
+import { writeResult } from '../output/terminal.js'
+
+export function incrementCommand(context: Context): Command {
+  return clusterCommand('increment', {
+    summary: 'atomically add to the integer stored under a key',
+    details: 'Prints the new value. Each increment is applied exactly once, even with concurrent clients.',
+    examples: ['holdfast increment visits', `holdfast increment '["stock","apples"]' -3`],
+  })
+    .argument('<key>', 'the key; a missing key counts as 0')
+    .argument('[by]', 'the amount to add, which may be negative', integer({ min: Number.MIN_SAFE_INTEGER }), 1)
+    .addOption(rawOption())
+    .action(async (text: string, by: number, options: ClusterOptions & { raw?: true }) => {
+      const value = await withCluster(context, options, (db) => db.increment(parseKey(text, options), by))
+      await writeResult(context.terminal, options, { value }, String(value))
+    })
+}
