@@ -43,7 +43,7 @@ async function read(cluster: SimCluster, db: Holdfast): Promise<string[]> {
 }
 
 async function tokenNow(db: Holdfast): Promise<string> {
-  return (await db.watch()[Symbol.asyncIterator]().next()).value.token
+  return (await db.watch()[Symbol.asyncIterator]().next()).value.cursor
 }
 
 async function firstChanged(db: Holdfast, from: string): Promise<unknown> {
