@@ -52,7 +52,7 @@ export function start(ctx: RunContext, input: unknown, fairnessKey: string, buil
 export const commands = {
   signal(ctx: RunContext, name: string, value: unknown, atMs?: number): void {
     expectArgument('at', atMs, 'a whole number or nothing')
-    const { run, node, about: baseEvent } = findNode(ctx, name, ['signal'])
+    const { run, node, baseEvent } = findNode(ctx, name, ['signal'])
     if (node.bytes > 0 && node.status !== 'skipped' && isEqual(node.value, value)) return
     expectOpen(ctx, run, `signal ${name} = ${formatArgument(value)} is too late`)
     if (node.bytes > 0) throw rejection('ALREADY_SIGNALED', `signal ${name} was already sent with a different value; use override to change it`)
@@ -64,7 +64,7 @@ export const commands = {
   },
 
   override(ctx: RunContext, name: string, value: unknown): void {
-    const { run, node, about: baseEvent } = findNode(ctx, name, ['signal', 'task', 'replay'])
+    const { run, node, baseEvent } = findNode(ctx, name, ['signal', 'task', 'replay'])
     expectOpen(ctx, run, `${name} cannot be overridden`)
     if (node.bytes === 0)
       throw rejection(
@@ -74,6 +74,7 @@ export const commands = {
     const dependents = dependentTasks(run, baseEvent.node)
     const running = dependents.find(({ status }) => status === 'running')
     if (running !== undefined) throw rejection('INVALID_STATE', `${running.name} is running with the value of ${name}; wait until it finishes`)
+    // A pending node that has a value is a scheduled signal, which nothing has used yet.
     if (node.status !== 'pending' && !dependents.some((dependent) => dependent.status === 'pending' || hasFailed(dependent))) {
       throw rejection('INVALID_STATE', `overriding ${name} would have no effect: no pending or failed task depends on it`)
     }
@@ -81,7 +82,7 @@ export const commands = {
   },
 
   replay(ctx: RunContext, name: string, value: unknown): void {
-    const { run, node, about: baseEvent } = findNode(ctx, name, ['replay'])
+    const { run, node, baseEvent } = findNode(ctx, name, ['replay'])
     if (run.status === 'terminated') expectOpen(ctx, run, "it can't be replayed")
     const task = dependentTasks(run, baseEvent.node)[0]!
     if (task.status !== 'completed' && !hasFailed(task)) {
@@ -103,7 +104,7 @@ export const commands = {
   },
 
   complete(ctx: RunContext, name: string, value: unknown): void {
-    const { run, node, about: baseEvent } = findNode(ctx, name, ['task'])
+    const { run, node, baseEvent } = findNode(ctx, name, ['task'])
     if (!hasFailed(node) && !node.hasNoWorker) {
       throw rejection('INVALID_STATE', `${name} is ${node.status}; only a task that has failed or has no worker can be completed manually`)
     }
@@ -202,7 +203,7 @@ function findNode(ctx: RunContext, name: string, types: readonly NodeState['spec
   const run = requireRun(ctx)
   const candidates = run.nodes.filter(({ spec }) => types.includes(spec.type))
   const node = candidates.find((each) => each.name === name)
-  if (node !== undefined) return { run, node, about: { at: ctx.nowMs, node: run.nodes.indexOf(node) } }
+  if (node !== undefined) return { run, node, baseEvent: { at: ctx.nowMs, node: run.nodes.indexOf(node) } }
   const names = candidates.slice(0, NAMES_SHOWN).map((each) => each.name)
   const what = types.join(' or ').replace('replay', 'replay input')
   throw rejection('UNKNOWN_NAME', `${ctx.id} has no ${what} ${formatArgument(name)}; it has ${names.join(', ') || 'none'}`)

@@ -28,7 +28,7 @@ let running: RunningConsole
 const ports = () => ({ db: cluster.db, open: (name: string) => createApp(cluster.db, { name, timeout: LONG_WAIT.timeout }) })
 beforeAll(async () => {
   cluster = await startLocalCluster()
-  const settings = { deadlineMs: LONG_WAIT.timeout, watchdogTimeout: 0, logger: silentLogger }
+  const settings = { timeout: LONG_WAIT.timeout, watchdogTimeout: 0, logger: silentLogger }
   shop = await createApp(cluster.db, { name: 'shop', modules: [sellers, orders, Counter, totals, picky], ...settings })
   running = await startConsole(ports(), '127.0.0.1:0')
 })
@@ -81,6 +81,7 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
 
   it('refreshes the placement page automatically, and explains a range', async () => {
     await follow('placement')
+    await screenshot('placement')
     await cluster.db.cluster.configure({ deadAfter: 777_000 }, { timeout: LONG_WAIT.timeout })
     await page.getByText('dead after 777 s').waitFor()
     // Navigate by URL, because a click could race with the automatic refresh.
@@ -209,7 +210,7 @@ it('the command line does the same', async () => {
   expect((await run('start "a\\u0020b"')).out).toMatch(/is running.*verdict +signal +pending/s)
   expect(await run('signal verdict {"ok":false} --wait')).toMatchObject({
     exit: 5,
-    err: expect.stringMatching(/^refused: STUCK: notify/),
+    err: expect.stringMatching(/^rejected: STUCK: notify/),
   })
   expect((await holdfast('workflow list --status stuck --since 1h')).out).toMatch(
     /^\S+ +stuck +verify-seller\/c-1 +notify: .*invalid email address.*\n$/,

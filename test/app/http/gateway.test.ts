@@ -98,7 +98,7 @@ async function listen(path: string, headers = {}) {
 
 /** Starts a gateway whose app has one fake entity handle, and whose timers fire only when the test calls them. */
 async function fakeGateway(methods: object, limits: Partial<GatewayLimits> = {}) {
-  const handle: object = { with: () => handle, look: () => 0, ...methods }
+  const handle: object = { withOptions: () => handle, query: () => 0, ...methods }
   const timers = new Set<() => void>()
   const setTimer = (_: number, action: () => void) => {
     timers.add(action)
@@ -111,7 +111,7 @@ async function fakeGateway(methods: object, limits: Partial<GatewayLimits> = {})
 }
 
 async function* silence({ signal }: { signal: AbortSignal }) {
-  yield { n: 1, value: 0 }
+  yield { revision: 1, value: 0 }
   if (!signal.aborted) await once(signal, 'abort')
 }
 
@@ -167,7 +167,7 @@ describe('commands and views over HTTP', () => {
   it.each<Case>([
     ...[...RESERVED_NAMES, '__proto__', 'nothing'].map((name): Case => [400, `POST /box/bad/${name}`]),
     ...[...bodies, ...hugeBodies].map((body): Case => [400, SET, { body }]),
-    [400, 'GET /box/bad/at'],
+    [400, 'GET /box/bad/stateAt'],
     [400, 'GET /box/%zz/value'],
     [400, 'GET /box/bad/echo?args=["%ff"]'],
     [400, 'GET /nothing/bad/value', { headers: STREAM }],
@@ -234,7 +234,7 @@ describe('server-sent events', () => {
   })
 
   it('report server errors with status 200, so that browsers reconnect', async () => {
-    const { url } = await fakeGateway({ look: () => Promise.reject(new HoldfastError('UNAVAILABLE', '')) })
+    const { url } = await fakeGateway({ query: () => Promise.reject(new HoldfastError('UNAVAILABLE', '')) })
     const response = await send('GET /a/b/c', { url, headers: STREAM })
     expect([response.statusCode, await text(response)]).toEqual([200, expect.stringContaining('event: failure')])
   })
@@ -245,7 +245,7 @@ describe('gateway limits', () => {
     let taken = 0
     const { url, timers } = await fakeGateway({
       async *watch({ signal }: { signal: AbortSignal }) {
-        while (!signal.aborted && taken < 100) yield { n: ++taken, value: 'x'.repeat(1e6) }
+        while (!signal.aborted && taken < 100) yield { revision: ++taken, value: 'x'.repeat(1e6) }
       },
     })
     await send('GET /a/b/c', { url, headers: STREAM })

@@ -70,11 +70,13 @@ export class RunsDriver implements ShardDriver, TaskSource {
     this.#tasksByRun.clear()
   }
 
+  /** Brings the run's tasks in line with its new state: closes the obsolete ones, and enqueues those that became ready. */
   onChange(activation: Activation, step: Step | 'loaded'): void {
     const { id } = activation.key
     const run = runOf(activation)
     const before = this.#tasksByRun.get(id) ?? NONE
-    const existing = before.filter((queued) => isCurrentJob(run, queued.jobId) || this.#close(queued))
+    for (const queued of before) if (!isCurrentJob(run, queued.jobId)) this.#close(queued)
+    const existing = before.filter(({ isOpen }) => isOpen)
     const created = run === undefined ? NONE : this.#createTasks(id, run, existing, step === 'loaded' ? NEW_OWNER_REASON : null)
     if (existing.length + created.length === 0) this.#tasksByRun.delete(id)
     else this.#tasksByRun.set(id, [...existing, ...created])
@@ -87,6 +89,7 @@ export class RunsDriver implements ShardDriver, TaskSource {
     else this.#afterConfirmation(queue)
   }
 
+  /** Handles a caller's wait for a result, or a worker's report. */
   serve(activation: Activation, request: RunRequest, respond: Respond): void {
     if (request.op === 'result') return this.#results.serve(activation, respond)
     const report = decode<JobReport>(request.args)
@@ -107,6 +110,7 @@ export class RunsDriver implements ShardDriver, TaskSource {
     return call?.name === 'start' && this.#dispatcher.isFull(() => fairnessKeyOf(call))
   }
 
+  /** Reconfirms ownership while callers or tasks are waiting, so that an idle owner notices a takeover. */
   sweep(nowMs: number): void {
     if (this.#results.sweep(nowMs) || this.#tasksByRun.size > 0) this.#afterConfirmation(() => {})
   }
@@ -187,12 +191,12 @@ export class RunsDriver implements ShardDriver, TaskSource {
     return created
   }
 
-  #close(queued: QueuedTask): false {
+  /** Drops a task, and aborts its job at the workers once the current commit is durable. */
+  #close(queued: QueuedTask): void {
     this.#dispatcher.close(queued)
     for (const worker of queued.workers) {
       this.#shard.commits.afterCommit(() => worker.send({ op: 'abort', name: this.#nameOf(queued) }, () => {}))
     }
-    return false
   }
 
   /**
@@ -229,6 +233,7 @@ export class RunsDriver implements ShardDriver, TaskSource {
     return this.#shard.phase === 'owned' && this.#nowMs() - this.#confirmedAtMs < maxAgeMs
   }
 
+  /** Calls `action` once earlier commits are durable and the store has confirmed that this host owns the shard. */
   #afterConfirmation(action: () => void): void {
     const requestedAtMs = this.#nowMs()
     this.#shard.afterConfirmedCommit(() => {

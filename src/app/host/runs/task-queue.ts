@@ -73,6 +73,7 @@ export class TaskQueue {
     })
   }
 
+  /** Periodic maintenance: drops obsolete entries, requests slots, and detects that the task has no worker. */
   tick(): void {
     const { clock, limits } = this.#ports
     if (2 * this.#obsolete > this.#waiting.size) this.#compact()

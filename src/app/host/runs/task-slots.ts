@@ -22,6 +22,7 @@ export class TaskSlots {
     this.#capacity = capacity
   }
 
+  /** Cancels the owner's reservation and asks for up to `count` slots. Responds once at least one is reserved. */
   request(owner: object, count: number, respond: Respond): void {
     this.forget(owner)
     if (count === 0) respond({ type: 'slots', count })

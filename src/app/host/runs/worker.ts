@@ -109,6 +109,7 @@ export class Worker implements ExecutionHost {
     for (const execution of this.#orphans) execution.stop()
   }
 
+  /** Sends a job's outcome to the run's current owner, retrying until it is committed. */
   report(execution: JobExecution, outcome: JobOutcome, durationMs: number): void {
     const { clock, random } = this.ports
     const { type, id, jobId } = execution.job
@@ -134,6 +135,7 @@ export class Worker implements ExecutionHost {
     this.#slots.get(execution.job.task)!.release()
   }
 
+  /** Backpressure: no slots are granted during shutdown, or while too many reports are unacknowledged. */
   #isFull(): boolean {
     const { limits } = this.ports
     const { count, bytes } = this.#reports
