@@ -3,22 +3,22 @@ import { connect } from 'holdfast'
 const db = await connect()
 await db.put('price/pen', 3)
 
-// A copy of all prices in memory: first the present entries, then every change.
+// Keep a copy of all prices in memory: load the existing entries, then apply every change.
 const prices = new Map<unknown, number>()
-let token = ''
+let cursor = ''
 for await (const batch of db.watch<number>({ prefix: 'price/', from: { snapshot: true } })) {
   for (const change of batch.changes) {
     if (change.deleted) prices.delete(change.key)
     else prices.set(change.key, change.value)
   }
-  token = batch.cursor
+  cursor = batch.cursor
   if (!batch.snapshot) break // The copy is complete. A service would stay in the loop.
 }
 console.log(prices)
 
-// The token continues right behind its batch, also in another process.
+// A cursor resumes right after its batch, even in another process.
 await db.put('price/ink', 5)
-for await (const { changes } of db.watch({ prefix: 'price/', from: token })) {
+for await (const { changes } of db.watch({ prefix: 'price/', from: cursor })) {
   for (const { key } of changes) console.log(key, 'has changed')
   if (changes.length > 0) break
 }

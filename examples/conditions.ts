@@ -2,7 +2,7 @@ import { ConditionFailedError, connect } from 'holdfast'
 
 const db = await connect()
 
-const user = ['user', 42] // Keys that begin with this tuple are a group, and stay in one range.
+const user = ['user', 42] // Keys that begin with this tuple form a key group, which stays in one range.
 const cart = await db.getEntry([user, 'cart']) // { key, value, version, codec }, or undefined
 try {
   // Fails if somebody changed the cart since it was read. Version 0 means that the key must not exist.

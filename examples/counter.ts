@@ -1,4 +1,4 @@
-// A counter of visits, for any number of processes at once. POST /PAGE counts a visit, GET /PAGE returns the total.
+// A visit counter shared by any number of processes. POST /PAGE counts a visit, GET /PAGE returns the total.
 import { connect } from 'holdfast'
 import { serve } from './serve.js'
 

@@ -3,7 +3,7 @@ import type { AddressInfo } from 'node:net'
 import { HoldfastError } from 'holdfast'
 
 /** A response: `body` is sent as text if it is a string, else as JSON. */
-export interface Answer {
+export interface HttpResponse {
   readonly status?: number
   readonly headers?: Readonly<Record<string, string>>
   readonly body?: unknown
@@ -11,15 +11,15 @@ export interface Answer {
 
 /** Serves HTTP on 127.0.0.1, on port PORT or a free one, until Ctrl-C; then calls `close`. */
 export function serve(
-  answer: (request: IncomingMessage, path: readonly string[]) => Promise<Answer>,
+  handler: (request: IncomingMessage, path: readonly string[]) => Promise<HttpResponse>,
   close: () => unknown,
 ) {
-  const respond = async (request: IncomingMessage): Promise<Answer> =>
-    answer(request, request.url!.split('/').slice(1).map(decodeURIComponent))
+  const respond = async (request: IncomingMessage): Promise<HttpResponse> =>
+    handler(request, request.url!.split('/').slice(1).map(decodeURIComponent))
   const server = createServer((request, response) => {
     void respond(request)
       // The error's message names the wrong value and what was expected.
-      .catch((error: unknown): Answer => ({ status: statusOf(error), body: String(error) }))
+      .catch((error: unknown): HttpResponse => ({ status: statusOf(error), body: String(error) }))
       .then(({ status = 200, headers = {}, body = '' }) => {
         response.writeHead(status, headers)
         response.end(typeof body === 'string' ? body : JSON.stringify(body))

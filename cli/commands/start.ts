@@ -1,3 +1,4 @@
+import { toLeveledLogger } from '../../src/common/base/logger.js'
 import { existsSync } from 'node:fs'
 import { isIP } from 'node:net'
 import { type Command, Option } from 'commander'
@@ -193,7 +194,7 @@ async function openNode(settings: NodeSettings, logger: ProcessLogger): Promise<
       ...(http === null ? {} : { http }),
       ...(advertise === undefined ? {} : { advertise }),
       ...(peerAdvertise === undefined ? {} : { peerAdvertise }),
-      logger,
+      logger: toLeveledLogger(logger),
     })
   } catch (error) {
     throw explainListenError(error, settings)

@@ -105,7 +105,7 @@ describe.skipIf(noDisks !== null)(`a disk of its own${because(noDisks)}`, () => 
     const dataDirectory = join(disk.mountPoint, 'data')
     const start = async () => {
       const options = { dataDirectory, listen: '127.0.0.1:0', peerListen: '127.0.0.1:0', join: [] }
-      const node = await startNode({ ...options, walSegmentBytes: 4 * MiB, logger: { log() {} } })
+      const node = await startNode({ ...options, walSegmentBytes: 4 * MiB, logger: { debug() {}, info() {}, warn() {}, error() {} } })
       scope.defer('node', () => node.stop())
       return node
     }

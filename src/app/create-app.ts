@@ -1,3 +1,4 @@
+import { fromLeveledLogger, type LeveledLogger } from '../common/base/logger.js'
 import { type Duration, durationMs } from '../common/base/duration.js'
 import { randomInt } from 'node:crypto'
 import inspector from 'node:inspector'
@@ -52,7 +53,7 @@ export interface CreateAppOptions extends AppOptions, HttpOptions {
    */
   readonly watchdogTimeout?: Duration | undefined
   /** Gets the failures of commands, with `error` among the fields. Default: warnings, errors and the audit go to the console. */
-  readonly logger?: Logger | undefined
+  readonly logger?: LeveledLogger | undefined
 }
 
 /** The app returned by {@link createApp}. */
@@ -67,7 +68,7 @@ const OPTION_TYPES = {
   advertise: 'a string or nothing',
   insecure: 'true or false or nothing',
   watchdogTimeout: 'a duration or nothing',
-  logger: 'an object with a function log or nothing',
+  logger: 'an object with debug, info, warn and error methods or nothing',
   http: 'a string or nothing',
   authenticate: 'a function or nothing',
   fallback: 'a function or nothing',
@@ -109,7 +110,8 @@ export async function createApp(db: Holdfast, options: CreateAppOptions): Promis
   const hasTls = connectionOf(db).credentials.certs !== undefined
   expectOptions(options, OPTION_TYPES)
   const modules = listedDefinitions(options)
-  const { timeout, logger = consoleLogger } = options
+  const { timeout } = options
+  const logger = options.logger === undefined ? consoleLogger : fromLeveledLogger(options.logger)
   const { advertisedHost, ...listening } = resolveListenAddress(options, hasTls)
   const httpAddress = gatewayAddress(options, hasTls)
   const hosts = modules.length > 0 ? [advertisedHost] : httpAddress && []

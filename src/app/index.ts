@@ -1,6 +1,6 @@
 /** `holdfast/app`: durable entities, workflows and consumers, which run in your own processes on top of the store. */
 
-export type { Logger, LogLevel } from '../common/base/ports.js'
+export type { LeveledLogger } from '../common/base/logger.js'
 export { toMermaid, toSvg } from './console/drawing.js'
 export { consumer } from './consumer/consumer.js'
 export type { ConsumedCommit, Consumer, ConsumerOptions, ConsumerStatus, ConsumerHandle, ConsumerContext } from './consumer/types.js'

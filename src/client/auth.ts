@@ -5,46 +5,82 @@ import type { AuthRequest, AuthMethod, AuthResponse } from '../common/protocol/a
 import type { ClientCore } from './core.js'
 import type { AuthPort } from '../common/grpc/connector-port.js'
 
-/** A change waits for a second, until it is in force everywhere. */
-const DEADLINE_MS_MIN = 5_000
+/** A change takes a second to reach every node, so these calls ignore a shorter default timeout. */
+const TIMEOUT_MS_MIN = 5_000
 
+/** A user, as returned by {@link AuthApi.list}. */
 export interface UserInfo {
+  /** The user's unique name. */
   readonly name: string
+  /** The names of the user's roles. */
   readonly roles: readonly string[]
+  /** Whether the user can log in with a password. */
   readonly hasPassword: boolean
 }
 
+/** The settings that {@link AuthApi.putUser} changes. */
 export interface UserSettings {
-  /** Default: as before; none for a new user. */
+  /**
+   * Replaces the user's roles, which must exist.
+   *
+   * @defaultValue unchanged; none for a new user
+   */
   readonly roles?: readonly string[] | undefined
-  /** 12 to 256 characters; null: none. Either ends the user's tokens. Default: as before. */
+  /**
+   * A new password of 12 to 256 characters, or null to remove it. Either invalidates the user's tokens.
+   *
+   * @defaultValue unchanged; none for a new user
+   */
   readonly password?: string | null | undefined
 }
 
 /**
- * Users and roles (docs/guides/security.md). Changes need the right `admin`, and resolve once they are in force everywhere,
- * with whether anything has changed. They throw INVALID_ARGUMENT, PERMISSION_DENIED, UNAVAILABLE or OUTCOME_UNKNOWN.
+ * Manages users, roles and tokens; available as `db.auth`. See docs/guides/security.md.
+ *
+ * Changes require the `admin` permission. They resolve after about a second, once they are in effect on every node and
+ * host, and report in `changed` whether anything differed. They can fail with `INVALID_ARGUMENT`, `PERMISSION_DENIED`,
+ * `UNAVAILABLE` or `OUTCOME_UNKNOWN`.
+ *
+ * @example
+ * ```ts
+ * await db.auth.putRole('carts', ['read:cart/*', 'write:cart/*'])
+ * await db.auth.putUser('ann', { roles: ['carts'], password })
+ * ```
  */
 export interface AuthApi {
-  /** The user of this client; "-" without TLS. */
+  /** Returns this client's user and permissions. Without TLS the user is `'-'`. */
   whoAmI(): Promise<{ user: string; permissions: readonly string[] }>
-  /** A token that stands for this user for 15 minutes; with `app` only at the hosts and HTTP fronts of that app. */
-  login(options?: { readonly app?: string | undefined }): Promise<{ token: string; expiresInMs: number }>
+  /**
+   * Issues a token for this client's user, valid for up to 15 minutes. With `app`, only the hosts and HTTP gateways of
+   * that app accept it.
+   *
+   * @returns The token, and its remaining lifetime in milliseconds.
+   * @throws HoldfastError `INVALID_ARGUMENT` for the built-in user `root`, and without TLS.
+   */
+  login(options?: { readonly app?: string | undefined }): Promise<{ token: string; expiresIn: number }>
+  /** Lists all users and roles. */
   list(): Promise<{ users: readonly UserInfo[]; roles: readonly Role[] }>
+  /** Creates or updates a user. */
   putUser(name: string, settings?: UserSettings): Promise<{ changed: boolean }>
+  /** Deletes a user, which invalidates their tokens and connections. */
   deleteUser(name: string): Promise<{ changed: boolean }>
-  /** Creates the role, or replaces its permissions. */
+  /** Creates a role, or replaces its permissions. */
   putRole(name: string, permissions: readonly string[]): Promise<{ changed: boolean }>
-  /** Refused while a user has it. */
+  /**
+   * Deletes a role.
+   *
+   * @throws HoldfastError `INVALID_ARGUMENT` if a user still has the role.
+   */
   deleteRole(name: string): Promise<{ changed: boolean }>
-  /** All users and roles as JSON, with the hashes of their secrets. Needs the right `backup`. */
+  /** Exports all users and roles as UTF-8 JSON, including password hashes. Requires the `backup` permission. */
   dump(): Promise<Uint8Array>
-  /** Replaces all users and roles by those of a dump. */
+  /** Replaces all users and roles with the result of `dump`. */
   load(dump: Uint8Array): Promise<{ changed: boolean }>
-  /** Lets a cluster that was made by 0.1.0 store users. From then on its nodes can't go back to that release. */
+  /** Enables users in a cluster that was upgraded from a release without them. It cannot be downgraded afterwards. */
   finalizeUpgrade(): Promise<void>
 }
 
+/** Implements `db.auth`. The port is null in a simulated cluster, which has no users. */
 export class AuthClient implements AuthApi {
   readonly #core: ClientCore
   readonly #port: AuthPort | null
@@ -60,7 +96,8 @@ export class AuthClient implements AuthApi {
 
   async login(options: { readonly app?: string | undefined } = {}) {
     expectOptions(options, { app: 'a string or nothing' })
-    return this.#call('login', { app: options.app ?? null })
+    const { token, expiresInMs } = await this.#call('login', { app: options.app ?? null })
+    return { token, expiresIn: expiresInMs }
   }
 
   list() {
@@ -112,6 +149,6 @@ export class AuthClient implements AuthApi {
   async #call<Name extends AuthMethod>(name: Name, request: AuthRequest<Name> & object): Promise<AuthResponse<Name>> {
     if ('name' in request) expectArgument('the name', request.name, 'a string')
     if (this.#port === null) throw new HoldfastError('PERMISSION_DENIED', 'a simulated cluster has no users')
-    return this.#port.call(name, request, Math.max(DEADLINE_MS_MIN, this.#core.defaultTimeoutMs))
+    return this.#port.call(name, request, Math.max(TIMEOUT_MS_MIN, this.#core.defaultTimeoutMs))
   }
 }

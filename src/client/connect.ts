@@ -1,51 +1,54 @@
-import { type Duration, parseDuration } from '../common/base/duration.js'
+import { fromLeveledLogger } from '../common/base/logger.js'
+import { parseDuration } from '../common/base/duration.js'
 import { expectArgument } from '../common/base/arguments.js'
 import { HoldfastError } from '../common/base/errors.js'
 import { limits } from '../common/base/limits.js'
-import type { Codec } from '../common/protocol/codecs.js'
 import { AuthConnection } from './grpc/auth-connection.js'
 import { GrpcConnector } from './grpc/connector.js'
 import { Dialer } from '../common/grpc/dialer.js'
 import { connections } from './connections.js'
 import { ClientCore } from './core.js'
-import { type CredentialOptions, credentialsFrom, dialerOptionsFor, withTlsHint } from './credentials.js'
+import { credentialsFrom, dialerOptionsFor, withTlsHint } from './credentials.js'
 import { isCodec, unknownCodec } from './data/values.js'
 import { HoldfastClient } from './holdfast.js'
 import { checkOptions } from './options.js'
 import { newSessionId, realClock, realRandom } from './real-ports.js'
-import type { Holdfast } from './types.js'
+import type { ConnectOptions, Holdfast } from './types.js'
 
 /** Client address of the first node of a local cluster (`holdfast dev`). */
 const DEFAULT_ENDPOINT = '127.0.0.1:7400'
 
-export interface ConnectOptions extends CredentialOptions {
-  /**
-   * host:port of one or more nodes, as an array or separated by commas; the client learns the addresses of the others
-   * from them. Default: the environment variable HOLDFAST_ENDPOINTS, else 127.0.0.1:7400.
-   */
-  readonly endpoints?: string | readonly string[]
-  /** Deadline for connecting, and default for all calls, in milliseconds. Default: 5,000; at most 600,000. */
-  readonly timeout?: Duration
-  /** Default encoding of values. Default: msgpack. */
-  readonly codec?: Codec | undefined
-  /** Aborts connecting. No effect once connected. */
-  readonly signal?: AbortSignal | undefined
-}
-
 /**
- * Connects to a cluster.
+ * Connects to a cluster, and resolves once a node has accepted the connection. Close the client when you are done,
+ * because its connections keep the process alive.
  *
+ * @param endpoints - The `host:port` of one or more nodes, as an array or comma-separated.
+ * @throws HoldfastError `UNAVAILABLE` if no endpoint answers within the timeout; the message gives the reason for each.
+ * `UNAUTHENTICATED` if the cluster rejects the credentials.
+ * @example
  * ```ts
- * const db = await connect()
- *
+ * await using db = await connect('127.0.0.1:7400', { timeout: '2s' })
  * await db.put('greeting', 'hello')
  * ```
- *
- * @throws HoldfastError UNAVAILABLE, if no endpoint answered by the deadline: the message names each one with the
- * reason. UNAUTHENTICATED, if the cluster does not accept the credentials.
  */
-export async function connect(options: ConnectOptions = {}): Promise<Holdfast> {
+export function connect(endpoints: string | readonly string[], options?: Omit<ConnectOptions, 'endpoints'>): Promise<Holdfast>
+/**
+ * Connects to the cluster named by `options.endpoints` or the environment variable `HOLDFAST_ENDPOINTS`, or else to the
+ * local cluster of `holdfast dev`.
+ *
+ * @throws HoldfastError `UNAVAILABLE` if no endpoint answers in time. `UNAUTHENTICATED` if the credentials are rejected.
+ * @example
+ * ```ts
+ * const db = await connect()
+ * await db.put('greeting', 'hello')
+ * await db.close()
+ * ```
+ */
+export function connect(options?: ConnectOptions): Promise<Holdfast>
+export async function connect(first?: string | readonly string[] | ConnectOptions, second?: ConnectOptions): Promise<Holdfast> {
+  const options = mergeArguments(first, second)
   checkOptions('connect', options)
+  expectArgument('logger', options.logger, 'an object with debug, info, warn and error methods or nothing')
   const { codec = 'msgpack', timeout = limits.defaultTimeoutMs, signal } = options
   if (!isCodec(codec)) throw unknownCodec(codec)
   const endpoints = options.endpoints === undefined ? defaultEndpoints() : endpointsOf(options.endpoints)
@@ -58,6 +61,7 @@ export async function connect(options: ConnectOptions = {}): Promise<Holdfast> {
     limits,
     clock: realClock,
     random: realRandom,
+    logger: fromLeveledLogger(options.logger),
     defaultTimeoutMs: parseDuration(timeout),
     newSessionId,
   })
@@ -74,7 +78,19 @@ export async function connect(options: ConnectOptions = {}): Promise<Holdfast> {
   return db
 }
 
-/** If nothing listens at the default endpoint, most likely no cluster was started: the error then says how. */
+/** Converts the arguments of either overload of `connect` to one options object. */
+function mergeArguments(first: unknown, second: ConnectOptions | undefined): ConnectOptions {
+  if (second === undefined && typeof first !== 'string' && !Array.isArray(first)) {
+    return first === undefined ? {} : (first as ConnectOptions)
+  }
+  expectArgument('the options', second, 'an object or nothing')
+  if (second?.endpoints !== undefined) {
+    throw new HoldfastError('INVALID_ARGUMENT', 'endpoints were passed twice; use either the argument or the option')
+  }
+  return { ...second, endpoints: first as string | readonly string[] }
+}
+
+/** Adds a hint on starting a cluster if nothing listens at the default endpoint. */
 export function withNextStep(error: unknown, endpoints: readonly string[]): unknown {
   if (!(error instanceof HoldfastError) || endpoints.join() !== DEFAULT_ENDPOINT) return error
   if (!error.message.includes('ECONNREFUSED')) return error
@@ -93,10 +109,10 @@ function defaultEndpoints(): readonly string[] {
 export function endpointsOf(endpoints: string | readonly string[], name = 'endpoints'): readonly string[] {
   expectArgument(name, endpoints, 'host:port or an array of these')
   const list = (typeof endpoints === 'string' ? endpoints.split(',') : endpoints).map((endpoint) => endpoint.trim())
-  const odd = list.find((endpoint) => !isAddress(endpoint))
-  if (odd !== undefined) {
+  const invalid = list.find((endpoint) => !isAddress(endpoint))
+  if (invalid !== undefined) {
     const expected = 'expected host:port, as in 127.0.0.1:7400'
-    throw new HoldfastError('INVALID_ARGUMENT', `${JSON.stringify(odd)} of ${name} is not an address; ${expected}`)
+    throw new HoldfastError('INVALID_ARGUMENT', `${JSON.stringify(invalid)} of ${name} is not an address; ${expected}`)
   }
   if (list.length === 0)
     throw new HoldfastError('INVALID_ARGUMENT', `${name} is empty; expected at least one host:port`)

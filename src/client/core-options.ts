@@ -1,6 +1,6 @@
 import type { SessionId } from '../common/base/ids.js'
 import type { Limits } from '../common/base/limits.js'
-import type { Clock, Random } from '../common/base/ports.js'
+import type { Clock, Logger, Random } from '../common/base/ports.js'
 import type { Connector } from '../common/grpc/connector-port.js'
 
 export interface ClientCoreOptions {
@@ -9,6 +9,7 @@ export interface ClientCoreOptions {
   readonly endpoints: readonly string[]
   readonly limits: Limits
   readonly clock: Clock
+  readonly logger?: Logger
   readonly random: Random
   /** Whether independent callers share this client, so that no call may wait for another one. Default false. */
   readonly isShared?: boolean

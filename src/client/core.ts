@@ -23,7 +23,7 @@ import type { ClientCoreOptions } from './core-options.js'
 import { unexpectedReply, rangeUnreachable, unknownRange } from './errors.js'
 import { RecoveryCoordinator } from './recovery/recovery.js'
 import { Dispatcher } from './routing/dispatcher.js'
-import { type Page, pageOf } from './scans/pages.js'
+import { type Page, type PageRequest, pageOf } from './scans/pages.js'
 import { SpanScanner, type SpanScanRequest, type SpanScannerDeps } from './scans/span-scanner.js'
 import { type ClusterStatus, locateRange, mergeStatus, type StatusAnswer } from './status.js'
 
@@ -35,15 +35,6 @@ const STATUS_TIMEOUT_MS = 2_000
 /** Errors that do not mean that a node is down. */
 const CALLER_ERRORS = ['CANCELLED', 'PERMISSION_DENIED', 'UNAUTHENTICATED']
 const ROUTE_RETRY_MS = 50
-
-/**
- * A request for one page of a scan. `bytesMax` defaults to the size limit of a reply. `at` is the version of the
- * previous page if this one continues in the same range; undefined: the present.
- */
-export interface PageRequest extends Pick<ScanBody, 'start' | 'end' | 'reverse' | 'limit' | 'keysOnly'> {
-  readonly bytesMax?: number | undefined
-  readonly at?: Version | null | undefined
-}
 
 export interface CoreWriteResult extends WriteResults {
   readonly version: Version

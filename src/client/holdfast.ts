@@ -51,10 +51,10 @@ class ClusterClient implements ClusterApi {
     return { range: await this.#core.split(encodeKey(key), options) }
   }
 
-  async transferLeader(what: { range: number; to: number }, options: CallOptions = {}): Promise<void> {
+  async transferLeader(target: { range: number; to: number }, options: CallOptions = {}): Promise<void> {
     checkOptions('call', options)
-    expectOptions(what, { range: 'a whole number from 1', to: 'a whole number from 1' })
-    const { range, to } = what
+    expectOptions(target, { range: 'a whole number from 1', to: 'a whole number from 1' })
+    const { range, to } = target
     await this.#core.transfer({ range: range as RangeId, to: to as NodeId }, options)
   }
 
@@ -80,18 +80,18 @@ class ClusterClient implements ClusterApi {
   }
 
   drain(node: number, options: CallOptions = {}): Promise<void> {
-    return this.#intend(node, 'draining', options)
+    return this.#setMembership(node, 'draining', options)
   }
 
   decommission(node: number, options: CallOptions = {}): Promise<void> {
-    return this.#intend(node, 'decommissioning', options)
+    return this.#setMembership(node, 'decommissioning', options)
   }
 
   recommission(node: number, options: CallOptions = {}): Promise<void> {
-    return this.#intend(node, 'active', options)
+    return this.#setMembership(node, 'active', options)
   }
 
-  async #intend(id: number, intent: NodeMembership, options: CallOptions): Promise<void> {
+  async #setMembership(id: number, intent: NodeMembership, options: CallOptions): Promise<void> {
     checkOptions('call', options)
     expectArgument('the node', id, 'a whole number from 1')
     await this.#core.configure({ node: { id, intent } }, options)
@@ -102,10 +102,10 @@ class ClusterClient implements ClusterApi {
     return this.#core.recovery(options).plan()
   }
 
-  async recover(what: { lost: readonly number[] }, options: CallOptions = {}): Promise<RecoveryPlan> {
+  async recover(target: { lost: readonly number[] }, options: CallOptions = {}): Promise<RecoveryPlan> {
     checkOptions('call', options)
-    expectOptions(what, { lost: 'an array' })
-    return this.#core.recovery(options).apply(what.lost as readonly NodeId[])
+    expectOptions(target, { lost: 'an array' })
+    return this.#core.recovery(options).apply(target.lost as readonly NodeId[])
   }
 
   async recoveries(options: CallOptions = {}): Promise<RecoveryReport[]> {
@@ -125,26 +125,26 @@ class ClusterClient implements ClusterApi {
   }
 }
 
-/** Implements the SDK's interface on a ClientCore: converts keys and values. */
+/** Implements the public client on top of `ClientCore`: it validates options, and encodes and decodes keys and values. */
 export class HoldfastClient implements Holdfast {
   readonly cluster: ClusterApi
   readonly auth: AuthApi
-  readonly #accessPort: AuthPort | null
+  readonly #authPort: AuthPort | null
   readonly #core: ClientCore
   readonly #codec: Codec
 
   /** `codec`: the default for calls without one. */
-  constructor(core: ClientCore, codec: Codec, accessPort: AuthPort | null = null) {
+  constructor(core: ClientCore, codec: Codec, authPort: AuthPort | null = null) {
     if (!isCodec(codec)) throw unknownCodec(codec)
     this.#core = core
     this.#codec = codec
     this.cluster = new ClusterClient(core)
-    this.#accessPort = accessPort
-    this.auth = new AuthClient(core, accessPort)
+    this.#authPort = authPort
+    this.auth = new AuthClient(core, authPort)
   }
 
   put(key: KeyInput, value: unknown, options: PutOptions = {}): Promise<{ version: number }> {
-    return attempt(() => {
+    return rejectOnThrow(() => {
       checkOptions('put', options)
       const stored = encodeKey(key)
       const codec = options.codec ?? this.#codec
@@ -155,7 +155,7 @@ export class HoldfastClient implements Holdfast {
   }
 
   get<T = unknown>(key: KeyInput, options: ReadOptions = {}): Promise<T | undefined> {
-    return attempt(() => this.#core.get([encodeKey(key)], readCall(options))).then(
+    return rejectOnThrow(() => this.#core.get([encodeKey(key)], readCall(options))).then(
       ([row]) => valueOfRow(row!, options) as T | undefined,
     )
   }
@@ -188,14 +188,14 @@ export class HoldfastClient implements Holdfast {
   }
 
   /**
-   * An explicit `by` of undefined is refused, not taken for 1: mostly it is a missing field, as in
-   * `add(stock, order.count)`.
+   * An explicit `by` of undefined is rejected instead of defaulting to 1, because it is usually a missing field, as in
+   * `increment(stock, order.count)`.
    */
   async increment(key: KeyInput, ...more: [by?: number, options?: IncrementOptions]): Promise<number> {
-    const [given, options = {}] = more
-    const by = more.length === 0 ? 1 : (given as number)
+    const [amount, options = {}] = more
+    const by = more.length === 0 ? 1 : (amount as number)
     checkOptions('increment', options)
-    const { results } = await this.#write([], [this.#addition({ ...options, increment: key, by })], options)
+    const { results } = await this.#write([], [this.#incrementWrite({ ...options, increment: key, by })], options)
     return results[0] as number
   }
 
@@ -210,19 +210,23 @@ export class HoldfastClient implements Holdfast {
     for (const [at, operation] of operations.entries()) {
       expectArgument(`operations[${at}]`, operation, 'an object')
       checkOptions(kindOf(operation), operation)
-      const codec = ('codec' in operation ? operation.codec : undefined) ?? options.codec ?? this.#codec
+      const codec = operation.codec ?? options.codec ?? this.#codec
       if ('put' in operation) {
-        const value = encodeValue(operation.value, operation.raw === true ? 'bytes' : codec)
-        writes.push({ kind: 'put', key: encodeKey(operation.put), codec, value })
-      } else if ('delete' in operation) writes.push({ kind: 'delete', key: encodeKey(operation.delete) })
-      else if ('increment' in operation) writes.push(this.#addition({ ...operation, codec }))
+        const key = encodeKey(operation.put)
+        writes.push({ kind: 'put', key, codec, value: encodeValue(operation.value, operation.raw === true ? 'bytes' : codec) })
+        conditions.push(...conditionsOf(key, operation, codec))
+      } else if ('delete' in operation) {
+        const key = encodeKey(operation.delete)
+        writes.push({ kind: 'delete', key })
+        conditions.push(...conditionsOf(key, operation, codec))
+      } else if ('increment' in operation) writes.push(this.#incrementWrite({ ...operation, codec }))
       else conditions.push(...checkOf(operation, codec))
     }
     const { version, results } = await this.#write(conditions, writes, options).catch(rethrow)
     return { version, results: results.filter((result) => typeof result === 'number') }
   }
 
-  #addition({ increment, by, codec = this.#codec }: Extract<BatchOperation, { increment: KeyInput }>): Write {
+  #incrementWrite({ increment, by, codec = this.#codec }: Extract<BatchOperation, { increment: KeyInput }>): Write {
     if (!isCodec(codec)) throw unknownCodec(codec)
     if (Number.isSafeInteger(by)) return { kind: 'add', key: encodeKey(increment), by, codec }
     throw invalidArgument('by', by, 'an integer from -(2^53 - 1) to 2^53 - 1')
@@ -230,7 +234,11 @@ export class HoldfastClient implements Holdfast {
 
   async close(): Promise<void> {
     this.#core.close()
-    this.#accessPort?.close()
+    this.#authPort?.close()
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
   }
 
   #write(
@@ -248,11 +256,11 @@ function readCall(options: ReadOptions): CoreCallOptions {
   return { timeout, signal, weak: weakReadOf(options) }
 }
 
-function kindOf(operation: BatchOperation): `${'put' | 'delete' | 'increment' | 'check'} of a batch` {
-  if ('put' in operation) return 'put of a batch'
-  if ('delete' in operation) return 'delete of a batch'
-  if ('increment' in operation) return 'increment of a batch'
-  if ('check' in operation) return 'check of a batch'
+function kindOf(operation: BatchOperation): `${'put' | 'delete' | 'increment' | 'check'} in a batch` {
+  if ('put' in operation) return 'put in a batch'
+  if ('delete' in operation) return 'delete in a batch'
+  if ('increment' in operation) return 'increment in a batch'
+  if ('check' in operation) return 'check in a batch'
   throw new HoldfastError(
     'INVALID_ARGUMENT',
     'an operation of a batch needs put, delete, increment or check; this one has none',
@@ -266,7 +274,7 @@ function checkOf(operation: Extract<BatchOperation, { check: KeyInput }>, codec:
 }
 
 /** Turns exceptions for wrong arguments into rejections, like all other errors. */
-function attempt<T>(action: () => Promise<T>): Promise<T> {
+function rejectOnThrow<T>(action: () => Promise<T>): Promise<T> {
   try {
     return action()
   } catch (error) {

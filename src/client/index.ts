@@ -1,12 +1,20 @@
+/**
+ * The Holdfast client. Start with {@link connect}.
+ *
+ * @packageDocumentation
+ */
+export type { Duration } from '../common/base/duration.js'
+export type { LeveledLogger } from '../common/base/logger.js'
+export type { JsonKey } from './data/key-json.js'
 export type { Role } from '../common/access/policy.js'
-export { type ErrorCode, errorCatalogue, errorCodes, HoldfastError } from '../common/base/errors.js'
+export { type ErrorCode, errorCodes, HoldfastError } from '../common/base/errors.js'
 export type { NodeHealth, NodeMembership, PlacementOperationKind, PlacementRule, PlacementSettings } from '../common/base/placement.js'
 export type { TupleElement } from '../common/base/tuple.js'
 export type { Codec } from '../common/protocol/codecs.js'
 export type { NodePlacement, PlacementOperation, PlacementReport } from '../common/protocol/placement.js'
 export type { NodeSecurity } from '../common/protocol/status.js'
 export type { AuthApi, UserInfo, UserSettings } from './auth.js'
-export { type ConnectOptions, connect } from './connect.js'
+export { connect } from './connect.js'
 export type { CredentialOptions } from './credentials.js'
 export { ConditionFailedError, type ConditionOptions, type FailedCheck } from './data/conditions.js'
 export type { Consistency, ConsistencyOptions } from './data/consistency.js'
@@ -14,7 +22,7 @@ export type { DecodedKey, KeyInput, KeyType, StoredKey } from './data/keys.js'
 export { type InitOptions, type InitResult, initCluster } from './init.js'
 export type { MissingWrites, RecoveryPlan, RecoveryReport, RecoverySpan } from './recovery/types.js'
 export type { SpanOptions } from './scans/spans.js'
-export type { ClusterStatus, NodeReport, RangeInfo, RangeReport, ReplicaReport } from './status.js'
+export type { ClusterStatus, MemberReport, NodeReport, RangeInfo, RangeReport, ReplicaReport } from './status.js'
 export type {
   IncrementOptions,
   BatchOperation,
@@ -25,10 +33,9 @@ export type {
   WatchOptions,
   ClusterApi,
   ClusterSettings,
-  StrictOptionName,
+  ConnectOptions,
   DeleteOptions,
   Entry,
-  StrictOptions,
   Holdfast,
   PlacementOptions,
   PutOptions,

@@ -1,140 +1,217 @@
+// This reference lets the declarations compile in projects whose `lib` setting lacks Symbol.asyncDispose.
+/// <reference lib="esnext.disposable" preserve="true" />
+
 import type { Duration } from '../common/base/duration.js'
+import type { LeveledLogger } from '../common/base/logger.js'
 import type { Codec } from '../common/protocol/codecs.js'
 import type { PlacementReport } from '../common/protocol/placement.js'
 import type { AuthApi } from './auth.js'
+import type { CredentialOptions } from './credentials.js'
 import type { ConditionOptions } from './data/conditions.js'
 import type { ConsistencyOptions } from './data/consistency.js'
+import type { Entry, RawOptions } from './data/entries.js'
 import type { DecodedKey, KeyInput } from './data/keys.js'
 import type { RecoveryPlan, RecoveryReport } from './recovery/types.js'
 import type { SpanOptions } from './scans/spans.js'
 import type { ClusterStatus, RangeInfo } from './status.js'
 
-/** Options of every call. */
-export interface CallOptions {
-  /** Milliseconds until the call fails at the latest. Default: the deadline given to `connect`, or 5,000. */
+export type { Entry, RawOptions }
+
+/** Options of {@link connect}. */
+export interface ConnectOptions extends CredentialOptions {
+  /**
+   * The `host:port` of one or more nodes, as an array or comma-separated. The client discovers the other nodes.
+   *
+   * @defaultValue the environment variable `HOLDFAST_ENDPOINTS`, or `'127.0.0.1:7400'`
+   */
+  readonly endpoints?: string | readonly string[]
+  /**
+   * The timeout for connecting, and the default timeout of calls. At most ten minutes.
+   *
+   * @defaultValue `'5s'`
+   */
   readonly timeout?: Duration
-  /** Cancels the call: it fails with CANCELLED, or with OUTCOME_UNKNOWN if it is a write that was already sent. */
+  /**
+   * The default encoding of the values that this client writes.
+   *
+   * @defaultValue `'msgpack'`
+   */
+  readonly codec?: Codec | undefined
+  /** Aborts connecting. It has no effect once the client is connected. */
+  readonly signal?: AbortSignal | undefined
+  /**
+   * Receives a warning when the connection to a node is lost, and debug messages about connection attempts.
+   *
+   * @defaultValue no logging
+   */
+  readonly logger?: LeveledLogger | undefined
+}
+
+/** Options that every data and cluster call accepts. */
+export interface CallOptions {
+  /**
+   * How long the call may take, including retries. At most ten minutes.
+   *
+   * @defaultValue the `timeout` passed to {@link connect}, or `'5s'`
+   */
+  readonly timeout?: Duration
+  /**
+   * Cancels the call, which then fails with `CANCELLED`, or with `OUTCOME_UNKNOWN` if it is a write that was already
+   * sent. Any number of calls can share one signal.
+   */
   readonly signal?: AbortSignal | undefined
 }
 
-export interface RawOptions {
-  /**
-   * Returns and takes values as stored, as a Uint8Array, without decoding or encoding: for exact copies. A put stores
-   * the bytes unchanged with its codec. Default false.
-   */
-  readonly raw?: boolean | undefined
-}
-
-/** Options of reads. Linearizable by default. */
+/** Options of `get`, `getEntry` and `getMany`. */
 export interface ReadOptions extends CallOptions, ConsistencyOptions, RawOptions {}
 
-export interface DeleteOptions extends CallOptions, Omit<ConditionOptions, 'ifAbsent'> {
-  /** Encoding of `ifValue`. Default: the codec given to `connect`. */
+/** Options of {@link Holdfast.batch}, which `put` and `delete` accept too. */
+export interface BatchOptions extends CallOptions {
+  /**
+   * The encoding of values and of `ifValue`. It is stored with each value, so readers need not know it. `json` cannot
+   * represent bytes, dates, bigints or undefined; `utf8` accepts only strings, and `bytes` only a Uint8Array.
+   *
+   * @defaultValue the `codec` passed to {@link connect}
+   */
   readonly codec?: Codec | undefined
   /**
-   * Makes a ConditionFailedError carry the present value, not only its version. The value may still be missing if the values
-   * exceed 1 MiB in total, or if the request had to be retried: then read the key.
+   * Makes a {@link ConditionFailedError} include the current value as well as its version. The value can still be
+   * missing if the values exceed 1 MiB in total, or if the request was retried. In that case, read the key.
+   *
+   * @defaultValue false
    */
   readonly returnCurrent?: boolean | undefined
 }
 
-export interface PutOptions extends CallOptions, ConditionOptions, RawOptions {
-  /**
-   * Encoding of the value (and of `ifValue`); stored with the value. Default: the codec given to `connect`. `json`
-   * can't represent bytes, dates, bigints and undefined; `utf8` takes strings only, `bytes` a Uint8Array only.
-   */
-  readonly codec?: Codec | undefined
-  /**
-   * Makes a ConditionFailedError carry the present value, not only its version. The value may still be missing if the values
-   * exceed 1 MiB in total, or if the request had to be retried: then read the key.
-   */
-  readonly returnCurrent?: boolean | undefined
-}
+/** Options of {@link Holdfast.put}. */
+export interface PutOptions extends BatchOptions, ConditionOptions, RawOptions {}
 
+/** Options of {@link Holdfast.delete}. */
+export interface DeleteOptions extends BatchOptions, Omit<ConditionOptions, 'ifAbsent'> {}
+
+/** Options of {@link Holdfast.increment}. */
 export interface IncrementOptions extends CallOptions {
   /**
-   * Encoding of the sum if the key does not exist; not 'bytes'. An existing value keeps its codec. Default: the codec
-   * given to `connect`.
+   * The encoding of a new counter, which cannot be `'bytes'`. An existing value keeps its codec.
+   *
+   * @defaultValue the `codec` passed to {@link connect}
    */
   readonly codec?: Codec | undefined
 }
 
-export interface BatchOptions extends CallOptions {
-  /** Default for operations without a codec. Default: the codec given to `connect`. */
-  readonly codec?: Codec | undefined
-  /** See PutOptions. */
-  readonly returnCurrent?: boolean | undefined
-}
+/**
+ * One operation of {@link Holdfast.batch}. The property `put`, `delete`, `increment` or `check` holds its key. `put` and
+ * `delete` accept the same conditions as the calls of those names, and `check` tests conditions without writing.
+ */
+export type BatchOperation = { readonly codec?: Codec | undefined } & (
+  | ({ readonly put: KeyInput; readonly value: unknown } & ConditionOptions & RawOptions)
+  | ({ readonly delete: KeyInput } & Omit<ConditionOptions, 'ifAbsent'>)
+  | { readonly increment: KeyInput; readonly by: number }
+  | ({ readonly check: KeyInput } & ConditionOptions)
+)
 
-export type BatchOperation =
-  | ({ readonly put: KeyInput; readonly value: unknown; readonly codec?: Codec | undefined } & RawOptions)
-  | { readonly delete: KeyInput }
-  | { readonly increment: KeyInput; readonly by: number; readonly codec?: Codec | undefined }
-  | ({ readonly check: KeyInput; readonly codec?: Codec | undefined } & ConditionOptions)
-
-/** The deadline of a scan applies to each page, not to the whole scan. */
+/** Options of {@link Holdfast.scan}. The timeout applies to each page, not to the whole scan. */
 export interface ScanOptions extends SpanOptions, ReadOptions {
-  /** Returns entries in descending order; `start` is still the lower bound. */
+  /**
+   * Returns entries in descending order. `start` is still the lower bound.
+   *
+   * @defaultValue false
+   */
   readonly reverse?: boolean | undefined
-  /** Maximum number of entries. Default: all. */
+  /**
+   * The maximum number of entries.
+   *
+   * @defaultValue unlimited
+   */
   readonly limit?: number
-  /** Returns entries without values: `value` is undefined. */
+  /**
+   * Omits the values, so that each entry's `value` is undefined.
+   *
+   * @defaultValue false
+   */
   readonly keysOnly?: boolean | undefined
 }
 
-/** Keys are selected as for a scan. */
+/** Options of {@link Holdfast.watch}. Keys are selected as for a scan. */
 export interface WatchOptions extends SpanOptions, RawOptions {
   /**
-   * Where to begin. 'now' (the default): at a moment between the request for the first batch and its arrival. The `token`
-   * of a batch for the same keys: right behind that batch. `{ snapshot: true }`: with all present entries, read at one
-   * version, followed by the changes after that version.
+   * Where to start:
+   *
+   * - `'now'`: at some time between the request for the first batch and its arrival.
+   * - The `cursor` of a batch for the same keys: immediately after that batch.
+   * - `{ snapshot: true }`: with all existing entries, read at one version, followed by the changes after that version.
+   *
+   * @defaultValue `'now'`
    */
   readonly from?: string | { readonly snapshot: true }
-  /** Size of the batches. The changes of one write are in one batch even if they exceed it. */
+  /** Limits the size of batches. The changes of one atomic write stay in one batch even if they exceed the limits. */
   readonly batch?:
     | {
-        /** Maximum number of changes. Default 1,000. */
+        /**
+         * The maximum number of changes.
+         *
+         * @defaultValue 1000
+         */
         readonly maxSize?: number | undefined
-        /** Approximate maximum size in bytes. Default 1 MiB. */
+        /**
+         * The approximate maximum size in bytes.
+         *
+         * @defaultValue 1 MiB
+         */
         readonly maxBytes?: number | undefined
-        /** Milliseconds for which a batch that is not full waits for more changes, up to 60,000. Default 0. */
+        /**
+         * How long a batch that is not full waits for more changes. At most one minute.
+         *
+         * @defaultValue 0
+         */
         readonly linger?: Duration | undefined
       }
     | undefined
-  /** Returns only the last change of each key within a batch. Default false. */
+  /**
+   * Keeps only the last change of each key within a batch.
+   *
+   * @defaultValue false
+   */
   readonly coalesce?: boolean | undefined
-  /** Returns changes without values: `value` is undefined. Default false. */
+  /**
+   * Omits the values, so that each change's `value` is undefined.
+   *
+   * @defaultValue false
+   */
   readonly keysOnly?: boolean | undefined
-  /** Milliseconds for which a range may be unavailable before the iteration fails. Default and maximum: 600,000. */
+  /**
+   * How long a range may be unavailable before the iteration fails.
+   *
+   * @defaultValue `'10m'`, which is also the maximum
+   */
   readonly timeout?: Duration
-  /** Ends the iteration, also while it waits: it fails with CANCELLED. */
+  /** Ends the iteration with `CANCELLED`, even while it is waiting for changes. */
   readonly signal?: AbortSignal | undefined
 }
 
-/** A key was written (by a put or an addition), or deleted. Deleting a key that does not exist is no change. */
+/** A put or increment of a key, or its deletion. Deleting a key that does not exist produces no change. */
 export type Change<T = unknown> =
   | (Entry<T> & { readonly deleted: false })
   | { readonly key: DecodedKey; readonly version: number; readonly deleted: true }
 
+/** A batch of changes from {@link Holdfast.watch}. */
 export interface ChangeBatch<T = unknown> {
   /**
-   * By ascending version; those of a snapshot in key order. Empty in the first batch that is not part of a snapshot, and
-   * about every ten seconds while nothing changes.
+   * The changes in version order, or the entries of a snapshot in key order. The first batch that is not part of a
+   * snapshot is empty, and an empty batch arrives about every ten seconds while nothing changes.
    */
   readonly changes: readonly Change<T>[]
   /**
-   * Pass it as `from` to continue behind this batch, in any client. Valid as long as the history behind it is kept: about
-   * ten minutes. So store the tokens of empty batches, too. URL-safe; contains a key and a version for each range.
+   * Pass this as `from` to resume after this batch, in any client. A cursor expires with the retained history, after
+   * about ten minutes, so save the cursors of empty batches too. It is URL-safe, and contains a key and a version for
+   * each range.
    */
   readonly cursor: string
-  /** Whether these are entries of the snapshot. It is complete with the first batch for which this is false. */
+  /** Whether this batch is part of the initial snapshot. The first batch with `false` marks the snapshot's end. */
   readonly snapshot: boolean
 }
 
-/**
- * Options that change what a call does, such as conditions and bounds. Omit them or give them a value: an explicit
- * undefined is refused.
- */
+/** Options that change what a call does, such as conditions and bounds. An explicit undefined is rejected for them. */
 export type StrictOptionName =
   | 'endpoints'
   | 'ifVersion'
@@ -151,10 +228,10 @@ export type StrictOptionName =
   | 'from'
 
 /**
- * Compile-time check of an options object as written in a call: only names that `Known` has, and no undefined for a
- * StrictOptionName, even without `exactOptionalPropertyTypes`.
+ * Checks an options object at compile time: it may have only the names in `Known`, and no undefined for a
+ * `StrictOptionName`, even in projects without `exactOptionalPropertyTypes`.
  */
-export type StrictOptions<Options, Known> = {
+type StrictOptions<Options, Known> = {
   readonly [Name in keyof Options]: Name extends keyof Known
     ? Name extends StrictOptionName & RequiredKeys<Options>
       ? Exclude<Known[Name], undefined>
@@ -162,116 +239,148 @@ export type StrictOptions<Options, Known> = {
     : never
 }
 
-/** Names of the properties that are present for certain, not optional ones. */
+/** The names of the properties that are not optional. */
 type RequiredKeys<Options> = {
   [Name in keyof Options]-?: Partial<Options> extends Pick<Options, Name> ? never : Name
 }[keyof Options]
 
-/** A key with its value and version. */
-export interface Entry<T = unknown> {
-  readonly key: DecodedKey
-  /** If another language stored bytes that do not match their codec, these bytes, with `codec` 'bytes'. */
-  readonly value: T
-  /** Versions are comparable within a cluster: a write that happens after another one has a higher version. */
-  readonly version: number
-  readonly codec: Codec
-}
-
-/** Operations on the cluster, not on its data. */
-export interface ClusterApi {
-  /**
-   * Splits the range that contains `key` in two, while it serves. `range` is the id of the new one, which starts at
-   * `key`; if that lies inside of a group of keys, at the start of the group.
-   */
-  split(key: KeyInput, options?: CallOptions): Promise<{ range: number }>
-  /**
-   * Transfers leadership of a range to its voter on node `to`, while the range serves, and resolves once that node
-   * leads; at once if it does already. Writes to the range wait meanwhile, for half a second at most. Placement leaves
-   * the lead there until the range's next election, unless the node is drained or its replica has to move.
-   * @throws HoldfastError INVALID_ARGUMENT: there is no such range, or the node has no voter of it. OUTCOME_UNKNOWN:
-   * the voter did not become leader within half a second, and still may; not retried. UNAVAILABLE: the voter lags too
-   * far behind, or does not answer.
-   */
-  transferLeader(what: { readonly range: number; readonly to: number }, options?: CallOptions): Promise<void>
-  /**
-   * What lies on each node, and the moves that are under way. This call and the five below need a leader of the meta
-   * range, and wait up to three seconds for a new one to hear the nodes.
-   */
-  placement(options?: PlacementOptions): Promise<PlacementReport>
-  /**
-   * Sentences for people: where a range is, where it goes, and why not elsewhere.
-   * @throws HoldfastError INVALID_ARGUMENT: there is no such range.
-   */
-  explain(range: number, options?: CallOptions): Promise<readonly string[]>
-  /**
-   * Changes the given settings for the whole cluster, durably.
-   * @throws HoldfastError PERMISSION_DENIED: there are fewer nodes than `replicas`.
-   */
-  configure(settings: ClusterSettings, options?: CallOptions): Promise<void>
-  /**
-   * Moves all leads off a node, also after its restarts, until `recommission`. Resolves once that is stored; `placement`
-   * shows the progress.
-   * @throws HoldfastError PERMISSION_DENIED: a range has no other voter that could lead. INVALID_ARGUMENT: there is no such node.
-   */
-  drain(node: number, options?: CallOptions): Promise<void>
-  /**
-   * Moves all replicas off a node, which may be down. Resolves once that is stored; switch the node off when `placement`
-   * shows its intent as 'decommissioned'.
-   * @throws HoldfastError PERMISSION_DENIED, with the ranges and the reason: some replica has no other place.
-   * INVALID_ARGUMENT: there is no such node.
-   */
-  decommission(node: number, options?: CallOptions): Promise<void>
-  /** Cancels `drain` or `decommission`, finished or not: the node gets leads and replicas like any other. */
-  recommission(node: number, options?: CallOptions): Promise<void>
-  /**
-   * What `recover` would do if the nodes that do not answer were lost for good. Changes nothing. The deadline applies to
-   * each request.
-   * @throws HoldfastError PERMISSION_DENIED: another node hears one of them. DEADLINE_EXCEEDED: for a minute, a range that has a
-   * majority had no leader.
-   */
-  planRecovery(options?: CallOptions): Promise<RecoveryPlan>
-  /**
-   * The last resort: continues each range without a majority from its newest surviving replica, and keeps the `lost`
-   * nodes out. **Acknowledged writes may be lost**; see docs/guides/operations.md. Resolves once every range serves. After any
-   * failure it is safe to repeat. The deadline applies to each request.
-   * @throws HoldfastError PERMISSION_DENIED: no range needs it, or a lost node answers or is heard. UNAVAILABLE: a node that
-   * is not named does not answer. INVALID_ARGUMENT: there is no such node. DEADLINE_EXCEEDED: no progress for a minute.
-   */
-  recover(what: { readonly lost: readonly number[] }, options?: CallOptions): Promise<RecoveryPlan>
-  /** All recoveries of this cluster, oldest first, with what may be missing since. */
-  recoveries(options?: CallOptions): Promise<RecoveryReport[]>
-  /** All ranges in key order, as one node knows them. The first one is the meta range, which holds internal data. */
-  ranges(options?: CallOptions): Promise<RangeInfo[]>
-  /** Queries every node; those that do not answer are reported as down. */
-  status(options?: CallOptions): Promise<ClusterStatus>
-}
-
+/** The settings that {@link ClusterApi.configure} changes. An omitted setting keeps its value. */
 export interface ClusterSettings {
+  /** The number of voting replicas of each range, from 1 to 7. */
   readonly replicas?: number | undefined
+  /** How long a node may be unresponsive before its replicas are replaced. At least `'5s'`; initially `'5m'`. */
   readonly deadAfter?: Duration | undefined
+  /** Stops the allocator from starting operations, including repairs. Initially false. */
   readonly paused?: boolean | undefined
 }
 
+/** Options of {@link ClusterApi.placement}. */
 export interface PlacementOptions extends CallOptions {
-  /** Also works out the orders that would follow: `planned`. Default false. */
+  /**
+   * Also computes the operations that the allocator would start next, and returns them as `planned`.
+   *
+   * @defaultValue false
+   */
   readonly dryRun?: boolean | undefined
 }
 
 /**
- * A connection to a cluster. Any number of calls may be in flight; calls made in the same tick are sent together.
+ * Cluster administration, available as `db.cluster`.
  *
- * Calls for the same key take effect in the order in which they are made, even if you do not await them: of several
- * puts the last one remains, and a get sees every write that was called before it. Writes do not wait for reads, so a
- * get that is not awaited may also see writes that were called after it.
+ * `placement`, `explain`, `configure`, `drain`, `decommission` and `recommission` are served by the allocator on the
+ * leader of the meta range. After an election they wait up to three seconds for the new leader to poll the nodes.
+ */
+export interface ClusterApi {
+  /**
+   * Splits the range that contains `key`, without downtime. The new range starts at `key`, or at the boundary of its key
+   * group if it is in one.
+   *
+   * @returns The id of the new range.
+   */
+  split(key: KeyInput, options?: CallOptions): Promise<{ range: number }>
+  /**
+   * Transfers leadership of a range to its voter on node `to`, and resolves once that node leads. Writes to the range
+   * wait for at most half a second. The allocator leaves the leadership there until the range's next election, unless
+   * the node is drained or its replica has to move.
+   *
+   * @throws HoldfastError `INVALID_ARGUMENT` if the range does not exist or has no voter on that node. `UNAVAILABLE` if
+   * the voter lags or is unreachable. `OUTCOME_UNKNOWN` if it did not become leader within half a second, but still may.
+   */
+  transferLeader(target: { readonly range: number; readonly to: number }, options?: CallOptions): Promise<void>
+  /** Reports each node's replicas and load, and the allocator's running and recent operations. */
+  placement(options?: PlacementOptions): Promise<PlacementReport>
+  /**
+   * Explains in sentences where a range's replicas are, where they will move, and why other nodes were not chosen.
+   *
+   * @throws HoldfastError `INVALID_ARGUMENT` if the range does not exist.
+   */
+  explain(range: number, options?: CallOptions): Promise<readonly string[]>
+  /**
+   * Durably changes cluster-wide settings.
+   *
+   * @throws HoldfastError `PERMISSION_DENIED` if the cluster has fewer nodes than `replicas`.
+   * @example
+   * ```ts
+   * await db.cluster.configure({ replicas: 5, deadAfter: '10m' })
+   * ```
+   */
+  configure(settings: ClusterSettings, options?: CallOptions): Promise<void>
+  /**
+   * Keeps all leaderships off a node, across restarts, until `recommission` is called. Resolves once the request is
+   * stored; `placement` shows the progress.
+   *
+   * @throws HoldfastError `PERMISSION_DENIED` if a range has no other voter that could lead. `INVALID_ARGUMENT` if the
+   * node does not exist.
+   */
+  drain(node: number, options?: CallOptions): Promise<void>
+  /**
+   * Moves all replicas off a node, which may be down. Resolves once the request is stored. Shut the node down when
+   * `placement` shows its membership as `'decommissioned'`.
+   *
+   * @throws HoldfastError `PERMISSION_DENIED` if some replica has nowhere to go; the message lists the ranges.
+   * `INVALID_ARGUMENT` if the node does not exist.
+   */
+  decommission(node: number, options?: CallOptions): Promise<void>
+  /** Cancels a running or finished `drain` or `decommission`, so that the node gets replicas and leaderships again. */
+  recommission(node: number, options?: CallOptions): Promise<void>
+  /**
+   * Reports what `recover` would do if the unreachable nodes were permanently lost. It changes nothing. The timeout
+   * applies to each request that it makes.
+   *
+   * @throws HoldfastError `PERMISSION_DENIED` if another node can still reach one of those nodes. `DEADLINE_EXCEEDED` if a
+   * range that has a quorum had no leader for a minute.
+   */
+  planRecovery(options?: CallOptions): Promise<RecoveryPlan>
+  /**
+   * Recovers from a loss of quorum, as a last resort. Each range without a quorum is rebuilt from its newest surviving
+   * replica, and the `lost` nodes are fenced off. **Acknowledged writes may be lost**; see docs/guides/operations.md.
+   *
+   * Resolves once every range is serving, and is safe to repeat after any failure. The timeout applies to each request.
+   *
+   * @throws HoldfastError `PERMISSION_DENIED` if no range needs recovery, or a `lost` node is still alive. `UNAVAILABLE` if
+   * a node that is not in `lost` is unreachable. `INVALID_ARGUMENT` if a node does not exist. `DEADLINE_EXCEEDED` after a
+   * minute without progress.
+   */
+  recover(target: { readonly lost: readonly number[] }, options?: CallOptions): Promise<RecoveryPlan>
+  /** Lists the cluster's past recoveries, oldest first, with the writes that each may have lost. */
+  recoveries(options?: CallOptions): Promise<RecoveryReport[]>
+  /** Lists all ranges in key order, as one node knows them. The first is the meta range, which holds internal data. */
+  ranges(options?: CallOptions): Promise<RangeInfo[]>
+  /**
+   * Polls every node for the state of its replicas. A node that does not answer within two seconds is reported as down.
+   *
+   * @throws HoldfastError `UNAVAILABLE` if no node answers.
+   */
+  status(options?: CallOptions): Promise<ClusterStatus>
+}
+
+/**
+ * A client of a cluster, returned by {@link connect}. Share one client across your process: calls run concurrently, and
+ * calls made in the same tick are sent together.
+ *
+ * Calls on the same key take effect in the order in which they are made, even if you do not await them. The last of
+ * several puts wins, and a get sees every write that was called before it. Writes do not wait for reads, so a get that
+ * is not awaited may also see later writes.
+ *
+ * The client retries transient failures until the timeout. A call then fails with a {@link HoldfastError} whose code is
+ * `UNAVAILABLE`, `DEADLINE_EXCEEDED` or `OVERLOADED`, or `OUTCOME_UNKNOWN` for a write that may have been applied.
  */
 export interface Holdfast {
   /**
-   * Stores `value` under `key`. Values are null, booleans, numbers, 64-bit bigints, strings, dates and bytes, and
-   * arrays and plain objects of these. A value is returned exactly as it was stored (bytes as a Uint8Array with memory
-   * of its own); what the codec can't represent is refused. Resolves once the write is on disk on a majority of the
-   * range's replicas. It is applied at most once, however often the SDK retries it.
-   * @throws ConditionFailedError, if a condition does not hold. Other failures are a HoldfastError: only with
-   * OUTCOME_UNKNOWN may the write have been applied (`mayHaveBeenApplied`).
+   * Stores `value` under `key`. Resolves once the write is on disk on a majority of the range's replicas. The write is
+   * applied at most once, however often the client retries it.
+   *
+   * A value can be null, a boolean, number, 64-bit bigint, string, Date or Uint8Array, or an array or plain object of
+   * these. It is read back exactly as it was written.
+   *
+   * @returns The version of the write.
+   * @throws ConditionFailedError if a condition does not hold.
+   * @throws HoldfastError `INVALID_ARGUMENT` if the codec cannot represent the value. `TOO_LARGE` if it exceeds 1 MiB.
+   * @example
+   * ```ts
+   * const { version } = await db.put(['user', 7], { name: 'Ann' }, { ifAbsent: true })
+   * await db.put(['user', 7], { name: 'Anna' }, { ifVersion: version })
+   * ```
    */
   put<Options extends PutOptions & StrictOptions<Options, PutOptions>>(
     key: KeyInput,
@@ -279,70 +388,135 @@ export interface Holdfast {
     options?: Options,
   ): Promise<{ version: number }>
   /**
-   * Returns the value, or undefined if the key does not exist. Linearizable by default: it sees every write
-   * acknowledged before the call.
+   * Returns the value of `key`, or undefined if it does not exist. By default the read is linearizable: it sees every
+   * write that was acknowledged before the call. The type `T` is not checked at run time.
+   *
+   * @throws HoldfastError `INTERNAL` if the stored bytes do not match their codec. `getEntry` can still read them.
+   * @example
+   * ```ts
+   * const user = await db.get<{ name: string }>(['user', 7], { timeout: '2s' })
+   * ```
    */
   get<T = unknown, Options extends ReadOptions & StrictOptions<Options, ReadOptions> = ReadOptions>(
     key: KeyInput,
     options?: Options,
   ): Promise<T | undefined>
-  /** Like `get`, but returns the version and codec, too. */
+  /**
+   * Like `get`, but also returns the version and codec.
+   *
+   * @example
+   * ```ts
+   * const entry = await db.getEntry<string[]>('tags')
+   * await db.put('tags', [...(entry?.value ?? []), 'new'], { ifVersion: entry?.version ?? 0 })
+   * ```
+   */
   getEntry<T = unknown, Options extends ReadOptions & StrictOptions<Options, ReadOptions> = ReadOptions>(
     key: KeyInput,
     options?: Options,
   ): Promise<Entry<T> | undefined>
   /**
-   * Returns values in the order of the keys. Keys in different ranges are read at different moments, all after the call
-   * began. More than 1,000 keys of one range, or more values than fit into one message, are read in several parts.
+   * Returns the values of `keys` in the same order, with undefined for missing keys. The result is not a snapshot: each
+   * range is read at its own point in time during the call. A range is also read in several parts if it has more than
+   * 1,000 of the keys, or more values than fit into one message.
+   *
+   * @throws HoldfastError `TOO_LARGE` for more than 100,000 keys.
+   * @example
+   * ```ts
+   * const [pen, ink] = await db.getMany<number>(['price/pen', 'price/ink'])
+   * ```
    */
   getMany<T = unknown, Options extends ReadOptions & StrictOptions<Options, ReadOptions> = ReadOptions>(
     keys: readonly KeyInput[],
     options?: Options,
   ): Promise<(T | undefined)[]>
-  /** Deletes the key. `deleted`: whether it existed. */
+  /**
+   * Deletes `key`. It is not an error if the key does not exist.
+   *
+   * @returns Whether the key existed, and the version of the write.
+   * @throws ConditionFailedError if a condition does not hold.
+   * @example
+   * ```ts
+   * const { deleted } = await db.delete('lock', { ifValue: 'worker-1' })
+   * ```
+   */
   delete<Options extends DeleteOptions & StrictOptions<Options, DeleteOptions>>(
     key: KeyInput,
     options?: Options,
   ): Promise<{ deleted: boolean; version: number }>
   /**
-   * Adds `by` (default 1) to the integer stored under `key` (0 if the key does not exist) and returns the sum. Every
-   * call counts exactly once, however many callers add at the same time, and however often the SDK retries.
-   * @throws HoldfastError INVALID_ARGUMENT, and nothing changes, if the stored value is not an integer, the sum would
-   * be beyond ±(2^53 - 1), or `by` is an explicit undefined.
+   * Atomically adds `by` (1 if omitted) to the integer under `key`, and returns the new value. A missing key counts as 0.
+   * Retries by the client never count twice.
+   *
+   * @throws HoldfastError `INVALID_ARGUMENT` if the stored value is not an integer, the result would exceed ±(2^53 - 1),
+   * or `by` is an explicit undefined.
+   * @example
+   * ```ts
+   * const visits = await db.increment('visits')
+   * ```
    */
   increment(key: KeyInput, by?: number, options?: IncrementOptions): Promise<number>
   /**
-   * Returns the entries of a half-open span in key order, fetched in pages. A scan covers one keyType: strings and
-   * bytes, or tuples. It follows from `start`, `end` or `prefix`; without them it is strings and bytes, unless
-   * `keyType` is 'tuple'. All entries of one range are read at the same version, even if the range is split
-   * meanwhile; different ranges are read at different moments, all after the scan began. The nodes keep the versions
-   * that a scan reads for at most a day, and for at most an hour while it requests no entry.
-   * @throws HoldfastError COMPACTED, if the scan took longer than that, or a node's disk is full.
+   * Iterates over a span of keys in order, fetching pages as needed. Without bounds it covers all string and byte keys;
+   * set `keyType` to scan tuples.
+   *
+   * All entries of one range are read at the same version, even if the range splits meanwhile. Different ranges are read
+   * at different times, all after the scan began.
+   *
+   * @throws HoldfastError `COMPACTED` if that version is no longer retained: the scan ran for more than a day, paused for
+   * more than an hour, or a node's disk is full.
+   * @example
+   * ```ts
+   * for await (const { key, value } of db.scan({ prefix: ['user'], limit: 100 })) console.log(key, value)
+   * ```
    */
   scan<T = unknown, Options extends ScanOptions & StrictOptions<Options, ScanOptions> = ScanOptions>(
     options?: Options,
   ): AsyncIterable<Entry<T>>
   /**
-   * Follows the changes of a span of keys until you leave the loop: every committed change exactly once, and those of one
-   * write in the same batch, across splits and failures of nodes. Changes of one range, and so of one key or group, come
-   * in the order of their versions; different ranges do not wait for each other. Nothing is requested before the first
-   * batch is, nor while you do not read.
-   * @throws HoldfastError COMPACTED: the next changes are no longer kept; WRONG_CLUSTER: the token is from another
-   * cluster; DATA_LOSS: their only copy is damaged. After these, start again with a snapshot. INVALID_ARGUMENT: the token
-   * is malformed or for other keys. CANCELLED: by `signal` or `close`. UNAVAILABLE, DEADLINE_EXCEEDED, OVERLOADED: after
-   * `timeout`; continue from the last token.
+   * Follows the changes to a span of keys until you leave the loop. Every committed change is delivered exactly once, and
+   * the changes of one write arrive in one batch, across splits and node failures.
+   *
+   * The changes of one range, and therefore of one key or key group, arrive in version order. There is no order between
+   * ranges. Changes are fetched only while you iterate.
+   *
+   * @throws HoldfastError `COMPACTED` if the next changes are no longer retained, `WRONG_CLUSTER` if the cursor is from
+   * another cluster, or `DATA_LOSS` if their only copy is corrupt; start again with a snapshot. `UNAVAILABLE`,
+   * `DEADLINE_EXCEEDED` or `OVERLOADED` after the timeout; resume from the last cursor. `INVALID_ARGUMENT` if the cursor
+   * is malformed or for other keys. `CANCELLED` after `signal` aborts or the client closes.
+   * @example
+   * ```ts
+   * for await (const { changes } of db.watch({ prefix: 'price/', from: { snapshot: true } })) {
+   *   for (const change of changes) console.log(change.key, change.deleted ? 'deleted' : change.value)
+   * }
+   * ```
    */
   watch<T = unknown, Options extends WatchOptions & StrictOptions<Options, WatchOptions> = WatchOptions>(
     options?: Options,
   ): AsyncIterable<ChangeBatch<T>>
   /**
-   * Executes all operations atomically, as one write with one version. All keys must be in one range (else
-   * CROSSES_RANGES), and each may be written only once. `sums`: the new value for each addition, in order.
+   * Executes all operations atomically, with one version. Conditions are evaluated before any write, and each key may be
+   * written only once. All keys must be in one range, which is guaranteed for a key group: tuple keys that begin with the
+   * same nested tuple.
+   *
+   * @returns The version, and in `results` the new value of each increment, in order.
+   * @throws ConditionFailedError if any condition does not hold. Nothing is written.
+   * @throws HoldfastError `CROSSES_RANGES` if the keys are in different ranges.
+   * @example
+   * ```ts
+   * const cart = ['cart', 7]
+   * await db.batch([
+   *   { put: [cart, 'item', 'pen'], value: 2, ifAbsent: true },
+   *   { increment: [cart, 'count'], by: 2 },
+   * ])
+   * ```
    */
   batch(operations: readonly BatchOperation[], options?: BatchOptions): Promise<{ version: number; results: number[] }>
+  /** Cluster administration: status, ranges, placement and recovery. */
   readonly cluster: ClusterApi
-  /** Users and roles. */
+  /** Users, roles and tokens. */
   readonly auth: AuthApi
-  /** Closes all connections. Open calls fail: writes that were sent with OUTCOME_UNKNOWN, all others with CANCELLED. */
+  /** Closes all connections. Pending writes that were sent fail with `OUTCOME_UNKNOWN`, other calls with `CANCELLED`. */
   close(): Promise<void>
+  /** Calls `close`, so that `await using db = await connect()` closes the client at the end of the block. */
+  [Symbol.asyncDispose](): Promise<void>
 }

@@ -1,3 +1,4 @@
+import { type LeveledLogger, toLeveledLogger } from '../common/base/logger.js'
 import { join } from 'node:path'
 import { expectOptions } from '../common/base/arguments.js'
 import { HoldfastError } from '../common/base/errors.js'
@@ -15,6 +16,12 @@ import { type NodeOptions, type RunningNode, startNode } from './start.js'
 export interface LocalClusterOptions {
   /** Number of nodes, 1 to 7. Default 3. */
   readonly nodes?: number
+  /**
+   * Receives the log of all nodes.
+   *
+   * @defaultValue no logging
+   */
+  readonly logger?: LeveledLogger | undefined
 }
 
 /** A real cluster in this process. */
@@ -47,21 +54,21 @@ type Place = Pick<NodeOptions, 'dataDirectory' | 'listen' | 'peerListen'>
  * timers.
  */
 export async function startLocalCluster(options: LocalClusterOptions = {}): Promise<LocalCluster> {
-  expectOptions(options, { nodes: 'a number or nothing' })
-  const { nodes: count = 3 } = options
+  expectOptions(options, { nodes: 'a number or nothing', logger: 'an object with debug, info, warn and error methods or nothing' })
+  const { nodes: count = 3, logger = toLeveledLogger(silentLogger) } = options
   if (!Number.isInteger(count) || count < 1 || count > NODES_MAX) {
     throw new HoldfastError('INVALID_ARGUMENT', `nodes: expected 1 to ${NODES_MAX}, got ${count}`)
   }
   for (let attempt = 1; ; attempt++) {
     try {
-      return await startOnce(count)
+      return await startOnce(count, logger)
     } catch (error) {
       if (attempt === ATTEMPTS_MAX || (error as { code?: unknown }).code !== 'EADDRINUSE') throw error
     }
   }
 }
 
-async function startOnce(count: number): Promise<LocalCluster> {
+async function startOnce(count: number, logger: LeveledLogger): Promise<LocalCluster> {
   const directory = await makeTemporaryDirectory('holdfast-local-')
   const ends: (() => Promise<unknown>)[] = [() => directory.remove()]
   const failures: string[] = []
@@ -76,7 +83,7 @@ async function startOnce(count: number): Promise<LocalCluster> {
     const places = await giveBirth(directory.path, count, ports)
     const nodes: RunningNode[] = []
     ends.push(() => Promise.all(nodes.map((node) => node.stop({ handOver: false }))))
-    const results = await Promise.allSettled(places.map((place) => start(place, failures)))
+    const results = await Promise.allSettled(places.map((place) => start(place, logger, failures)))
     for (const result of results) if (result.status === 'fulfilled') nodes.push(result.value)
     for (const result of results) if (result.status === 'rejected') throw result.reason
     const endpoints = nodes.map(({ clientAddress }) => clientAddress)
@@ -118,11 +125,11 @@ async function giveBirth(path: string, count: number, ports: readonly number[]):
   )
 }
 
-function start(place: Place, failures: string[]): Promise<RunningNode> {
+function start(place: Place, logger: LeveledLogger, failures: string[]): Promise<RunningNode> {
   return startNode({
     ...place,
     join: [],
-    logger: silentLogger,
+    logger,
     walSegmentBytes: SEGMENT_BYTES,
     fatal: (reason, cause) => {
       failures.push(`${place.listen}: ${reason}`)

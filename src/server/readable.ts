@@ -4,7 +4,7 @@ import type { Key } from '../common/base/ids.js'
 import { decodeKey, isStoredKey } from '../client/data/keys.js'
 import { decodeValue } from '../client/data/values.js'
 import type { Write } from '../common/protocol/writes.js'
-import { checkMsgpack } from './msgpack.js'
+import { checkMsgpack } from '../common/base/msgpack.js'
 
 /**
  * Refuses data that the SDK could not decode. The SDK encodes by itself, but callers in other languages send encoded

@@ -1,9 +1,10 @@
+import { fromLeveledLogger, type LeveledLogger } from '../common/base/logger.js'
 import { type ExpectedType, expectOptions } from '../common/base/arguments.js'
 import type { NodeInfo } from '../common/base/descriptor.js'
 import { HoldfastError } from '../common/base/errors.js'
 import type { NodeId } from '../common/base/ids.js'
 import { limits } from '../common/base/limits.js'
-import type { Fatal, Logger } from '../common/base/ports.js'
+import type { Fatal } from '../common/base/ports.js'
 import { PeerIncarnations, declaredLostError } from '../store/storage/peer-incarnations.js'
 import { type DataDirectory, openDataDirectory } from '../store/storage/data-directory.js'
 import { isDiskFull } from '../store/storage/disk-full.js'
@@ -80,7 +81,8 @@ export interface NodeOptions {
    * range is short of a copy. Default 1 MiB; it never sends above 64 MiB.
    */
   readonly snapshotBytesPerSecond?: number | undefined
-  readonly logger: Logger
+  /** Receives the node's log, including the audit log. Pass `console` or `pino()`, for example. */
+  readonly logger: LeveledLogger
   /** Called for fatal errors, such as a failed fsync. Default: logs the reason and kills this process. */
   readonly fatal?: Fatal
 }
@@ -122,7 +124,7 @@ const expected = {
   rangeMaxBytes: 'a whole number from 1 or nothing',
   domains: 'an array of strings or nothing',
   snapshotBytesPerSecond: 'a whole number from 1 or nothing',
-  logger: 'an object with a function log',
+  logger: 'an object with debug, info, warn and error methods',
   fatal: 'a function or nothing',
 } satisfies Readonly<Record<keyof NodeOptions, ExpectedType>>
 
@@ -201,7 +203,7 @@ async function startIn(
   opened: Closing[],
 ): Promise<RunningNode> {
   let nodeId: NodeId | null = null
-  const logger = new NodeLogger(options.logger, () => nodeId, realClock)
+  const logger = new NodeLogger(fromLeveledLogger(options.logger), () => nodeId, realClock)
   opened.push(async () => logger.flush())
   const fatal = options.fatal ?? killingFatal(logger)
   const boot = newBootId()

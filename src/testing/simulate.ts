@@ -1,3 +1,4 @@
+import { fromLeveledLogger, type LeveledLogger } from '../common/base/logger.js'
 import { type ExpectedType, expectArgument, expectOptions, invalidArgument } from '../common/base/arguments.js'
 import { type Duration, durationMs } from '../common/base/duration.js'
 import { type LimitValues, limits } from '../common/base/limits.js'
@@ -45,6 +46,12 @@ export interface SimulateOptions {
    * @defaultValue 200
    */
   readonly keepEvents?: number
+  /**
+   * Receives the log of all simulated nodes. Each host collects its own in `logs`.
+   *
+   * @defaultValue no logging
+   */
+  readonly logger?: LeveledLogger | undefined
 }
 
 /** The options of {@link SimulatedCluster.run} and {@link SimulatedCluster.verify}. */
@@ -157,6 +164,7 @@ const expected = {
   faults: 'a string or an object or nothing',
   faultDuration: 'a duration or nothing',
   keepEvents: 'a number or nothing',
+  logger: 'an object with debug, info, warn and error methods or nothing',
 } satisfies Readonly<Record<keyof SimulateOptions, ExpectedType>>
 
 /**
@@ -197,7 +205,7 @@ class SimulatedClusterImpl implements SimulatedCluster {
     const plan = planOf(options)
     const { seed, keepEvents = 200 } = options
     const { nodes, replicas, quality, syncMsMax, clockOffsetsMs } = plan
-    this.#cluster = new SimCluster({ seed, nodes, replicas, quality, syncMsMax, clockOffsetsMs, keepEvents, limits: USER_LIMITS })
+    this.#cluster = new SimCluster({ seed, nodes, replicas, quality, syncMsMax, clockOffsetsMs, keepEvents, limits: USER_LIMITS, logger: fromLeveledLogger(options.logger) })
     this.#acknowledged = new AcknowledgedWrites(this.#cluster.records, (violation) => this.#cluster.report(violation))
     const { core, process } = this.#clientCore()
     this.db = new HoldfastClient(core, 'msgpack')

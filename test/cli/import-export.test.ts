@@ -204,7 +204,7 @@ describe('import', () => {
     ],
     ['{"key":"a","value":1234567890123456789012}', /line 2: codec msgpack cannot hold a bigint of over 64 bits/],
     ['{"key":"a","key":"b","value":1}', /line 2: "key" occurs twice/],
-    ['{"key":"a","value":[{"a":1,"\\u0061":2}]}', /line 2: "\\u0061" occurs twice/],
+    ['{"key":"a","value":[{"a":1,"\\u0061":2}]}', /line 2: "a" occurs twice/],
     ['{"key":"a","value":1,"ttl":5}', /line 2: unknown member "ttl"/],
     ['{"key":"a","value":1,"bytes":"AA=="}', /line 2: there are both/],
     ['{"key":"a","bytes":"?"}', /line 2: the value is not base64/],

@@ -1,19 +1,19 @@
 import { getEventListeners } from 'node:events'
 import { describe, expect, it } from 'vitest'
 import { type ErrorCode, errorCatalogue, errorCodes } from '../../src/common/base/errors.js'
-import { type Arrival, FakeCluster, outcomeOf, raw, route, settled } from './fake-cluster.js'
+import { type ReceivedRequest, FakeCluster, outcomeOf, raw, route, flushMicrotasks } from './fake-cluster.js'
 
-/** How a write and a read end if every attempt until the deadline gets this answer. */
-interface Ending {
+/** The error that a call is expected to end with. */
+interface ExpectedError {
   readonly code: ErrorCode
   readonly mayHaveBeenApplied: boolean
 }
 
-const definite = (code: ErrorCode): Ending => ({ code, mayHaveBeenApplied: false })
-const unknown: Ending = { code: 'OUTCOME_UNKNOWN', mayHaveBeenApplied: true }
+const definite = (code: ErrorCode): ExpectedError => ({ code, mayHaveBeenApplied: false })
+const unknown: ExpectedError = { code: 'OUTCOME_UNKNOWN', mayHaveBeenApplied: true }
 
-/** By error code: the result if every attempt is refused with it. */
-const afterRefusals: Record<ErrorCode, Ending> = {
+/** By error code: the result if every attempt is rejected with it. */
+const afterRejections: Record<ErrorCode, ExpectedError> = {
   NOT_LEADER: definite('UNAVAILABLE'),
   OUT_OF_ORDER: definite('UNAVAILABLE'),
   RANGE_MOVED: definite('UNAVAILABLE'),
@@ -39,44 +39,44 @@ const afterRefusals: Record<ErrorCode, Ending> = {
   INTERNAL: { code: 'INTERNAL', mayHaveBeenApplied: true },
 }
 
-/** Refuses every request with `code` until there are no more. */
-async function refuseAll(cluster: FakeCluster, code: ErrorCode): Promise<void> {
-  cluster.answerAll((arrival) => arrival.refuse(code))
+/** Rejects every request with `code` until there are no more. */
+async function rejectAll(cluster: FakeCluster, code: ErrorCode): Promise<void> {
+  cluster.answerAll((incoming) => incoming.reject(code))
   cluster.clock.advance(6_000)
-  await settled()
+  await flushMicrotasks()
 }
 
 /** Loses the first attempt of a write with its connection, so its outcome is unknown. */
 function loseFirstSend(cluster: FakeCluster): void {
-  cluster.turn()
+  cluster.runDeferred()
   cluster.node(1).takeOne('write')
   cluster.node(1).drop()
 }
 
 describe('the outcome of a write', () => {
-  it.each(errorCodes)('if every attempt is refused with %s', async (code) => {
+  it.each(errorCodes)('if every attempt is rejected with %s', async (code) => {
     const cluster = new FakeCluster()
     const written = cluster.write()
-    await refuseAll(cluster, code)
-    expect(written.error).toMatchObject(afterRefusals[code])
+    await rejectAll(cluster, code)
+    expect(written.error).toMatchObject(afterRejections[code])
   })
 
   it.each(errorCodes)(
-    'if one attempt is lost and every other one is refused with %s: only an outcome is certain',
+    'stays unknown if one attempt is lost and all others are rejected with %s, unless a condition failed',
     async (code) => {
       const cluster = new FakeCluster()
       const written = cluster.write()
       loseFirstSend(cluster)
-      await refuseAll(cluster, code)
+      await rejectAll(cluster, code)
       if (code === 'CONDITION_FAILED') expect(written.error).toMatchObject(definite('CONDITION_FAILED'))
       else expect(written.error).toMatchObject({ mayHaveBeenApplied: true })
     },
   )
 
-  it.each(errorCodes)('a read refused with %s never reports that something may have been applied', async (code) => {
+  it.each(errorCodes)('a read rejected with %s never reports that something may have been applied', async (code) => {
     const cluster = new FakeCluster()
     const read = outcomeOf(cluster.core.get([raw('a')]))
-    await refuseAll(cluster, code)
+    await rejectAll(cluster, code)
     expect(read.error).toMatchObject({ mayHaveBeenApplied: false })
     expect(read.error).not.toMatchObject({ code: 'OUTCOME_UNKNOWN' })
   })
@@ -84,14 +84,14 @@ describe('the outcome of a write', () => {
   it.each(errorCodes)('%s is retried exactly if the error catalogue says so', async (code) => {
     const cluster = new FakeCluster()
     cluster.write()
-    cluster.turn()
-    cluster.node(1).takeOne('write').refuse(code)
+    cluster.runDeferred()
+    cluster.node(1).takeOne('write').reject(code)
     cluster.clock.advance(500)
     const isRetried = cluster.nodes.some((node) => node.arrived.length > 0)
     expect(isRetried).toBe(errorCatalogue[code].retry === 'sdk' || code === 'OUTCOME_UNKNOWN')
   })
 
-  const paths: readonly (readonly [string, Ending, (cluster: FakeCluster, abort: AbortController) => void])[] = [
+  const paths: readonly (readonly [string, ExpectedError, (cluster: FakeCluster, abort: AbortController) => void])[] = [
     ['never sent, deadline', definite('UNAVAILABLE'), (cluster) => cluster.clock.advance(6_000)],
     ['never sent, aborted', definite('CANCELLED'), (_, abort) => abort.abort()],
     ['never sent, client closed', definite('CANCELLED'), (cluster) => cluster.core.close()],
@@ -101,26 +101,26 @@ describe('the outcome of a write', () => {
       (cluster, abort) => {
         cluster.routes = cluster.routes ?? []
         abort.abort()
-        cluster.turn()
+        cluster.runDeferred()
       },
     ],
   ]
 
-  it.each(paths)('%s', async (_, ending, act) => {
+  it.each(paths)('%s', async (_, expected, act) => {
     const cluster = new FakeCluster({ routes: null })
     const abort = new AbortController()
     const written = cluster.write(raw('a'), { signal: abort.signal })
     act(cluster, abort)
-    await settled()
-    expect(written.error).toMatchObject(ending)
+    await flushMicrotasks()
+    expect(written.error).toMatchObject(expected)
   })
 
-  const sentPaths: readonly (readonly [string, Ending, (cluster: FakeCluster, abort: AbortController) => void])[] = [
+  const sentPaths: readonly (readonly [string, ExpectedError, (cluster: FakeCluster, abort: AbortController) => void])[] = [
     ['sent, no answer until the deadline', unknown, (cluster) => cluster.clock.advance(6_000)],
     ['sent, aborted', unknown, (_, abort) => abort.abort()],
     ['sent, client closed', unknown, (cluster) => cluster.core.close()],
     [
-      'sent, connection lost, nobody there any more',
+      'sent, connection lost, all nodes down',
       unknown,
       (cluster) => {
         for (const node of cluster.nodes) {
@@ -132,37 +132,37 @@ describe('the outcome of a write', () => {
     ],
   ]
 
-  it.each(sentPaths)('%s', async (_, ending, act) => {
+  it.each(sentPaths)('%s', async (_, expected, act) => {
     const cluster = new FakeCluster()
     const abort = new AbortController()
     const written = cluster.write(raw('a'), { signal: abort.signal })
-    cluster.turn()
+    cluster.runDeferred()
     act(cluster, abort)
-    await settled()
-    expect(written.error).toMatchObject(ending)
+    await flushMicrotasks()
+    expect(written.error).toMatchObject(expected)
   })
 
-  it('is certainly not applied if it was refused and then abandoned during the pause', async () => {
+  it('is certainly not applied if it was rejected and then cancelled during backoff', async () => {
     const cluster = new FakeCluster()
     const abort = new AbortController()
     const written = cluster.write(raw('a'), { signal: abort.signal })
-    cluster.turn()
-    cluster.node(1).takeOne('write').refuse('OVERLOADED')
+    cluster.runDeferred()
+    cluster.node(1).takeOne('write').reject('OVERLOADED')
     abort.abort()
-    await settled()
+    await flushMicrotasks()
     expect(written.error).toMatchObject(definite('CANCELLED'))
   })
 
-  it('is a late success of an earlier attempt', async () => {
+  it('is success if an earlier attempt succeeds late', async () => {
     const cluster = new FakeCluster()
     const written = cluster.write()
-    cluster.turn()
-    const owed = cluster.node(1).takeOne('write')
+    cluster.runDeferred()
+    const unanswered = cluster.node(1).takeOne('write')
     cluster.clock.advance(600)
-    const hedge = cluster.nodes.flatMap<Arrival>((node) => node.arrived)[0]!
-    owed.written(2_000_000)
-    hedge.refuse('CONDITION_FAILED')
-    await settled()
+    const hedge = cluster.nodes.flatMap<ReceivedRequest>((node) => node.arrived)[0]!
+    unanswered.replyWritten(2_000_000)
+    hedge.reject('CONDITION_FAILED')
+    await flushMicrotasks()
     expect(written.value?.version).toBe(2_000_000)
   })
 
@@ -171,27 +171,27 @@ describe('the outcome of a write', () => {
     const put = (name: string) => ({ kind: 'put', key: raw(name), codec: 'bytes', value: Uint8Array.of(1) }) as const
     const batch = outcomeOf(cluster.core.write({ conditions: [], writes: [put('a'), put('z')], returnCurrent: false }))
     loseFirstSend(cluster)
-    const parted = [
+    const splitRoutes = [
       route({ range: 2, generation: 2, end: raw('m') }, 2),
       route({ range: 3, generation: 2, start: raw('m') }, 3),
     ]
-    cluster.turn()
-    cluster.nodes.flatMap<Arrival>((node) => node.arrived.splice(0))[0]!.refuse('RANGE_MOVED', { routes: parted })
-    cluster.turn()
+    cluster.runDeferred()
+    cluster.nodes.flatMap<ReceivedRequest>((node) => node.arrived.splice(0))[0]!.reject('RANGE_MOVED', { routes: splitRoutes })
+    cluster.runDeferred()
     const repeat = cluster.node(2).takeOne('write')
     expect(repeat.request).toMatchObject({ range: 2, generation: 2, origin: { sequence: 1 } })
-    repeat.written(2_000_000)
-    await settled()
+    repeat.replyWritten(2_000_000)
+    await flushMicrotasks()
     expect(batch.value?.version).toBe(2_000_000)
   })
 
   it('a split has the same outcomes as a write', async () => {
     const cluster = new FakeCluster()
     const split = outcomeOf(cluster.core.split(raw('m')))
-    cluster.turn()
+    cluster.runDeferred()
     expect(cluster.node(1).takeOne('split').request.origin).toMatchObject({ sequence: 1 })
     cluster.clock.advance(6_000)
-    await settled()
+    await flushMicrotasks()
     expect(split.error).toMatchObject(unknown)
   })
 })
@@ -200,10 +200,10 @@ describe('deadlines and signals', () => {
   it('a read whose last attempt gets no answer ends with the error of the attempt before', async () => {
     const cluster = new FakeCluster({ nodes: 1 })
     const read = outcomeOf(cluster.core.get([raw('a')], { timeout: 300 }))
-    cluster.turn()
-    cluster.node(1).takeOne('get').refuse('NOT_LEADER', { message: 'the state is lost' })
+    cluster.runDeferred()
+    cluster.node(1).takeOne('get').reject('NOT_LEADER', { message: 'the state is lost' })
     cluster.clock.advance(400)
-    await settled()
+    await flushMicrotasks()
     expect(read.error).toMatchObject({
       ...definite('DEADLINE_EXCEEDED'),
       message: 'node-1:7400 did not answer before the deadline; before that: the state is lost',
@@ -214,30 +214,30 @@ describe('deadlines and signals', () => {
     const cluster = new FakeCluster({ nodes: 1 })
     const read = outcomeOf(cluster.core.get([raw('a')], { timeout: 400 }))
     cluster.clock.advance(399)
-    await settled()
+    await flushMicrotasks()
     expect(read.error).toBeUndefined()
     cluster.clock.advance(5)
-    await settled()
+    await flushMicrotasks()
     expect(read.error).toMatchObject(definite('DEADLINE_EXCEEDED'))
   })
 
   it('every request contains the remaining time of its caller', () => {
     const cluster = new FakeCluster()
     cluster.write(raw('a'), { timeout: 2_000 })
-    cluster.turn()
+    cluster.runDeferred()
     const first = cluster.node(1).takeOne('write')
     expect(first.request.deadlineMs).toBe(2_000)
     cluster.clock.advance(300)
-    first.refuse('OVERLOADED')
+    first.reject('OVERLOADED')
     cluster.clock.advance(100)
     const left = cluster.nodes.flatMap((node) => node.arrived)[0]!.request.deadlineMs
     expect(left).toBeGreaterThan(1_500)
     expect(left).toBeLessThanOrEqual(1_700)
   })
 
-  it.each([0, -1, Number.NaN, 600_001])('a deadline of %d ms is refused with its value', async (timeout) => {
+  it.each([0, -1, Number.NaN, 600_001])('a timeout of %d ms is rejected, and the error names it', async (timeout) => {
     const written = new FakeCluster().write(raw('a'), { timeout })
-    await settled()
+    await flushMicrotasks()
     expect(written.error).toMatchObject({
       code: 'INVALID_ARGUMENT',
       message: expect.stringContaining(String(timeout)),
@@ -249,11 +249,11 @@ describe('deadlines and signals', () => {
     const early = cluster.write(raw('a'), { signal: AbortSignal.abort('enough') })
     const abort = new AbortController()
     const written = cluster.write(raw('a'), { signal: abort.signal })
-    cluster.turn()
-    cluster.node(1).takeOne('write').written(2_000_000)
+    cluster.runDeferred()
+    cluster.node(1).takeOne('write').replyWritten(2_000_000)
     expect(getEventListeners(abort.signal, 'abort')).toEqual([])
     abort.abort()
-    await settled()
+    await flushMicrotasks()
     expect(early.error).toMatchObject({ ...definite('CANCELLED'), cause: 'enough' })
     expect(written.value).toBeDefined()
   })
@@ -261,11 +261,11 @@ describe('deadlines and signals', () => {
   it('close refuses later calls, closes the connections and leaves no timer', async () => {
     const cluster = new FakeCluster()
     cluster.write()
-    cluster.turn()
+    cluster.runDeferred()
     cluster.core.close()
     cluster.core.close()
     const late = cluster.write()
-    await settled()
+    await flushMicrotasks()
     expect(late.error).toMatchObject(definite('CANCELLED'))
     expect(cluster.nodes.every((node) => node.connections.size === 0)).toBe(true)
     expect(cluster.clock.timers).toBe(0)

@@ -5,16 +5,16 @@ import { Admission, type AdmissionItem } from '../../src/client/calls/admission.
 import { Sequences } from '../../src/client/calls/sequences.js'
 import { times } from '../support/property.js'
 
-interface Waiting extends AdmissionItem {
+interface TestCall extends AdmissionItem {
   isDone: boolean
 }
 
 interface Lists {
-  readonly running: Waiting[]
-  readonly waiting: Waiting[]
+  readonly running: TestCall[]
+  readonly waiting: TestCall[]
 }
 
-type Command = fc.Command<Lists, { readonly admission: Admission<Waiting>; readonly started: Waiting[] }>
+type Command = fc.Command<Lists, { readonly admission: Admission<TestCall>; readonly started: TestCall[] }>
 
 const bounds = {
   ...limits,
@@ -23,10 +23,10 @@ const bounds = {
   clientRequestsWaitingMax: 4,
   clientBytesWaitingMax: 150,
 }
-const bytesOf = (calls: readonly Waiting[]) => calls.reduce((sum, { bytes }) => sum + bytes, 0)
+const bytesOf = (calls: readonly TestCall[]) => calls.reduce((sum, { bytes }) => sum + bytes, 0)
 
 /** First come, first served; a single call always fits. */
-function fits({ running }: Readonly<Lists>, { bytes }: Waiting): boolean {
+function fits({ running }: Readonly<Lists>, { bytes }: TestCall): boolean {
   return (
     running.length === 0 ||
     (running.length < bounds.clientRequestsInFlightMax && bytesOf(running) + bytes <= bounds.clientBytesInFlightMax)
@@ -41,7 +41,7 @@ function drain(lists: Lists): void {
   }
 }
 
-function agree(lists: Lists, real: Parameters<Command['run']>[1]): void {
+function expectSameState(lists: Lists, real: Parameters<Command['run']>[1]): void {
   expect(real.admission.inFlight).toBe(lists.running.length)
   for (const call of lists.running) expect(real.started).toContain(call)
   for (const call of lists.waiting) expect(real.started).not.toContain(call)
@@ -54,7 +54,7 @@ class Enters implements Command {
   }
   check = () => true
   run(lists: Lists, real: Parameters<Command['run']>[1]): void {
-    const call: Waiting = { bytes: this.#bytes, isDone: false }
+    const call: TestCall = { bytes: this.#bytes, isDone: false }
     const isFull =
       lists.waiting.length >= bounds.clientRequestsWaitingMax ||
       bytesOf(lists.waiting) + call.bytes > bounds.clientBytesWaitingMax
@@ -62,7 +62,7 @@ class Enters implements Command {
     expect(real.admission.enter(call)).toBe(starts ? true : isFull ? null : false)
     if (starts) lists.running.push(call)
     else if (!isFull) lists.waiting.push(call)
-    agree(lists, real)
+    expectSameState(lists, real)
   }
   toString = () => `enter(${this.#bytes})`
 }
@@ -77,13 +77,13 @@ class Leaves implements Command {
     const [call] = lists.running.splice(this.#place % lists.running.length, 1)
     drain(lists)
     real.admission.leave(call!)
-    agree(lists, real)
+    expectSameState(lists, real)
   }
   toString = () => `leave(${this.#place})`
 }
 
-/** The caller gives up before its turn, so its place in the queue must be skipped. */
-class GivesUp implements Command {
+/** The caller cancels a queued call, which must then be skipped. */
+class Cancels implements Command {
   readonly #place: number
   constructor(place: number) {
     this.#place = place
@@ -101,15 +101,15 @@ it('calls in flight and waiting calls are limited, and served in order', () => {
       fc.integer({ min: 1, max: 120 }).map((bytes) => new Enters(bytes)),
       fc.integer({ min: 1, max: 20 }).map((bytes) => new Enters(bytes)),
       fc.nat(9).map((place) => new Leaves(place)),
-      fc.nat(9).map((place) => new GivesUp(place)),
+      fc.nat(9).map((place) => new Cancels(place)),
     ],
     { maxCommands: 60, size: 'max' },
   )
   fc.assert(
     fc.property(commands, (list) => {
       fc.modelRun(() => {
-        const started: Waiting[] = []
-        const admission = new Admission<Waiting>(bounds, (call) => started.push(call))
+        const started: TestCall[] = []
+        const admission = new Admission<TestCall>(bounds, (call) => started.push(call))
         return { model: { running: [], waiting: [] }, real: { admission, started } }
       }, list)
     }),

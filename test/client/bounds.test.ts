@@ -5,10 +5,10 @@ import { limits } from '../../src/common/base/limits.js'
 import { Admission } from '../../src/client/calls/admission.js'
 import { Sequences } from '../../src/client/calls/sequences.js'
 import { times } from '../support/property.js'
-import { FakeCluster, type Outcome, outcomeOf, raw, route, settled } from './fake-cluster.js'
+import { FakeCluster, type Outcome, outcomeOf, raw, route, flushMicrotasks } from './fake-cluster.js'
 
 describe('sequences', () => {
-  it('the lowest one is the lowest open one, or the next one', () => {
+  it('lowest is the smallest open sequence, or the next sequence if none is open', () => {
     fc.assert(
       fc.property(fc.array(fc.nat({ max: 30 }), { maxLength: 200 }), (steps) => {
         const sequences = new Sequences()
@@ -26,19 +26,19 @@ describe('sequences', () => {
     )
   })
 
-  it('none is settled twice', () => {
+  it('settling a sequence twice fails an assertion', () => {
     const sequences = new Sequences()
     sequences.settle(sequences.open())
     expect(() => sequences.settle(1)).toThrow(/settled once/)
   })
 })
 
-interface Ticket {
+interface TestCall {
   readonly bytes: number
   isDone: boolean
 }
 
-describe('waiting for a free slot', () => {
+describe('admission control', () => {
   const bounds = {
     ...limits,
     clientRequestsInFlightMax: 2,
@@ -48,10 +48,10 @@ describe('waiting for a free slot', () => {
   }
 
   it('is first come, first served: a small call does not overtake a large one', () => {
-    const started: Ticket[] = []
-    const admission = new Admission<Ticket>(bounds, (ticket) => started.push(ticket))
+    const started: TestCall[] = []
+    const admission = new Admission<TestCall>(bounds, (call) => started.push(call))
     const [large, huge, small] = [60, 60, 1].map((bytes) => ({ bytes, isDone: false }))
-    expect([large!, huge!, small!].map((ticket) => admission.enter(ticket))).toEqual([true, false, false])
+    expect([large!, huge!, small!].map((call) => admission.enter(call))).toEqual([true, false, false])
     admission.leave(large!)
     expect(started).toEqual([large, huge, small])
   })
@@ -59,8 +59,8 @@ describe('waiting for a free slot', () => {
   it('never exceeds the limits for calls and bytes', () => {
     fc.assert(
       fc.property(fc.array(fc.nat({ max: 120 }), { maxLength: 100 }), (steps) => {
-        const running: Ticket[] = []
-        const admission = new Admission<Ticket>(bounds, (ticket) => running.push(ticket))
+        const running: TestCall[] = []
+        const admission = new Admission<TestCall>(bounds, (call) => running.push(call))
         for (const step of steps) {
           if (step % 3 === 0 && running.length > 0) admission.leave(running.shift()!)
           else admission.enter({ bytes: step, isDone: false })
@@ -72,40 +72,40 @@ describe('waiting for a free slot', () => {
     )
   })
 
-  it('refuses calls that do not fit into the queue', () => {
-    const admission = new Admission<Ticket>(bounds, () => {})
+  it('rejects calls that do not fit into the queue', () => {
+    const admission = new Admission<TestCall>(bounds, () => {})
     const results = Array.from({ length: 6 }, () => admission.enter({ bytes: 1, isDone: false }))
     expect(results).toEqual([true, true, false, false, false, null])
   })
 
-  it('skips calls that have ended before their turn', () => {
-    const started: Ticket[] = []
-    const admission = new Admission<Ticket>({ ...bounds, clientRequestsInFlightMax: 1 }, (ticket) =>
-      started.push(ticket),
+  it('skips calls that ended while queued', () => {
+    const started: TestCall[] = []
+    const admission = new Admission<TestCall>({ ...bounds, clientRequestsInFlightMax: 1 }, (call) =>
+      started.push(call),
     )
-    const [first, given, third] = [1, 2, 3].map((bytes) => ({ bytes, isDone: false }))
-    for (const ticket of [first!, given!, third!]) admission.enter(ticket)
-    given!.isDone = true
+    const [first, abandoned, third] = [1, 2, 3].map((bytes) => ({ bytes, isDone: false }))
+    for (const call of [first!, abandoned!, third!]) admission.enter(call)
+    abandoned!.isDone = true
     admission.leave(first!)
     expect(started).toEqual([first, third])
   })
 
   it('a single call always fits, however large', () => {
-    const started: Ticket[] = []
-    new Admission<Ticket>(bounds, (ticket) => started.push(ticket)).enter({ bytes: 1_000_000, isDone: false })
+    const started: TestCall[] = []
+    new Admission<TestCall>(bounds, (call) => started.push(call)).enter({ bytes: 1_000_000, isDone: false })
     expect(started).toHaveLength(1)
   })
 })
 
-describe('a deadline', () => {
-  it('is not further in the future than allowed', async () => {
+describe('a timeout', () => {
+  it('is rejected above the maximum', async () => {
     const cluster = new FakeCluster()
     const timeout = limits.timeoutMsMax + 1
     await expect(cluster.core.get([raw('a')], { timeout })).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
   })
 })
 
-describe('in flight', () => {
+describe('calls in flight', () => {
   const over = 100
 
   function flood(): { cluster: FakeCluster; outcomes: Outcome<unknown>[] } {
@@ -114,7 +114,7 @@ describe('in flight', () => {
     const outcomes = Array.from({ length: limits.clientRequestsInFlightMax + over }, (_, index) =>
       cluster.write(raw(`k${index}`)),
     )
-    cluster.turn()
+    cluster.runDeferred()
     return { cluster, outcomes }
   }
 
@@ -122,16 +122,16 @@ describe('in flight', () => {
     const { cluster, outcomes } = flood()
     const { arrived } = cluster.node(1)
     expect(arrived).toHaveLength(limits.clientRequestsInFlightMax)
-    for (const arrival of arrived.splice(0, over)) arrival.written(2_000_000)
-    cluster.turn()
+    for (const incoming of arrived.splice(0, over)) incoming.replyWritten(2_000_000)
+    cluster.runDeferred()
     expect(arrived).toHaveLength(limits.clientRequestsInFlightMax)
     expect(arrived.at(-1)!.request).toMatchObject({ writes: [{ key: raw(`k${outcomes.length - 1}`) }] })
   })
 
-  it('thousands of calls that are refused at their turn do not cause nested calls', async () => {
+  it('rejecting thousands of queued calls does not overflow the stack', async () => {
     const border = raw('m')
-    const halves = [route({ range: 2, end: border }, 1), route({ range: 3, start: border }, 1)]
-    const cluster = new FakeCluster({ routes: halves })
+    const splitRoutes = [route({ range: 2, end: border }, 1), route({ range: 3, start: border }, 1)]
+    const cluster = new FakeCluster({ routes: splitRoutes })
     const writes = Array.from({ length: limits.clientRequestsInFlightMax }, () => cluster.write(raw('b')))
     const [put, other] = ['a', 'z'].map((name) => {
       return { kind: 'put' as const, key: raw(name), codec: 'bytes' as const, value: new Uint8Array() }
@@ -139,9 +139,9 @@ describe('in flight', () => {
     const crossing = Array.from({ length: 10_000 }, () =>
       outcomeOf(cluster.core.write({ conditions: [], writes: [put!, other!], returnCurrent: false })),
     )
-    cluster.answerAll((arrival) => arrival.written(2_000_000))
+    cluster.answerAll((incoming) => incoming.replyWritten(2_000_000))
     cluster.clock.advance(1_000)
-    await settled()
+    await flushMicrotasks()
     expect(writes.every(({ value }) => value !== undefined)).toBe(true)
     expect(new Set(crossing.map(({ error }) => (error as HoldfastError).code))).toEqual(new Set(['CROSSES_RANGES']))
   })
@@ -149,7 +149,7 @@ describe('in flight', () => {
   it('a call that waits until its deadline gets OVERLOADED, which is certainly not applied', async () => {
     const { cluster, outcomes } = flood()
     cluster.clock.advance(5_100)
-    await settled()
+    await flushMicrotasks()
     expect(outcomes.at(-1)!.error).toMatchObject({ code: 'OVERLOADED', mayHaveBeenApplied: false })
     expect(outcomes[0]!.error).toMatchObject({ code: 'OUTCOME_UNKNOWN', mayHaveBeenApplied: true })
   })
@@ -157,18 +157,18 @@ describe('in flight', () => {
   it('all calls of one tick are sent in one message', () => {
     const cluster = new FakeCluster()
     cluster.write()
-    cluster.turn()
+    cluster.runDeferred()
     cluster.node(1).messages.length = 0
     for (let index = 0; index < 64; index++) cluster.write(raw(`k${index}`))
     expect(cluster.node(1).messages).toHaveLength(0)
-    cluster.turn()
+    cluster.runDeferred()
     expect(cluster.node(1).messages.map((message) => message.length)).toEqual([64])
   })
 
   it('there is no timer per call', () => {
     const cluster = new FakeCluster()
     for (let index = 0; index < 1_000; index++) cluster.write(raw(`k${index}`))
-    cluster.turn()
+    cluster.runDeferred()
     expect(cluster.clock.timersSet).toBeLessThan(20)
   })
 })

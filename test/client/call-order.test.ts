@@ -1,37 +1,36 @@
-import { setMaxListeners } from 'node:events'
 import { describe, expect, it } from 'vitest'
 import type { HoldfastError } from '../../src/common/base/errors.js'
 import type { Version } from '../../src/common/base/ids.js'
 import { limits } from '../../src/common/base/limits.js'
 import { validateRequest } from '../../src/common/protocol/client-frames.js'
 import type { WriteRequest } from '../../src/common/protocol/requests.js'
-import { type Arrival, FakeCluster, outcomeOf, raw, route, settled } from './fake-cluster.js'
+import { type ReceivedRequest, FakeCluster, outcomeOf, raw, route, flushMicrotasks } from './fake-cluster.js'
 
-const writesAt = (cluster: FakeCluster, node: number): Arrival<WriteRequest>[] =>
-  cluster.node(node).arrived.splice(0) as Arrival<WriteRequest>[]
+const writesAt = (cluster: FakeCluster, node: number): ReceivedRequest<WriteRequest>[] =>
+  cluster.node(node).arrived.splice(0) as ReceivedRequest<WriteRequest>[]
 
 /** Sequence and order information of each request. */
-const said = (arrivals: readonly Arrival<WriteRequest>[]) =>
+const orderingOf = (arrivals: readonly ReceivedRequest<WriteRequest>[]) =>
   arrivals.map(({ request: { order, origin } }) => [origin!.sequence, order?.after ?? [], order?.overtakes ?? []])
 
 const get = (cluster: FakeCluster, names: readonly string[]) => outcomeOf(cluster.core.get(names.map(raw)))
 
 /** A client that already knows the range. */
-function knowing(): FakeCluster {
+function clusterWithRoutes(): FakeCluster {
   const cluster = new FakeCluster()
   get(cluster, ['x'])
-  cluster.turn()
+  cluster.runDeferred()
   cluster.node(1).takeOne('get')
   return cluster
 }
 
-describe('writes of one key whose callers do not wait', () => {
-  it('are sent together, each naming the one before it, independently of other keys', () => {
-    const cluster = knowing()
+describe('pipelined writes to one key', () => {
+  it('are sent together, each listing its predecessor, independently of other keys', () => {
+    const cluster = clusterWithRoutes()
     for (const name of ['a', 'a', 'b', 'a']) cluster.write(raw(name))
-    cluster.turn()
+    cluster.runDeferred()
     expect(cluster.node(1).messages.at(-1)).toHaveLength(4)
-    expect(said(writesAt(cluster, 1))).toEqual([
+    expect(orderingOf(writesAt(cluster, 1))).toEqual([
       [1, [], []],
       [2, [1], []],
       [3, [], []],
@@ -42,85 +41,85 @@ describe('writes of one key whose callers do not wait', () => {
   it('are sent to the next leader in order, whatever happened to each at the last one', async () => {
     const cluster = new FakeCluster()
     const writes = [1, 2, 3, 4].map(() => cluster.write())
-    cluster.turn()
+    cluster.runDeferred()
     const [first, second, third, fourth] = writesAt(cluster, 1)
     const routes = [route({ range: 2 }, 2)]
-    first!.refuse('OVERLOADED', { retryAfterMs: 30 })
-    fourth!.refuse('NOT_LEADER', { routes })
-    third!.refuse('OUT_OF_ORDER')
-    second!.refuse('NOT_LEADER', { routes })
+    first!.reject('OVERLOADED', { retryAfterMs: 30 })
+    fourth!.reject('NOT_LEADER', { routes })
+    third!.reject('OUT_OF_ORDER')
+    second!.reject('NOT_LEADER', { routes })
     cluster.clock.advance(20)
     expect(cluster.nodes.flatMap(({ arrived }) => arrived)).toEqual([])
     cluster.clock.advance(30)
     const again = writesAt(cluster, 2)
-    expect(said(again)).toEqual([
+    expect(orderingOf(again)).toEqual([
       [1, [], []],
       [2, [1], []],
       [3, [2], []],
       [4, [3], []],
     ])
-    for (const [at, arrival] of again.entries()) arrival.written(2_000_000 + at)
-    await settled()
+    for (const [at, incoming] of again.entries()) incoming.replyWritten(2_000_000 + at)
+    await flushMicrotasks()
     expect(writes.map(({ value }) => value?.version)).toEqual([2_000_000, 2_000_001, 2_000_002, 2_000_003])
   })
 
-  it('an abandoned one is named until its outcome is known', async () => {
+  it('list an abandoned write until its outcome is known', async () => {
     const cluster = new FakeCluster()
     // An older call is still waiting. Otherwise everything below the lowest sequence is done and need not be listed.
     cluster.write(raw('z'))
-    const patience = new AbortController()
-    cluster.write(raw('a'), { signal: patience.signal })
-    cluster.turn()
-    const [, given] = writesAt(cluster, 1)
-    patience.abort()
+    const abort = new AbortController()
+    cluster.write(raw('a'), { signal: abort.signal })
+    cluster.runDeferred()
+    const [, abandoned] = writesAt(cluster, 1)
+    abort.abort()
     cluster.write()
-    cluster.turn()
+    cluster.runDeferred()
     const [next] = writesAt(cluster, 1)
-    expect(said([next!])).toEqual([[3, [], [2]]])
-    given!.refuse('OVERLOADED')
+    expect(orderingOf([next!])).toEqual([[3, [], [2]]])
+    abandoned!.reject('OVERLOADED')
     cluster.write()
-    cluster.turn()
-    expect(said(writesAt(cluster, 1))).toEqual([[4, [3], []]])
+    cluster.runDeferred()
+    expect(orderingOf(writesAt(cluster, 1))).toEqual([[4, [3], []]])
   })
 
-  it('an abandoned one is no longer named after a later one was executed', async () => {
+  it('stop listing an abandoned write once a later write has been executed', async () => {
     const cluster = new FakeCluster()
     cluster.write(raw('z'))
-    const patience = new AbortController()
-    cluster.write(raw('a'), { signal: patience.signal })
-    cluster.turn()
+    const abort = new AbortController()
+    cluster.write(raw('a'), { signal: abort.signal })
+    cluster.runDeferred()
     writesAt(cluster, 1)
-    patience.abort()
+    abort.abort()
     cluster.write()
-    cluster.turn()
-    writesAt(cluster, 1)[0]!.written(2_000_000)
+    cluster.runDeferred()
+    writesAt(cluster, 1)[0]!.replyWritten(2_000_000)
     cluster.write()
-    cluster.turn()
-    expect(said(writesAt(cluster, 1))).toEqual([[4, [], []]])
+    cluster.runDeferred()
+    expect(orderingOf(writesAt(cluster, 1))).toEqual([[4, [], []]])
   })
 
-  it('abandoned ones use no memory when no older one is waited for', async () => {
+  it('forget abandoned writes once no older call is open', async () => {
     const cluster = new FakeCluster()
     const oldest = cluster.write(raw('z'))
-    cluster.turn()
+    cluster.runDeferred()
     const [first] = writesAt(cluster, 1)
     for (let at = 0; at <= limits.clientRequestsInFlightMax; at++) {
-      const patience = new AbortController()
-      cluster.write(raw(`a${at}`), { signal: patience.signal })
-      cluster.turn()
-      patience.abort()
+      const abort = new AbortController()
+      cluster.write(raw(`a${at}`), { signal: abort.signal })
+      cluster.runDeferred()
+      abort.abort()
     }
-    const refused = cluster.write()
-    await settled()
-    expect(refused.error).toMatchObject({ code: 'OVERLOADED' })
-    first!.written(2_000_000)
+    const rejected = cluster.write()
+    await flushMicrotasks()
+    expect(rejected.error).toMatchObject({ code: 'OVERLOADED' })
+    first!.replyWritten(2_000_000)
     const next = cluster.write()
-    await settled()
+    await flushMicrotasks()
     expect(oldest.value).toBeDefined()
     expect(next.error).toBeUndefined()
   })
 
-  it('are accepted by a node whatever they name: a batch of the maximum size', () => {
+  it("pass a node's validation as a maximum-size batch with a predecessor", () => {
     const cluster = new FakeCluster()
     cluster.write()
     const keys = ['a', 'b', 'c', 'd'].map(raw)
@@ -131,94 +130,93 @@ describe('writes of one key whose callers do not wait', () => {
       ...{ key, value: new Uint8Array(sizes[at]!) },
     }))
     outcomeOf(cluster.core.write({ conditions: [], writes, returnCurrent: false }))
-    cluster.turn()
+    cluster.runDeferred()
     const arrived = writesAt(cluster, 1)
-    expect(said(arrived)).toEqual([
+    expect(orderingOf(arrived)).toEqual([
       [1, [], []],
       [2, [1], []],
     ])
     expect(arrived.map(({ request }) => validateRequest(request))).toEqual([null, null])
   })
 
-  it('are accepted by a node whatever they name: thousands abandoned while others waited for their turn', async () => {
+  it("pass a node's validation after thousands of writes were abandoned", async () => {
     const cluster = new FakeCluster()
     // An older call is waiting all the time.
     cluster.write(raw('z'))
     const rounds = [1, 2, 3, 4].map(() => new AbortController())
     const writes = rounds.flatMap(({ signal }) => {
-      setMaxListeners(0, signal)
       return Array.from({ length: limits.clientRequestsInFlightMax - 1 }, () => cluster.write(raw('a'), { signal }))
     })
     for (const round of rounds) {
-      cluster.turn()
+      cluster.runDeferred()
       const arrived = cluster.nodes.flatMap(({ info }) => writesAt(cluster, info.node))
       for (const { request } of arrived) expect(validateRequest(request)).toBeNull()
       round.abort()
       for (const node of cluster.nodes) node.drop()
       cluster.clock.advance(200)
     }
-    await settled()
+    await flushMicrotasks()
     const codes = new Set(writes.map(({ error }) => (error as HoldfastError).code))
     expect(codes).toEqual(new Set(['OUTCOME_UNKNOWN', 'OVERLOADED']))
   })
 
-  it('one with a new sequence is named by that', () => {
+  it('list a predecessor by its new sequence after the session expires', () => {
     const cluster = new FakeCluster()
     for (let at = 0; at < 3; at++) cluster.write()
-    cluster.turn()
-    for (const arrival of writesAt(cluster, 1)) arrival.refuse('SESSION_EXPIRED', { version: 3_000_000 })
-    cluster.turn()
-    expect(said(writesAt(cluster, 1))).toEqual([
+    cluster.runDeferred()
+    for (const incoming of writesAt(cluster, 1)) incoming.reject('SESSION_EXPIRED', { version: 3_000_000 })
+    cluster.runDeferred()
+    expect(orderingOf(writesAt(cluster, 1))).toEqual([
       [4, [], []],
       [5, [4], []],
       [6, [5], []],
     ])
   })
 
-  it('end at their deadline if the one before gets no answer, and are certainly not written', async () => {
+  it('time out as not applied if their predecessor gets no answer', async () => {
     const cluster = new FakeCluster()
     cluster.write()
-    cluster.turn()
+    cluster.runDeferred()
     writesAt(cluster, 1)
     const second = cluster.write(raw('a'), { timeout: 50 })
-    cluster.turn()
-    writesAt(cluster, 1)[0]!.refuse('OUT_OF_ORDER')
+    cluster.runDeferred()
+    writesAt(cluster, 1)[0]!.reject('OUT_OF_ORDER')
     cluster.clock.advance(100)
-    await settled()
+    await flushMicrotasks()
     expect(second.error).toMatchObject({
       code: 'DEADLINE_EXCEEDED',
       message: expect.stringContaining('an earlier write of the same key'),
     })
   })
 
-  it('can be as many as allowed in flight, without nested calls', async () => {
+  it('can be retried by the thousand without overflowing the stack', async () => {
     const cluster = new FakeCluster()
     const writes = Array.from({ length: 4_000 }, () => cluster.write())
-    cluster.turn()
-    for (const arrival of writesAt(cluster, 1)) arrival.refuse('UNAVAILABLE')
-    cluster.answerAll((arrival) => arrival.written(2_000_000))
+    cluster.runDeferred()
+    for (const incoming of writesAt(cluster, 1)) incoming.reject('UNAVAILABLE')
+    cluster.answerAll((incoming) => incoming.replyWritten(2_000_000))
     cluster.clock.advance(1_000)
-    await settled()
+    await flushMicrotasks()
     expect(writes.every(({ value }) => value !== undefined)).toBe(true)
   })
 })
 
 describe('a read', () => {
   it('is sent after earlier writes of its keys, and does not wait for others', async () => {
-    const cluster = knowing()
+    const cluster = clusterWithRoutes()
     cluster.write(raw('a'))
     cluster.write(raw('b'))
     get(cluster, ['a', 'b'])
     get(cluster, ['c'])
     cluster.write(raw('a'))
-    cluster.turn()
+    cluster.runDeferred()
     const arrived = cluster.node(1).arrived.splice(0)
     expect(arrived.map(({ request }) => request.kind)).toEqual(['write', 'write', 'get', 'write'])
-    arrived[0]!.written(2_000_000)
-    cluster.turn()
+    arrived[0]!.replyWritten(2_000_000)
+    cluster.runDeferred()
     expect(cluster.node(1).arrived).toEqual([])
-    arrived[1]!.written(2_000_001)
-    cluster.turn()
+    arrived[1]!.replyWritten(2_000_001)
+    cluster.runDeferred()
     const { request } = cluster.node(1).takeOne('get')
     expect(request.keys).toEqual([raw('a'), raw('b')])
   })
@@ -230,31 +228,31 @@ describe('a read', () => {
     cluster.write(raw('c'))
     void cluster.core.scanPage(page)
     void cluster.core.scanPage({ ...page, at: 5 as Version })
-    cluster.turn()
+    cluster.runDeferred()
     const arrived = cluster.node(1).arrived.splice(0)
     expect(arrived.map(({ request }) => request.kind)).toEqual(['write', 'write', 'scan'])
-    arrived[1]!.written(2_000_000)
-    cluster.turn()
+    arrived[1]!.replyWritten(2_000_000)
+    cluster.runDeferred()
     cluster.node(1).takeOne('scan')
   })
 
-  it('waits for the write before if the last one failed', async () => {
+  it('waits for an earlier write if the latest write to its key failed', async () => {
     const cluster = new FakeCluster()
     cluster.write()
     cluster.write()
     get(cluster, ['a'])
-    cluster.turn()
+    cluster.runDeferred()
     const [first, second] = writesAt(cluster, 1)
-    second!.refuse('DISK_FULL')
-    cluster.turn()
+    second!.reject('DISK_FULL')
+    cluster.runDeferred()
     expect(cluster.node(1).arrived).toEqual([])
-    first!.written(2_000_000)
-    cluster.turn()
+    first!.replyWritten(2_000_000)
+    cluster.runDeferred()
     cluster.node(1).takeOne('get')
   })
 
-  it('waits for each write once, even if several lead to it', async () => {
-    const cluster = knowing()
+  it('waits only once for a batch that shares several keys with other batches', async () => {
+    const cluster = clusterWithRoutes()
     const pairs = [
       ['a', 'b'],
       ['c', 'd'],
@@ -262,38 +260,38 @@ describe('a read', () => {
       ['b', 'd'],
     ]
     const batches = Array.from({ length: 80 }, (_, at) => pairs[at % 4]!).map((names) => {
-      const patience = new AbortController()
+      const abort = new AbortController()
       const writes = names.map((name) => ({ kind: 'delete' as const, key: raw(name) }))
       const batch = { conditions: [], writes, returnCurrent: false }
-      outcomeOf(cluster.core.write(batch, { signal: patience.signal }))
-      return patience
+      outcomeOf(cluster.core.write(batch, { signal: abort.signal }))
+      return abort
     })
     const read = get(cluster, ['a', 'b', 'c', 'd'])
-    cluster.turn()
+    cluster.runDeferred()
     // The newest first: each read then waits for the batches before it.
-    for (const patience of batches.reverse()) patience.abort()
-    cluster.answerAll((arrival) => {
-      const { id, kind } = arrival.request
+    for (const abort of batches.reverse()) abort.abort()
+    cluster.answerAll((incoming) => {
+      const { id, kind } = incoming.request
       const rows = [null, null, null, null]
-      if (kind === 'get') arrival.reply({ id, kind: 'rows', rows, version: 2_000_000 as Version })
+      if (kind === 'get') incoming.reply({ id, kind: 'rows', rows, version: 2_000_000 as Version })
     })
-    cluster.turn()
-    await settled()
+    cluster.runDeferred()
+    await flushMicrotasks()
     expect(read.value).toEqual([null, null, null, null])
   })
 
-  it('counts towards the number of calls that wait for a write', async () => {
+  it('can wait for one write together with the maximum number of other reads', async () => {
     const cluster = new FakeCluster()
     cluster.write()
     const reads = Array.from({ length: limits.clientRequestsWaitingMax }, () => get(cluster, ['a']))
-    cluster.turn()
-    cluster.answerAll((arrival) => {
-      const { id, kind } = arrival.request
-      if (kind === 'get') arrival.reply({ id, kind: 'rows', rows: [null], version: 2_000_000 as Version })
-      else arrival.written(2_000_000)
+    cluster.runDeferred()
+    cluster.answerAll((incoming) => {
+      const { id, kind } = incoming.request
+      if (kind === 'get') incoming.reply({ id, kind: 'rows', rows: [null], version: 2_000_000 as Version })
+      else incoming.replyWritten(2_000_000)
     })
-    cluster.turn()
-    await settled()
+    cluster.runDeferred()
+    await flushMicrotasks()
     expect(reads.every(({ value }) => value !== undefined)).toBe(true)
   })
 })

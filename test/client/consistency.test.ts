@@ -15,11 +15,11 @@ describe('the consistency of a read', () => {
       { consistency: 'eventual' },
       'consistency is "eventual"; expected one of linearizable, leaderLease, follower, stale',
     ],
-    [{ consistency: 'stale' }, 'maxStaleMs is undefined; expected whole milliseconds, 0 or more, for a stale read'],
-    [{ consistency: 'stale', maxStaleMs: -1 }, 'maxStaleMs is -1;'],
-    [{ consistency: 'stale', maxStaleMs: 1.5 }, 'maxStaleMs is 1.5;'],
-    [{ maxStaleMs: 5 }, "maxStaleMs is 5; expected undefined, as consistency is 'linearizable', not 'stale'"],
-  ])('%o is refused with its value', (options, message) => {
+    [{ consistency: 'stale' }, 'maxStaleness is undefined; expected a duration'],
+    [{ consistency: 'stale', maxStaleness: -1 }, 'maxStaleness is -1;'],
+    [{ consistency: 'stale', maxStaleness: 'soon' }, 'maxStaleness is "soon";'],
+    [{ maxStaleness: 5 }, "maxStaleness is 5; expected undefined, as consistency is 'linearizable', not 'stale'"],
+  ])('%o is rejected, and the error names the value', (options, message) => {
     expect(() => weakReadOf(options as ConsistencyOptions)).toThrow(message)
   })
 })

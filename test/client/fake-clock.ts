@@ -38,38 +38,38 @@ export class FakeClock implements Clock {
   }
 
   /** Runs all deferred actions, including new ones. */
-  turn(): void {
+  runDeferred(): void {
     while (this.#deferred.length > 0) for (const action of this.#deferred.splice(0)) action()
   }
 
   /** Advances the time and runs timers in order. */
   advance(ms: number): void {
     const until = this.nowMs + ms
-    this.turn()
+    this.runDeferred()
     for (;;) {
       const [next] = this.#timers.filter((timer) => timer.dueMs <= until).sort(byTime)
       if (next === undefined) break
       this.#timers = this.#timers.filter((other) => other !== next)
       this.nowMs = Math.max(this.nowMs, next.dueMs)
       next.action()
-      this.turn()
+      this.runDeferred()
     }
     this.nowMs = until
   }
 
   /** A stall: time passes while nothing runs. Afterwards things happen as in an event loop: timers, input, deferred actions. */
-  jump(ms: number, cameIn: () => void = () => {}): void {
+  jump(ms: number, deliverInput: () => void = () => {}): void {
     this.nowMs += ms
     const due = this.#timers.filter((timer) => timer.dueMs <= this.nowMs).sort(byTime)
     this.#timers = this.#timers.filter((timer) => !due.includes(timer))
     for (const timer of due) timer.action()
-    cameIn()
-    this.turn()
+    deliverInput()
+    this.runDeferred()
   }
 }
 
 /** Always returns the same number. */
-export const steadyRandom: Random = { next: () => 0.5 }
+export const constantRandom: Random = { next: () => 0.5 }
 
 function byTime(a: Timer, b: Timer): number {
   return a.dueMs - b.dueMs || a.order - b.order

@@ -20,7 +20,7 @@ import type { Reply, ReplyError, Request, ServerHello } from '../../src/common/p
 import type { Route } from '../../src/common/protocol/routes.js'
 import type { NodeStatus, ReplicaStatus } from '../../src/common/protocol/status.js'
 import type { WriteResult } from '../../src/common/protocol/writes.js'
-import { FakeClock, steadyRandom } from './fake-clock.js'
+import { FakeClock, constantRandom } from './fake-clock.js'
 
 export const CLUSTER = '0123456789abcdef0123456789abcdef' as ClusterId
 export const FIRST_VERSION = 1_000_000 as Version
@@ -85,7 +85,7 @@ export function nodeStatus(node: number, replicas: readonly ReplicaStatus[]): No
 }
 
 /** A request that has arrived at a node, with methods to answer it. */
-export class Arrival<R extends Request = Request> {
+export class ReceivedRequest<R extends Request = Request> {
   readonly request: R
   readonly node: FakeNode
   readonly #connection: FakeConnection
@@ -100,17 +100,17 @@ export class Arrival<R extends Request = Request> {
     this.#connection.events.onReplies([reply])
   }
 
-  refuse(code: ErrorCode, more: Partial<ReplyError> & { version?: number } = {}): void {
+  reject(code: ErrorCode, more: Partial<ReplyError> & { version?: number } = {}): void {
     const { version = 0, ...error } = more
     this.reply({
       id: this.request.id,
       version: version as Version,
       kind: 'error',
-      error: { code, message: `refused: ${code}`, retryAfterMs: null, routes: [], failed: [], ...error },
+      error: { code, message: `rejected: ${code}`, retryAfterMs: null, routes: [], failed: [], ...error },
     })
   }
 
-  written(version: number, results: readonly boolean[] = []): void {
+  replyWritten(version: number, results: readonly boolean[] = []): void {
     this.reply({ id: this.request.id, version: version as Version, kind: 'written', results })
   }
 }
@@ -144,11 +144,11 @@ export class FakeNode {
   readonly info: NodeInfo
   readonly connections = new Set<FakeConnection>()
   readonly messages: (readonly Request[])[] = []
-  arrived: Arrival[] = []
+  arrived: ReceivedRequest[] = []
   /** Ids of requests that the client has cancelled. */
   readonly cancelled: number[] = []
   /** Returns true if it has handled the request. */
-  answer: (arrival: Arrival) => boolean = () => false
+  answer: (incoming: ReceivedRequest) => boolean = () => false
   hello: ServerHello
   /** 'refuse': connections fail; 'hang': they never open. */
   mode: 'serve' | 'refuse' | 'hang' = 'serve'
@@ -161,19 +161,19 @@ export class FakeNode {
   receive(requests: readonly Request[], connection: FakeConnection): void {
     this.messages.push(requests)
     for (const request of requests) {
-      const arrival = new Arrival(request, this, connection)
-      if (!this.answer(arrival)) this.arrived.push(arrival)
+      const incoming = new ReceivedRequest(request, this, connection)
+      if (!this.answer(incoming)) this.arrived.push(incoming)
     }
   }
 
   /** Removes and returns the only waiting request. */
-  takeOne<K extends Request['kind']>(kind: K): Arrival<Extract<Request, { kind: K }>> {
-    const [arrival, ...others] = this.arrived
-    if (arrival === undefined) throw new Error(`no request waits at node ${this.info.node}`)
+  takeOne<K extends Request['kind']>(kind: K): ReceivedRequest<Extract<Request, { kind: K }>> {
+    const [incoming, ...others] = this.arrived
+    if (incoming === undefined) throw new Error(`no request waits at node ${this.info.node}`)
     if (others.length > 0) throw new Error(`${others.length + 1} requests wait at node ${this.info.node}`)
-    if (arrival.request.kind !== kind) throw new Error(`a ${arrival.request.kind} waits, no ${kind}`)
+    if (incoming.request.kind !== kind) throw new Error(`expected a ${kind} request, found ${incoming.request.kind}`)
     this.arrived = []
-    return arrival as Arrival<Extract<Request, { kind: K }>>
+    return incoming as ReceivedRequest<Extract<Request, { kind: K }>>
   }
 
   /** Opens the connections that were hanging. */
@@ -228,13 +228,13 @@ export class FakeCluster implements Connector {
     const all = Array.from({ length: count }, (_, index) => nodeInfo(index + 1))
     this.nodes = all.map((info) => new FakeNode(info.node, all))
     this.routes = options.routes === undefined ? [route({ range: 2 }, 1)] : options.routes
-    for (const node of this.nodes) node.answer = (arrival) => this.answerRoutes(arrival)
+    for (const node of this.nodes) node.answer = (incoming) => this.answerRoutes(incoming)
     this.core = new ClientCore({
       limits,
       connector: this,
       endpoints: options.endpoints ?? this.nodes.map((node) => this.addressOf(node)),
       clock: this.clock,
-      random: steadyRandom,
+      random: constantRandom,
       defaultTimeoutMs: 5_000,
       newSessionId: () => 'session-1'.padEnd(22, '_') as SessionId,
     })
@@ -244,14 +244,14 @@ export class FakeCluster implements Connector {
     return this.nodes[id - 1]!
   }
 
-  answerRoutes(arrival: Arrival): boolean {
-    const { request } = arrival
+  answerRoutes(incoming: ReceivedRequest): boolean {
+    const { request } = incoming
     if (request.kind !== 'routes' || this.routes === null) return false
     const end = (other: Route): Key | null => other.descriptor.span.end
     const routes = this.routes
       .filter((other) => end(other) === null || end(other)! > request.from)
       .slice(0, request.limit)
-    arrival.reply({
+    incoming.reply({
       id: request.id,
       version: 0 as Version,
       kind: 'routes',
@@ -261,12 +261,12 @@ export class FakeCluster implements Connector {
     return true
   }
 
-  /** From now on all requests are answered at once, including waiting ones; requests for routes as before. */
-  answerAll(answer: (arrival: Arrival) => void): void {
+  /** Answers all waiting and future requests with `answer`. Route lookups are still answered from `routes`. */
+  answerAll(answer: (incoming: ReceivedRequest) => void): void {
     for (const node of this.nodes) {
-      for (const arrival of node.arrived.splice(0)) answer(arrival)
-      node.answer = (arrival) => {
-        if (!this.answerRoutes(arrival)) this.clock.defer(() => answer(arrival))
+      for (const incoming of node.arrived.splice(0)) answer(incoming)
+      node.answer = (incoming) => {
+        if (!this.answerRoutes(incoming)) this.clock.defer(() => answer(incoming))
         return true
       }
     }
@@ -302,8 +302,8 @@ export class FakeCluster implements Connector {
   }
 
   /** Runs all deferred actions without advancing the time. */
-  turn(): void {
-    this.clock.turn()
+  runDeferred(): void {
+    this.clock.runDeferred()
   }
 
   write(key = raw('a'), call: CoreCallOptions = {}): Outcome<{ version: Version; results: readonly WriteResult[] }> {
@@ -317,7 +317,7 @@ export class FakeCluster implements Connector {
   }
 }
 
-/** The state of a promise, valid after `settled()`. */
+/** The state of a promise, valid after `flushMicrotasks()`. */
 export interface Outcome<T> {
   readonly promise: Promise<void>
   value?: T
@@ -339,6 +339,6 @@ export function outcomeOf<T>(promise: Promise<T>): Outcome<T> {
 }
 
 /** Runs all queued microtasks. */
-export async function settled(): Promise<void> {
+export async function flushMicrotasks(): Promise<void> {
   for (let job = 0; job < 20; job++) await Promise.resolve()
 }

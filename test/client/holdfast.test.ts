@@ -43,7 +43,7 @@ describe('put, get, delete', () => {
     ['utf8', 'x'],
     ['json', { a: 1 }],
     ['bytes', Uint8Array.of(9)],
-  ])('codec %s, of connect or of the call', async (codec, value) => {
+  ])('codec %s can be set per client or per call', async (codec, value) => {
     const { db, run } = setUp(codec)
     await run(db.put('a', value))
     expect(await run(db.getEntry('a'))).toMatchObject({ codec, value })
@@ -87,7 +87,7 @@ describe('values written by other languages', () => {
   const raw = true
   const broken = Buffer.from('{not json')
 
-  it("that can't be decoded are returned as bytes or refused with their key, and do not affect others", async () => {
+  it("that can't be decoded are returned as bytes or rejected with their key, and do not affect others", async () => {
     const { db, run } = setUp()
     await run(db.put('a', 1))
     await run(db.put('b', broken, { codec: 'json', raw }))
@@ -166,7 +166,7 @@ describe('batch', () => {
       ]),
     )
     expect(await run(db.getEntry('b'))).toMatchObject({ value: 'x', codec: 'utf8', version })
-    const refused = run(
+    const rejected = run(
       db.batch(
         [
           { put: 'a', value: 2 },
@@ -176,7 +176,7 @@ describe('batch', () => {
         { returnCurrent: true },
       ),
     )
-    await expect(refused).rejects.toMatchObject({
+    await expect(rejected).rejects.toMatchObject({
       failed: [
         { key: 'b', version, value: 'x' },
         { key: 'a', version, value: 1 },
@@ -188,16 +188,16 @@ describe('batch', () => {
   it.each<[string, readonly unknown[], RegExp]>([
     ['nothing', [], /no operations/],
     ['one key twice', [{ put: 'a', value: 1 }, { delete: 'a' }], /writes the key "a" twice/],
-    ['a check of nothing', [{ check: 'a' }], /ifVersion, ifAbsent or ifValue/],
-    ['an operation that is none', [{ get: 'a' }], /put, delete, add or check/],
-  ])('%s is refused by name', async (_, operations, message) => {
+    ['a check without a condition', [{ check: 'a' }], /ifVersion, ifAbsent or ifValue/],
+    ['an unknown operation', [{ get: 'a' }], /put, delete, increment or check/],
+  ])('%s is rejected with a clear error', async (_, operations, message) => {
     const { db } = setUp()
     await expect(db.batch(operations as BatchOperation[])).rejects.toMatchObject({
       message: expect.stringMatching(message),
     })
   })
 
-  it('is refused before anything is sent if it exceeds a limit', async () => {
+  it('is rejected before anything is sent if it exceeds a limit', async () => {
     const { cluster, db } = setUp()
     const many = Array.from({ length: 1_001 }, (_, index) => ({ delete: `k${index}` }))
     await expect(db.batch(many)).rejects.toMatchObject({
@@ -259,7 +259,7 @@ describe('scan', () => {
     [{ limit: 0 }, /limit is 0/],
     [{ limit: 1.5 }, /limit is 1.5/],
     [{ limit: Number.NaN }, /limit is NaN/],
-  ])('%j is refused by name', async (options, message) => {
+  ])('%j is rejected with a clear error', async (options, message) => {
     const { db } = setUp()
     await expect(all(db.scan(options))).rejects.toThrow(message)
   })
@@ -283,7 +283,7 @@ describe('ranges', () => {
     const { cluster, db, run } = setUp()
     await run(db.put('a', 1))
     expect(await run(db.cluster.split('m'))).toEqual({ range: 3 })
-    cluster.routes = [...cluster.truth, route({ range: 1, end: raw('') }, 1)].reverse()
+    cluster.routes = [...cluster.actualRoutes, route({ range: 1, end: raw('') }, 1)].reverse()
     expect((await run(db.cluster.ranges())).map(({ end, id, leader, start }) => ({ id, start, end, leader }))).toEqual([
       { id: 1, start: null, end: '', leader: 1 },
       { id: 3, start: 'm', end: null, leader: 1 },
@@ -296,12 +296,12 @@ describe('ranges', () => {
   it('transfer is sent to the leader of the range, and answered when the other node leads', async () => {
     const { cluster, db, run } = setUp()
     await run(db.cluster.split('m'))
-    cluster.routes = cluster.truth
+    cluster.routes = cluster.actualRoutes
     await run(db.cluster.transferLeader({ range: 3, to: 2 }))
     expect(cluster.executed.at(-1)).toMatchObject({ kind: 'transfer', range: 3, to: 2 })
-    expect(cluster.truth.map(({ leader }) => leader)).toEqual([1, 2])
+    expect(cluster.actualRoutes.map(({ leader }) => leader)).toEqual([1, 2])
     await run(db.cluster.transferLeader({ range: 3, to: 1 }))
-    expect(cluster.truth.map(({ leader }) => leader)).toEqual([1, 1])
+    expect(cluster.actualRoutes.map(({ leader }) => leader)).toEqual([1, 1])
   })
 
   it('many transfers list the routes once', async () => {
@@ -309,9 +309,9 @@ describe('ranges', () => {
     let listings = 0
     for (const node of [1, 2, 3].map((id) => cluster.node(id))) {
       const { answer } = node
-      node.answer = (arrival) => {
-        if (arrival.request.kind === 'routes') listings++
-        return answer(arrival)
+      node.answer = (incoming) => {
+        if (incoming.request.kind === 'routes') listings++
+        return answer(incoming)
       }
     }
     await run(db.cluster.transferLeader({ range: 2, to: 2 }))
@@ -320,7 +320,7 @@ describe('ranges', () => {
     expect([first > 0, listings]).toEqual([true, first])
   })
 
-  it('transfer of an unknown range is refused with its id', async () => {
+  it('transfer of an unknown range is rejected with its id', async () => {
     const { cluster, db, run } = setUp()
     await expect(run(db.cluster.transferLeader({ range: 9, to: 1 }))).rejects.toMatchObject({
       code: 'INVALID_ARGUMENT',
@@ -330,24 +330,24 @@ describe('ranges', () => {
     expect(cluster.executed).toEqual([])
   })
 
-  it('transfer of an unknown range is not certainly refused while a node does not answer', async () => {
+  it('transfer of an unknown range fails with UNAVAILABLE while a node does not answer', async () => {
     const { cluster, db, run } = setUp()
     cluster.node(2).mode = 'refuse'
-    const refused = run(db.cluster.transferLeader({ range: 9, to: 1 }, { timeout: 500 }))
-    await expect(refused).rejects.toMatchObject({ code: 'UNAVAILABLE', mayHaveBeenApplied: false })
-    await expect(refused).rejects.toThrow(/no node that answers knows range 9: .*node-2:7400/)
+    const rejected = run(db.cluster.transferLeader({ range: 9, to: 1 }, { timeout: 500 }))
+    await expect(rejected).rejects.toMatchObject({ code: 'UNAVAILABLE', mayHaveBeenApplied: false })
+    await expect(rejected).rejects.toThrow(/no node that answers knows range 9: .*node-2:7400/)
   })
 
   it('transfer finds a range that only one node knows', async () => {
     const { cluster, db, run } = setUp()
-    cluster.cut(raw('m'), 1)
-    const told = cluster.routes
+    cluster.split(raw('m'), 1)
+    const reported = cluster.routes
     const third = cluster.node(3)
     const { answer } = third
-    third.answer = (arrival) => {
-      cluster.routes = cluster.truth
-      const isTaken = answer(arrival)
-      cluster.routes = told
+    third.answer = (incoming) => {
+      cluster.routes = cluster.actualRoutes
+      const isTaken = answer(incoming)
+      cluster.routes = reported
       return isTaken
     }
     await run(db.cluster.transferLeader({ range: 3, to: 2 }))
@@ -356,12 +356,12 @@ describe('ranges', () => {
 
   it('transfer finds a range without a route on the node that has it', async () => {
     const { cluster, db, run } = setUp()
-    cluster.cut(raw('m'), 1)
+    cluster.split(raw('m'), 1)
     await run(db.cluster.transferLeader({ range: 3, to: 2 }))
     expect(cluster.executed.at(-1)).toMatchObject({ kind: 'transfer', range: 3, to: 2 })
   })
 
-  it('after close every call is refused', async () => {
+  it('after close every call is rejected', async () => {
     const { db } = setUp()
     await db.close()
     await expect(db.get('a')).rejects.toMatchObject({ code: 'CANCELLED' })
@@ -375,20 +375,20 @@ describe('endpoints', () => {
     expect(endpointsOf(['db-1.local:7400'])).toEqual(['db-1.local:7400'])
   })
 
-  it.each(['', 'localhost', '7400', 'a:0', 'a:65536', 'http://a:7400', 'a:b'])('%j is refused by name', (endpoint) => {
+  it.each(['', 'localhost', '7400', 'a:0', 'a:65536', 'http://a:7400', 'a:b'])('%j is rejected with a clear error', (endpoint) => {
     expect(() => endpointsOf(endpoint)).toThrow(/is not an address; expected host:port/)
     expect(() => endpointsOf([])).toThrow(/at least one/)
   })
 
-  it('the default one: if nothing listens there, the error says how to start a cluster', () => {
-    const refused = new HoldfastError('UNAVAILABLE', 'no endpoint answered: A (connect ECONNREFUSED A)')
+  it('the error says how to start a cluster if nothing listens at the default endpoint', () => {
+    const rejected = new HoldfastError('UNAVAILABLE', 'no endpoint answered: A (connect ECONNREFUSED A)')
     const other = new HoldfastError('UNAVAILABLE', 'no endpoint answered: A (this node belongs to no cluster yet)')
-    expect(withNextStep(refused, ['127.0.0.1:7400'])).toMatchObject({
+    expect(withNextStep(rejected, ['127.0.0.1:7400'])).toMatchObject({
       code: 'UNAVAILABLE',
       message: expect.stringContaining('`holdfast dev` starts a cluster'),
-      cause: refused,
+      cause: rejected,
     })
-    expect(withNextStep(refused, ['10.0.0.1:7400'])).toBe(refused)
+    expect(withNextStep(rejected, ['10.0.0.1:7400'])).toBe(rejected)
     expect(withNextStep(other, ['127.0.0.1:7400'])).toBe(other)
   })
 })

@@ -64,7 +64,7 @@ describe('keys', () => {
     expect(keyToJson([Number.NEGATIVE_INFINITY])).toEqual([{ $number: '-Infinity' }])
   })
 
-  it('the bounds of ranges have JSON forms too: open is null, and the start of a keyType is an empty key', () => {
+  it('range bounds convert to JSON: unbounded is null, and the lowest key of a type is empty', () => {
     expect(boundToJson(null)).toBeNull()
     expect(boundToJson('' as Key)).toBeNull()
     expect(boundToJson(META_SPAN.end)).toBe('')
@@ -84,22 +84,22 @@ describe('keys', () => {
     [7, /cannot be 7/],
     [null, /cannot be null/],
     [undefined, /cannot be undefined/],
-  ])('%j is refused by name', (input, message) => {
+  ])('%j is rejected with a clear error', (input, message) => {
     expect(() => encodeKey(input as KeyInput)).toThrow(message)
   })
 
-  it('a key over the limit is refused with its size', () => {
+  it('a key over the limit is rejected with its size', () => {
     expect(encodeKey('x'.repeat(4_092))).toHaveLength(4_096)
     expect(() => encodeKey('x'.repeat(4_093))).toThrow(/4097 bytes.*at most 4096/)
   })
 
-  it.each([2 ** 53, [-(2 ** 60)]])('%j, which JSON.parse may have rounded, is refused', (json) => {
+  it.each([2 ** 53, [-(2 ** 60)]])('%j, which JSON.parse may have rounded, is rejected', (json) => {
     expect(() => keyFromJson([json])).toThrow(/is above 2\^53, where JSON.parse rounds.*"\$bigint"/)
     expect(() => valueFromJson(json)).toThrow(/is above 2\^53/)
   })
 
   it.each([{ $bytes: 'not base64' }, { $bytes: 'AA==', more: 1 }, {}, 7, null, [{ $bigint: 'x' }], { $bigint: '1' }])(
-    '%j is no JSON form of a key',
+    '%j is rejected as a JSON key',
     (json) => {
       expect(() => keyFromJson(json)).toThrow(/is not a key/)
     },
@@ -121,7 +121,7 @@ describe('spans', () => {
     expect(within({ prefix: ['a'] }, ['ab'])).toBe(false)
   })
 
-  it('without bounds it is a whole keyType', () => {
+  it('a span without bounds covers all keys of one type', () => {
     expect(within({}, 'a')).toBe(true)
     expect(within({}, ['a'])).toBe(false)
     expect(within({ keyType: 'tuple' }, ['a'])).toBe(true)
@@ -131,11 +131,11 @@ describe('spans', () => {
 
   it.each([
     [{ start: 'b', end: 'a' }, /reversed.*"b".*"a"/],
-    [{ start: 'a', end: ['b'] }, /two keyTypes/],
-    [{ start: 'a', keyType: 'tuple' }, /two keyTypes/],
+    [{ start: 'a', end: ['b'] }, /mix key types/],
+    [{ start: 'a', keyType: 'tuple' }, /mix key types/],
     [{ prefix: 'a', start: 'a' }, /prefix.*start or end/],
     [{ keyType: 'other' }, /keyType is "other"/],
-  ])('%j is refused by name', (options, message) => {
+  ])('%j is rejected with a clear error', (options, message) => {
     expect(() => storedSpan(options as Parameters<typeof storedSpan>[0])).toThrow(message)
   })
 })
@@ -186,7 +186,7 @@ describe('values', () => {
     ['json', { a: [1, null, 'x'] }],
     ['utf8', 'grüße'],
     ['bytes', Uint8Array.of(1, 2)],
-  ])('%s brings back %j', (codec, value) => {
+  ])('%s round-trips %j', (codec, value) => {
     expect(decodeValue(encodeValue(value, codec), codec)).toEqual(value)
   })
 
@@ -207,11 +207,11 @@ describe('values', () => {
     ['utf8', '\udc00', /surrogate/],
     ['bytes', 'text', /a string/],
     ['toml' as Codec, 1, /codec is "toml"/],
-  ])('%s refuses a value that it would change: %s', (codec, value, message) => {
+  ])('%s rejects a value that it would change: %s', (codec, value, message) => {
     expect(() => encodeValue(value, codec)).toThrow(message)
   })
 
-  it('a cyclic value is refused', () => {
+  it('a cyclic value is rejected', () => {
     const cycle: { self?: unknown } = {}
     cycle.self = cycle
     for (const codec of ['msgpack', 'json'] as const) {
@@ -246,7 +246,7 @@ describe('values', () => {
     { $date: 'x' },
     { $date: '2024-01-01T00:00:00.000001Z' },
     { $object: [] },
-  ])('%j is no JSON form of a value', (json) => {
+  ])('%j is rejected as a JSON value', (json) => {
     expect(() => valueFromJson(json)).toThrow(/does not represent a value/)
   })
 })

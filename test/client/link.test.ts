@@ -1,9 +1,10 @@
+import { silentLogger } from '../../src/common/base/ports.js'
 import { describe, expect, it } from 'vitest'
 import { limits } from '../../src/common/base/limits.js'
 import { TimerWheel } from '../../src/common/base/timer-wheel.js'
 import type { Connector } from '../../src/common/grpc/connector-port.js'
 import { type LinkOwner, NodeLink } from '../../src/client/routing/link.js'
-import { FakeClock, steadyRandom } from './fake-clock.js'
+import { FakeClock, constantRandom } from './fake-clock.js'
 
 /** A link to a node that refuses all connections. */
 function refused() {
@@ -18,7 +19,7 @@ function refused() {
   }
   const owner = { onDown() {} } as unknown as LinkOwner
   const wheel = new TimerWheel(clock)
-  const link = new NodeLink('node-1:7400', { limits, connector, clock, random: steadyRandom, wheel }, owner)
+  const link = new NodeLink('node-1:7400', { limits, connector, clock, logger: silentLogger, random: constantRandom, wheel }, owner)
   return { clock, link, tries: () => tries }
 }
 

@@ -4,15 +4,15 @@ import type { RangeRequest, Reply, ReplyError, Request } from '../../src/common/
 import type { Route } from '../../src/common/protocol/routes.js'
 import type { Row } from '../../src/common/protocol/rows.js'
 import { compareEnds, contains } from '../../src/common/range/span.js'
-import { type Arrival, asNode, FakeCluster, FIRST_VERSION, nodeStatus, replicaStatus, route } from './fake-cluster.js'
+import { type ReceivedRequest, asNode, FakeCluster, FIRST_VERSION, nodeStatus, replicaStatus, route } from './fake-cluster.js'
 
 /** A simple but correct cluster with one map of values. Only leaders answer, and only for their range. */
 export class ModelCluster extends FakeCluster {
   readonly rows = new Map<Key, Row>()
   /** All executed requests, in order. */
   readonly executed: RangeRequest[] = []
-  /** The actual routes, as the nodes know them. `routes` has the ones returned to requests for routes. */
-  truth: Route[]
+  /** The true routes. Route lookups return `routes` instead, which may be stale. */
+  actualRoutes: Route[]
   rowsPerPageMax = 1_000
   rowsPerGetMax = 1_000
   #version: number = FIRST_VERSION
@@ -22,10 +22,10 @@ export class ModelCluster extends FakeCluster {
   /** Writes with a lower sequence are not executed any more. */
   #lowest = 1
 
-  constructor(truth: Route[] = [route({ range: 2 }, 1)], told: readonly Route[] = truth) {
-    super({ routes: told })
-    this.truth = truth
-    this.answerAll((arrival) => this.execute(arrival))
+  constructor(actualRoutes: Route[] = [route({ range: 2 }, 1)], reported: readonly Route[] = actualRoutes) {
+    super({ routes: reported })
+    this.actualRoutes = actualRoutes
+    this.answerAll((incoming) => this.execute(incoming))
   }
 
   /** Runs everything in progress until the promise has settled. */
@@ -51,51 +51,51 @@ export class ModelCluster extends FakeCluster {
   }
 
   /** Splits the range that contains `at` there. The second half becomes a new range led by `leader`. */
-  cut(at: Key, leader: number): void {
-    const old = this.truth.find(({ descriptor }) => contains(descriptor.span, at))!
+  split(at: Key, leader: number): void {
+    const old = this.actualRoutes.find(({ descriptor }) => contains(descriptor.span, at))!
     const { epoch, generation, range, span } = old.descriptor
-    const id = Math.max(...this.truth.map(({ descriptor }) => descriptor.range)) + 1
-    this.truth = this.truth.filter((other) => other !== old)
+    const id = Math.max(...this.actualRoutes.map(({ descriptor }) => descriptor.range)) + 1
+    this.actualRoutes = this.actualRoutes.filter((other) => other !== old)
     const left = { range, start: span.start, end: at, generation: generation + 1, epoch }
     const right = { range: id, start: at, end: span.end, generation: generation + 1 }
-    this.truth.push(route(left, old.leader), route(right, leader))
+    this.actualRoutes.push(route(left, old.leader), route(right, leader))
   }
 
   /** Makes node `to` the leader of the range. */
-  lead(range: RangeId, to: NodeId): void {
-    this.truth = this.truth.map((each) => (each.descriptor.range === range ? { ...each, leader: to } : each))
+  setLeader(range: RangeId, to: NodeId): void {
+    this.actualRoutes = this.actualRoutes.map((each) => (each.descriptor.range === range ? { ...each, leader: to } : each))
   }
 
-  execute(arrival: Arrival): void {
-    const { request } = arrival
-    if (request.kind === 'routes') throw new Error('routes are told before anything is executed')
+  execute(incoming: ReceivedRequest): void {
+    const { request } = incoming
+    if (request.kind === 'routes') throw new Error('route lookups are answered by FakeCluster')
     if (request.kind === 'recover') throw new Error('the model has no recovery')
     if (request.kind === 'status') {
-      const replicas = this.truth.map(({ descriptor }) => replicaStatus(descriptor))
-      const status = nodeStatus(arrival.node.info.node, replicas)
-      arrival.reply({ id: request.id, version: 0 as Version, kind: 'status', status })
+      const replicas = this.actualRoutes.map(({ descriptor }) => replicaStatus(descriptor))
+      const status = nodeStatus(incoming.node.info.node, replicas)
+      incoming.reply({ id: request.id, version: 0 as Version, kind: 'status', status })
       return
     }
-    const refusal = this.#refusalOf(arrival, request)
-    if (refusal !== null) {
-      arrival.refuse(refusal.code!, refusal)
+    const rejection = this.#rejectionOf(incoming, request)
+    if (rejection !== null) {
+      incoming.reject(rejection.code!, rejection)
       return
     }
     this.executed.push(request)
-    arrival.reply(this.#reply(request))
+    incoming.reply(this.#reply(request))
   }
 
-  #refusalOf(arrival: Arrival, request: RangeRequest): Partial<ReplyError> | null {
+  #rejectionOf(incoming: ReceivedRequest, request: RangeRequest): Partial<ReplyError> | null {
     const { generation, range } = request
-    const found = this.truth.find(({ descriptor }) => descriptor.range === range)
+    const found = this.actualRoutes.find(({ descriptor }) => descriptor.range === range)
     const keys = keysOf(request)
     const isWithin = found !== undefined && keys.every((key) => contains(found.descriptor.span, key))
     const isCurrent = request.kind === 'transfer' || found?.descriptor.generation === generation
     if (!isWithin || !isCurrent || !holdsEnd(request, found)) {
-      const around = this.truth.filter(({ descriptor }) => keys.some((key) => contains(descriptor.span, key)))
+      const around = this.actualRoutes.filter(({ descriptor }) => keys.some((key) => contains(descriptor.span, key)))
       return { code: 'RANGE_MOVED', routes: around }
     }
-    if (found.leader !== asNode(arrival.node.info.node)) return { code: 'NOT_LEADER', routes: [found] }
+    if (found.leader !== asNode(incoming.node.info.node)) return { code: 'NOT_LEADER', routes: [found] }
     if (request.kind !== 'write') return null
     const { sequence } = request.origin!
     if (sequence < this.#lowest || this.#overtaken.has(sequence)) return { code: 'SESSION_EXPIRED' }
@@ -117,13 +117,13 @@ export class ModelCluster extends FakeCluster {
       case 'write':
         return this.#write(request)
       case 'split':
-        this.cut(request.at, 1)
-        return { id, kind: 'split', version: this.#next(), child: this.truth.at(-1)!.descriptor.range }
+        this.split(request.at, 1)
+        return { id, kind: 'split', version: this.#next(), child: this.actualRoutes.at(-1)!.descriptor.range }
       case 'placement':
       case 'configure':
         return { id, kind: 'configured', version: 0 as Version }
       case 'transfer':
-        this.lead(request.range, request.to)
+        this.setLeader(request.range, request.to)
         return { id, kind: 'transferred', version: 0 as Version }
     }
   }

@@ -11,70 +11,70 @@ function clientOf(): { cluster: ModelCluster; db: Holdfast } {
 }
 
 /** Options as users without a strict compiler may pass them. */
-const given = (options: object): never => options as never
-const first = (db: Holdfast, options: object) => db.scan(given(options))[Symbol.asyncIterator]().next()
+const untyped = (options: object): never => options as never
+const first = (db: Holdfast, options: object) => db.scan(untyped(options))[Symbol.asyncIterator]().next()
 
-const definite = {
+const strictOptions = {
   put: ['ifVersion', 'ifAbsent', 'ifValue', 'timeout'],
   delete: ['ifVersion', 'ifValue', 'timeout'],
-  get: ['consistency', 'maxStaleMs', 'timeout'],
-  getEntry: ['consistency', 'maxStaleMs', 'timeout'],
-  getMany: ['consistency', 'maxStaleMs', 'timeout'],
-  scan: ['prefix', 'start', 'end', 'keyType', 'limit', 'consistency', 'maxStaleMs', 'timeout'],
+  get: ['consistency', 'maxStaleness', 'timeout'],
+  getEntry: ['consistency', 'maxStaleness', 'timeout'],
+  getMany: ['consistency', 'maxStaleness', 'timeout'],
+  scan: ['prefix', 'start', 'end', 'keyType', 'limit', 'consistency', 'maxStaleness', 'timeout'],
   check: ['ifVersion', 'ifAbsent', 'ifValue'],
   batch: ['timeout'],
   split: ['timeout'],
   status: ['timeout'],
 }
 
-const calls: Record<keyof typeof definite, (db: Holdfast, options: object) => Promise<unknown>> = {
-  put: (db, options) => db.put('a', 1, given(options)),
-  delete: (db, options) => db.delete('a', given(options)),
-  get: (db, options) => db.get('a', given(options)),
-  getEntry: (db, options) => db.getEntry('a', given(options)),
-  getMany: (db, options) => db.getMany(['a'], given(options)),
+const calls: Record<keyof typeof strictOptions, (db: Holdfast, options: object) => Promise<unknown>> = {
+  put: (db, options) => db.put('a', 1, untyped(options)),
+  delete: (db, options) => db.delete('a', untyped(options)),
+  get: (db, options) => db.get('a', untyped(options)),
+  getEntry: (db, options) => db.getEntry('a', untyped(options)),
+  getMany: (db, options) => db.getMany(['a'], untyped(options)),
   scan: first,
   check: (db, options) =>
     db.batch([{ put: 'a', value: 1 }, { check: 'a', ifVersion: 0, ...options } as BatchOperation]),
-  batch: (db, options) => db.batch([{ put: 'a', value: 1 }], given(options)),
-  split: (db, options) => db.cluster.split('a', given(options)),
-  status: (db, options) => db.cluster.status(given(options)),
+  batch: (db, options) => db.batch([{ put: 'a', value: 1 }], untyped(options)),
+  split: (db, options) => db.cluster.split('a', untyped(options)),
+  status: (db, options) => db.cluster.status(untyped(options)),
 }
 
 describe('an option that affects correctness', () => {
-  const cases = Object.entries(definite).flatMap(([call, names]) => names.map((name) => [call, name] as const))
+  const cases = Object.entries(strictOptions).flatMap(([call, names]) => names.map((name) => [call, name] as const))
 
-  it.each(cases)('of %s is refused if it is undefined: %s', async (call, name) => {
+  it.each(cases)('of %s is rejected if it is undefined: %s', async (call, name) => {
     const { cluster, db } = clientOf()
-    const refused = { code: 'INVALID_ARGUMENT', message: expect.stringContaining(`${name} is undefined`) }
-    await expect(calls[call as keyof typeof calls](db, { [name]: undefined })).rejects.toMatchObject(refused)
+    const rejected = { code: 'INVALID_ARGUMENT', message: expect.stringContaining(`${name} is undefined`) }
+    await expect(calls[call as keyof typeof calls](db, { [name]: undefined })).rejects.toMatchObject(rejected)
     expect(cluster.rows.size).toBe(0)
   })
 
-  it('causes an error with the correct form', async () => {
+  it('is rejected with a hint on what to write instead', async () => {
     const { db } = clientOf()
-    await expect(db.put('a', 1, given({ ifVersion: undefined }))).rejects.toThrow(
+    await expect(db.put('a', 1, untyped({ ifVersion: undefined }))).rejects.toThrow(
       'write 0, as in ifVersion: entry?.version ?? 0',
     )
-    await expect(db.put('a', 1, given({ ifValue: undefined }))).rejects.toThrow('write ifAbsent: true')
+    await expect(db.put('a', 1, untyped({ ifValue: undefined }))).rejects.toThrow('write ifAbsent: true')
   })
 
   it.each(Object.keys(calls))('of %s is not accepted with a misspelled name', async (call) => {
     const { cluster, db } = clientOf()
-    const refused = {
+    const rejected = {
       code: 'INVALID_ARGUMENT',
       message: expect.stringContaining('has no option "ifVersoin"; expected '),
     }
-    await expect(calls[call as keyof typeof calls](db, { ifVersoin: 3 })).rejects.toMatchObject(refused)
+    await expect(calls[call as keyof typeof calls](db, { ifVersoin: 3 })).rejects.toMatchObject(rejected)
     expect(cluster.rows.size).toBe(0)
   })
 })
 
 it('a batch accepts no condition that it would ignore', async () => {
   const { cluster, db } = clientOf()
-  const operations = [{ put: 'a', value: 1, ifVersion: 3 }] as BatchOperation[]
+  const operations = [{ increment: 'a', by: 1, ifVersion: 3 }] as BatchOperation[]
   await expect(db.batch(operations)).rejects.toThrow(
-    'a put of a batch has no option "ifVersion"; expected put, value, codec',
+    'increment in a batch has no option "ifVersion"; expected increment, by, codec',
   )
   expect(cluster.rows.size).toBe(0)
 })
@@ -94,7 +94,7 @@ it('the version from a read, or null if the key was absent, is a valid condition
   )
 })
 
-it('is checked by the compiler too, which allows omitted options', () => {
+it('the compiler rejects undefined conditions and unknown options, but allows omitted ones', () => {
   const compile = async (db: Holdfast, entry: { version: number } | undefined, passed?: PutOptions): Promise<void> => {
     await db.put('a', 1, passed)
     await db.put('a', 1, { ...passed, timeout: 5 })

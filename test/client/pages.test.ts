@@ -8,9 +8,9 @@ const range: Span = { start: key('c'), end: key('m') }
 const version = 7 as Version
 const PAGE = { kind: 'scan', limit: 1, keysOnly: false, bytesMax: 1, at: null } as const
 
-function page(asked: { start: string; end: string; reverse: boolean }, next: string | null) {
+function page(requested: { start: string; end: string; reverse: boolean }, next: string | null) {
   return pageOf(
-    { ...PAGE, start: key(asked.start), end: key(asked.end), reverse: asked.reverse },
+    { ...PAGE, start: key(requested.start), end: key(requested.end), reverse: requested.reverse },
     { kind: 'page', id: 1, version, rows: [], next: next === null ? null : key(next) },
     range,
   )
@@ -27,7 +27,7 @@ describe('the next page of a scan', () => {
     expect(page({ start: 'a', end: 'm', reverse: true }, null)).toMatchObject({ resume: 'c' })
   })
 
-  it('is refused if the reply would cause an endless loop', () => {
+  it('is rejected if the reply would cause an endless loop', () => {
     expect(page({ start: 'd', end: 'z', reverse: false }, 'd')).toBeNull()
     expect(page({ start: 'a', end: 'm', reverse: true }, 'm')).toBeNull()
   })

@@ -1,70 +1,70 @@
 import { describe, expect, it } from 'vitest'
 import { limits } from '../../src/common/base/limits.js'
 import { silenceMsOf } from '../../src/client/routing/link.js'
-import { type Arrival, FakeCluster, outcomeOf, raw, route, settled } from './fake-cluster.js'
+import { type ReceivedRequest, FakeCluster, outcomeOf, raw, route, flushMicrotasks } from './fake-cluster.js'
 
 const SILENCE_MS_MAX = silenceMsOf(limits)
 const whole = { range: 2 }
 
 /** All unanswered writes that have arrived at any node, in order. */
-function writesAt(cluster: FakeCluster): Arrival[] {
+function writesAt(cluster: FakeCluster): ReceivedRequest[] {
   return cluster.nodes.flatMap((node) => node.arrived.filter(({ request }) => request.kind === 'write'))
 }
 
-function originOf(arrival: Arrival): unknown {
-  return arrival.request.kind === 'write' ? arrival.request.origin : null
+function originOf(incoming: ReceivedRequest): unknown {
+  return incoming.request.kind === 'write' ? incoming.request.origin : null
 }
 
 describe('retries', () => {
   it('have the same session, sequence and first version, whatever was read meanwhile', async () => {
     const cluster = new FakeCluster()
     const written = cluster.write()
-    cluster.turn()
+    cluster.runDeferred()
     const first = cluster.node(1).takeOne('write')
-    first.refuse('NOT_LEADER', { routes: [route(whole, 2)], version: 5_000_000 })
-    cluster.turn()
+    first.reject('NOT_LEADER', { routes: [route(whole, 2)], version: 5_000_000 })
+    cluster.runDeferred()
     const second = cluster.node(2).takeOne('write')
     expect(second.request.origin).toEqual(first.request.origin)
     expect(second.request.seen).toBe(5_000_000)
-    second.written(5_000_001)
-    await settled()
+    second.replyWritten(5_000_001)
+    await flushMicrotasks()
     expect(written.value).toEqual({ version: 5_000_001, results: [] })
   })
 
   it('after a lost connection the write is sent to another node with the same request id', async () => {
     const cluster = new FakeCluster()
     const written = cluster.write()
-    cluster.turn()
+    cluster.runDeferred()
     const first = cluster.node(1).takeOne('write')
     cluster.node(1).mode = 'refuse'
     cluster.node(1).drop()
-    cluster.turn()
+    cluster.runDeferred()
     const [second] = writesAt(cluster)
     expect(second!.node.info.node).not.toBe(1)
     expect(originOf(second!)).toEqual(first.request.origin)
-    second!.refuse('NOT_LEADER', { routes: [route(whole, 1)] })
+    second!.reject('NOT_LEADER', { routes: [route(whole, 1)] })
     cluster.node(second!.node.info.node).arrived = []
     for (let step = 0; step < 20 && writesAt(cluster).length === 0; step++) cluster.clock.advance(10)
-    writesAt(cluster)[0]!.written(2_000_000)
-    await settled()
+    writesAt(cluster)[0]!.replyWritten(2_000_000)
+    await flushMicrotasks()
     expect(written.value?.version).toBe(2_000_000)
   })
 
   it('a node that stops answering gets no more requests, and others get its open ones', async () => {
     const cluster = new FakeCluster()
     const written = cluster.write()
-    cluster.turn()
-    const owed = cluster.node(1).takeOne('write')
+    cluster.runDeferred()
+    const unanswered = cluster.node(1).takeOne('write')
     cluster.clock.advance(SILENCE_MS_MAX - 10)
     expect(writesAt(cluster)).toEqual([])
     cluster.clock.advance(20)
     const [hedge] = writesAt(cluster)
-    expect(originOf(hedge!)).toEqual(owed.request.origin)
+    expect(originOf(hedge!)).toEqual(unanswered.request.origin)
     cluster.write(raw('b'))
-    cluster.turn()
+    cluster.runDeferred()
     expect(cluster.node(1).arrived).toEqual([])
-    owed.written(2_000_000)
-    await settled()
+    unanswered.replyWritten(2_000_000)
+    await flushMicrotasks()
     expect(written.value?.version).toBe(2_000_000)
   })
 
@@ -76,15 +76,15 @@ describe('retries', () => {
       cluster.write(raw('b'), { signal: timeout.signal }),
       cluster.write(raw('c'), { timeout: 300 }),
     ]
-    cluster.turn()
+    cluster.runDeferred()
     const late = cluster.write(raw('d'), { timeout: 300 })
     const [first, second] = writesAt(cluster)
     cluster.clock.setTimer(300, () => timeout.abort(new DOMException('it took too long', 'TimeoutError')))
     cluster.clock.jump(400, () => {
-      first!.written(2_000_000)
-      second!.written(2_000_001)
+      first!.replyWritten(2_000_000)
+      second!.replyWritten(2_000_001)
     })
-    await settled()
+    await flushMicrotasks()
     expect(calls.map(({ value }) => value?.version)).toEqual([2_000_000, 2_000_001, undefined])
     expect(calls[2]!.error).toMatchObject({ code: 'OUTCOME_UNKNOWN' })
     expect(late.error).toMatchObject({ code: 'DEADLINE_EXCEEDED', mayHaveBeenApplied: false })
@@ -93,25 +93,25 @@ describe('retries', () => {
   it('a late answer of a node that had stopped answering counts, and the node is used again', async () => {
     const cluster = new FakeCluster()
     cluster.write()
-    cluster.turn()
-    const owed = cluster.node(1).takeOne('write')
+    cluster.runDeferred()
+    const unanswered = cluster.node(1).takeOne('write')
     cluster.clock.advance(SILENCE_MS_MAX + 20)
-    owed.written(2_000_000)
+    unanswered.replyWritten(2_000_000)
     cluster.write(raw('b'))
-    cluster.turn()
+    cluster.runDeferred()
     cluster.node(1).takeOne('write')
   })
 
   it('a node that was slow once is used again as soon as it answers anything', () => {
     const cluster = new FakeCluster()
     cluster.write()
-    cluster.turn()
+    cluster.runDeferred()
     cluster.node(1).takeOne('write')
     cluster.clock.advance(SILENCE_MS_MAX + 20)
     expect(writesAt(cluster)).toHaveLength(1)
     cluster.node(1).alive()
     cluster.write(raw('b'))
-    cluster.turn()
+    cluster.runDeferred()
     const again = cluster.node(1).takeOne('write')
     // The node stops answering again, as before.
     cluster.clock.advance(SILENCE_MS_MAX + 20)
@@ -133,12 +133,12 @@ describe('retries', () => {
   it('a node that answers other requests does not count as silent', () => {
     const cluster = new FakeCluster()
     cluster.write()
-    cluster.turn()
+    cluster.runDeferred()
     cluster.node(1).takeOne('write')
     for (let step = 0; step < 10; step++) {
       cluster.write(raw(`b${step}`))
-      cluster.turn()
-      cluster.node(1).takeOne('write').written(2_000_000)
+      cluster.runDeferred()
+      cluster.node(1).takeOne('write').replyWritten(2_000_000)
       cluster.clock.advance(100)
     }
     expect(writesAt(cluster)).toEqual([])
@@ -147,12 +147,12 @@ describe('retries', () => {
   it('a request without an answer for two seconds is sent to another node, even if its node answers others', () => {
     const cluster = new FakeCluster()
     cluster.write()
-    cluster.turn()
+    cluster.runDeferred()
     cluster.node(1).takeOne('write')
     for (let step = 0; step < 25 && writesAt(cluster).length === 0; step++) {
       cluster.write(raw(`b${step}`))
-      cluster.turn()
-      cluster.node(1).takeOne('write').written(2_000_000)
+      cluster.runDeferred()
+      cluster.node(1).takeOne('write').replyWritten(2_000_000)
       cluster.clock.advance(100)
     }
     expect(writesAt(cluster)).toHaveLength(1)
@@ -169,54 +169,54 @@ describe('retries', () => {
   it('the only node gets the request again after it has reconnected', async () => {
     const cluster = new FakeCluster({ nodes: 1, routes: [route({ range: 2, nodes: [1] }, 1)] })
     const written = cluster.write()
-    cluster.turn()
+    cluster.runDeferred()
     cluster.node(1).takeOne('write')
     cluster.node(1).drop()
     cluster.clock.advance(500)
-    cluster.node(1).takeOne('write').written(2_000_000)
-    await settled()
+    cluster.node(1).takeOne('write').replyWritten(2_000_000)
+    await flushMicrotasks()
     expect(written.value).toBeDefined()
   })
 
   it('OVERLOADED is not retried earlier than the node requested', () => {
     const cluster = new FakeCluster()
     cluster.write()
-    cluster.turn()
-    cluster.node(1).takeOne('write').refuse('OVERLOADED', { retryAfterMs: 300 })
+    cluster.runDeferred()
+    cluster.node(1).takeOne('write').reject('OVERLOADED', { retryAfterMs: 300 })
     cluster.clock.advance(295)
     expect(writesAt(cluster)).toEqual([])
     cluster.clock.advance(15)
     expect(writesAt(cluster)).toHaveLength(1)
   })
 
-  it('a failover costs one pause: dead leader, election, new leader', async () => {
+  it('a write succeeds within one backoff after a new leader is elected', async () => {
     const cluster = new FakeCluster()
     const written = cluster.write()
-    cluster.turn()
+    cluster.runDeferred()
     cluster.node(1).takeOne('write')
     cluster.node(1).mode = 'refuse'
     cluster.node(1).drop()
     const electedAtMs = cluster.clock.nowMs + 800
     while (written.value === undefined && cluster.clock.nowMs < electedAtMs + 300) {
       cluster.clock.advance(5)
-      for (const arrival of writesAt(cluster)) {
-        const { node } = arrival
+      for (const incoming of writesAt(cluster)) {
+        const { node } = incoming
         node.arrived = []
-        if (cluster.clock.nowMs < electedAtMs) arrival.refuse('NOT_LEADER', { routes: [route(whole, 1)] })
-        else if (node.info.node === 3) arrival.written(2_000_000)
-        else arrival.refuse('NOT_LEADER', { routes: [route(whole, 3)] })
+        if (cluster.clock.nowMs < electedAtMs) incoming.reject('NOT_LEADER', { routes: [route(whole, 1)] })
+        else if (node.info.node === 3) incoming.replyWritten(2_000_000)
+        else incoming.reject('NOT_LEADER', { routes: [route(whole, 3)] })
       }
-      await settled()
+      await flushMicrotasks()
     }
     expect(written.value).toBeDefined()
     expect(cluster.clock.nowMs - electedAtMs).toBeLessThan(120)
   })
 
-  it('look up the route of a range without a leader soon, and then seldom', () => {
+  it('look up the route of a leaderless range once early, and then rarely', () => {
     const cluster = new FakeCluster()
     const lookups = () =>
       cluster.nodes.flatMap(({ messages }) => messages.flat()).filter(({ kind }) => kind === 'routes').length
-    cluster.answerAll((arrival) => arrival.refuse('NOT_LEADER', { routes: [route(whole, null)] }))
+    cluster.answerAll((incoming) => incoming.reject('NOT_LEADER', { routes: [route(whole, null)] }))
     const counts = ['a', 'b', 'c', 'd'].map((key) => {
       cluster.write(raw(key))
       cluster.clock.advance(130)
@@ -230,24 +230,24 @@ describe('retries', () => {
   it('contain the lowest sequence that a caller still waits for', async () => {
     const cluster = new FakeCluster()
     for (const key of ['a', 'b', 'c']) cluster.write(raw(key))
-    cluster.turn()
+    cluster.runDeferred()
     const [a, b, c] = cluster.node(1).arrived.splice(0)
-    expect([a, b, c].map((arrival) => originOf(arrival!))).toMatchObject([
+    expect([a, b, c].map((incoming) => originOf(incoming!))).toMatchObject([
       { sequence: 1, lowest: 1 },
       { sequence: 2 },
       { sequence: 3 },
     ])
-    b!.written(2_000_000)
+    b!.replyWritten(2_000_000)
     cluster.write(raw('d'))
-    cluster.turn()
+    cluster.runDeferred()
     expect(cluster.node(1).takeOne('write').request.origin).toMatchObject({
       sequence: 4,
       lowest: 1,
       firstSent: 2_000_000,
     })
-    a!.written(2_000_001)
+    a!.replyWritten(2_000_001)
     cluster.write(raw('e'))
-    cluster.turn()
+    cluster.runDeferred()
     expect(cluster.node(1).takeOne('write').request.origin).toMatchObject({
       sequence: 5,
       lowest: 3,
@@ -255,15 +255,15 @@ describe('retries', () => {
     })
   })
 
-  it('an abandoned outcome is no longer waited for', async () => {
+  it('the lowest open sequence advances past a write that timed out', async () => {
     const cluster = new FakeCluster()
-    const given = cluster.write(raw('a'), { timeout: 100 })
+    const abandoned = cluster.write(raw('a'), { timeout: 100 })
     cluster.clock.advance(150)
-    await settled()
-    expect(given.error).toMatchObject({ code: 'OUTCOME_UNKNOWN' })
+    await flushMicrotasks()
+    expect(abandoned.error).toMatchObject({ code: 'OUTCOME_UNKNOWN' })
     cluster.node(1).arrived = []
     cluster.write(raw('b'))
-    cluster.turn()
+    cluster.runDeferred()
     expect(cluster.node(1).takeOne('write').request.origin).toMatchObject({ sequence: 2, lowest: 2 })
   })
 })
@@ -272,26 +272,26 @@ describe('an expired session', () => {
   it('causes a new sequence and version if no attempt can have been executed', async () => {
     const cluster = new FakeCluster()
     const written = cluster.write()
-    cluster.turn()
-    cluster.node(1).takeOne('write').refuse('SESSION_EXPIRED', { version: 9_000_000 })
-    cluster.turn()
+    cluster.runDeferred()
+    cluster.node(1).takeOne('write').reject('SESSION_EXPIRED', { version: 9_000_000 })
+    cluster.runDeferred()
     const second = cluster.node(1).takeOne('write')
     expect(second.request.origin).toMatchObject({ sequence: 2, lowest: 2, firstSent: 9_000_000 })
-    second.written(9_000_001)
-    await settled()
+    second.replyWritten(9_000_001)
+    await flushMicrotasks()
     expect(written.value?.version).toBe(9_000_001)
   })
 
   it('leads to an unknown outcome if an earlier attempt was not answered', async () => {
     const cluster = new FakeCluster()
     const written = cluster.write()
-    cluster.turn()
+    cluster.runDeferred()
     cluster.node(1).takeOne('write')
     cluster.node(1).mode = 'refuse'
     cluster.node(1).drop()
-    cluster.turn()
-    writesAt(cluster)[0]!.refuse('SESSION_EXPIRED', { version: 9_000_000 })
-    await settled()
+    cluster.runDeferred()
+    writesAt(cluster)[0]!.reject('SESSION_EXPIRED', { version: 9_000_000 })
+    await flushMicrotasks()
     expect(written.error).toMatchObject({ code: 'OUTCOME_UNKNOWN', mayHaveBeenApplied: true })
   })
 })
@@ -302,8 +302,8 @@ describe('connections', () => {
     cluster.node(1).mode = 'refuse'
     cluster.node(2).mode = 'hang'
     const ready = outcomeOf(cluster.core.ready())
-    cluster.turn()
-    await settled()
+    cluster.runDeferred()
+    await flushMicrotasks()
     expect(ready.value).toMatchObject({ node: 3 })
   })
 
@@ -313,7 +313,7 @@ describe('connections', () => {
     cluster.node(2).mode = 'hang'
     const ready = outcomeOf(cluster.core.ready({ timeout: 300 }))
     cluster.clock.advance(400)
-    await settled()
+    await flushMicrotasks()
     expect(ready.error).toMatchObject({
       code: 'UNAVAILABLE',
       message: expect.stringMatching(
@@ -329,25 +329,25 @@ describe('connections', () => {
     cluster.clock.advance(2_000)
     cluster.node(1).mode = 'serve'
     cluster.clock.advance(1_500)
-    await settled()
+    await flushMicrotasks()
     expect(ready.value).toMatchObject({ node: 1 })
   })
 
-  it('a node of another cluster is refused with its name and gets no requests', async () => {
+  it('a node of another cluster is rejected with its name and gets no requests', async () => {
     const cluster = new FakeCluster({ nodes: 2, routes: [route({ range: 2, nodes: [1, 2] }, 2)] })
     const other = 'ffffffffffffffffffffffffffffffff' as never
     cluster.node(2).hello = { ...cluster.node(2).hello, cluster: other }
     cluster.node(2).mode = 'hang'
     const ready = outcomeOf(cluster.core.ready())
-    cluster.turn()
-    await settled()
+    cluster.runDeferred()
+    await flushMicrotasks()
     expect(ready.value).toMatchObject({ node: 1 })
     cluster.node(2).drop()
     cluster.node(2).mode = 'serve'
     const written = cluster.write(raw('a'), { timeout: 1_000 })
-    cluster.answerAll((arrival) => arrival.refuse('NOT_LEADER', { routes: [route(whole, 2)] }))
+    cluster.answerAll((incoming) => incoming.reject('NOT_LEADER', { routes: [route(whole, 2)] }))
     cluster.clock.advance(1_100)
-    await settled()
+    await flushMicrotasks()
     expect(cluster.node(2).messages).toEqual([])
     expect(written.error).toMatchObject({ message: expect.stringMatching(/belongs to cluster ffff/) })
   })

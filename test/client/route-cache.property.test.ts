@@ -17,7 +17,7 @@ interface World {
   readonly past: Route[]
   nextRange: number
   /** For each key, the highest generation that the cache was given. */
-  readonly told: Map<Key, number>
+  readonly reported: Map<Key, number>
 }
 
 type Command = fc.Command<World, RouteCache>
@@ -31,8 +31,8 @@ function holds(world: World, cache: RouteCache): void {
     const { descriptor, span } = known
     // A cached route covers part of its descriptor's span, and was given to the cache before.
     const isRight = contains(span, key) && cache.has(known) && contains(descriptor.span, span.start)
-    const isTold = descriptor.generation <= (world.told.get(key) ?? 0)
-    expect([key, isRight, isTold, world.past.some((each) => each.descriptor === descriptor)]).toEqual([
+    const wasReported = descriptor.generation <= (world.reported.get(key) ?? 0)
+    expect([key, isRight, wasReported, world.past.some((each) => each.descriptor === descriptor)]).toEqual([
       key,
       true,
       true,
@@ -58,9 +58,9 @@ class Splits implements Command {
     const { range, span, generation } = old.descriptor
     const left = route({ range, start: span.start, end: this.#at, generation: generation + 1 }, this.#leader)
     const shape = { range: world.nextRange++, start: this.#at, end: span.end, generation: generation + 1 }
-    const halves = [left, route(shape, this.#leader)]
-    world.routes = world.routes.flatMap((each) => (each === old ? halves : [each]))
-    world.past.push(...halves)
+    const splitRoutes = [left, route(shape, this.#leader)]
+    world.routes = world.routes.flatMap((each) => (each === old ? splitRoutes : [each]))
+    world.past.push(...splitRoutes)
   }
   toString = () => `split at ${JSON.stringify(this.#at)}`
 }
@@ -74,23 +74,23 @@ class Learns implements Command {
   }
   check = () => true
   run(world: World, cache: RouteCache): void {
-    const told = this.#places.map((place) => world.past[place % world.past.length]!)
+    const reported = this.#places.map((place) => world.past[place % world.past.length]!)
     const before = new Map(keys.map((key) => [key, cache.find(key)?.descriptor.generation ?? 0]))
-    for (const { descriptor } of told) {
+    for (const { descriptor } of reported) {
       for (const key of keys) {
         if (!contains(descriptor.span, key)) continue
-        world.told.set(key, Math.max(world.told.get(key) ?? 0, descriptor.generation))
+        world.reported.set(key, Math.max(world.reported.get(key) ?? 0, descriptor.generation))
       }
     }
-    cache.learn(told, this.#from === null ? null : asNode(this.#from))
+    cache.learn(reported, this.#from === null ? null : asNode(this.#from))
     holds(world, cache)
-    const last = told.at(-1)!.descriptor
+    const last = reported.at(-1)!.descriptor
     for (const key of keys) {
       const now = cache.find(key)
       // For each of its keys, the cache has the last route, or a newer one. (If one part of a split replaces the former
       // range, there is a gap for the other part, not the old route.)
       if (contains(last.span, key)) expect(now?.descriptor.generation).toBeGreaterThanOrEqual(last.generation)
-      if (told.length === 1 && now !== null) expect(now.descriptor.generation).toBeGreaterThanOrEqual(before.get(key)!)
+      if (reported.length === 1 && now !== null) expect(now.descriptor.generation).toBeGreaterThanOrEqual(before.get(key)!)
     }
   }
   toString = () => `learn ${this.#places.join()} from ${this.#from}`
@@ -101,13 +101,13 @@ class LearnsAll implements Command {
   check = () => true
   run(world: World, cache: RouteCache): void {
     for (const { descriptor } of world.routes) {
-      for (const key of keys) if (contains(descriptor.span, key)) world.told.set(key, descriptor.generation)
+      for (const key of keys) if (contains(descriptor.span, key)) world.reported.set(key, descriptor.generation)
     }
     cache.learn(world.routes, null)
     holds(world, cache)
     for (const key of keys) {
-      const truth = world.routes.find(({ descriptor }) => contains(descriptor.span, key))!
-      expect(cache.find(key)?.descriptor).toBe(truth.descriptor)
+      const actualRoutes = world.routes.find(({ descriptor }) => contains(descriptor.span, key))!
+      expect(cache.find(key)?.descriptor).toBe(actualRoutes.descriptor)
     }
   }
   toString = () => 'learn the truth'
@@ -166,7 +166,7 @@ it('routes added in any order never overlap, never become older, and are right a
       fc.modelRun(() => {
         const first = route({ range: 2 }, 1)
         return {
-          model: { routes: [first], past: [first], nextRange: 3, told: new Map() },
+          model: { routes: [first], past: [first], nextRange: 3, reported: new Map() },
           real: new RouteCache(),
         }
       }, list)
@@ -175,7 +175,7 @@ it('routes added in any order never overlap, never become older, and are right a
   )
 })
 
-it('a part added after the whole leaves a gap, and adding the whole again fills it', () => {
+it('learning the left range of a split leaves a gap, which the pre-split route can fill', () => {
   const [whole, left] = [route({ range: 2 }, 1), route({ range: 2, end: raw('c'), generation: 2 }, 1)]
   const cache = new RouteCache()
   cache.learn([whole, left], null)

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import type { Key, RangeId, Version } from '../../src/common/base/ids.js'
 import { keyBelow, RouteCache } from '../../src/client/routing/route-cache.js'
-import { asNode, FakeCluster, FIRST_VERSION, outcomeOf, raw, route, settled } from './fake-cluster.js'
+import { asNode, FakeCluster, FIRST_VERSION, outcomeOf, raw, route, flushMicrotasks } from './fake-cluster.js'
 
 const whole = { range: 2, generation: 1 }
 const left = { range: 2, generation: 2, end: raw('m') }
@@ -68,10 +68,10 @@ describe('routing', () => {
     const cluster = new FakeCluster({ routes: [route(left, 1), route(right, 2)] })
     const first = cluster.write(raw('a'))
     const second = cluster.write(raw('z'))
-    cluster.turn()
-    cluster.node(1).takeOne('write').written(2_000_000)
-    cluster.node(2).takeOne('write').written(2_000_001)
-    await settled()
+    cluster.runDeferred()
+    cluster.node(1).takeOne('write').replyWritten(2_000_000)
+    cluster.node(2).takeOne('write').replyWritten(2_000_001)
+    await flushMicrotasks()
     expect([first.value?.version, second.value?.version]).toEqual([2_000_000, 2_000_001])
     const questions = cluster.nodes.flatMap((node) => node.messages.flat()).filter(({ kind }) => kind === 'routes')
     expect(questions).toHaveLength(1)
@@ -81,18 +81,18 @@ describe('routing', () => {
     const cluster = new FakeCluster()
     const { nowMs } = cluster.clock
     const first = cluster.write()
-    cluster.turn()
+    cluster.runDeferred()
     cluster
       .node(1)
       .takeOne('write')
-      .refuse('NOT_LEADER', { routes: [route(whole, 3)] })
-    cluster.turn()
-    cluster.node(3).takeOne('write').written(2_000_000)
-    await settled()
+      .reject('NOT_LEADER', { routes: [route(whole, 3)] })
+    cluster.runDeferred()
+    cluster.node(3).takeOne('write').replyWritten(2_000_000)
+    await flushMicrotasks()
     expect(first.value).toBeDefined()
     expect(cluster.clock.nowMs).toBe(nowMs)
     cluster.write()
-    cluster.turn()
+    cluster.runDeferred()
     expect(cluster.node(3).takeOne('write').request.range).toBe(2)
   })
 
@@ -102,77 +102,77 @@ describe('routing', () => {
     )
     const cluster = new FakeCluster({ routes: ranges })
     const reads = ['a', 'b', 'c'].map((name) => cluster.core.get([raw(name)], { weak: { kind: 'follower' } }))
-    cluster.turn()
-    const asked = cluster.nodes.map((node) => node.arrived)
-    expect(asked.map((arrived) => arrived.length)).toEqual([1, 1, 1])
-    for (const [arrival] of asked) {
-      expect(arrival!.request).toMatchObject({ kind: 'get', weak: { kind: 'follower' } })
-      arrival!.reply({ kind: 'rows', id: arrival!.request.id, version: FIRST_VERSION, rows: [null] })
+    cluster.runDeferred()
+    const requested = cluster.nodes.map((node) => node.arrived)
+    expect(requested.map((arrived) => arrived.length)).toEqual([1, 1, 1])
+    for (const [incoming] of requested) {
+      expect(incoming!.request).toMatchObject({ kind: 'get', weak: { kind: 'follower' } })
+      incoming!.reply({ kind: 'rows', id: incoming!.request.id, version: FIRST_VERSION, rows: [null] })
     }
     await Promise.all(reads)
     for (const node of cluster.nodes) node.arrived = []
     for (const name of ['a', 'b', 'c']) cluster.write(raw(name))
-    cluster.turn()
+    cluster.runDeferred()
     expect(cluster.nodes.map((node) => node.arrived.length)).toEqual([3, 0, 0])
   })
 
   it("a replica that can't answer a weak read makes the client try another one", async () => {
     const cluster = new FakeCluster()
     const read = cluster.core.get([raw('a')], { weak: { kind: 'stale', maxStaleMs: 100 } })
-    cluster.turn()
+    cluster.runDeferred()
     const first = cluster.nodes.find((node) => node.arrived.length > 0)!
-    first.takeOne('get').refuse('UNAVAILABLE')
+    first.takeOne('get').reject('UNAVAILABLE')
     cluster.clock.advance(200)
-    cluster.turn()
+    cluster.runDeferred()
     const second = cluster.nodes.find((node) => node.arrived.length > 0)!
     expect(second).not.toBe(first)
-    const arrival = second.takeOne('get')
-    arrival.reply({ kind: 'rows', id: arrival.request.id, version: FIRST_VERSION, rows: [null] })
+    const incoming = second.takeOne('get')
+    incoming.reply({ kind: 'rows', id: incoming.request.id, version: FIRST_VERSION, rows: [null] })
     expect(await read).toEqual([null])
   })
 
   it('a moved range costs one more round trip, as the answer contains the new route', async () => {
     const cluster = new FakeCluster()
     const written = cluster.write(raw('z'))
-    cluster.turn()
+    cluster.runDeferred()
     cluster
       .node(1)
       .takeOne('write')
-      .refuse('RANGE_MOVED', { routes: [route(left, 1), route(right, 2)] })
-    cluster.turn()
-    const arrival = cluster.node(2).takeOne('write')
-    expect(arrival.request).toMatchObject({ range: 3, generation: 2 })
-    arrival.written(2_000_000)
-    await settled()
+      .reject('RANGE_MOVED', { routes: [route(left, 1), route(right, 2)] })
+    cluster.runDeferred()
+    const incoming = cluster.node(2).takeOne('write')
+    expect(incoming.request).toMatchObject({ range: 3, generation: 2 })
+    incoming.replyWritten(2_000_000)
+    await flushMicrotasks()
     expect(written.value).toBeDefined()
   })
 
-  it('a leader that reports its own split gets the request again at once', () => {
+  it('a leader that reports its own split gets the retry immediately', () => {
     const cluster = new FakeCluster()
     cluster.write(raw('z'))
-    cluster.turn()
+    cluster.runDeferred()
     cluster
       .node(1)
       .takeOne('write')
-      .refuse('RANGE_MOVED', { routes: [route(left, 1), route(right, 1)] })
-    cluster.turn()
+      .reject('RANGE_MOVED', { routes: [route(left, 1), route(right, 1)] })
+    cluster.runDeferred()
     expect(cluster.node(1).takeOne('write').request).toMatchObject({ range: 3, generation: 2 })
   })
 
   it('a node with outdated information does not replace newer routes', () => {
     const cluster = new FakeCluster({ routes: [route(left, 2), route(right, 2)] })
     cluster.write(raw('z'))
-    cluster.turn()
+    cluster.runDeferred()
     cluster
       .node(2)
       .takeOne('write')
-      .refuse('NOT_LEADER', { routes: [route(right, 3)] })
+      .reject('NOT_LEADER', { routes: [route(right, 3)] })
     cluster.routes = [route(whole, 1)]
-    cluster.turn()
+    cluster.runDeferred()
     cluster
       .node(3)
       .takeOne('write')
-      .refuse('RANGE_MOVED', { routes: [route(whole, 1)] })
+      .reject('RANGE_MOVED', { routes: [route(whole, 1)] })
     cluster.clock.advance(30)
     const [next] = cluster.nodes.flatMap((node) => node.arrived)
     expect(next!.request).toMatchObject({ range: 3, generation: 2 })
@@ -181,46 +181,46 @@ describe('routing', () => {
   it('after a moved range without a better route, routes are requested again', () => {
     const cluster = new FakeCluster()
     cluster.write(raw('z'))
-    cluster.turn()
+    cluster.runDeferred()
     cluster.routes = [route(left, 1), route(right, 2)]
-    cluster.node(1).takeOne('write').refuse('RANGE_MOVED')
-    cluster.turn()
+    cluster.node(1).takeOne('write').reject('RANGE_MOVED')
+    cluster.runDeferred()
     expect(cluster.node(2).takeOne('write').request.range).toBe(3)
   })
 
   it.each([
     ['lags behind', route(whole, 1), null],
-    ['knows what took its place', route({ range: 9, generation: 3 }, 1), 'there is no range 3'],
-  ])('a hand-over whose route was forgotten, and the next node that is asked for one %s', async (_, told, refusal) => {
+    ['knows the range that replaced it', route({ range: 9, generation: 3 }, 1), 'there is no range 3'],
+  ])('a leadership transfer looks up a dropped route again, at a node that %s', async (_, reported, rejection) => {
     const cluster = new FakeCluster({ routes: [route(left, 2), route(right, 2)] })
     const ended = cluster.core.transfer({ range: 3 as RangeId, to: asNode(1) }).catch((error: Error) => error.message)
-    const turnOn = async (): Promise<void> => {
+    const runPending = async (): Promise<void> => {
       for (let turn = 0; turn < 5; turn++) {
-        cluster.turn()
-        await settled()
+        cluster.runDeferred()
+        await flushMicrotasks()
       }
     }
-    await turnOn()
-    cluster.routes = [told]
-    cluster.node(2).takeOne('transfer').refuse('RANGE_MOVED')
-    await turnOn()
-    if (refusal === null) {
+    await runPending()
+    cluster.routes = [reported]
+    cluster.node(2).takeOne('transfer').reject('RANGE_MOVED')
+    await runPending()
+    if (rejection === null) {
       const [again] = cluster.nodes.flatMap((node) => node.arrived)
       expect(again!.request).toMatchObject({ kind: 'transfer', range: 3, to: 1 })
       again!.reply({ id: again!.request.id, version: 0 as Version, kind: 'transferred' })
     }
-    expect(await ended).toBe(refusal ?? undefined)
+    expect(await ended).toBe(rejection ?? undefined)
   })
 
   it('a transfer that may still succeed is not requested again', async () => {
     const cluster = new FakeCluster({ routes: [route(whole, 2)] })
     const ended = outcomeOf(cluster.core.transfer({ range: 2 as RangeId, to: asNode(1) }))
     for (let turn = 0; turn < 5; turn++) {
-      cluster.turn()
-      await settled()
+      cluster.runDeferred()
+      await flushMicrotasks()
     }
-    cluster.node(2).takeOne('transfer').refuse('OUTCOME_UNKNOWN')
-    await settled()
+    cluster.node(2).takeOne('transfer').reject('OUTCOME_UNKNOWN')
+    await flushMicrotasks()
     expect(ended.error).toMatchObject({ code: 'OUTCOME_UNKNOWN', mayHaveBeenApplied: true })
     cluster.clock.advance(1_000)
     expect(cluster.nodes.flatMap((node) => node.arrived)).toEqual([])
@@ -229,45 +229,45 @@ describe('routing', () => {
   it('without a known leader the replicas are tried in turn, and the one that answers is remembered', async () => {
     const cluster = new FakeCluster({ routes: [route(whole, null)] })
     cluster.write()
-    cluster.turn()
+    cluster.runDeferred()
     const tried: number[] = []
     for (let round = 0; round < 20 && tried.at(-1) !== 3; round++) {
       const node = cluster.nodes.find(({ arrived }) => arrived.length > 0)
       if (node !== undefined) {
         tried.push(node.info.node)
-        if (node.info.node !== 3) node.takeOne('write').refuse('NOT_LEADER', { routes: [route(whole, null)] })
+        if (node.info.node !== 3) node.takeOne('write').reject('NOT_LEADER', { routes: [route(whole, null)] })
       }
       cluster.clock.advance(50)
     }
     expect(new Set(tried).size).toBe(3)
-    cluster.node(3).takeOne('write').written(2_000_000)
+    cluster.node(3).takeOne('write').replyWritten(2_000_000)
     cluster.write()
-    cluster.turn()
+    cluster.runDeferred()
     cluster.node(3).takeOne('write')
   })
 
-  it.each([1, 2, 3])('the node that refused is not tried next: node %d', (leader) => {
+  it.each([1, 2, 3])('the node that rejected is not tried next: node %d', (leader) => {
     const cluster = new FakeCluster({ routes: [route(whole, leader)] })
     cluster.write()
-    cluster.turn()
+    cluster.runDeferred()
     cluster
       .node(leader)
       .takeOne('write')
-      .refuse('NOT_LEADER', { routes: [route(whole, null)] })
+      .reject('NOT_LEADER', { routes: [route(whole, null)] })
     cluster.clock.advance(50)
     const next = cluster.nodes.filter((node) => node.arrived.length > 0)
     expect(next).toHaveLength(1)
     expect(next[0]!.info.node).not.toBe(leader)
   })
 
-  it('two nodes that name each other cause increasing pauses', () => {
+  it('two nodes that redirect to each other cause exponential backoff', () => {
     const cluster = new FakeCluster()
     cluster.write()
     for (let step = 0; step < 1_000; step++) {
       cluster.clock.advance(1)
       for (const node of cluster.nodes.slice(0, 2)) {
         const other = node.info.node === 1 ? 2 : 1
-        for (const arrival of node.arrived.splice(0)) arrival.refuse('NOT_LEADER', { routes: [route(whole, other)] })
+        for (const incoming of node.arrived.splice(0)) incoming.reject('NOT_LEADER', { routes: [route(whole, other)] })
       }
     }
     const sends = cluster.nodes.flatMap((node) => node.messages.flat()).filter(({ kind }) => kind === 'write')
@@ -277,12 +277,12 @@ describe('routing', () => {
 
   it('a node without a route for the key is not asked twice in a row', () => {
     const cluster = new FakeCluster()
-    const asked: number[] = []
+    const requested: number[] = []
     for (const node of cluster.nodes) {
-      node.answer = (arrival) => {
-        if (arrival.request.kind !== 'routes') return false
-        asked.push(node.info.node)
-        arrival.reply({ id: arrival.request.id, version: 0 as never, kind: 'routes', routes: [], nodes: [] })
+      node.answer = (incoming) => {
+        if (incoming.request.kind !== 'routes') return false
+        requested.push(node.info.node)
+        incoming.reply({ id: incoming.request.id, version: 0 as never, kind: 'routes', routes: [], nodes: [] })
         return true
       }
     }
@@ -290,21 +290,21 @@ describe('routing', () => {
     cluster.clock.advance(10)
     cluster.write()
     cluster.clock.advance(300)
-    expect(new Set(asked).size).toBe(3)
-    expect(asked.length).toBeLessThan(10)
+    expect(new Set(requested).size).toBe(3)
+    expect(requested.length).toBeLessThan(10)
   })
 
-  it('a batch over several ranges is refused before it is sent, with two of its keys', async () => {
+  it('a batch over several ranges is rejected before it is sent, with two of its keys', async () => {
     const cluster = new FakeCluster({ routes: [route(left, 1), route(right, 2)] })
     const put = (key: Key) => ({ kind: 'put', key, codec: 'bytes', value: Uint8Array.of(1) }) as const
     cluster.write(raw('a'))
-    cluster.turn()
-    cluster.node(1).takeOne('write').written(2_000_000)
+    cluster.runDeferred()
+    cluster.node(1).takeOne('write').replyWritten(2_000_000)
     const batch = outcomeOf(
       cluster.core.write({ conditions: [], writes: [put(raw('a')), put(raw('z'))], returnCurrent: false }),
     )
-    cluster.turn()
-    await settled()
+    cluster.runDeferred()
+    await flushMicrotasks()
     expect(batch.error).toMatchObject({ code: 'CROSSES_RANGES', message: expect.stringMatching(/"a" and "z"/) })
     expect(cluster.nodes.flatMap(({ arrived }) => arrived)).toEqual([])
   })
@@ -316,24 +316,24 @@ describe('routing', () => {
     const stale = cluster.routes
     cluster.routes = null
     const written = cluster.write()
-    cluster.turn()
-    const asked = cluster.node(2).takeOne('routes')
-    asked.reply({ id: asked.request.id, version: 0 as never, kind: 'routes', routes: stale!, nodes: [oldInfo] })
+    cluster.runDeferred()
+    const requested = cluster.node(2).takeOne('routes')
+    requested.reply({ id: requested.request.id, version: 0 as never, kind: 'routes', routes: stale!, nodes: [oldInfo] })
     cluster.routes = stale
     for (let step = 0; step < 100 && cluster.node(1).arrived.length === 0; step++) {
       cluster.clock.advance(20)
-      for (const arrival of cluster.node(2).arrived.splice(0))
-        arrival.refuse('NOT_LEADER', { routes: [route(whole, 1)] })
+      for (const incoming of cluster.node(2).arrived.splice(0))
+        incoming.reject('NOT_LEADER', { routes: [route(whole, 1)] })
     }
-    cluster.node(1).takeOne('write').written(2_000_000)
-    await settled()
+    cluster.node(1).takeOne('write').replyWritten(2_000_000)
+    await flushMicrotasks()
     expect(written.value).toBeDefined()
   })
   it.each([
-    ['was well until it restarted', 'serve'],
+    ['has restarted', 'serve'],
     ['was down when the client began', 'refuse'],
   ] as const)(
-    'a node that tells an address which leads nowhere from here is found where it answers: it %s',
+    'a node whose advertised address is unreachable is reached at its endpoint: it %s',
     async (_, mode) => {
       const cluster = new FakeCluster({ isPublished: true })
       const one = cluster.node(1)
@@ -348,10 +348,10 @@ describe('routing', () => {
       for (let step = 0; step < 300 && one.arrived.length === 0; step++) {
         cluster.clock.advance(10)
         for (const other of [cluster.node(2), cluster.node(3)])
-          for (const arrival of other.arrived.splice(0)) arrival.refuse('NOT_LEADER', { routes: [route(whole, 1)] })
+          for (const incoming of other.arrived.splice(0)) incoming.reject('NOT_LEADER', { routes: [route(whole, 1)] })
       }
-      one.takeOne('write').written(2_000_000)
-      await settled()
+      one.takeOne('write').replyWritten(2_000_000)
+      await flushMicrotasks()
       expect(written.value).toBeDefined()
     },
   )

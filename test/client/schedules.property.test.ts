@@ -4,12 +4,12 @@ import type { HoldfastError } from '../../src/common/base/errors.js'
 import { checkLinearizability, describeOperations } from '../../src/testing/simulator/histories/linearizability.js'
 import type { Operation } from '../../src/testing/simulator/histories/operation.js'
 import { times } from '../support/property.js'
-import { type Arrival, asNode, raw, route, settled } from './fake-cluster.js'
+import { type ReceivedRequest, asNode, raw, route, flushMicrotasks } from './fake-cluster.js'
 import { ModelCluster } from './model-cluster.js'
 
 /** The longest pause of a client between two attempts. */
 const CLIENT_PAUSE_MS_MAX = 100
-const STANDSTILLS_MAX = 50
+const IDLE_ROUNDS_MAX = 50
 
 const NAMES = ['a', 'b', 'c'] as const
 
@@ -42,10 +42,10 @@ function scheduled(s: fc.Scheduler): ModelCluster {
     void s.schedule(Promise.resolve(), label).then(action)
   }
   cluster.clock.defer = (action) => later('turn', action)
-  cluster.answerAll((arrival: Arrival) => {
-    const { reply } = arrival
-    arrival.reply = (answer) => later(`answer ${arrival.request.id}`, () => reply.call(arrival, answer))
-    later(`execute ${arrival.request.kind} ${arrival.request.id}`, () => cluster.execute(arrival))
+  cluster.answerAll((incoming: ReceivedRequest) => {
+    const { reply } = incoming
+    incoming.reply = (answer) => later(`answer ${incoming.request.id}`, () => reply.call(incoming, answer))
+    later(`execute ${incoming.request.kind} ${incoming.request.id}`, () => cluster.execute(incoming))
   })
   return cluster
 }
@@ -57,18 +57,18 @@ it('calls of one client take effect in order, however they are executed and answ
       const history: Operation[] = []
       let moment = 0
       /** The values requested for each key, in order. */
-      const asked: Record<string, string[]> = { a: [], b: [], c: [] }
+      const requested: Record<string, string[]> = { a: [], b: [], c: [] }
       const call = async (at: number, each: Exclude<Step, { readonly do: 'cut' | 'move' }>): Promise<void> => {
         const invoke = ++moment
         const timed = (key: string) => ({ client: at, key, invoke, complete: moment, status: 'ok' as const })
         if (each.do === 'put' || each.do === 'give up') {
           const value = `v${at}`
-          for (const key of each.names) asked[key]!.push(value)
+          for (const key of each.names) requested[key]!.push(value)
           const put = { kind: 'put' as const, codec: 'utf8' as const, value: Buffer.from(value) }
           const writes = each.names.map((key) => ({ ...put, key: raw(key) }))
-          const patience = new AbortController()
-          if (each.do === 'give up') void s.schedule(Promise.resolve(), 'give up').then(() => patience.abort())
-          const { signal } = patience
+          const abort = new AbortController()
+          if (each.do === 'give up') void s.schedule(Promise.resolve(), 'give up').then(() => abort.abort())
+          const { signal } = abort
           const written = cluster.core.write({ conditions: [], writes, returnCurrent: false }, { signal })
           const status = await written.then(
             () => 'ok' as const,
@@ -79,22 +79,22 @@ it('calls of one client take effect in order, however they are executed and answ
           return
         }
         const names = each.do === 'get' ? [each.name] : NAMES
-        const before = names.map((key) => asked[key]!.length)
+        const before = names.map((key) => requested[key]!.length)
         const rows = await cluster.core.get(names.map(raw))
         moment++
         for (const [place, key] of names.entries()) {
           const row = rows[place] ?? null
           const result = row === null ? null : Buffer.from(row.value).toString()
-          const seen = asked[key]!.indexOf(result ?? '')
+          const seen = requested[key]!.indexOf(result ?? '')
           const kept = history.filter((call) => call.op === 'put' && call.key === key && call.status === 'ok')
-          const unseen = asked[key]!.slice(seen + 1, before[place]!)
+          const unseen = requested[key]!.slice(seen + 1, before[place]!)
           expect(kept.filter((call) => call.op === 'put' && unseen.includes(call.value))).toEqual([])
           history.push({ ...timed(key), op: 'get', result })
         }
       }
       const calls: Promise<void>[] = []
       const take = (at: number, each: Step): void => {
-        if (each.do === 'cut') maybeCut(cluster, each)
+        if (each.do === 'cut') maybeSplit(cluster, each)
         else if (each.do === 'move') move(cluster, each.leader)
         else calls.push(call(at, each))
       }
@@ -111,10 +111,10 @@ it('calls of one client take effect in order, however they are executed and answ
       // Nothing may be executed twice: a late answer is no reason to repeat a request.
       for (const key of NAMES) {
         const written = cluster.written(raw(key))
-        const given = history
+        const abandoned = history
           .filter((call) => call.op === 'put' && call.status !== 'ok')
           .map((call) => 'value' in call && call.value)
-        expect(written).toEqual(asked[key]!.filter((value) => written.includes(value) || !given.includes(value)))
+        expect(written).toEqual(requested[key]!.filter((value) => written.includes(value) || !abandoned.includes(value)))
       }
     }),
     times(300, 64),
@@ -131,22 +131,22 @@ async function finish(s: fc.Scheduler, cluster: ModelCluster, promise: Promise<u
     isDone = true
   })
   done.catch(() => {})
-  for (let stood = 0; !isDone; ) {
-    await settled()
+  for (let idleRounds = 0; !isDone; ) {
+    await flushMicrotasks()
     if (s.count() > 0) await s.waitOne()
     else if (!isDone) {
-      expect(++stood).toBeLessThanOrEqual(STANDSTILLS_MAX)
+      expect(++idleRounds).toBeLessThanOrEqual(IDLE_ROUNDS_MAX)
       cluster.clock.advance(CLIENT_PAUSE_MS_MAX)
     }
   }
   await done
 }
 
-function maybeCut(cluster: ModelCluster, { at, leader: by }: { at: string; leader: number }): void {
+function maybeSplit(cluster: ModelCluster, { at, leader: by }: { at: string; leader: number }): void {
   const key = raw(at)
-  if (cluster.truth.every(({ descriptor }) => descriptor.span.start !== key)) cluster.cut(key, by)
+  if (cluster.actualRoutes.every(({ descriptor }) => descriptor.span.start !== key)) cluster.split(key, by)
 }
 
 function move(cluster: ModelCluster, to: number): void {
-  cluster.truth = cluster.truth.map(({ descriptor }) => ({ descriptor, leader: asNode(to) }))
+  cluster.actualRoutes = cluster.actualRoutes.map(({ descriptor }) => ({ descriptor, leader: asNode(to) }))
 }

@@ -17,7 +17,7 @@ import {
   type RangeShape,
   raw,
   replicaStatus,
-  settled,
+  flushMicrotasks,
 } from './fake-cluster.js'
 
 function replica(shape: RangeShape, role: ReplicaStatus['role'], term: number): ReplicaStatus {
@@ -109,8 +109,8 @@ describe('the combined status', () => {
   })
 })
 
-describe('the available replicas of a range', () => {
-  const young = replica({ range: 3, generation: 2 }, 'follower', 1)
+describe('locating a range', () => {
+  const newer = replica({ range: 3, generation: 2 }, 'follower', 1)
   const old = replica({ range: 3, generation: 1 }, 'leader', 1)
   const empty = { ...replica({ range: 3, generation: 0 }, 'follower', 1), hasState: false }
   const leads = replica({ range: 2 }, 'leader', 2)
@@ -119,16 +119,16 @@ describe('the available replicas of a range', () => {
   const newTerm = replica({ range: 2 }, 'follower', 3)
 
   it.each<[string, StatusAnswer[], number | null, boolean]>([
-    ['the newest counts', [answer(1, [old]), answer(2, [young])], 2, false],
-    ['nowhere, and all that was committed is applied', [answer(1, [leads]), answer(2, [follows])], null, true],
-    ['nowhere, but one is silent', [answer(1, [leads]), answer(2, null)], null, false],
-    ['nowhere, but a range has no leader who may have committed its birth', [answer(1, [follows])], null, false],
-    ['nowhere, but a leader has not applied its log', [answer(1, [isBehind]), answer(2, [follows])], null, false],
-    ['nowhere, but there is a newer term than the leader knows', [answer(1, [leads, newTerm])], null, false],
-    ['one that waits for its state knows nothing of it, yet it is', [answer(1, [leads, empty])], null, false],
-  ])('%s', (_, answers, generation, isNowhere) => {
-    const held = locateRange(answers, 3 as RangeId)
-    expect([held.newest?.generation ?? null, held.isAbsent]).toEqual([generation, isNowhere])
+    ['returns the newest descriptor', [answer(1, [old]), answer(2, [newer])], 2, false],
+    ['reports it absent if every leader has applied its log', [answer(1, [leads]), answer(2, [follows])], null, true],
+    ['is inconclusive if a node does not answer', [answer(1, [leads]), answer(2, null)], null, false],
+    ['is inconclusive if a leaderless range may have committed the split', [answer(1, [follows])], null, false],
+    ['is inconclusive if a leader has not applied its log', [answer(1, [isBehind]), answer(2, [follows])], null, false],
+    ['is inconclusive if there is a newer term than the leader knows', [answer(1, [leads, newTerm])], null, false],
+    ['is inconclusive if its only replica is waiting for a snapshot', [answer(1, [leads, empty])], null, false],
+  ])('%s', (_, answers, generation, isAbsent) => {
+    const location = locateRange(answers, 3 as RangeId)
+    expect([location.newest?.generation ?? null, location.isAbsent]).toEqual([generation, isAbsent])
   })
 })
 
@@ -136,21 +136,21 @@ describe('status', () => {
   it('asks every node; one that refuses connections or does not answer within two seconds is down', async () => {
     const cluster = new FakeCluster()
     cluster.node(3).mode = 'refuse'
-    const asked = outcomeOf(cluster.core.status())
-    cluster.turn()
-    await settled()
-    cluster.turn()
-    const arrival = cluster.node(1).takeOne('status')
+    const result = outcomeOf(cluster.core.status())
+    cluster.runDeferred()
+    await flushMicrotasks()
+    cluster.runDeferred()
+    const incoming = cluster.node(1).takeOne('status')
     const replicas = [replica({ range: 2 }, 'leader', 1)]
-    arrival.reply({ id: arrival.request.id, version: 0 as never, kind: 'status', status: nodeStatus(1, replicas) })
+    incoming.reply({ id: incoming.request.id, version: 0 as never, kind: 'status', status: nodeStatus(1, replicas) })
     cluster.clock.advance(2_100)
-    await settled()
-    expect(asked.value?.nodes.map(({ id, up }) => [id, up])).toEqual([
+    await flushMicrotasks()
+    expect(result.value?.nodes.map(({ id, up }) => [id, up])).toEqual([
       [1, true],
       [2, false],
       [3, false],
     ])
-    expect(asked.value?.ranges.map(({ id }) => id)).toEqual([2 as RangeId])
+    expect(result.value?.ranges.map(({ id }) => id)).toEqual([2 as RangeId])
   })
 
   it('also asks nodes that only another node knows', async () => {
@@ -162,31 +162,31 @@ describe('status', () => {
         return request.kind === 'routes'
       }
     }
-    const asked = outcomeOf(cluster.core.status())
+    const result = outcomeOf(cluster.core.status())
     for (let step = 0; step < 20; step++) {
-      await settled()
+      await flushMicrotasks()
       cluster.clock.advance(10)
       for (const node of cluster.nodes) {
-        for (const arrival of node.arrived.splice(0)) {
-          const told = nodeStatus(Number(node.info.node), [])
-          arrival.reply({ id: arrival.request.id, version: 0 as never, kind: 'status', status: told })
+        for (const incoming of node.arrived.splice(0)) {
+          const reported = nodeStatus(Number(node.info.node), [])
+          incoming.reply({ id: incoming.request.id, version: 0 as never, kind: 'status', status: reported })
         }
       }
     }
-    expect(asked.value?.nodes.map(({ id, up }) => [id, up])).toEqual([
+    expect(result.value?.nodes.map(({ id, up }) => [id, up])).toEqual([
       [1, true],
       [2, true],
       [3, true],
     ])
   })
 
-  it('no answering node is UNAVAILABLE', async () => {
+  it('fails with UNAVAILABLE if no node answers', async () => {
     const cluster = new FakeCluster()
-    const asked = outcomeOf(cluster.core.status())
-    cluster.turn()
-    await settled()
+    const result = outcomeOf(cluster.core.status())
+    cluster.runDeferred()
+    await flushMicrotasks()
     cluster.clock.advance(3_000)
-    await settled()
-    expect(asked.error).toMatchObject({ code: 'UNAVAILABLE' })
+    await flushMicrotasks()
+    expect(result.error).toMatchObject({ code: 'UNAVAILABLE' })
   })
 })

@@ -31,7 +31,7 @@ const sources = {
   'a date': 'new Date(1_700_000_000_123)',
   'a date before 1970': 'new Date(-1)',
   'the last date': 'new Date(8.64e15)',
-  'no date': 'new Date(NaN)',
+  'an invalid date': 'new Date(NaN)',
   'a date of a class': 'new (class Day extends Date {})(5)',
   'a map': 'new Map([["a", 1]])',
   'a set': 'new Set([1])',
@@ -80,16 +80,16 @@ const sources = {
 } as const
 
 const other = vm.createContext({ Buffer, URL, URLSearchParams })
-const made = (source: string): [here: unknown, elsewhere: unknown] => [
+const evaluate = (source: string): [here: unknown, elsewhere: unknown] => [
   vm.runInThisContext(`(${source})`),
   vm.runInContext(`(${source})`, other),
 ]
 const leaf = fc
   .tuple(fc.constantFrom(...Object.values(sources)), fc.nat({ max: 1 }))
-  .map(([source, realm]) => made(source)[realm])
+  .map(([source, realm]) => evaluate(source)[realm])
 
 const name = fc.oneof(fc.string({ maxLength: 3 }), fc.constantFrom('constructor', 'toJSON', '0', 'length', 'a b'))
-const { value: drawn } = fc.letrec<{ value: unknown }>((tie) => ({
+const { value: anyValue } = fc.letrec<{ value: unknown }>((tie) => ({
   value: fc.oneof(
     { depthSize: 'small', withCrossShrink: true },
     leaf,
@@ -122,13 +122,13 @@ function bytesIn(value: unknown): Uint8Array[] {
   return typeof value === 'object' && value !== null ? Object.values(value).flatMap(bytesIn) : []
 }
 
-/** Returns whether the value was restored or refused. Throws in all other cases. */
-function store(value: unknown, codec: (typeof codecs)[number]): 'back' | 'refused' {
+/** Returns whether the value was restored or rejected. Throws in all other cases. */
+function store(value: unknown, codec: (typeof codecs)[number]): 'back' | 'rejected' {
   let stored: Uint8Array
   try {
     stored = encodeValue(value, codec)
   } catch (error) {
-    if (error instanceof HoldfastError && /^codec \w+ cannot hold .{3,}/.test(error.message)) return 'refused'
+    if (error instanceof HoldfastError && /^codec \w+ cannot hold .{3,}/.test(error.message)) return 'rejected'
     throw error
   }
   // As in a received frame: within a larger buffer.
@@ -142,18 +142,18 @@ function store(value: unknown, codec: (typeof codecs)[number]): 'back' | 'refuse
 }
 
 describe('any value', () => {
-  it('is restored or refused with an error, whatever its type and realm', () => {
+  it('is restored or rejected with an error, whatever its type and realm', () => {
     fc.assert(
-      fc.property(drawn, fc.constantFrom(...codecs), (value, codec) => void store(value, codec)),
+      fc.property(anyValue, fc.constantFrom(...codecs), (value, codec) => void store(value, codec)),
       times(3_000, 50_000),
     )
   })
 
   it('is restored with msgpack, except in the listed cases', () => {
-    const refused = Object.entries(sources).filter(([, source]) =>
-      made(source).every((value) => store({ value }, 'msgpack') === 'refused'),
+    const rejected = Object.entries(sources).filter(([, source]) =>
+      evaluate(source).every((value) => store({ value }, 'msgpack') === 'rejected'),
     )
-    expect(refused.map(([what]) => what)).toEqual([
+    expect(rejected.map(([what]) => what)).toEqual([
       'a larger bigint',
       'a lone surrogate',
       'a symbol',
@@ -197,14 +197,14 @@ describe('any value', () => {
     ])
   })
 
-  it('is refused with the path to the unsupported part', () => {
+  it('is rejected with the path to the unsupported part', () => {
     const value = { 'a b': [{ list: [1, new URLSearchParams('a=1')] }] }
     expect(() => encodeValue(value, 'msgpack')).toThrow(
       'codec msgpack cannot hold an object of class URLSearchParams, at ["a b"][0].list[1]',
     )
   })
 
-  it('is refused quickly if it contains the same parts many times', () => {
+  it('is rejected quickly if it contains the same parts many times', () => {
     let value: unknown = 1
     for (let depth = 0; depth < 100; depth++) value = [value, value]
     for (const codec of ['msgpack', 'json'] as const) {

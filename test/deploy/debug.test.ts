@@ -8,7 +8,7 @@ import { AssertionError } from '../../src/common/base/assert.js'
 import { connect } from '../../src/client/index.js'
 import { CliHarness } from '../cli/harness.js'
 import { eventually } from '../support/eventually.js'
-import { Stage } from '../common/security/stage.js'
+import { TlsFixture } from '../common/security/fixture.js'
 
 const PLANTED = 'planted-by-a-user'
 
@@ -19,7 +19,7 @@ function spellings(secret: string): string[] {
 }
 
 describe('holdfast debug', () => {
-  const stage = new Stage()
+  const stage = new TlsFixture()
   const password = `${PLANTED} as a secret`
   const secrets = [PLANTED, 'PRIVATE KEY']
   let log = ''

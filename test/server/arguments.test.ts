@@ -77,7 +77,7 @@ const functions: Record<string, Row> = {
         moved: false,
         insecure: false,
         walSegmentBytes: 4_194_304,
-        logger: { log() {} },
+        logger: { debug() {}, info() {}, warn() {}, error() {} },
         fatal: () => {},
       },
     ],

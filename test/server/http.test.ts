@@ -199,7 +199,7 @@ describe('the metrics of a node', () => {
 
 test("the HTTP port is limited to loopback like the others, and can't share their ports", async () => {
   const dataDirectory = join(await bench.folder(), 'refused')
-  const logger = { log() {} }
+  const logger = console
   const options = { dataDirectory, listen: '127.0.0.1:1234', peerListen: '127.0.0.1:0', join: [], logger }
   const outside = await refusal(startNode({ ...options, http: '0.0.0.0:7600' }))
   expect([outside.code, outside.message]).toEqual(['PERMISSION_DENIED', expect.stringMatching(/^http 0\.0\.0\.0:7600/)])

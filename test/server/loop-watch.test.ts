@@ -44,7 +44,7 @@ describe('the check whether the event loop runs', () => {
       store.defer(() => {
         clock.nowMs += 250
       })
-      clock.turn()
+      clock.runDeferred()
     }
     expect(await watch.runs(() => expect.unreachable())).toBe(true)
     expect(turns).toEqual(new Array(10).fill(0.25))

@@ -29,6 +29,10 @@ export class Lines implements Logger {
   readonly all: string[] = []
   readonly whole: { readonly level: string; readonly message: string; readonly fields: unknown }[] = []
   readonly #logged = new ConditionVariable()
+  readonly debug = this.log.bind(this, 'debug')
+  readonly info = this.log.bind(this, 'info')
+  readonly warn = this.log.bind(this, 'warn')
+  readonly error = this.log.bind(this, 'error')
 
   log(level: string, message: string, fields?: unknown): void {
     this.all.push(`${level}: ${message}`)

@@ -1,15 +1,7 @@
 import type { Key } from '../../common/base/ids.js'
 import type { WriteOrder } from '../../common/protocol/write.js'
 import { contains } from '../../common/range/span.js'
-import type { CallBody, Call } from './call.js'
-
-/** A write's position in the list of this client's writes to one key, in the order in which they were called. */
-export interface WritePosition {
-  readonly call: Call
-  readonly key: Key
-  earlier: WritePosition | null
-  later: WritePosition | null
-}
+import type { CallBody, Call, WritePosition } from './call.js'
 
 const NO_CALLS: readonly Call[] = []
 const EMPTY_BODY: CallBody = { kind: 'write', origin: null, conditions: [], writes: [], returnCurrent: false }

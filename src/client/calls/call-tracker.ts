@@ -1,3 +1,4 @@
+import { onAbort } from '../../common/base/abort.js'
 import { parseDuration } from '../../common/base/duration.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { SessionId, Version } from '../../common/base/ids.js'
@@ -178,14 +179,12 @@ export class CallTracker {
       const open = call.parts?.find(({ isDone }) => !isDone) ?? call
       this.fail(open, cancelled(signal))
     }
-    const onAbort = (): void => {
+    call.unlisten = onAbort(signal, () => {
       // The timer of AbortSignal.timeout can fire before replies that have already arrived are read, so read those
       // first.
       if (signal.reason?.name === 'TimeoutError') afterPendingInput(this.#deps.clock, cancel)
       else cancel()
-    }
-    signal.addEventListener('abort', onAbort, { once: true })
-    call.unlisten = () => signal.removeEventListener('abort', onAbort)
+    })
   }
 
   #onAdmitted(call: Call): void {

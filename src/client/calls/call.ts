@@ -1,14 +1,12 @@
 import type { Duration } from '../../common/base/duration.js'
 import type { HoldfastError } from '../../common/base/errors.js'
-import type { Version } from '../../common/base/ids.js'
+import type { Key, NodeId, Version } from '../../common/base/ids.js'
 import { NO_VERSION } from '../../common/base/ids.js'
 import { type RequestBodyOf, operationOf } from '../../common/protocol/operations.js'
-import type { RangeBody as AskedOfRange, Reply, ServerHello } from '../../common/protocol/requests.js'
+import type { RangeBody as WireRangeBody, Reply, ServerHello } from '../../common/protocol/requests.js'
 import type { Route } from '../../common/protocol/routes.js'
 import type { WeakRead } from '../../common/protocol/weak-read.js'
-import type { NodeLink } from '../routing/link.js'
 import type { CachedRoute } from '../routing/route-cache.js'
-import type { WritePosition } from './call-order.js'
 import { WheelTimer } from '../../common/base/timer-wheel.js'
 
 /** Options of a call of ClientCore. */
@@ -46,11 +44,11 @@ export interface RoutesBody extends RequestBodyOf<'routes'> {
 
 /** Queries exactly the node at `link`. */
 export interface StatusBody extends RequestBodyOf<'status'> {
-  readonly link: NodeLink
+  readonly link: CallLink
 }
 
 export interface RecoverBody extends RequestBodyOf<'recover'> {
-  readonly link: NodeLink
+  readonly link: CallLink
 }
 
 /** Waits until any node accepts the connection. Sends nothing. */
@@ -63,7 +61,7 @@ export type RangeBody =
   | GetBody
   | ChangesBody
   | TransferBody
-  | Exclude<AskedOfRange, { kind: 'get' | 'changes' | 'transfer' }>
+  | Exclude<WireRangeBody, { kind: 'get' | 'changes' | 'transfer' }>
 export type CallBody = RangeBody | RoutesBody | StatusBody | RecoverBody | HelloBody
 
 export type CallResult = Exclude<Reply, { kind: 'error' }> | { readonly kind: 'hello'; readonly hello: ServerHello }
@@ -80,10 +78,30 @@ export interface Completion {
   addRows?(answer: CallResult, request: GetBody): HoldfastError | null
 }
 
+/** A write's position in the list of this client's writes to one key, in the order in which they were called. */
+export interface WritePosition {
+  readonly call: Call
+  readonly key: Key
+  earlier: WritePosition | null
+  later: WritePosition | null
+}
+
+/** The connection that a call is sent on. `NodeLink` implements and documents these members. */
+export interface CallLink {
+  readonly address: string
+  readonly node: NodeId | null
+  readonly state: 'idle' | 'connecting' | 'open' | 'closed'
+  readonly lastError: HoldfastError | null
+  readonly hasCapacity: boolean
+  connectNow(): boolean
+  enqueue(call: Call): void
+  cancel(attempt: Attempt): void
+}
+
 /** One attempt of a call: its request on one connection. */
 export interface Attempt {
   readonly call: Call
-  readonly link: NodeLink
+  readonly link: CallLink
   /** Id of the request on that connection; 0 until it is sent. */
   id: number
 }
@@ -137,7 +155,7 @@ export class Call extends WheelTimer {
   /** Consecutive retries without backoff. Limited, so that two nodes that redirect to each other cause no busy loop. */
   redirects = 0
   /** The node that last rejected this call or did not answer. The next attempt avoids it. */
-  avoidedLink: NodeLink | null = null
+  avoidedLink: CallLink | null = null
   lastError: HoldfastError | null = null
   /** Whether admission counts this call. */
   admitted = false

@@ -2,7 +2,7 @@ import { assert, assertNever } from '../../common/base/assert.js'
 import type { Span } from '../../common/base/descriptor.js'
 import type { Key, SessionId, Version } from '../../common/base/ids.js'
 import type { Origin } from '../../common/protocol/origin.js'
-import { type RangeBody as AskedOfRange, type Request, rangeRequest } from '../../common/protocol/requests.js'
+import { type RangeBody as WireRangeBody, type Request, rangeRequest } from '../../common/protocol/requests.js'
 import type { ScanBody } from '../../common/protocol/scan.js'
 import type { WriteOrder } from '../../common/protocol/write.js'
 import { intersection } from '../../common/range/span.js'
@@ -33,7 +33,7 @@ export function requestOf(call: Call, context: SendContext): Request {
 }
 
 /** The body of the request, with the fields that are known only when it is sent. */
-function requestBodyOf(call: Call, body: RangeBody, range: Span, context: SendContext): AskedOfRange {
+function requestBodyOf(call: Call, body: RangeBody, range: Span, context: SendContext): WireRangeBody {
   switch (body.kind) {
     case 'write': {
       const { conditions, writes, returnCurrent } = body

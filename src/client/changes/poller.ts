@@ -1,3 +1,4 @@
+import { onAbort } from '../../common/base/abort.js'
 import type { StoredChange } from '../../common/protocol/changes.js'
 import type { CoreCallOptions } from '../calls/call.js'
 import { cancelled } from '../errors.js'
@@ -30,14 +31,14 @@ export class ChangePoller {
   readonly #sources = new Map<WatchSegment, PollState>()
   #failure: Error | null = null
   #wake: () => void = () => {}
-  readonly #onAbort = (): void => this.#wake()
+  readonly #unlisten: () => void
 
   constructor(deps: FeedDeps, request: FeedRequest, { from, call }: { from: WatchPosition; call: CoreCallOptions }) {
     this.#deps = deps
     this.#options = request
     this.#call = call
     this.#merger = new ChangeMerger(from)
-    call.signal?.addEventListener('abort', this.#onAbort)
+    this.#unlisten = onAbort(call.signal, () => this.#wake())
   }
 
   /** The position after the last delivered batch. */
@@ -67,7 +68,7 @@ export class ChangePoller {
   }
 
   close(): void {
-    this.#call.signal?.removeEventListener('abort', this.#onAbort)
+    this.#unlisten()
     for (const { abort } of this.#sources.values()) abort.abort()
   }
 

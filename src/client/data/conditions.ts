@@ -4,8 +4,7 @@ import type { Key, Version } from '../../common/base/ids.js'
 import type { Codec } from '../../common/protocol/codecs.js'
 import type { Condition } from '../../common/protocol/conditions.js'
 import type { RawConditionError } from '../errors.js'
-import type { RawOptions } from '../types.js'
-import { decodeOrBytes } from './entries.js'
+import { type RawOptions, decodeOrBytes } from './entries.js'
 import { type DecodedKey, decodeKey } from './keys.js'
 import { encodeValue } from './values.js'
 
@@ -44,6 +43,7 @@ export class ConditionFailedError extends HoldfastError {
   /** Every condition that failed. */
   readonly failed: readonly FailedCheck[]
 
+  /** Only the client creates this error. */
   constructor(rejection: RawConditionError) {
     super('CONDITION_FAILED', rejection.message)
     this.failed = rejection.failed.map(({ codec, key, value, version }) => ({

@@ -1,10 +1,32 @@
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Codec } from '../../common/protocol/codecs.js'
 import type { Row } from '../../common/protocol/rows.js'
-import type { Entry, RawOptions } from '../types.js'
 import { storedKeyToJson } from './key-json.js'
-import { decodeKey } from './keys.js'
+import { type DecodedKey, decodeKey } from './keys.js'
 import { decodeValue } from './values.js'
+
+/** A key with its value and version. */
+export interface Entry<T = unknown> {
+  /** The key, which can be passed to other calls as it is. */
+  readonly key: DecodedKey
+  /** The decoded value. If the stored bytes do not match their codec, it is those bytes, and `codec` is `'bytes'`. */
+  readonly value: T
+  /** The version of the key's last write. A write that happens after another one has a higher version. */
+  readonly version: number
+  /** The encoding of the stored value. */
+  readonly codec: Codec
+}
+
+/** The option to bypass value encoding. */
+export interface RawOptions {
+  /**
+   * Reads and writes values as their encoded bytes (a Uint8Array), for exact copies. A put labels the bytes with its
+   * `codec` and stores them unchanged.
+   *
+   * @defaultValue false
+   */
+  readonly raw?: boolean | undefined
+}
 
 /**
  * Decodes a row. If another language stored bytes that do not match their codec, the value is these bytes, with codec

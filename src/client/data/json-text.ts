@@ -1,3 +1,4 @@
+import { parse } from 'lossless-json'
 import { HoldfastError } from '../../common/base/errors.js'
 import { valueToJson } from './value-json.js'
 
@@ -5,67 +6,59 @@ import { valueToJson } from './value-json.js'
  * Matches the structure of valid JSON text: a string, with the colon that follows if it is the name of a member; or a
  * bracket or comma.
  */
-const MARK = /("[^"\\]*(?:\\.[^"\\]*)*")(\s*:)?|[{}[\],]/g
-/** Matches a string (whose digits must be left alone) or a number in valid JSON text. */
-const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g
+const TOKEN = /("[^"\\]*(?:\\.[^"\\]*)*")(\s*:)?|[{}[\],]/g
 /** Numbers with up to 15 digits are converted to doubles and back without a change. */
 const MAY_LOSE = /[\d.]{16}|\d[eE]/
 /** The maximum number of digits of Number.toExponential. */
 const DIGITS_MAX = 101
 
 /**
- * Like JSON.parse, but without silent losses: integers above 2^53 become `{"$bigint": …}`; numbers that a double can't
- * represent, and duplicate names in an object, are refused.
+ * Like JSON.parse, but never loses data silently. Integers beyond 2^53 become `{"$bigint": …}`.
+ *
+ * @throws HoldfastError `INVALID_ARGUMENT` for a number that a double would round, or a duplicate key with a different
+ * value. SyntaxError if the text is not JSON.
  */
 export function parseJson(text: string): unknown {
-  const parsed: unknown = JSON.parse(text)
-  if (text.includes('{')) refuseDuplicates(text)
-  if (!MAY_LOSE.test(text)) return parsed
-  return JSON.parse(text.replace(STRING_OR_NUMBER, (token) => (token.startsWith('"') ? token : exactJson(token))))
+  return parse(text, null, {
+    parseNumber,
+    onDuplicateKey({ key }) {
+      throw duplicateName(JSON.stringify(key))
+    },
+  })
 }
 
-/** The members of an object, each with the text of its value. Null: the text is valid JSON, but not an object. */
+/**
+ * Splits a JSON object into the exact source text of each member, which a parser would not preserve. Imports use it to
+ * store JSON values byte for byte. Returns null if the text is valid JSON but not an object.
+ */
 export function membersOf(text: string): ReadonlyMap<string, string> | null {
   const parsed: unknown = JSON.parse(text)
   if (typeof parsed !== 'object' || parsed === null || Array.isArray(parsed)) return null
   const members = new Map<string, string>()
   let depth = 0
   let open: { readonly name: string; readonly from: number } | null = null
-  for (const { 0: mark, 1: quoted, 2: colon, index } of text.matchAll(MARK)) {
+  for (const { 0: token, 1: quoted, 2: colon, index } of text.matchAll(TOKEN)) {
     if (quoted !== undefined) {
       if (colon === undefined || depth > 1) continue
-      open = { name: JSON.parse(quoted) as string, from: index + mark.length }
+      open = { name: JSON.parse(quoted) as string, from: index + token.length }
       if (members.has(open.name)) throw duplicateName(quoted)
       continue
     }
-    if (open !== null && depth === 1 && (mark === ',' || mark === '}')) {
+    if (open !== null && depth === 1 && (token === ',' || token === '}')) {
       members.set(open.name, text.slice(open.from, index).trim())
       open = null
     }
-    if (mark === '{' || mark === '[') depth += 1
-    else if (mark !== ',') depth -= 1
+    if (token === '{' || token === '[') depth += 1
+    else if (token !== ',') depth -= 1
   }
   return members
 }
 
-function refuseDuplicates(text: string): void {
-  const open: Set<string>[] = []
-  for (const [mark, quoted, colon] of text.matchAll(MARK)) {
-    if (mark === '{') open.push(new Set())
-    else if (mark === '}') open.pop()
-    else if (quoted !== undefined && colon !== undefined) {
-      const name = JSON.parse(quoted) as string
-      const names = open.at(-1)
-      if (names?.has(name)) throw duplicateName(quoted)
-      names?.add(name)
-    }
-  }
-}
-
-function exactJson(literal: string): string {
+function parseNumber(literal: string): unknown {
   const value = Number(literal)
-  if (/^-?\d+$/.test(literal) && !Number.isSafeInteger(value)) return `{"$bigint":"${literal}"}`
-  if (isExact(literal, value)) return JSON.stringify(valueToJson(value))
+  if (!MAY_LOSE.test(literal)) return value
+  if (/^-?\d+$/.test(literal) && !Number.isSafeInteger(value)) return { $bigint: literal }
+  if (isExact(literal, value)) return valueToJson(value)
   const expected = 'write fewer digits, or the number as a string'
   throw new HoldfastError('INVALID_ARGUMENT', `${literal} would be rounded to ${value}: ${expected}`)
 }

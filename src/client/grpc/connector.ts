@@ -1,3 +1,4 @@
+import { realClock } from '../real-ports.js'
 import type grpc from '@grpc/grpc-js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Clock } from '../../common/base/ports.js'
@@ -22,13 +23,6 @@ const OPENING_INTERVALS_MAX = 10
 
 type Timers = Pick<Clock, 'setTimer'>
 
-const realTimers: Timers = {
-  setTimer(delayMs, action) {
-    const timer = setTimeout(action, delayMs)
-    return () => clearTimeout(timer)
-  },
-}
-
 /** Connects the SDK to nodes over gRPC: each call of `connect` opens an HTTP/2 connection with one stream. */
 export class GrpcConnector implements Connector {
   readonly #timers: Timers
@@ -37,7 +31,7 @@ export class GrpcConnector implements Connector {
   /** `clock` provides the timers for pings; default: the timers of the process. */
   constructor(options: { clock?: Timers; dialer?: Dialer } = {}) {
     this.#dialer = options.dialer ?? plainDialer
-    this.#timers = options.clock ?? realTimers
+    this.#timers = options.clock ?? realClock
   }
 
   /**

@@ -2,10 +2,10 @@ import { assert } from '../../common/base/assert.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Version } from '../../common/base/ids.js'
 import type { Limits } from '../../common/base/limits.js'
-import type { Clock, Random } from '../../common/base/ports.js'
+import { type Clock, type Random, silentLogger } from '../../common/base/ports.js'
 import type { Reply, ReplyError, Request, ServerHello } from '../../common/protocol/requests.js'
 import type { Route } from '../../common/protocol/routes.js'
-import type { CallResult, CallBody, Call, CoreCallOptions, CallOwner, Completion, GetBody, Attempt } from '../calls/call.js'
+import type { CallResult, CallBody, Call, CoreCallOptions, CallLink, CallOwner, Completion, GetBody, Attempt } from '../calls/call.js'
 import { CallTracker } from '../calls/call-tracker.js'
 import { deadlineError } from '../calls/deadline-error.js'
 import { shouldAvoidNode, decideRetry } from '../calls/retry-policy.js'
@@ -59,7 +59,7 @@ export class Dispatcher implements CallOwner, LinkOwner {
   #leaderlessLookupAtMs = 0
 
   constructor(options: ClientCoreOptions) {
-    const { clock, connector, defaultTimeoutMs, endpoints, limits, random } = options
+    const { clock, connector, defaultTimeoutMs, endpoints, limits, logger = silentLogger, random } = options
     assert(endpoints.length > 0, 'a client has an endpoint')
     this.#limits = limits
     this.#attemptTimeoutMs = 2 * limits.electionTicksMax * limits.tickMs
@@ -86,7 +86,7 @@ export class Dispatcher implements CallOwner, LinkOwner {
       requestRoutes,
       onRouted: (call) => this.#dispatch(call),
     })
-    this.#links = new LinkPool(endpoints, { limits, connector, clock, random, wheel: this.wheel }, this)
+    this.#links = new LinkPool(endpoints, { limits, connector, clock, logger, random, wheel: this.wheel }, this)
   }
 
   get links(): LinkPool {
@@ -204,12 +204,12 @@ export class Dispatcher implements CallOwner, LinkOwner {
     this.#queueOrBackOff(call, pick(call, route, this.#links, this.#clock.monotonicMs()))
   }
 
-  #queueOrBackOff(call: Call, link: NodeLink | null): void {
+  #queueOrBackOff(call: Call, link: CallLink | null): void {
     if (link === null) this.#backOff(call, 0)
     else this.#queue(call, link)
   }
 
-  #queue(call: Call, link: NodeLink): void {
+  #queue(call: Call, link: CallLink): void {
     this.wheel.arm(call, Math.min(call.deadlineAtMs, this.#clock.monotonicMs() + this.#attemptTimeoutMs))
     const open = call.inFlight.find((attempt) => attempt.link === link)
     if (open !== undefined) {
@@ -288,7 +288,7 @@ export class Dispatcher implements CallOwner, LinkOwner {
     } else this.#calls.succeed(call, reply)
   }
 
-  #learnRoutes(routes: readonly Route[], source: NodeLink): void {
+  #learnRoutes(routes: readonly Route[], source: CallLink): void {
     this.#routes.learn(routes, source.node)
     for (const { leader } of routes) {
       const link = leader === null ? null : this.#links.forNode(leader)
@@ -319,7 +319,7 @@ export class Dispatcher implements CallOwner, LinkOwner {
   }
 
   /** Retries on another node, because this one does not answer or its connection was lost. */
-  #failOver(call: Call, link: NodeLink): void {
+  #failOver(call: Call, link: CallLink): void {
     if (call.isDone || call.state === 'backoff' || call.state === 'blocked') return
     call.lastError = unreachable(link)
     if (call.body.kind === 'status') {
@@ -363,7 +363,7 @@ export class Dispatcher implements CallOwner, LinkOwner {
     }
   }
 
-  #namesLeader(rejection: ReplyError, source: NodeLink): boolean {
+  #namesLeader(rejection: ReplyError, source: CallLink): boolean {
     const nowMs = this.#clock.monotonicMs()
     return rejection.routes.some(({ leader }) => {
       const link = leader === null ? undefined : this.#links.forNode(leader)
@@ -413,6 +413,6 @@ function removeInFlight(attempt: Attempt): boolean {
   return at >= 0
 }
 
-function unreachable(link: NodeLink): HoldfastError {
+function unreachable(link: CallLink): HoldfastError {
   return link.lastError ?? new HoldfastError('UNAVAILABLE', `${link.address} does not answer`)
 }

@@ -1,9 +1,9 @@
 import { HoldfastError } from '../../common/base/errors.js'
 import type { ClusterId, NodeId } from '../../common/base/ids.js'
 import type { Limits } from '../../common/base/limits.js'
-import type { Clock, Random } from '../../common/base/ports.js'
+import type { Clock, Logger, Random } from '../../common/base/ports.js'
 import type { Reply, Request, ServerHello } from '../../common/protocol/requests.js'
-import type { Call, Attempt } from '../calls/call.js'
+import type { Call, Attempt, CallLink } from '../calls/call.js'
 import { WheelTimer, type TimerWheel } from '../../common/base/timer-wheel.js'
 import type { ClientConnection, Connector } from '../../common/grpc/connector-port.js'
 
@@ -21,6 +21,7 @@ export interface NodeLinkDeps {
   readonly limits: Limits
   readonly connector: Connector
   readonly clock: Clock
+  readonly logger: Logger
   readonly random: Random
   readonly wheel: TimerWheel
 }
@@ -42,7 +43,7 @@ export interface LinkOwner {
 }
 
 /** The connection to one address: its queue, its unanswered requests, and whether the node is responsive. */
-export class NodeLink extends WheelTimer {
+export class NodeLink extends WheelTimer implements CallLink {
   readonly address: string
   /** The node at this address; null until it has accepted a connection. */
   node: NodeId | null = null
@@ -238,6 +239,7 @@ export class NodeLink extends WheelTimer {
       return
     }
     this.#deps.wheel.disarm(this)
+    this.#deps.logger.log('debug', 'connected to a node', { address: this.address, node: hello.node })
     this.state = 'open'
     this.#silent = false
     this.#failures = 0
@@ -268,7 +270,10 @@ export class NodeLink extends WheelTimer {
   }
 
   #onClose(error: Error): void {
-    const { clock, random, wheel } = this.#deps
+    const { clock, logger, random, wheel } = this.#deps
+    const fields = { address: this.address, reason: error.message }
+    if (this.state === 'open') logger.log('warn', 'lost the connection to a node', fields)
+    else logger.log('debug', 'could not connect to a node', fields)
     this.#connectionId++
     this.#connection?.close()
     this.#connection = null

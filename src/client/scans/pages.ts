@@ -5,6 +5,15 @@ import type { Row } from '../../common/protocol/rows.js'
 import type { ScanBody } from '../../common/protocol/scan.js'
 import { compareEnds, isBefore } from '../../common/range/span.js'
 
+/**
+ * A request for one page of a scan. `bytesMax` defaults to the size limit of a reply. `at` is the version of the
+ * previous page if this one continues in the same range; undefined: the present.
+ */
+export interface PageRequest extends Pick<ScanBody, 'start' | 'end' | 'reverse' | 'limit' | 'keysOnly'> {
+  readonly bytesMax?: number | undefined
+  readonly at?: Version | null | undefined
+}
+
 /** One page of a scan. */
 export interface Page {
   readonly rows: readonly Row[]

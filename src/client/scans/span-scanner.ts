@@ -5,10 +5,9 @@ import type { Limits } from '../../common/base/limits.js'
 import type { Clock } from '../../common/base/ports.js'
 import type { Row } from '../../common/protocol/rows.js'
 import { compareEnds, isValid } from '../../common/range/span.js'
-import type { CoreCallOptions } from '../calls/call.js'
 import { WheelTimer, type TimerWheel } from '../../common/base/timer-wheel.js'
-import type { PageRequest } from '../core.js'
-import type { Page } from './pages.js'
+import type { CoreCallOptions } from '../calls/call.js'
+import type { Page, PageRequest } from './pages.js'
 
 /** How many times per `readPinMs` a scan renews the pin on its version. */
 export const PIN_RENEWALS = 3

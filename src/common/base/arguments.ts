@@ -1,5 +1,4 @@
 import { HoldfastError } from './errors.js'
-import type { Logger } from './ports.js'
 
 const isString = (value: unknown) => typeof value === 'string'
 const isStrings = (value: unknown) => Array.isArray(value) && value.every(isString)
@@ -23,7 +22,8 @@ const kinds = {
   'host:port or an array of these': (value: unknown) => isString(value) || isStrings(value),
   'an object': isObject,
   'a function': (value: unknown) => typeof value === 'function',
-  'an object with a function log': (value: unknown) => typeof (value as Logger | null)?.log === 'function',
+  'an object with debug, info, warn and error methods': (value: unknown) =>
+    ['debug', 'info', 'warn', 'error'].every((level) => typeof Object(value)[level] === 'function'),
   // Duck-typed: test runners such as Jest supply an AbortSignal class of their own.
   'an AbortSignal': (value: unknown) => typeof (value as AbortSignal | null)?.addEventListener === 'function',
 }

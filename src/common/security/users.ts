@@ -1,3 +1,5 @@
+import type { WriteBody } from '../protocol/write.js'
+import type { Row } from '../protocol/rows.js'
 import { checkPolicy, type Policy, permissionsOf, type User } from '../access/policy.js'
 import type { Identity } from '../access/principal.js'
 import type { Permissions } from '../access/permissions.js'
@@ -5,7 +7,6 @@ import { HoldfastError } from '../base/errors.js'
 import { type Key, NO_VERSION, type Version } from '../base/ids.js'
 import { POLICY_KEY } from '../base/keyspace.js'
 import type { Clock } from '../base/ports.js'
-import type { CoreCallOptions, ClientCore } from '../../client/core.js'
 import type { Condition } from '../protocol/conditions.js'
 import { type Claim, parseAuthorization, unauthenticated } from './credentials.js'
 import { LEASE_MS, LeasedCache } from './leased-cache.js'
@@ -13,6 +14,19 @@ import { randomText, PasswordHasher } from './passwords.js'
 import { verifyToken, signToken, TOKEN_LIFETIME_MS } from './tokens.js'
 
 const VERSION_ONLY = { start: POLICY_KEY, end: `${POLICY_KEY}\0` as Key, reverse: false, limit: 1, keysOnly: true }
+
+interface PolicyCallOptions {
+  /** In milliseconds. */
+  readonly timeout: number
+  readonly signal?: AbortSignal | undefined
+}
+
+/** The store operations needed to read and write the policy. The SDK's `ClientCore` provides them. */
+interface PolicyClient {
+  get(keys: readonly Key[], call: PolicyCallOptions): Promise<readonly (Row | null)[]>
+  scanPage(page: typeof VERSION_ONLY, call: PolicyCallOptions): Promise<{ readonly rows: readonly Row[] }>
+  write(write: Pick<WriteBody, 'conditions' | 'writes' | 'returnCurrent'>, call: PolicyCallOptions): Promise<unknown>
+}
 
 interface StoredPolicy {
   readonly version: Version
@@ -34,12 +48,12 @@ interface VerifiedClaim {
  */
 export class UserStore {
   readonly passwords = new PasswordHasher()
-  readonly #core: () => ClientCore
+  readonly #client: () => PolicyClient
   readonly #clock: Clock
   readonly #leased: LeasedCache<StoredPolicy>
 
-  constructor(core: () => ClientCore, clock: Clock) {
-    this.#core = core
+  constructor(client: () => PolicyClient, clock: Clock) {
+    this.#client = client
     this.#clock = clock
     this.#leased = new LeasedCache(clock, async () => ({
       value: await this.#read({ timeout: LEASE_MS }),
@@ -90,7 +104,7 @@ export class UserStore {
     return { token: signToken({ user, stamp, untilMs: expiresAtMs, app }, key!), expiresInMs: expiresAtMs - nowMs }
   }
 
-  async policy(call: CoreCallOptions): Promise<Policy> {
+  async policy(call: PolicyCallOptions): Promise<Policy> {
     return (await this.#read(call)).policy
   }
 
@@ -98,7 +112,7 @@ export class UserStore {
    * Updates the policy by compare-and-swap, then waits until all cached copies have expired. Returns whether it
    * changed.
    */
-  async change(edit: (policy: Policy) => Policy, call: CoreCallOptions & { timeout: number }): Promise<boolean> {
+  async change(edit: (policy: Policy) => Policy, call: PolicyCallOptions): Promise<boolean> {
     const untilMs = this.#clock.monotonicMs() + call.timeout
     const remaining = () => ({ ...call, timeout: Math.max(1, untilMs - this.#clock.monotonicMs()) })
     for (;;) {
@@ -118,13 +132,13 @@ export class UserStore {
   async #replace(
     { version, key: tokenKey }: Pick<StoredPolicy, 'version' | 'key'>,
     policy: Policy,
-    call: CoreCallOptions,
+    call: PolicyCallOptions,
   ): Promise<boolean> {
     const key = POLICY_KEY
     const same: Condition = version === NO_VERSION ? { kind: 'absent', key } : { kind: 'version', key, version }
     const value = Buffer.from(JSON.stringify({ ...policy, key: tokenKey }))
     try {
-      await this.#core().write(
+      await this.#client().write(
         { conditions: [same], writes: [{ kind: 'put', key, codec: 'json', value }], returnCurrent: false },
         call,
       )
@@ -135,11 +149,11 @@ export class UserStore {
     }
   }
 
-  async #read(call: CoreCallOptions): Promise<StoredPolicy> {
-    const { rows } = await this.#core().scanPage(VERSION_ONLY, call)
+  async #read(call: PolicyCallOptions): Promise<StoredPolicy> {
+    const { rows } = await this.#client().scanPage(VERSION_ONLY, call)
     const { last } = this.#leased
     if (last !== null && last.version === rows[0]?.version) return last
-    const [row] = await this.#core().get([POLICY_KEY], call)
+    const [row] = await this.#client().get([POLICY_KEY], call)
     const { key, ...policy } = parse(row?.value)
     const version = row?.version ?? NO_VERSION
     // A restored policy has no signing key, so that a backup cannot be used to forge tokens. Generate a new one.

@@ -1,4 +1,3 @@
-import { setMaxListeners } from 'node:events'
 import { errorCatalogue, HoldfastError } from '../../common/base/errors.js'
 import { NO_VERSION, type Version } from '../../common/base/ids.js'
 import { type Random, randomBelow } from '../../common/base/ports.js'
@@ -36,9 +35,6 @@ export class Backup {
 
   constructor(parts: BackupParts) {
     this.#parts = parts
-    const { signal } = parts.source.call
-    // Each open request listens to it.
-    if (signal !== undefined) setMaxListeners(0, signal)
   }
 
   /**

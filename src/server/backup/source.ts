@@ -1,4 +1,3 @@
-import { setMaxListeners } from 'node:events'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Key, Version } from '../../common/base/ids.js'
 import type { Limits } from '../../common/base/limits.js'
@@ -54,7 +53,6 @@ export async function closeMoment(source: Source, above: Version): Promise<Momen
 export async function holding<T>(source: Source, moment: Moment, from: Version, action: () => Promise<T>): Promise<T> {
   const { clock, limits } = source
   const ended = new AbortController()
-  setMaxListeners(0, ended.signal)
   const call = { signal: ended.signal, timeout: limits.readPinMs / PIN_RENEWALS }
   // One range that does not answer must not cost the others their history.
   const holdOne = (span: KeySpan) => touchAll(source, [span], from, call).then(ignore, ignore)

@@ -1,3 +1,4 @@
+import { toLeveledLogger } from '../../../src/common/base/logger.js'
 import { existsSync } from 'node:fs'
 import { delimiter, join } from 'node:path'
 import { type Browser, chromium, type Page } from 'playwright-core'
@@ -28,7 +29,7 @@ let running: RunningConsole
 const ports = () => ({ db: cluster.db, open: (name: string) => createApp(cluster.db, { name, timeout: LONG_WAIT.timeout }) })
 beforeAll(async () => {
   cluster = await startLocalCluster()
-  const settings = { timeout: LONG_WAIT.timeout, watchdogTimeout: 0, logger: silentLogger }
+  const settings = { timeout: LONG_WAIT.timeout, watchdogTimeout: 0, logger: toLeveledLogger(silentLogger) }
   shop = await createApp(cluster.db, { name: 'shop', modules: [sellers, orders, Counter, totals, picky], ...settings })
   running = await startConsole(ports(), '127.0.0.1:0')
 })

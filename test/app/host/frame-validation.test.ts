@@ -2,17 +2,17 @@ import fc from 'fast-check'
 import { Packr } from 'msgpackr'
 import { expect, it } from 'vitest'
 import { encode } from '../../../src/app/entity/values.js'
-import { isPlain } from '../../../src/app/host/routing/frame-validation.js'
+import { isSafeMsgpack } from '../../../src/common/base/msgpack.js'
 import { errorOf, scenario, take, upTo } from './fixtures.js'
 
 const kinds = { withDate: true, withBigInt: false, stringUnit: 'grapheme', key: fc.constantFrom('a', 'ä', '') } as const
 const leaves = [new Uint8Array(300), new Uint8Array(70_000), 'x'.repeat(70_000), 2n ** 63n, -0, upTo(70_000)]
 
-it('isPlain accepts every storable value, and rejects it when truncated', () => {
+it('isSafeMsgpack accepts every storable value, and rejects it when truncated', () => {
   fc.assert(
     fc.property(fc.anything(kinds), fc.constantFrom(...leaves), (value, leaf) => {
       const bytes = encode([value, leaf, 'end'])
-      expect([isPlain(bytes, 'value'), isPlain(bytes.subarray(0, -1), 'value')]).toEqual([true, false])
+      expect([isSafeMsgpack(bytes, 'value'), isSafeMsgpack(bytes.subarray(0, -1), 'value')]).toEqual([true, false])
     }),
     { numRuns: 50 },
   )
@@ -25,8 +25,8 @@ it.each<[string, unknown, object]>([
   ['a huge integer', 2n ** 99n, { useBigIntExtension: true }],
   ['a bundle of strings', ['one string', 'another'], { bundleStrings: true }],
   ['a record', { a: 1 }, { useRecords: true }],
-])('isPlain rejects a value with %s', (_, value, options) => {
-  expect(isPlain(new Packr({ useRecords: false, ...options }).pack(value), 'value')).toBe(false)
+])('isSafeMsgpack rejects a value with %s', (_, value, options) => {
+  expect(isSafeMsgpack(new Packr({ useRecords: false, ...options }).pack(value), 'value')).toBe(false)
 })
 
 it('the memory for view arguments is bounded, even after their watchers have left', () =>

@@ -1,3 +1,4 @@
+import { toLeveledLogger } from '../../../src/common/base/logger.js'
 import { once } from 'node:events'
 import { type IncomingMessage, request } from 'node:http'
 import { text } from 'node:stream/consumers'
@@ -55,7 +56,7 @@ beforeAll(async () => {
     http: '127.0.0.1:0',
     timeout: LONG.timeout,
     watchdogTimeout: 0,
-    logger: silentLogger,
+    logger: toLeveledLogger(silentLogger),
     async authenticate({ headers: { from = null } }) {
       if (from === 'banned') throw new RejectedError('BANNED')
       if (from === 'bug') throw new Error('a bug')

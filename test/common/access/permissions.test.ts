@@ -14,7 +14,7 @@ const begins = (all: unknown[], prefix: unknown[]) => prefix.every((element, at)
 const open = (prefix: unknown[]) => `${JSON.stringify(prefix).slice(0, -1)},*]`
 const RUNS = { numRuns: 2_000 }
 
-describe('a right over keys', () => {
+describe('a key permission', () => {
   it('covers exactly the strings that it names', () => {
     const property = fc.property(word, word, (own, key) => {
       const permissions = new Permissions([`read:${own}*`, `write:${own}`])
@@ -47,7 +47,7 @@ describe('a right over keys', () => {
   })
 })
 
-it('a right over an app reaches the rows that it needs, and no others', () => {
+it('an app permission covers the rows that it needs, and no others', () => {
   const rows = [
     keys.hosts('a', 'h'),
     keys.shardRecord(['a', 'k', 0]),
@@ -55,10 +55,10 @@ it('a right over an app reaches the rows that it needs, and no others', () => {
     keys.shardRecord(['ab', 'k', 0]),
     keys.apps('b'),
   ]
-  const reach = (right: string, verb: 'read' | 'write') =>
-    rows.map((key) => Number(new Permissions([right]).allowsKey(verb, encodeKey(key)))).join('')
+  const reach = (permission: string, verb: 'read' | 'write') =>
+    rows.map((key) => Number(new Permissions([permission]).allowsKey(verb, encodeKey(key)))).join('')
   expect(
-    ['call:a/k', 'inspect:a/k', 'repair:a/*', 'host:a'].map((right) => [reach(right, 'read'), reach(right, 'write')]),
+    ['call:a/k', 'inspect:a/k', 'repair:a/*', 'host:a'].map((permission) => [reach(permission, 'read'), reach(permission, 'write')]),
   ).toEqual([
     ['10001', '00000'],
     ['11001', '00000'],
@@ -78,14 +78,14 @@ it.each([
   'call:*/*',
   'host:a/b',
   'admin:x',
-])('%s is not a right', (text) => expect(() => new Permissions([text])).toThrow('expected read: or write:'))
+])('%s is not a valid permission', (text) => expect(() => new Permissions([text])).toThrow('expected read: or write:'))
 
 it('a policy has no user root, and no user with an unknown role', () => {
   const user = { name: 'ann', roles: ['r'], hash: null, stamp: 's' }
   const roles = [{ name: 'r', permissions: [] }]
   expect(() => checkPolicy({ users: [user], roles: [] })).toThrow('a role of ann is "r"')
   expect(() => checkPolicy({ users: [{ ...user, name: 'root' }], roles })).toThrow('root is built in')
-  expect(() => withoutRole({ users: [user], roles }, 'r')).toThrow('still that of ann')
+  expect(() => withoutRole({ users: [user], roles }, 'r')).toThrow('still assigned to ann')
 })
 
 it.each([
@@ -93,4 +93,4 @@ it.each([
   'service S {\n  rpc A(B)\n    returns (C) {}\n}',
   'service S {\n  rpc A(B) returns (C); // right: reed\n}',
   'message Request {\n  oneof kind {\n    Get get = 6; // right: read\n    Put put = 7;\n  }\n}',
-])('a call without a right is refused: %j', (proto) => expect(() => rightsIn(proto)).toThrow('names no right'))
+])('an RPC that declares no valid permission is rejected: %j', (proto) => expect(() => rightsIn(proto)).toThrow('names no right'))

@@ -62,7 +62,7 @@ class Jumps implements Command {
   toString = () => `the wall clock jumps by ${this.#ms}`
 }
 
-class Hears implements Command {
+class Observes implements Command {
   readonly #node: number
   readonly #offMs: number
   constructor(node: number, offMs: number) {
@@ -75,7 +75,7 @@ class Hears implements Command {
     world.others.set(this.#node, wallMs - world.monotonicMs)
     clock.observe({ node: this.#node as NodeId, wallMs, monotonicMs: world.monotonicMs })
   }
-  toString = () => `node ${this.#node} is heard, off by ${this.#offMs}`
+  toString = () => `the clock of node ${this.#node} is observed, off by ${this.#offMs}`
 }
 
 class Forgets implements Command {
@@ -85,7 +85,7 @@ class Forgets implements Command {
     clock.requireMajorityOf(2)
     clock.invalidateReadings()
   }
-  toString = () => 'everybody is forgotten'
+  toString = () => 'all readings are invalidated'
 }
 
 class Reads implements Command {
@@ -124,7 +124,7 @@ const commands = fc.commands(
     fc.constant(new Reads()),
     fc.nat(3_000).map((ms) => new Passes(ms)),
     off.map((ms) => new Jumps(ms)),
-    fc.tuple(fc.integer({ min: 2, max: 5 }), off).map(([node, ms]) => new Hears(node, ms)),
+    fc.tuple(fc.integer({ min: 2, max: 5 }), off).map(([node, ms]) => new Observes(node, ms)),
     fc.constant(new Forgets()),
   ],
   { maxCommands: 60, size: 'max' },

@@ -13,7 +13,7 @@ const c = 3 as NodeId
 /** The node's clocks at `monotonicMs`, with the wall clock `offMs` away from the right time. */
 const at = (monotonicMs: number, offMs = 0) => ({ monotonicMs, wallMs: START + monotonicMs + offMs })
 
-function clockThatHeard(offsetsMs: { b?: number; c?: number }): LogClock {
+function clockWithPeers(offsetsMs: { b?: number; c?: number }): LogClock {
   const clock = new LogClock(limits)
   if (offsetsMs.b !== undefined) clock.observe({ node: b, ...at(0, offsetsMs.b) })
   if (offsetsMs.c !== undefined) clock.observe({ node: c, ...at(0, offsetsMs.c) })
@@ -23,18 +23,18 @@ function clockThatHeard(offsetsMs: { b?: number; c?: number }): LogClock {
 describe('log time', () => {
   test('ignores one node of three whose clock is an hour off', () => {
     for (const off of [HOUR, -HOUR]) {
-      expect(clockThatHeard({ b: 0, c: off }).logTimeMs(at(0))).toBe(START)
-      expect(clockThatHeard({ b: 0, c: 0 }).logTimeMs(at(0, off))).toBe(START)
+      expect(clockWithPeers({ b: 0, c: off }).logTimeMs(at(0))).toBe(START)
+      expect(clockWithPeers({ b: 0, c: 0 }).logTimeMs(at(0, off))).toBe(START)
     }
   })
 
   test('follows the lower one of two clocks, so a clock that is ahead has no effect', () => {
-    expect(clockThatHeard({ b: HOUR }).logTimeMs(at(0))).toBe(START)
-    expect(clockThatHeard({ b: 0 }).logTimeMs(at(0, HOUR))).toBe(START)
+    expect(clockWithPeers({ b: HOUR }).logTimeMs(at(0))).toBe(START)
+    expect(clockWithPeers({ b: 0 }).logTimeMs(at(0, HOUR))).toBe(START)
   })
 
   test('follows the monotonic clock between readings', () => {
-    const clock = clockThatHeard({ b: 0, c: 0 })
+    const clock = clockWithPeers({ b: 0, c: 0 })
     expect(clock.logTimeMs(at(0))).toBe(START)
     expect(clock.logTimeMs(at(12_345))).toBe(START + 12_345)
   })
@@ -51,7 +51,7 @@ describe('log time', () => {
   })
 
   test('is corrected forward when a third clock shows that it started a day behind', () => {
-    const clock = clockThatHeard({ b: -DAY })
+    const clock = clockWithPeers({ b: -DAY })
     expect(clock.logTimeMs(at(0))).toBe(START - DAY)
     clock.observe({ node: c, ...at(50) })
     expect(clock.logTimeMs(at(50))).toBe(START + 50)
@@ -110,7 +110,7 @@ describe('log time', () => {
   })
 
   test('is known with the clocks of a majority, until they are outdated', () => {
-    const clock = clockThatHeard({ b: HOUR })
+    const clock = clockWithPeers({ b: HOUR })
     clock.requireMajorityOf(5)
     expect(clock.isKnown).toBe(false)
     clock.observe({ node: c, ...at(0, HOUR) })
@@ -122,24 +122,24 @@ describe('log time', () => {
 })
 
 describe('the highest version accepted from clients', () => {
-  const doorMs = (clock: LogClock, own: { wallMs: number; monotonicMs: number }) => versionMs(clock.versionMax(own))
+  const versionMaxMs = (clock: LogClock, own: { wallMs: number; monotonicMs: number }) => versionMs(clock.versionMax(own))
 
   test('is ahead of the upper median by the allowed time', () => {
-    expect(doorMs(clockThatHeard({ b: 300, c: -HOUR }), at(0))).toBe(START + limits.versionAheadMsMax)
-    expect(doorMs(clockThatHeard({ b: 300 }), at(0))).toBe(START + 300 + limits.versionAheadMsMax)
+    expect(versionMaxMs(clockWithPeers({ b: 300, c: -HOUR }), at(0))).toBe(START + limits.versionAheadMsMax)
+    expect(versionMaxMs(clockWithPeers({ b: 300 }), at(0))).toBe(START + 300 + limits.versionAheadMsMax)
   })
 
   test('lets a node whose clock is an hour behind accept the versions of others', () => {
-    expect(doorMs(clockThatHeard({ b: 0 }), at(0, -HOUR))).toBe(START + limits.versionAheadMsMax)
-    expect(doorMs(clockThatHeard({ b: 0, c: 0 }), at(0, -HOUR))).toBe(START + limits.versionAheadMsMax)
+    expect(versionMaxMs(clockWithPeers({ b: 0 }), at(0, -HOUR))).toBe(START + limits.versionAheadMsMax)
+    expect(versionMaxMs(clockWithPeers({ b: 0, c: 0 }), at(0, -HOUR))).toBe(START + limits.versionAheadMsMax)
   })
 
   test("includes all versions of this node's log time, even after all clocks went back", () => {
-    const clock = clockThatHeard({ b: 0, c: 0 })
+    const clock = clockWithPeers({ b: 0, c: 0 })
     clock.logTimeMs(at(0))
     clock.observe({ node: b, ...at(0, -HOUR) })
     clock.observe({ node: c, ...at(0, -HOUR) })
-    expect(doorMs(clock, at(1_000))).toBe(START + 900 + limits.versionAheadMsMax)
+    expect(versionMaxMs(clock, at(1_000))).toBe(START + 900 + limits.versionAheadMsMax)
   })
 
   test('can be read without starting log time', () => {
@@ -151,8 +151,8 @@ describe('the highest version accepted from clients', () => {
 })
 
 test("the reported difference is that between this node's clock and the lower median", () => {
-  expect(clockThatHeard({ b: 0, c: 10 }).differenceMs(at(0, 400))).toBe(390)
-  expect(clockThatHeard({ b: 0, c: 10 }).differenceMs(at(0, -400))).toBe(-400)
-  expect(clockThatHeard({ b: HOUR, c: 0 }).differenceMs(at(0))).toBe(0)
+  expect(clockWithPeers({ b: 0, c: 10 }).differenceMs(at(0, 400))).toBe(390)
+  expect(clockWithPeers({ b: 0, c: 10 }).differenceMs(at(0, -400))).toBe(-400)
+  expect(clockWithPeers({ b: HOUR, c: 0 }).differenceMs(at(0))).toBe(0)
   expect(new LogClock(limits).differenceMs(at(0, HOUR))).toBe(0)
 })

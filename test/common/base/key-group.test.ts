@@ -56,7 +56,7 @@ test('the group of a key is its whole first element, and the first ranges of a c
   )
 })
 
-test('a range that begins with the group is split behind it, and not at all if there is room for nothing else', () => {
+test('a range that begins with the group is split after it, or not at all if it covers only that group', () => {
   const group = tupleKey(['a'])
   const inside = tupleKey(['a'], 7)
   const next = tupleKey(['a', null])

@@ -6,7 +6,7 @@ function ticking() {
   let nowMs = 0
   const counted = { seconds: 0 }
   const overload = new OverloadDetector({ monotonicMs: () => nowMs }, limits, { count: (_, by) => (counted.seconds += by) })
-  /** Returns for how many of these seconds background work gave way. */
+  /** Lets time pass with late timers. Returns the number of seconds that background work backed off. */
   const pass = (seconds: number, lateMs: number): number => {
     const stepMs = limits.tickMs + lateMs
     let pausedMs = 0
@@ -32,7 +32,7 @@ test('an overload is noticed within a second, and over after three', () => {
   expect(counted.seconds).toBe(30)
 })
 
-test('one that lasts gets two minutes, however long it was calm, and then a quarter of the time', () => {
+test('sustained overload causes two minutes of backoff, and then backoff for a quarter of the time', () => {
   const { pass } = ticking()
   for (let round = 0; round < 2; round++) {
     pass(3_600, 0)

@@ -39,7 +39,7 @@ describe('utf-8 as binary strings', () => {
         try {
           expected = strict.decode(Uint8Array.from(bytes))
         } catch {
-          // The decoder refused the bytes, so the result stays null.
+          // The decoder rejected the bytes, so the result stays null.
         }
         expect(textFromUtf8(String.fromCharCode(...bytes))).toBe(expected)
       }),

@@ -2,7 +2,7 @@ import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { decodeTuple, encodeTuple, type TupleElement, tuplePrefixSpan } from '../../../src/common/base/tuple.js'
 
-/** The order in its simplest and slowest form. */
+/** A simple reference implementation of the tuple order. */
 function compareTuples(a: readonly TupleElement[], b: readonly TupleElement[]): number {
   for (let index = 0; index < Math.min(a.length, b.length); index += 1) {
     const order = compareElements(a[index]!, b[index]!)
@@ -155,7 +155,7 @@ describe('encoded tuples', () => {
     expect(encodeTuple([Math.PI])).toHaveLength(10)
   })
 
-  test('a truncated or changed encoding is refused, or is that of another tuple', () => {
+  test('a truncated or changed encoding is rejected, or is that of another tuple', () => {
     const element = fc.nat(255).map((byte) => String.fromCharCode(byte))
     fc.assert(
       fc.property(tuples, fc.nat(), element, fc.constantFrom('cut', 'change', 'add'), (tuple, place, byte, how) => {
@@ -177,7 +177,7 @@ describe('encoded tuples', () => {
   })
 })
 
-describe("values that can't be in a tuple are refused, with their index", () => {
+describe("values that can't be in a tuple are rejected, with their index", () => {
   const hole: TupleElement[] = []
   hole[2] = 1
   const self: TupleElement[] = []

@@ -10,29 +10,29 @@ import { encode } from '../../../src/app/entity/values.js'
 import { parseAddress } from '../../../src/common/process/addresses.js'
 import type { Dialer } from '../../../src/common/grpc/dialer.js'
 import { eventually, freeAddress } from '../../server/support.js'
-import { Box, Stage, waiting } from './stage.js'
-import { frameFor, HUNG_UP, methods, STREAM, send, sendToHost } from './wire.js'
+import { Box, TlsFixture, waiting } from './fixture.js'
+import { frameFor, DISCONNECTED, methods, STREAM, send, sendToHost } from './wire.js'
 
-const stage = new Stage()
+const fixture = new TlsFixture()
 const ran: string[] = []
 const greet = task('greet', (_, name: string) => ran.push(`greet ${name}`))
 const payOut = task('payOut', (_, name: string) => ran.push(`pay ${name}`))
 const greeting = workflow('greeting', (w, name: string) => w.run(greet, name))
-let host: Awaited<ReturnType<Stage['open']>>
+let host: Awaited<ReturnType<TlsFixture['open']>>
 let address: string
 let eve: Dialer
 
 beforeAll(async () => {
-  await stage.start(1, { eve: ['call:app/*', 'view:app/box'], ops: ['admin'] })
+  await fixture.start(1, { eve: ['call:app/*', 'view:app/box'], ops: ['admin'] })
   address = await freeAddress()
   const modules = [Box, waiting, greeting, greet, payOut]
-  host = await stage.open(await stage.as('host-app'), { modules, listen: address, http: '127.0.0.1:0' })
-  eve = await stage.dialer('user-eve')
+  host = await fixture.open(await fixture.as('host-app'), { modules, listen: address, http: '127.0.0.1:0' })
+  eve = await fixture.dialer('user-eve')
 })
-afterAll(() => stage.clear())
+afterAll(() => fixture.clear())
 
-/** Repeats it while the rights can't be read in time. */
-const settled = (attempt: () => Promise<string>) =>
+/** Retries while the server cannot refresh its permissions in time. */
+const retryUnavailable = (attempt: () => Promise<string>) =>
   eventually(() => attempt().then((code) => code !== 'UNAVAILABLE' && code))
 
 /** These write references, so that a few bytes stand for a cycle, or for a tree of any size. */
@@ -44,76 +44,76 @@ const cycle: unknown[] = []
 cycle.push(cycle)
 const tree = Array.from({ length: 12 }).reduce((part) => [part, part], 0)
 
-const LOOK = { op: 'query', type: 'box', id: 'x', view: 'n', args: encode([]), isStale: false }
-const asking = (request: object, number: unknown = 1, packer?: Packr) =>
+const QUERY = { op: 'query', type: 'box', id: 'x', view: 'n', args: encode([]), isStale: false }
+const requestFrame = (request: object, number: unknown = 1, packer?: Packr) =>
   frameFor(host.host, ['request', number, request, 1], packer)
-const calling = (call: object) => ({
+const callRequest = (call: object) => ({
   op: 'calls',
   type: 'box',
   id: 'x',
   calls: [{ id: 'c', issuedAt: host.nowMs(), name: 'add', caller: null, args: encode([]), ...call }],
 })
 
-// At most ten: further refusals are only counted.
+// Keep this list to ten cases, because the logger rate-limits further rejections.
 it.each<[string, () => Buffer]>([
-  ['a number that contains itself', () => asking(LOOK, cycle, linking.frames)],
-  ['a number that is none', () => asking(LOOK, [[1]])],
-  ['arguments with references', () => asking(calling({ args: linking.values.pack([tree]) }))],
-  ['arguments that are no array', () => asking({ ...LOOK, args: encode('ab') })],
-  ['more arguments than fit into a row', () => asking({ ...LOOK, args: encode([new Uint8Array(1_000_000)]) })],
+  ['a cyclic request id', () => requestFrame(QUERY, cycle, linking.frames)],
+  ['a request id that is not a number', () => requestFrame(QUERY, [[1]])],
+  ['arguments with references', () => requestFrame(callRequest({ args: linking.values.pack([tree]) }))],
+  ['arguments that are not an array', () => requestFrame({ ...QUERY, args: encode('ab') })],
+  ['more arguments than fit into a row', () => requestFrame({ ...QUERY, args: encode([new Uint8Array(1_000_000)]) })],
   [
     'more than one host can pass to another',
     () =>
-      asking({ ...calling({}), calls: Array(3).fill(calling({ args: encode([new Uint8Array(900_000)]) }).calls[0]) }),
+      requestFrame({ ...callRequest({}), calls: Array(3).fill(callRequest({ args: encode([new Uint8Array(900_000)]) }).calls[0]) }),
   ],
-  ['a field that no request has', () => asking({ ...LOOK, padding: [] })],
-  ['an id that is too long for the messages of its entity', () => asking({ ...calling({}), id: 'x'.repeat(1_024) })],
-  ['a million parts', () => frameFor(host.host, ['ping', Array(1_000_000).fill([])])],
-  ['bytes behind its end', () => Buffer.concat([asking(LOOK), Buffer.of(0)])],
-])('a host hangs up on a frame with %s, logs one line, and goes on', async (_, frame) => {
-  const before = stage.hostLines.all.length
-  expect(await settled(() => sendToHost(eve, address, frame()))).toBe(HUNG_UP)
-  expect(stage.hostLines.all.slice(before).filter((line) => /refused$|invalid frame/.test(line))).toEqual([
-    'warn: refused',
+  ['a field that no request has', () => requestFrame({ ...QUERY, padding: [] })],
+  ['an id that is too long for the messages of its entity', () => requestFrame({ ...callRequest({}), id: 'x'.repeat(1_024) })],
+  ['a million items', () => frameFor(host.host, ['ping', Array(1_000_000).fill([])])],
+  ['trailing bytes', () => Buffer.concat([requestFrame(QUERY), Buffer.of(0)])],
+])('a host disconnects on a frame with %s, logs one line, and keeps serving', async (_, frame) => {
+  const before = fixture.hostLines.all.length
+  expect(await retryUnavailable(() => sendToHost(eve, address, frame()))).toBe(DISCONNECTED)
+  expect(fixture.hostLines.all.slice(before).filter((line) => /access denied$|invalid frame/.test(line))).toEqual([
+    'warn: access denied',
   ])
-  expect(await settled(() => sendToHost(eve, address, asking(LOOK)))).toBe('OK')
+  expect(await retryUnavailable(() => sendToHost(eve, address, requestFrame(QUERY)))).toBe('OK')
 })
 
-it("a run has the graph of the host's workflow, not the one that a user brings", async () => {
-  const app = await stage.open(await stage.as('user-eve'))
+it("a run uses the host's workflow graph, not one supplied by the caller", async () => {
+  const app = await fixture.open(await fixture.as('user-eve'))
   const forged = workflow('greeting', (w, name: string) => w.run(payOut, name))
   await host.getRun(greeting, (await app.start(forged, 'eve')).id).result()
   expect(ran).toEqual(['greet eve'])
 })
 
-it('a refused start or post does not tell what the run has', async () => {
-  const app = await stage.open(await stage.as('user-eve'))
+it('a rejected start or signal does not reveal the data of the run', async () => {
+  const app = await fixture.open(await fixture.as('user-eve'))
   const open = workflow('waiting', (w, _: string) => w.waitForSignal('go'))
   await host.start(open, 'hush', { id: 'private' })
   const both = workflow('waiting', (w) => w.optional(w.waitForSignal('first')) && w.waitForSignal('second'))
   await (await host.start(both, undefined, { id: 'posted' })).signal('first', 'hush')
-  const refusals = await Promise.allSettled([
+  const results = await Promise.allSettled([
     app.start(open, 'guess', { id: 'private' }),
     app.getRun(waiting, 'posted').signal('first', 'guess'),
   ])
-  const messages = refusals.map((each) => each.status === 'rejected' && String(each.reason))
+  const messages = results.map((each) => each.status === 'rejected' && String(each.reason))
   expect(messages).toEqual([expect.stringContaining('ALREADY_STARTED'), expect.stringContaining('ALREADY_SIGNALED')])
   expect(messages.join()).not.toContain('hush')
 })
 
-it('an admin is audited at the front, and also if it poses as an entity', async () => {
-  await stage.https('user-ops', `${host.url}/box/x/add`, { method: 'POST' })
-  const ops = await stage.dialer('user-ops')
-  await settled(() => sendToHost(ops, address, asking(calling({ caller: 'box/y' }))))
-  const calls = stage
+it('an admin is audited at the HTTP gateway, and when impersonating an entity', async () => {
+  await fixture.https('user-ops', `${host.url}/box/x/add`, { method: 'POST' })
+  const ops = await fixture.dialer('user-ops')
+  await retryUnavailable(() => sendToHost(ops, address, requestFrame(callRequest({ caller: 'box/y' }))))
+  const calls = fixture
     .logged('audit')
     .filter(({ user, action, outcome }) => `${user} ${action} ${outcome}` === 'ops call OK')
   expect(calls).toMatchObject(Array(2).fill({ app: 'app', type: 'box', command: 'add' }))
 })
 
 /** One call on a bare HTTP/2 connection, which sends all these messages at once and does not end. */
-function post(holder: string, path: string, messages: readonly object[], headers = {}) {
-  const session = http2.connect(`https://${stage.endpoints[0]}`, stage.files(holder))
+function post(certName: string, path: string, messages: readonly object[], headers = {}) {
+  const session = http2.connect(`https://${fixture.endpoints[0]}`, fixture.files(certName))
   const stream = session.request({ ':method': 'POST', ':path': path, 'content-type': 'application/grpc', ...headers })
   const framed = messages.map((message) => {
     const bytes = methods.get(path)!.requestSerialize(message)
@@ -122,11 +122,11 @@ function post(holder: string, path: string, messages: readonly object[], headers
     return Buffer.concat([head, bytes])
   })
   stream.resume().write(Buffer.concat(framed))
-  stage.atEnd(async () => session.destroy())
+  fixture.atEnd(async () => session.destroy())
   return stream
 }
 
-it('the late answer to a cancelled read is not taken for that of a write, which would miss the audit', async () => {
+it('reusing the id of a cancelled read cannot hide a write from the audit log', async () => {
   const key = Buffer.from(encodeKey('unseen'), 'latin1')
   const head = { id: 7, range: 2, deadlineMs: 60_000 }
   const write = (value: string) => ({
@@ -140,33 +140,33 @@ it('the late answer to a cancelled read is not taken for that of a write, which 
   let isOver = false
   stream.on('end', () => (isOver = true))
   stream.on('data', (bytes: Buffer) => (isOver ||= bytes.includes('could not be read within')))
-  await eventually(async () => isOver || (await stage.root.getEntry('unseen')) !== undefined)
-  expect(await stage.root.getEntry('unseen')).toBeUndefined()
+  await eventually(async () => isOver || (await fixture.root.getEntry('unseen')) !== undefined)
+  expect(await fixture.root.getEntry('unseen')).toBeUndefined()
 })
 
 it('a frame with more requests than a client can have open is not answered one by one', async () => {
   const message = { requests: Array(40_000).fill({ id: 1 }) }
   const codeOf = ({ replies }: { replies?: unknown }) => (replies ? 'OK' : undefined)
-  expect(await settled(() => send(eve, stage.endpoints[0]!, { path: STREAM, message, codeOf }))).toBe(
+  expect(await retryUnavailable(() => send(eve, fixture.endpoints[0]!, { path: STREAM, message, codeOf }))).toBe(
     'INVALID_ARGUMENT',
   )
 })
 
-it('a stranger cannot keep a refused call open', async () => {
+it('an unauthenticated client cannot keep a rejected call open', async () => {
   const stream = post('client', STREAM, [{}])
   const [[headers]] = await Promise.all([once(stream, 'response'), once(stream, 'close')])
   expect(headers).toMatchObject({ 'holdfast-code': 'UNAUTHENTICATED' })
 })
 
-it('a stranger cannot write into the log by a header that is malformed', async () => {
+it('an unauthenticated client cannot write to the log through a malformed header', async () => {
   const printed = vi.spyOn(console, 'error')
   await once(post('client', STREAM, [], { authorization: 'Basic hüsh' }), 'response')
   expect(printed).not.toHaveBeenCalled()
   printed.mockRestore()
 })
 
-it('a stranger cannot pile up requests for metrics on one connection', async () => {
-  const socket = tls.connect({ ...parseAddress('http', stage.nodes[0]!.http!), ...stage.files('client') })
+it('an unauthenticated client cannot pipeline metrics requests on one connection', async () => {
+  const socket = tls.connect({ ...parseAddress('http', fixture.nodes[0]!.http!), ...fixture.files('client') })
   const request = (connection: string) =>
     `GET /metrics HTTP/1.1\r\nHost: n\r\nAuthorization: Bearer x\r\nConnection: ${connection}\r\n\r\n`
   socket.write(request('keep-alive') + request('close'))

@@ -17,17 +17,17 @@ import { Certificates } from '../../../src/common/security/certificates.js'
 import { callIdentify } from '../../../src/server/peers/peer-calls.js'
 import { eventually, freeAddress, Lines, serving } from '../../server/support.js'
 import { isFullVolume } from '../../support/volume.js'
-import { Box, DEADLINE_MS, Stage } from './stage.js'
+import { Box, DEADLINE_MS, TlsFixture } from './fixture.js'
 import { STREAM, send } from './wire.js'
 
 const NODE = { kind: 'node', name: 'all', hosts: ['127.0.0.1'] } as const
-const stage = new Stage()
+const fixture = new TlsFixture()
 const consoleLines = new Lines()
 let ports: Record<'client' | 'peer' | 'metrics' | 'host' | 'front' | 'console', string>
 
 beforeAll(async () => {
-  await stage.start(3, { ann: ['read:*', 'write:*'], gone: ['admin'] })
-  const { client, peer, http } = stage.nodes[0]!
+  await fixture.start(3, { ann: ['read:*', 'write:*'], gone: ['admin'] })
+  const { client, peer, http } = fixture.nodes[0]!
   ports = {
     client,
     peer,
@@ -36,34 +36,34 @@ beforeAll(async () => {
     front: await freeAddress(),
     console: await freeAddress(),
   }
-  await stage.open(await stage.as('host-app'), { modules: [Box], listen: ports.host, http: ports.front })
+  await fixture.open(await fixture.as('host-app'), { modules: [Box], listen: ports.host, http: ports.front })
   const own = {
-    certificates: await Certificates.open(stage.certs('host-app')),
+    certificates: await Certificates.open(fixture.certs('host-app')),
     allowsPlaintext: false,
     audit: new AuditLog(consoleLines, realClock),
   }
-  const served = await serveConsole(stage.root, ports.console, {
+  const served = await serveConsole(fixture.root, ports.console, {
     tls: own,
-    connect: (login) => stage.as('client', login),
+    connect: (login) => fixture.as('client', login),
   })
-  stage.atEnd(async () => served.close())
+  fixture.atEnd(async () => served.close())
 })
-afterAll(() => stage.clear())
+afterAll(() => fixture.clear())
 
 const at = (address: string) => ({ host: '127.0.0.1', port: Number(address.split(':')[1]) })
 const secure = (address: string, files: object) =>
-  tls.connect({ ...at(address), ...stage.files('client'), ...files, ALPNProtocols: ['h2', 'http/1.1'] })
+  tls.connect({ ...at(address), ...fixture.files('client'), ...files, ALPNProtocols: ['h2', 'http/1.1'] })
 
-/** Resolves when the other end has hung up, with what it said. */
-function heardOn(socket: net.Socket): Promise<string> {
-  let heard = ''
-  socket.on('data', (bytes: Buffer) => (heard += bytes.toString('latin1'))).on('error', () => {})
-  return new Promise((resolve) => socket.on('close', () => resolve(heard)))
+/** Resolves with all received data once the peer has closed the connection. */
+function readUntilClose(socket: net.Socket): Promise<string> {
+  let received = ''
+  socket.on('data', (bytes: Buffer) => (received += bytes.toString('latin1'))).on('error', () => {})
+  return new Promise((resolve) => socket.on('close', () => resolve(received)))
 }
 
 async function intruders(): Promise<((address: string) => Promise<unknown>)[]> {
   const [cert, key] = await Promise.all(
-    ['ca.crt', 'ca.key'].map((name) => readFile(join(stage.certs('authority'), name), 'utf8')),
+    ['ca.crt', 'ca.key'].map((name) => readFile(join(fixture.certs('authority'), name), 'utf8')),
   )
   const soon = Date.now() + 3_600_000
   const pairs = [
@@ -78,8 +78,8 @@ async function intruders(): Promise<((address: string) => Promise<unknown>)[]> {
     () => hello,
   ]
   return [
-    ...bytes.map((make) => (address: string) => heardOn(net.connect(at(address)).end(make()))),
-    ...pairs.map((pair) => async (address: string) => expect(await heardOn(secure(address, pair))).toBe('')),
+    ...bytes.map((make) => (address: string) => readUntilClose(net.connect(at(address)).end(make()))),
+    ...pairs.map((pair) => async (address: string) => expect(await readUntilClose(secure(address, pair))).toBe('')),
   ]
 }
 
@@ -91,27 +91,27 @@ function usedBytes(): number {
 }
 
 describe('random bytes, half handshakes, expired and foreign certificates', () => {
-  it('are one line each', async () => {
+  it('are logged once each', async () => {
     const all = await intruders()
     for (const [lines, address] of [
-      [stage.nodes[1]!.lines, stage.nodes[1]!.peer],
-      [stage.hostLines, ports.host],
+      [fixture.nodes[1]!.lines, fixture.nodes[1]!.peer],
+      [fixture.hostLines, ports.host],
       [consoleLines, ports.console],
     ] as const) {
       for (const intrude of all) await intrude(address)
-      await lines.reach(/refused$/, all.length)
-      const told = lines.whole
+      await lines.reach(/access denied$/, all.length)
+      const logged = lines.whole
         .filter(({ message }) => message === 'access denied')
         .map(({ fields }) => fields as { from: string })
-      expect(new Set(told.map(({ from }) => from)).size).toBe(told.length)
-      expect(JSON.stringify(told)).toContain('CERT_HAS_EXPIRED')
+      expect(new Set(logged.map(({ from }) => from)).size).toBe(logged.length)
+      expect(JSON.stringify(logged)).toContain('CERT_HAS_EXPIRED')
     }
   })
 
-  it('and replayed tokens get nothing on any port, and leave no memory behind', async () => {
-    const { token } = await (await stage.as('user-gone')).auth.login()
-    await stage.root.auth.deleteUser('gone')
-    const [all, dialer] = [await intruders(), await stage.dialer('client', { token })]
+  it('and revoked tokens are rejected on every port, without leaking memory', async () => {
+    const { token } = await (await fixture.as('user-gone')).auth.login()
+    await fixture.root.auth.deleteUser('gone')
+    const [all, dialer] = [await intruders(), await fixture.dialer('client', { token })]
     const round = async () => {
       await Promise.all(Object.values(ports).flatMap((address) => all.map((intrude) => intrude(address))))
       for (const [address, path] of [
@@ -122,41 +122,41 @@ describe('random bytes, half handshakes, expired and foreign certificates', () =
       }
       for (const url of [`${ports.metrics}/metrics`, `${ports.front}/box/x/n`, ports.console]) {
         expect(
-          (await stage.https('client', `https://${url}`, { headers: { authorization: `Bearer ${token}` } })).status,
+          (await fixture.https('client', `https://${url}`, { headers: { authorization: `Bearer ${token}` } })).status,
         ).toBe(401)
       }
     }
     for (let n = 0; n < (isFullVolume ? 20 : 2); n++) await round()
     const before = usedBytes()
     for (let n = 0; n < (isFullVolume ? 100 : 3); n++) await round()
-    // At CI's volume, 4,100 connections: one that is kept takes 3 KB and more.
+    // At full volume this makes 4,100 connections, and each leaked one would take at least 3 KB.
     expect(usedBytes() - before).toBeLessThan(8 * 2 ** 20)
-    await serving(stage.root, { nodes: 3, ranges: 2 })
+    await serving(fixture.root, { nodes: 3, ranges: 2 })
   })
 })
 
 it("a certificate must be a node's, and name the address that is dialled", async () => {
-  const how = { dialer: await stage.dialer('node-all'), deadlineMs: DEADLINE_MS }
+  const how = { dialer: await fixture.dialer('node-all'), deadlineMs: DEADLINE_MS }
   await expect(callIdentify(ports.peer.replace('127.0.0.1', 'localhost'), how)).rejects.toThrow(
     /not for localhost|ECONNREFUSED ::1/,
   )
-  const node = await stage.node()
-  await expect(node.start({ certs: stage.certs('node-all'), advertise: 'db:1' })).rejects.toThrow(
+  const node = await fixture.node()
+  await expect(node.start({ certs: fixture.certs('node-all'), advertise: 'db:1' })).rejects.toThrow(
     'is for IP Address:127.0.0.1, not for db',
   )
-  await expect(node.start({ certs: stage.certs('host-app') })).rejects.toThrow('is that of a host')
-  stage.nodes.pop()
+  await expect(node.start({ certs: fixture.certs('host-app') })).rejects.toThrow('is that of a host')
+  fixture.nodes.pop()
 })
 
-it('certificates, and then the authority, are replaced without a restart or a failed call', async () => {
-  const ann = await stage.as('user-ann')
+it('certificates, and then the CA, are rotated without a restart or a failed call', async () => {
+  const ann = await fixture.as('user-ann')
   let [added, isOver] = [0, false]
   const load = (async () => {
     while (!isOver) expect(await ann.increment('n')).toBe(++added)
   })()
   const shows = async (folder: string) => {
     const { fingerprint } = new X509Certificate(await readFile(join(folder, 'node-all/tls.crt')))
-    for (const { client } of stage.nodes) {
+    for (const { client } of fixture.nodes) {
       await eventually(async () => {
         const socket = secure(client, { rejectUnauthorized: false })
         await once(socket, 'secureConnect')
@@ -165,17 +165,17 @@ it('certificates, and then the authority, are replaced without a restart or a fa
       })
     }
   }
-  await writeFile(join(stage.certs('node-all'), 'tls.key'), 'half written')
-  await stage.nodes[0]!.lines.find(/The previous certificates stay in use/)
-  const applicants = await issueCertificates(stage.certs(), { applicants: [], days: 2, renew: true })
-  await shows(stage.certs())
+  await writeFile(join(fixture.certs('node-all'), 'tls.key'), 'half written')
+  await fixture.nodes[0]!.lines.find(/The previous certificates stay in use/)
+  const applicants = await issueCertificates(fixture.certs(), { applicants: [], days: 2, renew: true })
+  await shows(fixture.certs())
 
-  const old = secure(ports.client, stage.files('user-root'))
+  const old = secure(ports.client, fixture.files('user-root'))
   await once(old, 'data')
-  const [isCut, next] = [heardOn(old), join(await stage.folder(), 'next')]
+  const [closed, next] = [readUntilClose(old), join(await fixture.folder(), 'next')]
   await issueCertificates(next, { applicants, days: 1 })
-  await cp(next, stage.certs(), { recursive: true })
-  await Promise.all([shows(next), isCut])
+  await cp(next, fixture.certs(), { recursive: true })
+  await Promise.all([shows(next), closed])
   const seen = added
   await Promise.race([load, eventually(() => added > seen + 10)])
   isOver = true

@@ -15,9 +15,9 @@ export const methods = new Map(
 )
 
 export const STREAM = '/holdfast.v1.Stream/Connect'
-export const HUNG_UP = 'HUNG_UP'
+export const DISCONNECTED = 'DISCONNECTED'
 
-export interface Sent<Message> {
+export interface RawCall<Message> {
   readonly path: string
   readonly message: object
   /** The code of a message that comes back, or undefined to wait for the next. Default: any is OK. */
@@ -28,7 +28,7 @@ export interface Sent<Message> {
 export function send<Message>(
   dialer: Dialer,
   address: string,
-  { path, message, codeOf = () => 'OK' }: Sent<Message>,
+  { path, message, codeOf = () => 'OK' }: RawCall<Message>,
 ): Promise<string> {
   const { requestSerialize, responseDeserialize, requestStream } = methods.get(path)!
   const client = dialer.client(address)
@@ -40,8 +40,8 @@ export function send<Message>(
       const code = codeOf(answer)
       if (code !== undefined) resolve(code)
     })
-    call.on('error', ({ metadata }: grpc.ServiceError) => resolve(String(metadata.get('holdfast-code')[0] ?? HUNG_UP)))
-    call.on('end', () => setImmediate(resolve, HUNG_UP))
+    call.on('error', ({ metadata }: grpc.ServiceError) => resolve(String(metadata.get('holdfast-code')[0] ?? DISCONNECTED)))
+    call.on('end', () => setImmediate(resolve, DISCONNECTED))
   }).finally(() => {
     call.cancel()
     client.close()

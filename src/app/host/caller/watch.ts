@@ -1,3 +1,4 @@
+import { onAbort } from '../../../common/base/abort.js'
 import { expectOptions, invalidArgument } from '../../../common/base/arguments.js'
 import { expectId } from '../../entity/definition.js'
 import type { AppLimits } from '../../entity/limits.js'
@@ -46,12 +47,12 @@ export async function* watch(
 async function awaitPoll({ polls }: WatchContext, signal: AbortSignal | undefined, poll: PendingRequest): Promise<Success | null> {
   const end = () => poll.resolve(null)
   polls.add(end)
-  signal?.addEventListener('abort', end)
+  const unlisten = onAbort(signal, end)
   try {
     return (await poll.promise) as Success | null
   } finally {
     polls.delete(end)
-    signal?.removeEventListener('abort', end)
+    unlisten()
   }
 }
 

@@ -1,8 +1,9 @@
+import { isSafeMsgpack } from '../../../common/base/msgpack.js'
 import { Packr } from 'msgpackr'
 import { messageOf } from '../../entity/outcome.js'
 import type { Envelope } from '../messages.js'
 import type { AppPorts, HostConnection, HostConnectionEvents } from '../ports.js'
-import { isEnvelopeForHost, isPlain } from './frame-validation.js'
+import { isEnvelopeForHost } from './frame-validation.js'
 
 /** With msgpackr's record extension, field names are encoded only once per frame. */
 const packr = new Packr({ useRecords: true })
@@ -101,7 +102,7 @@ export class Channel implements HostConnectionEvents {
 function decodeUntrustedFrame(frame: Uint8Array): Envelope[] {
   // Avoid `unpack`: on trailing bytes it serializes everything decoded into its error message, repeating every field
   // name, so a small frame could produce a huge string.
-  const [envelopes, ...more]: unknown[] = isPlain(frame, 'frame') ? packr.unpackMultiple(frame) : []
+  const [envelopes, ...more]: unknown[] = isSafeMsgpack(frame, 'frame') ? packr.unpackMultiple(frame) : []
   if (more.length === 0 && Array.isArray(envelopes) && envelopes.every(isEnvelopeForHost)) return envelopes
   throw new Error('its frame is malformed')
 }

@@ -3,27 +3,27 @@ import type { CreateAppOptions } from '../../../src/app/index.js'
 import type { Holdfast } from '../../../src/client/index.js'
 import type { NodeOptions } from '../../../src/server/index.js'
 import { eventually, serving } from '../../server/support.js'
-import { Box, DEADLINE_MS, Stage } from './stage.js'
+import { Box, DEADLINE_MS, TlsFixture } from './fixture.js'
 
 const USERS = { ann: ['read:*', 'write:*', 'call:app/box'] }
 const BOXES = ['a', 'b', 'c', 'd']
 const HOST = { entities: [Box], http: '127.0.0.1:0' }
-const stage = new Stage()
-afterAll(() => stage.clear())
+const fixture = new TlsFixture()
+afterAll(() => fixture.clear())
 
-/** What a process with `open` has. */
+/** Stands in for an application process: a client with an app. */
 async function program(connecting: Promise<Holdfast>, options: Partial<CreateAppOptions> = {}) {
   const db = await connecting
-  const app = await stage.open(db, { timeout: DEADLINE_MS, ...options })
+  const app = await fixture.open(db, { timeout: DEADLINE_MS, ...options })
   return { db, app, stop: () => app.close().then(() => db.close()) }
 }
 
 it(
-  'a plain cluster gets TLS in three steps, and no call fails or runs twice (slow: in CI)',
+  'a plaintext cluster migrates to TLS in three steps, and no call fails or runs twice',
   async () => {
-    await Promise.all([stage.cluster(3), stage.certify(USERS)])
-    const hosts = [await program(stage.connect(stage.nodes), HOST), await program(stage.connect(stage.nodes), HOST)]
-    let caller = await program(stage.connect(stage.nodes))
+    await Promise.all([fixture.cluster(3), fixture.certify(USERS)])
+    const hosts = [await program(fixture.connect(fixture.nodes), HOST), await program(fixture.connect(fixture.nodes), HOST)]
+    let caller = await program(fixture.connect(fixture.nodes))
 
     let [rounds, isOver] = [0, false]
     const load = (async () => {
@@ -33,26 +33,26 @@ it(
         expect(new Set(counts)).toEqual(new Set([++rounds]))
       }
     })()
-    const goesOn = (from = rounds) => Promise.race([load, eventually(() => rounds > from + 2)])
+    const expectProgress = (from = rounds) => Promise.race([load, eventually(() => rounds > from + 2)])
     const restartNodes = async (watcher: Holdfast, options: Partial<NodeOptions>) => {
-      for (const node of stage.nodes) {
+      for (const node of fixture.nodes) {
         await node.stop()
-        await node.start({ certs: stage.certs('node-all'), ...options })
+        await node.start({ certs: fixture.certs('node-all'), ...options })
         await serving(watcher, { nodes: 3, ranges: 2 })
-        await goesOn()
+        await expectProgress()
       }
     }
     const restartPrograms = async (options: Partial<CreateAppOptions>) => {
       const before = caller
-      caller = await program(stage.as('user-ann'), options)
-      await goesOn()
+      caller = await program(fixture.as('user-ann'), options)
+      await expectProgress()
       await before.stop()
       const keyed = caller.app.entity(Box, 'keyed').withOptions({ idempotencyKey: caller.app.idempotencyKey() })
       const first = await keyed.add()
       for (const at of hosts.keys()) {
         await hosts[at]!.stop()
-        hosts[at] = await program(stage.as('host-app'), { ...HOST, ...options })
-        await goesOn()
+        hosts[at] = await program(fixture.as('host-app'), { ...HOST, ...options })
+        await expectProgress()
       }
       expect(await keyed.add()).toEqual(first)
     }
@@ -61,20 +61,20 @@ it(
         const response = await fetch(`${hosts[0]!.app.url!.replace('https', 'http')}/box/front/add`, { method: 'POST' })
         return response.ok ? response.json() : response.status !== 503 && response.status
       })
-    const modes = async () => (await stage.root.cluster.status()).nodes.map(({ security }) => security)
+    const modes = async () => (await fixture.root.cluster.status()).nodes.map(({ security }) => security)
 
     await restartNodes(caller.db, { insecure: true })
 
-    await stage.makeUsers(USERS)
+    await fixture.makeUsers(USERS)
     await restartPrograms({ insecure: true })
-    const late = await program(stage.connect(stage.nodes))
+    const late = await program(fixture.connect(fixture.nodes))
     expect(await late.app.entity(Box, 'front').add()).toEqual([1, null])
     expect(await postPlain()).toEqual([2, null])
     await late.stop()
     await restartPrograms({})
     expect(await postPlain()).toBe(401)
 
-    await restartNodes(stage.root, {})
+    await restartNodes(fixture.root, {})
     isOver = true
     await load
     await eventually(async () => (await modes()).join() === 'tls,tls,tls')

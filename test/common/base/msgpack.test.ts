@@ -1,8 +1,8 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { encodeValue } from '../../src/client/data/values.js'
-import { checkMsgpack } from '../../src/server/msgpack.js'
-import { times } from '../support/property.js'
+import { encodeValue } from '../../../src/client/data/values.js'
+import { checkMsgpack } from '../../../src/common/base/msgpack.js'
+import { times } from '../../support/property.js'
 
 const value = fc.anything({ withBigInt: true, withDate: true, maxDepth: 4 })
 
@@ -14,8 +14,8 @@ function encoded(value: unknown): Uint8Array | null {
   }
 }
 
-describe('msgpack from outside', () => {
-  it('is accepted as the SDK writes it, and refused if it is truncated or has extra bytes', () => {
+describe('untrusted msgpack', () => {
+  it('is accepted as the SDK writes it, and rejected if it is truncated or has extra bytes', () => {
     fc.assert(
       fc.property(value, fc.nat(1_000), (value, cut) => {
         const bytes = encoded(value)
@@ -34,7 +34,7 @@ describe('msgpack from outside', () => {
     ['a map of 2^32 pairs', [0xdf, 255, 255, 255, 255, 1], 'it is truncated'],
     ['a string of 4 GiB', [0xdb, 255, 255, 255, 255, 1], 'it is truncated'],
     ['an extension of another program', [0xc7, 1, 0x73, 0], 'extension 115 differs between languages'],
-  ])('%s is refused', (_, bytes, message) => {
+  ])('%s is rejected', (_, bytes, message) => {
     expect(() => checkMsgpack(Uint8Array.from(bytes))).toThrow(message)
   })
 })

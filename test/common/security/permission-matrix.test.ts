@@ -12,83 +12,85 @@ import { Certificates } from '../../../src/common/security/certificates.js'
 import { MONITORING_RIGHTS } from '../../../src/server/http.js'
 import { declaredRights } from '../../../src/common/grpc/declared-rights.js'
 import { eventually, freeAddress } from '../../server/support.js'
-import { Box, fails, Stage, waiting } from './stage.js'
-import { frameFor, HUNG_UP, methods, STREAM, send, sendToHost } from './wire.js'
+import { Box, fails, TlsFixture, waiting } from './fixture.js'
+import { frameFor, DISCONNECTED, methods, STREAM, send, sendToHost } from './wire.js'
 
 const DOCUMENT = new URL('../../../../docs/reference/permissions.md', import.meta.url)
 const KINDS = ['box', 'waiting', 'sums']
 const overKinds = (verb: string, more = '') => KINDS.map((kind) => `${verb}:app/${kind}${more}`)
-/** By verb: the permissions that suffice, those that end just short, and the verbs that include it. */
-const VERBS: Readonly<Record<string, { right: string[]; short?: string[]; within?: string[] }>> = {
-  read: { right: ['read:k*', 'read:l'], short: ['read:k*'], within: ['backup'] },
-  write: { right: ['write:k*', 'write:l'], short: ['write:k*'] },
+/**
+ * For each verb: sufficient permissions, permissions whose scope is slightly too narrow, and the verbs that imply it.
+ */
+const VERBS: Readonly<Record<string, { required: string[]; narrow?: string[]; impliedBy?: string[] }>> = {
+  read: { required: ['read:k*', 'read:l'], narrow: ['read:k*'], impliedBy: ['backup'] },
+  write: { required: ['write:k*', 'write:l'], narrow: ['write:k*'] },
   'read-write': {
-    right: ['read:k*', 'read:l', 'write:k*', 'write:l'],
-    short: ['read:k*', 'write:*'],
-    within: ['write'],
+    required: ['read:k*', 'read:l', 'write:k*', 'write:l'],
+    narrow: ['read:k*', 'write:*'],
+    impliedBy: ['write'],
   },
-  'read-all': { right: ['read:*'], short: ['read:k*'], within: ['backup'] },
-  call: { right: overKinds('call'), short: overKinds('call', 's'), within: ['host'] },
-  view: { right: overKinds('view'), short: overKinds('view', 's'), within: ['host'] },
-  inspect: { right: overKinds('inspect'), short: overKinds('inspect', 's'), within: ['host', 'repair', 'backup'] },
-  repair: { right: overKinds('repair'), short: [...overKinds('repair', 's'), 'inspect:app/*'], within: ['host'] },
+  'read-all': { required: ['read:*'], narrow: ['read:k*'], impliedBy: ['backup'] },
+  call: { required: overKinds('call'), narrow: overKinds('call', 's'), impliedBy: ['host'] },
+  view: { required: overKinds('view'), narrow: overKinds('view', 's'), impliedBy: ['host'] },
+  inspect: { required: overKinds('inspect'), narrow: overKinds('inspect', 's'), impliedBy: ['host', 'repair', 'backup'] },
+  repair: { required: overKinds('repair'), narrow: [...overKinds('repair', 's'), 'inspect:app/*'], impliedBy: ['host'] },
   'any-of-app': {
-    right: ['view:app/box'],
-    short: ['view:apps/box'],
-    within: ['call', 'view', 'inspect', 'repair', 'host', 'backup'],
+    required: ['view:app/box'],
+    narrow: ['view:apps/box'],
+    impliedBy: ['call', 'view', 'inspect', 'repair', 'host', 'backup'],
   },
-  host: { right: ['host:app'], short: ['host:apps'] },
-  monitor: { right: ['monitor'], within: ['operate', 'backup'] },
-  operate: { right: ['operate'] },
-  backup: { right: ['backup'] },
-  admin: { right: ['admin'] },
+  host: { required: ['host:app'], narrow: ['host:apps'] },
+  monitor: { required: ['monitor'], impliedBy: ['operate', 'backup'] },
+  operate: { required: ['operate'] },
+  backup: { required: ['backup'] },
+  admin: { required: ['admin'] },
 }
-/** The wrong role has every right that does not include the one that is needed. */
+/** The user `VERB.wrong` has every permission that does not imply the verb. */
 const USERS: Record<string, string[]> = { user: [] }
-for (const [verb, { right, short, within = [] }] of Object.entries(VERBS)) {
+for (const [verb, { required, narrow, impliedBy = [] }] of Object.entries(VERBS)) {
   const others = Object.keys(VERBS).filter(
-    (other) => !other.includes('-') && ![verb, 'admin', ...within].includes(other),
+    (other) => !other.includes('-') && ![verb, 'admin', ...impliedBy].includes(other),
   )
   Object.assign(
     USERS,
-    { [verb]: right, [`${verb}.wrong`]: others.flatMap((other) => VERBS[other]!.right) },
-    short && { [`${verb}.short`]: short },
+    { [verb]: required, [`${verb}.wrong`]: others.flatMap((other) => VERBS[other]!.required) },
+    narrow && { [`${verb}.short`]: narrow },
   )
 }
 
 interface Row {
   readonly call: string
   readonly verb: string
-  /** Resolves with OK or an error code. `holder`: a folder of certificates. */
-  attempt(holder: string): Promise<string>
+  /** Makes the call with the named certificate directory. Resolves with OK or an error code. */
+  attempt(certName: string): Promise<string>
 }
 
-const stage = new Stage()
-let host: Awaited<ReturnType<Stage['open']>>
+const fixture = new TlsFixture()
+let host: Awaited<ReturnType<TlsFixture['open']>>
 let hostAddress: string
 let consoleUrl: string
 
 beforeAll(async () => {
-  await stage.start(1, USERS)
+  await fixture.start(1, USERS)
   hostAddress = await freeAddress()
   const modules = [Box, fails, waiting, consumer('sums', { source: Box }, () => {})]
-  host = await stage.open(await stage.as('host-app'), { modules, listen: hostAddress, http: '127.0.0.1:0' })
+  host = await fixture.open(await fixture.as('host-app'), { modules, listen: hostAddress, http: '127.0.0.1:0' })
   await host.entity(Box, 'x').add()
   await (await host.start(waiting, false, { id: 'x' })).signal('go', 1)
   const stuck = await host.start(waiting, true, { id: 'to retry' })
   await eventually(async () => (await stuck.graph()).nodes.some(({ status }) => status === 'sidelined'))
   const tls = {
-    certificates: await Certificates.open(stage.certs('host-app')),
+    certificates: await Certificates.open(fixture.certs('host-app')),
     allowsPlaintext: false,
     audit: { logRejection() {} },
   }
-  const served = await serveConsole(stage.root, '127.0.0.1:0', { tls, connect: (login) => stage.as('client', login) })
-  stage.atEnd(async () => served.close())
+  const served = await serveConsole(fixture.root, '127.0.0.1:0', { tls, connect: (login) => fixture.as('client', login) })
+  fixture.atEnd(async () => served.close())
   consoleUrl = served.url
 })
-afterAll(() => stage.clear())
+afterAll(() => fixture.clear())
 
-/** Each touches the key l, which is the first behind k*. */
+/** Each call touches the key l, which is the first key after the prefix k. */
 function protoRows(): Row[] {
   const [k, l, end] = ['k', 'l', 'l\0'].map((key) => Buffer.from(key))
   const [sk, sl, sEnd] = ['k', 'l', 'l\0'].map((key) => Buffer.from(encodeKey(key), 'latin1'))
@@ -101,25 +103,25 @@ function protoRows(): Row[] {
     write: { writes: [{ key: sk, delete: true }], conditions: [{ key: sl, absent: true }] },
     recover: { json: '{"kind":"inventory","reader":1,"offset":0}' },
   }
-  const [node] = stage.nodes
+  const [node] = fixture.nodes
   const codeOf = ({ replies }: { replies?: { error?: { code: string } }[] }) =>
     replies && (replies[0]!.error?.code ?? 'OK')
-  return [...declaredRights()].map(([call, right]) => {
+  return [...declaredRights()].map(([call, required]) => {
     const name = call.split('/').at(-1)!
     const message = messages[name] ?? {}
-    const verb = right === 'node' ? right : name === 'Add' ? 'read-write' : right.join('-') || 'user'
+    const verb = required === 'node' ? required : name === 'Add' ? 'read-write' : required.join('-') || 'user'
     const requests = [{ id: 1, range: 2, generation: 1, deadlineMs: 60_000, [name]: message }]
     const sent = call === name ? { path: STREAM, message: { requests }, codeOf } : { path: call, message }
-    const attempt: Row['attempt'] = async (holder) =>
-      send(await stage.dialer(holder), right === 'node' ? node!.peer : node!.client, sent)
-    if (call.includes('.Host/')) return { call, verb, attempt: (holder) => askHost(holder, null) }
+    const attempt: Row['attempt'] = async (certName) =>
+      send(await fixture.dialer(certName), required === 'node' ? node!.peer : node!.client, sent)
+    if (call.includes('.Host/')) return { call, verb, attempt: (certName) => askHost(certName, null) }
     return { call: call === name ? `${STREAM}: ${name}` : call, verb, attempt }
   })
 }
 
-async function askHost(holder: string, envelope: unknown): Promise<string> {
+async function askHost(certName: string, envelope: unknown): Promise<string> {
   const frame = frameFor(host.host, envelope ?? ['ping'])
-  return sendToHost(await stage.dialer(holder), hostAddress, frame, envelope === null ? 'pong' : 'reply')
+  return sendToHost(await fixture.dialer(certName), hostAddress, frame, envelope === null ? 'pong' : 'reply')
 }
 
 function hostRows(): Row[] {
@@ -143,26 +145,26 @@ function hostRows(): Row[] {
     ],
     state: [['the state', 'inspect', { revision: null }]],
     result: [['the result of a run', 'view', { type: 'waiting' }]],
-    resume: [['unpark', 'repair', {}]],
+    resume: [['resume', 'repair', {}]],
     report: [['the report of a task', 'host', { args }]],
   }
   const row = (what: string, verb: string, envelope: unknown): Row => ({
     call: `host: ${what}`,
     verb,
-    attempt: (holder) => askHost(holder, envelope),
+    attempt: (certName) => askHost(certName, envelope),
   })
   return [
     ...Object.entries(cases).flatMap(([op, all]) =>
       all.map(([what, verb, fields]) => row(what, verb, ['request', 1, { op, type: 'box', id: 'x', ...fields }, 1])),
     ),
-    row('an order to a worker', 'host', ['worker', 1, { op: 'list', type: 'waiting', shard: 0 }]),
-    row('release a group', 'host', ['release', 1, 'none', 0]),
+    row('a request to a worker', 'host', ['worker', 1, { op: 'list', type: 'waiting', shard: 0 }]),
+    row('release a shard', 'host', ['release', 1, 'none', 0]),
   ]
 }
 
 function codeOfHttp({ status, body }: { status: number | undefined; body: string }): string {
   if (status === 401) return 'UNAUTHENTICATED'
-  // The console tells the outcome of a form on the next page.
+  // The console reports the outcome of a form on the page that it redirects to.
   return status === 403 ? 'PERMISSION_DENIED' : (/(PERMISSION_DENIED|UNAVAILABLE): /.exec(body)?.[1] ?? 'OK')
 }
 
@@ -170,11 +172,11 @@ function httpRows(): Row[] {
   const row = (call: string, verb: string, url: string, method = 'GET'): Row => ({
     call,
     verb,
-    attempt: (holder) => stage.https(holder, url, { method }).then(codeOfHttp),
+    attempt: (certName) => fixture.https(certName, url, { method }).then(codeOfHttp),
   })
   return [
     ...Object.entries(MONITORING_RIGHTS).map(([path, verb]) =>
-      row(`node: GET ${path}`, verb ?? 'none', `https://${stage.nodes[0]!.http}${path}`),
+      row(`node: GET ${path}`, verb ?? 'none', `https://${fixture.nodes[0]!.http}${path}`),
     ),
     ...Object.entries(GATEWAY_PERMISSIONS).map(([method, verb]) =>
       row(`gateway: ${method} /type/id/name`, verb, `${host.url}/box/x/${verb === 'call' ? 'add' : 'n'}`, method),
@@ -194,42 +196,42 @@ function consoleRows(): Row[] {
   }
   const kinds: Record<string, string> = { workflows: 'waiting', entities: 'box', consumers: 'sums' }
   const tokens = new Map<string, string>()
-  const visit = async (holder: string, method: string, path: string): Promise<string> => {
-    if (holder !== 'client' && !tokens.has(holder))
-      tokens.set(holder, (await (await stage.as(holder)).auth.login()).token)
-    const headers = holder === 'client' ? {} : { authorization: `Bearer ${tokens.get(holder)}` }
-    const answer = await stage.https('client', consoleUrl + path, { method, headers })
-    return answer.location === undefined ? codeOfHttp(answer) : visit(holder, 'GET', answer.location)
+  const visit = async (certName: string, method: string, path: string): Promise<string> => {
+    if (certName !== 'client' && !tokens.has(certName))
+      tokens.set(certName, (await (await fixture.as(certName)).auth.login()).token)
+    const headers = certName === 'client' ? {} : { authorization: `Bearer ${tokens.get(certName)}` }
+    const answer = await fixture.https('client', consoleUrl + path, { method, headers })
+    return answer.location === undefined ? codeOfHttp(answer) : visit(certName, 'GET', answer.location)
   }
   return [...routes].flatMap(([path, { section, post }]) => {
     const query = section in kinds ? `?app=app&type=${kinds[section]}&id=x&format=svg&action=terminate` : ''
     const row = (method: string, verb: string): Row => ({
       call: `console: ${method} ${path}`,
       verb,
-      attempt: (holder) => visit(holder, method, path.replace(':app/:type', `app/${kinds[section]}`).replace(':id', '1') + query),
+      attempt: (certName) => visit(certName, method, path.replace(':app/:type', `app/${kinds[section]}`).replace(':id', '1') + query),
     })
     return [row('GET', verbs[section]), ...(post === undefined ? [] : [row('POST', 'repair')])]
   })
 }
 
 const WORDS: Readonly<Record<string, string>> = {
-  UNAUTHENTICATED: 'unknown',
+  UNAUTHENTICATED: 'unauthenticated',
   PERMISSION_DENIED: 'denied',
-  [HUNG_UP]: 'hung up',
+  [DISCONNECTED]: 'disconnected',
 }
 
 async function cellsOf({ verb, attempt }: Row): Promise<string[]> {
   const users = [`${verb}.wrong`, verb, `${verb}.short`].map((name) => (name in USERS ? `user-${name}` : null))
-  const holders = ['client', ...(verb === 'node' ? ['user-root', 'node-all', null] : users)]
-  const cell = (holder: string) =>
-    eventually(() => attempt(holder).then((code) => (code === 'UNAVAILABLE' ? null : (WORDS[code] ?? 'served'))))
+  const certNames = ['client', ...(verb === 'node' ? ['user-root', 'node-all', null] : users)]
+  const cell = (certName: string) =>
+    eventually(() => attempt(certName).then((code) => (code === 'UNAVAILABLE' ? null : (WORDS[code] ?? 'served'))))
   const cells: string[] = []
-  // The right role comes last, as it may leave nothing to do.
-  for (const at of [0, 1, 3, 2]) cells[at] = holders[at] ? await cell(holders[at]) : ''
+  // The authorized user goes last, because a successful call may change the state that the others need.
+  for (const at of [0, 1, 3, 2]) cells[at] = certNames[at] ? await cell(certNames[at]) : ''
   return cells
 }
 
-it('every call and route serves the right role only, and only within its span', async () => {
+it('every RPC and route requires its permission, with a sufficient scope', async () => {
   expect([...declaredRights().keys()].sort()).toEqual([...methods.keys(), ...Object.keys(operations)].sort())
   const lines: string[] = []
   for (const row of [...protoRows(), ...hostRows(), ...httpRows(), ...consoleRows()]) {
@@ -245,6 +247,6 @@ it('every call and route serves the right role only, and only within its span', 
   }
   const document = readFileSync(DOCUMENT, 'utf8')
   const generated = `${document.slice(0, document.indexOf('---|\n') + 5)}${lines.join('\n')}\n`
-  if (process.env.UPDATE_RIGHTS === '1') writeFileSync(DOCUMENT, generated)
+  if (process.env.UPDATE_PERMISSIONS === '1') writeFileSync(DOCUMENT, generated)
   else expect(document).toBe(generated)
 })

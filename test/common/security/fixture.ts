@@ -11,7 +11,7 @@ import { Dialer } from '../../../src/common/grpc/dialer.js'
 import { CliHarness } from '../../cli/harness.js'
 import { Bench, eventually, Lines, serving } from '../../server/support.js'
 
-export const SECRET = 'a secret that is long enough'
+export const PASSWORD = 'a secret that is long enough'
 export const DEADLINE_MS = 120_000
 
 export const Box = entity(
@@ -19,9 +19,9 @@ export const Box = entity(
   { initialState: () => ({ n: 0 }), events: { added: (state) => void state.n++ } },
   {
     commands: {
-      add(turn) {
-        turn.emit('added')
-        return [turn.state.n, turn.caller]
+      add(ctx) {
+        ctx.emit('added')
+        return [ctx.state.n, ctx.caller]
       },
     },
     views: { n: (state) => state.n },
@@ -32,16 +32,19 @@ export const fails = task('fails', () => {
 })
 export const waiting = workflow('waiting', (w, isStuck: boolean) => (isStuck ? w.run(fails) : w.waitForSignal('go')))
 
-type RightsByUser = Readonly<Record<string, readonly string[]>>
+type PermissionsByUser = Readonly<Record<string, readonly string[]>>
 
 /** A cluster with TLS in this process. */
-export class Stage extends Bench {
+export class TlsFixture extends Bench {
   root!: Holdfast
   readonly hostLines = new Lines()
   #certs = ''
 
-  /** Each user gets a certificate, and a role of its name with these rights. The user `app` hosts the app `app`. */
-  async start(count: number, users: RightsByUser): Promise<void> {
+  /**
+   * Starts the cluster. Each user gets a certificate and a role of the same name. The user `app` may host the app
+   * `app`.
+   */
+  async start(count: number, users: PermissionsByUser): Promise<void> {
     await this.certify(users)
     while (this.nodes.length < count) await this.node()
     for (const node of this.nodes) node.join = this.nodes.map(({ peer }) => peer)
@@ -50,7 +53,7 @@ export class Stage extends Bench {
     await this.makeUsers(users)
   }
 
-  async certify(users: RightsByUser): Promise<void> {
+  async certify(users: PermissionsByUser): Promise<void> {
     this.#certs = join(await this.folder(), 'certs')
     const hosts = ['127.0.0.1']
     const servers = [
@@ -61,10 +64,10 @@ export class Stage extends Bench {
     await issueCertificates(this.#certs, { applicants, days: 1 })
   }
 
-  async makeUsers(users: RightsByUser): Promise<void> {
+  async makeUsers(users: PermissionsByUser): Promise<void> {
     this.root = await this.as('user-root')
     await serving(this.root, { nodes: this.nodes.length, ranges: 2 })
-    const roles = Object.entries({ ...users, app: ['host:app'] }).map(([name, rights]) => ({ name, rights }))
+    const roles = Object.entries({ ...users, app: ['host:app'] }).map(([name, permissions]) => ({ name, permissions }))
     const all = roles.map(({ name }) => ({ name, roles: [name], hash: null, stamp: name }))
     await this.root.auth.load(Buffer.from(JSON.stringify({ users: all, roles })))
   }
@@ -73,14 +76,14 @@ export class Stage extends Bench {
     return this.nodes.map(({ client }) => client)
   }
 
-  certs(holder = ''): string {
-    return join(this.#certs, holder)
+  certs(certName = ''): string {
+    return join(this.#certs, certName)
   }
 
-  async as(holder: string, options: ConnectOptions = {}): Promise<Holdfast> {
+  async as(certName: string, options: ConnectOptions = {}): Promise<Holdfast> {
     const db = await connect({
       endpoints: this.endpoints,
-      certs: this.certs(holder),
+      certs: this.certs(certName),
       timeout: DEADLINE_MS,
       ...options,
     })
@@ -88,8 +91,8 @@ export class Stage extends Bench {
     return db
   }
 
-  async dialer(holder: string, options: ConnectOptions = {}): Promise<Dialer> {
-    return new Dialer({ ...(await dialerOptionsFor({ certs: this.certs(holder), ...options })), expects: ['node', 'host'] })
+  async dialer(certName: string, options: ConnectOptions = {}): Promise<Dialer> {
+    return new Dialer({ ...(await dialerOptionsFor({ certs: this.certs(certName), ...options })), expects: ['node', 'host'] })
   }
 
   async open(db: Holdfast, options: Partial<CreateAppOptions> = {}) {
@@ -98,23 +101,23 @@ export class Stage extends Bench {
     return app
   }
 
-  cli(holder: string, line: string, input = '') {
+  cli(certName: string, line: string, input = '') {
     const harness = new CliHarness(connect)
-    harness.env = { HOLDFAST_ENDPOINTS: this.endpoints.join(), HOLDFAST_CERTS: this.certs(holder) }
+    harness.env = { HOLDFAST_ENDPOINTS: this.endpoints.join(), HOLDFAST_CERTS: this.certs(certName) }
     return harness.run([...line.split(' '), '--timeout', '60000'], input)
   }
 
-  /** For node:tls. */
-  files(holder: string) {
-    const read = (name: string) => readFileSync(join(this.certs(holder), name))
-    return { ca: read('ca.crt'), ...(holder !== 'client' && { cert: read('tls.crt'), key: read('tls.key') }) }
+  /** Reads a certificate directory as options for node:tls. */
+  files(certName: string) {
+    const read = (name: string) => readFileSync(join(this.certs(certName), name))
+    return { ca: read('ca.crt'), ...(certName !== 'client' && { cert: read('tls.crt'), key: read('tls.key') }) }
   }
 
-  /** Repeats it while the rights can't be read in time. */
-  https(holder: string, url: string, options: { method?: string; headers?: Record<string, string> } = {}) {
+  /** Makes an HTTPS request, retrying while the server cannot refresh its permissions in time. */
+  https(certName: string, url: string, options: { method?: string; headers?: Record<string, string> } = {}) {
     return eventually(async () => {
       const response = await new Promise<IncomingMessage>((resolve, reject) => {
-        request(url, { ...this.files(holder), ...options, agent: false }, resolve)
+        request(url, { ...this.files(certName), ...options, agent: false }, resolve)
           .on('error', reject)
           .end()
       })

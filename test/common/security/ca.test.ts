@@ -30,7 +30,7 @@ async function certificatesOf({ cert, key }: KeyPair, ca: string): Promise<Certi
   return Certificates.open(folder)
 }
 
-/** A stream between two nodes that stays open. `cut` resolves when it ends. */
+/** Opens a long-lived stream between two nodes. `closed` resolves when it ends. */
 async function connection(server: Certificates, client: Certificates) {
   const connect = (call: grpc.ServerDuplexStream<Buffer, Buffer>) => call.write(Buffer.of(1))
   const listener = await listen({
@@ -46,7 +46,7 @@ async function connection(server: Certificates, client: Certificates) {
   return { cut: once(call, 'error').finally(() => dialled.close()) }
 }
 
-/** A certificate of an authority that has these names and this key, signed by a key that nobody trusts. */
+/** Forges a CA certificate with the given subject, public key and issuer name, signed by an untrusted key. */
 async function lookalike(of: KeyPair, issuer: KeyPair, untilMs: number): Promise<string> {
   const algorithm = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' }
   const { privateKey: signingKey } = await webcrypto.subtle.generateKey(algorithm, false, ['sign'])
@@ -59,33 +59,33 @@ async function lookalike(of: KeyPair, issuer: KeyPair, untilMs: number): Promise
   return `${made.toString('pem')}\n`
 }
 
-const CUT = [{ code: 14 }]
+const UNAVAILABLE = [{ code: 14 }]
 
-it.concurrent('who has dialled hangs up once it no longer trusts the authority of the other end', async () => {
+it.concurrent('a client disconnects once it no longer trusts the CA of the server', async () => {
   const both = old.cert + next.cert
   const client = await certificatesOf(await issueCertificate(next, NODE, UNTIL_MS), both)
-  const { cut } = await connection(await certificatesOf(await issueCertificate(old, NODE, UNTIL_MS), both), client)
+  const { cut: closed } = await connection(await certificatesOf(await issueCertificate(old, NODE, UNTIL_MS), both), client)
   await writeFile(join(client.folder, 'ca.crt'), next.cert)
-  expect(await cut).toMatchObject(CUT)
+  expect(await closed).toMatchObject(UNAVAILABLE)
 })
 
-it.concurrent('a chain that only names the new authority does not keep a connection of the old one open', async () => {
+it.concurrent('a forged chain that names the new CA does not keep a connection from the old CA open', async () => {
   const both = old.cert + next.cert
   const server = await certificatesOf(await issueCertificate(next, NODE, UNTIL_MS), both)
   const stolen = await issueCertificate(old, NODE, UNTIL_MS)
   const cert = stolen.cert + (await lookalike(old, next, UNTIL_MS)) + old.cert
-  const { cut } = await connection(server, await certificatesOf({ ...stolen, cert }, both))
+  const { cut: closed } = await connection(server, await certificatesOf({ ...stolen, cert }, both))
   await writeFile(join(server.folder, 'ca.crt'), next.cert)
-  expect(await cut).toMatchObject(CUT)
+  expect(await closed).toMatchObject(UNAVAILABLE)
 })
 
-it('a connection ends when its authority expires, though its certificate lasts longer', async () => {
+it('a connection ends when its CA expires, even if its certificate is still valid', async () => {
   const brief = await createCa('c', Date.now() + HOUR_MS)
-  // `issue` would end it with the authority.
+  // The forged CA certificate stops `issueCertificate` from capping the expiry at the real CA's.
   const lasting = await issueCertificate({ ...brief, cert: await lookalike(brief, brief, UNTIL_MS) }, NODE, UNTIL_MS)
   const both = brief.cert + next.cert
   const server = await certificatesOf(await issueCertificate(next, NODE, UNTIL_MS), both)
-  const { cut } = await connection(server, await certificatesOf(lasting, both))
+  const { cut: closed } = await connection(server, await certificatesOf(lasting, both))
   vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + 2 * HOUR_MS })
-  expect(await cut).toMatchObject(CUT)
+  expect(await closed).toMatchObject(UNAVAILABLE)
 })

@@ -1,15 +1,15 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { WheelTimer, TimerWheel } from '../../src/common/base/timer-wheel.js'
-import { times } from '../support/property.js'
-import { FakeClock } from './fake-clock.js'
+import { WheelTimer, TimerWheel } from '../../../src/common/base/timer-wheel.js'
+import { times } from '../../support/property.js'
+import { FakeClock } from '../../client/fake-clock.js'
 
 class Alarm extends WheelTimer {
-  readonly woken: number[] = []
+  readonly firedAt: number[] = []
   action: () => void = () => {}
 
   override onDue(nowMs: number): void {
-    this.woken.push(nowMs)
+    this.firedAt.push(nowMs)
     this.action()
   }
 }
@@ -31,9 +31,9 @@ describe('the timer wheel', () => {
         })
         clock.advance(30_000)
         for (const { alarm, dueMs } of alarms) {
-          expect(alarm.woken).toHaveLength(1)
-          expect(alarm.woken[0]! - dueMs).toBeGreaterThanOrEqual(0)
-          expect(alarm.woken[0]! - dueMs).toBeLessThanOrEqual(4)
+          expect(alarm.firedAt).toHaveLength(1)
+          expect(alarm.firedAt[0]! - dueMs).toBeGreaterThanOrEqual(0)
+          expect(alarm.firedAt[0]! - dueMs).toBeLessThanOrEqual(4)
         }
       }),
       times(200, 1),
@@ -48,8 +48,8 @@ describe('the timer wheel', () => {
     const dueMs = clock.nowMs + 40
     early.action = () => wheel.arm(early, clock.nowMs + 5_000)
     clock.advance(100)
-    expect(waiting.woken).toHaveLength(1)
-    expect(waiting.woken[0]! - dueMs).toBeLessThanOrEqual(4)
+    expect(waiting.firedAt).toHaveLength(1)
+    expect(waiting.firedAt[0]! - dueMs).toBeLessThanOrEqual(4)
   })
 
   it('does not fire cancelled timers, even if cancelled by another one in the same step', () => {
@@ -62,7 +62,7 @@ describe('the timer wheel', () => {
           wheel.disarm(other)
         })
     clock.advance(100)
-    expect(alarms.map((alarm) => alarm.woken.length).sort()).toEqual([0, 1])
+    expect(alarms.map((alarm) => alarm.firedAt.length).sort()).toEqual([0, 1])
   })
 
   it('moves timers that are set again, even by another one in the same step', () => {
@@ -79,9 +79,9 @@ describe('the timer wheel', () => {
       }
     }
     clock.advance(30)
-    expect(alarms.flatMap((alarm) => alarm.woken)).toHaveLength(1)
+    expect(alarms.flatMap((alarm) => alarm.firedAt)).toHaveLength(1)
     clock.advance(70)
-    expect(alarms.map((alarm) => alarm.woken.length)).toEqual([1, 1])
+    expect(alarms.map((alarm) => alarm.firedAt.length)).toEqual([1, 1])
   })
 
   it('fires all timers that became due during a stall', () => {
@@ -91,7 +91,7 @@ describe('the timer wheel', () => {
       wheel.arm(alarm, clock.nowMs + index * 97)
     })
     clock.jump(3_600_000)
-    expect(alarms.every((alarm) => alarm.woken.length === 1)).toBe(true)
+    expect(alarms.every((alarm) => alarm.firedAt.length === 1)).toBe(true)
   })
 
   it('handles input received during a stall before it fires any timer', () => {
@@ -102,7 +102,7 @@ describe('the timer wheel', () => {
       wheel.disarm(alarms[0]!)
       wheel.arm(new Alarm(), clock.nowMs)
     })
-    expect(alarms.map((alarm) => alarm.woken.length)).toEqual([0, 1])
+    expect(alarms.map((alarm) => alarm.firedAt.length)).toEqual([0, 1])
   })
 
   it('uses one timer of the clock, and none if nothing is set', () => {
@@ -123,7 +123,7 @@ describe('the timer wheel', () => {
     wheel.close()
     wheel.arm(alarm, clock.nowMs + 10)
     clock.advance(100)
-    expect(alarm.woken).toEqual([])
+    expect(alarm.firedAt).toEqual([])
     expect(clock.timers).toBe(0)
   })
 })

@@ -1,0 +1,103 @@
+/**
+ * - `value`: exactly one MessagePack item, as the `msgpack` codec stores it.
+ * - `frame`: a frame between app hosts, which encodes objects with msgpackr's record extension and never as maps.
+ */
+type MsgpackFormat = 'value' | 'frame'
+
+/** Each item may become an object when decoded. A full frame of the smallest requests has a fifth of this many. */
+const FRAME_ITEMS_MAX = 2 ** 19
+const EXTENSIONS = { undefined: 0, record: 0x72, timestamp: 0xff }
+/** The standard lengths, plus the single byte that msgpackr writes for an invalid Date. */
+const TIMESTAMP_LENGTHS = [1, 4, 8, 12]
+
+/**
+ * Validates untrusted MessagePack in linear time, before it is decoded. The decoder trusts announced lengths (five bytes
+ * can announce 2^32 items). It also knows extension types that other languages use differently, including references,
+ * with which a few bytes can encode a cycle or an exponentially large tree.
+ *
+ * @throws Error with the reason, if the bytes are unsafe to decode.
+ */
+export function checkMsgpack(bytes: Uint8Array, format: MsgpackFormat = 'value'): void {
+  const scanner = new MsgpackScanner(bytes, format)
+  if (format === 'value') scanner.scanValue()
+  else scanner.scanFrame()
+}
+
+/** Like {@link checkMsgpack}, but returns whether the bytes pass. */
+export function isSafeMsgpack(bytes: Uint8Array, format: MsgpackFormat): boolean {
+  try {
+    checkMsgpack(bytes, format)
+    return true
+  } catch {
+    return false
+  }
+}
+
+class MsgpackScanner {
+  readonly #bytes: Uint8Array
+  readonly #format: MsgpackFormat
+  #offset = 0
+
+  constructor(bytes: Uint8Array, format: MsgpackFormat) {
+    this.#bytes = bytes
+    this.#format = format
+  }
+
+  scanValue(): void {
+    for (let pending = 1; pending > 0; pending--) pending += this.#item()
+    const trailing = this.#bytes.length - this.#offset
+    if (trailing > 0) throw new Error(`${trailing} bytes follow it`)
+  }
+
+  /** A record does not announce its number of fields, so the items of a frame are only counted. */
+  scanFrame(): void {
+    for (let items = 0; this.#offset < this.#bytes.length; items++) {
+      if (items > FRAME_ITEMS_MAX) throw new Error(`it has more than ${FRAME_ITEMS_MAX} items`)
+      this.#item()
+    }
+  }
+
+  /** Skips one scalar, or the header of an array or map. Returns the number of nested items that follow. */
+  #item(): number {
+    const code = this.#uint(1)
+    if (code < 0x80 || code >= 0xe0) return 0 // fixint
+    if (code < 0x90) return this.#map(code & 0x0f) // fixmap
+    if (code < 0xa0) return code & 0x0f // fixarray
+    if (code < 0xc0) return this.#skip(code & 0x1f) // fixstr
+    if (code === 0xc1) throw new Error('it contains the reserved type 0xc1')
+    if (code < 0xc4) return 0 // nil, false, true
+    if (code < 0xc7) return this.#skip(this.#uint(1 << (code - 0xc4))) // bin
+    if (code < 0xca) return this.#extension(code, this.#uint(1 << (code - 0xc7))) // ext
+    if (code < 0xd4) return this.#skip(1 << (code & 3)) // float, uint, int
+    if (code < 0xd9) return this.#extension(code, 1 << (code - 0xd4)) // fixext
+    if (code < 0xdc) return this.#skip(this.#uint(1 << (code - 0xd9))) // str
+    const count = this.#uint(code % 2 === 0 ? 2 : 4)
+    return code < 0xde ? count : this.#map(count) // array, map
+  }
+
+  #map(pairs: number): number {
+    if (this.#format === 'frame') throw new Error('a frame must not contain maps')
+    return 2 * pairs
+  }
+
+  #extension(code: number, length: number): 0 {
+    const type = this.#uint(1)
+    const isRecord = type === EXTENSIONS.record && this.#format === 'frame'
+    if (code === 0xd4 && (isRecord || type === EXTENSIONS.undefined)) return this.#skip(length)
+    if (type === EXTENSIONS.timestamp && TIMESTAMP_LENGTHS.includes(length)) return this.#skip(length)
+    throw new Error(`extension ${(type << 24) >> 24} differs between languages`)
+  }
+
+  #skip(length: number): 0 {
+    this.#offset += length
+    if (this.#offset > this.#bytes.length) throw new Error('it is truncated')
+    return 0
+  }
+
+  #uint(length: number): number {
+    this.#skip(length)
+    let value = 0
+    for (let at = this.#offset - length; at < this.#offset; at++) value = 256 * value + this.#bytes[at]!
+    return value
+  }
+}
