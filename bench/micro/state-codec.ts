@@ -17,7 +17,7 @@ function commandsOf(count: number): readonly Command[] {
       session: 'AAAAAAAAAAAAAAAAAAAAAA' as SessionId,
       sequence: 1000 + i,
       firstSent: 3e15 as Version,
-      lowest: 900 + i,
+      lowestPending: 900 + i,
     },
     generation: 3 as Generation,
     conditions: [],
@@ -40,7 +40,7 @@ function asArrays(commands: readonly Command[]): unknown[] {
     const writes = command.writes.map((write) =>
       write.kind === 'put' ? [0, write.key, 3, write.value] : [1, write.key],
     )
-    return [1, command.version, origin && [0, origin.sequence, origin.firstSent, origin.lowest], 3, [], writes, false]
+    return [1, command.version, origin && [0, origin.sequence, origin.firstSent, origin.lowestPending], 3, [], writes, false]
   })
 }
 

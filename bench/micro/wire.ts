@@ -13,8 +13,7 @@ import { decodeServerFrame, encodeReplies } from '../../src/common/protocol/serv
 import { type ClientHandler, startClientServer } from '../../src/server/api/client-server.js'
 import { GrpcConnector } from '../../src/client/grpc/connector.js'
 import { loadDefinitions } from '../../src/common/grpc/proto-files.js'
-import { decodePeerFrame } from '../../src/server/peers/wire/peer-decoder.js'
-import { encodePeerMessages } from '../../src/server/peers/wire/peer-encoder.js'
+import { decodePeerFrame, encodePeerMessages } from '../../src/server/peers/peer-frames.js'
 
 const VALUE = Buffer.alloc(256, 'v')
 const VERSION = (2 ** 52 + 12_345) as Version
@@ -30,13 +29,13 @@ function keyOf(i: number): Key {
 }
 
 function puts(count: number): Request[] {
-  const origin = { session: 'AAAAAAAAAAAAAAAAAAAAAA' as SessionId, firstSent: VERSION, lowest: 1_000_000 }
+  const origin = { session: 'AAAAAAAAAAAAAAAAAAAAAA' as SessionId, firstSent: VERSION, lowestPending: 1_000_000 }
   return Array.from({ length: count }, (_, i) => ({
     kind: 'write',
     id: 1_000 + i,
     range: 5 as RangeId,
     generation: 3 as Generation,
-    deadlineMs: 5_000,
+    timeoutMs: 5_000,
     seen: VERSION,
     origin: { ...origin, sequence: 1_000_000 + i },
     conditions: [],
@@ -46,7 +45,7 @@ function puts(count: number): Request[] {
 }
 
 function gets(count: number): Request[] {
-  const range = { range: 5 as RangeId, generation: 3 as Generation, deadlineMs: 5_000, seen: VERSION }
+  const range = { range: 5 as RangeId, generation: 3 as Generation, timeoutMs: 5_000, seen: VERSION }
   return Array.from({ length: count }, (_, i) => ({ kind: 'get', id: 1_000 + i, ...range, keys: [keyOf(i)] }))
 }
 
@@ -147,19 +146,19 @@ async function streamRow(batch: number, kind: 'put' | 'get'): Promise<Row> {
     submit: (requests, sink) => sink.replies(requests.length === batch ? answer : answer.slice(0, requests.length)),
     closed: () => {},
     init: refuses,
-    access: {} as ClientHandler['access'],
+    auth: {} as ClientHandler['auth'],
     authenticate: async (credentials) => new Principal(ANYBODY, credentials, new AuditLog(silentLogger, realClock)),
     unary: {
       get: refuses,
       getMany: refuses,
       put: refuses,
       delete: refuses,
-      add: refuses,
+      increment: refuses,
       batch: refuses,
       scan: refuses,
-      changes: refuses,
+      watch: refuses,
       split: refuses,
-      transfer: refuses,
+      transferLeader: refuses,
       status: refuses,
     },
   }

@@ -36,7 +36,7 @@ interface Scenario {
   run(): Promise<void>
 }
 
-const head = { range: 2 as RangeId, generation: 1 as Generation, deadlineMs: 30_000, seen: 0 as Version }
+const head = { range: 2 as RangeId, generation: 1 as Generation, timeoutMs: 30_000, seen: 0 as Version }
 
 function gets(count: number): Buffer {
   const keys = [encodeKey('big')]
@@ -52,7 +52,7 @@ function puts(caller: number): Buffer {
   const value = new Uint8Array(FLOOD_VALUE_BYTES)
   const requests = Array.from({ length: FLOOD_PUTS }, (_, at): Request => {
     const write = { kind: 'put', key: encodeKey(`flood-${caller}-${at}`), codec: 'bytes', value } as const
-    const origin = { session, sequence: at + 1, firstSent: 0 as Version, lowest: 1 }
+    const origin = { session, sequence: at + 1, firstSent: 0 as Version, lowestPending: 1 }
     return { kind: 'write', id: at + 1, ...head, origin, conditions: [], writes: [write], returnCurrent: false }
   })
   return Buffer.concat(encodeRequests(requests).map(framed))

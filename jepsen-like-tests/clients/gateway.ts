@@ -13,7 +13,7 @@ interface Entry {
   readonly codec: number
 }
 
-interface ScanResult {
+interface ScanResponse {
   readonly entries: readonly Entry[]
   readonly next?: Buffer
 }
@@ -21,7 +21,7 @@ interface ScanResult {
 type ScanMethod = (
   call: object,
   options: { deadline: number },
-  done: (error: Error | null, result: ScanResult) => void,
+  done: (error: Error | null, result: ScanResponse) => void,
 ) => void
 
 /**
@@ -54,8 +54,8 @@ export class Gateway {
     this.#client.close()
   }
 
-  #page(start: Buffer | undefined): Promise<ScanResult> {
-    const call = { namespace: 0, ...(start === undefined ? {} : { start }) }
+  #page(start: Buffer | undefined): Promise<ScanResponse> {
+    const call = { key_type: 0, ...(start === undefined ? {} : { start }) }
     return new Promise((resolve, reject) => {
       const scan = this.#client.Scan as ScanMethod
       scan.call(this.#client, call, { deadline: Date.now() + DEADLINE_MS }, (error, result) => {

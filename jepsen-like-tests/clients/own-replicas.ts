@@ -36,12 +36,16 @@ interface Span {
   readonly end?: Buffer
 }
 
+interface Descriptor extends Pick<Span, 'range' | 'generation'> {
+  readonly span: Pick<Span, 'start' | 'end'>
+}
+
 interface Reply {
   readonly id: number
   readonly version: number
   readonly rows?: { readonly rows: readonly Row[] }
   readonly page?: { readonly rows: readonly Row[]; readonly next?: Buffer }
-  readonly routes?: { readonly routes: readonly { readonly descriptor: Span }[] }
+  readonly routes?: { readonly routes: readonly { readonly descriptor: Descriptor }[] }
   readonly error?: { readonly code: string; readonly message: string }
 }
 
@@ -106,7 +110,7 @@ export class OwnReplicas {
   /** The spans of all data ranges. */
   async #spans(): Promise<Span[]> {
     const { routes } = await this.#request({ routes: { from: Buffer.alloc(0), limit: ROUTES_MAX } })
-    return routes!.routes.map(({ descriptor }) => descriptor).filter(({ range }) => range !== META_RANGE)
+    return routes!.routes.map(({ descriptor }) => ({ ...descriptor, ...descriptor.span })).filter(({ range }) => range !== META_RANGE)
   }
 
   async *#scanOne(
@@ -130,7 +134,7 @@ export class OwnReplicas {
     const id = ++this.#lastId
     return new Promise((resolve, reject) => {
       this.#waiting.set(id, { resolve, reject })
-      this.#stream.write({ requests: [{ id, deadline_ms: DEADLINE_MS, ...what }] })
+      this.#stream.write({ requests: [{ id, timeout_ms: DEADLINE_MS, ...what }] })
     })
   }
 

@@ -7,10 +7,10 @@ import { bytes, Writer } from '../common/protocol/wire/writer.js'
 import type { ListenerTls } from '../common/security/acceptor.js'
 import type { Authenticate } from '../common/security/credentials.js'
 import type { Dialer } from '../common/grpc/dialer.js'
-import { principalOf } from '../common/grpc/gate.js'
+import { principalOf } from '../common/grpc/auth-interceptor.js'
 import { listen } from '../common/grpc/listener.js'
 import { hostMethods } from '../common/grpc/methods.js'
-import { plain } from '../common/grpc/statuses.js'
+import { simplifyDetails } from '../common/grpc/statuses.js'
 
 const ENVELOPES = bytes(1)
 /** A connection is aborted if its peer leaves this many bytes unread. Its requests are then retried. */
@@ -43,7 +43,7 @@ export class GrpcHostNetwork implements HostNetwork {
   async listen(accept: Parameters<HostNetwork['listen']>[0]): Promise<HostListener> {
     const connect = (call: grpc.ServerDuplexStream<Buffer, Buffer>) => {
       const peer = call.getPeer()
-      const stream = new FrameStream(call, () => listener.cut(peer))
+      const stream = new FrameStream(call, () => listener.disconnect(peer))
       stream.start(accept(stream, principalOf(call)))
     }
     const addServices = (server: grpc.Server) => server.addService(hostMethods, { connect })
@@ -85,7 +85,7 @@ class FrameStream implements HostConnection {
       if (envelopes === null) fail('a frame is malformed')
       else if (!this.#isClosed) events.onFrame(envelopes)
     })
-    this.#call.on('error', (error: grpc.ServiceError) => fail(plain(error.details ?? error.message)))
+    this.#call.on('error', (error: grpc.ServiceError) => fail(simplifyDetails(error.details ?? error.message)))
     for (const event of ['end', 'cancelled']) this.#call.on(event, () => fail('the connection has ended'))
   }
 

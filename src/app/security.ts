@@ -39,7 +39,7 @@ export async function openSecurity(db: Holdfast, { app, hosts, insecure, logger 
   const authorization = dialerOptions.authorization ? async () => formatAuthorization(await db.auth.login({ app })) : null
   return {
     user,
-    dialer: new Dialer({ ...dialerOptions, authorization, expects: SERVERS, mayBePlain: insecure }),
+    dialer: new Dialer({ ...dialerOptions, authorization, expectedHolders: SERVERS, allowPlaintext: insecure }),
     tls: certificates && { certificates, allowsPlaintext: insecure, audit },
     admit: authenticator({
       allowsUnauthenticated: insecure,

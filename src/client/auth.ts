@@ -1,7 +1,7 @@
 import type { Role } from '../common/access/policy.js'
 import { expectArgument, expectOptions, invalidArgument } from '../common/base/arguments.js'
 import { HoldfastError } from '../common/base/errors.js'
-import type { AuthRequest, AuthMethod, AuthResponse } from '../common/protocol/access.js'
+import type { AuthRequest, AuthMethod, AuthResponse } from '../common/protocol/auth.js'
 import type { ClientCore } from './core.js'
 import type { AuthPort } from '../common/grpc/connector-port.js'
 

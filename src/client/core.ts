@@ -4,7 +4,7 @@ import { HoldfastError } from '../common/base/errors.js'
 import type { Key, NodeId, RangeId, Version } from '../common/base/ids.js'
 import type { Limits } from '../common/base/limits.js'
 import type { Clock } from '../common/base/ports.js'
-import { inHex } from '../common/protocol/checks.js'
+import { keyToHex } from '../common/protocol/checks.js'
 import { type ConfigureBody, configure } from '../common/protocol/configure.js'
 import type { PlacementReplyBody, PlacementBody } from '../common/protocol/placement.js'
 import type { ServerHello } from '../common/protocol/requests.js'
@@ -192,7 +192,7 @@ export class ClientCore {
   async configure(changes: Partial<Omit<ConfigureBody, 'kind'>>, call: CoreCallOptions = {}): Promise<void> {
     const { replicas = null, deadAfterMs = null, paused = null, node = null, finalizeUpgrade = null } = changes
     const body = { kind: 'configure', replicas, deadAfterMs, paused, node, finalizeUpgrade } as const
-    configure.check(body, { limits: this.#limits, show: inHex })
+    configure.check(body, { limits: this.#limits, show: keyToHex })
     await this.#call(body, call, (answer) => (answer.kind === 'configured' ? answer : null), 'configured')
   }
 
@@ -286,8 +286,8 @@ export class ClientCore {
     return new RecoveryCoordinator({
       clock: this.#clock,
       status: () => this.status(call),
-      send: (node, order) =>
-        this.#call({ kind: 'recover', order, link: this.#dispatcher.links.forNode(node)! }, call, extract, 'recovering'),
+      send: (node, command) =>
+        this.#call({ kind: 'recover', command, link: this.#dispatcher.links.forNode(node)! }, call, extract, 'recovering'),
     })
   }
 

@@ -91,10 +91,10 @@ class ClusterClient implements ClusterApi {
     return this.#setMembership(node, 'active', options)
   }
 
-  async #setMembership(id: number, intent: NodeMembership, options: CallOptions): Promise<void> {
+  async #setMembership(id: number, membership: NodeMembership, options: CallOptions): Promise<void> {
     checkOptions('call', options)
     expectArgument('the node', id, 'a whole number from 1')
-    await this.#core.configure({ node: { id, intent } }, options)
+    await this.#core.configure({ node: { id, membership } }, options)
   }
 
   async planRecovery(options: CallOptions = {}): Promise<RecoveryPlan> {
@@ -228,7 +228,7 @@ export class HoldfastClient implements Holdfast {
 
   #incrementWrite({ increment, by, codec = this.#codec }: Extract<BatchOperation, { increment: KeyInput }>): Write {
     if (!isCodec(codec)) throw unknownCodec(codec)
-    if (Number.isSafeInteger(by)) return { kind: 'add', key: encodeKey(increment), by, codec }
+    if (Number.isSafeInteger(by)) return { kind: 'increment', key: encodeKey(increment), by, codec }
     throw invalidArgument('by', by, 'an integer from -(2^53 - 1) to 2^53 - 1')
   }
 

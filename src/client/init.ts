@@ -63,10 +63,10 @@ export async function initCluster(address: string | readonly string[], options: 
   const { splitAt, timeout = '30s', ...rest } = options
   const deadlineMs = timeoutMs('timeout', timeout)
   const dialing = await dialerOptionsFor(credentialsFrom(options))
-  const { cluster, nodes, made } = await init(addresses, { ...rest, deadlineMs, splitAt: splitAt?.map(encodeKey) ?? [] }, new Dialer(dialing)).catch(
+  const { cluster, nodes, created } = await init(addresses, { ...rest, timeoutMs: deadlineMs, splitAt: splitAt?.map(encodeKey) ?? [] }, new Dialer(dialing)).catch(
     (error: unknown) => {
       throw dialing.certificates ? error : withTlsHint(error)
     },
   )
-  return { cluster, nodes, created: made }
+  return { cluster, nodes, created }
 }

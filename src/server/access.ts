@@ -3,8 +3,7 @@ import { type Policy, replaceByName, withoutRole } from '../common/access/policy
 import { HoldfastError } from '../common/base/errors.js'
 import { randomText } from '../common/security/passwords.js'
 import type { UserStore } from '../common/security/users.js'
-import type { AuthHandler } from '../common/grpc/unary/access.js'
-import { audited, type CallContext } from '../common/grpc/unary/common.js'
+import { type AuthHandler, audited, type CallContext } from './api/unary/handlers.js'
 
 /** The service Access. The gate has checked the permissions that its calls declare. */
 export function accessHandler(users: UserStore): AuthHandler {

@@ -2,7 +2,7 @@ import { HoldfastError } from '../common/base/errors.js'
 import type { IncarnationId, NodeId } from '../common/base/ids.js'
 import type { Dialer } from '../common/grpc/dialer.js'
 import { callIdentify } from './peers/peer-calls.js'
-import type { BootClaim } from './peers/peer-types.js'
+import type { IncarnationClaim } from './peers/peer-types.js'
 
 /** Shorter than the time that a connecting node waits for the reply to its hello. */
 const ANSWER_MS_MAX = 1_500
@@ -16,10 +16,10 @@ export class AddressVerifier {
   readonly #found = new Map<NodeId, { readonly boot: IncarnationId; readonly isThere: Promise<void> }>()
 
   /** Checks each boot once. Rejects with UNAVAILABLE if another process answers at the address, or none. */
-  check({ info, boot }: Pick<BootClaim, 'info' | 'boot'>, dialer: Dialer): Promise<void> {
+  check({ info, incarnation }: Pick<IncarnationClaim, 'info' | 'incarnation'>, dialer: Dialer): Promise<void> {
     const known = this.#found.get(info.node)
-    if (known?.boot === boot) return known.isThere
-    const found = { boot, isThere: verify(info.peerAddress, boot, dialer) }
+    if (known?.boot === incarnation) return known.isThere
+    const found = { boot: incarnation, isThere: verify(info.peerAddress, incarnation, dialer) }
     this.#found.set(info.node, found)
     found.isThere.catch(() => {
       if (this.#found.get(info.node) === found) this.#found.delete(info.node)
@@ -29,13 +29,13 @@ export class AddressVerifier {
 }
 
 async function verify(peerAddress: string, boot: IncarnationId, dialer: Dialer): Promise<void> {
-  const there = await callIdentify(peerAddress, { deadlineMs: ANSWER_MS_MAX, dialer }).catch((error: Error) => error)
+  const there = await callIdentify(peerAddress, { timeoutMs: ANSWER_MS_MAX, dialer }).catch((error: Error) => error)
   if (there instanceof Error) {
     throw new HoldfastError(
       'UNAVAILABLE',
       `a node claims the address ${peerAddress}, but does not answer there: ${there.message}`,
     )
   }
-  if (there.boot === boot) return
+  if (there.incarnation === boot) return
   throw new HoldfastError('UNAVAILABLE', `a node claims the address ${peerAddress}, but another process answers there`)
 }

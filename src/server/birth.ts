@@ -8,7 +8,7 @@ import { DATA_SPAN, META_SPAN } from '../common/base/keyspace.js'
 import { limits } from '../common/base/limits.js'
 import { REPLICAS_MAX } from '../common/base/placement.js'
 import { contains } from '../common/range/span.js'
-import type { NodeIdentification } from './peers/peer-types.js'
+import type { IdentifyResponse } from './peers/peer-types.js'
 
 export const DEFAULT_REPLICAS = 3
 /** Limits the initial ranges: one entry of the meta range's log must have room for all of them and the nodes. */
@@ -27,7 +27,7 @@ export interface BirthOptions {
  */
 export function drawBirth(
   cluster: ClusterId,
-  members: readonly Pick<NodeIdentification, 'clientAddress' | 'peerAddress' | 'pid' | 'token'>[],
+  members: readonly Pick<IdentifyResponse, 'clientAddress' | 'peerAddress' | 'pid' | 'token'>[],
   options: BirthOptions,
 ): BootstrapConfig {
   const nodes: NodeInfo[] = members.map(({ clientAddress, peerAddress, pid }, at) => ({

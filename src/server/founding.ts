@@ -7,9 +7,9 @@ import {
   bootstrapQuorum,
 } from '../common/base/acceptor.js'
 import { HoldfastError } from '../common/base/errors.js'
-import type { NodeIdentification } from './peers/peer-types.js'
+import type { IdentifyResponse } from './peers/peer-types.js'
 
-type Candidate = Pick<NodeIdentification, 'token' | 'cluster' | 'peerAddress' | 'others' | 'founders'>
+type Candidate = Pick<IdentifyResponse, 'token' | 'cluster' | 'peerAddress' | 'others' | 'initialMembers'>
 
 export interface FoundingParts<Node extends Candidate> {
   /** The present state of this node. */
@@ -128,7 +128,7 @@ async function gather<Node extends Candidate>(
  */
 async function isClaimed<Node extends Candidate>(all: readonly Node[], parts: FoundingParts<Node>): Promise<boolean> {
   const born = all.filter(({ cluster }) => cluster !== null)
-  const sibling = born.find(({ founders }) => founders.includes(parts.self().token))
+  const sibling = born.find(({ initialMembers }) => initialMembers.includes(parts.self().token))
   if (sibling !== undefined) await parts.claim(sibling.peerAddress)
   if (sibling !== undefined || born.length === 0) return sibling !== undefined
   const accepted = parts.accepted()

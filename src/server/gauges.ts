@@ -1,7 +1,7 @@
 import type { StoreStats } from '../store/replicas/stats.js'
 import type { Lag } from '../store/replicas/quiescence/replica-counters.js'
 import type { Certificates } from '../common/security/certificates.js'
-import type { ClientFigures, ClientServer } from './api/client-server.js'
+import type { ClientStats, ClientServer } from './api/client-server.js'
 import type { PeerServer } from './peers/peer-server.js'
 import type { Readiness } from './health.js'
 import type { SampledGauge } from './metrics.js'
@@ -39,11 +39,11 @@ export function nodeGauges(watched: Watched): Readonly<Record<string, SampledGau
     label: 'over_ranges',
     sample: () => ({ ...figures(value, { sum: 0, max: 0 }) }),
   })
-  const client = (help: string, value: (figures: ClientFigures) => number): SampledGauge => ({
+  const client = (help: string, value: (figures: ClientStats) => number): SampledGauge => ({
     help,
     sample: () => {
       const { clients } = watched
-      return clients === null ? 0 : value(clients.figures())
+      return clients === null ? 0 : value(clients.stats())
     },
   })
   return {
@@ -87,13 +87,13 @@ export function nodeGauges(watched: Watched): Readonly<Record<string, SampledGau
       help: 'Connections to and from other nodes',
       label: 'direction',
       sample: () => ({
-        out: watched.open?.peers.figures().connections ?? 0,
+        out: watched.open?.peers.stats().connections ?? 0,
         in: watched.peerServer?.connections ?? 0,
       }),
     },
     peer_unsent_bytes: {
       help: 'Bytes given to connections to other nodes that have not left yet',
-      sample: () => watched.open?.peers.figures().unsentBytes ?? 0,
+      sample: () => watched.open?.peers.stats().unsentBytes ?? 0,
     },
   }
 }

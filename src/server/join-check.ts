@@ -22,7 +22,7 @@ export async function refuseForeignCluster(
   const own = new Set(bootstrap?.nodes.map(({ peerAddress }) => peerAddress))
   const asked = join.filter((address) => !own.has(address))
   const answers = await Promise.allSettled(
-    asked.map((address) => callIdentify(address, { deadlineMs: ANSWER_MS_MAX, dialer })),
+    asked.map((address) => callIdentify(address, { timeoutMs: ANSWER_MS_MAX, dialer })),
   )
   for (const [at, answer] of answers.entries()) {
     if (answer.status === 'rejected' || answer.value.cluster === null || answer.value.cluster === cluster) continue
@@ -67,8 +67,8 @@ export async function refuseCopy(
         'there, start it with --moved',
     )
   }
-  const there = await callIdentify(address, { deadlineMs: ANSWER_MS_MAX, dialer }).catch(() => null)
-  if (there?.node !== node || there.cluster !== cluster || there.boot === boot) return
+  const there = await callIdentify(address, { timeoutMs: ANSWER_MS_MAX, dialer }).catch(() => null)
+  if (there?.node !== node || there.cluster !== cluster || there.incarnation === boot) return
   throw new HoldfastError(
     'PERMISSION_DENIED',
     `${what}, although the node still runs at its old address: this is a copy. ${fork}`,

@@ -4,15 +4,15 @@ import { HoldfastError } from '../common/base/errors.js'
 import type { IncarnationId, ClusterId, NodeId } from '../common/base/ids.js'
 import type { Fatal, Logger } from '../common/base/ports.js'
 import type { NodeIdentity } from '../store/storage/identity.js'
-import type { CreatedCluster } from './api/client-server.js'
+import type { InitResponse } from './api/client-server.js'
 import type { Dialer } from '../common/grpc/dialer.js'
-import { callAccept, callBirth, callIdentify, callJoin, callPromise } from './peers/peer-calls.js'
+import { callAccept, callBootstrap, callIdentify, callJoin, callPrepare } from './peers/peer-calls.js'
 import type {
   AcceptRequest,
-  JoinAnswer,
+  JoinResponse,
   JoinRequest,
-  NodeIdentification,
-  PromiseRequest,
+  IdentifyResponse,
+  PrepareRequest,
 } from './peers/peer-types.js'
 import { ProblemLog } from './peers/problem-log.js'
 import { type BirthOptions, drawBirth } from './birth.js'
@@ -29,7 +29,7 @@ const PAUSES_MAX = 10
 /** Limits how many proposers of clusters this node remembers. */
 const ASKED_BY_MAX = 100
 
-type Draw = (members: readonly NodeIdentification[]) => BootstrapConfig
+type Draw = (members: readonly IdentifyResponse[]) => BootstrapConfig
 
 export interface MembershipParts {
   readonly identity: NodeIdentity
@@ -55,7 +55,7 @@ export interface MembershipParts {
   /** Another node announced its id and addresses. */
   nodeSeen(info: NodeInfo): void
   /** Requests a node id for a joining node from the store; null if the store is not open. */
-  admit(request: JoinRequest): Promise<JoinAnswer> | null
+  admit(request: JoinRequest): Promise<JoinResponse> | null
 }
 
 /**
@@ -127,14 +127,14 @@ export class Membership {
   }
 
   /** Throws UNAVAILABLE until the node's addresses are known, since a founding member must be reachable. */
-  identify(): NodeIdentification {
+  identify(): IdentifyResponse {
     const { cluster, node, token, bootstrap } = this.#identity
     const addresses = this.#parts.self()
     if (addresses.peerAddress === '') throw new HoldfastError('UNAVAILABLE', 'this node is just starting')
     const others = cluster === null ? [...this.#others, ...this.#askedBy, ...this.#begunWith] : []
-    const founders = bootstrap?.tokens.map((each) => each.token) ?? []
-    const { boot } = this.#parts
-    return { token, cluster, node, boot, pid: process.pid, ...addresses, nodes: this.#parts.nodes(), others, founders }
+    const initialMembers = bootstrap?.tokens.map((each) => each.token) ?? []
+    const { boot: incarnation } = this.#parts
+    return { token, cluster, node, incarnation, pid: process.pid, ...addresses, nodes: this.#parts.nodes(), others, initialMembers }
   }
 
   // ---- founding a cluster ----
@@ -143,7 +143,7 @@ export class Membership {
    * Implements `holdfast init`: creates a cluster from this node and those in its --join list. If several nodes are
    * asked at the same time, they agree on one cluster. If this node already belongs to a cluster, returns that one.
    */
-  async init(options: BirthOptions): Promise<CreatedCluster> {
+  async init(options: BirthOptions): Promise<InitResponse> {
     const drawn: ClusterId[] = []
     const draw: Draw = (members) => {
       const document = drawBirth(newClusterId(), members, options)
@@ -157,7 +157,7 @@ export class Membership {
     // Prefer present addresses; right after founding, the store may not be open yet.
     const known = this.#parts.nodes()
     const nodes = known.length > 0 ? known : (bootstrap?.nodes ?? [])
-    return { cluster: cluster!, nodes, made: drawn.includes(cluster!) }
+    return { cluster: cluster!, nodes, created: drawn.includes(cluster!) }
   }
 
   #try(draw: Draw | null): Promise<void> {
@@ -168,13 +168,13 @@ export class Membership {
   async #found(draw: Draw | null): Promise<void> {
     const { token } = this.#identity
     const { peerAddress: from } = this.identify()
-    const document = await found<NodeIdentification>({
+    const document = await found<IdentifyResponse>({
       self: () => this.identify(),
       identify: (address) => callIdentify(address, this.#calling),
       promise: (to, ballot) =>
         to.token === token
           ? this.promise({ ballot, from })
-          : callPromise(to.peerAddress, { ballot, from }, this.#calling),
+          : callPrepare(to.peerAddress, { ballot, from }, this.#calling),
       accept: (to, ballot, given) => {
         const request = { ballot, document: given }
         return to.token === token ? this.accept(request) : callAccept(to.peerAddress, request, this.#calling)
@@ -205,7 +205,7 @@ export class Membership {
     return this.#identity.acceptor.accepted?.document.nodes.map(({ peerAddress }) => peerAddress) ?? []
   }
 
-  promise({ ballot, from }: PromiseRequest): Promise<AcceptorState> {
+  promise({ ballot, from }: PrepareRequest): Promise<AcceptorState> {
     if (from !== this.#parts.self().peerAddress && this.#askedBy.size < ASKED_BY_MAX) this.#askedBy.add(from)
     return this.#updateAcceptor((acceptor) => handlePrepare(acceptor, ballot))
   }
@@ -308,7 +308,7 @@ export class Membership {
       const there = await callIdentify(peerAddress, this.#calling)
       if (there.cluster === document.cluster) return true
       const problem = notDeliverable(there, document, node)
-      if (problem === null) await callBirth(peerAddress, document, this.#calling)
+      if (problem === null) await callBootstrap(peerAddress, document, this.#calling)
       else this.#problems.maybeLog(`node ${node} at ${peerAddress}`, problem)
       return true
     } catch (error) {
@@ -325,7 +325,7 @@ export class Membership {
 
   // ---- joining ----
 
-  async join(request: JoinRequest): Promise<JoinAnswer> {
+  async join(request: JoinRequest): Promise<JoinResponse> {
     const { bootstrap, cluster } = this.#identity
     const { peerAddress } = request
     // A founding member that has not received its configuration yet. It is identified by its token, since its address
@@ -429,7 +429,7 @@ export class Membership {
 }
 
 /** Returns why the answering node must not get the configuration, or null. Repeating it would not help. */
-function notDeliverable(there: NodeIdentification, document: BootstrapConfig, node: NodeId): string | null {
+function notDeliverable(there: IdentifyResponse, document: BootstrapConfig, node: NodeId): string | null {
   if (there.cluster !== null) {
     return `belongs to cluster ${there.cluster}, expected ${document.cluster}: this node is missing here`
   }

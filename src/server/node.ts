@@ -64,7 +64,7 @@ export interface OpenNode {
  * simulated ports.
  */
 export async function openNode(options: OpenNodeOptions): Promise<OpenNode> {
-  const { self, boot: incarnation, bootOf, limits, clock, logger, metrics, fatal, onRejected } = options
+  const { self, boot: incarnation, bootOf: lastIncarnationOf, limits, clock, logger, metrics, fatal, onRejected } = options
   const hasPeers = options.roster.hasKnownPeers
   const { log: wal, identity } = await openMemberWal({ ...options, incarnation: options.boot, hasPeers, clock: realClock, newToken })
   const known = knownState(wal)
@@ -97,12 +97,12 @@ export async function openNode(options: OpenNodeOptions): Promise<OpenNode> {
     logger,
   })
   const cluster = identity.cluster!
-  const own = { cluster, node: self.node, boot: incarnation, info: self, history: incarnationHistoryOf(identity), rangeVersion: RANGE_VERSION }
+  const own = { cluster, node: self.node, incarnation, info: self, history: incarnationHistoryOf(identity), rangeVersion: RANGE_VERSION }
   const lastBatch = () => wal.lastBatch
   const peers = new GrpcPeers({
     identity: own,
     lastBatch,
-    bootOf,
+    lastIncarnationOf,
     dialer: options.dialer,
     clock: realClock,
     logger,

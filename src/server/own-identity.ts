@@ -37,7 +37,7 @@ export async function ownIdentity(parts: OwnIdentityParts): Promise<NodeIdentity
 
 async function rejoinOptions({ dataDirectory, join, peerAddress, dialer }: OwnIdentityParts): Promise<string> {
   for (const address of join.filter((each) => each !== peerAddress)) {
-    const there = await callIdentify(address, { deadlineMs: ANSWER_MS_MAX, dialer }).catch(() => null)
+    const there = await callIdentify(address, { timeoutMs: ANSWER_MS_MAX, dialer }).catch(() => null)
     const node = there?.nodes.find((each) => each.peerAddress === peerAddress)?.node
     if (node !== undefined) return `${dataDirectory} --node ${node} --join ${address}`
   }

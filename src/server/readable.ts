@@ -19,7 +19,7 @@ export function refuseUnreadable(writes: readonly Write[]): void {
         refuseKey(write.key)
         refuseValue(write)
         break
-      case 'add':
+      case 'increment':
         refuseKey(write.key)
         break
       case 'delete':

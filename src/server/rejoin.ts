@@ -122,7 +122,7 @@ async function refuseLive(
   cluster: ClusterId,
   dialer: Dialer,
 ): Promise<void> {
-  const there = await callIdentify(peerAddress, { deadlineMs: ANSWER_MS_MAX, dialer }).catch(() => null)
+  const there = await callIdentify(peerAddress, { timeoutMs: ANSWER_MS_MAX, dialer }).catch(() => null)
   if (there?.node === node && there.cluster === cluster) throw stillRuns(node, peerAddress)
 }
 

@@ -25,7 +25,7 @@ interface Parts {
 }
 
 /** What the listeners and connections of a node share. @throws HoldfastError INVALID_ARGUMENT for unfit certificates. */
-export async function openSecurity({ certs, insecure, hosts, logger, metrics, core, isOwn }: Parts) {
+export async function openSecurity({ certs, insecure, hosts, logger, metrics, core, isOwn: isOwnAddress }: Parts) {
   const certificates = certs === undefined ? null : await Certificates.open(certs, { kinds: ['node'], hosts }, logger)
   const audit = new AuditLog(logger, realClock, () => metrics.count('refusals_total', 1))
   const users = new UserStore(core, realClock)
@@ -42,7 +42,7 @@ export async function openSecurity({ certs, insecure, hosts, logger, metrics, co
     mode,
     audit,
     users,
-    dialer: new Dialer({ certificates, mayBePlain: insecure, isOwn }),
+    dialer: new Dialer({ certificates, allowPlaintext: insecure, isOwnAddress }),
     tls: certificates && { certificates, allowsPlaintext: insecure, audit },
     authenticate: checking({ allowStale: false }),
     /** Metrics matter most when the meta range can't be reached. */

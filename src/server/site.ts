@@ -21,7 +21,7 @@ export async function siteOf(
 ): Promise<Site> {
   const { dataDirectory, domains = [] } = given
   return {
-    domains: domains.some(isHost) ? domains : [...domains, `host=${host}`],
+    locality: domains.some(isHost) ? domains : [...domains, `host=${host}`],
     capacityBytes: await capacityBytesOf(dataDirectory),
   }
 }

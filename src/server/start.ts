@@ -11,7 +11,7 @@ import { isDiskFull } from '../store/storage/disk-full.js'
 import { writeIdentity } from '../store/storage/identity.js'
 import { startClientServer } from './api/client-server.js'
 import { startPeerServer } from './peers/peer-server.js'
-import type { JoinAnswer, JoinRequest } from './peers/peer-types.js'
+import type { JoinResponse, JoinRequest } from './peers/peer-types.js'
 import { accessHandler } from './access.js'
 import { AddressVerifier } from './address-verifier.js'
 import {
@@ -293,11 +293,11 @@ async function startIn(
     logger,
     handler: {
       identity: () => open?.peers.identity ?? null,
-      admit: async ({ info, boot: theirs, history, rival }) => {
-        await addressVerifier.check({ info, boot: theirs }, dialer)
+      admit: async ({ info, incarnation: theirs, history, rival }) => {
+        await addressVerifier.check({ info, incarnation: theirs }, dialer)
         await bootsSeen.admit({ node: info.node, boot: theirs, history, rival: rival() })
       },
-      logReaches: (reached) => {
+      walSynced: (reached) => {
         if (bootsSeen.isFenced(reached.node)) throw declaredLostError(reached.node)
         bootsSeen.onFrame(reached)
       },
@@ -307,9 +307,9 @@ async function startIn(
         open?.peers.wake(info.node)
       },
       join: (request) => membership.join(request),
-      promise: (request) => membership.promise(request),
+      prepare: (request) => membership.promise(request),
       accept: (request) => membership.accept(request),
-      birth: (document) => membership.birth(document),
+      bootstrap: (document) => membership.birth(document),
       identify: () => membership.identify(),
     },
   })
@@ -335,7 +335,7 @@ async function startIn(
       closed: () => {},
       init: (request) => membership.init(request),
       unary,
-      access: accessHandler(security.users),
+      auth: accessHandler(security.users),
       authenticate: security.authenticate,
     },
   })
@@ -373,7 +373,7 @@ function drained({ store }: OpenNode): Promise<void> {
   return new Promise((resolve) => store.drain(resolve))
 }
 
-function admit({ store, peers }: OpenNode, request: JoinRequest): Promise<JoinAnswer> {
+function admit({ store, peers }: OpenNode, request: JoinRequest): Promise<JoinResponse> {
   return new Promise((resolve, reject) => {
     store.join(request, (result) => {
       const { cluster, nodes } = store.hello()

@@ -1,7 +1,7 @@
 import type { Principal } from '../common/access/principal.js'
 import { assertNever } from '../common/base/assert.js'
 import { HoldfastError } from '../common/base/errors.js'
-import type { Key, SessionId, Version } from '../common/base/ids.js'
+import type { Key, SessionId } from '../common/base/ids.js'
 import { KEYSPACES, keyspaceSpan, splitStoredKey, storedKey } from '../common/base/keyspace.js'
 import { limits } from '../common/base/limits.js'
 import { ClientCore } from '../client/core.js'
@@ -12,19 +12,16 @@ import type { NodeStatus } from '../common/protocol/status.js'
 import type { Write } from '../common/protocol/writes.js'
 import { GrpcConnector } from '../client/grpc/connector.js'
 import type { Dialer } from '../common/grpc/dialer.js'
-import type { TransferAsked } from '../common/grpc/unary/admin.js'
-import type { UnaryHandler } from '../common/grpc/unary/calls.js'
-import type { ChangesAsked, ChangesResult } from '../common/grpc/unary/changes.js'
-import type { CallContext, Entry, If, KeyAsked, Namespace } from '../common/grpc/unary/common.js'
-import { audited } from '../common/grpc/unary/common.js'
-import type { GetAsked, GetManyAsked } from '../common/grpc/unary/get.js'
-import type { ScanAsked } from '../common/grpc/unary/scan.js'
-import type { AddAsked, AddResult, BatchAsked, BatchResult, DeleteAsked, PutAsked } from '../common/grpc/unary/writes.js'
 import { refuseUnreadable } from './readable.js'
 import { realClock, realRandom } from './real-ports.js'
+import type * as proto from '../common/protocol/generated/holdfast.js'
+import { audited, type CallContext, type UnaryHandler } from './api/unary/handlers.js'
+import { toProtoChange } from '../common/protocol/changes.js'
+import { toProtoStatus } from '../common/protocol/status.js'
+import { fromProtoWeakRead } from '../common/protocol/weak-read.js'
 
 /** Watch batches are smaller than the SDK's default, because this node buffers one for each of its callers. */
-const CHANGES_BATCH = { changesMax: 1_000, bytesMax: 64 * 1024, lingerMs: 0 }
+const WATCH_BATCH = { changesMax: 1_000, bytesMax: 64 * 1024, lingerMs: 0 }
 
 /**
  * Implements the KeyValue and Admin services for clients without the SDK. Any node accepts a call and forwards it to
@@ -46,29 +43,26 @@ export class UnaryService implements UnaryHandler {
     this.#status = options.status
   }
 
-  async get({ namespace, key, weak }: GetAsked, call: CallContext): Promise<Entry | null> {
-    return (await this.getMany({ namespace, keys: [key], weak }, call))[0] ?? null
+  async get({ keyType, key, weak }: proto.GetRequest, call: CallContext): Promise<proto.GetResponse> {
+    const { results } = await this.getMany({ keyType, keys: [key], weak }, call)
+    return results[0]!
   }
 
-  async getMany(request: GetManyAsked, call: CallContext): Promise<readonly (Entry | null)[]> {
-    const keys = request.keys.map((key) => stored(request.namespace, key))
+  async getMany(request: proto.GetManyRequest, call: CallContext): Promise<proto.GetManyResponse> {
+    const keys = request.keys.map((key) => toStoredKey(request.keyType, key))
     call.principal.requireKeys('read', keys)
-    return (await this.client.get(keys, { ...call, weak: request.weak })).map((row) =>
-      row === null ? null : entry(row),
-    )
+    const rows = await this.client.get(keys, { ...call, weak: fromProtoWeakRead(request.weak) })
+    return { results: rows.map((row) => ({ entry: row === null ? null : toEntry(row) })) }
   }
 
-  async put(request: PutAsked, call: CallContext): Promise<{ readonly version: Version }> {
-    const key = stored(request.namespace, request.key)
+  async put(request: proto.PutRequest, call: CallContext): Promise<proto.PutResponse> {
+    const key = toStoredKey(request.keyType, request.key)
     const { codec, value } = request
     return this.#write(conditionsOf(key, request.condition), [{ kind: 'put', key, codec, value }], call)
   }
 
-  async delete(
-    request: DeleteAsked,
-    call: CallContext,
-  ): Promise<{ readonly version: Version; readonly deleted: boolean }> {
-    const key = stored(request.namespace, request.key)
+  async delete(request: proto.DeleteRequest, call: CallContext): Promise<proto.DeleteResponse> {
+    const key = toStoredKey(request.keyType, request.key)
     const { version, results } = await this.#write(
       conditionsOf(key, request.condition),
       [{ kind: 'delete', key }],
@@ -77,46 +71,46 @@ export class UnaryService implements UnaryHandler {
     return { version, deleted: results[0] === true }
   }
 
-  async add({ namespace, key, by, codec }: AddAsked, call: CallContext): Promise<AddResult> {
-    const writes: Write[] = [{ kind: 'add', key: stored(namespace, key), by, codec }]
+  async increment({ keyType, key, by, codec }: proto.IncrementRequest, call: CallContext): Promise<proto.IncrementResponse> {
+    const writes: Write[] = [{ kind: 'increment', key: toStoredKey(keyType, key), by, codec }]
     const { version, results } = await this.#write([], writes, call)
-    return { version, sum: Number(results[0]) }
+    return { version, value: Number(results[0]) }
   }
 
-  async batch({ namespace, operations }: BatchAsked, call: CallContext): Promise<BatchResult> {
+  async batch({ keyType, operations }: proto.BatchRequest, call: CallContext): Promise<proto.BatchResponse> {
     const conditions: Condition[] = []
     const writes: Write[] = []
     for (const operation of operations) {
-      const key = stored(namespace, operation.key)
+      const key = toStoredKey(keyType, operation.key)
       if (operation.kind === 'check') conditions.push(...conditionsOf(key, operation.condition))
       else writes.push({ ...operation, key })
     }
     const { version, results } = await this.#write(conditions, writes, call)
-    return { version, sums: results.filter((result) => typeof result === 'number') }
+    return { version, results: results.filter((result) => typeof result === 'number') }
   }
 
-  async scan(
-    request: ScanAsked,
-    call: CallContext,
-  ): Promise<{ readonly entries: readonly Entry[]; readonly next: Uint8Array | null }> {
-    const { namespace, reverse, limit, keysOnly, weak } = request
-    const whole = keyspaceSpan(KEYSPACES[namespace])
-    const start = stored(namespace, request.start)
-    const end = request.end === null ? whole.end : stored(namespace, request.end)
+  async scan(request: proto.ScanRequest, call: CallContext): Promise<proto.ScanResponse> {
+    const { keyType, reverse, keysOnly } = request
+    const limit = request.limit || limits.scanRowsMax
+    const weak = fromProtoWeakRead(request.weak)
+    const keyspace = keyspaceSpan(KEYSPACES[keyType])
+    const start = toStoredKey(keyType, request.start)
+    const end = request.end === null ? keyspace.end : toStoredKey(keyType, request.end)
     if (start >= end!) return { entries: [], next: null }
     call.principal.requireSpan({ start, end })
     const page = await this.client.scanPage({ start, end, reverse, limit, keysOnly, at: null }, { ...call, weak })
-    return { entries: page.rows.map(entry), next: page.resume === null ? null : userBytes(page.resume) }
+    return { entries: page.rows.map(toEntry), next: page.resume === null ? null : userBytes(page.resume) }
   }
 
-  async *changes(request: ChangesAsked, signal: AbortSignal, principal: Principal): AsyncIterable<ChangesResult> {
-    const { namespace, from, keysOnly } = request
-    const start = stored(namespace, request.start)
-    const end = request.end === null ? keyspaceSpan(KEYSPACES[namespace]).end! : stored(namespace, request.end)
+  async *watch(request: proto.WatchRequest, signal: AbortSignal, principal: Principal): AsyncIterable<proto.WatchResponse> {
+    const { keyType, cursor, snapshot, keysOnly } = request
+    const from = cursor !== null ? { cursor } : snapshot ? 'snapshot' : 'now'
+    const start = toStoredKey(keyType, request.start)
+    const end = request.end === null ? keyspaceSpan(KEYSPACES[keyType]).end! : toStoredKey(keyType, request.end)
     principal.requireSpan({ start, end })
     // Use the default timeout, so that the caller soon moves to another node if this one is partitioned.
     const call = { signal, timeout: limits.defaultTimeoutMs }
-    for await (const batch of this.client.changes({ start, end, from, keysOnly, ...CHANGES_BATCH }, call)) {
+    for await (const batch of this.client.changes({ start, end, from, keysOnly, ...WATCH_BATCH }, call)) {
       await principal.identity.renew?.()
       principal.requireSpan({ start, end })
       // The cursor comes from the caller and contains keys of its own, so checking the span is not enough.
@@ -125,23 +119,23 @@ export class UnaryService implements UnaryHandler {
         batch.changes.map(({ key }) => key),
       )
       const changes = batch.changes.map((change) => ({ ...change, key: splitStoredKey(change.key).bytes as Key }))
-      yield { ...batch, changes }
+      yield { changes: changes.map(toProtoChange), cursor: batch.cursor, snapshot: batch.snapshot }
     }
   }
 
-  async split({ namespace, key }: KeyAsked, call: CallContext) {
-    const split = this.client.split(stored(namespace, key), call)
+  async split({ keyType, key }: proto.SplitRequest, call: CallContext) {
+    const split = this.client.split(toStoredKey(keyType, key), call)
     return { range: await audited(split, (outcome) => call.principal.logChange('split', outcome)) }
   }
 
-  transfer(request: TransferAsked, call: CallContext): Promise<void> {
-    return audited(this.client.transfer(request, call), (outcome) =>
-      call.principal.logChange('transfer', outcome, { ...request }),
-    )
+  async transferLeader({ range, node }: proto.TransferLeaderRequest, call: CallContext): Promise<proto.TransferLeaderResponse> {
+    const transfer = { range, to: node }
+    await audited(this.client.transfer(transfer, call), (outcome) => call.principal.logChange('transfer', outcome, transfer))
+    return {}
   }
 
-  async status(): Promise<NodeStatus> {
-    return this.#statusOfMember()
+  async status(): Promise<proto.StatusResponse> {
+    return { status: toProtoStatus(this.#statusOfMember()) }
   }
 
   close(): void {
@@ -189,19 +183,19 @@ export class UnaryService implements UnaryHandler {
   }
 }
 
-function stored(namespace: Namespace, key: Uint8Array): Key {
-  return storedKey(KEYSPACES[namespace], Buffer.from(key.buffer, key.byteOffset, key.length).toString('latin1'))
+function toStoredKey(keyType: proto.KeyType, key: Uint8Array): Key {
+  return storedKey(KEYSPACES[keyType], Buffer.from(key.buffer, key.byteOffset, key.length).toString('latin1'))
 }
 
 function userBytes(key: Key): Uint8Array {
   return Buffer.from(splitStoredKey(key).bytes, 'latin1')
 }
 
-function entry(row: Row): Entry {
+function toEntry(row: Row): proto.Entry {
   return { key: userBytes(row.key), value: row.value, codec: row.codec, version: row.version }
 }
 
-function conditionsOf(key: Key, condition: If | null): Condition[] {
+function conditionsOf(key: Key, condition: proto.Condition | null): Condition[] {
   if (condition === null) return []
   switch (condition.kind) {
     case 'absent':

@@ -226,11 +226,11 @@ describe('deadlines and signals', () => {
     cluster.write(raw('a'), { timeout: 2_000 })
     cluster.runDeferred()
     const first = cluster.node(1).takeOne('write')
-    expect(first.request.deadlineMs).toBe(2_000)
+    expect(first.request.timeoutMs).toBe(2_000)
     cluster.clock.advance(300)
     first.reject('OVERLOADED')
     cluster.clock.advance(100)
-    const left = cluster.nodes.flatMap((node) => node.arrived)[0]!.request.deadlineMs
+    const left = cluster.nodes.flatMap((node) => node.arrived)[0]!.request.timeoutMs
     expect(left).toBeGreaterThan(1_500)
     expect(left).toBeLessThanOrEqual(1_700)
   })

@@ -11,7 +11,7 @@ const writesAt = (cluster: FakeCluster, node: number): ReceivedRequest<WriteRequ
 
 /** Sequence and order information of each request. */
 const orderingOf = (arrivals: readonly ReceivedRequest<WriteRequest>[]) =>
-  arrivals.map(({ request: { order, origin } }) => [origin!.sequence, order?.after ?? [], order?.overtakes ?? []])
+  arrivals.map(({ request: { order, origin } }) => [origin!.sequence, order?.after ?? [], order?.abandoned ?? []])
 
 const get = (cluster: FakeCluster, names: readonly string[]) => outcomeOf(cluster.core.get(names.map(raw)))
 

@@ -81,7 +81,7 @@ export function replicaStatus(of: Descriptor, role: ReplicaStatus['role'] = 'lea
 
 export function nodeStatus(node: number, replicas: readonly ReplicaStatus[]): NodeStatus {
   const nodes = [1, 2, 3].map(nodeInfo)
-  return { cluster: CLUSTER, node: nodeInfo(node), nodes, replicas, uptimeMs: 5, overlayBytes: 0, logBytes: 0 }
+  return { cluster: CLUSTER, node: nodeInfo(node), nodes, replicas, uptimeMs: 5, writeBufferBytes: 0, walBytes: 0 }
 }
 
 /** A request that has arrived at a node, with methods to answer it. */

@@ -156,10 +156,10 @@ export class ModelCluster extends FakeCluster {
       return { id, version: this.#version as Version, kind: 'error', error }
     }
     const version = this.#next()
-    const { lowest, sequence: own } = request.origin!
+    const { lowestPending, sequence: own } = request.origin!
     this.#written.add(own)
-    this.#lowest = Math.max(lowest, this.#lowest)
-    for (const sequence of request.order?.overtakes ?? []) this.#overtaken.add(sequence)
+    this.#lowest = Math.max(lowestPending, this.#lowest)
+    for (const sequence of request.order?.abandoned ?? []) this.#overtaken.add(sequence)
     const results: boolean[] = []
     for (const write of writes) {
       if (write.kind === 'delete') results.push(this.rows.delete(write.key))

@@ -233,7 +233,7 @@ describe('retries', () => {
     cluster.runDeferred()
     const [a, b, c] = cluster.node(1).arrived.splice(0)
     expect([a, b, c].map((incoming) => originOf(incoming!))).toMatchObject([
-      { sequence: 1, lowest: 1 },
+      { sequence: 1, lowestPending: 1 },
       { sequence: 2 },
       { sequence: 3 },
     ])
@@ -242,7 +242,7 @@ describe('retries', () => {
     cluster.runDeferred()
     expect(cluster.node(1).takeOne('write').request.origin).toMatchObject({
       sequence: 4,
-      lowest: 1,
+      lowestPending: 1,
       firstSent: 2_000_000,
     })
     a!.replyWritten(2_000_001)
@@ -250,7 +250,7 @@ describe('retries', () => {
     cluster.runDeferred()
     expect(cluster.node(1).takeOne('write').request.origin).toMatchObject({
       sequence: 5,
-      lowest: 3,
+      lowestPending: 3,
       firstSent: 2_000_001,
     })
   })
@@ -264,7 +264,7 @@ describe('retries', () => {
     cluster.node(1).arrived = []
     cluster.write(raw('b'))
     cluster.runDeferred()
-    expect(cluster.node(1).takeOne('write').request.origin).toMatchObject({ sequence: 2, lowest: 2 })
+    expect(cluster.node(1).takeOne('write').request.origin).toMatchObject({ sequence: 2, lowestPending: 2 })
   })
 })
 
@@ -276,7 +276,7 @@ describe('an expired session', () => {
     cluster.node(1).takeOne('write').reject('SESSION_EXPIRED', { version: 9_000_000 })
     cluster.runDeferred()
     const second = cluster.node(1).takeOne('write')
-    expect(second.request.origin).toMatchObject({ sequence: 2, lowest: 2, firstSent: 9_000_000 })
+    expect(second.request.origin).toMatchObject({ sequence: 2, lowestPending: 2, firstSent: 9_000_000 })
     second.replyWritten(9_000_001)
     await flushMicrotasks()
     expect(written.value?.version).toBe(9_000_001)

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import type { Key, LogIndex, RangeId, Term } from '../../src/common/base/ids.js'
 import type { StatusAnswer } from '../../src/client/status.js'
 import { locateRange, mergeStatus } from '../../src/client/status.js'
-import { type ReplicaStatus, status, writeStatus } from '../../src/common/protocol/status.js'
+import { type ReplicaStatus, status } from '../../src/common/protocol/status.js'
 import { Reader } from '../../src/common/protocol/wire/reader.js'
 import { Writer } from '../../src/common/protocol/wire/writer.js'
 import { placeholderBookkeeping } from '../../src/store/replicas/factory.js'
@@ -82,7 +82,7 @@ describe('the combined status', () => {
   it('includes a node on which a replica waits for its first snapshot', () => {
     const waiting = { ...replicaStatus(placeholderBookkeeping(2 as RangeId).descriptor), hasState: false }
     const writer = new Writer()
-    writeStatus(writer, nodeStatus(2, [waiting]))
+    status.writeReply(writer, { kind: 'status', status: nodeStatus(2, [waiting]) })
     const received = answer(2, status.readReply(new Reader(writer.take())).status.replicas)
     const { ranges } = mergeStatus(CLUSTER, [received, answer(1, [replica({ range: 2 }, 'leader', 1)])])
     expect(ranges).toMatchObject([{ generation: 1, states: [{ hasState: true }, { hasState: false }] }])

@@ -22,7 +22,9 @@ export class WorkingCopy {
       mkdirSync(dirname(join(this.folder, path)), { recursive: true })
       cpSync(join(root, path), join(this.folder, path))
     }
-    cpSync(join(root, 'dist'), join(this.folder, 'dist'), { recursive: true })
+    for (const built of ['dist', 'src/common/protocol/generated']) {
+      cpSync(join(root, built), join(this.folder, built), { recursive: true })
+    }
     symlinkSync(join(root, 'node_modules'), join(this.folder, 'node_modules'))
   }
 

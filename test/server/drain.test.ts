@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, test } from 'vitest'
 import { HoldfastError } from '../../src/client/index.js'
-import { foreign } from './foreign.js'
+import { protoClient } from './proto-client.js'
 import { Bench, serving } from './support.js'
 
 const bench = new Bench()
@@ -79,7 +79,7 @@ describe('a node that is stopped during calls', () => {
 
   test('ends unary calls with an error code, or their connection', async () => {
     const [node] = await bench.cluster(1)
-    const call = foreign(node!.client, bench)
+    const call = protoClient(node!.client, bench)
     const key = Buffer.from('k')
     const first = await call('KeyValue', 'Put', { key, value: key })
     expect(first.error).toBeNull()

@@ -18,7 +18,7 @@ interface Node {
   readonly peerAddress: string
   readonly cluster: ClusterId | null
   readonly others: readonly string[]
-  readonly founders: readonly string[]
+  readonly initialMembers: readonly string[]
 }
 
 interface Life {
@@ -48,7 +48,7 @@ class Founder {
       peerAddress: this.token,
       cluster: this.birth?.cluster ?? null,
       others: this.birth === null ? [...this.join, ...this.askedBy, ...begun] : [],
-      founders: this.birth?.tokens.map(({ token }) => token) ?? [],
+      initialMembers: this.birth?.tokens.map(({ token }) => token) ?? [],
     }
   }
 

@@ -3,7 +3,7 @@ import { afterEach, describe, expect, test } from 'vitest'
 import { initCluster } from '../../src/client/index.js'
 import { rejoinNode } from '../../src/server/index.js'
 import { callIdentify, callJoin } from '../../src/server/peers/peer-calls.js'
-import { foreign } from './foreign.js'
+import { protoClient } from './proto-client.js'
 import { Bench, eventually, ifNobodyAnswers, refusal, serving } from './support.js'
 
 const bench = new Bench()
@@ -36,7 +36,7 @@ describe('a node that joins after init', () => {
     expect(keys).toEqual(['a', 'z'])
     expect(await through.delete('a')).toMatchObject({ deleted: true })
 
-    const call = foreign(joiner.client, bench)
+    const call = protoClient(joiner.client, bench)
     expect((await call('KeyValue', 'Put', { key: Buffer.from('u'), value: Buffer.from('v') })).error).toBeNull()
     expect((await call('KeyValue', 'Get', { key: Buffer.from('u') })).reply).toMatchObject({
       entry: { value: Buffer.from('v') },

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { afterEach, describe, expect, test } from 'vitest'
 import type { NodeId } from '../../src/common/base/ids.js'
 import { NodeLogger } from '../../src/common/process/node-logger.js'
-import { foreign } from './foreign.js'
+import { protoClient } from './proto-client.js'
 import { Bench, Lines, refusal } from './support.js'
 
 const bench = new Bench()
@@ -64,7 +64,7 @@ describe('the log of a node', () => {
     await db.get(secret)
     await db.cluster.split(secret)
     await refusal(db.put(secret, secret, { ifAbsent: true }))
-    const call = foreign(node!.client, bench)
+    const call = protoClient(node!.client, bench)
     await call('KeyValue', 'Put', { key: Buffer.from(secret), value: Buffer.alloc(1_100_000, secret) })
     await call('KeyValue', 'Batch', {
       operations: [{ put: { key: Buffer.from(secret), value: Buffer.from(secret) } }, {}],

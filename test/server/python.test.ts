@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, expect, test } from 'vitest'
-import { protoFolder } from '../../src/common/grpc/declared-rights.js'
+import { protoFolder } from '../../src/common/grpc/declared-permissions.js'
 import { root } from '../conventions/project.js'
 import { Bench } from './support.js'
 

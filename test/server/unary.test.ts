@@ -4,7 +4,7 @@ import healthPackage from 'grpc-health-check'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { limits } from '../../src/common/base/limits.js'
 import { type ClusterStatus, type Holdfast, initCluster } from '../../src/client/index.js'
-import { codeOf, foreign, foreignChanges } from './foreign.js'
+import { codeOf, protoClient, protoWatch } from './proto-client.js'
 import { Bench, eventually, serving, type TestNode } from './support.js'
 
 const bench = new Bench()
@@ -24,14 +24,14 @@ const bytes = (text: string): Buffer => Buffer.from(text)
 describe('a client that knows one node and the .proto', () => {
   test('is served by every node, whichever one leads', async () => {
     for (const [i, node] of nodes.entries()) {
-      const call = foreign(node.client, bench)
+      const call = protoClient(node.client, bench)
       // One key in each range: no node is certain to lead both, so some of these calls are forwarded.
       for (const name of [`a${i}`, `z${i}`]) {
         const put = await call('KeyValue', 'Put', { key: bytes(name), value: bytes('{"n":1}'), codec: 'CODEC_JSON' })
         expect(put.error).toBeNull()
         const { version } = put.reply as { version: string }
         for (const other of nodes) {
-          const { reply } = await foreign(other.client, bench)('KeyValue', 'Get', { key: bytes(name) })
+          const { reply } = await protoClient(other.client, bench)('KeyValue', 'Get', { key: bytes(name) })
           expect(reply).toMatchObject({ entry: { value: bytes('{"n":1}'), codec: 2, version } })
         }
         expect(await db.getEntry(name)).toMatchObject({ value: { n: 1 }, codec: 'json', version: Number(version) })
@@ -43,25 +43,25 @@ describe('a client that knows one node and the .proto', () => {
   test('watches from a snapshot, and resumes from a cursor on another node', async () => {
     const span = { start: bytes('w/'), end: bytes('w0') }
     const follow = (node: TestNode, from: object) => {
-      const results = foreignChanges(node.client, { ...span, ...from })[Symbol.asyncIterator]()
-      return async () => (await results.next()).value as { token: string }
+      const results = protoWatch(node.client, { ...span, ...from })[Symbol.asyncIterator]()
+      return async () => (await results.next()).value as { cursor: string }
     }
     const { version } = await db.put('w/1', 'x', { codec: 'utf8' })
     const first = await follow(nodes[0]!, { snapshot: true })()
     const entry = { key: bytes('w/1'), value: bytes('x'), version: String(version) }
     expect(first).toMatchObject({ snapshot: true, changes: [entry] })
-    const next = follow(nodes[1]!, { token: first.token })
+    const next = follow(nodes[1]!, { cursor: first.cursor })
     await next()
     await db.delete('w/1')
     expect(await next()).toMatchObject({ changes: [{ key: bytes('w/1'), deleted: true }] })
-    await expect(follow(nodes[2]!, { token: 'x' })()).rejects.toMatchObject({ code: grpc.status.INVALID_ARGUMENT })
+    await expect(follow(nodes[2]!, { cursor: 'x' })()).rejects.toMatchObject({ code: grpc.status.INVALID_ARGUMENT })
   })
 
   test('writes with conditions and in batches, deletes, and scans several ranges page by page', async () => {
-    const call = foreign(nodes[2]!.client, bench)
+    const call = protoClient(nodes[2]!.client, bench)
     const operations = ['n1', 'n2', 'n3'].map((name) => ({ put: { key: bytes(name), value: bytes('x') } }))
     expect((await call('KeyValue', 'Batch', { operations })).error).toBeNull()
-    const again = [{ check: { key: bytes('n1'), if: { absent: true } } }, { delete: bytes('n2') }]
+    const again = [{ check: { key: bytes('n1'), condition: { absent: true } } }, { delete: { key: bytes('n2') } }]
     const refused = await call('KeyValue', 'Batch', { operations: again })
     expect(refused.error?.code).toBe(grpc.status.FAILED_PRECONDITION)
     expect(codeOf(refused)).toBe('CONDITION_FAILED')
@@ -73,11 +73,11 @@ describe('a client that knows one node and the .proto', () => {
       { key: bytes('sum'), by: 7, codec: 'CODEC_JSON' },
       { key: bytes('sum'), by: '-9007199254740991' },
     ]
-    expect((await call('KeyValue', 'Add', seven)).reply).toMatchObject({ sum: '7' })
-    expect((await call('KeyValue', 'Batch', { operations: [{ add: less }] })).reply).toMatchObject({
-      sums: ['-9007199254740984'],
+    expect((await call('KeyValue', 'Increment', seven)).reply).toMatchObject({ value: '7' })
+    expect((await call('KeyValue', 'Batch', { operations: [{ increment: less }] })).reply).toMatchObject({
+      results: ['-9007199254740984'],
     })
-    expect(codeOf(await call('KeyValue', 'Add', less))).toBe('INVALID_ARGUMENT')
+    expect(codeOf(await call('KeyValue', 'Increment', less))).toBe('INVALID_ARGUMENT')
     expect(await db.get('sum')).toBe(-9_007_199_254_740_984)
 
     const found: string[] = []
@@ -95,7 +95,7 @@ describe('a client that knows one node and the .proto', () => {
   })
 
   test('gets no next page if nothing of the requested span is left', async () => {
-    const call = foreign(nodes[0]!.client, bench)
+    const call = protoClient(nodes[0]!.client, bench)
     for (const name of ['l1', 'l2']) await call('KeyValue', 'Put', { key: bytes(name) })
     for (const reverse of [false, true]) {
       const { reply, error } = await call('KeyValue', 'Scan', {
@@ -115,7 +115,7 @@ describe('a client that knows one node and the .proto', () => {
     const alone = await bench.node()
     await alone.start({ advertise: '127.0.0.1:1' })
     await initCluster(alone.client)
-    const call = foreign(alone.client, bench)
+    const call = protoClient(alone.client, bench)
     await eventually(async () => (await call('KeyValue', 'Put', { key: bytes('k') })).error === null)
     expect((await call('KeyValue', 'Get', { key: bytes('k') })).reply).toMatchObject({ entry: { key: bytes('k') } })
     await alone.stop()
@@ -123,7 +123,7 @@ describe('a client that knows one node and the .proto', () => {
 
   test("can't get more values at once than fit into a message; the SDK requests them in parts", async () => {
     const value = Buffer.alloc(limits.valueBytesMax, 'x')
-    const call = foreign(nodes[0]!.client, bench)
+    const call = protoClient(nodes[0]!.client, bench)
     await call('KeyValue', 'Put', { key: bytes('large'), value })
     const answer = await call('KeyValue', 'GetMany', { keys: Array.from({ length: 200 }, () => bytes('large')) })
     expect([codeOf(answer), answer.error?.details]).toEqual(['TOO_LARGE', expect.stringContaining('ask for less')])
@@ -132,7 +132,7 @@ describe('a client that knows one node and the .proto', () => {
   })
 
   test('splits a range, and gets the status of the node', async () => {
-    const call = foreign(nodes[1]!.client, bench)
+    const call = protoClient(nodes[1]!.client, bench)
     const { reply } = await call('Admin', 'Split', { key: bytes('t') })
     expect(Number((reply as { range: string }).range)).toBeGreaterThan(3)
     const own = (await call('Admin', 'Status', {})).reply.status as { node: { node: string }; nodes: unknown[] }
@@ -141,20 +141,20 @@ describe('a client that knows one node and the .proto', () => {
   })
 
   test('transfers the leadership of a range through any node, or gets an error with the reason', async () => {
-    const call = foreign(nodes[1]!.client, bench)
+    const call = protoClient(nodes[1]!.client, bench)
     const { id, leader, replicas } = (await db.cluster.ranges()).at(-1)!
     const to = replicas.find((node) => node !== leader)!
     // A node with slow syncs may take longer than the half second for which a leader waits: then the caller must try
     // again.
     await eventually(async () => {
-      const answer = await call('Admin', 'Transfer', { range: id, node: to })
+      const answer = await call('Admin', 'TransferLeader', { range: id, node: to })
       if (answer.error !== null) expect(codeOf(answer)).toMatch(/^(OUTCOME_UNKNOWN|UNAVAILABLE)$/)
       return answer.error === null && (await db.cluster.status()).ranges.find((range) => range.id === id)?.leader === to
     })
-    const nobody = await call('Admin', 'Transfer', { range: id, node: 99 })
+    const nobody = await call('Admin', 'TransferLeader', { range: id, node: 99 })
     expect(codeOf(nobody)).toBe('INVALID_ARGUMENT')
     expect(nobody.error?.details).toContain(`node 99 holds no voter of range ${id}`)
-    const unknown = await call('Admin', 'Transfer', { range: 999, node: 1 })
+    const unknown = await call('Admin', 'TransferLeader', { range: 999, node: 1 })
     expect(codeOf(unknown)).toBe('INVALID_ARGUMENT')
     expect(unknown.error?.details).toContain('there is no range 999')
   })
@@ -164,20 +164,20 @@ describe('a client that knows one node and the .proto', () => {
       { put: { key: bytes('a'), value: bytes('x') } },
       { put: { key: bytes('p'), value: bytes('x') } },
     ]
-    const answer = await foreign(nodes[0]!.client, bench)('KeyValue', 'Batch', { operations })
+    const answer = await protoClient(nodes[0]!.client, bench)('KeyValue', 'Batch', { operations })
     expect(codeOf(answer)).toBe('CROSSES_RANGES')
     expect(answer.error?.code).toBe(grpc.status.FAILED_PRECONDITION)
     expect(await db.get('p')).toBeUndefined()
   })
 
   test('gets errors for invalid input with name and value', async () => {
-    const call = foreign(nodes[0]!.client, bench)
+    const call = protoClient(nodes[0]!.client, bench)
     const key = bytes('k')
     const cases: [string, object, string, RegExp][] = [
       ['Put', { value: key }, 'INVALID_ARGUMENT', /the key is empty/],
       ['Get', { key: Buffer.alloc(4_093) }, 'TOO_LARGE', /4093 bytes, expected at most 4092/],
       ['Put', { key, value: Buffer.alloc(1_048_577) }, 'TOO_LARGE', /1048577 bytes, expected at most 1048576/],
-      ['Put', { key, if: { version: '18446744073709551615' } }, 'INVALID_ARGUMENT', /expected an integer below 2\^53/],
+      ['Put', { key, condition: { version: '18446744073709551615' } }, 'INVALID_ARGUMENT', /expected an integer below 2\^53/],
       ['Put', { key, value: bytes('{not'), codec: 'CODEC_JSON' }, 'INVALID_ARGUMENT', /not valid json: .*JSON/],
       [
         'Put',
@@ -191,12 +191,12 @@ describe('a client that knows one node and the .proto', () => {
         'INVALID_ARGUMENT',
         /not valid utf8: it is not UTF-8/,
       ],
-      ['Put', { key, namespace: 'NAMESPACE_TUPLE' }, 'INVALID_ARGUMENT', /the key is not a valid tuple/],
+      ['Put', { key, keyType: 'KEY_TYPE_TUPLE' }, 'INVALID_ARGUMENT', /the key is not a valid tuple/],
       ['Scan', { start: key, limit: '9007199254740993' }, 'INVALID_ARGUMENT', /9007199254740993|below 2\^53/],
       ['Scan', { start: bytes('b'), end: bytes('a') }, 'INVALID_ARGUMENT', /reversed/],
       [
         'Batch',
-        { operations: Array.from({ length: 1_001 }, () => ({ delete: key })) },
+        { operations: Array.from({ length: 1_001 }, () => ({ delete: { key: key } })) },
         'TOO_LARGE',
         /1001 .* at most 1000/,
       ],
@@ -210,7 +210,7 @@ describe('a client that knows one node and the .proto', () => {
   test('gets an immediate error from a node without a cluster', async () => {
     const lonely = await bench.node()
     await lonely.start()
-    const call = foreign(lonely.client, bench)
+    const call = protoClient(lonely.client, bench)
     for (const answer of [await call('KeyValue', 'Get', { key: bytes('k') }), await call('Admin', 'Status', {})]) {
       expect(codeOf(answer)).toBe('UNAVAILABLE')
       expect(answer.error?.details).toContain('run `holdfast init`')

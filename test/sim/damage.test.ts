@@ -133,7 +133,7 @@ describe('damage in the state store', () => {
     const storages = replica.storages.map(({ storage }) => storage)
     const client = new Client()
     const weak = { kind: 'stale', maxStaleMs: 60_000 } as const
-    const reads = Array.from({ length: 20 }, () => ({ ...get([...written.keys()], { deadlineMs: 20_000 }), weak }))
+    const reads = Array.from({ length: 20 }, () => ({ ...get([...written.keys()], { timeoutMs: 20_000 }), weak }))
     store.submit(reads, client)
     await cluster.runFor(5)
     store.reportCorruption({ reason: 'a test says so', storages, changeLogs: [], gaps: [] })

@@ -36,7 +36,7 @@ export class Stage {
     for (; ; await this.sleep(200)) {
       const descriptor = this.replica(leader, range)?.descriptor
       if (descriptor === undefined || descriptor.replicas.map(({ node }) => node).join() === voters.join()) return
-      const order = { type: 'order', kind: 'move', rule: 'decommissioning', to: null, voters: voters as NodeId[] } as const
+      const order = { type: 'placementOperation', kind: 'move', rule: 'decommissioning', to: null, voters: voters as NodeId[] } as const
       this.cluster.node(leader === 1 ? 2 : 1).send(leader as NodeId, { ...descriptor, ...order })
     }
   }

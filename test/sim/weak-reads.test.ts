@@ -44,9 +44,9 @@ class Scene {
   }
 
   /** A request to one node, from a client that has seen version `seen`. */
-  ask(node: NodeId, weak: WeakRead | undefined, parts: { seen?: Version; deadlineMs?: number } = {}): GetRequest {
+  ask(node: NodeId, weak: WeakRead | undefined, parts: { seen?: Version; timeoutMs?: number } = {}): GetRequest {
     const request: GetRequest = {
-      ...get(['a'], { seen: parts.seen ?? NOBODY, deadlineMs: parts.deadlineMs ?? 300 }),
+      ...get(['a'], { seen: parts.seen ?? NOBODY, timeoutMs: parts.timeoutMs ?? 300 }),
       weak,
     }
     this.cluster.node(node).store!.submit([request], this.#client)
@@ -101,7 +101,7 @@ describe('a read under the leader lease', () => {
     const scene = await Scene.open(1)
     const { leader } = scene
     scene.isolate(leader)
-    const strong = scene.ask(leader, undefined, { deadlineMs: 5_000 })
+    const strong = scene.ask(leader, undefined, { timeoutMs: 5_000 })
     expect(await scene.read(leader, LEASE)).toBe('before')
     expect(await scene.answer(strong, 100)).toBe('nothing')
   })

@@ -1,19 +1,21 @@
 import { existsSync, readdirSync, rmSync } from 'node:fs'
 import { join, relative } from 'node:path'
 import { pathToFileURL } from 'node:url'
+import { generate } from './generate.mjs'
 import { runOrExit } from './processes.mjs'
 
 const OUTPUT_ENDINGS = ['.d.ts', '.js.map', '.js']
 
 /** Compiles incrementally into dist, removes the output of deleted source files there, and bundles the command line tool. */
 export async function build(root) {
+  await generate(root)
   pruneOrphans(root)
   // The native compiler takes a tenth of the time; eslint still needs the other one.
   const tsc = join(root, 'node_modules', 'typescript-native', 'bin', 'tsc')
   await runOrExit(process.execPath, [tsc, '-p', root], { cwd: root })
-  // Throws if a call in proto/ names no right.
-  const { declaredRights } = await import(pathToFileURL(join(root, 'dist/src/common/grpc/declared-rights.js')))
-  declaredRights()
+  // Throws if a call in proto/ declares no permission.
+  const { declaredPermissions } = await import(pathToFileURL(join(root, 'dist/src/common/grpc/declared-permissions.js')))
+  declaredPermissions()
   // It lists its output files on standard output.
   const rolldown = join(root, 'node_modules', 'rolldown', 'bin', 'cli.mjs')
   await runOrExit(process.execPath, [rolldown, '-c'], { cwd: root, stdio: ['ignore', 'ignore', 'inherit'] })

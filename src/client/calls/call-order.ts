@@ -97,7 +97,7 @@ export class CallOrder {
       }
       if (before !== null) after.add(sequenceOf(before.call))
     }
-    return after.size + overtakes.size === 0 ? undefined : { after: [...after], overtakes: [...overtakes] }
+    return after.size + overtakes.size === 0 ? undefined : { after: [...after], abandoned: [...overtakes] }
   }
 
   /**

@@ -22,14 +22,14 @@ export interface SendContext {
 
 /** The request for a call, according to its route. */
 export function requestOf(call: Call, context: SendContext): Request {
-  const { id, deadlineMs, seen } = context
+  const { id, deadlineMs: timeoutMs, seen } = context
   const { body, route } = call
-  if (body.kind === 'routes') return { kind: 'routes', id, deadlineMs, from: body.from, limit: body.limit }
-  if (body.kind === 'recover') return { kind: 'recover', id, deadlineMs, order: body.order }
-  if (body.kind === 'status') return { kind: 'status', id, deadlineMs }
+  if (body.kind === 'routes') return { kind: 'routes', id, timeoutMs, from: body.from, limit: body.limit }
+  if (body.kind === 'recover') return { kind: 'recover', id, timeoutMs, command: body.command }
+  if (body.kind === 'status') return { kind: 'status', id, timeoutMs }
   assert(route !== null && body.kind !== 'hello', 'a call to a range has a route')
   const { range, generation } = route.descriptor
-  return rangeRequest({ id, range, generation, deadlineMs, seen }, requestBodyOf(call, body, route.span, context))
+  return rangeRequest({ id, range, generation, timeoutMs, seen }, requestBodyOf(call, body, route.span, context))
 }
 
 /** The body of the request, with the fields that are known only when it is sent. */
@@ -69,5 +69,5 @@ export function pageSpan(request: Pick<ScanBody, 'start' | 'end'>, range: Span):
 
 function originOf(call: Call, context: SendContext): Origin {
   assert(call.sequence >= context.lowest, 'a request must not be sent after its sequence has settled', call.sequence, context.lowest)
-  return { session: context.session, sequence: call.sequence, firstSent: call.firstSent, lowest: context.lowest }
+  return { session: context.session, sequence: call.sequence, firstSent: call.firstSent, lowestPending: context.lowest }
 }

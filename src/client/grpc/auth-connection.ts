@@ -2,13 +2,10 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type grpc from '@grpc/grpc-js'
 import { errorCatalogue, HoldfastError } from '../../common/base/errors.js'
 import type { AuthPort } from '../../common/grpc/connector-port.js'
-import { type AuthRequest, type AuthMethod, type AuthResponse, changesPolicy, shapesOf } from '../../common/protocol/access.js'
-import { encode } from '../../common/protocol/wire/frames.js'
-import { Reader } from '../../common/protocol/wire/reader.js'
+import { type AuthRequest, type AuthMethod, type AuthResponse, changesPolicy, authService } from '../../common/protocol/auth.js'
 import { callOn } from '../../common/grpc/calls.js'
 import type { Dialer } from '../../common/grpc/dialer.js'
-import { authMethods } from '../../common/grpc/methods.js'
-import { whoFailed } from '../../common/grpc/statuses.js'
+import { failureSource } from '../../common/grpc/statuses.js'
 
 const PAUSE_MS = 50
 /**
@@ -42,20 +39,15 @@ export class AuthConnection implements AuthPort {
     request: AuthRequest<Name>,
     deadlineMs: number,
   ): Promise<AuthResponse<Name>> {
-    const [askedShape, resultShape] = shapesOf(name)
-    const call = {
-      method: authMethods[name],
-      request: encode((writer) => askedShape.writeFields(writer, request)),
-      decode: (bytes: Buffer) => resultShape.readFields(new Reader(bytes)),
-    }
+    const call = { method: authService[name], request: request }
     for (const untilMs = performance.now() + deadlineMs; !this.#isClosed; await sleep(PAUSE_MS)) {
       const channel = this.#connection()
       const leftMs = Math.max(untilMs, channel.sinceMs + OPENING_MS) - performance.now()
       try {
-        return await callOn(channel.client, channel.address, { ...call, deadlineMs: leftMs })
+        return await callOn(channel.client, channel.address, { ...call, timeoutMs: leftMs })
       } catch (thrown) {
         const error = thrown as HoldfastError
-        const who = whoFailed(error)
+        const who = failureSource(error)
         if (who === 'node' && errorCatalogue[error.code].retry !== 'sdk') throw error
         if (this.#channel === channel && error.code !== 'OVERLOADED') this.#disconnect()
         // Do not retry a change. The retry could overtake this attempt, which could then arrive late and undo a later

@@ -10,7 +10,7 @@ import { WireError } from '../../common/protocol/wire/reader.js'
 import { type Dialer, plainDialer } from '../../common/grpc/dialer.js'
 import { FrameWriter } from '../../common/grpc/frame-writer.js'
 import { streamMethods } from '../../common/grpc/methods.js'
-import { Pulse } from '../../common/grpc/pulse.js'
+import { Keepalive } from '../../common/grpc/keepalive.js'
 import { errorFromStatus } from '../../common/grpc/statuses.js'
 
 export { init } from '../../common/grpc/init.js'
@@ -54,7 +54,7 @@ class GrpcConnection implements ClientConnection {
   #cancelKeepalive: () => void
   #isOpen = false
   #isClosed = false
-  readonly #keepalive = new Pulse()
+  readonly #keepalive = new Keepalive()
   #pings = 0
 
   constructor(address: string, events: ConnectionEvents, timers: Timers, dialer: Dialer) {
@@ -92,7 +92,7 @@ class GrpcConnection implements ClientConnection {
     const { path, requestSerialize, responseDeserialize } = streamMethods.connect
     const call = this.#client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize, dialer.metadata())
     this.#call = call
-    this.#writer = new FrameWriter(call, () => this.#keepalive.progress())
+    this.#writer = new FrameWriter(call, () => this.#keepalive.onSent())
     call.on('data', (frame: Buffer) => this.#onFrame(frame))
     call.on('error', (error: grpc.ServiceError) => this.#fail(errorFromStatus(this.#address, error)))
     call.on('end', () => this.#fail(new HoldfastError('UNAVAILABLE', `${this.#address}: the node ended the stream`)))
@@ -100,7 +100,7 @@ class GrpcConnection implements ClientConnection {
 
   #onFrame(bytes: Buffer): void {
     if (this.#isClosed) return
-    this.#keepalive.hear()
+    this.#keepalive.onReceived()
     let frame: ServerFrame
     try {
       frame = decodeServerFrame(bytes)
@@ -117,14 +117,14 @@ class GrpcConnection implements ClientConnection {
   }
 
   #onKeepaliveTimer(): void {
-    const silentIntervals = this.#keepalive.beat()
+    const silentIntervals = this.#keepalive.endInterval()
     if (silentIntervals >= (this.#isOpen ? SILENT_INTERVALS_MAX : OPENING_INTERVALS_MAX)) {
       const waited = `within ${silentIntervals * PING_EVERY_MS} ms`
       const message = this.#isOpen ? `nothing came ${waited}` : `no answer to the connection attempt ${waited}`
       return this.#fail(new HoldfastError('UNAVAILABLE', `${this.#address}: ${message}`))
     }
-    if (this.#isOpen && this.#keepalive.wantsPing)
-      this.#writer?.writeAlone(encodePing(++this.#pings), this.#keepalive.pinging())
+    if (this.#isOpen && this.#keepalive.shouldPing)
+      this.#writer?.writeAlone(encodePing(++this.#pings), this.#keepalive.onPingQueued())
     this.#cancelKeepalive = this.#timers.setTimer(PING_EVERY_MS, () => this.#onKeepaliveTimer())
   }
 

@@ -83,7 +83,7 @@ export class Principal implements Actor {
   requireBatch({ conditions, writes }: Pick<WriteBody, 'conditions' | 'writes'>): void {
     const keyOf = ({ key }: { key: Key }) => key
     this.requireKeys('write', writes.map(keyOf))
-    this.requireKeys('read', [...conditions, ...writes.filter(({ kind }) => kind === 'add')].map(keyOf))
+    this.requireKeys('read', [...conditions, ...writes.filter(({ kind }) => kind === 'increment')].map(keyOf))
   }
 
   requireApp(verb: AppVerb, app: string, type = '*'): void {

@@ -2,36 +2,39 @@ import type grpc from '@grpc/grpc-js'
 import { HoldfastError } from '../base/errors.js'
 import { WireError } from '../protocol/wire/reader.js'
 import { type Dialer, plainDialer } from './dialer.js'
-import type { Method } from './methods.js'
 import { errorFromStatus } from './statuses.js'
+import { asIs } from './methods.js'
+import { decodeMessage, encodeMessage } from '../protocol/wire/frames.js'
+import type { MethodCodecs } from '../protocol/wire/runtime.js'
 
-interface Call<Result> {
-  readonly method: Method
-  readonly request: Buffer
-  readonly decode: (bytes: Buffer) => Result
-  readonly deadlineMs: number
+interface UnaryCall<Request, Response> {
+  /** A method of a generated service. */
+  readonly method: MethodCodecs<Request, Response>
+  readonly request: NoInfer<Request>
+  readonly timeoutMs: number
 }
 
 /** Makes one unary call on a connection of its own. Rejects with a HoldfastError that names the address. */
-export async function callOnce<Result>(
+export async function callOnce<Request, Response>(
   address: string,
-  call: Call<Result> & { readonly dialer?: Dialer | undefined },
-): Promise<Result> {
+  call: UnaryCall<Request, Response> & { readonly dialer?: Dialer | undefined },
+): Promise<Response> {
   const client = (call.dialer ?? plainDialer).client(address)
   return callOn(client, address, call).finally(() => client.close())
 }
 
-export function callOn<Result>(client: grpc.Client, address: string, call: Call<Result>): Promise<Result> {
-  const { path, requestSerialize, responseDeserialize } = call.method
-  const deadline = Date.now() + call.deadlineMs
-  return new Promise<Result>((resolve, reject) => {
-    client.makeUnaryRequest(path, requestSerialize, responseDeserialize, call.request, { deadline }, (error, bytes) => {
+/** Like `callOnce`, on an existing client. */
+export function callOn<Request, Response>(client: grpc.Client, address: string, call: UnaryCall<Request, Response>): Promise<Response> {
+  const request = encodeMessage(call.method.request, call.request)
+  const deadline = Date.now() + call.timeoutMs
+  return new Promise<Response>((resolve, reject) => {
+    client.makeUnaryRequest(call.method.path, asIs, asIs, request, { deadline }, (error, bytes) => {
       if (error !== null) return reject(errorFromStatus(address, error))
       try {
-        resolve(call.decode(bytes ?? Buffer.alloc(0)))
+        resolve(decodeMessage(call.method.response, bytes ?? Buffer.alloc(0)))
       } catch (thrown) {
         if (!(thrown instanceof WireError)) return reject(thrown)
-        const message = `${address}: the answer is malformed: ${thrown.message}`
+        const message = `${address}: the response is malformed: ${thrown.message}`
         reject(new HoldfastError('UNAVAILABLE', message, { cause: thrown }))
       }
     })

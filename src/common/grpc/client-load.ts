@@ -12,7 +12,7 @@ export class ClientLoad {
   replyBytes = 0
 
   /** Returns why another request of this size must be rejected, or null if there is capacity for it. */
-  refusalOf(bytes: number): string | null {
+  rejectionReason(bytes: number): string | null {
     if (this.requests >= limits.nodeRequestsInFlightMax) {
       return `${this.requests} requests of all clients are open, expected at most ${limits.nodeRequestsInFlightMax}`
     }

@@ -1,4 +1,4 @@
-import type { AuthRequest, AuthMethod, AuthResponse } from '../protocol/access.js'
+import type { AuthRequest, AuthMethod, AuthResponse } from '../protocol/auth.js'
 import type { Reply, Request, ServerHello } from '../protocol/requests.js'
 
 /** One long-lived stream to one node. */
@@ -32,6 +32,6 @@ export interface Connector {
 
 /** The port through which the SDK calls the Auth service of any node. */
 export interface AuthPort {
-  call<Name extends AuthMethod>(name: Name, asked: AuthRequest<Name>, deadlineMs: number): Promise<AuthResponse<Name>>
+  call<Name extends AuthMethod>(name: Name, request: AuthRequest<Name>, timeoutMs: number): Promise<AuthResponse<Name>>
   close(): void
 }

@@ -4,28 +4,29 @@ import type { PeerCertificate, TLSSocket } from 'node:tls'
 import grpc from '@grpc/grpc-js'
 import { type Certificates, type CertificateSubject, hostMismatch } from '../security/certificates.js'
 import { channelOptions } from './methods.js'
-import { targetOf } from './names.js'
+import { targetOf } from './name-resolver.js'
 
-export const BY_HAND_KEY = 'holdfast-by-hand'
+/** The metadata key with which a client asks for its writes to be recorded in the audit log. */
+export const AUDIT_KEY = 'holdfast-audit'
 const PLAIN_ADDRESSES_MAX = 1_024
 
 export interface DialerOptions {
   /** The certificates for TLS. Without them, connections are plaintext. */
   readonly certificates?: Certificates | null
   /** The kinds of certificate that the server may present. By default it must be a node's. */
-  readonly expects?: readonly CertificateSubject['kind'][]
+  readonly expectedHolders?: readonly CertificateSubject['kind'][]
   /**
    * Alternates between TLS and plaintext when connecting to an address fails. This is needed while a cluster migrates
    * to TLS.
    */
-  readonly mayBePlain?: boolean
+  readonly allowPlaintext?: boolean
   /** Returns the `authorization` header for each call. It is sent only over TLS. */
   readonly authorization?: (() => Promise<string>) | null
   readonly wantsAudit?: boolean
   /**
    * Whether the address is this process's own listener, in which case the host name in the certificate is not checked.
    */
-  isOwn?(address: string): boolean
+  isOwnAddress?(address: string): boolean
 }
 
 /**
@@ -41,30 +42,30 @@ export class Dialer {
   }
 
   client(address: string): grpc.Client {
-    const { certificates, mayBePlain, authorization } = this.#options
-    const interceptors = certificates && mayBePlain ? [this.#fallback(address)] : []
+    const { certificates, allowPlaintext, authorization } = this.#options
+    const interceptors = certificates && allowPlaintext ? [this.#fallback(address)] : []
     const options = { ...channelOptions, interceptors }
     if (!certificates || this.#plain.has(address))
       return new grpc.Client(targetOf(address), grpc.credentials.createInsecure(), options)
     const host = address.replace(/:\d+$/, '').replace(/^\[(.*)\]$/, '$1')
-    const checkServerIdentity = (_: string, shown: PeerCertificate) => {
-      const wrong = this.#options.isOwn?.(address) ? null : hostMismatch(new X509Certificate(shown.raw), host)
-      const why =
-        certificates.rejectionReason(shown, this.#options.expects ?? ['node']) ?? (wrong && `its certificate ${wrong}`)
-      return why === null ? undefined : new Error(why)
+    const checkServerIdentity = (_: string, presented: PeerCertificate) => {
+      const mismatch = this.#options.isOwnAddress?.(address) ? null : hostMismatch(new X509Certificate(presented.raw), host)
+      const reason =
+        certificates.rejectionReason(presented, this.#options.expectedHolders ?? ['node']) ?? (mismatch && `its certificate ${mismatch}`)
+      return reason === null ? undefined : new Error(reason)
     }
-    const tls = new RenewedCredentials(certificates, { checkServerIdentity, rejectUnauthorized: true })
+    const tls = new RotatingCredentials(certificates, { checkServerIdentity, rejectUnauthorized: true })
     // The TLS server name must not be an IP address (RFC 6066, section 3).
-    const named = isIP(host) === 0 ? {} : { 'grpc.ssl_target_name_override': 'holdfast' }
+    const nameOverride = isIP(host) === 0 ? {} : { 'grpc.ssl_target_name_override': 'holdfast' }
     return new grpc.Client(targetOf(address), authorization ? tls.compose(headerFrom(authorization)) : tls, {
       ...options,
-      ...named,
+      ...nameOverride,
     })
   }
 
   metadata(): grpc.Metadata {
     const metadata = new grpc.Metadata()
-    if (this.#options.wantsAudit) metadata.set(BY_HAND_KEY, 'true')
+    if (this.#options.wantsAudit) metadata.set(AUDIT_KEY, 'true')
     return metadata
   }
 
@@ -90,7 +91,7 @@ export const plainDialer = new Dialer()
  * Channel credentials that support certificate rotation. Every connection, including one that grpc-js reopens by
  * itself, uses the latest certificates, and is registered so that it is closed when they no longer permit it.
  */
-class RenewedCredentials extends grpc.ChannelCredentials {
+class RotatingCredentials extends grpc.ChannelCredentials {
   readonly #certificates: Certificates
   readonly #checks: grpc.VerifyOptions
 
@@ -109,21 +110,21 @@ class RenewedCredentials extends grpc.ChannelCredentials {
   }
 
   _createSecureConnector(
-    ...given: Parameters<grpc.ChannelCredentials['_createSecureConnector']>
+    ...args: Parameters<grpc.ChannelCredentials['_createSecureConnector']>
   ): grpc.experimental.SecureConnector {
     const certificates = this.#certificates
-    const present = () =>
+    const currentConnector = () =>
       grpc.credentials
         .createFromSecureContext(certificates.current.context, this.#checks)
-        ._createSecureConnector(...given)
+        ._createSecureConnector(...args)
     return {
       async connect(socket) {
-        const connected = await present().connect(socket)
+        const connected = await currentConnector().connect(socket)
         certificates.sockets.add(connected.socket as TLSSocket)
         return connected
       },
       waitForReady: async () => {},
-      getCallCredentials: () => given[2] ?? grpc.credentials.createEmpty(),
+      getCallCredentials: () => args[2] ?? grpc.credentials.createEmpty(),
       destroy() {},
     }
   }

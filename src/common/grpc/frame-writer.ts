@@ -5,7 +5,7 @@ interface Stream {
   write(frame: Buffer, sent: () => void): unknown
 }
 
-interface Waiting {
+interface QueuedMessage {
   readonly frames: Buffer[]
   bytes: number
   readonly isAlone: boolean
@@ -22,7 +22,7 @@ interface Waiting {
 export class FrameWriter {
   readonly #stream: Stream
   readonly #onSent: (bytes: number) => void
-  readonly #waiting: Waiting[] = []
+  readonly #queue: QueuedMessage[] = []
   #isWriting = false
 
   /**
@@ -35,7 +35,7 @@ export class FrameWriter {
   }
 
   write(frame: Buffer): void {
-    const last = this.#waiting.at(-1)
+    const last = this.#queue.at(-1)
     if (last === undefined || last.isAlone || last.bytes + frame.length > MERGED_BYTES_MAX) {
       return this.#add({ frames: [frame], bytes: frame.length, isAlone: false, sent: undefined })
     }
@@ -50,16 +50,16 @@ export class FrameWriter {
 
   /** Passes all queued frames to the stream. Call this before ending the stream. */
   flush(): void {
-    while (this.#waiting.length > 0) this.#writeNext()
+    while (this.#queue.length > 0) this.#writeNext()
   }
 
-  #add(waiting: Waiting): void {
-    this.#waiting.push(waiting)
+  #add(waiting: QueuedMessage): void {
+    this.#queue.push(waiting)
     if (!this.#isWriting) this.#writeNext()
   }
 
   #writeNext(): void {
-    const next = this.#waiting.shift()
+    const next = this.#queue.shift()
     this.#isWriting = next !== undefined
     if (next === undefined) return
     const { frames, bytes, sent } = next

@@ -2,11 +2,10 @@ import { HoldfastError } from '../base/errors.js'
 import type { Key } from '../base/ids.js'
 import { callOnce } from './calls.js'
 import type { Dialer } from './dialer.js'
-import { adminMethods } from './methods.js'
-import { whoFailed } from './statuses.js'
-import { type CreatedCluster, decodeInitResult, encodeInit } from './unary/init.js'
+import { failureSource } from './statuses.js'
+import { Admin, type InitResponse } from '../protocol/generated/holdfast.js'
 
-const INIT_DEADLINE_MS = 30_000
+const INIT_TIMEOUT_MS = 30_000
 
 /**
  * Calls Admin.Init on the first node that can be reached. If that call fails, no other node is tried, because the first
@@ -14,28 +13,27 @@ const INIT_DEADLINE_MS = 30_000
  */
 export async function init(
   address: string | readonly string[],
-  options: { readonly replicas?: number; readonly splitAt?: readonly Key[]; readonly deadlineMs?: number } = {},
+  options: { readonly replicas?: number; readonly splitAt?: readonly Key[]; readonly timeoutMs?: number } = {},
   dialer?: Dialer,
-): Promise<CreatedCluster> {
-  const unreached: string[] = []
+): Promise<InitResponse> {
+  const connectionErrors: string[] = []
   for (const each of typeof address === 'string' ? [address] : address) {
     try {
       return await callOnce(each, {
-        method: adminMethods.init,
-        request: encodeInit({ replicas: options.replicas ?? null, splitAt: options.splitAt ?? [] }),
+        method: Admin.init,
+        request: { replicas: options.replicas ?? null, splitAt: options.splitAt ?? [] },
         dialer,
-        decode: decodeInitResult,
-        deadlineMs: options.deadlineMs ?? INIT_DEADLINE_MS,
+        timeoutMs: options.timeoutMs ?? INIT_TIMEOUT_MS,
       })
     } catch (error) {
       if (!(error instanceof HoldfastError)) throw error
-      const who = whoFailed(error)
-      if (who === 'node') throw error
-      if (who === 'call') throw unknownOutcome(error)
-      unreached.push(error.message)
+      const source = failureSource(error)
+      if (source === 'node') throw error
+      if (source === 'call') throw unknownOutcome(error)
+      connectionErrors.push(error.message)
     }
   }
-  throw new HoldfastError('UNAVAILABLE', unreached.join('; '))
+  throw new HoldfastError('UNAVAILABLE', connectionErrors.join('; '))
 }
 
 function unknownOutcome(cause: HoldfastError): HoldfastError {

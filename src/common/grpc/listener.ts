@@ -2,11 +2,11 @@ import net from 'node:net'
 import grpc from '@grpc/grpc-js'
 import type { Logger } from '../base/ports.js'
 import { addressOf, destroySoon, type ListenerTls, TlsAcceptor } from '../security/acceptor.js'
-import { type Admit, gate } from './gate.js'
+import { type Admit, authInterceptor } from './auth-interceptor.js'
 import { serverOptions } from './methods.js'
 
 const CONNECTIONS_MAX = 4_096
-const STRANGERS_MAX = 1_024
+const UNAUTHENTICATED_MAX = 1_024
 
 /** A listening gRPC server. */
 export interface Listener {
@@ -14,7 +14,7 @@ export interface Listener {
   /** Number of open connections. */
   readonly connections: number
   /** Closes the connection of `peer` (host:port, as grpc-js reports it) and discards its unsent data. */
-  cut(peer: string): void
+  disconnect(peer: string): void
   /** Stops accepting connections, asks the open ones to end, and closes the rest after `graceMs`. */
   close(graceMs: number): Promise<void>
 }
@@ -41,23 +41,23 @@ export async function listen(options: {
   if (tls && !(process.env.GRPC_NODE_VERBOSITY ?? process.env.GRPC_VERBOSITY))
     grpc.setLogVerbosity(grpc.logVerbosity.NONE)
   /** The TLS connections on which no call has been authenticated yet, oldest first. */
-  const strangers = new Set<string>()
+  const unauthenticated = new Set<string>()
   const admitted: Admit = async (credentials, path) => {
     const principal = await admit!(credentials, path)
-    strangers.delete(credentials.from)
+    unauthenticated.delete(credentials.from)
     return principal
   }
-  const server = new grpc.Server({ ...serverOptions, interceptors: admit === undefined ? [] : [gate(admitted)] })
+  const server = new grpc.Server({ ...serverOptions, interceptors: admit === undefined ? [] : [authInterceptor(admitted)] })
   options.addServices(server)
   const injector = server.createConnectionInjector(grpc.ServerCredentials.createInsecure())
   const sockets = new Map<string, net.Socket>()
-  const secured = tls && new TlsAcceptor(tls, 'h2', (socket) => injector.injectConnection(socket))
+  const tlsAcceptor = tls && new TlsAcceptor(tls, 'h2', (socket) => injector.injectConnection(socket))
   const acceptor = net.createServer({ noDelay: true }, (socket) => {
     const name = addressOf(socket)
     if (sockets.size >= connectionsMax) {
       const silent = firstSilent(sockets.values())
-      const who = silent === undefined ? name : 'one that has never sent data'
-      logger.log('warn', `${connectionsMax} connections are open, the maximum: ${who} is disconnected`)
+      const source = silent === undefined ? name : 'one that has never sent data'
+      logger.log('warn', `${connectionsMax} connections are open, the maximum: ${source} is disconnected`)
       if (silent === undefined) {
         socket.destroy()
         return
@@ -67,12 +67,12 @@ export async function listen(options: {
     sockets.set(name, socket)
     socket.on('close', () => sockets.delete(name))
     socket.on('error', (error) => logger.log('debug', `connection of ${name} failed: ${error.message}`))
-    if (!secured) return injector.injectConnection(socket)
-    secured.handleConnection(socket)
-    socket.on('close', () => strangers.delete(name))
-    if (admit === undefined || strangers.add(name).size <= STRANGERS_MAX) return
-    const [oldest] = strangers
-    strangers.delete(oldest!)
+    if (!tlsAcceptor) return injector.injectConnection(socket)
+    tlsAcceptor.handleConnection(socket)
+    socket.on('close', () => unauthenticated.delete(name))
+    if (admit === undefined || unauthenticated.add(name).size <= UNAUTHENTICATED_MAX) return
+    const [oldest] = unauthenticated
+    unauthenticated.delete(oldest!)
     sockets.get(oldest!)?.destroy()
   })
   await new Promise<void>((resolve, reject) => {
@@ -82,7 +82,7 @@ export async function listen(options: {
       resolve()
     })
   }).catch((error: unknown) => {
-    secured?.close()
+    tlsAcceptor?.close()
     throw error
   })
   acceptor.on('error', (error) => logger.log('error', `listener failed: ${error.message}`))
@@ -92,10 +92,10 @@ export async function listen(options: {
     get connections() {
       return sockets.size
     },
-    cut: (peer) => destroySoon(sockets.get(peer)),
+    disconnect: (peer) => destroySoon(sockets.get(peer)),
     async close(graceMs) {
       const closed = new Promise<void>((resolve) => acceptor.close(() => resolve()))
-      secured?.close()
+      tlsAcceptor?.close()
       injector.drain(graceMs)
       const force = setTimeout(() => {
         for (const socket of sockets.values()) socket.destroy()

@@ -1,59 +1,37 @@
 import type grpc from '@grpc/grpc-js'
 import { limits } from '../base/limits.js'
-import { accessShapes } from '../protocol/access.js'
-import { adminCalls, keyValueCalls } from './unary/calls.js'
+import { Admin, Auth, KeyValue, Stream } from '../protocol/generated/holdfast.js'
+import { Host } from '../protocol/generated/host.js'
+import { Peer } from '../protocol/generated/peer.js'
 
 /**
  * The identity serializer. We encode messages before passing them to grpc-js and decode them afterwards, so that their
  * size is known while they are queued, and a malformed one gets a proper error instead of ending the call.
  */
-const asIs = (bytes: Buffer): Buffer => bytes
+export const asIs = (bytes: Buffer): Buffer => bytes
 
 export type Method = grpc.MethodDefinition<Buffer, Buffer>
+type MethodInfo = Pick<Method, 'path' | 'requestStream' | 'responseStream'>
 
-function method(path: string, streams: boolean): Method {
-  return {
-    path,
-    requestStream: streams,
-    responseStream: streams,
-    requestSerialize: asIs,
-    requestDeserialize: asIs,
-    responseSerialize: asIs,
-    responseDeserialize: asIs,
-  }
+/** Converts a generated service into the method definitions that grpc-js expects. */
+function methodsOf<Name extends string>(service: Record<Name, MethodInfo>): Readonly<Record<Name, Method>> {
+  const serializers = { requestSerialize: asIs, requestDeserialize: asIs, responseSerialize: asIs, responseDeserialize: asIs }
+  const entries = Object.entries<MethodInfo>(service).map(([name, method]) => [name, { ...method, ...serializers }])
+  return Object.fromEntries(entries)
 }
 
-const unary = (path: string): Method => method(path, false)
+export const streamMethods = methodsOf(Stream)
+export const keyValueMethods = methodsOf(KeyValue)
+export const adminMethods = methodsOf(Admin)
+export const authMethods = methodsOf(Auth)
+export const hostMethods = methodsOf(Host)
+export const peerMethods = methodsOf(Peer)
 
-export const streamMethods = { connect: method('/holdfast.v1.Stream/Connect', true) }
-
-export const hostMethods = { connect: method('/holdfast.app.v1.Host/Connect', true) }
-
-export const keyValueMethods = {
-  ...methodsOf('holdfast.v1.KeyValue', keyValueCalls),
-  changes: { ...unary('/holdfast.v1.KeyValue/Changes'), responseStream: true },
-}
-export const adminMethods = methodsOf('holdfast.v1.Admin', adminCalls)
-export const authMethods = methodsOf('holdfast.v1.Access', accessShapes)
-
-function methodsOf<Calls extends object>(service: string, calls: Calls): Readonly<Record<keyof Calls, Method>> {
-  const named = Object.keys(calls).map((name) => [name, unary(`/${service}/${name[0]!.toUpperCase()}${name.slice(1)}`)])
-  return Object.fromEntries(named) as Record<keyof Calls, Method>
-}
-
-export const peerMethods = {
-  session: method('/holdfast.peer.v1.Peer/Session', true),
-  join: unary('/holdfast.peer.v1.Peer/Join'),
-  promise: unary('/holdfast.peer.v1.Peer/Promise'),
-  accept: unary('/holdfast.peer.v1.Peer/Accept'),
-  birth: unary('/holdfast.peer.v1.Peer/Birth'),
-  identify: unary('/holdfast.peer.v1.Peer/Identify'),
-}
-
-export const reflectionMethods = {
-  v1: method('/grpc.reflection.v1.ServerReflection/ServerReflectionInfo', true),
-  v1alpha: method('/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo', true),
-}
+const bidirectional = { requestStream: true, responseStream: true }
+export const reflectionMethods = methodsOf({
+  v1: { path: '/grpc.reflection.v1.ServerReflection/ServerReflectionInfo', ...bidirectional },
+  v1alpha: { path: '/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo', ...bidirectional },
+})
 
 const sizes = {
   'grpc.max_receive_message_length': limits.messageBytesMax,

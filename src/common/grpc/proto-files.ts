@@ -1,5 +1,5 @@
 import loader from '@grpc/proto-loader'
-import { protoFolder } from './declared-rights.js'
+import { protoFolder } from './declared-permissions.js'
 
 /**
  * Loads a .proto file with proto-loader. Reflection serves these definitions, and tests check our codecs against them.

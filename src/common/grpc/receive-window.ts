@@ -2,7 +2,7 @@ import type { Http2Session } from 'node:http2'
 import type grpc from '@grpc/grpc-js'
 
 /** The private properties of grpc-js that lead to a call's HTTP/2 session. Each may be missing in another version. */
-interface Inside {
+interface GrpcInternals {
   readonly call?: { readonly stream?: { readonly session?: Http2Session } }
 }
 
@@ -12,8 +12,8 @@ interface Inside {
  *
  * Returns false if the session is inaccessible. The window then stays small, which is slower but correct.
  */
-export function maybeWiden(call: grpc.ServerDuplexStream<Buffer, Buffer>, bytes: number): boolean {
-  const session = (call as unknown as Inside).call?.stream?.session
+export function trySetReceiveWindow(call: grpc.ServerDuplexStream<Buffer, Buffer>, bytes: number): boolean {
+  const session = (call as unknown as GrpcInternals).call?.stream?.session
   if (session === undefined || typeof session.setLocalWindowSize !== 'function' || session.destroyed) return false
   session.setLocalWindowSize(bytes)
   // This also applies to streams that are already open (RFC 9113, 6.9.2).

@@ -43,14 +43,14 @@ export function errorFromStatus(address: string, error: grpc.StatusObject | grpc
   const retry = Number(error.metadata?.get(RETRY_KEY)[0])
   const code = isErrorCode(named) ? named : codeOf(error.code)
   const details = { cause: error, ...(Number.isFinite(retry) ? { retryAfterMs: retry } : {}) }
-  return new HoldfastError(code, `${address}: ${plain(error.details)}`, details)
+  return new HoldfastError(code, `${address}: ${simplifyDetails(error.details)}`, details)
 }
 
 /**
  * Classifies an error from `errorFromStatus`. 'node' means that the node replied with an error. 'connection' means that
  * no connection was established, so nothing was sent. 'call' means that the call broke off, so its outcome is unknown.
  */
-export function whoFailed({ cause }: HoldfastError): 'node' | 'connection' | 'call' {
+export function failureSource({ cause }: HoldfastError): 'node' | 'connection' | 'call' {
   const { metadata, details = '' } = (cause ?? {}) as Partial<grpc.ServiceError>
   if (isErrorCode(metadata?.get(CODE_KEY)[0])) return 'node'
   return /^(No connection established|Name resolution failed)/.test(details) ? 'connection' : 'call'
@@ -68,7 +68,7 @@ function codeOf(status: grpc.status): ErrorCode {
  * Rewrites the error details of grpc-js for people. It also removes timestamps, so that the same failure always has the
  * same message.
  */
-export function plain(details: string): string {
+export function simplifyDetails(details: string): string {
   return details
     .replace(/^No connection established\. Last error: (?!null)(Error: )?/, '')
     .replace(/^Getting metadata from plugin failed with error: /, '')
@@ -76,10 +76,6 @@ export function plain(details: string): string {
     .replace(
       /^(self-signed certificate in|unable to verify the first|unable to get local issuer) .*/,
       'its certificate is not signed by any CA in ca.crt',
-    )
-    .replace(
-      /^The server does not implement the method .holdfast.v1.Access.*/,
-      'this node runs a release without users',
     )
     .replace(/^The server does not implement the method .*/, 'a node answers here, but this is the wrong port: check the client and peer addresses')
     .replace(/\. Resolution note: $/, '')

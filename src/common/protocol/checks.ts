@@ -64,7 +64,7 @@ export function checkCount(what: string, count: number, max: number): void {
 }
 
 /** Formats a key for a node's error messages: the first 32 bytes, in hex. */
-export function inHex(key: Key): string {
+export function keyToHex(key: Key): string {
   const hex = Buffer.from(key.slice(0, 32), 'latin1').toString('hex')
   return `0x${hex}${key.length > 32 ? '…' : ''}`
 }

@@ -1,18 +1,19 @@
 import { HoldfastError } from '../base/errors.js'
 import type { Generation, RangeId, Version } from '../base/ids.js'
 import { limits } from '../base/limits.js'
-import { inHex, invalid } from './checks.js'
+import { keyToHex, invalid } from './checks.js'
 import type { Operation } from './operation.js'
 import { type ReplyBody, type RequestBody, operationOf, operations } from './operations.js'
 import { type RangeRequestHeader, type Request, rangeRequest } from './requests.js'
 import { encode, encodeFrames } from './wire/frames.js'
 import { Reader, WireError } from './wire/reader.js'
-import { bytes, fixed64, varint, type Writer } from './wire/writer.js'
+import { type Writer } from './wire/writer.js'
+import * as proto from './generated/holdfast.js'
 
 /** Codecs of the frames that the SDK sends to a node: the protobuf messages ClientFrame and Request. */
 
-const FRAME = { requests: bytes(1), ping: varint(2), cancelled: varint(3) }
-const REQUEST = { id: varint(1), range: varint(2), generation: varint(3), deadlineMs: varint(4), seen: fixed64(5) }
+const FRAME = proto.ClientFrameTags
+const REQUEST = proto.RequestTags
 
 /**
  * Limits the requests per frame, because even a malformed one costs a reply. The SDK stays below it: only requests for
@@ -47,7 +48,7 @@ function writeRequest(writer: Writer, request: Request): void {
   const expected = operation.bytesOf(request)
   writer.open(FRAME.requests, expected + 90)
   writer.uint(REQUEST.id, request.id)
-  writer.uint(REQUEST.deadlineMs, Math.max(0, Math.ceil(request.deadlineMs)))
+  writer.uint(REQUEST.timeoutMs, Math.max(0, Math.ceil(request.timeoutMs)))
   if ('range' in request) {
     writer.uint(REQUEST.range, request.range)
     writer.uint(REQUEST.generation, request.generation)
@@ -109,40 +110,40 @@ export function decodeClientFrame(frame: Uint8Array): ClientFrame {
 
 function readRequest(reader: Reader): Request | MalformedRequest {
   const mark = reader.mark()
-  const head = { id: 0, range: 0 as RangeId, generation: 0 as Generation, deadlineMs: 0, seen: 0 as Version }
+  const header = { id: 0, range: 0 as RangeId, generation: 0 as Generation, timeoutMs: 0, seen: 0 as Version }
   try {
-    const asked = readBody(reader, head)
-    if (asked === null) return { id: head.id, reason: 'its kind is missing or not known' }
-    if (asked.kind !== 'routes' && asked.kind !== 'status' && asked.kind !== 'recover') return rangeRequest(head, asked)
-    return { ...asked, id: head.id, deadlineMs: head.deadlineMs }
+    const body = readBody(reader, header)
+    if (body === null) return { id: header.id, reason: 'its kind is missing or not known' }
+    if (body.kind !== 'routes' && body.kind !== 'status' && body.kind !== 'recover') return rangeRequest(header, body)
+    return { ...body, id: header.id, timeoutMs: header.timeoutMs }
   } catch (error) {
-    if (!(error instanceof WireError) || head.id === 0) throw error
+    if (!(error instanceof WireError) || header.id === 0) throw error
     reader.unwind(mark)
-    return { id: head.id, reason: error.message }
+    return { id: header.id, reason: error.message }
   }
 }
 
-type Filled<Head> = { -readonly [Field in keyof Head]: Head[Field] }
+type Mutable<Fields> = { -readonly [Field in keyof Fields]: Fields[Field] }
 
-function readBody(reader: Reader, head: Filled<RangeRequestHeader>): RequestBody | null {
-  let asked: RequestBody | null = null
+function readBody(reader: Reader, header: Mutable<RangeRequestHeader>): RequestBody | null {
+  let body: RequestBody | null = null
   for (let tag = reader.next(); tag !== 0; tag = reader.next()) {
-    if (tag === REQUEST.id) head.id = reader.uint()
-    else if (tag === REQUEST.range) head.range = reader.uint() as RangeId
-    else if (tag === REQUEST.generation) head.generation = reader.uint() as Generation
-    else if (tag === REQUEST.deadlineMs) head.deadlineMs = reader.uint()
-    else if (tag === REQUEST.seen) head.seen = reader.fixed() as Version
+    if (tag === REQUEST.id) header.id = reader.uint()
+    else if (tag === REQUEST.range) header.range = reader.uint() as RangeId
+    else if (tag === REQUEST.generation) header.generation = reader.uint() as Generation
+    else if (tag === REQUEST.timeoutMs) header.timeoutMs = reader.uint()
+    else if (tag === REQUEST.seen) header.seen = reader.fixed() as Version
     else {
       const operation = byTag.get(tag)
       if (operation === undefined) reader.skip()
       else {
         const outer = reader.enter()
-        asked = operation.readRequest(reader)
+        body = operation.readRequest(reader)
         reader.leave(outer)
       }
     }
   }
-  return asked
+  return body
 }
 
 /**
@@ -150,11 +151,11 @@ function readBody(reader: Reader, head: Filled<RangeRequestHeader>): RequestBody
  */
 export function validateRequest(request: Request): HoldfastError | null {
   try {
-    if (request.deadlineMs > limits.timeoutMsMax) {
-      invalid(`deadline is ${request.deadlineMs} ms, expected at most ${limits.timeoutMsMax}`)
+    if (request.timeoutMs > limits.timeoutMsMax) {
+      invalid(`timeout is ${request.timeoutMs} ms, expected at most ${limits.timeoutMsMax}`)
     }
     if ('range' in request && request.range < 1) invalid(`range is ${request.range}, expected 1 or more`)
-    operationOf(request).check(request, { limits, show: inHex })
+    operationOf(request).check(request, { limits, show: keyToHex })
     return null
   } catch (error) {
     if (error instanceof HoldfastError) return error

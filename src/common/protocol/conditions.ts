@@ -1,11 +1,12 @@
 import type { Key, Version } from '../base/ids.js'
 import { checkValue } from './checks.js'
-import { type Codec, codecNumber, codecOf, storedCodecOf } from './codecs.js'
+import { type Codec, codecNumber, storedCodecOf } from './codecs.js'
 import type { ByteReader, ByteWriter } from './log/bytes.js'
 import { UnknownFormatError } from './log/errors.js'
 import type { CheckContext } from './operation.js'
 import { type Reader, WireError } from './wire/reader.js'
-import { bytes, fixed64, varint, type Writer } from './wire/writer.js'
+import { type Writer } from './wire/writer.js'
+import * as proto from './generated/holdfast.js'
 
 /** A precondition on one key. If one does not hold, nothing is written. */
 export type Condition =
@@ -25,86 +26,39 @@ export interface FailedCondition {
   readonly codec: Codec
 }
 
-const CONDITION = { key: bytes(1), version: fixed64(2), absent: varint(3), value: bytes(4) }
-const VALUE = { value: bytes(1), codec: varint(2) }
-const FAILED = { key: bytes(1), version: fixed64(2), value: bytes(3), codec: varint(4) }
-const EMPTY = new Uint8Array(0)
+const CONDITION = proto.KeyConditionTags
 
 export function bytesOfCondition(condition: Condition): number {
   return condition.key.length + (condition.kind === 'value' ? condition.value.length : 0)
 }
 
-export function checkCondition(condition: Condition, how: CheckContext): void {
-  if (condition.kind === 'value') checkValue('the value expected of', condition.key, condition.value, how)
+export function checkCondition(condition: Condition, context: CheckContext): void {
+  if (condition.kind === 'value') checkValue('the value expected of', condition.key, condition.value, context)
 }
 
-export function sendCondition(writer: Writer, tag: number, condition: Condition): void {
+export function writeCondition(writer: Writer, tag: number, condition: Condition): void {
   writer.open(tag)
   writer.latin1(CONDITION.key, condition.key)
   if (condition.kind === 'version') writer.optionalFixed(CONDITION.version, condition.version)
   else if (condition.kind === 'absent') writer.flag(CONDITION.absent, true)
-  else {
-    writer.open(CONDITION.value, condition.value.length + 8)
-    writer.bytes(VALUE.value, condition.value)
-    writer.uint(VALUE.codec, codecNumber(condition.codec))
-    writer.close()
-  }
+  else writer.message(CONDITION.value, proto.Value, condition, condition.value.length + 8)
   writer.close()
 }
 
-export function receiveCondition(reader: Reader): Condition {
+export function readCondition(reader: Reader): Condition {
   const outer = reader.enter()
   let key = '' as Key
-  let test: { kind: 'version'; version: Version } | { kind: 'absent' } | ReturnType<typeof readValue> | null = null
+  let test: { kind: 'version'; version: Version } | { kind: 'absent' } | ({ kind: 'value' } & proto.Value) | null = null
   for (let tag = reader.next(); tag !== 0; tag = reader.next()) {
     if (tag === CONDITION.key) key = reader.latin1() as Key
     else if (tag === CONDITION.version) test = { kind: 'version', version: reader.fixed() as Version }
     else if (tag === CONDITION.absent) test = reader.flag() ? { kind: 'absent' } : null
-    else if (tag === CONDITION.value) test = readValue(reader)
+    else if (tag === CONDITION.value) test = { kind: 'value', ...reader.message(proto.Value) }
     else reader.skip()
   }
   reader.leave(outer)
   if (test === null) throw new WireError('the kind of a condition is missing or not known')
   return { key, ...test }
-}
-
-function readValue(reader: Reader): { kind: 'value'; codec: Codec; value: Uint8Array } {
-  const outer = reader.enter()
-  let value: Uint8Array = EMPTY
-  let codec = 0
-  for (let tag = reader.next(); tag !== 0; tag = reader.next()) {
-    if (tag === VALUE.value) value = reader.copy()
-    else if (tag === VALUE.codec) codec = reader.uint()
-    else reader.skip()
-  }
-  reader.leave(outer)
-  return { kind: 'value', codec: codecOf(codec), value }
-}
-
-export function sendFailed(writer: Writer, tag: number, failed: FailedCondition): void {
-  writer.open(tag)
-  writer.latin1(FAILED.key, failed.key)
-  writer.fixed(FAILED.version, failed.version)
-  if (failed.value !== null) writer.bytes(FAILED.value, failed.value)
-  writer.uint(FAILED.codec, codecNumber(failed.codec))
-  writer.close()
-}
-
-export function receiveFailed(reader: Reader): FailedCondition {
-  const outer = reader.enter()
-  let key = '' as Key
-  let version = 0 as Version
-  let value: Uint8Array | null = null
-  let codec = 0
-  for (let tag = reader.next(); tag !== 0; tag = reader.next()) {
-    if (tag === FAILED.key) key = reader.latin1() as Key
-    else if (tag === FAILED.version) version = reader.fixed() as Version
-    else if (tag === FAILED.value) value = reader.copy()
-    else if (tag === FAILED.codec) codec = reader.uint()
-    else reader.skip()
-  }
-  reader.leave(outer)
-  return { key, version, value, codec: codecOf(codec) }
 }
 
 /** The numbers of the condition kinds in the Raft log. They must never change. */

@@ -1,13 +1,11 @@
 import { DEAD_AFTER_MS, type NodeMembership, REPLICAS_MAX } from '../base/placement.js'
 import { checkCount, invalid } from './checks.js'
 import type { Operation } from './operation.js'
-import { INTENT } from './placement.js'
-import { flag, optional, shape, uint } from './wire/shape.js'
-import { bytes } from './wire/writer.js'
+import * as proto from './generated/holdfast.js'
 
 interface MembershipChange {
   readonly id: number
-  readonly intent: NodeMembership
+  readonly membership: NodeMembership
 }
 
 /** Asks the leader of the meta range to change cluster settings. A field that is null keeps its current value. */
@@ -17,7 +15,7 @@ export interface ConfigureBody {
   readonly deadAfterMs: number | null
   readonly paused: boolean | null
   readonly node: MembershipChange | null
-  /** See `AuthApi.finalizeUpgrade`. Only by itself. */
+  /** See `AuthApi.finalizeUpgrade`. It cannot be combined with other settings. */
   readonly finalizeUpgrade: boolean | null
 }
 
@@ -25,32 +23,24 @@ export interface ConfigureReplyBody {
   readonly kind: 'configured'
 }
 
-const REQUEST = shape<Omit<ConfigureBody, 'kind'>>({
-  replicas: [1, optional(uint)],
-  deadAfterMs: [2, optional(uint)],
-  paused: [3, optional(flag)],
-  node: [4, optional(shape<MembershipChange>({ id: [1, uint], intent: [2, INTENT] }))],
-  finalizeUpgrade: [5, optional(flag)],
-})
-
 export const configure: Operation<ConfigureBody, ConfigureReplyBody> = {
-  tags: { request: bytes(21), reply: bytes(21) },
+  tags: { request: proto.RequestTags.configure, reply: proto.ReplyTags.configured },
   type: 'mutation',
   replyKind: 'configured',
   keysOf: () => [],
   bytesOf: () => 0,
   check({ replicas, deadAfterMs, paused, node, finalizeUpgrade }) {
     if (finalizeUpgrade && (replicas ?? deadAfterMs ?? paused ?? node) !== null)
-      invalid('finalizeUpgrade comes with settings, expected it alone')
+      invalid('finalizeUpgrade cannot be combined with other settings')
     if (replicas !== null) checkCount('replicas', replicas, REPLICAS_MAX)
     if (deadAfterMs !== null && deadAfterMs < DEAD_AFTER_MS.min) {
       invalid(`a node would count as dead after ${deadAfterMs} ms, expected ${DEAD_AFTER_MS.min} or more`)
     }
-    if (node?.intent === 'decommissioned') invalid(`the intent for node ${node.id} is left, expected active, draining or leaving`)
+    if (node?.membership === 'decommissioned') invalid(`node ${node.id} cannot be set to decommissioned, expected active, draining or decommissioning`)
   },
-  writeRequest: REQUEST.writeFields,
-  readRequest: (reader) => ({ kind: 'configure', ...REQUEST.readFields(reader) }),
+  writeRequest: proto.Request_Configure.write,
+  readRequest: (reader) => ({ kind: 'configure', ...proto.Request_Configure.read(reader) }),
   bytesOfReply: () => 0,
-  writeReply() {},
-  readReply: () => ({ kind: 'configured' }),
+  writeReply: proto.Reply_Configure.write,
+  readReply: (reader) => ({ kind: 'configured', ...proto.Reply_Configure.read(reader) }),
 }

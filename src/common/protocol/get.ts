@@ -3,7 +3,7 @@ import { checkKey, invalid, tooLarge } from './checks.js'
 import type { Operation } from './operation.js'
 import { bytesOfRows, type Row, readRow, writeRow } from './rows.js'
 import { readWeak, type WeakRead, writeWeak } from './weak-read.js'
-import { bytes } from './wire/writer.js'
+import * as proto from './generated/holdfast.js'
 
 /** Requests the current values of keys that all lie in one range. */
 export interface GetBody {
@@ -22,11 +22,11 @@ export interface GetReplyBody {
   readonly rows: readonly (Row | null)[]
 }
 
-const GET = { keys: bytes(1), weak: bytes(2) }
-const ROWS = { rows: bytes(1) }
+const GET = proto.Request_GetTags
+const ROWS = proto.Reply_GetTags
 
 export const get: Operation<GetBody, GetReplyBody> = {
-  tags: { request: bytes(6), reply: bytes(3) },
+  tags: { request: proto.RequestTags.get, reply: proto.ReplyTags.rows },
   type: 'read',
   replyKind: 'rows',
   keysOf: ({ keys }) => keys,

@@ -29,18 +29,18 @@ export interface Operation<Req, Res> {
    * Returns the keys that must lie in the target range. The first one selects the range. The list is empty if the
    * request is not routed by key.
    */
-  keysOf(asked: Req): readonly Key[]
+  keysOf(body: Req): readonly Key[]
   /** Returns the total size of the request's keys and values. */
-  bytesOf(asked: Req): number
+  bytesOf(body: Req): number
   /**
    * Throws a HoldfastError that names the value and what was expected: INVALID_ARGUMENT, TOO_LARGE or PERMISSION_DENIED.
    */
-  check(asked: Req, how: CheckContext): void
+  check(body: Req, context: CheckContext): void
   /** These four encode and decode the fields of the operation's own protobuf messages. */
-  writeRequest(writer: Writer, asked: Req): void
+  writeRequest(writer: Writer, body: Req): void
   readRequest(reader: Reader): Req
-  writeReply(writer: Writer, answer: Res): void
+  writeReply(writer: Writer, reply: Res): void
   readReply(reader: Reader): Res
   /** Approximate size of the reply. */
-  bytesOfReply(answer: Res): number
+  bytesOfReply(reply: Res): number
 }

@@ -31,11 +31,11 @@ export function operationOf({ kind }: { readonly kind: OperationKind }): Operati
 /** The bytes that bounded queues charge for a request in addition to its keys and values. */
 const OVERHEAD_BYTES = 64
 
-export function requestBytes(asked: RequestBody): number {
-  return OVERHEAD_BYTES + operationOf(asked).bytesOf(asked)
+export function requestBytes(body: RequestBody): number {
+  return OVERHEAD_BYTES + operationOf(body).bytesOf(body)
 }
 
 /** Keys that must lie in the range that the request is sent to. */
-export function requestKeys(asked: RequestBody): readonly Key[] {
-  return operationOf(asked).keysOf(asked)
+export function requestKeys(body: RequestBody): readonly Key[] {
+  return operationOf(body).keysOf(body)
 }

@@ -1,7 +1,8 @@
 import type { SessionId, Version } from '../base/ids.js'
 import { invalid } from './checks.js'
 import type { Reader } from './wire/reader.js'
-import { bytes, fixed64, varint, type Writer } from './wire/writer.js'
+import { type Writer } from './wire/writer.js'
+import * as proto from './generated/holdfast.js'
 
 /**
  * Identifies a write within a client session, so that it is applied at most once however often it is retried. A write
@@ -14,10 +15,10 @@ export interface Origin {
   /** Highest version the client had seen when it first sent this request. */
   readonly firstSent: Version
   /** Lowest sequence the client still waits for: outcomes below it are discarded. */
-  readonly lowest: number
+  readonly lowestPending: number
 }
 
-const ORIGIN = { session: bytes(1), sequence: varint(2), firstSent: fixed64(3), lowest: varint(4) }
+const ORIGIN = proto.OriginTags
 
 export function writeOrigin(writer: Writer, tag: number, origin: Origin | null): void {
   if (origin === null) return
@@ -25,7 +26,7 @@ export function writeOrigin(writer: Writer, tag: number, origin: Origin | null):
   writer.latin1(ORIGIN.session, origin.session)
   writer.uint(ORIGIN.sequence, origin.sequence)
   writer.fixed(ORIGIN.firstSent, origin.firstSent)
-  writer.uint(ORIGIN.lowest, origin.lowest)
+  writer.uint(ORIGIN.lowestPending, origin.lowestPending)
   writer.close()
 }
 
@@ -37,17 +38,17 @@ export function readOrigin(reader: Reader): Origin {
   let session = ''
   let sequence = 0
   let firstSent = 0
-  let lowest = 0
+  let lowestPending = 0
   for (let tag = reader.next(); tag !== 0; tag = reader.next()) {
     if (tag === ORIGIN.session) session = reader.latin1Like(lastSession)
     else if (tag === ORIGIN.sequence) sequence = reader.uint()
     else if (tag === ORIGIN.firstSent) firstSent = reader.fixed()
-    else if (tag === ORIGIN.lowest) lowest = reader.uint()
+    else if (tag === ORIGIN.lowestPending) lowestPending = reader.uint()
     else reader.skip()
   }
   reader.leave(outer)
   lastSession = session
-  return { session: session as SessionId, sequence, firstSent: firstSent as Version, lowest }
+  return { session: session as SessionId, sequence, firstSent: firstSent as Version, lowestPending }
 }
 
 const SESSION = /^[\w-]{22}$/
@@ -58,7 +59,7 @@ export function checkOrigin(origin: Origin | null): void {
     invalid(`session is ${JSON.stringify(origin.session.slice(0, 40))}, expected 22 characters of base64url`)
   }
   if (origin.sequence < 1) invalid(`sequence is ${origin.sequence}, expected 1 or more`)
-  if (origin.lowest > origin.sequence) {
-    invalid(`lowest is ${origin.lowest}, expected at most the request's own sequence ${origin.sequence}`)
+  if (origin.lowestPending > origin.sequence) {
+    invalid(`lowestPending is ${origin.lowestPending}, expected at most the request's own sequence ${origin.sequence}`)
   }
 }

@@ -1,8 +1,7 @@
 import type { NodeHealth, NodeMembership, PlacementOperationKind, PlacementRule, PlacementSettings } from '../base/placement.js'
 import { checkCount } from './checks.js'
 import type { Operation } from './operation.js'
-import { flag, oneOf, optional, repeated, shape, text, uint } from './wire/shape.js'
-import { bytes } from './wire/writer.js'
+import * as proto from './generated/holdfast.js'
 
 /** The state of one node, as seen by the allocator. */
 export interface NodePlacement {
@@ -82,57 +81,10 @@ export interface PlacementReplyBody {
   readonly explanation: readonly string[]
 }
 
-export const INTENT = oneOf<NodeMembership>('active', 'draining', 'decommissioning', 'decommissioned')
-export const ORDER_KIND = oneOf<PlacementOperationKind>('move', 'transfer', 'split')
-export const RULE = oneOf<PlacementRule>(
-  'dead',
-  'decommissioning',
-  'replication',
-  'spread',
-  'unfinished',
-  'capacity',
-  'drain',
-  'load',
-  'count',
-  'bytes',
-)
-
-const NODE = shape<NodePlacement>({
-  id: [1, uint],
-  health: [2, oneOf<NodeHealth>('up', 'joining', 'suspect', 'dead')],
-  membership: [3, INTENT],
-  locality: [4, repeated(text)],
-  replicas: [5, uint],
-  bytes: [6, uint],
-  leaders: [7, uint],
-  load: [8, uint],
-  busyPercent: [9, uint],
-})
-const ORDER = shape<PlacementOperation>({
-  range: [1, uint],
-  kind: [2, ORDER_KIND],
-  from: [3, optional(uint)],
-  to: [4, optional(uint)],
-  bytes: [5, uint],
-  rule: [6, RULE],
-  reason: [7, text],
-})
-const REPORT = shape<PlacementReport>({
-  allocator: [1, uint],
-  settings: [2, shape<PlacementSettings>({ replicas: [1, uint], deadAfterMs: [2, uint], paused: [3, flag] })],
-  balanced: [3, flag],
-  nodes: [4, repeated(NODE)],
-  running: [5, repeated(ORDER)],
-  completed: [6, repeated(ORDER)],
-  planned: [7, repeated(ORDER)],
-  problems: [8, repeated(shape<PlacementReport['problems'][number]>({ range: [1, uint], reason: [2, text] }))],
-})
-const REQUEST = shape<Omit<PlacementBody, 'kind'>>({ dryRun: [1, flag], explain: [2, optional(uint)] })
-const REPLY = shape<Omit<PlacementReplyBody, 'kind'>>({ report: [1, REPORT], explanation: [2, repeated(text)] })
 const ROW_BYTES = 100
 
 export const placement: Operation<PlacementBody, PlacementReplyBody> = {
-  tags: { request: bytes(20), reply: bytes(20) },
+  tags: { request: proto.RequestTags.placement, reply: proto.ReplyTags.placement },
   type: 'read',
   replyKind: 'placement',
   keysOf: () => [],
@@ -140,9 +92,9 @@ export const placement: Operation<PlacementBody, PlacementReplyBody> = {
   check({ explain }) {
     if (explain !== null) checkCount('the range', explain, Number.MAX_SAFE_INTEGER)
   },
-  writeRequest: REQUEST.writeFields,
-  readRequest: (reader) => ({ kind: 'placement', ...REQUEST.readFields(reader) }),
+  writeRequest: proto.Request_Placement.write,
+  readRequest: (reader) => ({ kind: 'placement', ...proto.Request_Placement.read(reader) }),
   bytesOfReply: ({ report }) => ROW_BYTES * (report.completed.length + report.planned.length + report.problems.length),
-  writeReply: REPLY.writeFields,
-  readReply: (reader) => ({ kind: 'placement', ...REPLY.readFields(reader) }),
+  writeReply: proto.Reply_Placement.write,
+  readReply: (reader) => ({ kind: 'placement', ...proto.Reply_Placement.read(reader) }),
 }

@@ -25,7 +25,7 @@ export interface RequestHeader {
   /** Matches the reply to the request. It is unique among the in-flight requests of a connection. */
   readonly id: number
   /** The time that remained until the caller's deadline when the request was sent. */
-  readonly deadlineMs: number
+  readonly timeoutMs: number
 }
 
 /** Fields of every request to a range. */
@@ -58,16 +58,16 @@ export type Request = RangeRequest | RoutesRequest | StatusRequest | RecoverRequ
  * Builds a request to a range. The two hot kinds are spelled out: an object literal is several times cheaper than two
  * spreads.
  */
-export function rangeRequest(head: RangeRequestHeader, asked: RangeBody): RangeRequest {
-  const { id, range, generation, deadlineMs, seen } = head
-  if (asked.kind === 'get') {
-    return { kind: 'get', id, range, generation, deadlineMs, seen, keys: asked.keys, weak: asked.weak }
+export function rangeRequest(header: RangeRequestHeader, body: RangeBody): RangeRequest {
+  const { id, range, generation, timeoutMs, seen } = header
+  if (body.kind === 'get') {
+    return { kind: 'get', id, range, generation, timeoutMs, seen, keys: body.keys, weak: body.weak }
   }
-  if (asked.kind === 'write') {
-    const { origin, order, conditions, writes, returnCurrent } = asked
-    return { kind: 'write', id, range, generation, deadlineMs, seen, origin, order, conditions, writes, returnCurrent }
+  if (body.kind === 'write') {
+    const { origin, order, conditions, writes, returnCurrent } = body
+    return { kind: 'write', id, range, generation, timeoutMs, seen, origin, order, conditions, writes, returnCurrent }
   }
-  return { ...asked, id, range, generation, deadlineMs, seen }
+  return { ...body, id, range, generation, timeoutMs, seen }
 }
 
 export interface ReplyError {

@@ -1,7 +1,9 @@
 import type { Key, Version } from '../base/ids.js'
 import { type Codec, codecNumber, codecOf } from './codecs.js'
 import type { Reader } from './wire/reader.js'
-import { bytes, fixed64, varint, type Writer } from './wire/writer.js'
+import { type Writer } from './wire/writer.js'
+import * as proto from './generated/holdfast.js'
+import { EMPTY_BYTES } from './wire/runtime.js'
 
 /** A key with its value and the version that wrote it. */
 export interface Row {
@@ -12,8 +14,7 @@ export interface Row {
   readonly value: Uint8Array
 }
 
-const ROW = { key: bytes(1), version: fixed64(2), codec: varint(3), value: bytes(4) }
-const EMPTY = new Uint8Array(0)
+const ROW = proto.RowTags
 
 /** Encodes the protobuf message Row. A missing key (null) is encoded as a row with version 0. */
 export function writeRow(writer: Writer, tag: number, row: Row | null): void {
@@ -32,7 +33,7 @@ export function readRow(reader: Reader): Row | null {
   let key = '' as Key
   let version = 0
   let codec = 0
-  let value: Uint8Array = EMPTY
+  let value: Uint8Array = EMPTY_BYTES
   for (let tag = reader.next(); tag !== 0; tag = reader.next()) {
     if (tag === ROW.key) key = reader.latin1() as Key
     else if (tag === ROW.version) version = reader.fixed()

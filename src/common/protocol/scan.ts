@@ -4,7 +4,7 @@ import type { Operation } from './operation.js'
 import { bytesOfRows, type Row, readRow, writeRow } from './rows.js'
 import { readWeak, type WeakRead, writeWeak } from './weak-read.js'
 import { WireError } from './wire/reader.js'
-import { bytes, fixed64, varint } from './wire/writer.js'
+import * as proto from './generated/holdfast.js'
 
 /** Requests one page of a span at one version, from one range: the caller splits its span at the ranges' bounds. */
 export interface ScanBody {
@@ -35,20 +35,11 @@ export interface ScanReplyBody {
   readonly next: Key | null
 }
 
-const SCAN = {
-  start: bytes(1),
-  end: bytes(2),
-  reverse: varint(3),
-  limit: varint(4),
-  bytesMax: varint(5),
-  at: fixed64(6),
-  keysOnly: varint(7),
-  weak: bytes(8),
-}
-const PAGE = { rows: bytes(1), next: bytes(2) }
+const SCAN = proto.Request_ScanTags
+const PAGE = proto.Reply_ScanTags
 
 export const scan: Operation<ScanBody, ScanReplyBody> = {
-  tags: { request: bytes(7), reply: bytes(4) },
+  tags: { request: proto.RequestTags.scan, reply: proto.ReplyTags.page },
   type: 'read',
   replyKind: 'page',
   keysOf: ({ start }) => [start],
@@ -58,18 +49,18 @@ export const scan: Operation<ScanBody, ScanReplyBody> = {
     checkCount('limit', limit, limits.scanRowsMax)
     checkCount('bytesMax', bytesMax, limits.scanBytesMax)
   },
-  writeRequest(writer, asked) {
-    writer.latin1(SCAN.start, asked.start)
-    if (asked.end !== null) writer.latin1(SCAN.end, asked.end)
-    writer.flag(SCAN.reverse, asked.reverse)
-    writer.uint(SCAN.limit, asked.limit)
-    writer.uint(SCAN.bytesMax, asked.bytesMax)
-    if (asked.at !== null) writer.optionalFixed(SCAN.at, asked.at)
-    writer.flag(SCAN.keysOnly, asked.keysOnly)
-    writeWeak(writer, SCAN.weak, asked.weak)
+  writeRequest(writer, body) {
+    writer.latin1(SCAN.start, body.start)
+    if (body.end !== null) writer.latin1(SCAN.end, body.end)
+    writer.flag(SCAN.reverse, body.reverse)
+    writer.uint(SCAN.limit, body.limit)
+    writer.uint(SCAN.bytesMax, body.bytesMax)
+    if (body.at !== null) writer.optionalFixed(SCAN.at, body.at)
+    writer.flag(SCAN.keysOnly, body.keysOnly)
+    writeWeak(writer, SCAN.weak, body.weak)
   },
   readRequest(reader) {
-    const asked = {
+    const body = {
       kind: 'scan' as const,
       start: '' as Key,
       end: null as Key | null,
@@ -81,17 +72,17 @@ export const scan: Operation<ScanBody, ScanReplyBody> = {
       weak: undefined as WeakRead | undefined,
     }
     for (let tag = reader.next(); tag !== 0; tag = reader.next()) {
-      if (tag === SCAN.start) asked.start = reader.latin1() as Key
-      else if (tag === SCAN.end) asked.end = reader.latin1() as Key
-      else if (tag === SCAN.reverse) asked.reverse = reader.flag()
-      else if (tag === SCAN.limit) asked.limit = reader.uint()
-      else if (tag === SCAN.bytesMax) asked.bytesMax = reader.uint()
-      else if (tag === SCAN.at) asked.at = reader.fixed() as Version
-      else if (tag === SCAN.keysOnly) asked.keysOnly = reader.flag()
-      else if (tag === SCAN.weak) asked.weak = readWeak(reader)
+      if (tag === SCAN.start) body.start = reader.latin1() as Key
+      else if (tag === SCAN.end) body.end = reader.latin1() as Key
+      else if (tag === SCAN.reverse) body.reverse = reader.flag()
+      else if (tag === SCAN.limit) body.limit = reader.uint()
+      else if (tag === SCAN.bytesMax) body.bytesMax = reader.uint()
+      else if (tag === SCAN.at) body.at = reader.fixed() as Version
+      else if (tag === SCAN.keysOnly) body.keysOnly = reader.flag()
+      else if (tag === SCAN.weak) body.weak = readWeak(reader)
       else reader.skip()
     }
-    return asked
+    return body
   },
   bytesOfReply: ({ rows }) => bytesOfRows(rows),
   writeReply(writer, { rows, next }) {

@@ -2,9 +2,8 @@ import type { Key, RangeId } from '../base/ids.js'
 import { checkWritable } from './checks.js'
 import type { ByteReader, ByteWriter } from './log/bytes.js'
 import type { Operation } from './operation.js'
-import { checkOrigin, type Origin, readOrigin, writeOrigin } from './origin.js'
-import { idOf } from './wire/descriptors.js'
-import { bytes, varint } from './wire/writer.js'
+import { checkOrigin, type Origin } from './origin.js'
+import * as proto from './generated/holdfast.js'
 
 /** Splits a range in two. The node chooses the new range's id. */
 export interface SplitBody {
@@ -19,11 +18,8 @@ export interface SplitReplyBody {
   readonly child: RangeId
 }
 
-const SPLIT = { origin: bytes(1), at: bytes(2) }
-const SPLIT_DONE = { child: varint(1) }
-
 export const split: Operation<SplitBody, SplitReplyBody> = {
-  tags: { request: bytes(9), reply: bytes(6) },
+  tags: { request: proto.RequestTags.split, reply: proto.ReplyTags.split },
   type: 'mutation',
   replyKind: 'split',
   keysOf: ({ at }) => [at],
@@ -32,30 +28,11 @@ export const split: Operation<SplitBody, SplitReplyBody> = {
     checkWritable(at)
     checkOrigin(origin)
   },
-  writeRequest(writer, { origin, at }) {
-    writeOrigin(writer, SPLIT.origin, origin)
-    writer.latin1(SPLIT.at, at)
-  },
-  readRequest(reader) {
-    let origin: Origin | null = null
-    let at = ''
-    for (let tag = reader.next(); tag !== 0; tag = reader.next()) {
-      if (tag === SPLIT.origin) origin = readOrigin(reader)
-      else if (tag === SPLIT.at) at = reader.latin1()
-      else reader.skip()
-    }
-    return { kind: 'split', origin, at: at as Key }
-  },
+  writeRequest: proto.Request_Split.write,
+  readRequest: (reader) => ({ kind: 'split', ...proto.Request_Split.read(reader) }),
   bytesOfReply: () => 8,
-  writeReply: (writer, { child }) => writer.uint(SPLIT_DONE.child, child),
-  readReply(reader) {
-    let child = 0
-    for (let tag = reader.next(); tag !== 0; tag = reader.next()) {
-      if (tag === SPLIT_DONE.child) child = reader.uint()
-      else reader.skip()
-    }
-    return { kind: 'split', child: idOf<RangeId>(child, 'range id') }
-  },
+  writeReply: proto.Reply_Split.write,
+  readReply: (reader) => ({ kind: 'split', ...proto.Reply_Split.read(reader) }),
 }
 
 /**

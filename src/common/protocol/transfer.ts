@@ -1,7 +1,7 @@
 import type { NodeId } from '../base/ids.js'
 import { invalid } from './checks.js'
 import type { Operation } from './operation.js'
-import { bytes, varint } from './wire/writer.js'
+import * as proto from './generated/holdfast.js'
 
 /**
  * Transfers the leadership of a range to its voter on node `to`, and succeeds immediately if that voter is already the
@@ -16,10 +16,8 @@ export interface TransferReplyBody {
   readonly kind: 'transferred'
 }
 
-const TRANSFER = { to: varint(1) }
-
 export const transfer: Operation<TransferBody, TransferReplyBody> = {
-  tags: { request: bytes(12), reply: bytes(10) },
+  tags: { request: proto.RequestTags.transfer, reply: proto.ReplyTags.transferred },
   type: 'mutation',
   replyKind: 'transferred',
   keysOf: () => [],
@@ -27,16 +25,9 @@ export const transfer: Operation<TransferBody, TransferReplyBody> = {
   check({ to }) {
     if (to < 1) invalid(`the node to transfer leadership to is ${to}, expected 1 or more`)
   },
-  writeRequest: (writer, { to }) => writer.uint(TRANSFER.to, to),
-  readRequest(reader) {
-    let to = 0
-    for (let tag = reader.next(); tag !== 0; tag = reader.next()) {
-      if (tag === TRANSFER.to) to = reader.uint()
-      else reader.skip()
-    }
-    return { kind: 'transfer', to: to as NodeId }
-  },
+  writeRequest: proto.Request_Transfer.write,
+  readRequest: (reader) => ({ kind: 'transfer', ...proto.Request_Transfer.read(reader) }),
   bytesOfReply: () => 0,
-  writeReply() {},
-  readReply: () => ({ kind: 'transferred' }),
+  writeReply: proto.Reply_Transfer.write,
+  readReply: (reader) => ({ kind: 'transferred', ...proto.Reply_Transfer.read(reader) }),
 }

@@ -8,25 +8,25 @@ import {
   checkCondition,
   encodeLogCondition,
   decodeLogCondition,
-  receiveCondition,
-  sendCondition,
+  readCondition,
+  writeCondition,
 } from './conditions.js'
 import type { ByteReader, ByteWriter } from './log/bytes.js'
 import { UnknownFormatError } from './log/errors.js'
 import type { CheckContext, Operation } from './operation.js'
 import { checkOrigin, type Origin, readOrigin, writeOrigin } from './origin.js'
-import { bytes, varint } from './wire/writer.js'
 import {
   decodeLogWrite,
-  logWrite,
+  encodeLogWrite,
   type WriteResults,
-  receiveResults,
-  receiveWrite,
-  sendResults,
-  sendWrite,
+  readResults,
+  readMutation,
+  writeResults,
+  writeMutation,
   type Write,
   writeKind,
 } from './writes.js'
+import * as proto from './generated/holdfast.js'
 
 /** An atomic batch: if every condition holds, all writes are applied by one command, else none. */
 export interface WriteBody {
@@ -54,27 +54,20 @@ export interface WriteOrder {
    * The sequences that the client has stopped waiting for. Any of them not executed before this write will never be
    * executed.
    */
-  readonly overtakes: readonly number[]
+  readonly abandoned: readonly number[]
 }
 
 export interface WriteReplyBody extends WriteResults {
   readonly kind: 'written'
 }
 
-const WRITE = {
-  origin: bytes(1),
-  conditions: bytes(2),
-  writes: bytes(3),
-  returnCurrent: varint(4),
-  after: varint(5),
-  overtakes: varint(6),
-}
+const WRITE = proto.Request_WriteTags
 
 /** Allows for all writes that one client may have in flight, and as many abandoned ones. */
 const SEQUENCES_MAX = 2 * constants.clientRequestsInFlightMax
 
 export const write: Operation<WriteBody, WriteReplyBody> = {
-  tags: { request: bytes(8), reply: bytes(5) },
+  tags: { request: proto.RequestTags.write, reply: proto.ReplyTags.written },
   type: 'mutation',
   replyKind: 'written',
   /** A retry goes to the range of the first key, even if a split has separated the keys since. */
@@ -85,49 +78,49 @@ export const write: Operation<WriteBody, WriteReplyBody> = {
     return keys
   },
   bytesOf({ writes, conditions, order }) {
-    let sum = order === undefined ? 0 : 8 * (order.after.length + order.overtakes.length)
+    let sum = order === undefined ? 0 : 8 * (order.after.length + order.abandoned.length)
     for (const each of writes) sum += each.key.length + writeKind(each).bytesOf(each)
     for (const condition of conditions) sum += bytesOfCondition(condition)
     return sum
   },
-  check(asked, how) {
-    checkOrigin(asked.origin)
-    checkOrder(asked)
-    checkOperations(asked, how)
+  check(body, context) {
+    checkOrigin(body.origin)
+    checkOrder(body)
+    checkOperations(body, context)
   },
   writeRequest(writer, { origin, order, conditions, writes, returnCurrent }) {
     writeOrigin(writer, WRITE.origin, origin)
-    for (const condition of conditions) sendCondition(writer, WRITE.conditions, condition)
-    for (const each of writes) sendWrite(writer, WRITE.writes, each)
+    for (const condition of conditions) writeCondition(writer, WRITE.conditions, condition)
+    for (const each of writes) writeMutation(writer, WRITE.writes, each)
     writer.flag(WRITE.returnCurrent, returnCurrent)
     if (order === undefined) return
     for (const sequence of order.after) writer.optionalUint(WRITE.after, sequence)
-    for (const sequence of order.overtakes) writer.optionalUint(WRITE.overtakes, sequence)
+    for (const sequence of order.abandoned) writer.optionalUint(WRITE.abandoned, sequence)
   },
   readRequest(reader) {
     let origin: Origin | null = null
     const conditions: Condition[] = []
     const writes: Write[] = []
     let returnCurrent = false
-    let order: { after: number[]; overtakes: number[] } | undefined
+    let order: { after: number[]; abandoned: number[] } | undefined
     for (let tag = reader.next(); tag !== 0; tag = reader.next()) {
       if (tag === WRITE.origin) origin = readOrigin(reader)
-      else if (tag === WRITE.conditions) conditions.push(receiveCondition(reader))
-      else if (tag === WRITE.writes) writes.push(receiveWrite(reader))
+      else if (tag === WRITE.conditions) conditions.push(readCondition(reader))
+      else if (tag === WRITE.writes) writes.push(readMutation(reader))
       else if (tag === WRITE.returnCurrent) returnCurrent = reader.flag()
-      else if (tag === WRITE.after || tag === WRITE.overtakes) {
-        order ??= { after: [], overtakes: [] }
-        order[tag === WRITE.after ? 'after' : 'overtakes'].push(reader.uint())
+      else if (tag === WRITE.after || tag === WRITE.abandoned) {
+        order ??= { after: [], abandoned: [] }
+        order[tag === WRITE.after ? 'after' : 'abandoned'].push(reader.uint())
       } else reader.skip()
     }
     return { kind: 'write', origin, order, conditions, writes, returnCurrent }
   },
   bytesOfReply: () => 8,
-  writeReply: (writer, results) => sendResults(writer, results),
-  readReply: (reader) => ({ kind: 'written', ...receiveResults(reader) }),
+  writeReply: (writer, results) => writeResults(writer, results),
+  readReply: (reader) => ({ kind: 'written', ...readResults(reader) }),
 }
 
-const WANT_VALUE = 1
+const RETURN_CURRENT = 1
 const HAS_ORDER = 2
 
 /**
@@ -137,34 +130,34 @@ const HAS_ORDER = 2
 type LoggedBatch = Omit<WriteBody, 'kind' | 'origin'>
 
 export function encodeLogBatch(log: ByteWriter, { order, conditions, writes, returnCurrent }: LoggedBatch): void {
-  log.uint8((returnCurrent ? WANT_VALUE : 0) | (order === undefined ? 0 : HAS_ORDER))
+  log.uint8((returnCurrent ? RETURN_CURRENT : 0) | (order === undefined ? 0 : HAS_ORDER))
   if (order !== undefined) {
-    logSequences(log, order.after)
-    logSequences(log, order.overtakes)
+    encodeLogSequences(log, order.after)
+    encodeLogSequences(log, order.abandoned)
   }
   log.varint(conditions.length)
   for (const condition of conditions) encodeLogCondition(log, condition)
   log.varint(writes.length)
-  for (const each of writes) logWrite(log, each)
+  for (const each of writes) encodeLogWrite(log, each)
 }
 
 export function decodeLogBatch(log: ByteReader): LoggedBatch {
   const bits = log.uint8()
-  if ((bits & ~(WANT_VALUE | HAS_ORDER)) !== 0) throw new UnknownFormatError(`a batch with bits 0x${bits.toString(16)}`)
-  const order = (bits & HAS_ORDER) === 0 ? undefined : { after: loggedSequences(log), overtakes: loggedSequences(log) }
+  if ((bits & ~(RETURN_CURRENT | HAS_ORDER)) !== 0) throw new UnknownFormatError(`a batch with bits 0x${bits.toString(16)}`)
+  const order = (bits & HAS_ORDER) === 0 ? undefined : { after: decodeLogSequences(log), abandoned: decodeLogSequences(log) }
   const conditions: Condition[] = []
   for (let left = log.count(); left > 0; left--) conditions.push(decodeLogCondition(log))
   const writes: Write[] = []
   for (let left = log.count(); left > 0; left--) writes.push(decodeLogWrite(log))
-  return { order, conditions, writes, returnCurrent: (bits & WANT_VALUE) !== 0 }
+  return { order, conditions, writes, returnCurrent: (bits & RETURN_CURRENT) !== 0 }
 }
 
-function logSequences(log: ByteWriter, sequences: readonly number[]): void {
+function encodeLogSequences(log: ByteWriter, sequences: readonly number[]): void {
   log.varint(sequences.length)
   for (const sequence of sequences) log.varint(sequence)
 }
 
-function loggedSequences(log: ByteReader): number[] {
+function decodeLogSequences(log: ByteReader): number[] {
   const sequences: number[] = []
   for (let left = log.count(); left > 0; left--) sequences.push(log.varint())
   return sequences
@@ -173,7 +166,7 @@ function loggedSequences(log: ByteReader): number[] {
 function checkOrder({ order, origin }: WriteBody): void {
   if (order === undefined) return
   if (origin === null) invalid('a write has ordering constraints, but no origin')
-  const count = order.after.length + order.overtakes.length
+  const count = order.after.length + order.abandoned.length
   if (count > SEQUENCES_MAX) {
     tooLarge(`a write has ${count} ordering constraints, expected at most ${SEQUENCES_MAX}`)
   }
@@ -182,9 +175,9 @@ function checkOrder({ order, origin }: WriteBody): void {
 /**
  * Checks the operations of a batch. Separate from `check` because the SDK calls it before the request has an origin.
  */
-export function checkOperations(asked: Pick<WriteBody, 'conditions' | 'writes'>, how: CheckContext): void {
-  const { conditions, writes } = asked
-  const { limits, show } = how
+export function checkOperations(body: Pick<WriteBody, 'conditions' | 'writes'>, context: CheckContext): void {
+  const { conditions, writes } = body
+  const { limits, show } = context
   const count = conditions.length + writes.length
   if (count === 0) invalid('a batch has no operations, expected 1 or more')
   if (limits.exceeds('batchOperationsMax', count)) {
@@ -192,11 +185,11 @@ export function checkOperations(asked: Pick<WriteBody, 'conditions' | 'writes'>,
   }
   for (const condition of conditions) {
     checkKey(condition.key)
-    checkCondition(condition, how)
+    checkCondition(condition, context)
   }
   for (const each of writes) {
     if (each.key !== POLICY_KEY) checkWritable(each.key)
-    writeKind(each).check(each, how)
+    writeKind(each).check(each, context)
   }
   // The size excludes `order`, which the SDK adds later. So a batch that passes this check in the SDK also passes it on
   // the node.

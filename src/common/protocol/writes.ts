@@ -5,7 +5,8 @@ import type { ByteReader, ByteWriter } from './log/bytes.js'
 import { UnknownFormatError } from './log/errors.js'
 import type { CheckContext } from './operation.js'
 import { type Reader, WireError } from './wire/reader.js'
-import { bytes, varint, type Writer } from './wire/writer.js'
+import { type Writer } from './wire/writer.js'
+import * as proto from './generated/holdfast.js'
 
 /** A change of one key. */
 export type Write = Put | Delete | Increment
@@ -24,7 +25,7 @@ export interface Delete {
 
 /** Adds to the integer stored under the key; a missing key counts as 0. */
 export interface Increment {
-  readonly kind: 'add'
+  readonly kind: 'increment'
   readonly key: Key
   /** A safe integer. */
   readonly by: number
@@ -42,15 +43,15 @@ interface WriteKind<Kind extends Write> {
   readonly freesSpace: boolean
   /** Size without the key. */
   bytesOf(write: Kind): number
-  check(write: Kind, how: CheckContext): void
+  check(write: Kind, context: CheckContext): void
   /** Encodes the fields of the protobuf message Mutation, except the key. */
-  send(writer: Writer, write: Kind): void
+  encodeWire(writer: Writer, write: Kind): void
   /** Encodes the write for the Raft log, except its tag and key. */
-  log(writer: ByteWriter, write: Kind): void
-  fromLog(reader: ByteReader, key: Key): Kind
+  encodeLog(writer: ByteWriter, write: Kind): void
+  decodeLog(reader: ByteReader, key: Key): Kind
 }
 
-const MUTATION = { key: bytes(1), delete: varint(2), codec: varint(3), value: bytes(4), add: varint(5) }
+const MUTATION = proto.MutationTags
 
 const writeKinds: { readonly [Kind in Write['kind']]: WriteKind<Extract<Write, { kind: Kind }>> } = {
   put: {
@@ -58,16 +59,16 @@ const writeKinds: { readonly [Kind in Write['kind']]: WriteKind<Extract<Write, {
     readsCurrentValue: false,
     freesSpace: false,
     bytesOf: ({ value }) => value.length,
-    check: ({ key, value }, how) => checkValue('the value of', key, value, how),
-    send(writer, { codec, value }) {
+    check: ({ key, value }, context) => checkValue('the value of', key, value, context),
+    encodeWire(writer, { codec, value }) {
       writer.uint(MUTATION.codec, codecNumber(codec))
       writer.bytes(MUTATION.value, value)
     },
-    log(writer, { codec, value }) {
+    encodeLog(writer, { codec, value }) {
       writer.uint8(codecNumber(codec))
       writer.blob(value)
     },
-    fromLog: (reader, key) => ({ kind: 'put', key, codec: storedCodecOf(reader.uint8()), value: reader.blobView() }),
+    decodeLog: (reader, key) => ({ kind: 'put', key, codec: storedCodecOf(reader.uint8()), value: reader.blobView() }),
   },
   delete: {
     logTag: 1,
@@ -75,25 +76,25 @@ const writeKinds: { readonly [Kind in Write['kind']]: WriteKind<Extract<Write, {
     freesSpace: true,
     bytesOf: () => 0,
     check() {},
-    send: (writer) => writer.flag(MUTATION.delete, true),
-    log() {},
-    fromLog: (_, key) => ({ kind: 'delete', key }),
+    encodeWire: (writer) => writer.flag(MUTATION.delete, true),
+    encodeLog() {},
+    decodeLog: (_, key) => ({ kind: 'delete', key }),
   },
-  add: {
+  increment: {
     logTag: 2,
     readsCurrentValue: true,
     freesSpace: false,
     bytesOf: () => 8,
     check: () => {},
-    send(writer, { by, codec }) {
+    encodeWire(writer, { by, codec }) {
       writer.uint(MUTATION.codec, codecNumber(codec))
-      writer.signed(MUTATION.add, by)
+      writer.signed(MUTATION.increment, by)
     },
-    log(writer, { by, codec }) {
+    encodeLog(writer, { by, codec }) {
       writer.uint8(codecNumber(codec))
-      logSigned(writer, by)
+      encodeLogSigned(writer, by)
     },
-    fromLog: (reader, key) => ({ kind: 'add', key, codec: storedCodecOf(reader.uint8()), by: loggedSigned(reader) }),
+    decodeLog: (reader, key) => ({ kind: 'increment', key, codec: storedCodecOf(reader.uint8()), by: decodeLogSigned(reader) }),
   },
 }
 
@@ -104,15 +105,15 @@ export function writeKind({ kind }: Write): WriteKind<Write> {
   return writeKinds[kind] as WriteKind<Write>
 }
 
-export function sendWrite(writer: Writer, tag: number, write: Write): void {
+export function writeMutation(writer: Writer, tag: number, write: Write): void {
   const kind = writeKind(write)
   writer.open(tag, write.key.length + kind.bytesOf(write) + 8)
   writer.latin1(MUTATION.key, write.key)
-  kind.send(writer, write)
+  kind.encodeWire(writer, write)
   writer.close()
 }
 
-export function receiveWrite(reader: Reader): Write {
+export function readMutation(reader: Reader): Write {
   const outer = reader.enter()
   let key = '' as Key
   let isDelete = false
@@ -124,29 +125,29 @@ export function receiveWrite(reader: Reader): Write {
     else if (tag === MUTATION.delete) isDelete = reader.flag()
     else if (tag === MUTATION.codec) codec = reader.uint()
     else if (tag === MUTATION.value) value = reader.copy()
-    else if (tag === MUTATION.add) by = reader.signed()
+    else if (tag === MUTATION.increment) by = reader.signed()
     else reader.skip()
   }
   reader.leave(outer)
   if (isDelete) return { kind: 'delete', key }
-  if (by !== null) return { kind: 'add', key, codec: codecOf(codec), by }
+  if (by !== null) return { kind: 'increment', key, codec: codecOf(codec), by }
   // This may be a kind of write that only newer clients know. Treating it as a put would store an empty value.
   if (value === null) throw new WireError('the kind of a write is missing or not known')
   return { kind: 'put', key, codec: codecOf(codec), value }
 }
 
-export function logWrite(writer: ByteWriter, write: Write): void {
+export function encodeLogWrite(writer: ByteWriter, write: Write): void {
   const kind = writeKind(write)
   writer.uint8(kind.logTag)
   writer.binary(write.key)
-  kind.log(writer, write)
+  kind.encodeLog(writer, write)
 }
 
 export function decodeLogWrite(reader: ByteReader): Write {
   const tag = reader.uint8()
   const kind = byLogTag.get(tag)
   if (kind === undefined) throw new UnknownFormatError(`a write of kind ${tag}`)
-  return kind.fromLog(reader, reader.binary() as Key)
+  return kind.decodeLog(reader, reader.binary() as Key)
 }
 
 /** For a delete, whether the key existed. For an increment, the new value. */
@@ -161,10 +162,10 @@ export interface WriteResults {
   readonly results: readonly WriteResult[]
 }
 
-const WRITTEN = { results: bytes(1) }
-const RESULT = { deleted: varint(1), sum: varint(2) }
+const WRITTEN = proto.Reply_WriteTags
+const RESULT = proto.Reply_WriteResultTags
 
-export function sendResults(writer: Writer, { results }: WriteResults): void {
+export function writeResults(writer: Writer, { results }: WriteResults): void {
   for (const result of results) {
     writer.open(WRITTEN.results)
     if (typeof result === 'number') writer.signed(RESULT.sum, result)
@@ -173,16 +174,16 @@ export function sendResults(writer: Writer, { results }: WriteResults): void {
   }
 }
 
-export function receiveResults(reader: Reader): WriteResults {
+export function readResults(reader: Reader): WriteResults {
   const results: WriteResult[] = []
   for (let tag = reader.next(); tag !== 0; tag = reader.next()) {
-    if (tag === WRITTEN.results) results.push(receiveResult(reader))
+    if (tag === WRITTEN.results) results.push(readResult(reader))
     else reader.skip()
   }
   return { results }
 }
 
-function receiveResult(reader: Reader): WriteResult {
+function readResult(reader: Reader): WriteResult {
   const outer = reader.enter()
   let result: WriteResult = false
   for (let tag = reader.next(); tag !== 0; tag = reader.next()) {
@@ -198,7 +199,7 @@ export function encodeLogResults(writer: ByteWriter, { results }: WriteResults):
   writer.varint(results.length)
   for (const result of results) {
     writer.uint8(Number(typeof result === 'number' ? SUM : result))
-    if (typeof result === 'number') logSigned(writer, result)
+    if (typeof result === 'number') encodeLogSigned(writer, result)
   }
 }
 
@@ -207,17 +208,17 @@ export function decodeLogResults(reader: ByteReader): WriteResults {
   for (let left = reader.count(); left > 0; left--) {
     const tag = reader.uint8()
     if (tag > SUM) throw new UnknownFormatError(`a result of kind ${tag}`)
-    results.push(tag === SUM ? loggedSigned(reader) : tag === 1)
+    results.push(tag === SUM ? decodeLogSigned(reader) : tag === 1)
   }
   return { results }
 }
 
-function logSigned(writer: ByteWriter, value: number): void {
+function encodeLogSigned(writer: ByteWriter, value: number): void {
   writer.uint8(value < 0 ? 1 : 0)
   writer.varint(Math.abs(value))
 }
 
-function loggedSigned(reader: ByteReader): number {
+function decodeLogSigned(reader: ByteReader): number {
   const isNegative = reader.uint8() === 1
   const magnitude = reader.varint()
   return isNegative ? -magnitude : magnitude

@@ -6,21 +6,20 @@ import type { ListenerTls } from '../../common/security/acceptor.js'
 import type { Authenticate } from '../../common/security/credentials.js'
 import { ClientLoad } from '../../common/grpc/client-load.js'
 import { ClientSession } from './client-session.js'
-import { verbsFor } from '../../common/grpc/declared-rights.js'
-import { Health } from './health.js'
+import { requiredVerbs } from '../../common/grpc/declared-permissions.js'
+import { HealthService } from './health.js'
 import { listen } from '../../common/grpc/listener.js'
 import { streamMethods } from '../../common/grpc/methods.js'
-import { Reflection } from './reflection.js'
+import { LazyReflectionService } from './reflection.js'
 import { statusOf } from '../../common/grpc/statuses.js'
-import type { AuthHandler } from '../../common/grpc/unary/access.js'
-import type { UnaryHandler } from '../../common/grpc/unary/calls.js'
-import type { CreatedCluster, InitRequest } from '../../common/grpc/unary/init.js'
-import { UnaryService } from './unary/service.js'
+import { UnaryDispatcher } from './unary/dispatcher.js'
+import type { InitRequest, InitResponse } from '../../common/protocol/generated/holdfast.js'
+import type { AuthHandler, UnaryHandler } from './unary/handlers.js'
 
-export type { CreatedCluster, InitRequest }
+export type { InitResponse, InitRequest }
 
 /** A client that sends nothing for 12 ticks of 5 seconds is disconnected. */
-const WATCH_EVERY_MS = 5_000
+const TICK_MS = 5_000
 const SILENT_TICKS_MAX = 12
 
 /** The node's side of the client API. Requests are validated before they reach it. */
@@ -34,9 +33,9 @@ export interface ClientHandler {
   submit(requests: readonly Request[], sink: ReplySink): void
   /** The stream has ended, so replies to this sink are no longer read. */
   closed(sink: ReplySink): void
-  init(request: InitRequest): Promise<CreatedCluster>
+  init(request: InitRequest): Promise<InitResponse>
   readonly unary: UnaryHandler
-  readonly access: AuthHandler
+  readonly auth: AuthHandler
   readonly authenticate: Authenticate
 }
 
@@ -48,11 +47,11 @@ export interface ClientServer {
    * Each stream ends once its in-flight requests are answered, or after `graceMs`.
    */
   close(graceMs: number): Promise<void>
-  figures(): ClientFigures
+  stats(): ClientStats
 }
 
 /** The current load of all clients. */
-export interface ClientFigures {
+export interface ClientStats {
   readonly connections: number
   readonly requests: number
   readonly requestBytes: number
@@ -71,48 +70,48 @@ export async function startClientServer(options: {
   const { handler, logger, metrics = silentMetrics } = options
   const sessions = new Set<ClientSession>()
   const load = new ClientLoad()
-  const unary = new UnaryService(logger)
-  const health = new Health()
+  const unary = new UnaryDispatcher(logger)
+  const health = new HealthService()
   let isStopping = false
 
   const connect = (call: grpc.ServerDuplexStream<Buffer, Buffer>): void => {
     const hello = handler.hello()
     if (isStopping || hello === null || hello === 'starting') {
-      const why = isStopping ? 'the node is stopping' : hello === null ? NOT_INITIALISED : STARTING
-      call.emit('error', statusOf(new HoldfastError('UNAVAILABLE', why)))
+      const reason = isStopping ? 'the node is stopping' : hello === null ? NOT_INITIALISED : STARTING
+      call.emit('error', statusOf(new HoldfastError('UNAVAILABLE', reason)))
       return
     }
-    const onGone = (session: ClientSession): void => {
+    const onReleased = (session: ClientSession): void => {
       sessions.delete(session)
     }
-    const onOverfull = (): void => largest(sessions)?.cutOff()
-    const cut = (peer: string): void => listener.cut(peer)
-    const parts = { call, hello, handler, logger, metrics, load }
-    sessions.add(new ClientSession({ ...parts, cut, onGone, onOverfull }))
+    const onReplyLimit = (): void => largestBacklog(sessions)?.evict()
+    const disconnect = (peer: string): void => listener.disconnect(peer)
+    const deps = { call, hello, handler, logger, metrics, load }
+    sessions.add(new ClientSession({ ...deps, disconnect, onReleased, onReplyLimit }))
   }
 
   const listener = await listen({
     ...options,
     async admit(credentials, path) {
       const principal = await handler.authenticate(credentials)
-      if (principal.identity.kind === 'user') principal.requireAny(verbsFor(path))
+      if (principal.identity.kind === 'user') principal.requireAny(requiredVerbs(path))
       return principal
     },
     addServices(server) {
       server.addService(streamMethods, { connect })
       unary.addTo(server, handler, (request) => handler.init(request))
       health.addTo(server)
-      new Reflection().addTo(server)
+      new LazyReflectionService().addTo(server)
     },
   })
-  const watch = setInterval(() => {
-    for (const session of sessions) session.watch(SILENT_TICKS_MAX)
-  }, WATCH_EVERY_MS)
-  watch.unref()
+  const ticker = setInterval(() => {
+    for (const session of sessions) session.tick(SILENT_TICKS_MAX)
+  }, TICK_MS)
+  ticker.unref()
 
   return {
     port: listener.port,
-    figures: () => ({
+    stats: () => ({
       connections: listener.connections,
       requests: load.requests + unary.load.calls,
       requestBytes: load.requestBytes + unary.load.bytes,
@@ -120,7 +119,7 @@ export async function startClientServer(options: {
     }),
     async close(graceMs) {
       isStopping = true
-      clearInterval(watch)
+      clearInterval(ticker)
       health.stopping()
       unary.stop()
       for (const session of [...sessions]) session.stop()
@@ -133,10 +132,10 @@ const STARTING = 'the node is starting'
 const NOT_INITIALISED = 'this node belongs to no cluster yet: run `holdfast init` once, when all its nodes are up'
 
 /** Returns the session with the most unsent reply bytes. */
-function largest(sessions: Iterable<ClientSession>): ClientSession | undefined {
+function largestBacklog(sessions: Iterable<ClientSession>): ClientSession | undefined {
   let found: ClientSession | undefined
   for (const session of sessions) {
-    if (found === undefined || session.waitingBytes > found.waitingBytes) found = session
+    if (found === undefined || session.unsentBytes > found.unsentBytes) found = session
   }
   return found
 }

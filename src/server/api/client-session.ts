@@ -10,8 +10,8 @@ import { encodeHello, encodePong, encodeReplies } from '../../common/protocol/se
 import { WireError } from '../../common/protocol/wire/reader.js'
 import type { ClientLoad } from '../../common/grpc/client-load.js'
 import { FrameWriter } from '../../common/grpc/frame-writer.js'
-import { principalOf } from '../../common/grpc/gate.js'
-import { maybeWiden } from '../../common/grpc/receive-window.js'
+import { principalOf } from '../../common/grpc/auth-interceptor.js'
+import { trySetReceiveWindow } from '../../common/grpc/receive-window.js'
 import { statusOf } from '../../common/grpc/statuses.js'
 import { StreamGuard } from './stream-guard.js'
 
@@ -44,17 +44,17 @@ export class ClientSession implements ReplySink {
   readonly #guard: StreamGuard
   readonly #handler: SessionHandler
   readonly #logger: Logger
-  readonly #cut: (peer: string) => void
-  readonly #onGone: (session: ClientSession) => void
+  readonly #disconnect: (peer: string) => void
+  readonly #onReleased: (session: ClientSession) => void
   readonly #load: ClientLoad
-  readonly #onOverfull: () => void
+  readonly #onReplyLimit: () => void
   readonly #metrics: Metrics
   /** Requests without a reply yet, by id. */
-  readonly #open = new Map<number, { readonly bytes: number; readonly kind: Request['kind'] }>()
+  readonly #inFlight = new Map<number, { readonly bytes: number; readonly kind: Request['kind'] }>()
   /** The number of in-flight requests for changes. These are long polls, so they have a separate limit. */
-  #openPolls = 0
-  #openBytes = 0
-  #waitingBytes = 0
+  #inFlightPolls = 0
+  #inFlightBytes = 0
+  #unsentBytes = 0
   /**
    * The highest id of a cancelled read. The store may still reply to that read, so its id must not be reused by another
    * request.
@@ -63,88 +63,88 @@ export class ClientSession implements ReplySink {
   #silentTicks = 0
   #isClosed = false
   /** The error with which the stream will end once it has drained, or null if it is not stopping. */
-  #ending: HoldfastError | null = null
+  #stopError: HoldfastError | null = null
 
   constructor(options: {
     call: grpc.ServerDuplexStream<Buffer, Buffer>
     hello: ServerHello
     handler: SessionHandler
     logger: Logger
-    cut: (peer: string) => void
+    disconnect: (peer: string) => void
     /** Called when the stream is closed and holds no unsent replies. */
-    onGone: (session: ClientSession) => void
+    onReleased: (session: ClientSession) => void
     load: ClientLoad
     /** Called when the unsent replies of all clients together exceed the node's limit. */
-    onOverfull: () => void
+    onReplyLimit: () => void
     metrics: Metrics
   }) {
     this.#call = options.call
-    this.#writer = new FrameWriter(this.#call, (bytes) => this.#left(bytes))
+    this.#writer = new FrameWriter(this.#call, (bytes) => this.#releaseBytes(bytes))
     this.peer = options.call.getPeer()
     this.#guard = new StreamGuard(principalOf(options.call))
     this.#handler = options.handler
     this.#logger = options.logger
-    this.#cut = options.cut
-    this.#onGone = options.onGone
+    this.#disconnect = options.disconnect
+    this.#onReleased = options.onReleased
     this.#load = options.load
-    this.#onOverfull = options.onOverfull
+    this.#onReplyLimit = options.onReplyLimit
     this.#metrics = options.metrics
-    this.#call.on('data', (frame: Buffer) => this.#take(frame))
+    this.#call.on('data', (frame: Buffer) => this.#onFrame(frame))
     this.#call.on('end', () => this.#close(() => this.#call.end()))
     // grpc-js calls no write callbacks for messages that were still waiting when the stream ended.
     for (const event of ['cancelled', 'close']) {
       this.#call.on(event, () => {
         this.#close()
-        this.#left(this.#waitingBytes)
+        this.#releaseBytes(this.#unsentBytes)
       })
     }
-    maybeWiden(this.#call, RECEIVE_WINDOW_BYTES)
+    trySetReceiveWindow(this.#call, RECEIVE_WINDOW_BYTES)
     this.#write(encodeHello(options.hello))
   }
 
   /** Size of the replies that this client has not read yet. */
-  get waitingBytes(): number {
-    return this.#waitingBytes
+  get unsentBytes(): number {
+    return this.#unsentBytes
   }
 
   replies(replies: readonly Reply[]): void {
     if (this.#isClosed) return
-    const due = replies.map((reply) => this.#checked(reply)).filter((reply) => this.#settle(reply))
+    const due = replies.map((reply) => this.#reauthorize(reply)).filter((reply) => this.#complete(reply))
     this.#send(due)
-    if (this.#ending !== null && this.#open.size === 0) this.#leave()
+    if (this.#stopError !== null && this.#inFlight.size === 0) this.#endStream()
   }
 
-  #checked(reply: Reply): Reply {
-    const refusal = this.#guard.refusalOf(reply)
-    return refusal === null ? reply : errorReply(reply.id, refusal.code, refusal.message)
+  #reauthorize(reply: Reply): Reply {
+    const rejection = this.#guard.recheck(reply)
+    return rejection === null ? reply : errorReply(reply.id, rejection.code, rejection.message)
   }
 
   isAwaited(id: number): boolean {
-    return this.#open.has(id)
+    return this.#inFlight.has(id)
   }
 
   /**
    * Must be called periodically. Ends the session after `ticksMax` ticks without a frame; a live client pings far more
    * often.
    */
-  watch(ticksMax: number): void {
+  tick(ticksMax: number): void {
     this.#silentTicks++
     if (this.#silentTicks <= ticksMax) return
     this.#fail('DEADLINE_EXCEEDED', 'the client sent nothing for a minute, expected pings')
-    this.#cut(this.peer)
+    this.#disconnect(this.peer)
   }
 
   /** Rejects new requests, and ends the stream once all in-flight requests are answered. */
-  stop(why = 'the node is stopping'): void {
-    this.#ending ??= new HoldfastError('UNAVAILABLE', why)
-    if (this.#open.size === 0) this.#leave()
+  stop(reason = 'the node is stopping'): void {
+    this.#stopError ??= new HoldfastError('UNAVAILABLE', reason)
+    if (this.#inFlight.size === 0) this.#endStream()
   }
 
-  #leave(): void {
-    this.#close(() => this.#call.emit('error', statusOf(this.#ending!)))
+  #endStream(): void {
+    this.#close(() => this.#call.emit('error', statusOf(this.#stopError!)))
   }
 
-  #take(bytes: Buffer): void {
+  #onFrame(bytes: Buffer): void {
     // The client will reconnect, and then gets the specific authentication error.
     if (!this.#guard.principal.isValid()) this.stop('the credentials of this connection are no longer valid')
     if (this.#isClosed) return
@@ -157,24 +157,24 @@ export class ClientSession implements ReplySink {
       return this.#fail('INVALID_ARGUMENT', `a frame is malformed: ${error.message}`)
     }
     if (frame.ping !== null) this.#write(encodePong(frame.ping))
-    const refused: Reply[] = []
+    const rejections: Reply[] = []
     for (const { id, reason } of frame.malformed) {
-      refused.push(errorReply(id, 'INVALID_ARGUMENT', `the request is malformed: ${reason}`))
-      this.#metrics.count('requests_total', 1, 'unreadable INVALID_ARGUMENT')
+      rejections.push(errorReply(id, 'INVALID_ARGUMENT', `the request is malformed: ${reason}`))
+      this.#metrics.count('requests_total', 1, 'malformed INVALID_ARGUMENT')
     }
     const admitted: Request[] = []
     for (const [i, request] of frame.requests.entries()) {
-      if (this.#open.has(request.id)) {
+      if (this.#inFlight.has(request.id)) {
         return this.#fail('INVALID_ARGUMENT', `request id ${request.id} is in use, expected one that is not open`)
       }
-      const taken = this.#admit(request, frame.sizes[i] ?? 0)
-      if ('kind' in taken) admitted.push(taken)
+      const outcome = this.#admit(request, frame.sizes[i] ?? 0)
+      if ('kind' in outcome) admitted.push(outcome)
       else {
-        refused.push(errorReply(request.id, taken.code, taken.message))
-        this.#metrics.count('requests_total', 1, `${request.kind} ${taken.code}`)
+        rejections.push(errorReply(request.id, outcome.code, outcome.message))
+        this.#metrics.count('requests_total', 1, `${request.kind} ${outcome.code}`)
       }
     }
-    this.#send(refused)
+    this.#send(rejections)
     if (admitted.length > 0 && !this.#isClosed) this.#handler.submit(admitted, this)
     if (frame.cancelled.length > 0) this.#cancel(frame.cancelled)
   }
@@ -185,7 +185,7 @@ export class ClientSession implements ReplySink {
    */
   #cancel(ids: readonly number[]): void {
     const reads = ids.filter((id) => {
-      const open = this.#open.get(id)
+      const open = this.#inFlight.get(id)
       return open !== undefined && operationOf(open).type === 'read'
     })
     for (const id of reads) this.#cancelledId = Math.max(this.#cancelledId, id)
@@ -194,37 +194,37 @@ export class ClientSession implements ReplySink {
 
   #admit(request: Request, bytes: number): { readonly code: ErrorCode; readonly message: string } | Request {
     if (request.id <= this.#cancelledId) this.stop(`request id ${request.id} is not above that of a cancelled read`)
-    if (this.#ending !== null) return this.#ending
-    const bad = validateRequest(request)
-    if (bad !== null) return bad
+    if (this.#stopError !== null) return this.#stopError
+    const validationError = validateRequest(request)
+    if (validationError !== null) return validationError
     const overload = this.#overload(request, bytes)
     if (overload !== null) return { code: 'OVERLOADED', message: overload }
     const admitted = this.#guard.admit(request)
     if (admitted instanceof HoldfastError) return admitted
-    this.#open.set(request.id, { bytes, kind: request.kind })
-    if (request.kind === 'changes') this.#openPolls++
-    this.#openBytes += bytes
+    this.#inFlight.set(request.id, { bytes, kind: request.kind })
+    if (request.kind === 'changes') this.#inFlightPolls++
+    this.#inFlightBytes += bytes
     this.#load.opened(bytes)
     return admitted
   }
 
   #overload({ kind }: Request, bytes: number): string | null {
-    const open = kind === 'changes' ? this.#openPolls : this.#open.size - this.#openPolls
+    const open = kind === 'changes' ? this.#inFlightPolls : this.#inFlight.size - this.#inFlightPolls
     if (open >= limits.clientRequestsInFlightMax) {
       return `${open} requests are open, expected at most ${limits.clientRequestsInFlightMax}`
     }
-    if (this.#openBytes + bytes > limits.clientBytesInFlightMax) {
-      return `${this.#openBytes + bytes} bytes are open, expected at most ${limits.clientBytesInFlightMax}`
+    if (this.#inFlightBytes + bytes > limits.clientBytesInFlightMax) {
+      return `${this.#inFlightBytes + bytes} bytes are open, expected at most ${limits.clientBytesInFlightMax}`
     }
-    return this.#load.refusalOf(bytes)
+    return this.#load.rejectionReason(bytes)
   }
 
-  #settle(reply: Reply): boolean {
-    const open = this.#open.get(reply.id)
+  #complete(reply: Reply): boolean {
+    const open = this.#inFlight.get(reply.id)
     if (open === undefined) return false
-    this.#open.delete(reply.id)
-    if (open.kind === 'changes') this.#openPolls--
-    this.#openBytes -= open.bytes
+    this.#inFlight.delete(reply.id)
+    if (open.kind === 'changes') this.#inFlightPolls--
+    this.#inFlightBytes -= open.bytes
     this.#load.closed(1, open.bytes)
     const outcome = reply.kind === 'error' ? reply.error.code : 'OK'
     this.#guard.answered(reply.id, outcome)
@@ -234,8 +234,8 @@ export class ClientSession implements ReplySink {
 
   #send(replies: readonly Reply[]): void {
     if (replies.length === 0) return
-    let waiting = this.#waitingBytes
-    const refuseRead = (bytes: number): ReplyError | null => {
+    let waiting = this.#unsentBytes
+    const rejectRead = (bytes: number): ReplyError | null => {
       waiting += bytes
       if (waiting <= REPLY_BYTES_SOFT || bytes <= SMALL_RESULT_BYTES) return null
       waiting -= bytes
@@ -244,30 +244,30 @@ export class ClientSession implements ReplySink {
         `${waiting} bytes of replies wait to be read, expected at most ${REPLY_BYTES_SOFT}`,
       )
     }
-    for (const frame of encodeReplies(replies, refuseRead)) this.#write(frame, 'write')
+    for (const frame of encodeReplies(replies, rejectRead)) this.#write(frame, 'write')
   }
 
   #write(frame: Buffer, how: 'write' | 'writeAlone' = 'writeAlone'): void {
     if (this.#isClosed) return
-    if (this.#waitingBytes + frame.length > REPLY_BYTES_MAX) return this.cutOff()
-    this.#waitingBytes += frame.length
+    if (this.#unsentBytes + frame.length > REPLY_BYTES_MAX) return this.evict()
+    this.#unsentBytes += frame.length
     this.#load.replyBytes += frame.length
     this.#writer[how](frame)
-    if (this.#load.replyBytes > limits.nodeReplyBytesMax) this.#onOverfull()
+    if (this.#load.replyBytes > limits.nodeReplyBytesMax) this.#onReplyLimit()
   }
 
-  #left(bytes: number): void {
-    const counted = Math.min(bytes, this.#waitingBytes)
-    this.#waitingBytes -= counted
+  #releaseBytes(bytes: number): void {
+    const counted = Math.min(bytes, this.#unsentBytes)
+    this.#unsentBytes -= counted
     this.#load.replyBytes -= counted
-    if (this.#isClosed && this.#waitingBytes === 0) this.#onGone(this)
+    if (this.#isClosed && this.#unsentBytes === 0) this.#onReleased(this)
   }
 
   /** Disconnects a client that does not read, and discards its unsent replies. */
-  cutOff(): void {
-    const message = `${this.#waitingBytes} bytes of replies wait, expected at most ${REPLY_BYTES_MAX}, and of all clients ${limits.nodeReplyBytesMax}`
+  evict(): void {
+    const message = `${this.#unsentBytes} bytes of replies wait, expected at most ${REPLY_BYTES_MAX}, and of all clients ${limits.nodeReplyBytesMax}`
     this.#fail('OVERLOADED', `the client does not read: ${message}`)
-    this.#cut(this.peer)
+    this.#disconnect(this.peer)
   }
 
   #fail(code: ErrorCode, message: string): void {
@@ -275,17 +275,17 @@ export class ClientSession implements ReplySink {
     this.#close(() => this.#call.emit('error', statusOf(new HoldfastError(code, message))))
   }
 
-  #close(last?: () => void): void {
+  #close(endCall?: () => void): void {
     if (this.#isClosed) return
     this.#isClosed = true
     this.#writer.flush()
     this.#guard.closed()
-    this.#load.closed(this.#open.size, this.#openBytes)
-    this.#open.clear()
-    this.#openPolls = 0
-    this.#openBytes = 0
-    last?.()
-    if (this.#waitingBytes === 0) this.#onGone(this)
+    this.#load.closed(this.#inFlight.size, this.#inFlightBytes)
+    this.#inFlight.clear()
+    this.#inFlightPolls = 0
+    this.#inFlightBytes = 0
+    endCall?.()
+    if (this.#unsentBytes === 0) this.#onReleased(this)
     this.#handler.closed(this)
   }
 }

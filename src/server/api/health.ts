@@ -2,31 +2,31 @@ import { createRequire } from 'node:module'
 import type grpc from '@grpc/grpc-js'
 import type { HealthImplementation, ServingStatus } from 'grpc-health-check'
 
-const SERVICES = ['', 'holdfast.v1.KeyValue', 'holdfast.v1.Admin', 'holdfast.v1.Access', 'holdfast.v1.Stream']
+const SERVICES = ['', 'holdfast.v1.KeyValue', 'holdfast.v1.Admin', 'holdfast.v1.Auth', 'holdfast.v1.Stream']
 
 const METHODS = { Check: 'unary', Watch: 'serverStream', List: 'unary' } as const
 
-type Handle = (call: unknown, answer: unknown) => void
+type Handle = (call: unknown, response: unknown) => void
 
-interface Loaded {
+interface HealthPackage {
   readonly implementation: HealthImplementation
   readonly service: typeof import('grpc-health-check').service
-  readonly handles: Readonly<Record<string, Handle>>
+  readonly handlers: Readonly<Record<string, Handle>>
 }
 
 /**
  * The standard gRPC health service. Its package is loaded on the first call, because it parses a .proto file when
  * loaded, which would account for an eighth of a node's startup CPU time.
  */
-export class Health {
+export class HealthService {
   #status: ServingStatus = 'SERVING'
-  #loaded: Loaded | null = null
+  #loaded: HealthPackage | null = null
 
   addTo(server: grpc.Server): void {
     for (const [name, kind] of Object.entries(METHODS)) {
       server.register<unknown, unknown>(
         `/grpc.health.v1.Health/${name}`,
-        (call: unknown, answer?: unknown) => this.#load().handles[name.toLowerCase()]!(call, answer),
+        (call: unknown, response?: unknown) => this.#load().handlers[name.toLowerCase()]!(call, response),
         (reply) => this.#load().service[name]!.responseSerialize(reply as object),
         (bytes) => this.#load().service[name]!.requestDeserialize(bytes),
         kind,
@@ -39,20 +39,20 @@ export class Health {
     for (const name of SERVICES) this.#loaded?.implementation.setStatus(name, this.#status)
   }
 
-  #load(): Loaded {
+  #load(): HealthPackage {
     this.#loaded ??= load(this.#status)
     return this.#loaded
   }
 }
 
-function load(status: ServingStatus): Loaded {
+function load(status: ServingStatus): HealthPackage {
   const health = createRequire(import.meta.url)('grpc-health-check') as typeof import('grpc-health-check')
   const implementation = new health.HealthImplementation(Object.fromEntries(SERVICES.map((name) => [name, status])))
-  let handles: Loaded['handles'] = {}
+  let handlers: HealthPackage['handlers'] = {}
   implementation.addToServer({
-    addService(_, given) {
-      handles = given as Loaded['handles']
+    addService(_, implementations) {
+      handlers = implementations as HealthPackage['handlers']
     },
   })
-  return { implementation, service: health.service, handles }
+  return { implementation, service: health.service, handlers }
 }

@@ -5,81 +5,81 @@ import { reflectionMethods } from '../../common/grpc/methods.js'
 import { statusOf } from '../../common/grpc/statuses.js'
 
 /** A reflection request for the worker thread, which posts the encoded responses back in order. */
-export interface Question {
+export interface ReflectionRequest {
   /** Path of the method that was called. */
   readonly path: string
   readonly bytes: Uint8Array
 }
 
 /** Receives the encoded response, or null if the worker thread has failed. */
-type Answered = (answer: Uint8Array | null) => void
+type ResponseCallback = (response: Uint8Array | null) => void
 
 /**
  * The gRPC reflection service, which tools like grpcurl use to discover the API. Loading its packages takes 0.1 s of
  * CPU time, too long for startup or for an event loop that sends heartbeats. They are therefore loaded in a worker
  * thread that runs only while there are calls.
  */
-export class Reflection {
+export class LazyReflectionService {
   #thread: Worker | null = null
-  #waiting: Answered[] = []
+  #waiting: ResponseCallback[] = []
   #callers = 0
 
   addTo(server: grpc.Server): void {
-    const of = ({ path }: { readonly path: string }): grpc.handleBidiStreamingCall<Buffer, Buffer> => {
+    const handlerFor = ({ path }: { readonly path: string }): grpc.handleBidiStreamingCall<Buffer, Buffer> => {
       return (call) => this.#serve(call, path)
     }
-    server.addService(reflectionMethods, { v1: of(reflectionMethods.v1), v1alpha: of(reflectionMethods.v1alpha) })
+    server.addService(reflectionMethods, { v1: handlerFor(reflectionMethods.v1), v1alpha: handlerFor(reflectionMethods.v1alpha) })
   }
 
   #serve(call: grpc.ServerDuplexStream<Buffer, Buffer>, path: string): void {
     this.#callers++
-    let isOver = false
-    const over = (): void => {
-      if (isOver) return
-      isOver = true
+    let isFinished = false
+    const finish = (): void => {
+      if (isFinished) return
+      isFinished = true
       this.#callers--
-      if (this.#callers === 0) this.#end()
+      if (this.#callers === 0) this.#stopWorker()
     }
     call.on('data', (bytes: Buffer) => {
       // Handle one request at a time, so that backpressure reaches the caller.
       call.pause()
-      this.#ask({ path, bytes }, (answer) => {
-        if (isOver) return
-        if (answer === null) {
+      this.#forward({ path, bytes }, (response) => {
+        if (isFinished) return
+        if (response === null) {
           call.emit('error', statusOf(new HoldfastError('INTERNAL', 'reflection failed')))
           return
         }
-        call.write(Buffer.from(answer))
+        call.write(Buffer.from(response))
         call.resume()
       })
     })
     call.on('end', () => {
       call.end()
-      over()
+      finish()
     })
-    call.on('cancelled', over)
-    call.on('close', over)
+    call.on('cancelled', finish)
+    call.on('close', finish)
   }
 
-  #ask(question: Question, answered: Answered): void {
-    this.#thread ??= this.#begin()
-    this.#waiting.push(answered)
-    this.#thread.postMessage(question)
+  #forward(request: ReflectionRequest, callback: ResponseCallback): void {
+    this.#thread ??= this.#startWorker()
+    this.#waiting.push(callback)
+    this.#thread.postMessage(request)
   }
 
-  #begin(): Worker {
+  #startWorker(): Worker {
     const thread = new Worker(new URL('./reflection-worker.js', import.meta.url), { name: 'reflection', execArgv: [] })
-    thread.on('message', (answer: Uint8Array) => this.#waiting.shift()?.(answer))
+    thread.on('message', (response: Uint8Array) => this.#waiting.shift()?.(response))
     thread.on('error', () => {
-      if (this.#thread === thread) this.#end()
+      if (this.#thread === thread) this.#stopWorker()
     })
     return thread
   }
 
-  #end(): void {
+  #stopWorker(): void {
     const thread = this.#thread
     this.#thread = null
-    for (const answered of this.#waiting.splice(0)) answered(null)
+    for (const callback of this.#waiting.splice(0)) callback(null)
     void thread?.terminate()
   }
 }

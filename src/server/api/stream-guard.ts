@@ -5,15 +5,15 @@ import { type ErrorCode, errorCatalogue, HoldfastError } from '../../common/base
 import type { SessionId } from '../../common/base/ids.js'
 import type { Origin } from '../../common/protocol/origin.js'
 import type { Reply, Request } from '../../common/protocol/requests.js'
-import { verbsFor } from '../../common/grpc/declared-rights.js'
+import { requiredVerbs } from '../../common/grpc/declared-permissions.js'
 
 /** Authorizes the requests of one SDK stream against its user's permissions, and writes them to the audit log. */
 export class StreamGuard {
   readonly principal: Principal
   /** Open requests whose outcome is audited, by id. */
   readonly #audited = new Map<number, (outcome: string) => void>()
-  readonly #waiting = new Map<number, Request>()
-  #session = { given: '', own: '' as SessionId }
+  readonly #pendingReads = new Map<number, Request>()
+  #session = { clientId: '', scopedId: '' as SessionId }
 
   constructor(principal: Principal) {
     this.principal = principal
@@ -26,34 +26,34 @@ export class StreamGuard {
       const audit = this.#auditOf(request)
       if (audit !== null) this.#audited.set(request.id, audit)
     } catch (error) {
-      return asRefusal(error)
+      return asRejection(error)
     }
     if (request.kind === 'changes' || ('weak' in request && request.weak !== undefined))
-      this.#waiting.set(request.id, request)
+      this.#pendingReads.set(request.id, request)
     if (this.principal.identity.kind !== 'user' || !('origin' in request) || request.origin === null) return request
-    return { ...request, origin: this.#own(request.origin) }
+    return { ...request, origin: this.#scopeToUser(request.origin) }
   }
 
   /**
    * Checks the permission again before replying to a watch poll or weak read. Such a read may have waited, and could
    * return data written after the permission was revoked.
    */
-  refusalOf({ id }: Reply): HoldfastError | null {
-    const request = this.#waiting.get(id)
+  recheck({ id }: Reply): HoldfastError | null {
+    const request = this.#pendingReads.get(id)
     if (request === undefined) return null
-    this.#waiting.delete(id)
+    this.#pendingReads.delete(id)
     try {
       this.#check(request)
       return null
     } catch (error) {
-      return asRefusal(error)
+      return asRejection(error)
     }
   }
 
   #check(request: Request): void {
     const { principal } = this
     if (principal.identity.kind !== 'user') return
-    principal.requireAny(verbsFor(request.kind))
+    principal.requireAny(requiredVerbs(request.kind))
     switch (request.kind) {
       case 'get':
         return principal.requireKeys('read', request.keys)
@@ -92,12 +92,12 @@ export class StreamGuard {
    * Derives the session id from the user name and the client's id. Another user who sends the same id can then neither
    * see this user's outcomes nor suppress their writes.
    */
-  #own({ session: given, sequence, firstSent, lowest }: Origin): Origin {
-    if (given !== this.#session.given) {
-      const digest = createHash('sha256').update(`${this.principal.user} ${given}`).digest()
-      this.#session = { given, own: digest.toString('base64url', 0, 16) as SessionId }
+  #scopeToUser({ session: clientId, sequence, firstSent, lowestPending }: Origin): Origin {
+    if (clientId !== this.#session.clientId) {
+      const digest = createHash('sha256').update(`${this.principal.user} ${clientId}`).digest()
+      this.#session = { clientId: clientId, scopedId: digest.toString('base64url', 0, 16) as SessionId }
     }
-    return { session: this.#session.own, sequence, firstSent, lowest }
+    return { session: this.#session.scopedId, sequence, firstSent, lowestPending }
   }
 
   #auditOf(request: Request): ((outcome: string) => void) | null {
@@ -112,14 +112,14 @@ export class StreamGuard {
 function auditFieldsOf(request: Request): Record<string, unknown> | null {
   if (request.kind === 'split') return { range: request.range }
   if (request.kind === 'transfer') return { range: request.range, to: request.to }
-  if (request.kind === 'recover') return request.order.kind === 'inventory' ? null : { order: request.order.kind }
+  if (request.kind === 'recover') return request.command.kind === 'inventory' ? null : { command: request.command.kind }
   if (request.kind !== 'configure') return null
   const { replicas, deadAfterMs, paused, finalizeUpgrade, node } = request
-  const all = { replicas, deadAfterMs, paused, finalizeUpgrade, target: node?.id, intent: node?.intent }
+  const all = { replicas, deadAfterMs, paused, finalizeUpgrade, target: node?.id, membership: node?.membership }
   return Object.fromEntries(Object.entries(all).filter(([, value]) => value != null))
 }
 
-function asRefusal(error: unknown): HoldfastError {
+function asRejection(error: unknown): HoldfastError {
   if (error instanceof HoldfastError) return error
   throw error
 }

@@ -6,24 +6,24 @@ import { type Clock, type Random, randomBelow } from '../../common/base/ports.js
 import { WireError } from '../../common/protocol/wire/reader.js'
 import type { Dialer } from '../../common/grpc/dialer.js'
 import { FrameWriter } from '../../common/grpc/frame-writer.js'
-import { helloOf, refusalOf } from './handshake-check.js'
+import { createHello, checkHello } from './handshake-check.js'
 import { peerMethods } from '../../common/grpc/methods.js'
 import type { PeerIdentity } from './peer-types.js'
-import { Pulse } from '../../common/grpc/pulse.js'
+import { Keepalive } from '../../common/grpc/keepalive.js'
 import { errorFromStatus } from '../../common/grpc/statuses.js'
-import { decodePeerHello, encodePeerHello, type PeerChannelKind } from './wire/handshake.js'
-import { encodePeerHeartbeat, type FrameHeader } from './wire/peer-encoder.js'
+import type { Channel } from '../../common/protocol/generated/peer.js'
+import { decodePeerHello, encodePeerHello, encodePeerPing, type FrameHeader } from './peer-frames.js'
 
 /** The interval between keepalive pings while a session is not idle. */
-export const HEARTBEAT_EVERY_MS = 250
+export const PING_INTERVAL_MS = 250
 /** A session or connection attempt is considered dead after this many silent intervals (2 s). */
-const SILENT_BEATS_MAX = 8
+const SILENT_INTERVALS_MAX = 8
 /**
  * The longer ping intervals of an idle session, since pings are much of an idle node's work. A session is idle if all
  * its pings were answered and, on the channels for large data, nothing is in flight. Elections are not delayed by this,
  * because they rely on node heartbeats (decision 0033).
  */
-const IDLE_HEARTBEAT_EVERY_MS = { control: 1_000, large: 2_000 }
+const IDLE_PING_INTERVAL_MS = { control: 1_000, large: 2_000 }
 /** The delay before reconnecting doubles from the first value to the second. Half of it is random jitter. */
 const BACKOFF_MIN_MS = 50
 const BACKOFF_MAX_MS = 1_000
@@ -43,7 +43,7 @@ export interface ChannelEvents {
   onRejected(error: HoldfastError): void
 }
 
-interface Line {
+interface Connection {
   readonly client: grpc.Client
   readonly call: grpc.ClientDuplexStream<Buffer, Buffer>
   readonly writer: FrameWriter
@@ -55,10 +55,10 @@ interface Line {
  * client, because grpc-js can stay in state CONNECTING after a peer restarts.
  */
 export class PeerChannel {
-  readonly #kind: PeerChannelKind
+  readonly #kind: Channel
   readonly #identity: PeerIdentity
   readonly #peer: NodeInfo
-  readonly #known: () => IncarnationId | null
+  readonly #lastSeen: () => IncarnationId | null
   readonly #header: () => FrameHeader
   readonly #dialer: Dialer
   readonly #clock: Clock
@@ -66,24 +66,24 @@ export class PeerChannel {
   readonly #events: ChannelEvents
   readonly #mayDial: () => boolean
   readonly #unsentBytesMax: number
-  #line: Line | null = null
+  #connection: Connection | null = null
   #isUp = false
   #cancelTimer: () => void = () => {}
   #unsentBytes = 0
   #backoffMs = BACKOFF_MIN_MS
-  #pulse = new Pulse()
+  #keepalive = new Keepalive()
   /** The numbers of pings sent, of pongs received, and of pings sent before the last frame. */
-  #beats = 0
-  #answers = 0
-  #beatsAtLastFrame = NO_FRAME
+  #pings = 0
+  #pongs = 0
+  #pingsAtLastFrame = NO_FRAME
   #isIdle = false
 
   constructor(options: {
-    kind: PeerChannelKind
+    kind: Channel
     identity: PeerIdentity
     peer: NodeInfo
     /** Returns the latest incarnation of the peer that this node has seen. */
-    known: () => IncarnationId | null
+    lastSeen: () => IncarnationId | null
     header: () => FrameHeader
     dialer: Dialer
     clock: Clock
@@ -96,7 +96,7 @@ export class PeerChannel {
     this.#kind = options.kind
     this.#identity = options.identity
     this.#peer = options.peer
-    this.#known = options.known
+    this.#lastSeen = options.lastSeen
     this.#header = options.header
     this.#dialer = options.dialer
     this.#clock = options.clock
@@ -118,18 +118,18 @@ export class PeerChannel {
 
   /** Whether the peer has received all frames, which is known once it has answered a ping sent after the last frame. */
   get isDrained(): boolean {
-    return this.#answers > this.#beatsAtLastFrame
+    return this.#pongs > this.#pingsAtLastFrame
   }
 
   /** Sends the frames. If there is no session or too many bytes are unsent, drops them and returns false. */
   maybeSend(frames: readonly Buffer[]): boolean {
-    const line = this.#line
-    if (line === null || !this.#isUp || this.#unsentBytes >= this.#unsentBytesMax) return false
-    for (const frame of frames) line.writer.write(this.#counted(frame))
-    this.#beatsAtLastFrame = this.#beats
+    const connection = this.#connection
+    if (connection === null || !this.#isUp || this.#unsentBytes >= this.#unsentBytesMax) return false
+    for (const frame of frames) connection.writer.write(this.#trackUnsent(frame))
+    this.#pingsAtLastFrame = this.#pings
     if (this.#isIdle && this.#kind !== 'control') {
       this.#cancelTimer()
-      this.#beatLater(line)
+      this.#schedulePing(connection)
     }
     return true
   }
@@ -139,13 +139,13 @@ export class PeerChannel {
    */
   wake(): void {
     this.#backoffMs = BACKOFF_MIN_MS
-    if (this.#line !== null) return
+    if (this.#connection !== null) return
     this.#cancelTimer()
     this.#maybeDial()
   }
 
   close(): void {
-    this.#hangUp()
+    this.#disconnect()
   }
 
   #maybeDial(): void {
@@ -157,90 +157,90 @@ export class PeerChannel {
     const { path, requestSerialize, responseDeserialize } = peerMethods.session
     const call = client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize)
     const writer = new FrameWriter(call, (bytes) => {
-      if (this.#line?.call !== call) return
-      this.#pulse.progress()
+      if (this.#connection?.call !== call) return
+      this.#keepalive.onSent()
       this.#unsentBytes -= bytes
     })
-    const line = { client, call, writer }
-    this.#line = line
-    call.on('data', (answer: Buffer) => this.#take(line, answer))
-    call.on('error', (error: grpc.ServiceError) => this.#refused(line, error))
-    call.on('end', () => this.#fail(line, `${this.#peer.peerAddress}: the peer ended the session`))
-    this.#pulse = new Pulse()
+    const connection = { client, call, writer }
+    this.#connection = connection
+    call.on('data', (answer: Buffer) => this.#onData(connection, answer))
+    call.on('error', (error: grpc.ServiceError) => this.#onError(connection, error))
+    call.on('end', () => this.#fail(connection, `${this.#peer.peerAddress}: the peer ended the session`))
+    this.#keepalive = new Keepalive()
     this.#unsentBytes = 0
-    this.#beats = 0
-    this.#answers = 0
-    this.#beatsAtLastFrame = NO_FRAME
+    this.#pings = 0
+    this.#pongs = 0
+    this.#pingsAtLastFrame = NO_FRAME
     const wallMs = this.#clock.wallMs()
-    const to = { node: this.#peer.node, channel: this.#kind, wallMs, isDialled: true, known: this.#known() }
-    writer.writeAlone(this.#counted(encodePeerHello(helloOf(this.#identity, to))))
-    this.#beatLater(line)
+    const to = { node: this.#peer.node, channel: this.#kind, wallMs, isInitiator: true, lastSeen: this.#lastSeen() }
+    writer.writeAlone(this.#trackUnsent(encodePeerHello(createHello(this.#identity, to))))
+    this.#schedulePing(connection)
   }
 
-  #counted(frame: Buffer): Buffer {
+  #trackUnsent(frame: Buffer): Buffer {
     this.#unsentBytes += frame.length
     return frame
   }
 
-  #take(line: Line, bytes: Buffer): void {
-    if (this.#line !== line) return
-    this.#pulse.hear()
+  #onData(connection: Connection, bytes: Buffer): void {
+    if (this.#connection !== connection) return
+    this.#keepalive.onReceived()
     if (this.#isUp) {
-      this.#answers++
+      this.#pongs++
       return
     }
-    const refusal = this.#refusal(bytes)
-    if (refusal !== null) return this.#fail(line, refusal)
+    const rejection = this.#checkHandshake(bytes)
+    if (rejection !== null) return this.#fail(connection, rejection)
     this.#isUp = true
     this.#backoffMs = BACKOFF_MIN_MS
     this.#events.onUp()
   }
 
-  #refused(line: Line, status: grpc.ServiceError): void {
-    if (this.#line !== line) return
+  #onError(connection: Connection, status: grpc.ServiceError): void {
+    if (this.#connection !== connection) return
     const error = errorFromStatus(this.#peer.peerAddress, status)
-    this.#fail(line, error.message)
+    this.#fail(connection, error.message)
     if (error.code === 'PERMISSION_DENIED') this.#events.onRejected(error)
   }
 
-  #refusal(bytes: Buffer): string | null {
+  #checkHandshake(bytes: Buffer): string | null {
     try {
       const hello = decodePeerHello(bytes)
       if (hello === null) return `${this.#peer.peerAddress}: the first answer has no hello`
-      return refusalOf(hello, this.#identity, this.#peer.node)?.message ?? null
+      return checkHello(hello, this.#identity, this.#peer.node)?.message ?? null
     } catch (error) {
       if (error instanceof WireError) return `${this.#peer.peerAddress}: the hello is malformed: ${error.message}`
       throw error
     }
   }
 
-  #beatLater(line: Line, isIdle = false): void {
+  #schedulePing(connection: Connection, isIdle = false): void {
     this.#isIdle = isIdle
-    const idleMs = IDLE_HEARTBEAT_EVERY_MS[this.#kind === 'control' ? 'control' : 'large']
-    const delayMs = isIdle ? idleMs - HEARTBEAT_EVERY_MS : HEARTBEAT_EVERY_MS
-    this.#cancelTimer = this.#clock.setTimer(delayMs, () => this.#beat(line))
+    const idleMs = IDLE_PING_INTERVAL_MS[this.#kind === 'control' ? 'control' : 'large']
+    const delayMs = isIdle ? idleMs - PING_INTERVAL_MS : PING_INTERVAL_MS
+    this.#cancelTimer = this.#clock.setTimer(delayMs, () => this.#onPingTimer(connection))
   }
 
-  #beat(line: Line): void {
-    const isIdle = this.#isUp && this.#answers === this.#beats && (this.#kind === 'control' || this.isDrained)
-    if (isIdle && !this.#isIdle && this.#beats > 0) return this.#beatLater(line, true)
-    const silentBeats = this.#pulse.beat()
-    if (silentBeats >= SILENT_BEATS_MAX) {
-      const waited = `within ${silentBeats * HEARTBEAT_EVERY_MS} ms`
+  #onPingTimer(connection: Connection): void {
+    const isIdle = this.#isUp && this.#pongs === this.#pings && (this.#kind === 'control' || this.isDrained)
+    if (isIdle && !this.#isIdle && this.#pings > 0) return this.#schedulePing(connection, true)
+    const silentIntervals = this.#keepalive.endInterval()
+    if (silentIntervals >= SILENT_INTERVALS_MAX) {
+      const waited = `within ${silentIntervals * PING_INTERVAL_MS} ms`
       const what = this.#isUp ? `no ping was answered ${waited}` : `no answer to the connection attempt ${waited}`
-      return this.#fail(line, `${this.#peer.peerAddress}: ${what}`)
+      return this.#fail(connection, `${this.#peer.peerAddress}: ${what}`)
     }
-    if (this.#isUp && this.#pulse.wantsPing) {
-      this.#beats++
-      line.writer.writeAlone(this.#counted(encodePeerHeartbeat(this.#header())), this.#pulse.pinging())
+    if (this.#isUp && this.#keepalive.shouldPing) {
+      this.#pings++
+      connection.writer.writeAlone(this.#trackUnsent(encodePeerPing(this.#header())), this.#keepalive.onPingQueued())
     }
-    this.#beatLater(line)
+    this.#schedulePing(connection)
   }
 
-  #fail(line: Line, problem: string): void {
-    if (this.#line !== line) return
+  #fail(connection: Connection, problem: string): void {
+    if (this.#connection !== connection) return
     const wasUp = this.#isUp
-    this.#hangUp()
+    this.#disconnect()
     const wait = this.#backoffMs / 2 + randomBelow(this.#random, this.#backoffMs / 2)
     this.#backoffMs = Math.min(this.#backoffMs * 2, BACKOFF_MAX_MS)
     this.#cancelTimer = this.#clock.setTimer(wait, () => this.#maybeDial())
@@ -248,12 +248,12 @@ export class PeerChannel {
     if (wasUp) this.#events.onDown()
   }
 
-  #hangUp(): void {
+  #disconnect(): void {
     this.#cancelTimer()
-    const line = this.#line
-    this.#line = null
+    const connection = this.#connection
+    this.#connection = null
     this.#isUp = false
-    line?.call.cancel()
-    line?.client.close()
+    connection?.call.cancel()
+    connection?.client.close()
   }
 }

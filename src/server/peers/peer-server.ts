@@ -3,16 +3,17 @@ import type { IncarnationId } from '../../common/base/ids.js'
 import type { Logger } from '../../common/base/ports.js'
 import type { ListenerTls } from '../../common/security/acceptor.js'
 import { listen } from '../../common/grpc/listener.js'
-import { type Method, peerMethods } from '../../common/grpc/methods.js'
-import { type PeerBoot, PeerSession } from './peer-session.js'
+import { peerMethods } from '../../common/grpc/methods.js'
+import { type PeerIncarnation, PeerSession } from './peer-session.js'
 import type { PeerHandler } from './peer-types.js'
 import { ProblemLog } from './problem-log.js'
 import { holdfastErrorOf, statusOf } from '../../common/grpc/statuses.js'
-import { decodeAccept, decodePromise, encodeAcceptorState } from './wire/founding.js'
-import { decodeBirth, decodeJoin, encodeIdentification, encodeJoinAnswer } from './wire/peer-calls.js'
+import { Peer } from '../../common/protocol/generated/peer.js'
+import { decodeMessage, encodeMessage } from '../../common/protocol/wire/frames.js'
+import type { MethodCodecs } from '../../common/protocol/wire/runtime.js'
 
 /** A session ends if the other node sends nothing for 10 ticks of one second. */
-const WATCH_EVERY_MS = 1_000
+const TICK_MS = 1_000
 const SILENT_TICKS_MAX = 10
 
 export interface PeerServer {
@@ -43,44 +44,40 @@ export async function startPeerServer(options: {
     const report = (from: string, problem: string | null): void => {
       problems.maybeLog(`session from ${from}`, problem)
     }
-    const rivalOf = (who: PeerBoot): IncarnationId | null => {
+    const rivalOf = (who: PeerIncarnation): IncarnationId | null => {
       for (const open of sessions) {
         const rival = open.rivalOf(who)
         if (rival !== null) return rival
       }
       return null
     }
-    const onBegun = (begun: PeerBoot): void => {
-      for (const open of [...sessions]) open.maybeYield(begun)
+    const onEstablished = (established: PeerIncarnation): void => {
+      for (const open of [...sessions]) open.closeIfSuperseded(established)
     }
     const onClosed = (closed: PeerSession): void => {
       sessions.delete(closed)
     }
-    sessions.add(new PeerSession({ call, handler, report, rivalOf, onBegun, onClosed }))
+    sessions.add(new PeerSession({ call, handler, report, rivalOf, onEstablished, onClosed }))
   }
 
   const listener = await listen({
     ...options,
     tls: options.tls && { ...options.tls, isForNodes: true },
     addServices(server) {
-      const services: Record<keyof typeof peerMethods, Method> = peerMethods
-      server.addService(services, {
+      server.addService(peerMethods, {
         session,
-        join: unary(async (bytes) => encodeJoinAnswer(await handler.join(decodeJoin(bytes)))),
-        promise: unary(async (bytes) => encodeAcceptorState(await handler.promise(decodePromise(bytes)))),
-        accept: unary(async (bytes) => encodeAcceptorState(await handler.accept(decodeAccept(bytes)))),
-        birth: unary(async (bytes) => {
-          await handler.birth(decodeBirth(bytes))
-          return Buffer.alloc(0)
-        }),
-        identify: unary(async () => encodeIdentification(handler.identify())),
+        join: unary(Peer.join, (request) => handler.join(request)),
+        prepare: unary(Peer.prepare, (request) => handler.prepare(request)),
+        accept: unary(Peer.accept, (request) => handler.accept(request)),
+        bootstrap: unary(Peer.bootstrap, (config) => handler.bootstrap(config).then(() => ({}))),
+        identify: unary(Peer.identify, async () => handler.identify()),
       })
     },
   })
-  const watch = setInterval(() => {
-    for (const open of sessions) open.watch(SILENT_TICKS_MAX)
-  }, WATCH_EVERY_MS)
-  watch.unref()
+  const ticker = setInterval(() => {
+    for (const open of sessions) open.tick(SILENT_TICKS_MAX)
+  }, TICK_MS)
+  ticker.unref()
 
   return {
     port: listener.port,
@@ -88,18 +85,23 @@ export async function startPeerServer(options: {
       return listener.connections
     },
     async close(graceMs) {
-      clearInterval(watch)
+      clearInterval(ticker)
       for (const open of [...sessions]) open.stop()
       await listener.close(graceMs)
     },
   }
 }
 
-function unary(serve: (bytes: Buffer) => Promise<Buffer>): grpc.handleUnaryCall<Buffer, Buffer> {
-  return (call, answer) => {
+/** Wraps `run` in a grpc-js handler that decodes its request and encodes its response or error. */
+function unary<Request, Response>(
+  method: MethodCodecs<Request, Response>,
+  run: (request: Request) => Promise<Response>,
+): grpc.handleUnaryCall<Buffer, Buffer> {
+  const serve = async (bytes: Buffer) => encodeMessage(method.response, await run(decodeMessage(method.request, bytes)))
+  return (call, callback) => {
     serve(call.request).then(
-      (bytes) => answer(null, bytes),
-      (error: unknown) => answer(statusOf(holdfastErrorOf(error))),
+      (bytes) => callback(null, bytes),
+      (error: unknown) => callback(statusOf(holdfastErrorOf(error))),
     )
   }
 }

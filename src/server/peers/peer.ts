@@ -8,11 +8,11 @@ import type { Dialer } from '../../common/grpc/dialer.js'
 import { PeerChannel } from './peer-channel.js'
 import type { PeerIdentity } from './peer-types.js'
 import type { ProblemLog } from './problem-log.js'
-import type { PeerChannelKind } from './wire/handshake.js'
-import { encodePeerMessages, type FrameHeader } from './wire/peer-encoder.js'
+import type { Channel } from '../../common/protocol/generated/peer.js'
+import { encodePeerMessages, type FrameHeader } from './peer-frames.js'
 
 /** A batch of messages smaller than this is sent as one frame on the control channel. */
-const SMALL_TURN_BYTES = 64 * 1024
+const SMALL_BATCH_BYTES = 64 * 1024
 /** New messages are dropped while a channel has this many unsent bytes. */
 const CONTROL_UNSENT_BYTES_MAX = 4 * 1024 * 1024
 const APPENDS_UNSENT_BYTES_MAX = 16 * 1024 * 1024
@@ -23,7 +23,7 @@ const SNAPSHOTS_UNSENT_BYTES_MAX = 8 * 1024 * 1024
  * The append and snapshot channels are opened this long after the control channel, because a node that has just started
  * has more urgent work. Until then, appends use the control channel, and snapshot messages are dropped and retried.
  */
-const OTHERS_AFTER_MS = 1_000
+const BULK_CHANNELS_DELAY_MS = 1_000
 
 /**
  * The sending side of the link to one other node. It owns the control, append and snapshot channels, and picks one for
@@ -42,7 +42,7 @@ export class Peer {
     info: NodeInfo
     identity: PeerIdentity
     /** Returns the latest incarnation of the peer that this node has seen. */
-    known: () => IncarnationId | null
+    lastSeen: () => IncarnationId | null
     lastBatch: () => number
     dialer: Dialer
     clock: Clock
@@ -54,12 +54,12 @@ export class Peer {
   }) {
     this.info = options.info
     this.#identity = options.identity
-    const { info, identity, known, lastBatch, clock, random, problems } = options
+    const { info, identity, lastSeen, lastBatch, clock, random, problems } = options
     // The header is evaluated for each frame, so that it names the latest synced WAL batch.
     this.#header = () => ({ wallMs: clock.wallMs(), batch: lastBatch() })
     const isControlUp = (): boolean => this.#control.isUp
     const channel = (
-      kind: PeerChannelKind,
+      kind: Channel,
       unsentBytesMax: number,
       { onUp = () => {}, onDown = () => {}, mayDial = isControlUp },
     ): PeerChannel => {
@@ -77,7 +77,7 @@ export class Peer {
         kind,
         identity,
         peer: info,
-        known,
+        lastSeen,
         header: this.#header,
         dialer: options.dialer,
         clock,
@@ -91,7 +91,7 @@ export class Peer {
     // attempt at a time.
     const onUp = (): void => {
       this.#cancelTimer()
-      this.#cancelTimer = clock.setTimer(OTHERS_AFTER_MS, () => {
+      this.#cancelTimer = clock.setTimer(BULK_CHANNELS_DELAY_MS, () => {
         this.#appends.wake()
         this.#snapshots.wake()
       })
@@ -125,11 +125,11 @@ export class Peer {
     const header = this.#header()
     const messages = this.#sendSnapshots(all, header)
     if (messages.length === 0) return
-    const { bytes, appends } = this.#weigh(messages)
+    const { bytes, appends } = this.#measure(messages)
     // Appends stay on the append channel until the peer has received all of them, because an append that overtakes
     // another looks like a gap in the log.
-    const takesBoth = appends > 0 && this.#appends.isUp && (bytes >= SMALL_TURN_BYTES || !this.#appends.isDrained)
-    if (!takesBoth) {
+    const useAppendChannel = appends > 0 && this.#appends.isUp && (bytes >= SMALL_BATCH_BYTES || !this.#appends.isDrained)
+    if (!useAppendChannel) {
       this.#control.maybeSend(encodePeerMessages(messages, header))
       return
     }
@@ -145,10 +145,10 @@ export class Peer {
    * is requested again.
    */
   #sendSnapshots(messages: readonly PeerMessage[], header: FrameHeader): readonly PeerMessage[] {
-    const snapshots = messages.filter(isOfSnapshot)
+    const snapshots = messages.filter(isSnapshotMessage)
     if (snapshots.length === 0) return messages
     this.#snapshots.maybeSend(encodePeerMessages(snapshots, header))
-    return messages.filter((message) => !isOfSnapshot(message))
+    return messages.filter((message) => !isSnapshotMessage(message))
   }
 
   /** Signals that the node is probably reachable, so that it is dialled without waiting for the backoff. */
@@ -161,13 +161,13 @@ export class Peer {
     for (const channel of this.#channels) channel.close()
   }
 
-  #weigh(messages: readonly PeerMessage[]): { bytes: number; appends: number } {
+  #measure(messages: readonly PeerMessage[]): { bytes: number; appends: number } {
     let bytes = 0
     let appends = 0
     for (const message of messages) {
       if ('boot' in message) {
-        const own = message.boot === this.#identity.boot
-        assert(own, 'a message belongs to another incarnation', message.boot, this.#identity.boot)
+        const own = message.boot === this.#identity.incarnation
+        assert(own, 'a message belongs to another incarnation', message.boot, this.#identity.incarnation)
       }
       bytes += 40
       if (!hasEntries(message)) continue
@@ -186,9 +186,9 @@ const snapshotTypes: readonly string[] = [
   'snapshotOffer',
   'snapshotPull',
   'snapshotChunk',
-  'snapshotRefused',
+  'snapshotRejected',
 ] satisfies SnapshotMessage['type'][]
 
-function isOfSnapshot(message: PeerMessage): message is SnapshotMessage {
+function isSnapshotMessage(message: PeerMessage): message is SnapshotMessage {
   return snapshotTypes.includes(message.type)
 }

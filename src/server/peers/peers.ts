@@ -26,7 +26,7 @@ export class GrpcPeers implements PeerTransport {
   /** Returns the last synced batch of this node's WAL. */
   readonly #lastBatch: () => number
   /** Returns the latest incarnation that this node has seen of another node. */
-  readonly #bootOf: (node: NodeId) => IncarnationId | null
+  readonly #lastIncarnationOf: (node: NodeId) => IncarnationId | null
   readonly #dialer: Dialer
   readonly #clock: Clock
   readonly #random: Random
@@ -37,7 +37,7 @@ export class GrpcPeers implements PeerTransport {
   constructor(options: {
     identity: PeerIdentity
     lastBatch: () => number
-    bootOf?: (node: NodeId) => IncarnationId | null
+    lastIncarnationOf?: (node: NodeId) => IncarnationId | null
     dialer?: Dialer
     clock: Clock
     logger: Logger
@@ -49,7 +49,7 @@ export class GrpcPeers implements PeerTransport {
     this.onDown = options.onDown ?? (() => {})
     this.#onRejected = options.onRejected ?? (() => {})
     this.#lastBatch = options.lastBatch
-    this.#bootOf = options.bootOf ?? (() => null)
+    this.#lastIncarnationOf = options.lastIncarnationOf ?? (() => null)
     this.#dialer = options.dialer ?? plainDialer
     this.#clock = options.clock
     this.#random = options.random
@@ -67,7 +67,7 @@ export class GrpcPeers implements PeerTransport {
     const peer = new Peer({
       info,
       identity: this.identity,
-      known: () => this.#bootOf(info.node),
+      lastSeen: () => this.#lastIncarnationOf(info.node),
       lastBatch: this.#lastBatch,
       dialer: this.#dialer,
       clock: this.#clock,
@@ -106,7 +106,7 @@ export class GrpcPeers implements PeerTransport {
   }
 
   /** Returns the number of open connections to other nodes, and their total unsent bytes. */
-  figures(): { readonly connections: number; readonly unsentBytes: number } {
+  stats(): { readonly connections: number; readonly unsentBytes: number } {
     let connections = 0
     let unsentBytes = 0
     for (const peer of this.#peers.values()) {

@@ -163,7 +163,7 @@ export class RangeMachine {
   /**
    * Keeps the writes of one client to one key in the order in which the client issued them, whatever route they took. A
    * write lists the earlier ones that may still be in flight. Those that the client still waits for (`after`) must have
-   * been executed, and so, by induction, all that they listed. Those that the client gave up (`overtakes`), if not
+   * been executed, and so, by induction, all that they listed. Those that the client gave up (`abandoned`), if not
    * executed yet, are recorded as overtaken, so that no late copy of them is executed.
    *
    * An overtaken write does not satisfy `after`. It may be a batch, overtaken by a later write to one of its keys; that
@@ -177,9 +177,9 @@ export class RangeMachine {
     })
   }
 
-  #overtake(by: Origin, { overtakes }: WriteOrder, version: Version): JournalRecord['outcomes'] {
+  #overtake(by: Origin, { abandoned }: WriteOrder, version: Version): JournalRecord['outcomes'] {
     // Sequences below `lowest` are refused anyway, once `by` is remembered.
-    const sequences = new Set(overtakes.filter((sequence) => sequence >= by.lowest && sequence !== by.sequence))
+    const sequences = new Set(abandoned.filter((sequence) => sequence >= by.lowestPending && sequence !== by.sequence))
     const overtaken = [...sequences]
       .map((sequence) => ({ origin: { ...by, sequence }, outcome: { kind: 'overtaken', version } as const }))
       .filter(({ origin }) => this.#sessions.known(origin) === null && !this.#sessions.refuses(origin))
@@ -281,9 +281,9 @@ export class RangeMachine {
  * A leader assigns versions above everything that the request's client has seen, so `firstSent` of a valid request is
  * below its version.
  */
-function isWellFormed({ sequence, lowest, firstSent }: Origin, version: Version): boolean {
-  const whole = Number.isSafeInteger(sequence) && Number.isSafeInteger(lowest)
-  return whole && lowest >= 1 && lowest <= sequence && firstSent < version
+function isWellFormed({ sequence, lowestPending, firstSent }: Origin, version: Version): boolean {
+  const whole = Number.isSafeInteger(sequence) && Number.isSafeInteger(lowestPending)
+  return whole && lowestPending >= 1 && lowestPending <= sequence && firstSent < version
 }
 
 /** Whether this very command was executed: a retry's outcome carries the version of the first execution. */

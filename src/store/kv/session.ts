@@ -62,14 +62,14 @@ export class Session {
   }
 
   remember(origin: Origin, outcome: Remembered): void {
-    const { sequence, lowest } = origin
+    const { sequence, lowestPending } = origin
     const { version } = outcome
     assert(!this.#outcomes.has(sequence), 'an outcome is remembered once', sequence)
     const before = this.#named[0]?.lowest ?? 0
-    while (this.#named.length > 0 && this.#named.at(-1)!.lowest <= lowest) this.#named.pop()
-    this.#named.push({ lowest, version })
+    while (this.#named.length > 0 && this.#named.at(-1)!.lowest <= lowestPending) this.#named.pop()
+    this.#named.push({ lowest: lowestPending, version })
     this.#outcomes.set(sequence, isPlain(outcome) ? version : outcome)
-    if (lowest > before) this.#discardBelow({ from: before, below: lowest })
+    if (lowestPending > before) this.#discardBelow({ from: before, below: lowestPending })
   }
 
   /** Discards what is older than `floor`. Returns whether anything is left. */

@@ -33,7 +33,7 @@ export function applyWrite(command: WriteCommand, descriptor: Descriptor, draft:
   // Computed before anything is written: one addition that is impossible refuses the whole command.
   const sums = new Map<Write, Sum>()
   for (const write of command.writes) {
-    if (write.kind !== 'add') continue
+    if (write.kind !== 'increment') continue
     const sum = sumOf(write, draft.present(write.key))
     if (typeof sum === 'string') return { kind: 'invalid', reason: sum }
     sums.set(write, sum)
@@ -102,7 +102,7 @@ function write(command: WriteCommand, sums: ReadonlyMap<Write, Sum>, draft: Draf
       case 'delete':
         results.push(draft.delete(write.key, command.version))
         break
-      case 'add': {
+      case 'increment': {
         const sum = sums.get(write)!
         draft.put(write.key, command.version, sum.codec, encodeInteger(sum))
         results.push(sum.sum)

@@ -43,10 +43,10 @@ export function answerWithTerm(core: Core, { from, term }: Append | Heartbeat): 
 }
 
 function answer(core: Core, to: ReplicaId, round: number): void {
-  const { needsSnapshot, isResting: rests } = core
+  const { needsSnapshot, isResting: quiesce } = core
   const { lastIndex } = core.log
   const { range, from, boot, term } = core.envelope(to)
-  core.send({ type: 'heartbeatReply', range, from, to, boot, term, round, lastIndex, needsSnapshot, rests })
+  core.send({ type: 'heartbeatReply', range, from, to, boot, term, round, lastIndex, needsSnapshot, quiesce })
 }
 
 /** Committed entries are in every later leader's log (leader completeness), so they need no comparison. */

@@ -172,14 +172,14 @@ function broadcastHeartbeat(core: Core, leader: Leader, canRead: boolean): void 
   leader.heartbeatDue = false
   const { commit, allPersisted } = core
   const round = leader.reads.begin(canRead ? commit : null)
-  const rests = maybeOfferRest(core, leader, round)
+  const quiesce = maybeOfferRest(core, leader, round)
   for (const progress of leader.peers.values()) {
     if (!isForAll && !isVoter(core.configuration, progress.replica)) continue
     progress.heartbeatLeaves(round)
     // Beyond what it has acknowledged a follower may hold entries of another leader, which it must not commit.
     const known = Math.min(progress.match, commit) as LogIndex
     const { range, from, to, boot, term } = core.envelope(progress.replica)
-    core.outbox.sendNow({ type: 'heartbeat', range, from, to, boot, term, commit: known, allPersisted, round, rests })
+    core.outbox.sendNow({ type: 'heartbeat', range, from, to, boot, term, commit: known, allPersisted, round, quiesce })
   }
   if (leader.reads.isOpen) confirmReads(core, leader)
 }

@@ -76,8 +76,8 @@ export function quietTicksOf(core: Core, { replica, heardTick }: Progress): numb
 // ---- a follower ----
 
 /** The commit index of a heartbeat is capped at what matches the leader's log, so the last entry is the leader's last. */
-export function maybeAcceptRest(core: Core, { rests, commit, boot, from }: Heartbeat): void {
-  if (!rests || commit !== core.log.lastIndex || core.needsSnapshot || core.liveness.bootOf(from) !== boot) return
+export function maybeAcceptRest(core: Core, { quiesce, commit, boot, from }: Heartbeat): void {
+  if (!quiesce || commit !== core.log.lastIndex || core.needsSnapshot || core.liveness.bootOf(from) !== boot) return
   core.isResting = true
   core.restedUnder = boot
 }

@@ -75,7 +75,7 @@ function onPeerReply(core: Core, message: AppendAccepted | AppendRejected | Hear
   if (progress === undefined) return
   if (progress.sawBoot(message.boot)) core.state.appendsDue = true
   if (!progress.forgotten) progress.heardTick = core.clock
-  progress.restRound = message.type === 'heartbeatReply' && message.rests ? message.round : 0
+  progress.restRound = message.type === 'heartbeatReply' && message.quiesce ? message.round : 0
   // Nothing stays deferred for a peer that rests (see `mayDefer`).
   if (progress.restRound > 0 && core.state.hasDeferred) core.state.appendsDue = true
   if (message.type === 'appendAccepted') onAppendAccepted(core, core.state, progress, message)

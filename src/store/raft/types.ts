@@ -109,7 +109,7 @@ export interface Heartbeat extends Envelope {
   readonly allPersisted: LogIndex
   readonly round: number
   /** The leader is idle: a follower that has its whole log may stop its timer (see rest.ts). */
-  readonly rests?: boolean
+  readonly quiesce?: boolean
 }
 
 export interface HeartbeatReply extends Envelope {
@@ -120,7 +120,7 @@ export interface HeartbeatReply extends Envelope {
   /** The follower's state is missing or damaged. Its log may be intact, so it goes on acknowledging while a snapshot is sent. */
   readonly needsSnapshot: boolean
   /** It has stopped its timer. */
-  readonly rests?: boolean
+  readonly quiesce?: boolean
 }
 
 /** From the leader to the voter that is to take over, which has the whole log: campaign at once (thesis 3.10). */

@@ -81,15 +81,15 @@ export class PeerDispatcher {
         return creator.onPlace(from, message)
       case 'removed':
         return this.#deps.orphans.onRemoved(message)
-      case 'doubt':
+      case 'removalCheck':
         return this.#deps.orphans.onRemovalCheck(from, message)
       case 'invite':
         return creator.onInvite(from, message)
-      case 'willing':
+      case 'inviteAccepted':
         return membership.onInviteAccepted(from, message)
-      case 'survey':
-      case 'figures':
-      case 'order':
+      case 'statsRequest':
+      case 'statsResponse':
+      case 'placementOperation':
       case 'pin':
         return this.#deps.arrangement.take(from, message)
       case 'snapshotOffer':
@@ -98,7 +98,7 @@ export class PeerDispatcher {
         return sender.onPull(from, message)
       case 'snapshotChunk':
         return receiver.chunk(from, message)
-      case 'snapshotRefused':
+      case 'snapshotRejected':
         receiver.onRejected(from, message)
         return sender.onRejected(from, message)
       case 'fetchEntry':
@@ -111,7 +111,7 @@ export class PeerDispatcher {
         return stateRepair.onFetched(message)
       case 'digest':
         return consistency.onDigest(message)
-      case 'beat':
+      case 'nodeHeartbeat':
         // `NodeHeartbeats` already handled it when the frame arrived.
         return
       case 'advance':

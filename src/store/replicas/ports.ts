@@ -46,9 +46,9 @@ export interface DiskFullMessage {
  * ranges.
  */
 export interface NodeHeartbeatMessage {
-  readonly type: 'beat'
+  readonly type: 'nodeHeartbeat'
   /** The nodes from which the sender currently receives node heartbeats. */
-  readonly hears: readonly NodeId[]
+  readonly reachable: readonly NodeId[]
 }
 
 // ---- replica-to-replica messages other than Raft's ----
@@ -90,7 +90,7 @@ export interface FetchRecordsMessage extends BetweenReplicas {
   readonly type: 'fetchRecords'
   readonly id: number
   /** The range whose change log records above `after.version` are requested, or null to request MVCC records. */
-  readonly journal: RangeId | null
+  readonly changeLog: RangeId | null
   readonly after: SnapshotPosition
   /** The exclusive end key, or null for no upper bound. */
   readonly end: Key | null
@@ -100,7 +100,7 @@ export interface FetchRecordsMessage extends BetweenReplicas {
 /** One page of records, starting at the requested position. */
 export interface FoundRecords {
   /** Reads below this version may miss records. For a change log, records up to this version may be missing. */
-  readonly floor: Version
+  readonly gcThreshold: Version
   /** The start of the next page, or null if this is the last one. */
   readonly next: SnapshotPosition | null
   /** Encoded like a chunk of a snapshot. */
@@ -153,9 +153,9 @@ export interface SnapshotPullMessage extends BetweenReplicas {
   readonly id: number
   readonly sequence: number
   /** What the receiver already has. Set only in the first pull. */
-  readonly held: SnapshotProgress | null
+  readonly progress: SnapshotProgress | null
   /** Whether the receiving node is serving client traffic, in which case the sender throttles the snapshot. */
-  readonly hasCallers: boolean
+  readonly hasClientLoad: boolean
 }
 
 export interface SnapshotChunkMessage extends BetweenReplicas {
@@ -166,7 +166,7 @@ export interface SnapshotChunkMessage extends BetweenReplicas {
   /** The progress that the snapshot builds on. Only a receiver with exactly this progress can use it. */
   readonly since: SnapshotProgress
   /** The receiver's progress once it has written this chunk. */
-  readonly held: SnapshotProgress
+  readonly progress: SnapshotProgress
   /** The bytes that the chunk is charged against both nodes' throttles, or 0 if it is not throttled. */
   readonly cost: number
   /** Encoded by storage (codec/chunk) with its own checksum. At most limits.frameBytesMax. */
@@ -175,7 +175,7 @@ export interface SnapshotChunkMessage extends BetweenReplicas {
 
 /** Declines or aborts a snapshot transfer. Either side can send it. */
 export interface SnapshotRejectedMessage extends BetweenReplicas {
-  readonly type: 'snapshotRefused'
+  readonly type: 'snapshotRejected'
   readonly id: number
   readonly reason: string
 }
@@ -227,14 +227,14 @@ export interface InviteMessage {
 
 /** Accepts an invitation. The nonce works as in `VacantMessage`. */
 export interface InviteAcceptedMessage {
-  readonly type: 'willing'
+  readonly type: 'inviteAccepted'
   readonly range: RangeId
   readonly nonce: number
 }
 
 /** Asks whether the sender's replica has been removed from its range. The receiver replies only if it has. */
 export interface RemovalCheckMessage extends AboutReplica {
-  readonly type: 'doubt'
+  readonly type: 'removalCheck'
 }
 
 // ---- placement ----
@@ -244,9 +244,9 @@ export interface RemovalCheckMessage extends AboutReplica {
  * last poll to which the allocator received the node's response (0 if none).
  */
 export interface StatsRequestMessage {
-  readonly type: 'survey'
-  readonly survey: number
-  readonly heard: number
+  readonly type: 'statsRequest'
+  readonly poll: number
+  readonly lastReceived: number
 }
 
 export interface RangeStats {
@@ -259,9 +259,9 @@ export interface RangeStats {
 }
 
 export interface StatsResponseMessage {
-  readonly type: 'figures'
-  readonly survey: number
-  readonly domains: readonly string[]
+  readonly type: 'statsResponse'
+  readonly poll: number
+  readonly locality: readonly string[]
   readonly capacityBytes: number | null
   readonly busyPercent: number
   readonly isFull: boolean
@@ -276,7 +276,7 @@ export interface StatsResponseMessage {
  * operation is complete. A replica whose descriptor is newer than the allocator's ignores it.
  */
 export interface PlacementOperationMessage {
-  readonly type: 'order'
+  readonly type: 'placementOperation'
   readonly range: RangeId
   readonly generation: Generation
   readonly epoch: number

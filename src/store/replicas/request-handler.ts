@@ -213,7 +213,7 @@ export class RequestHandler {
     const isForAnyReplica = weak !== undefined && weak.kind !== 'leaderLease'
     const replica = isForAnyReplica ? this.#replicaFor(request, sink) : this.#leaderFor(request, sink)
     if (replica === null) return
-    const expiresAt = this.#deps.monotonicMs() + request.deadlineMs
+    const expiresAt = this.#deps.monotonicMs() + request.timeoutMs
     const read = { request, sink, bytes: requestBytes(request), expiresAt }
     if (isForAnyReplica) return this.#followerRead(replica, read, weak)
     replica.load.add(request, read.bytes)
@@ -268,7 +268,7 @@ export class RequestHandler {
     this.#enqueueProposal(replica, request, sink, {
       make: (version) => ({ kind: 'write', version, origin, order, generation, conditions, writes, returnCurrent }),
       bytes,
-      expiresAt: this.#deps.monotonicMs() + request.deadlineMs,
+      expiresAt: this.#deps.monotonicMs() + request.timeoutMs,
       endsEntry: false,
     })
   }
@@ -306,7 +306,7 @@ export class RequestHandler {
       const message = `range ${replica.range} covers only one key group, and a key group cannot be split`
       return this.reject(request, sink, failure('INVALID_ARGUMENT', message))
     }
-    const expiresAt = this.#deps.monotonicMs() + request.deadlineMs
+    const expiresAt = this.#deps.monotonicMs() + request.timeoutMs
     const accepted = this.#deps.ids.take({
       expiresAt,
       use: (child) =>

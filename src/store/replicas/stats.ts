@@ -84,7 +84,7 @@ export function nodeStatus(deps: {
     nodes,
     replicas: [...replicas].map((replica) => replica.status()),
     uptimeMs,
-    overlayBytes: state.writeBufferBytes,
-    logBytes: wal.diskBytes,
+    writeBufferBytes: state.writeBufferBytes,
+    walBytes: wal.diskBytes,
   }
 }

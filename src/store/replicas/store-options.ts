@@ -14,7 +14,7 @@ import type { EntryCodec } from './replica-types.js'
 /** A node's locality and capacity, which the allocator uses to place replicas. */
 export interface Site {
   /** Locality tiers, from the widest failure domain down to the host. */
-  readonly domains: readonly string[]
+  readonly locality: readonly string[]
   /** The size of the node's disk, or null if it is unknown. */
   readonly capacityBytes: number | null
 }

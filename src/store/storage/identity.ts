@@ -143,11 +143,11 @@ export function holdsOnlyCopy({ identity, hasPeers }: { identity: NodeIdentity; 
 
 /** The history sent in the peer handshake. `batches` holds, for each incarnation, the WAL batch that recorded it. */
 export function incarnationHistoryOf({ incarnations, rejoins }: NodeIdentity): {
-  boots: readonly IncarnationId[]
+  incarnations: readonly IncarnationId[]
   batches: readonly number[]
   rejoins: readonly IncarnationId[]
 } {
-  return { boots: incarnations.map(({ id }) => id), batches: incarnations.map(({ batch }) => batch), rejoins }
+  return { incarnations: incarnations.map(({ id }) => id), batches: incarnations.map(({ batch }) => batch), rejoins }
 }
 
 function toJson({ bootstrap, acceptor: { promised, accepted }, ...rest }: NodeIdentity): Record<string, unknown> {

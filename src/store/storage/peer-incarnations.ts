@@ -25,7 +25,7 @@ export interface PeerClaim {
   readonly node: NodeId
   readonly boot: IncarnationId
   readonly history: {
-    readonly boots: readonly IncarnationId[]
+    readonly incarnations: readonly IncarnationId[]
     /** For each incarnation, the number of the WAL batch that recorded it. */
     readonly batches: readonly number[]
     readonly rejoins: readonly IncarnationId[]
@@ -230,10 +230,10 @@ export class PeerIncarnations {
    * Records a frame from an admitted peer. Each frame carries the number of the sender's last synced WAL batch, which
    * takes effect immediately and is persisted by the next periodic write.
    */
-  onFrame({ node, boot, batch }: { node: NodeId; boot: IncarnationId; batch: number }): void {
-    this.#lastFrames.set(node, { boot, atMs: this.#clock.monotonicMs() })
+  onFrame({ node, incarnation, batch }: { node: NodeId; incarnation: IncarnationId; batch: number }): void {
+    this.#lastFrames.set(node, { boot: incarnation, atMs: this.#clock.monotonicMs() })
     const seen = this.#peers.get(node)
-    if (seen === undefined || seen.boot !== boot || batch <= seen.batch) return
+    if (seen === undefined || seen.boot !== incarnation || batch <= seen.batch) return
     seen.batch = batch
     this.#isDirty = true
     if (this.#isClosed) return
@@ -275,10 +275,10 @@ export class PeerIncarnations {
 }
 
 /** Throws PERMISSION_DENIED if the claimed history is behind what this node has already seen of the peer. */
-function rejectRollback(known: PeerRecord, { node, history: { boots, batches, rejoins } }: PeerClaim): void {
+function rejectRollback(known: PeerRecord, { node, history: { incarnations, batches, rejoins } }: PeerClaim): void {
   const latest = rejoins.at(-1)
   if (latest !== undefined && !known.rejoins.includes(latest)) return
-  const at = boots.indexOf(known.boot)
+  const at = incarnations.indexOf(known.boot)
   if (at < 0) throw rollbackError(node, 'in an incarnation that its data directory does not contain')
   // Check the incarnation that follows the known one, not the current one: an old copy that is restarted often enough
   // reaches high batch numbers too.

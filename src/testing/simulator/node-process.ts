@@ -173,7 +173,7 @@ export class SimNodeProcess<Node extends NodeMachine> {
     const { cluster, info, wire } = this.#options
     const { rangeVersion } = this.#node
     return new PeerSessions({
-      identity: { cluster, node: info.node, boot: this.#incarnation, info, history: incarnationHistoryOf(identity), rangeVersion },
+      identity: { cluster, node: info.node, incarnation: this.#incarnation, info, history: incarnationHistoryOf(identity), rangeVersion },
       lastBatch: () => wal.lastBatch,
       peerIncarnations,
       process: this.process,
@@ -210,7 +210,7 @@ export class SimNodeProcess<Node extends NodeMachine> {
       limits,
       cluster,
       self: info,
-      site: { domains: [`host=node${info.node}`], capacityBytes: null },
+      site: { locality: [`host=node${info.node}`], capacityBytes: null },
       incarnation: this.#incarnation,
       bootstrap,
       wal: new ObservedWal(wal, (items) => observer.onWalWrite(this.#node, items)),

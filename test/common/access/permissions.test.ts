@@ -6,7 +6,7 @@ import { POLICY_KEY } from '../../../src/common/base/keyspace.js'
 import { encodeKey } from '../../../src/client/data/keys.js'
 import { storedSpan } from '../../../src/client/scans/spans.js'
 import { keys } from '../../../src/app/entity/rows.js'
-import { rightsIn } from '../../../src/common/grpc/declared-rights.js'
+import { parsePermissions } from '../../../src/common/grpc/declared-permissions.js'
 
 const word = fc.string({ unit: fc.constantFrom('a', 'b', '\0', 'ÿ'), minLength: 1, maxLength: 2 })
 const elements = fc.array(fc.constantFrom('a', 'a\0', 'ab', '', null, 1, 1.5, 256), { minLength: 1, maxLength: 3 })
@@ -91,6 +91,6 @@ it('a policy has no user root, and no user with an unknown role', () => {
 it.each([
   'service S {\n  rpc A(B) returns (C);\n}',
   'service S {\n  rpc A(B)\n    returns (C) {}\n}',
-  'service S {\n  rpc A(B) returns (C); // right: reed\n}',
-  'message Request {\n  oneof kind {\n    Get get = 6; // right: read\n    Put put = 7;\n  }\n}',
-])('an RPC that declares no valid permission is rejected: %j', (proto) => expect(() => rightsIn(proto)).toThrow('names no right'))
+  'service S {\n  rpc A(B) returns (C); // permission: reed\n}',
+  'message Request {\n  oneof kind {\n    Get get = 6; // permission: read\n    Put put = 7;\n  }\n}',
+])('an RPC that declares no valid permission is rejected: %j', (proto) => expect(() => parsePermissions(proto)).toThrow('declares no permission'))

@@ -5,11 +5,12 @@ import type { Key, Version } from '../../../src/common/base/ids.js'
 import { DATA_SPAN, META_SPAN } from '../../../src/common/base/keyspace.js'
 import { knownLostNodes, type NodeInventory, type RecoveryRecord, type ReplicaInventory } from '../../../src/common/base/recovery.js'
 import { contains } from '../../../src/common/base/span.js'
-import { parseRecord } from '../../../src/common/protocol/recover.js'
 import { planRecovery } from '../../../src/common/range/recovery/plan.js'
 import { canElect } from '../../../src/common/range/recovery/quorum.js'
 import { recordOf } from '../../../src/common/range/recovery/record.js'
 import { times } from '../../support/property.js'
+import * as proto from '../../../src/common/protocol/generated/holdfast.js'
+import { decodeMessage, encodeMessage } from '../../../src/common/protocol/wire/frames.js'
 
 const key = (name: string) => (DATA_SPAN.start + name) as Key
 const span = (start: string, end?: string): Span => ({ start: key(start), end: end === undefined ? null : key(end) })
@@ -59,7 +60,7 @@ it('unknown node ids are given up only with the meta range, in a record of the u
   const recordFor = (lost: Span) =>
     recordOf(surveys, { nowMs: 1, lost: [], losses: [{ span: lost, after: 0 as Version }] })
   expect(recordFor(DATA_SPAN).lost).toEqual([])
-  expect(parseRecord(JSON.stringify(recordFor(META_SPAN))).lost).toHaveLength(9)
+  expect(overTheWire(recordFor(META_SPAN)).lost).toHaveLength(9)
 })
 
 it('each recovery gives up further node ids, reports none of them, and counts on above them', () => {
@@ -160,18 +161,21 @@ describe('the record of a recovery', () => {
     }))
     const text = JSON.stringify(recordOf([], { nowMs: 1, lost: [], losses }))
     expect(text.length).toBeLessThan(300_000)
-    const recorded = parseRecord(text).losses
+    const recorded = overTheWire(JSON.parse(text)).losses
     for (const loss of losses) {
       expect(recorded.find((each) => contains(each.span, loss.span.start))!.after).toBeLessThanOrEqual(loss.after)
     }
   })
 
   it.each([
-    '{',
-    'null',
-    '{"atMs":1,"lost":[]}',
-    '{"atMs":1,"lost":[],"losses":[{"span":{"start":"b","end":"a"},"after":0}]}',
-  ])('is not %s', (text) => {
-    expect(() => parseRecord(text)).toThrow('expected a recovery record')
+    ['a node id of 0', { lost: [{ node: 0, rejoins: [] }] }, 'LostNode.node is 0'],
+    ['a node id of 2^31', { lost: [{ node: 2 ** 31, rejoins: [] }] }, 'LostNode.node is 2147483648'],
+    ['a reversed span', { losses: [{ span: { start: 'b', end: 'a' }, after: 0 }] }, 'PossibleLoss.span is reversed'],
+  ])('is rejected if it has %s', (_, fields, message) => {
+    expect(() => overTheWire({ atMs: 1, lost: [], losses: [], ...fields } as never)).toThrow(message)
   })
 })
+
+function overTheWire(record: RecoveryRecord): RecoveryRecord {
+  return decodeMessage(proto.RecoveryRecord, encodeMessage(proto.RecoveryRecord, record))
+}

@@ -92,7 +92,7 @@ export class TlsFixture extends Bench {
   }
 
   async dialer(certName: string, options: ConnectOptions = {}): Promise<Dialer> {
-    return new Dialer({ ...(await dialerOptionsFor({ certs: this.certs(certName), ...options })), expects: ['node', 'host'] })
+    return new Dialer({ ...(await dialerOptionsFor({ certs: this.certs(certName), ...options })), expectedHolders: ['node', 'host'] })
   }
 
   async open(db: Holdfast, options: Partial<CreateAppOptions> = {}) {

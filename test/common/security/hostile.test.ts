@@ -128,7 +128,7 @@ function post(certName: string, path: string, messages: readonly object[], heade
 
 it('reusing the id of a cancelled read cannot hide a write from the audit log', async () => {
   const key = Buffer.from(encodeKey('unseen'), 'latin1')
-  const head = { id: 7, range: 2, deadlineMs: 60_000 }
+  const head = { id: 7, range: 2, timeoutMs: 60_000 }
   const write = (value: string) => ({
     generation: 1,
     write: { writes: [{ key, value: Buffer.from(value), codec: 1 }] },

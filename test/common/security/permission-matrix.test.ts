@@ -10,7 +10,7 @@ import type { HostRequest } from '../../../src/app/host/messages.js'
 import { operations } from '../../../src/common/protocol/operations.js'
 import { Certificates } from '../../../src/common/security/certificates.js'
 import { MONITORING_RIGHTS } from '../../../src/server/http.js'
-import { declaredRights } from '../../../src/common/grpc/declared-rights.js'
+import { declaredPermissions } from '../../../src/common/grpc/declared-permissions.js'
 import { eventually, freeAddress } from '../../server/support.js'
 import { Box, fails, TlsFixture, waiting } from './fixture.js'
 import { frameFor, DISCONNECTED, methods, STREAM, send, sendToHost } from './wire.js'
@@ -96,21 +96,21 @@ function protoRows(): Row[] {
   const [sk, sl, sEnd] = ['k', 'l', 'l\0'].map((key) => Buffer.from(encodeKey(key), 'latin1'))
   const span = { start: sk, end: sEnd, limit: 1, bytesMax: 1_000 }
   const messages: Record<string, object> = {
-    ...{ Get: { key: l }, GetMany: { keys: [k, l] }, Put: { key: l }, Delete: { key: l }, Add: { key: l } },
-    Batch: { operations: [{ put: { key: k } }, { check: { key: l, if: { absent: true } } }] },
-    ...{ Scan: { start: k, end }, Changes: { start: k, end }, Identify: { app: 'app', user: 'user' } },
+    ...{ Get: { key: l }, GetMany: { keys: [k, l] }, Put: { key: l }, Delete: { key: l }, Increment: { key: l } },
+    Batch: { operations: [{ put: { key: k } }, { check: { key: l, condition: { absent: true } } }] },
+    ...{ Scan: { start: k, end }, Watch: { start: k, end }, Identify: { app: 'app', user: 'user' } },
     ...{ get: { keys: [sk, sl] }, scan: span, changes: span, split: { at: sEnd }, transfer: { to: 1 } },
     write: { writes: [{ key: sk, delete: true }], conditions: [{ key: sl, absent: true }] },
-    recover: { json: '{"kind":"inventory","reader":1,"offset":0}' },
+    recover: { inventory: { reader: 1 } },
   }
   const [node] = fixture.nodes
   const codeOf = ({ replies }: { replies?: { error?: { code: string } }[] }) =>
     replies && (replies[0]!.error?.code ?? 'OK')
-  return [...declaredRights()].map(([call, required]) => {
+  return [...declaredPermissions()].map(([call, required]) => {
     const name = call.split('/').at(-1)!
     const message = messages[name] ?? {}
-    const verb = required === 'node' ? required : name === 'Add' ? 'read-write' : required.join('-') || 'user'
-    const requests = [{ id: 1, range: 2, generation: 1, deadlineMs: 60_000, [name]: message }]
+    const verb = required === 'node' ? required : name === 'Increment' ? 'read-write' : required.join('-') || 'user'
+    const requests = [{ id: 1, range: 2, generation: 1, timeoutMs: 60_000, [name]: message }]
     const sent = call === name ? { path: STREAM, message: { requests }, codeOf } : { path: call, message }
     const attempt: Row['attempt'] = async (certName) =>
       send(await fixture.dialer(certName), required === 'node' ? node!.peer : node!.client, sent)
@@ -232,7 +232,7 @@ async function cellsOf({ verb, attempt }: Row): Promise<string[]> {
 }
 
 it('every RPC and route requires its permission, with a sufficient scope', async () => {
-  expect([...declaredRights().keys()].sort()).toEqual([...methods.keys(), ...Object.keys(operations)].sort())
+  expect([...declaredPermissions().keys()].sort()).toEqual([...methods.keys(), ...Object.keys(operations)].sort())
   const lines: string[] = []
   for (const row of [...protoRows(), ...hostRows(), ...httpRows(), ...consoleRows()]) {
     const cells = await cellsOf(row)

@@ -136,7 +136,7 @@ describe('random bytes, half handshakes, expired and foreign certificates', () =
 })
 
 it("a certificate must be a node's, and name the address that is dialled", async () => {
-  const how = { dialer: await fixture.dialer('node-all'), deadlineMs: DEADLINE_MS }
+  const how = { dialer: await fixture.dialer('node-all'), timeoutMs: DEADLINE_MS }
   await expect(callIdentify(ports.peer.replace('127.0.0.1', 'localhost'), how)).rejects.toThrow(
     /not for localhost|ECONNREFUSED ::1/,
   )

@@ -63,9 +63,9 @@ it.concurrent('open watches receive nothing that is written after their permissi
 
 it.concurrent('sessions and idempotency keys are scoped to their user', async () => {
   const { version } = await fixture.root.put('count', 0)
-  const origin = { session: 's'.repeat(22), sequence: 1, lowest: 1, firstSent: version }
+  const origin = { session: 's'.repeat(22), sequence: 1, lowestPending: 1, firstSent: version }
   const write = { origin, writes: [{ key: Buffer.from(encodeKey('count'), 'latin1'), add: 1, codec: 3 }] }
-  const message = { requests: [{ id: 1, range: 2, generation: 1, deadlineMs: 60_000, write }] }
+  const message = { requests: [{ id: 1, range: 2, generation: 1, timeoutMs: 60_000, write }] }
   const codeOf = ({ replies }: { replies?: { error?: { code: string } }[] }) =>
     replies && (replies[0]!.error?.code ?? 'OK')
   const idempotencyKey = host.idempotencyKey()

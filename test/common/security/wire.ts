@@ -2,7 +2,7 @@ import type grpc from '@grpc/grpc-js'
 import loader from '@grpc/proto-loader'
 import { Packr } from 'msgpackr'
 import { type Envelope, HOST_PROTOCOL_VERSION } from '../../../src/app/host/messages.js'
-import { protoFolder } from '../../../src/common/grpc/declared-rights.js'
+import { protoFolder } from '../../../src/common/grpc/declared-permissions.js'
 import type { Dialer } from '../../../src/common/grpc/dialer.js'
 
 const FILES = ['holdfast/peer/v1/peer.proto', 'holdfast/app/v1/host.proto']

@@ -22,8 +22,8 @@ const binary = fc.uint8Array({ maxLength: 200 }).map((bytes) => Buffer.from(byte
 const bytes = fc.uint8Array({ maxLength: 300 }).map((each) => Buffer.from(each))
 const codec = fc.constantFrom(...codecs)
 const version = count as fc.Arbitrary<Version>
-const sometimes = <T>(arbitrary: fc.Arbitrary<T>): fc.Arbitrary<T | null> => fc.option(arbitrary, { nil: null })
-const some = <T>(arbitrary: fc.Arbitrary<T>): fc.Arbitrary<T[]> => fc.array(arbitrary, { maxLength: 4 })
+const nullable = <T>(arbitrary: fc.Arbitrary<T>): fc.Arbitrary<T | null> => fc.option(arbitrary, { nil: null })
+const listOf = <T>(arbitrary: fc.Arbitrary<T>): fc.Arbitrary<T[]> => fc.array(arbitrary, { maxLength: 4 })
 const record = <T>(fields: { [Field in keyof T]: fc.Arbitrary<T[Field]> }): fc.Arbitrary<T> =>
   fc.record(fields as never) as fc.Arbitrary<T>
 /** Branded ids are plain numbers here. */
@@ -40,13 +40,13 @@ export const node = record<NodeInfo>({
 })
 export const descriptor: fc.Arbitrary<Descriptor> = record<Descriptor>({
   range: branded(id),
-  span: fc.tuple(binary, sometimes(binary)).map(([a, b]) => {
+  span: fc.tuple(binary, nullable(binary)).map(([a, b]) => {
     if (b === null || a === b) return { start: a, end: null }
     return a < b ? { start: a, end: b } : { start: b, end: a }
   }),
   generation: branded(count),
   epoch: count,
-  replicas: some(
+  replicas: listOf(
     record({
       replica: branded(id),
       node: branded(id),
@@ -56,12 +56,12 @@ export const descriptor: fc.Arbitrary<Descriptor> = record<Descriptor>({
   nextReplica: branded(id),
 })
 
-const origin = sometimes(
+const origin = nullable(
   record<Origin>({
     session: fc.constantFrom('AAAAAAAAAAAAAAAAAAAAAA', 'b_-3456789012345678901') as unknown as fc.Arbitrary<SessionId>,
     sequence: count,
     firstSent: version,
-    lowest: count,
+    lowestPending: count,
   }),
 )
 const condition: fc.Arbitrary<Condition> = fc.oneof(
@@ -72,17 +72,17 @@ const condition: fc.Arbitrary<Condition> = fc.oneof(
 const write: fc.Arbitrary<Write> = fc.oneof(
   record({ kind: fc.constant('put' as const), key: binary, codec, value: bytes }),
   record({ kind: fc.constant('delete' as const), key: binary }),
-  record({ kind: fc.constant('add' as const), key: binary, by: fc.maxSafeInteger(), codec }),
+  record({ kind: fc.constant('increment' as const), key: binary, by: fc.maxSafeInteger(), codec }),
 )
-const intent = fc.constantFrom('active', 'draining', 'decommissioning', 'decommissioned')
-const ordered = {
+const membership = fc.constantFrom('active', 'draining', 'decommissioning', 'decommissioned')
+const operationFields = {
   range: branded<never>(id),
   kind: fc.constantFrom('move', 'transfer', 'split'),
-  to: sometimes(branded<never>(id)),
+  to: nullable(branded<never>(id)),
   rule: fc.constantFrom('dead', 'spread', 'bytes'),
 }
 const few = <T>(item: fc.Arbitrary<T>) => fc.array(item, { maxLength: 2 })
-const orders = few(record({ ...ordered, from: sometimes(id), bytes: count, reason: fc.string() }))
+const operations = few(record({ ...operationFields, from: nullable(id), bytes: count, reason: fc.string() }))
 const placementReport = record({
   allocator: id,
   settings: record({ replicas: id, deadAfterMs: count, paused: fc.boolean() }),
@@ -91,7 +91,7 @@ const placementReport = record({
     record({
       id,
       health: fc.constantFrom('up', 'dead'),
-      membership: intent,
+      membership: membership,
       locality: few(fc.string()),
       replicas: count,
       bytes: count,
@@ -100,9 +100,9 @@ const placementReport = record({
       busyPercent: count,
     }),
   ),
-  running: orders,
-  completed: orders,
-  planned: orders,
+  running: operations,
+  completed: operations,
+  planned: operations,
   problems: few(record({ range: id, reason: fc.string() })),
 })
 
@@ -110,7 +110,7 @@ const common = {
   id: count,
   range: branded<never>(count),
   generation: branded<never>(count),
-  deadlineMs: count,
+  timeoutMs: count,
   seen: version,
 }
 const weak = fc.oneof(
@@ -119,16 +119,16 @@ const weak = fc.oneof(
   record({ kind: fc.constant('stale' as const), maxStaleMs: count }),
 )
 export const request: fc.Arbitrary<Request> = fc.oneof(
-  record({ kind: fc.constant('get' as const), ...common, keys: some(binary), weak }),
+  record({ kind: fc.constant('get' as const), ...common, keys: listOf(binary), weak }),
   record({
     kind: fc.constant('scan' as const),
     ...common,
     start: binary,
-    end: sometimes(binary),
+    end: nullable(binary),
     reverse: fc.boolean(),
     limit: count,
     bytesMax: count,
-    at: sometimes(version),
+    at: nullable(version),
     keysOnly: fc.boolean(),
     weak,
   }),
@@ -136,7 +136,7 @@ export const request: fc.Arbitrary<Request> = fc.oneof(
     kind: fc.constant('changes' as const),
     ...common,
     start: binary,
-    end: sometimes(binary),
+    end: nullable(binary),
     after: version,
     bytesMax: count,
     waitMs: count,
@@ -148,49 +148,49 @@ export const request: fc.Arbitrary<Request> = fc.oneof(
     origin,
     // Without any sequences there is no order information.
     order: fc
-      .record({ after: fc.array(count, { minLength: 1, maxLength: 3 }), overtakes: fc.array(count, { maxLength: 3 }) })
+      .record({ after: fc.array(count, { minLength: 1, maxLength: 3 }), abandoned: fc.array(count, { maxLength: 3 }) })
       .chain((order) => fc.constantFrom(undefined, order)),
-    conditions: some(condition),
-    writes: some(write),
+    conditions: listOf(condition),
+    writes: listOf(write),
     returnCurrent: fc.boolean(),
   }),
   record({ kind: fc.constant('split' as const), ...common, origin, at: binary }),
-  record({ kind: fc.constant('placement' as const), ...common, dryRun: fc.boolean(), explain: sometimes(count) }),
+  record({ kind: fc.constant('placement' as const), ...common, dryRun: fc.boolean(), explain: nullable(count) }),
   record({
     kind: fc.constant('configure' as const),
     ...common,
-    replicas: sometimes(count),
-    deadAfterMs: sometimes(count),
-    paused: sometimes(fc.boolean()),
-    finalizeUpgrade: sometimes(fc.boolean()),
-    node: sometimes(record({ id, intent })),
+    replicas: nullable(count),
+    deadAfterMs: nullable(count),
+    paused: nullable(fc.boolean()),
+    finalizeUpgrade: nullable(fc.boolean()),
+    node: nullable(record({ id, membership })),
   }),
   record({ kind: fc.constant('transfer' as const), ...common, to: branded<never>(count) }),
-  record({ kind: fc.constant('routes' as const), id: count, deadlineMs: count, from: binary, limit: count }),
-  record({ kind: fc.constant('status' as const), id: count, deadlineMs: count }),
+  record({ kind: fc.constant('routes' as const), id: count, timeoutMs: count, from: binary, limit: count }),
+  record({ kind: fc.constant('status' as const), id: count, timeoutMs: count }),
 )
 
 const row = record<Row>({ key: binary, version: branded(id), codec, value: bytes })
-const route = record<Route>({ descriptor, leader: sometimes(branded(id)) })
-const failed = record<FailedCondition>({ key: binary, version, value: sometimes(bytes), codec })
+const route = record<Route>({ descriptor, leader: nullable(branded(id)) })
+const failed = record<FailedCondition>({ key: binary, version, value: nullable(bytes), codec })
 const error = record<ReplyError>({
   code: fc.constantFrom(...errorCodes),
   message: fc.string({ unit: 'grapheme' }),
-  retryAfterMs: sometimes(count),
-  routes: some(route),
-  failed: some(failed),
+  retryAfterMs: nullable(count),
+  routes: listOf(route),
+  failed: listOf(failed),
 })
 const status = record<NodeStatus>({
   cluster,
   node,
-  nodes: some(node),
-  replicas: some(
+  nodes: listOf(node),
+  replicas: listOf(
     record({
       descriptor,
       replica: branded(id),
       role: fc.constantFrom('follower', 'preCandidate', 'candidate', 'leader'),
       term: branded(count),
-      leader: sometimes(branded(id)),
+      leader: nullable(branded(id)),
       applied: branded(count),
       commit: branded(count),
       lastIndex: branded(count),
@@ -200,23 +200,23 @@ const status = record<NodeStatus>({
     }),
   ),
   uptimeMs: count,
-  overlayBytes: count,
-  logBytes: count,
+  writeBufferBytes: count,
+  walBytes: count,
 })
 const head = { id: count, version }
 export const reply: fc.Arbitrary<Reply> = fc.oneof(
-  record({ ...head, kind: fc.constant('rows' as const), rows: some(sometimes(row)) }),
-  record({ ...head, kind: fc.constant('page' as const), rows: some(row), next: sometimes(binary) }),
+  record({ ...head, kind: fc.constant('rows' as const), rows: listOf(nullable(row)) }),
+  record({ ...head, kind: fc.constant('page' as const), rows: listOf(row), next: nullable(binary) }),
   record({
     ...head,
     kind: fc.constant('written' as const),
-    results: some(fc.oneof(fc.boolean(), fc.maxSafeInteger())),
+    results: listOf(fc.oneof(fc.boolean(), fc.maxSafeInteger())),
   }),
   record({ ...head, kind: fc.constant('split' as const), child: branded<never>(id) }),
   record({
     ...head,
     kind: fc.constant('changed' as const),
-    changes: some(
+    changes: listOf(
       fc.oneof(
         row,
         row.map((each) => ({ ...each, value: null })),
@@ -231,17 +231,17 @@ export const reply: fc.Arbitrary<Reply> = fc.oneof(
     report: placementReport,
     explanation: fc.array(fc.string()),
   }),
-  record({ ...head, kind: fc.constant('routes' as const), routes: some(route), nodes: some(node) }),
+  record({ ...head, kind: fc.constant('routes' as const), routes: listOf(route), nodes: listOf(node) }),
   record({ ...head, kind: fc.constant('status' as const), status }),
   record({ ...head, kind: fc.constant('error' as const), error }),
 )
 
-export const BOOT = 77 as IncarnationId
+export const INCARNATION = 77 as IncarnationId
 const envelope = {
   range: branded<never>(id),
   from: branded<never>(id),
   to: branded<never>(id),
-  boot: fc.constant(BOOT),
+  boot: fc.constant(INCARNATION),
   term: branded<never>(count),
 }
 const index = branded<never>(count)
@@ -249,7 +249,7 @@ const small = fc.nat(1_000)
 const append = fc
   .tuple(
     small,
-    some(fc.tuple(branded<never>(id), version, fc.constantFrom('noop', 'commands', 'configuration'), bytes)),
+    listOf(fc.tuple(branded<never>(id), version, fc.constantFrom('noop', 'commands', 'configuration'), bytes)),
   )
   .map(([previous, entries]) => ({
     previousIndex: previous as never,
@@ -273,14 +273,14 @@ const bookkeeping = record<Bookkeeping>({
   sessionFloor: version,
   collectionFloor: version,
   rangeVersion: count,
-  lineage: some(record({ range: branded<never>(id), to: version })).map((pieces) =>
+  lineage: listOf(record({ range: branded<never>(id), to: version })).map((pieces) =>
     pieces.reduce<Lineage | null>((before, piece) => ({ ...piece, before }), null),
   ),
-  splits: some(record({ index: branded<never>(id), term: branded<never>(id) })),
+  splits: listOf(record({ index: branded<never>(id), term: branded<never>(id) })),
   digest: count,
 })
-const place = record({ key: binary, version })
-const held = record<SnapshotProgress>({ upTo: version, after: sometimes(place) })
+const position = record({ key: binary, version })
+const progress = record<SnapshotProgress>({ upTo: version, after: nullable(position) })
 const type = <Type extends string>(name: Type) => ({ type: fc.constant(name), ...envelope })
 export const peerMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
   fc
@@ -295,24 +295,24 @@ export const peerMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
     hintTerm: index,
     needsSnapshot: fc.boolean(),
   }),
-  record({ ...type('heartbeat'), commit: index, allPersisted: index, round: count, rests: fc.boolean() }),
+  record({ ...type('heartbeat'), commit: index, allPersisted: index, round: count, quiesce: fc.boolean() }),
   record({
     ...type('heartbeatReply'),
     round: count,
     lastIndex: index,
     needsSnapshot: fc.boolean(),
-    rests: fc.boolean(),
+    quiesce: fc.boolean(),
   }),
   record(type('timeoutNow')),
   record(type('wake')),
-  record({ type: fc.constant('beat' as const), hears: fc.array(id.map((node) => node as never)) }),
+  record({ type: fc.constant('nodeHeartbeat' as const), reachable: fc.array(id.map((node) => node as never)) }),
   record({ ...type('preVote'), lastIndex: index, lastTerm: index }),
   record({ ...type('preVoteReply'), granted: fc.boolean() }),
   record({ ...type('vote'), lastIndex: index, lastTerm: index, transfer: fc.boolean() }),
   record({ ...type('voteReply'), granted: fc.boolean() }),
-  record({ type: fc.constant('report' as const), descriptors: some(descriptor), nodes: some(node) }),
+  record({ type: fc.constant('report' as const), descriptors: listOf(descriptor), nodes: listOf(node) }),
   record({ type: fc.constant('allocate' as const), request: count, count }),
-  record({ type: fc.constant('allocated' as const), request: count, first: sometimes(count) }),
+  record({ type: fc.constant('allocated' as const), request: count, first: nullable(count) }),
   record({ type: fc.constant('advance' as const), ...between, version }),
   record({ type: fc.constant('fetchEntry' as const), ...between, index: branded<never>(id), term: branded<never>(id) }),
   record({
@@ -329,16 +329,16 @@ export const peerMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
     type: fc.constant('fetchRecords' as const),
     ...between,
     id: count,
-    journal: sometimes(branded<never>(id)),
-    after: place,
-    end: sometimes(binary),
+    changeLog: nullable(branded<never>(id)),
+    after: position,
+    end: nullable(binary),
     upTo: version,
   }),
   record({
     type: fc.constant('fetchedRecords' as const),
     ...between,
     id: count,
-    found: sometimes(record({ floor: version, next: sometimes(place), bytes })),
+    found: nullable(record({ gcThreshold: version, next: nullable(position), bytes })),
   }),
   record({ type: fc.constant('digest' as const), ...between, index: branded<never>(id), digest: count }),
   record({
@@ -357,8 +357,8 @@ export const peerMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
     ...between,
     id: count,
     sequence: id,
-    held: sometimes(held),
-    hasCallers: fc.boolean(),
+    progress: nullable(progress),
+    hasClientLoad: fc.boolean(),
   }),
   record({
     type: fc.constant('snapshotChunk' as const),
@@ -366,32 +366,32 @@ export const peerMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
     id: count,
     sequence: id,
     last: fc.boolean(),
-    since: held,
-    held,
+    since: progress,
+    progress,
     cost: count,
     bytes,
   }),
   record({
-    type: fc.constant('snapshotRefused' as const),
+    type: fc.constant('snapshotRejected' as const),
     ...between,
     id: count,
     reason: fc.string({ unit: 'grapheme' }),
   }),
-  record({ type: fc.constantFrom('absent' as const, 'doubt' as const), ...about }),
+  record({ type: fc.constantFrom('absent' as const, 'removalCheck' as const), ...about }),
   record({
     type: fc.constant('removed' as const),
     ...about,
     committed: fc.array(record({ index: branded<never>(count), term: branded<never>(count) })),
   }),
   record({ type: fc.constant('invite' as const), descriptor }),
-  record({ type: fc.constant('willing' as const), range: about.range, nonce: count }),
+  record({ type: fc.constant('inviteAccepted' as const), range: about.range, nonce: count }),
   record({ type: fc.constant('pin' as const), range: about.range, term: branded<never>(count) }),
-  record({ type: fc.constant('survey' as const), survey: count, heard: count }),
+  record({ type: fc.constant('statsRequest' as const), poll: count, lastReceived: count }),
   record({
-    type: fc.constant('figures' as const),
-    survey: count,
-    domains: fc.array(fc.string()),
-    capacityBytes: sometimes(count),
+    type: fc.constant('statsResponse' as const),
+    poll: count,
+    locality: fc.array(fc.string()),
+    capacityBytes: nullable(count),
     busyPercent: count,
     isFull: fc.boolean(),
     hasData: fc.boolean(),
@@ -399,19 +399,19 @@ export const peerMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
       record({
         range: about.range,
         term: branded<never>(count),
-        bytes: sometimes(count),
+        bytes: nullable(count),
         load: count,
         isPinned: fc.boolean(),
       }),
     ),
   }),
   record({
-    type: fc.constant('order' as const),
-    ...ordered,
+    type: fc.constant('placementOperation' as const),
+    ...operationFields,
     generation: branded<never>(count),
     epoch: count,
     voters: fc.array(branded<never>(id)),
   }),
-  record({ type: fc.constant('place' as const), replica: branded<never>(id), descriptor, nonce: sometimes(count) }),
+  record({ type: fc.constant('place' as const), replica: branded<never>(id), descriptor, nonce: nullable(count) }),
   record({ type: fc.constant('vacant' as const), ...about, nonce: count }),
 )

@@ -6,32 +6,15 @@ import { limits } from '../../../src/common/base/limits.js'
 import { decodeClientFrame, encodeCancelled, encodePing, encodeRequests } from '../../../src/common/protocol/client-frames.js'
 import type { Request, ServerHello } from '../../../src/common/protocol/requests.js'
 import { decodeServerFrame, encodeHello, encodeReplies } from '../../../src/common/protocol/server-frames.js'
-import { WireError } from '../../../src/common/protocol/wire/reader.js'
+import { Reader, WireError } from '../../../src/common/protocol/wire/reader.js'
 import { loadDefinitions } from '../../../src/common/grpc/proto-files.js'
-import { encodeInit, init as initCall } from '../../../src/common/grpc/unary/init.js'
-import {
-  decodeAccept,
-  decodeAcceptorState,
-  decodePromise,
-  encodeAccept,
-  encodeAcceptorState,
-  encodePromise,
-} from '../../../src/server/peers/wire/founding.js'
-import { decodePeerHello, encodePeerAnswer, encodePeerHello } from '../../../src/server/peers/wire/handshake.js'
-import {
-  decodeBirth,
-  decodeIdentification,
-  decodeJoin,
-  decodeJoinAnswer,
-  encodeBirth,
-  encodeIdentification,
-  encodeJoin,
-  encodeJoinAnswer,
-} from '../../../src/server/peers/wire/peer-calls.js'
-import { decodePeerFrame } from '../../../src/server/peers/wire/peer-decoder.js'
-import { encodePeerHeartbeat, encodePeerMessages } from '../../../src/server/peers/wire/peer-encoder.js'
+import { decodePeerFrame, decodePeerHello, encodePeerHello, encodePeerMessages, encodePeerPing } from '../../../src/server/peers/peer-frames.js'
 import { times } from '../../support/property.js'
-import { BOOT, cluster, descriptor, node, peerMessage, reply, request } from './arbitraries.js'
+import { INCARNATION, cluster, descriptor, node, peerMessage, reply, request } from './arbitraries.js'
+import { Admin } from '../../../src/common/protocol/generated/holdfast.js'
+import { Peer } from '../../../src/common/protocol/generated/peer.js'
+import { decodeMessage, encodeMessage } from '../../../src/common/protocol/wire/frames.js'
+import type { MessageCodec } from '../../../src/common/protocol/wire/runtime.js'
 
 const PARAMETERS = times(300, 20_260_101)
 
@@ -44,11 +27,23 @@ type Direction = 'request' | 'response'
  * Decodes our bytes with protobufjs and the .proto file and encodes them again: anything on which the two disagree is
  * lost or changed.
  */
-function through(service: string, method: string, direction: Direction, bytes: Buffer): Buffer {
+function viaProtobufjs(service: string, method: string, direction: Direction, bytes: Buffer): Buffer {
   const definitions = service.startsWith('holdfast.peer') ? peer : client
   const found = (definitions[service] as unknown as Record<string, Record<string, (value: never) => unknown>>)[method]!
   const read = found[`${direction}Deserialize`]!(bytes as never)
   return found[`${direction}Serialize`]!(read as never) as Buffer
+}
+
+/** Checks that a message survives our encoder, protobufjs and our decoder. */
+function expectRoundTrip(
+  method: { path: string } & Record<Direction, MessageCodec<never, unknown>>,
+  direction: Direction,
+  message: object,
+): void {
+  const [, service, name] = method.path.split('/')
+  const codec = method[direction] as MessageCodec<unknown>
+  const bytes = viaProtobufjs(service!, name!, direction, encodeMessage(codec, message))
+  expect(decodeMessage(codec, bytes)).toEqual(message)
 }
 
 const one = (frames: Buffer[]): Buffer => {
@@ -61,7 +56,7 @@ describe('our codecs agree with protobufjs', () => {
     fc.assert(
       fc.property(fc.array(request, { minLength: 1, maxLength: 5 }), (requests) => {
         const frame = one(encodeRequests(requests))
-        for (const bytes of [frame, through('holdfast.v1.Stream', 'Connect', 'request', frame)]) {
+        for (const bytes of [frame, viaProtobufjs('holdfast.v1.Stream', 'Connect', 'request', frame)]) {
           const decoded = decodeClientFrame(bytes)
           expect(decoded.malformed).toEqual([])
           expect(decoded.requests).toEqual(requests)
@@ -75,7 +70,7 @@ describe('our codecs agree with protobufjs', () => {
     fc.assert(
       fc.property(fc.array(reply, { minLength: 1, maxLength: 5 }), (replies) => {
         const frame = one(encodeReplies(replies))
-        for (const bytes of [frame, through('holdfast.v1.Stream', 'Connect', 'response', frame)]) {
+        for (const bytes of [frame, viaProtobufjs('holdfast.v1.Stream', 'Connect', 'response', frame)]) {
           expect(decodeServerFrame(bytes).replies).toEqual(replies)
         }
       }),
@@ -87,8 +82,8 @@ describe('our codecs agree with protobufjs', () => {
     fc.assert(
       fc.property(fc.array(peerMessage, { minLength: 1, maxLength: 5 }), fc.maxSafeNat(), (messages, wallMs) => {
         const frame = one(encodePeerMessages(messages, { wallMs, batch: Math.floor(wallMs / 2) }))
-        for (const bytes of [frame, through('holdfast.peer.v1.Peer', 'Session', 'request', frame)]) {
-          expect(decodePeerFrame(bytes, BOOT)).toEqual({ wallMs, batch: Math.floor(wallMs / 2), messages })
+        for (const bytes of [frame, viaProtobufjs('holdfast.peer.v1.Peer', 'Session', 'request', frame)]) {
+          expect(decodePeerFrame(bytes, INCARNATION)).toEqual({ wallMs, batch: Math.floor(wallMs / 2), messages })
         }
       }),
       PARAMETERS,
@@ -96,43 +91,43 @@ describe('our codecs agree with protobufjs', () => {
   })
 
   test('hellos, pings and cancellations', () => {
-    const ping = through('holdfast.v1.Stream', 'Connect', 'request', encodePing(0))
+    const ping = viaProtobufjs('holdfast.v1.Stream', 'Connect', 'request', encodePing(0))
     expect(decodeClientFrame(ping).ping).toBe(0)
-    const cancelled = through('holdfast.v1.Stream', 'Connect', 'request', encodeCancelled([1, 300, 2 ** 32 - 1]))
+    const cancelled = viaProtobufjs('holdfast.v1.Stream', 'Connect', 'request', encodeCancelled([1, 300, 2 ** 32 - 1]))
     expect(decodeClientFrame(cancelled).cancelled).toEqual([1, 300, 2 ** 32 - 1])
-    const beat = through(
+    const peerPing = viaProtobufjs(
       'holdfast.peer.v1.Peer',
       'Session',
       'request',
-      encodePeerHeartbeat({ wallMs: 123.9, batch: 2 ** 53 - 1 }),
+      encodePeerPing({ wallMs: 123.9, batch: 2 ** 53 - 1 }),
     )
-    expect(decodePeerFrame(beat, BOOT)).toEqual({ wallMs: 123, batch: 2 ** 53 - 1, messages: [] })
+    expect(decodePeerFrame(peerPing, INCARNATION)).toEqual({ wallMs: 123, batch: 2 ** 53 - 1, messages: [] })
     fc.assert(
       fc.property(cluster, node, fc.integer({ min: 1, max: 2 ** 53 - 1 }), (id, info, number) => {
         const hello: ServerHello = { cluster: id, node: info.node, nodes: [info], version: number as Version }
-        const server = through('holdfast.v1.Stream', 'Connect', 'response', encodeHello(hello))
+        const server = viaProtobufjs('holdfast.v1.Stream', 'Connect', 'response', encodeHello(hello))
         expect(decodeServerFrame(server).hello).toEqual(hello)
-        const words = {
+        const peerHello = {
           cluster: id,
           info,
-          boot: number as never,
+          incarnation: number as never,
           to: info.node,
           protocolLowest: 1,
           protocolHighest: number,
           rangeVersion: number,
           wallMs: number,
           channel: (['control', 'appends', 'snapshots'] as const)[number % 3]!,
-          known: number === 1 ? null : (number as never),
+          lastSeen: number === 1 ? null : (number as never),
           history: {
-            boots: [number, 1, 2 ** 53 - 1] as never[],
+            incarnations: [number, 1, 2 ** 53 - 1] as never[],
             batches: [1, number, 2 ** 53 - 1],
             rejoins: number % 2 === 0 ? [] : [number as never],
           },
         }
-        const asked = through('holdfast.peer.v1.Peer', 'Session', 'request', encodePeerHello(words))
-        expect(decodePeerHello(asked)).toEqual(words)
-        const answered = through('holdfast.peer.v1.Peer', 'Session', 'response', encodePeerAnswer(words))
-        expect(decodePeerHello(answered)).toEqual(words)
+        const sent = viaProtobufjs('holdfast.peer.v1.Peer', 'Session', 'request', encodePeerHello(peerHello))
+        expect(decodePeerHello(sent)).toEqual(peerHello)
+        const answered = viaProtobufjs('holdfast.peer.v1.Peer', 'Session', 'response', encodePeerHello(peerHello))
+        expect(decodePeerHello(answered)).toEqual(peerHello)
       }),
       PARAMETERS,
     )
@@ -140,43 +135,39 @@ describe('our codecs agree with protobufjs', () => {
 
   test('init, join, bootstrap and identify', () => {
     fc.assert(
-      fc.property(cluster, node, descriptor, fc.boolean(), (id, info, range, isBorn) => {
+      fc.property(cluster, node, descriptor, fc.boolean(), (id, info, range, isMember) => {
         const { clientAddress, peerAddress, pid } = info
         const join = { token: 'tøken', clientAddress, peerAddress, pid }
-        const service = 'holdfast.peer.v1.Peer'
-        expect(decodeJoin(through(service, 'Join', 'request', encodeJoin(join)))).toEqual(join)
+        expectRoundTrip(Peer.join, 'request', join)
         for (const answer of [
           { kind: 'joined' as const, cluster: id, node: info.node, nodes: [info, info] },
           { kind: 'redirect' as const, peerAddress },
           { kind: 'notInitialised' as const },
         ]) {
-          expect(decodeJoinAnswer(through(service, 'Join', 'response', encodeJoinAnswer(answer)))).toEqual(answer)
+          expectRoundTrip(Peer.join, 'response', answer)
         }
-        const birth = { cluster: id, nodes: [info], ranges: [range], tokens: [{ node: info.node, token: 'a' }] }
-        expect(decodeBirth(through(service, 'Birth', 'request', encodeBirth(birth)))).toEqual(birth)
+        const config = { cluster: id, nodes: [info], ranges: [range], tokens: [{ node: info.node, token: 'a' }] }
+        expectRoundTrip(Peer.bootstrap, 'request', config)
         const found = {
           ...join,
-          cluster: isBorn ? id : null,
-          node: isBorn ? info.node : null,
-          nodes: isBorn ? [info] : [],
-          others: isBorn ? [] : [peerAddress],
-          founders: isBorn ? ['a', 'b'] : [],
-          boot: BOOT,
+          cluster: isMember ? id : null,
+          node: isMember ? info.node : null,
+          nodes: isMember ? [info] : [],
+          others: isMember ? [] : [peerAddress],
+          initialMembers: isMember ? ['a', 'b'] : [],
+          incarnation: INCARNATION,
         }
-        const identification = through(service, 'Identify', 'response', encodeIdentification(found))
-        expect(decodeIdentification(identification)).toEqual(found)
+        expectRoundTrip(Peer.identify, 'response', found)
         const ballot = { round: info.node, token: 'a' }
-        const asked = { ballot, from: peerAddress }
-        expect(decodePromise(through(service, 'Promise', 'request', encodePromise(asked)))).toEqual(asked)
-        const given = { ballot, document: birth }
-        expect(decodeAccept(through(service, 'Accept', 'request', encodeAccept(given)))).toEqual(given)
-        for (const acceptor of [INITIAL_ACCEPTOR_STATE, { promised: ballot, accepted: isBorn ? given : null }]) {
-          expect(decodeAcceptorState(through(service, 'Promise', 'response', encodeAcceptorState(acceptor)))).toEqual(
-            acceptor,
-          )
+        const sent = { ballot, from: peerAddress }
+        expectRoundTrip(Peer.prepare, 'request', sent)
+        const proposal = { ballot, document: config }
+        expectRoundTrip(Peer.accept, 'request', proposal)
+        for (const acceptor of [INITIAL_ACCEPTOR_STATE, { promised: ballot, accepted: isMember ? proposal : null }]) {
+          expectRoundTrip(Peer.prepare, 'response', acceptor)
         }
-        const init = { replicas: isBorn ? 3 : null, splitAt: [range.span.start] }
-        expect(initCall.decode(through('holdfast.v1.Admin', 'Init', 'request', encodeInit(init)))).toEqual(init)
+        const init = { replicas: isMember ? 3 : null, splitAt: [range.span.start] }
+        expectRoundTrip(Admin.init, 'request', init)
       }),
       PARAMETERS,
     )
@@ -189,7 +180,7 @@ describe('malformed input', () => {
     id,
     range: 2 as RangeId,
     generation: 1 as Generation,
-    deadlineMs: 5,
+    timeoutMs: 5,
     seen: 0 as Version,
     keys: [],
   })
@@ -199,24 +190,22 @@ describe('malformed input', () => {
       fc.uint8Array({ maxLength: 300 }),
       fc
         .tuple(fc.array(request, { minLength: 1, maxLength: 3 }), fc.nat(), fc.nat(255))
-        .map(([requests, at, byte]) => damaged(encodeRequests(requests)[0]!, at, byte)),
+        .map(([requests, at, byte]) => corrupt(encodeRequests(requests)[0]!, at, byte)),
       fc
         .tuple(fc.array(peerMessage, { minLength: 1, maxLength: 3 }), fc.nat(), fc.nat(255))
-        .map(([messages, at, byte]) => damaged(encodePeerMessages(messages, { wallMs: 1, batch: 1 })[0]!, at, byte)),
+        .map(([messages, at, byte]) => corrupt(encodePeerMessages(messages, { wallMs: 1, batch: 1 })[0]!, at, byte)),
       fc
         .tuple(fc.array(reply, { minLength: 1, maxLength: 3 }), fc.nat(), fc.nat(255))
-        .map(([replies, at, byte]) => damaged(encodeReplies(replies)[0]!, at, byte)),
+        .map(([replies, at, byte]) => corrupt(encodeReplies(replies)[0]!, at, byte)),
     )
     const decoders: ((bytes: Uint8Array) => unknown)[] = [
       (bytes) => decodeClientFrame(bytes),
       decodeServerFrame,
-      (bytes) => decodePeerFrame(bytes, BOOT),
+      (bytes) => decodePeerFrame(bytes, INCARNATION),
       decodePeerHello,
-      decodeJoin,
-      decodeBirth,
-      decodePromise,
-      decodeAccept,
-      decodeAcceptorState,
+      ...[Peer.join.request, Peer.bootstrap.request, Peer.prepare.request, Peer.accept.request, Peer.accept.response].map(
+        (codec) => (bytes: Uint8Array) => codec.read(new Reader(bytes)),
+      ),
     ]
     fc.assert(
       fc.property(frames, (bytes) => {
@@ -254,7 +243,7 @@ describe('malformed input', () => {
     const second = Buffer.from([0x0a, 4, 0x08, 2, 0x32, 99])
     const decoded = decodeClientFrame(Buffer.concat([first!, second, third!]))
     expect(decoded.requests.map(({ id }) => id)).toEqual([1, 3])
-    expect(decoded.malformed).toEqual([{ id: 2, reason: 'field 6 wants 99 bytes, 0 are left' }])
+    expect(decoded.malformed).toEqual([{ id: 2, reason: 'field 6 needs 99 bytes, 0 are left' }])
   })
 
   test('a write of an unknown kind is refused, not treated as an empty put', () => {
@@ -267,10 +256,11 @@ describe('malformed input', () => {
   })
 
   test('a peer message of an unknown kind is skipped, and the rest of its frame is delivered', () => {
-    const known = { type: 'timeoutNow', range: 1, from: 1, to: 2, boot: BOOT, term: 1 } as never
+    const known = { type: 'timeoutNow', range: 1, from: 1, to: 2, boot: INCARNATION, term: 1 } as never
     const [frame] = encodePeerMessages([known], { wallMs: 1, batch: 1 })
-    const unknown = Buffer.from('1a03a20600', 'hex')
-    expect(decodePeerFrame(Buffer.concat([unknown, frame!, unknown]), BOOT).messages).toEqual([known])
+    // Three messages: field 100 of Message, of RaftMessage and of StoreMessage.
+    const unknown = Buffer.from(['1a03a20600', '1a051203a20600', '1a051a03a20600'].join(''), 'hex')
+    expect(decodePeerFrame(Buffer.concat([unknown, frame!, unknown]), INCARNATION).messages).toEqual([known])
   })
 
   test('an append with a gap between its entries is refused', () => {
@@ -280,7 +270,7 @@ describe('malformed input', () => {
       range: 1,
       from: 1,
       to: 2,
-      boot: BOOT,
+      boot: INCARNATION,
       term: 1,
       previousIndex: 7,
       previousTerm: 1,
@@ -289,22 +279,22 @@ describe('malformed input', () => {
       entries: [entry],
     }
     const [frame] = encodePeerMessages([message as never], { wallMs: 1, batch: 1 })
-    expect(() => decodePeerFrame(frame!, BOOT)).toThrow('an append has entry 9, expected 8')
+    expect(() => decodePeerFrame(frame!, INCARNATION)).toThrow('an append has entry 9, expected 8')
   })
 
   test.each([
-    ['a message between replicas without a sender', { type: 'advance', from: 0 }, 'sending replica id is 0'],
-    ['one without a receiver', { type: 'snapshotPull', to: 0 }, 'receiving replica id is 0'],
-    ['one without a range', { type: 'absent', range: 0 }, 'range id is 0'],
-    ['an absent replica without id', { type: 'absent', replica: 0 }, 'replica id is 0'],
-    ['a placement of no replica', { type: 'place', replica: 0 }, 'replica id is 0'],
-    ['an entry asked for without term', { type: 'fetchEntry', term: 0 }, 'entry 4 is asked for with term 0'],
-    ['an entry asked for without index', { type: 'fetchEntry', index: 0 }, 'entry index is 0'],
-    ['another entry than was named', { type: 'fetchedEntry', index: 5 }, 'entry 4 came where 5 was named'],
-    ['a chunk without sequence', { type: 'snapshotChunk', sequence: 0 }, 'a chunk has sequence 0'],
-    ['a snapshot of nothing', { type: 'snapshotOffer', index: 0 }, 'snapshot index is 0'],
-    ['a snapshot of no term', { type: 'snapshotOffer', entryTerm: 0 }, 'a snapshot ends at term 0'],
-  ])('%s is refused', (_, over, expected) => {
+    ['a message between replicas without a sender', { type: 'advance', from: 0 }, 'Advance.from is 0'],
+    ['a message without a receiver', { type: 'snapshotPull', to: 0 }, 'SnapshotPull.to is 0'],
+    ['a message without a range', { type: 'absent', range: 0 }, 'Absent.range is 0'],
+    ['an absent replica without id', { type: 'absent', replica: 0 }, 'Absent.replica is 0'],
+    ['a placement of no replica', { type: 'place', replica: 0 }, 'Place.replica is 0'],
+    ['a request for an entry without term', { type: 'fetchEntry', term: 0 }, 'FetchEntry.term is 0'],
+    ['a request for an entry without index', { type: 'fetchEntry', index: 0 }, 'FetchEntry.index is 0'],
+    ['a fetched entry with the wrong index', { type: 'fetchedEntry', index: 5 }, 'FetchedEntry.entry.index is 4, expected 5'],
+    ['a chunk without sequence', { type: 'snapshotChunk', sequence: 0 }, 'SnapshotChunk.sequence is 0'],
+    ['a snapshot at index 0', { type: 'snapshotOffer', index: 0 }, 'SnapshotOffer.index is 0'],
+    ['a snapshot at term 0', { type: 'snapshotOffer', entryTerm: 0 }, 'SnapshotOffer.entry_term is 0'],
+  ])('%s is refused', (_, overrides, expected) => {
     const entry = { index: 4, term: 1, timestamp: 1, kind: 'noop', payload: new Uint8Array() }
     const [range] = fc.sample(descriptor, { seed: 1, numRuns: 1 })
     const about = { range: 1, replica: 2, from: 1, to: 2, descriptor: range, nonce: null }
@@ -319,11 +309,11 @@ describe('malformed input', () => {
       digest: 0,
     }
     const numbers = { index: 4, term: 3, entryTerm: 3, id: 1, sequence: 1, version: 1, timestamp: 1 }
-    const held = { upTo: 1, after: null }
-    const chunk = { last: true, since: held, held, bytes: new Uint8Array(3) }
-    const message = { ...about, ...numbers, entry, bookkeeping, ...chunk, ...over }
+    const progress = { upTo: 1, after: null }
+    const chunk = { last: true, since: progress, progress, bytes: new Uint8Array(3) }
+    const message = { ...about, ...numbers, entry, bookkeeping, ...chunk, ...overrides }
     const [frame] = encodePeerMessages([message as never], { wallMs: 1, batch: 1 })
-    expect(() => decodePeerFrame(frame!, BOOT)).toThrow(expected)
+    expect(() => decodePeerFrame(frame!, INCARNATION)).toThrow(expected)
   })
 })
 
@@ -360,7 +350,7 @@ describe('frames', () => {
         id: i,
         range: 1 as never,
         generation: 1 as never,
-        deadlineMs: 1,
+        timeoutMs: 1,
         seen: 0 as Version,
         origin: null,
       }
@@ -380,12 +370,12 @@ describe('frames', () => {
     }
     globalThis.gc?.()
     expect(kept).toHaveLength(400)
-    const held = new Set(kept.flatMap(valuesOf).map(({ buffer }) => buffer))
+    const progress = new Set(kept.flatMap(valuesOf).map(({ buffer }) => buffer))
     let bytes = 0
-    for (const buffer of held) bytes += buffer.byteLength
+    for (const buffer of progress) bytes += buffer.byteLength
     // Short copies share 8 KiB pools; a view of a single frame would keep a megabyte in memory.
     expect(bytes).toBeLessThan(400 * 8 * 1024 + 1)
-    for (const buffer of held) expect(buffer.byteLength).toBeLessThanOrEqual(8 * 1024)
+    for (const buffer of progress) expect(buffer.byteLength).toBeLessThanOrEqual(8 * 1024)
     if (globalThis.gc !== undefined) expect(process.memoryUsage().arrayBuffers - before).toBeLessThan(16 * 1024 * 1024)
   })
 })
@@ -395,7 +385,7 @@ function valuesOf(kept: unknown): Uint8Array[] {
   return [...(writes ?? []), ...(rows ?? [])].map(({ value }) => value)
 }
 
-function damaged(frame: Buffer, at: number, byte: number): Buffer {
+function corrupt(frame: Buffer, at: number, byte: number): Buffer {
   const copy = Buffer.from(frame)
   if (copy.length > 0) copy[at % copy.length] = byte
   return at % 3 === 0 ? copy.subarray(0, at % (copy.length + 1)) : copy
@@ -403,20 +393,20 @@ function damaged(frame: Buffer, at: number, byte: number): Buffer {
 
 describe('a hello', () => {
   const info = { node: 1, clientAddress: 'a:1', peerAddress: 'a:2', pid: 1 }
-  const numbers = { boot: 1, to: 1, protocolLowest: 1, protocolHighest: 1, wallMs: 1 }
-  const history = { boots: [1], batches: [1], rejoins: [] }
-  const whole = { cluster: 'a'.repeat(32), info, ...numbers, channel: 'control', history }
+  const numbers = { incarnation: 1, lastSeen: null, to: 1, protocolLowest: 1, protocolHighest: 1, wallMs: 1 }
+  const history = { incarnations: [1], batches: [1], rejoins: [] }
+  const valid = { cluster: 'a'.repeat(32), info, ...numbers, channel: 'control', history }
 
   // These values are written to disk, where a 0 would be rejected at the next start.
   test.each([
-    ['node id', { info: { ...info, node: 0 } }],
-    ['node id', { to: 0 }],
-    ['boot', { boot: 0 }],
-    ['a boot of the history', { history: { ...history, boots: [0] } }],
-    ['a batch of the history', { history: { ...history, batches: [0] } }],
-    ['a mark of the history', { history: { ...history, rejoins: [0] } }],
-  ])('%s starts at 1', (what, over) => {
-    const frame = encodePeerHello({ ...whole, ...over } as never)
+    ['NodeInfo.node', { info: { ...info, node: 0 } }],
+    ['Hello.to', { to: 0 }],
+    ['Hello.incarnation', { incarnation: 0 }],
+    ['IncarnationHistory.incarnations', { history: { ...history, incarnations: [0] } }],
+    ['IncarnationHistory.batches', { history: { ...history, batches: [0] } }],
+    ['IncarnationHistory.rejoins', { history: { ...history, rejoins: [0] } }],
+  ])('%s starts at 1', (what, overrides) => {
+    const frame = encodePeerHello({ ...valid, ...overrides } as never)
     expect(() => decodePeerHello(frame)).toThrow(`${what} is 0, expected 1 or more`)
   })
 })

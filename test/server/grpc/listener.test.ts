@@ -4,31 +4,31 @@ import net from 'node:net'
 import { afterEach, describe, expect, test } from 'vitest'
 import { listen } from '../../../src/common/grpc/listener.js'
 
-const ends: (() => unknown)[] = []
+const cleanups: (() => unknown)[] = []
 afterEach(async () => {
-  for (const end of ends.splice(0).reverse()) await end()
+  for (const end of cleanups.splice(0).reverse()) await end()
 })
 
 async function start(connectionsMax: number) {
   const lines: string[] = []
   const logger = { log: (_: string, message: string) => void lines.push(message) }
   const listener = await listen({ host: '127.0.0.1', port: 0, logger, addServices() {}, connectionsMax })
-  ends.push(() => listener.close(0))
+  cleanups.push(() => listener.close(0))
   return { port: listener.port, lines }
 }
 
 /** A connection that never sends anything. */
 async function silent(port: number): Promise<net.Socket> {
   const socket = net.connect(port, '127.0.0.1').on('error', () => {})
-  ends.push(() => socket.destroy())
+  cleanups.push(() => socket.destroy())
   await once(socket, 'connect')
   return socket.resume()
 }
 
 /** Resolves when the other side has answered or closed the connection. */
-async function speaking(port: number): Promise<'served' | 'rejected'> {
+async function connectHttp2(port: number): Promise<'served' | 'rejected'> {
   const session = http2.connect(`http://127.0.0.1:${port}`).on('error', () => {})
-  ends.push(() => session.destroy())
+  cleanups.push(() => session.destroy())
   return Promise.race([
     once(session, 'remoteSettings').then(() => 'served' as const),
     once(session, 'close').then(() => 'rejected' as const),
@@ -41,7 +41,7 @@ describe('a listener at its limit of connections', () => {
     const first = await silent(port)
     const second = await silent(port)
     const gone = once(first, 'close')
-    expect(await speaking(port)).toBe('served')
+    expect(await connectHttp2(port)).toBe('served')
     await gone
     expect(second.destroyed).toBe(false)
     expect(lines).toEqual(['2 connections are open, the maximum: one that has never sent data is disconnected'])
@@ -49,7 +49,7 @@ describe('a listener at its limit of connections', () => {
 
   test('closes the new one if all others have sent data', async () => {
     const { port } = await start(2)
-    expect([await speaking(port), await speaking(port), await speaking(port)]).toEqual([
+    expect([await connectHttp2(port), await connectHttp2(port), await connectHttp2(port)]).toEqual([
       'served',
       'served',
       'rejected',

@@ -4,25 +4,25 @@ import { encodeRequests } from '../../../src/common/protocol/client-frames.js'
 import type { Reply, Request } from '../../../src/common/protocol/requests.js'
 import { GrpcConnector } from '../../../src/client/grpc/connector.js'
 import { keyValueMethods } from '../../../src/common/grpc/methods.js'
-import { connectTo, deafStream, get, handlerOf, key, logTo, Mailbox, serve, unaryCall, written } from './support.js'
+import { connectTo, nonReadingStream, get, fakeNode, key, logTo, Mailbox, serve, unaryCall, written } from './support.js'
 
-const ends: (() => Promise<unknown> | unknown)[] = []
+const cleanups: (() => Promise<unknown> | unknown)[] = []
 afterEach(async () => {
-  for (const end of ends.splice(0).reverse()) await end()
+  for (const end of cleanups.splice(0).reverse()) await end()
 })
 
-async function start(options: Parameters<typeof handlerOf>[0]) {
-  const parts = handlerOf(options)
+async function start(options: Parameters<typeof fakeNode>[0]) {
+  const parts = fakeNode(options)
   const lines = new Mailbox<string>()
   const server = await serve(parts.handler, logTo(lines))
-  ends.push(() => server.close(0))
+  cleanups.push(() => server.close(0))
   return { ...parts, ...server, lines }
 }
 
 /** Connects without keepalive pings, because the test's own load may stall this process. */
 function client(address: string) {
   const connected = connectTo(address, new GrpcConnector({ clock: { setTimer: () => () => {} } }))
-  ends.push(() => connected.connection.close())
+  cleanups.push(() => connected.connection.close())
   return connected
 }
 
@@ -30,7 +30,7 @@ const wait = () => new Promise<void>((resolve) => setImmediate(resolve))
 
 describe('node-wide limits on client load', () => {
   test('a request above the in-flight limit gets OVERLOADED with a retry hint, and is accepted once others are answered', async () => {
-    const { address, sinks, batches, figures } = await start({ answer: () => null })
+    const { address, sinks, batches, stats } = await start({ answer: () => null })
     const each = limits.clientRequestsInFlightMax
     const clients = Array.from({ length: limits.nodeRequestsInFlightMax / each }, () => client(address))
     const ids = Array.from({ length: each }, (_, at) => at + 1)
@@ -38,7 +38,7 @@ describe('node-wide limits on client load', () => {
       await open()
       connection.send(ids.map((id) => get(id)))
     }
-    while (figures().requests < limits.nodeRequestsInFlightMax) await wait()
+    while (stats().requests < limits.nodeRequestsInFlightMax) await wait()
     const late = client(address)
     await late.open()
     late.connection.send([get(1)])
@@ -47,63 +47,63 @@ describe('node-wide limits on client load', () => {
       kind: 'error',
       error: { code: 'OVERLOADED', retryAfterMs: expect.any(Number), message: expect.stringMatching(/of all clients/) },
     })
-    expect(figures()).toMatchObject({ connections: clients.length + 1, requests: limits.nodeRequestsInFlightMax })
+    expect(stats()).toMatchObject({ connections: clients.length + 1, requests: limits.nodeRequestsInFlightMax })
 
     const first = sinks.items[0]!
     first.replies(ids.map((id) => written(get(id))))
     late.connection.send([get(2)])
     while (!batches.some((batch) => batch.length === 1)) await wait()
     for (const { connection } of [...clients, late]) connection.close()
-    while (figures().requests > 0) await wait()
-    expect(figures()).toMatchObject({ requestBytes: 0, replyBytes: 0 })
+    while (stats().requests > 0) await wait()
+    expect(stats()).toMatchObject({ requestBytes: 0, replyBytes: 0 })
   })
 
   test('when unread replies exceed the limit, the client with the most is disconnected and others are served', async () => {
     const value = Buffer.alloc(900_000, 'x')
     const row = { key: key('k'), version: 3 as never, codec: 'utf8' as const, value }
     const rows = ({ id }: Request): Reply => ({ id, version: 3 as never, kind: 'rows', rows: [row] })
-    const { address, lines, figures } = await start({ answer: rows })
-    let most = 0
-    let isCut = false
+    const { address, lines, stats } = await start({ answer: rows })
+    let peakBytes = 0
+    let isDisconnected = false
     void lines
       .find((line) => line.includes('does not read'))
       .then(() => {
-        isCut = true
+        isDisconnected = true
       })
     // Each client may have 16 MiB of waiting results before they turn into OVERLOADED; ten of them exceed the common
     // limit.
-    for (let each = 1; !isCut; each++) {
-      const deaf = deafStream(address)
-      ends.push(deaf.close)
+    for (let each = 1; !isDisconnected; each++) {
+      const stream = nonReadingStream(address)
+      cleanups.push(stream.close)
       const asked = Array.from({ length: 19 }, (_, at) => get(at + 1))
-      await Promise.all(encodeRequests(asked).map((frame) => deaf.send(frame)))
-      for (let turn = 0; turn < 100 && !isCut; turn++) {
-        most = Math.max(most, figures().replyBytes)
+      await Promise.all(encodeRequests(asked).map((frame) => stream.send(frame)))
+      for (let turn = 0; turn < 100 && !isDisconnected; turn++) {
+        peakBytes = Math.max(peakBytes, stats().replyBytes)
         await wait()
       }
       expect(each).toBeLessThan(20)
     }
-    expect(most).toBeLessThanOrEqual(limits.nodeReplyBytesMax + limits.frameBytesMax)
+    expect(peakBytes).toBeLessThanOrEqual(limits.nodeReplyBytesMax + limits.frameBytesMax)
     const other = client(address)
     await other.open()
     other.connection.send([get(1)])
     await other.replies.count(1)
-    for (const end of ends.splice(1).reverse()) await end()
-    while (figures().replyBytes > 0) await wait()
+    for (const end of cleanups.splice(1).reverse()) await end()
+    while (stats().replyBytes > 0) await wait()
   })
 
   test('a unary call counts towards the byte limit until its caller has the result', async () => {
     const answers: (() => void)[] = []
-    const unary = { get: () => new Promise<null>((resolve) => answers.push(() => resolve(null))) }
-    const { address, figures } = await start({ unary })
+    const unary = { get: () => new Promise<{ entry: null }>((resolve) => answers.push(() => resolve({ entry: null }))) }
+    const { address, stats } = await start({ unary })
     const bytes = Buffer.from([0x12, 1, 0x6b])
     const call = unaryCall(address, keyValueMethods.get.path, bytes)
-    while (figures().requests === 0) await wait()
-    expect(figures()).toMatchObject({ requests: 1, requestBytes: bytes.length })
+    while (stats().requests === 0) await wait()
+    expect(stats()).toMatchObject({ requests: 1, requestBytes: bytes.length })
     while (answers.length === 0) await wait()
     answers[0]!()
     await call
-    while (figures().requests > 0) await wait()
-    expect(figures().requestBytes).toBe(0)
+    while (stats().requests > 0) await wait()
+    expect(stats().requestBytes).toBe(0)
   })
 })

@@ -6,40 +6,40 @@ import type { IncarnationId, ClusterId, NodeId } from '../../../src/common/base/
 import { limits } from '../../../src/common/base/limits.js'
 import type { Clock } from '../../../src/common/base/ports.js'
 import type { PeerFrame, PeerMessage } from '../../../src/store/replicas/ports.js'
-import { callBirth, callIdentify, callJoin } from '../../../src/server/peers/peer-calls.js'
-import { HEARTBEAT_EVERY_MS } from '../../../src/server/peers/peer-channel.js'
+import { callBootstrap, callIdentify, callJoin } from '../../../src/server/peers/peer-calls.js'
+import { PING_INTERVAL_MS } from '../../../src/server/peers/peer-channel.js'
 import { startPeerServer } from '../../../src/server/peers/peer-server.js'
-import type { JoinAnswer, PeerHandler, PeerIdentity } from '../../../src/server/peers/peer-types.js'
+import type { JoinResponse, PeerHandler, PeerIdentity } from '../../../src/server/peers/peer-types.js'
 import { GrpcPeers } from '../../../src/server/peers/peers.js'
-import { CLUSTER, HandClock, logTo, Mailbox } from './support.js'
+import { CLUSTER, ManualClock, logTo, Mailbox } from './support.js'
 
-const ends: (() => unknown)[] = []
+const cleanups: (() => unknown)[] = []
 afterEach(async () => {
-  for (const end of ends.splice(0).reverse()) await end()
+  for (const end of cleanups.splice(0).reverse()) await end()
 })
 
 /**
  * A clock on which pings are sent only when the test fires them. All other timers, such as reconnect delays, fire
  * immediately.
  */
-class PeerClock extends HandClock {
+class PeerClock extends ManualClock {
   override setTimer(delayMs: number, action: () => void): () => void {
-    if (delayMs === HEARTBEAT_EVERY_MS) return super.setTimer(delayMs, action)
+    if (delayMs === PING_INTERVAL_MS) return super.setTimer(delayMs, action)
     const immediate = setImmediate(action)
     return () => clearImmediate(immediate)
   }
 }
 
-function identity(node: number, port: number, over: Partial<PeerIdentity> = {}): PeerIdentity {
+function identity(node: number, port: number, overrides: Partial<PeerIdentity> = {}): PeerIdentity {
   const info = { node: node as NodeId, clientAddress: '127.0.0.1:1', peerAddress: `127.0.0.1:${port}`, pid: 1 }
   return {
     cluster: CLUSTER,
     node: node as NodeId,
-    boot: (node * 1_000) as IncarnationId,
+    incarnation: (node * 1_000) as IncarnationId,
     info,
-    history: { boots: [(node * 1_000) as IncarnationId], batches: [1], rejoins: [] },
+    history: { incarnations: [(node * 1_000) as IncarnationId], batches: [1], rejoins: [] },
     rangeVersion: 1,
-    ...over,
+    ...overrides,
   }
 }
 
@@ -54,31 +54,31 @@ interface Node {
   stop(): Promise<void>
 }
 
-async function listen(node: number, port = 0, over: Partial<PeerHandler> = {}): Promise<Node> {
+async function listen(node: number, port = 0, overrides: Partial<PeerHandler> = {}): Promise<Node> {
   const frames = new Mailbox<PeerFrame>()
   const seen = new Mailbox<number>()
   const reached = new Mailbox<readonly number[]>()
   const lines = new Mailbox<string>()
-  const refuses = (): never => {
+  const unexpectedCall = (): never => {
     throw new Error('not expected')
   }
   const handler: PeerHandler = {
     identity: () => running.identity,
     admit: async () => {},
     frame: (frame) => frames.put(frame),
-    logReaches: (each) => reached.put([each.node, each.boot, each.batch]),
+    walSynced: (each) => reached.put([each.node, each.incarnation, each.batch]),
     nodeSeen: (info) => seen.put(info.node),
-    join: refuses,
-    promise: refuses,
-    accept: refuses,
-    birth: refuses,
-    identify: refuses,
-    ...over,
+    join: unexpectedCall,
+    prepare: unexpectedCall,
+    accept: unexpectedCall,
+    bootstrap: unexpectedCall,
+    identify: unexpectedCall,
+    ...overrides,
   }
   const server = await startPeerServer({ host: '127.0.0.1', port, handler, logger: logTo(lines) })
   const stop = (): Promise<void> => server.close(0)
   const running: Node = { frames, seen, reached, lines, port: server.port, identity: identity(node, server.port), stop }
-  ends.push(stop)
+  cleanups.push(stop)
   return running
 }
 
@@ -89,7 +89,7 @@ interface DiallerOptions {
   readonly onRejected?: (error: HoldfastError) => void
 }
 
-function dialler(own: PeerIdentity, over: DiallerOptions = {}) {
+function dialler(own: PeerIdentity, overrides: DiallerOptions = {}) {
   const lines = new Mailbox<string>()
   const clock = new PeerClock()
   const lastBatch = () => 7
@@ -99,21 +99,21 @@ function dialler(own: PeerIdentity, over: DiallerOptions = {}) {
     clock,
     logger: logTo(lines),
     random: { next: () => 0.5 },
-    ...over,
+    ...overrides,
   })
-  ends.push(() => peers.close())
+  cleanups.push(() => peers.close())
   return { peers, lines, clock }
 }
 
 const TWO = 2 as NodeId
 const later = {
-  boot: 1_001 as IncarnationId,
-  history: { boots: [1_000 as IncarnationId, 1_001 as IncarnationId], batches: [1, 2], rejoins: [] },
+  incarnation: 1_001 as IncarnationId,
+  history: { incarnations: [1_000 as IncarnationId, 1_001 as IncarnationId], batches: [1, 2], rejoins: [] },
 }
 const envelope = { range: 1 as never, from: 1 as never, to: 2 as never, boot: 1_000 as IncarnationId, term: 3 as never }
 
 function heartbeat(round: number): PeerMessage {
-  return { type: 'heartbeat', ...envelope, commit: 1 as never, allPersisted: 0 as never, round, rests: false }
+  return { type: 'heartbeat', ...envelope, commit: 1 as never, allPersisted: 0 as never, round, quiesce: false }
 }
 
 function append(previous: number, payloadBytes: number, entries = 1): PeerMessage {
@@ -137,11 +137,11 @@ function append(previous: number, payloadBytes: number, entries = 1): PeerMessag
 /** Resolves when all connections have exchanged their hellos. */
 async function connected(node: Node, peers: GrpcPeers): Promise<void> {
   await node.seen.count(3)
-  while (peers.figures().connections < 3) await new Promise((resolve) => setImmediate(resolve))
+  while (peers.stats().connections < 3) await new Promise((resolve) => setImmediate(resolve))
 }
 
 /** Resolves when all connections are up and each has delivered a ping. */
-async function beaten(node: Node, { peers, clock }: { peers: GrpcPeers; clock: HandClock }): Promise<void> {
+async function pinged(node: Node, { peers, clock }: { peers: GrpcPeers; clock: ManualClock }): Promise<void> {
   await connected(node, peers)
   clock.fire()
   await node.frames.count(6)
@@ -182,8 +182,8 @@ describe('peer transport', () => {
     const node = await listen(2)
     const { peers, clock } = dialler(identity(1, 9))
     peers.setPeer(identity(2, node.port).info)
-    await beaten(node, { peers, clock })
-    const beat = { from: 1, boot: 1_000, wallMs: clock.wallMs(), messages: [] }
+    await pinged(node, { peers, clock })
+    const beat = { from: 1, incarnation: 1_000, wallMs: clock.wallMs(), messages: [] }
     expect(node.frames.items).toEqual(new Array(6).fill(beat))
   })
 
@@ -192,12 +192,12 @@ describe('peer transport', () => {
     const { peers, clock } = dialler(identity(1, 9))
     const setTimer = vi.spyOn(clock, 'setTimer')
     peers.setPeer(identity(2, node.port).info)
-    await beaten(node, { peers, clock })
+    await pinged(node, { peers, clock })
     await vi.waitFor(
       () => {
         peers.send(TWO, [heartbeat(1)])
         clock.fire()
-        expect(setTimer).toHaveBeenCalledWith(1_000 - HEARTBEAT_EVERY_MS, expect.any(Function))
+        expect(setTimer).toHaveBeenCalledWith(1_000 - PING_INTERVAL_MS, expect.any(Function))
       },
       { timeout: 20_000 },
     )
@@ -207,7 +207,7 @@ describe('peer transport', () => {
     const node = await listen(2)
     const { peers, clock } = dialler(identity(1, 9))
     peers.setPeer(identity(2, node.port).info)
-    await beaten(node, { peers, clock })
+    await pinged(node, { peers, clock })
     peers.send(TWO, [heartbeat(1), append(0, 60_000)])
     const whole = await node.frames.find(withMessages)
     expect(whole.messages.map(({ type }) => type)).toEqual(['heartbeat', 'append'])
@@ -220,12 +220,12 @@ describe('peer transport', () => {
     const node = await listen(2)
     const { peers, clock } = dialler(identity(1, 9))
     peers.setPeer(identity(2, node.port).info)
-    await beaten(node, { peers, clock })
-    const held = { upTo: 1 as never, after: null }
-    const between = { range: 1 as never, from: 1 as never, to: 2 as never, id: 7, sequence: 1, held }
+    await pinged(node, { peers, clock })
+    const progress = { upTo: 1 as never, after: null }
+    const between = { range: 1 as never, from: 1 as never, to: 2 as never, id: 7, sequence: 1, progress }
     const bytes = Buffer.alloc(1_000_000, 3)
-    const chunk: PeerMessage = { type: 'snapshotChunk', ...between, last: true, since: held, cost: 0, bytes }
-    peers.send(TWO, [heartbeat(1), chunk, { type: 'snapshotPull', ...between, hasCallers: false }, append(0, 70_000)])
+    const chunk: PeerMessage = { type: 'snapshotChunk', ...between, last: true, since: progress, cost: 0, bytes }
+    peers.send(TWO, [heartbeat(1), chunk, { type: 'snapshotPull', ...between, hasClientLoad: false }, append(0, 70_000)])
     await node.frames.find(({ messages }) => messages.some(({ type }) => type === 'snapshotChunk'))
     await node.frames.find(({ messages }) => messages.some(({ type }) => type === 'append'))
     const kinds = node.frames.items.filter(withMessages).map(({ messages }) => messages.map(({ type }) => type))
@@ -236,7 +236,7 @@ describe('peer transport', () => {
     const node = await listen(2)
     const { peers, clock } = dialler(identity(1, 9))
     peers.setPeer(identity(2, node.port).info)
-    await beaten(node, { peers, clock })
+    await pinged(node, { peers, clock })
     peers.send(TWO, [append(0, 500_000), append(1, 500_000), append(2, 500_000), append(3, limits.entryBytesMax)])
     await node.frames.find(({ messages }) =>
       messages.some((each) => each.type === 'append' && each.previousIndex === 3),
@@ -249,7 +249,7 @@ describe('peer transport', () => {
     const node = await listen(2)
     const { peers, clock } = dialler(identity(1, 9))
     peers.setPeer(identity(2, node.port).info)
-    await beaten(node, { peers, clock })
+    await pinged(node, { peers, clock })
     for (let i = 0; i < 60; i++) peers.send(TWO, [append(i, i % 3 === 0 ? 200_000 : 50)])
     const isLast = ({ messages }: PeerFrame): boolean =>
       messages.some((each) => each.type === 'append' && each.previousIndex === 59)
@@ -287,19 +287,19 @@ describe('peer transport', () => {
     const node = await listen(2)
     const { peers, clock } = dialler(identity(1, 9))
     peers.setPeer(identity(2, node.port).info)
-    await beaten(node, { peers, clock })
+    await pinged(node, { peers, clock })
     const sent = 40
     for (let i = 0; i < sent; i++) peers.send(TWO, [append(i, 1_000_000)])
     // The accepted frames must arrive in order. The marker, which is repeated until it is accepted, comes last.
-    const placeOf = ({ messages: [first] }: PeerFrame): number => (first?.type === 'append' ? first.previousIndex : -1)
-    while (!node.frames.items.some((frame) => placeOf(frame) === 999)) {
+    const indexOf = ({ messages: [first] }: PeerFrame): number => (first?.type === 'append' ? first.previousIndex : -1)
+    while (!node.frames.items.some((frame) => indexOf(frame) === 999)) {
       peers.send(TWO, [append(999, 70_000)])
       await new Promise((resolve) => setImmediate(resolve))
     }
-    const places = node.frames.items.map(placeOf).filter((place) => place >= 0 && place < sent)
-    expect(places).toEqual(places.map((_, i) => i))
-    expect(places.length).toBeGreaterThan(0)
-    expect(places.length).toBeLessThan(sent)
+    const indexes = node.frames.items.map(indexOf).filter((place) => place >= 0 && place < sent)
+    expect(indexes).toEqual(indexes.map((_, i) => i))
+    expect(indexes.length).toBeGreaterThan(0)
+    expect(indexes.length).toBeLessThan(sent)
   })
 
   test('reconnects after the peer restarts, and reports the disconnection once', async () => {
@@ -324,25 +324,25 @@ describe('peer transport', () => {
     const sockets = new Mailbox<net.Socket>()
     const silent = net.createServer((socket) => sockets.put(socket.on('error', () => {})))
     await new Promise<void>((resolve) => silent.listen(0, '127.0.0.1', resolve))
-    ends.push(
+    cleanups.push(
       () => silent.close(),
       () => sockets.items.map((socket) => socket.destroy()),
     )
-    const hand = new HandClock()
-    const { peers, lines } = dialler(identity(1, 9), { clock: hand })
+    const manualClock = new ManualClock()
+    const { peers, lines } = dialler(identity(1, 9), { clock: manualClock })
     peers.setPeer(identity(2, (silent.address() as net.AddressInfo).port).info)
     await sockets.count(1)
-    for (let beat = 0; beat < 8; beat++) hand.fire()
+    for (let beat = 0; beat < 8; beat++) manualClock.fire()
     await lines.find((line) => line.includes('no answer to the connection attempt within 2000 ms'))
-    hand.fire()
+    manualClock.fire()
     await sockets.count(2)
   })
 
   test('a node that was down is dialled as soon as it connects, and before that with one connection only', async () => {
     const gone = await listen(2)
     await gone.stop()
-    const hand = new HandClock()
-    const { peers, lines } = dialler(identity(1, 9), { clock: hand })
+    const manualClock = new ManualClock()
+    const { peers, lines } = dialler(identity(1, 9), { clock: manualClock })
     peers.setPeer(identity(2, gone.port).info)
     await lines.find((line) => line.includes('node 2 (control)'))
     const back = await listen(2, gone.port)
@@ -359,7 +359,7 @@ describe('peer transport', () => {
       armed.push(delayMs)
       return () => {}
     }
-    const { peers } = dialler(identity(1, 9), { clock: Object.assign(new HandClock(), { setTimer }) })
+    const { peers } = dialler(identity(1, 9), { clock: Object.assign(new ManualClock(), { setTimer }) })
     await peers.close()
     peers.setPeer(identity(2, node.port).info)
     expect(armed).toEqual([])
@@ -467,12 +467,12 @@ describe('calls between nodes without a session', () => {
       pid: 7,
       nodes: [info],
       others: [],
-      founders: [],
-      boot: 1 as IncarnationId,
+      initialMembers: [],
+      incarnation: 1 as IncarnationId,
     }
     const joins: unknown[] = []
-    const births: BootstrapConfig[] = []
-    const answers: JoinAnswer[] = [{ kind: 'notInitialised' }, { kind: 'redirect', peerAddress: 'b:1' }]
+    const bootstrapConfigs: BootstrapConfig[] = []
+    const answers: JoinResponse[] = [{ kind: 'notInitialised' }, { kind: 'redirect', peerAddress: 'b:1' }]
     const node = await listen(2, 0, {
       identify: () => found,
       join: async (request) => {
@@ -481,7 +481,7 @@ describe('calls between nodes without a session', () => {
         if (answer === undefined) throw new Error('no more')
         return answer
       },
-      birth: async (document) => void births.push(document),
+      bootstrap: async (document) => void bootstrapConfigs.push(document),
     })
     const address = `127.0.0.1:${node.port}`
     expect(await callIdentify(address)).toEqual(found)
@@ -499,16 +499,16 @@ describe('calls between nodes without a session', () => {
       nextReplica: 1 as never,
     }
     const document = { cluster: CLUSTER, nodes: [info], ranges: [range], tokens: [{ node: info.node, token: 't' }] }
-    await callBirth(address, document)
-    expect(births).toEqual([document])
-    await expect(callBirth(address, { ...document, ranges: [] })).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
+    await callBootstrap(address, document)
+    expect(bootstrapConfigs).toEqual([document])
+    await expect(callBootstrap(address, { ...document, ranges: [] })).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
     await expect(callIdentify('127.0.0.1:1')).rejects.toThrow('127.0.0.1:1: ')
   })
 
   test('end at their deadline', async () => {
     const node = await listen(2, 0, { join: () => new Promise(() => {}) })
     const request = { token: 't', clientAddress: 'a:1', peerAddress: 'a:2', pid: 7 }
-    const call = callJoin(`127.0.0.1:${node.port}`, request, { deadlineMs: 50 })
+    const call = callJoin(`127.0.0.1:${node.port}`, request, { timeoutMs: 50 })
     await expect(call).rejects.toMatchObject({ code: 'DEADLINE_EXCEEDED' })
   })
 })
@@ -522,15 +522,15 @@ describe('incarnations', () => {
     })
     const node = await listen(2, 0, {
       admit: (claim) => {
-        claims.push({ node: claim.info.node, boot: claim.boot, history: claim.history })
+        claims.push({ node: claim.info.node, incarnation: claim.incarnation, history: claim.history })
         return admitted
       },
     })
-    const history = { boots: [3 as IncarnationId, 1_000 as IncarnationId], batches: [1, 40], rejoins: [8 as IncarnationId] }
+    const history = { incarnations: [3 as IncarnationId, 1_000 as IncarnationId], batches: [1, 40], rejoins: [8 as IncarnationId] }
     const { peers } = dialler(identity(1, 9, { history }))
     peers.setPeer(identity(2, node.port).info)
     while (claims.length === 0) await new Promise((resolve) => setImmediate(resolve))
-    expect(claims[0]).toEqual({ node: 1, boot: 1_000, history })
+    expect(claims[0]).toEqual({ node: 1, incarnation: 1_000, history })
     expect([node.seen.items, node.frames.items, peers.isConnected(TWO)]).toEqual([[], [], false])
     admit()
     await node.seen.count(1)
@@ -558,16 +558,16 @@ describe('incarnations', () => {
     after.peers.setPeer(identity(2, node.port).info)
     await node.seen.count(6)
     await before.lines.find((line) => line.includes('the node was restarted'))
-    while (before.peers.figures().connections > 0) await new Promise((resolve) => setImmediate(resolve))
+    while (before.peers.stats().connections > 0) await new Promise((resolve) => setImmediate(resolve))
   })
 
   test('a permanently rejected node is notified, and both sides log the reason', async () => {
     const why = new HoldfastError('PERMISSION_DENIED', 'node 1 was seen here before')
     const node = await listen(2, 0, { admit: () => Promise.reject(why) })
-    const told = new Mailbox<HoldfastError>()
-    const { peers, lines } = dialler(identity(1, 9), { onRejected: (error) => told.put(error) })
+    const rejections = new Mailbox<HoldfastError>()
+    const { peers, lines } = dialler(identity(1, 9), { onRejected: (error) => rejections.put(error) })
     peers.setPeer(identity(2, node.port).info)
-    const [error] = await told.count(1)
+    const [error] = await rejections.count(1)
     expect(error).toMatchObject({
       code: 'PERMISSION_DENIED',
       message: `127.0.0.1:${node.port}: node 1 was seen here before`,
@@ -580,16 +580,16 @@ describe('incarnations', () => {
   test('other errors do not reject a node permanently', async () => {
     const busy = new HoldfastError('UNAVAILABLE', 'the disk is full')
     const node = await listen(2, 0, { admit: () => Promise.reject(busy) })
-    const told: HoldfastError[] = []
-    const { peers, lines } = dialler(identity(1, 9), { onRejected: (error) => told.push(error) })
+    const rejections: HoldfastError[] = []
+    const { peers, lines } = dialler(identity(1, 9), { onRejected: (error) => rejections.push(error) })
     peers.setPeer(identity(2, node.port).info)
     await lines.find((line) => line.includes('the disk is full'))
-    expect(told).toEqual([])
+    expect(rejections).toEqual([])
   })
 
   test('a history that does not end with the current incarnation is malformed', async () => {
     const node = await listen(2)
-    const { peers, lines } = dialler(identity(1, 9, { history: { boots: [5 as IncarnationId], batches: [1], rejoins: [] } }))
+    const { peers, lines } = dialler(identity(1, 9, { history: { incarnations: [5 as IncarnationId], batches: [1], rejoins: [] } }))
     peers.setPeer(identity(2, node.port).info)
     await lines.find((line) => line.includes("a node's history does not end with its current incarnation"))
   })

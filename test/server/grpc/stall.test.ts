@@ -6,30 +6,30 @@ import { limits } from '../../../src/common/base/limits.js'
 import { ClientCore } from '../../../src/client/core.js'
 import { newSessionId, realRandom } from '../../../src/client/real-ports.js'
 import { GrpcConnector } from '../../../src/client/grpc/connector.js'
-import { HandClock, key } from './support.js'
+import { ManualClock, key } from './support.js'
 
 const CALLS = 2_000
 const DEADLINE_MS = 300
 
 test('a process that was blocked past the deadlines of its calls gets the answers that arrived meanwhile', async () => {
   const shared = new Int32Array(new SharedArrayBuffer(12))
-  const [came, mayAnswer, answered] = [0, 1, 2]
+  const [received, mayAnswer, answered] = [0, 1, 2]
   const node = new Worker(new URL('./answering-worker.js', import.meta.url), { workerData: shared.buffer })
   const [address] = (await once(node, 'message')) as [string]
-  const clock = new HandClock()
+  const clock = new ManualClock()
   const parts = { limits, connector: new GrpcConnector(), random: realRandom, newSessionId }
   const core = new ClientCore({ ...parts, endpoints: [address], clock, defaultTimeoutMs: DEADLINE_MS })
   const put = (name: Key) => ({ kind: 'put', key: name, codec: 'bytes', value: new Uint8Array(0) }) as const
   const calls = Array.from({ length: CALLS }, (_, at) =>
     core.write({ conditions: [], writes: [put(key(`${at}`))], returnCurrent: false }),
   )
-  const ends = Promise.allSettled(calls)
-  while (Atomics.load(shared, came) < CALLS) await new Promise((resolve) => setImmediate(resolve))
+  const cleanups = Promise.allSettled(calls)
+  while (Atomics.load(shared, received) < CALLS) await new Promise((resolve) => setImmediate(resolve))
   Atomics.store(shared, mayAnswer, 1)
   Atomics.wait(shared, answered, 0)
   clock.nowMs += 2 * DEADLINE_MS
   clock.fire()
-  expect((await ends).filter(({ status }) => status === 'rejected').length).toBe(0)
+  expect((await cleanups).filter(({ status }) => status === 'rejected').length).toBe(0)
   core.close()
   await node.terminate()
 })

@@ -12,13 +12,13 @@ import { REPLY_BYTES_MAX } from '../../../src/server/api/client-session.js'
 import { GrpcConnector } from '../../../src/client/grpc/connector.js'
 import { listen } from '../../../src/common/grpc/listener.js'
 import { streamMethods } from '../../../src/common/grpc/methods.js'
-import { maybeWiden } from '../../../src/common/grpc/receive-window.js'
+import { trySetReceiveWindow } from '../../../src/common/grpc/receive-window.js'
 import {
   connectTo,
   get,
-  HandClock,
+  ManualClock,
   HELLO,
-  handlerOf,
+  fakeNode,
   key,
   logTo,
   Mailbox,
@@ -29,21 +29,21 @@ import {
   written,
 } from './support.js'
 
-const ends: (() => unknown)[] = []
+const cleanups: (() => unknown)[] = []
 afterEach(async () => {
-  for (const end of ends.splice(0).reverse()) await end()
+  for (const end of cleanups.splice(0).reverse()) await end()
 })
 
-async function start(options: Parameters<typeof handlerOf>[0] = {}, lines = new Mailbox<string>()) {
-  const node = handlerOf(options)
+async function start(options: Parameters<typeof fakeNode>[0] = {}, lines = new Mailbox<string>()) {
+  const node = fakeNode(options)
   const server = await serve(node.handler, logTo(lines))
-  ends.push(() => server.close(0))
+  cleanups.push(() => server.close(0))
   return { ...node, server, lines, address: server.address }
 }
 
 function open(address: string, connector = new GrpcConnector()) {
   const client = connectTo(address, connector)
-  ends.push(() => client.connection.close())
+  cleanups.push(() => client.connection.close())
   return client
 }
 
@@ -133,11 +133,11 @@ describe('a stream', () => {
   test('to a node that accepts but never answers closes after ten keepalive intervals', async () => {
     const sockets = new Mailbox<net.Socket>()
     const silent = net.createServer((socket) => sockets.put(socket)).listen(0, '127.0.0.1')
-    ends.push(() => silent.close())
+    cleanups.push(() => silent.close())
     await new Promise((resolve) => silent.once('listening', resolve))
-    const clock = new HandClock()
+    const clock = new ManualClock()
     const client = open(`127.0.0.1:${(silent.address() as net.AddressInfo).port}`, new GrpcConnector({ clock }))
-    ends.push((await sockets.count(1))[0]!.destroy.bind(sockets.items[0]))
+    cleanups.push((await sockets.count(1))[0]!.destroy.bind(sockets.items[0]))
     for (let i = 0; i < 10; i++) clock.fire()
     const [error] = await client.closes.count(1)
     expect(error?.message).toContain('no answer to the connection attempt within 2500 ms')
@@ -145,7 +145,7 @@ describe('a stream', () => {
 
   test('stays open while pings are answered, and closes after six silent intervals', async () => {
     const { address } = await start()
-    const clock = new HandClock()
+    const clock = new ManualClock()
     const relay = await relayTo(address)
     const client = open(relay.address, new GrpcConnector({ clock }))
     await client.open()
@@ -237,9 +237,9 @@ describe('a bad request is refused with the field and the value, and the stream 
     ['no range', { ...get(1), range: 0 } as unknown as Request, 'INVALID_ARGUMENT', 'range is 0, expected 1 or more'],
     [
       'deadline',
-      { ...get(1), deadlineMs: 600_001 },
+      { ...get(1), timeoutMs: 600_001 },
       'INVALID_ARGUMENT',
-      'deadline is 600001 ms, expected at most 600000',
+      'timeout is 600001 ms, expected at most 600000',
     ],
     [
       'session',
@@ -247,12 +247,12 @@ describe('a bad request is refused with the field and the value, and the stream 
       'INVALID_ARGUMENT',
       'session is "short", expected 22 characters of base64url',
     ],
-    ['sequence', withOrigin({ sequence: 0, lowest: 0 }), 'INVALID_ARGUMENT', 'sequence is 0, expected 1 or more'],
+    ['sequence', withOrigin({ sequence: 0, lowestPending: 0 }), 'INVALID_ARGUMENT', 'sequence is 0, expected 1 or more'],
     [
       'lowest',
-      withOrigin({ lowest: 7 }),
+      withOrigin({ lowestPending: 7 }),
       'INVALID_ARGUMENT',
-      "lowest is 7, expected at most the request's own sequence 1",
+      "lowestPending is 7, expected at most the request's own sequence 1",
     ],
   ]
   test.each(cases)('%s', async (_, bad, code, message) => {
@@ -270,7 +270,7 @@ describe('a bad request is refused with the field and the value, and the stream 
   test('unknown kind', async () => {
     const { address } = await start()
     const stream = rawStream(address)
-    ends.push(stream.close)
+    cleanups.push(stream.close)
     const frames = new Mailbox<Buffer>()
     stream.call.on('data', (frame: Buffer) => frames.put(frame))
     await frames.count(1)
@@ -338,7 +338,7 @@ describe('a client that exceeds a limit is refused or disconnected, and the node
   test('a message above the limit: the stream ends with both sizes', async () => {
     const { address } = await start()
     const stream = rawStream(address)
-    ends.push(stream.close)
+    cleanups.push(stream.close)
     stream.call.on('data', () => {})
     stream.call.write(Buffer.alloc(limits.messageBytesMax + 1))
     const [error] = await stream.errors.count(1)
@@ -349,11 +349,11 @@ describe('a client that exceeds a limit is refused or disconnected, and the node
   test('a frame without a readable id: the stream ends with the reason', async () => {
     const { address, lines } = await start()
     const stream = rawStream(address)
-    ends.push(stream.close)
+    cleanups.push(stream.close)
     stream.call.on('data', () => {})
     stream.call.write(Buffer.from([0x0a, 2, 0x32, 99]))
     const [error] = await stream.errors.count(1)
-    expect(error?.details).toBe('a frame is malformed: field 6 wants 99 bytes, 0 are left')
+    expect(error?.details).toBe('a frame is malformed: field 6 needs 99 bytes, 0 are left')
     await lines.find((line) => line.includes('is disconnected: a frame is malformed'))
     await open(address).open()
   })
@@ -381,7 +381,7 @@ describe('a client that exceeds a limit is refused or disconnected, and the node
       answer: (request) => rowsOf(request.id % 50 !== 0 ? 900 : 900_000)(request),
     })
     const stream = rawStream(address)
-    ends.push(stream.close)
+    cleanups.push(stream.close)
     const gone = new Mailbox<number>()
     stream.call.on('error', () => gone.put(1))
     let id = 0
@@ -403,7 +403,7 @@ describe('a client that exceeds a limit is refused or disconnected, and the node
   test('a client that reads slowly gets OVERLOADED for large results and stays connected', async () => {
     const { address, closed } = await start({ answer: rowsOf(900_000) })
     const stream = rawStream(address)
-    ends.push(stream.close)
+    cleanups.push(stream.close)
     const frames = new Mailbox<Buffer>()
     for (const frame of encodeRequests(Array.from({ length: 40 }, (_, i) => get(i + 1)))) stream.call.write(frame)
     stream.call.on('data', (frame: Buffer) => frames.put(frame))
@@ -419,7 +419,7 @@ test('the receive window of a connection can be enlarged: grpc-js still gives ac
   const connect = (call: grpc.ServerDuplexStream<Buffer, Buffer>): void => {
     const { session } = (call as unknown as { call: { stream: { session: Http2Session } } }).call.stream
     session.on('localSettings', (settings) => windows.put(settings.initialWindowSize))
-    widened.put(maybeWiden(call, 1_000_000))
+    widened.put(trySetReceiveWindow(call, 1_000_000))
     expect(session.state.effectiveLocalWindowSize).toBe(1_000_000)
   }
   const listener = await listen({
@@ -428,9 +428,9 @@ test('the receive window of a connection can be enlarged: grpc-js still gives ac
     logger: silentLogger,
     addServices: (server) => server.addService(streamMethods, { connect }),
   })
-  ends.push(() => listener.close(0))
+  cleanups.push(() => listener.close(0))
   const stream = rawStream(`127.0.0.1:${listener.port}`)
-  ends.push(stream.close)
+  cleanups.push(stream.close)
   stream.call.resume()
   expect(await widened.count(1)).toEqual([true])
   await windows.find((bytes) => bytes === 1_000_000)
@@ -459,9 +459,9 @@ function twice(): Request {
   return { ...put(1), writes: [write, write] } as unknown as Request
 }
 
-function withOrigin(over: object): Request {
+function withOrigin(overrides: object): Request {
   const request = put(1)
-  return { ...request, origin: { ...(request.kind === 'write' ? request.origin : {}), ...over } } as unknown as Request
+  return { ...request, origin: { ...(request.kind === 'write' ? request.origin : {}), ...overrides } } as unknown as Request
 }
 
 /** A proxy that passes bytes on until it is told to stop. */
@@ -470,7 +470,7 @@ async function relayTo(address: string) {
   let frozen = false
   const relay = net.createServer((near) => {
     const far = net.connect(Number(address.split(':')[1]), '127.0.0.1')
-    ends.push(
+    cleanups.push(
       () => void near.destroy(),
       () => void far.destroy(),
     )
@@ -483,7 +483,7 @@ async function relayTo(address: string) {
       fromNode.put(bytes.length)
     })
   })
-  ends.push(() => relay.close())
+  cleanups.push(() => relay.close())
   await new Promise<void>((resolve) => relay.listen(0, '127.0.0.1', resolve))
   return { address: `127.0.0.1:${(relay.address() as net.AddressInfo).port}`, fromNode, freeze: () => (frozen = true) }
 }

@@ -10,8 +10,8 @@ import type { Reply, ReplySink, Request, ServerHello } from '../../../src/common
 import { type ClientHandler, startClientServer } from '../../../src/server/api/client-server.js'
 import { GrpcConnector } from '../../../src/client/grpc/connector.js'
 import { channelOptions, streamMethods } from '../../../src/common/grpc/methods.js'
-import type { UnaryHandler } from '../../../src/common/grpc/unary/calls.js'
 import { ConditionVariable } from '../../support/condition-variable.js'
+import type { UnaryHandler } from '../../../src/server/api/unary/handlers.js'
 
 export const CLUSTER = '0123456789abcdef0123456789abcdef' as ClusterId
 export const NODE = { node: 1 as NodeId, clientAddress: '127.0.0.1:1', peerAddress: '127.0.0.1:2', pid: 3 }
@@ -31,13 +31,13 @@ export class Mailbox<Item> {
     return this.#arrivals.until(() => this.items.find(wanted) ?? null)
   }
 
-  count(least: number): Promise<readonly Item[]> {
-    return this.#arrivals.until(() => (this.items.length >= least ? this.items : null))
+  count(minimum: number): Promise<readonly Item[]> {
+    return this.#arrivals.until(() => (this.items.length >= minimum ? this.items : null))
   }
 }
 
 /** A clock whose timers fire when the test requests it. */
-export class HandClock implements Clock {
+export class ManualClock implements Clock {
   readonly #timers = new Set<() => void>()
   nowMs = 0
 
@@ -61,25 +61,25 @@ export function logTo(lines: Mailbox<string>): Logger {
   return { log: (level, message) => lines.put(`${level}: ${message}`) }
 }
 
-const refuses = (): never => {
+const unexpectedCall = (): never => {
   throw new Error('not expected')
 }
 const noUnary: UnaryHandler = {
-  get: refuses,
-  getMany: refuses,
-  put: refuses,
-  delete: refuses,
-  add: refuses,
-  batch: refuses,
-  scan: refuses,
-  changes: refuses,
-  split: refuses,
-  transfer: refuses,
-  status: refuses,
+  get: unexpectedCall,
+  getMany: unexpectedCall,
+  put: unexpectedCall,
+  delete: unexpectedCall,
+  increment: unexpectedCall,
+  batch: unexpectedCall,
+  scan: unexpectedCall,
+  watch: unexpectedCall,
+  split: unexpectedCall,
+  transferLeader: unexpectedCall,
+  status: unexpectedCall,
 }
 
 /** A node that answers each request with `answer`, or not at all if that returns null. */
-export function handlerOf(options: {
+export function fakeNode(options: {
   answer?: (request: Request) => Reply | null
   hello?: () => ServerHello | null
   unary?: Partial<UnaryHandler>
@@ -97,8 +97,8 @@ export function handlerOf(options: {
       if (replies.length > 0) sink.replies(replies)
     },
     closed: (sink) => closed.put(sink),
-    init: options.init ?? refuses,
-    access: {} as ClientHandler['access'],
+    init: options.init ?? unexpectedCall,
+    auth: {} as ClientHandler['auth'],
     authenticate: async (credentials) => new Principal(ANYBODY, credentials, new AuditLog(silentLogger, realClock)),
     unary: { ...noUnary, ...options.unary },
   }
@@ -123,9 +123,9 @@ export function connectTo(address: string, connector = new GrpcConnector()) {
   const groups: number[] = []
   const events: ConnectionEvents = {
     onOpen: (hello) => hellos.put(hello),
-    onReplies(some) {
-      groups.push(some.length)
-      for (const reply of some) replies.put(reply)
+    onReplies(listOf) {
+      groups.push(listOf.length)
+      for (const reply of listOf) replies.put(reply)
     },
     onClose: (error) => closes.put(error),
   }
@@ -152,7 +152,7 @@ export function rawStream(address: string) {
 }
 
 /** Opens a stream that never reads. It uses HTTP/2 directly, because grpc-js would read ahead. */
-export function deafStream(address: string) {
+export function nonReadingStream(address: string) {
   const session = http2.connect(`http://${address}`).on('error', () => {})
   const { path } = streamMethods.connect
   const headers = { ':method': 'POST', ':path': path, 'content-type': 'application/grpc', te: 'trailers' }
@@ -186,10 +186,10 @@ export function key(text: string): never {
   return `\x00\x00\x00\x10${text}` as never
 }
 
-const toRange = { range: 2 as RangeId, generation: 1 as never, deadlineMs: 1_000, seen: 0 as Version }
+const toRange = { range: 2 as RangeId, generation: 1 as never, timeoutMs: 1_000, seen: 0 as Version }
 
 export function put(id: number, value: Uint8Array = Buffer.from('v'), at: never = key('k')): Request {
-  const origin = { session: SESSION, sequence: 1, firstSent: 0 as Version, lowest: 1 }
+  const origin = { session: SESSION, sequence: 1, firstSent: 0 as Version, lowestPending: 1 }
   const writes = [{ kind: 'put' as const, key: at, codec: 'bytes' as const, value }]
   return { kind: 'write', id, ...toRange, origin, conditions: [], writes, returnCurrent: false }
 }
@@ -198,7 +198,7 @@ export function get(id: number, ...keys: never[]): Request {
   return { kind: 'get', id, ...toRange, keys: keys.length > 0 ? keys : [key('k')] }
 }
 
-export function scan(id: number, over: object = {}): Request {
+export function scan(id: number, overrides: object = {}): Request {
   const span = { start: key('a'), end: key('b'), reverse: false, limit: 10, bytesMax: 1_000, at: null, keysOnly: false }
-  return { kind: 'scan', id, ...toRange, ...span, ...over } as Request
+  return { kind: 'scan', id, ...toRange, ...span, ...overrides } as Request
 }

@@ -7,34 +7,34 @@ import type { RangeId, Version } from '../../../src/common/base/ids.js'
 import { limits } from '../../../src/common/base/limits.js'
 import { init } from '../../../src/client/grpc/connector.js'
 import { loadDefinitions } from '../../../src/common/grpc/proto-files.js'
-import type { UnaryHandler } from '../../../src/common/grpc/unary/calls.js'
-import type { Entry } from '../../../src/common/grpc/unary/common.js'
 import { eventually } from '../../support/eventually.js'
-import { CLUSTER, handlerOf, Mailbox, NODE, serve, unaryCall } from './support.js'
+import { CLUSTER, fakeNode, Mailbox, NODE, serve, unaryCall } from './support.js'
+import type { Entry } from '../../../src/common/protocol/generated/holdfast.js'
+import type { UnaryHandler } from '../../../src/server/api/unary/handlers.js'
 
-const ends: (() => unknown)[] = []
+const cleanups: (() => unknown)[] = []
 afterEach(async () => {
-  for (const end of ends.splice(0).reverse()) await end()
+  for (const end of cleanups.splice(0).reverse()) await end()
 })
 
-async function start(unary: Partial<UnaryHandler>, init?: Parameters<typeof handlerOf>[0]['init']) {
-  const server = await serve(handlerOf({ unary, ...(init === undefined ? {} : { init }) }).handler)
-  ends.push(() => server.close(0))
+async function start(unary: Partial<UnaryHandler>, init?: Parameters<typeof fakeNode>[0]['init']) {
+  const server = await serve(fakeNode({ unary, ...(init === undefined ? {} : { init }) }).handler)
+  cleanups.push(() => server.close(0))
   return server
 }
 
-interface Answer {
+interface CallResult {
   readonly error: grpc.ServiceError | null
   readonly reply: Record<string, unknown>
 }
 
 /** A client that uses only the .proto files, like clients in other languages. */
-function foreign(address: string, service: 'KeyValue' | 'Admin') {
+function protoClient(address: string, service: 'KeyValue' | 'Admin') {
   const loaded = grpc.loadPackageDefinition(loadDefinitions('holdfast/v1/holdfast.proto'))
   const { v1 } = loaded.holdfast as unknown as { v1: Record<string, grpc.ServiceClientConstructor> }
   const client = new v1[service]!(address, grpc.credentials.createInsecure())
-  ends.push(() => client.close())
-  return (method: string, request: object, options: grpc.CallOptions = {}): Promise<Answer> =>
+  cleanups.push(() => client.close())
+  return (method: string, request: object, options: grpc.CallOptions = {}): Promise<CallResult> =>
     new Promise((resolve) => {
       const call = client[method] as unknown as (
         request: object,
@@ -54,47 +54,47 @@ const entry: Entry = {
 
 describe('a client generated from the .proto', () => {
   test('gets, puts, deletes, batches, scans, splits, transfers leadership', async () => {
-    const asked: unknown[] = []
-    const note =
+    const requests: unknown[] = []
+    const recordAndReturn =
       <Result>(result: Result) =>
       async (request: unknown): Promise<Result> => {
-        asked.push(request)
+        requests.push(request)
         return result
       }
     const version = 7 as Version
     const { address } = await start({
-      get: note(entry),
-      getMany: note([entry, null]),
-      put: note({ version }),
-      delete: note({ version, deleted: true }),
-      add: note({ version, sum: -7 }),
-      batch: note({ version, sums: [2] }),
-      scan: note({ entries: [entry], next: Buffer.from('l') }),
-      split: note({ range: 12 as RangeId }),
-      transfer: note(undefined),
+      get: recordAndReturn({ entry }),
+      getMany: recordAndReturn({ results: [{ entry }, { entry: null }] }),
+      put: recordAndReturn({ version }),
+      delete: recordAndReturn({ version, deleted: true }),
+      increment: recordAndReturn({ version, value: -7 }),
+      batch: recordAndReturn({ version, results: [2] }),
+      scan: recordAndReturn({ entries: [entry], next: Buffer.from('l') }),
+      split: recordAndReturn({ range: 12 as RangeId }),
+      transferLeader: recordAndReturn({}),
     })
-    const call = foreign(address, 'KeyValue')
+    const call = protoClient(address, 'KeyValue')
     const k = Buffer.from('k')
     const wire = { key: k, value: Buffer.from('{}'), codec: 2, version: '4503599627370496' }
     expect((await call('Get', { key: k })).reply).toMatchObject({ entry: wire })
-    expect((await call('GetMany', { namespace: 'NAMESPACE_TUPLE', keys: [k, k] })).reply.results).toMatchObject([
+    expect((await call('GetMany', { keyType: 'KEY_TYPE_TUPLE', keys: [k, k] })).reply.results).toMatchObject([
       { entry: wire },
       {},
     ])
-    const put = { key: k, value: k, codec: 'CODEC_UTF8', if: { version: '9' } }
+    const put = { key: k, value: k, codec: 'CODEC_UTF8', condition: { version: '9' } }
     expect((await call('Put', put)).reply).toMatchObject({ version: '7' })
-    expect((await call('Delete', { key: k, if: { absent: true } })).reply).toMatchObject({
+    expect((await call('Delete', { key: k, condition: { absent: true } })).reply).toMatchObject({
       version: '7',
       deleted: true,
     })
     const operations = [
       { put: { key: k, value: k, codec: 3 } },
-      { delete: k },
-      { check: { key: k, if: { value: { value: k, codec: 1 } } } },
-      { add: { key: k, by: -3 } },
+      { delete: { key: k } },
+      { check: { key: k, condition: { value: { value: k, codec: 1 } } } },
+      { increment: { key: k, by: -3 } },
     ]
-    expect((await call('Batch', { operations })).reply).toMatchObject({ version: '7', sums: ['2'] })
-    expect((await call('Add', { key: k, by: 5 })).reply).toMatchObject({ version: '7', sum: '-7' })
+    expect((await call('Batch', { operations })).reply).toMatchObject({ version: '7', results: ['2'] })
+    expect((await call('Increment', { key: k, by: 5 })).reply).toMatchObject({ version: '7', value: '-7' })
     const page = (
       await call('Scan', {
         start: k,
@@ -105,35 +105,35 @@ describe('a client generated from the .proto', () => {
       })
     ).reply
     expect(page).toMatchObject({ entries: [wire], next: Buffer.from('l') })
-    expect((await foreign(address, 'Admin')('Split', { key: k })).reply).toMatchObject({ range: '12' })
-    expect(await foreign(address, 'Admin')('Transfer', { range: 12, node: 3 })).toEqual({ error: null, reply: {} })
+    expect((await protoClient(address, 'Admin')('Split', { key: k })).reply).toMatchObject({ range: '12' })
+    expect(await protoClient(address, 'Admin')('TransferLeader', { range: 12, node: 3 })).toEqual({ error: null, reply: {} })
     const value = { value: k, codec: 'utf8' }
-    expect(asked).toEqual([
-      { namespace: 'raw', key: k },
-      { namespace: 'tuple', keys: [k, k] },
-      { namespace: 'raw', key: k, ...value, condition: { kind: 'version', version: 9 } },
-      { namespace: 'raw', key: k, condition: { kind: 'absent' } },
+    expect(requests).toEqual([
+      { keyType: 'raw', key: k, weak: null },
+      { keyType: 'tuple', keys: [k, k], weak: null },
+      { keyType: 'raw', key: k, ...value, condition: { kind: 'version', version: 9 } },
+      { keyType: 'raw', key: k, condition: { kind: 'absent', absent: true } },
       {
-        namespace: 'raw',
+        keyType: 'raw',
         operations: [
           { kind: 'put', key: k, value: k, codec: 'msgpack' },
           { kind: 'delete', key: k },
           { kind: 'check', key: k, condition: { kind: 'value', ...value } },
-          { kind: 'add', key: k, by: -3, codec: 'msgpack' },
+          { kind: 'increment', key: k, by: -3, codec: 'msgpack' },
         ],
       },
-      { namespace: 'raw', key: k, by: 5, codec: 'msgpack' },
+      { keyType: 'raw', key: k, by: 5, codec: 'msgpack' },
       {
-        namespace: 'raw',
+        keyType: 'raw',
         start: k,
         end: Buffer.from('m'),
         reverse: true,
-        limit: limits.scanRowsMax,
+        limit: 0,
         keysOnly: true,
         weak: { kind: 'stale', maxStaleMs: 250 },
       },
-      { namespace: 'raw', key: k },
-      { range: 12, to: 3 },
+      { keyType: 'raw', key: k },
+      { range: 12, node: 3 },
     ])
   })
 
@@ -144,12 +144,13 @@ describe('a client generated from the .proto', () => {
       nodes: [NODE],
       replicas: [],
       uptimeMs: 5,
-      overlayBytes: 6,
-      logBytes: 7,
+      writeBufferBytes: 6,
+      walBytes: 7,
+      security: null,
     }
-    const { address } = await start({ status: async () => status })
-    const { reply } = await foreign(address, 'Admin')('Status', {})
-    expect(reply.status).toMatchObject({ cluster: CLUSTER, node: { pid: '3' }, uptimeMs: '5', logBytes: '7' })
+    const { address } = await start({ status: async () => ({ status }) })
+    const { reply } = await protoClient(address, 'Admin')('Status', {})
+    expect(reply.status).toMatchObject({ cluster: CLUSTER, node: { pid: '3' }, uptimeMs: '5', walBytes: '7' })
   })
 
   test('passes on its deadline, or gets the default one', async () => {
@@ -157,10 +158,10 @@ describe('a client generated from the .proto', () => {
     const { address } = await start({
       get: async (_, call) => {
         deadlines.push(call.timeout)
-        return null
+        return { entry: null }
       },
     })
-    const call = foreign(address, 'KeyValue')
+    const call = protoClient(address, 'KeyValue')
     await call('Get', { key: Buffer.from('k') })
     expect(
       (await call('Get', { key: Buffer.from('k') }, { deadline: Date.now() + 60_000 })).reply.entry ?? null,
@@ -179,13 +180,13 @@ describe('a client generated from the .proto', () => {
         return new Promise((resolve) => {
           call.signal.addEventListener('abort', () => {
             aborted.put(1)
-            resolve(null)
+            resolve({ entry: null })
           })
         })
       },
     })
     const client = new grpc.Client(address, grpc.credentials.createInsecure())
-    ends.push(() => client.close())
+    cleanups.push(() => client.close())
     const asIs = (bytes: Buffer): Buffer => bytes
     const request = Buffer.from([0x12, 1, 0x6b])
     const call = client.makeUnaryRequest('/holdfast.v1.KeyValue/Get', asIs, asIs, request, () => {})
@@ -205,7 +206,7 @@ describe('an error', () => {
     'reaches the caller with its code and whether the write may have been applied: %s',
     async (thrown, code, applied, retry) => {
       const { address } = await start({ get: async () => Promise.reject(thrown) })
-      const { error } = await foreign(address, 'KeyValue')('Get', { key: Buffer.from('k') })
+      const { error } = await protoClient(address, 'KeyValue')('Get', { key: Buffer.from('k') })
       expect(error?.code).toBe(code)
       expect(error?.metadata.get('holdfast-code')).toEqual([thrown instanceof HoldfastError ? thrown.code : 'INTERNAL'])
       expect(error?.metadata.get('holdfast-may-have-been-applied')).toEqual([applied])
@@ -218,7 +219,7 @@ describe('an error', () => {
   test.each([
     ['Get', {}, 'INVALID_ARGUMENT', 'the key is empty, expected at least one byte'],
     ['Get', { key: Buffer.alloc(4_093) }, 'TOO_LARGE', 'the key has 4093 bytes, expected at most 4092'],
-    ['Get', { namespace: 5, key: k }, 'INVALID_ARGUMENT', 'namespace 5 is not known, expected 0 (raw) or 1 (tuple)'],
+    ['Get', { keyType: 5, key: k }, 'INVALID_ARGUMENT', 'GetRequest.key_type is 5, expected 0 to 1'],
     ['GetMany', {}, 'INVALID_ARGUMENT', 'there are no keys, expected 1 or more'],
     [
       'Put',
@@ -226,20 +227,21 @@ describe('an error', () => {
       'TOO_LARGE',
       'the value has 1048577 bytes, expected at most 1048576',
     ],
-    ['Put', { key: k, codec: 9 }, 'INVALID_ARGUMENT', 'codec 9 is not known, expected 0 to 3'],
+    ['Put', { key: k, codec: 9 }, 'INVALID_ARGUMENT', 'PutRequest.codec is 9, expected 0 to 3'],
     [
       'Put',
-      { key: k, if: { version: '9007199254740992' } },
+      { key: k, condition: { version: '9007199254740992' } },
       'INVALID_ARGUMENT',
       'is 9007199254740992, expected an integer below 2^53',
     ],
-    ['Put', { key: k, if: {} }, 'INVALID_ARGUMENT', 'the kind of a condition is missing or not known'],
+    ['Put', { key: k, condition: {} }, 'INVALID_ARGUMENT', 'Condition.kind is missing or not known'],
+    ['Put', { key: k, condition: { absent: false } }, 'INVALID_ARGUMENT', 'Condition.absent is false, expected true'],
     ['Batch', {}, 'INVALID_ARGUMENT', 'there are no operations, expected 1 or more'],
-    ['Batch', { operations: [{}] }, 'INVALID_ARGUMENT', 'the kind of an operation is missing or not known'],
-    ['Batch', { operations: [{ check: { key: k } }] }, 'INVALID_ARGUMENT', 'a check has no condition'],
+    ['Batch', { operations: [{}] }, 'INVALID_ARGUMENT', 'Operation.kind is missing or not known'],
+    ['Batch', { operations: [{ check: { key: k } }] }, 'INVALID_ARGUMENT', 'Check.condition is missing'],
     [
       'Batch',
-      { operations: Array.from({ length: 1_001 }, () => ({ delete: k })) },
+      { operations: Array.from({ length: 1_001 }, () => ({ delete: { key: k } })) },
       'TOO_LARGE',
       'there are 1001 operations, expected at most 1000',
     ],
@@ -253,12 +255,12 @@ describe('an error', () => {
       'Scan',
       { start: Buffer.from('b'), end: Buffer.from('a') },
       'INVALID_ARGUMENT',
-      'the span is reversed: start 0x62 lies behind end 0x61',
+      'the span is reversed: start 0x62 is after end 0x61',
     ],
     ['Scan', { limit: '1001' }, 'INVALID_ARGUMENT', 'limit is 1001, expected at most 1000'],
   ])('says what is wrong with a request: %s %#', async (method, request, code, message) => {
     const { address } = await start({})
-    const { error } = await foreign(address, 'KeyValue')(method, request)
+    const { error } = await protoClient(address, 'KeyValue')(method, request)
     expect(error?.metadata.get('holdfast-code')).toEqual([code])
     expect(error?.details).toContain(message)
   })
@@ -267,7 +269,7 @@ describe('an error', () => {
     const { address } = await start({})
     const answer = unaryCall(address, '/holdfast.v1.KeyValue/Get', Buffer.from([0x12, 99]))
     await expect(answer).rejects.toMatchObject({
-      details: 'the message is malformed: field 2 wants 99 bytes, 0 are left',
+      details: 'the message is malformed: field 2 needs 99 bytes, 0 are left',
     })
   })
 
@@ -279,44 +281,44 @@ describe('an error', () => {
         held += 1
       }
     }
-    const { address, figures } = await start({ getMany })
-    const { error } = await foreign(address, 'KeyValue')('GetMany', { keys: [Buffer.from('k')] })
+    const { address, stats } = await start({ getMany })
+    const { error } = await protoClient(address, 'KeyValue')('GetMany', { keys: [Buffer.from('k')] })
     expect(error?.metadata.get('holdfast-code')).toEqual(['TOO_LARGE'])
     expect(error?.details).toMatch(/has 5242880 bytes or more, and a message holds 5177344: ask for less/)
     expect(held).toBe(4)
-    await eventually(async () => figures().requestBytes === 0)
+    await eventually(async () => stats().requestBytes === 0)
   })
 
   test('says that a result is larger than a message', async () => {
     const value = Buffer.alloc(limits.valueBytesMax)
-    const { address } = await start({ getMany: async () => Array.from({ length: 6 }, () => ({ ...entry, value })) })
-    const { error } = await foreign(address, 'KeyValue')('GetMany', { keys: [Buffer.from('k')] })
+    const { address } = await start({ getMany: async () => ({ results: Array.from({ length: 6 }, () => ({ entry: { ...entry, value } })) }) })
+    const { error } = await protoClient(address, 'KeyValue')('GetMany', { keys: [Buffer.from('k')] })
     expect(error?.metadata.get('holdfast-code')).toEqual(['TOO_LARGE'])
   })
 })
 
 describe('init', () => {
   test('asks the node and returns its answer', async () => {
-    const asked: unknown[] = []
+    const requests: unknown[] = []
     const { address } = await start({}, async (request) => {
-      asked.push(request)
-      return { cluster: CLUSTER, nodes: [NODE], made: true }
+      requests.push(request)
+      return { cluster: CLUSTER, nodes: [NODE], created: true }
     })
-    expect(await init(address)).toEqual({ cluster: CLUSTER, nodes: [NODE], made: true })
+    expect(await init(address)).toEqual({ cluster: CLUSTER, nodes: [NODE], created: true })
     await init(address, { replicas: 3, splitAt: ['\x00\x00\x00\x10m' as never] })
-    expect(asked).toEqual([
+    expect(requests).toEqual([
       { replicas: null, splitAt: [] },
       { replicas: 3, splitAt: ['\x00\x00\x00\x10m'] },
     ])
   })
 
   test('rejects split keys that are too large in total', async () => {
-    const { address } = await start({}, async () => ({ cluster: CLUSTER, nodes: [NODE], made: true }))
-    const cuts = (count: number) => Array.from({ length: count }, () => '\x00'.repeat(limits.keyBytesMax) as never)
-    await init(address, { splitAt: cuts(512) })
-    await expect(init(address, { splitAt: cuts(513) })).rejects.toMatchObject({
+    const { address } = await start({}, async () => ({ cluster: CLUSTER, nodes: [NODE], created: true }))
+    const splitKeys = (count: number) => Array.from({ length: count }, () => '\x00'.repeat(limits.keyBytesMax) as never)
+    await init(address, { splitAt: splitKeys(512) })
+    await expect(init(address, { splitAt: splitKeys(513) })).rejects.toMatchObject({
       code: 'TOO_LARGE',
-      message: expect.stringContaining('the sum of all cuts has 2101248 bytes, expected at most 2097152'),
+      message: expect.stringContaining('the list of split keys has 2101248 bytes, expected at most 2097152'),
     })
   })
 
@@ -329,26 +331,26 @@ describe('init', () => {
 
   test('asks only the first node that can be reached', async () => {
     const { address } = await start({}, () => Promise.reject(new HoldfastError('UNAVAILABLE', 'not now')))
-    const other = await start({}, async () => ({ cluster: CLUSTER, nodes: [NODE], made: true }))
-    expect(await init(['127.0.0.1:1', other.address])).toEqual({ cluster: CLUSTER, nodes: [NODE], made: true })
+    const other = await start({}, async () => ({ cluster: CLUSTER, nodes: [NODE], created: true }))
+    expect(await init(['127.0.0.1:1', other.address])).toEqual({ cluster: CLUSTER, nodes: [NODE], created: true })
     await expect(init([address, other.address])).rejects.toMatchObject({ message: `${address}: not now` })
   })
 
   test('without an answer has an unknown outcome', async () => {
     const never = new Promise<never>(() => {})
     const { address } = await start({}, () => never)
-    await expect(init(address, { deadlineMs: 20 })).rejects.toMatchObject({
+    await expect(init(address, { timeoutMs: 20 })).rejects.toMatchObject({
       code: 'OUTCOME_UNKNOWN',
       message: expect.stringMatching(/may have been created.*Run init again against the same node/),
       mayHaveBeenApplied: true,
     })
-    const asked = new Mailbox<string>()
+    const requests = new Mailbox<string>()
     const lost = await start({}, () => {
-      asked.put('init')
+      requests.put('init')
       return never
     })
     const answer = expect(init(lost.address)).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' })
-    await asked.count(1)
+    await requests.count(1)
     await lost.close(0)
     await answer
   })
@@ -360,7 +362,7 @@ describe('standard gRPC services', () => {
     const loaded = grpc.loadPackageDefinition(loader.loadSync(healthPackage.protoPath))
     const { v1 } = (loaded.grpc as unknown as { health: { v1: Record<string, grpc.ServiceClientConstructor> } }).health
     const client = new v1.Health!(address, grpc.credentials.createInsecure())
-    ends.push(() => client.close())
+    cleanups.push(() => client.close())
     for (const service of ['', 'holdfast.v1.KeyValue', 'holdfast.v1.Admin', 'holdfast.v1.Stream']) {
       const status = await new Promise((resolve, reject) => {
         const check = client.Check as unknown as (
@@ -376,7 +378,7 @@ describe('standard gRPC services', () => {
   test('reflection lists the services and returns their file', async () => {
     const { address } = await start({})
     const client = new grpc.Client(address, grpc.credentials.createInsecure())
-    ends.push(() => client.close())
+    cleanups.push(() => client.close())
     const asIs = (bytes: Buffer): Buffer => bytes
     const path = '/grpc.reflection.v1.ServerReflection/ServerReflectionInfo'
     const call = client.makeBidiStreamRequest(path, asIs, asIs)
@@ -390,7 +392,7 @@ describe('standard gRPC services', () => {
     for (const name of ['holdfast.v1.KeyValue', 'holdfast.v1.Admin', 'holdfast.v1.Stream']) {
       expect(services!.includes(name)).toBe(true)
     }
-    expect(file!.includes('GetManyCall')).toBe(true)
+    expect(file!.includes('GetManyRequest')).toBe(true)
     call.cancel()
   })
 })

@@ -7,7 +7,7 @@ import { times } from '../../support/property.js'
 import { Harness, k, put, writeAt } from './helpers.js'
 
 const MAX = Number.MAX_SAFE_INTEGER
-const add = (key: string, by: number, codec: Codec = 'msgpack'): Write => ({ kind: 'add', key: k(key), by, codec })
+const add = (key: string, by: number, codec: Codec = 'msgpack'): Write => ({ kind: 'increment', key: k(key), by, codec })
 const holding = (value: unknown, codec: Codec): Write => ({
   kind: 'put',
   key: k('n'),

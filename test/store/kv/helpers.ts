@@ -71,7 +71,7 @@ export const span = (start: string, end: string | null): Span => ({
 })
 
 export function origin(session: string, sequence: number, parts: Partial<Origin> = {}): Origin {
-  return { session: session as SessionId, sequence, firstSent: v(0), lowest: 1, ...parts }
+  return { session: session as SessionId, sequence, firstSent: v(0), lowestPending: 1, ...parts }
 }
 
 export function writeAt(
@@ -89,7 +89,7 @@ export function writeAt(
     kind: 'write',
     version: v(version),
     origin: parts.origin ?? null,
-    order: parts.order === undefined ? undefined : { after: [], overtakes: [], ...parts.order },
+    order: parts.order === undefined ? undefined : { after: [], abandoned: [], ...parts.order },
     generation: (parts.generation ?? 1) as Generation,
     conditions: parts.conditions ?? [],
     writes,

@@ -175,7 +175,7 @@ class World {
           kind: 'write',
           version,
           origin: from,
-          order: { after: before(wish.after), overtakes: before(wish.overtakes) },
+          order: { after: before(wish.after), abandoned: before(wish.overtakes) },
           generation: (generation + generationOff) as Generation,
           conditions: wish.conditions.map((each) => this.#condition(each)),
           writes: wish.writes.map(toWrite),
@@ -218,7 +218,7 @@ class World {
   #origin(session: string, lagging: number): Origin {
     const sequence = (this.#sequences.get(session) ?? 0) + 1
     this.#sequences.set(session, sequence)
-    return origin(session, sequence, { lowest: Math.max(1, sequence - lagging), firstSent: v(this.#version - 9) })
+    return origin(session, sequence, { lowestPending: Math.max(1, sequence - lagging), firstSent: v(this.#version - 9) })
   }
 
   #condition({ kind, key, current, value }: typeof condition extends fc.Arbitrary<infer T> ? T : never): Condition {

@@ -249,8 +249,8 @@ describe('at most once', () => {
     const range = new Harness()
     range.apply(writeAt(1, [put('a', '1')], { origin: origin('s', 1) }))
     const refused = [
-      writeAt(2, [put('a', '2')], { origin: origin('s', 5, { lowest: 5 }), generation: 9 }),
-      writeAt(3, [put('a', '2'), put('a', '3')], { origin: origin('s', 6, { lowest: 6 }) }),
+      writeAt(2, [put('a', '2')], { origin: origin('s', 5, { lowestPending: 5 }), generation: 9 }),
+      writeAt(3, [put('a', '2'), put('a', '3')], { origin: origin('s', 6, { lowestPending: 6 }) }),
     ]
     expect(range.apply(...refused).outcomes.map(({ kind }) => kind)).toEqual(['rangeMoved', 'invalid'])
     expect(range.machine.sessions.known(origin('s', 1))).not.toBeNull()
@@ -261,7 +261,7 @@ describe('at most once', () => {
     const range = new Harness()
     const late = writeAt(1, [put('a', '1')], { origin: origin('s', 1) })
     range.apply(late)
-    range.apply(writeAt(2, [put('a', '2')], { origin: origin('s', 2, { lowest: 2 }) }))
+    range.apply(writeAt(2, [put('a', '2')], { origin: origin('s', 2, { lowestPending: 2 }) }))
     expect(range.apply({ ...late, version: v(3) }).outcomes).toEqual([{ kind: 'sessionExpired', version: 3 }])
   })
 
@@ -290,11 +290,11 @@ describe('at most once', () => {
   })
 
   test.each([
-    ['a sequence below 1', { sequence: 0, lowest: 0 }],
-    ['a lowest above the sequence', { sequence: 3, lowest: 4 }],
-    ['a lowest that is no whole number', { sequence: 3, lowest: 1.5 }],
-    ['a first-sent version at its own', { sequence: 1, lowest: 1, firstSent: v(1) }],
-    ['no number at all', { sequence: Number.NaN, lowest: Number.NaN }],
+    ['a sequence below 1', { sequence: 0, lowestPending: 0 }],
+    ['a lowest above the sequence', { sequence: 3, lowestPending: 4 }],
+    ['a lowest that is no whole number', { sequence: 3, lowestPending: 1.5 }],
+    ['a first-sent version at its own', { sequence: 1, lowestPending: 1, firstSent: v(1) }],
+    ['no number at all', { sequence: Number.NaN, lowestPending: Number.NaN }],
   ])('an origin with %s is invalid', (_, wrong) => {
     const from = { ...origin('s', 1), ...wrong }
     const applied = new Harness().apply(writeAt(1, [put('a', '1')], { origin: from }))
@@ -304,7 +304,7 @@ describe('at most once', () => {
 })
 
 describe('the requests of one session for one key', () => {
-  const asked = (version: number, sequence: number, keys: string, order: { after?: number[]; overtakes?: number[] }) =>
+  const asked = (version: number, sequence: number, keys: string, order: { after?: number[]; abandoned?: number[] }) =>
     writeAt(
       version,
       [...keys].map((key) => put(key, `${sequence}`)),
@@ -322,18 +322,18 @@ describe('the requests of one session for one key', () => {
 
   test('are never executed after a later one has overtaken them', () => {
     const range = new Harness()
-    expect(kindsOf(range, asked(1, 2, 'a', { overtakes: [1] }))).toEqual(['written'])
+    expect(kindsOf(range, asked(1, 2, 'a', { abandoned: [1] }))).toEqual(['written'])
     expect(kindsOf(range, asked(2, 1, 'a', {}))).toEqual(['overtaken'])
   })
 
   test('wait for the ones before a batch that was overtaken for another key', () => {
     const range = new Harness()
     // 1 writes a, 2 writes a and b, 3 writes a, 4 writes b; 2 was abandoned, and 1 is late.
-    expect(kindsOf(range, asked(1, 4, 'b', { overtakes: [2] }))).toEqual(['written'])
+    expect(kindsOf(range, asked(1, 4, 'b', { abandoned: [2] }))).toEqual(['written'])
     const third = asked(2, 3, 'a', { after: [2] })
     expect(kindsOf(range, third)).toEqual(['outOfOrder'])
     expect(kindsOf(range, asked(3, 1, 'a', {}))).toEqual(['written'])
-    expect(kindsOf(range, asked(4, 3, 'a', { after: [1], overtakes: [2] }))).toEqual(['written'])
+    expect(kindsOf(range, asked(4, 3, 'a', { after: [1], abandoned: [2] }))).toEqual(['written'])
   })
 })
 
@@ -462,7 +462,7 @@ describe('split', () => {
     const { split } = range.apply(splitAt(2, 'm'))
     const child = new Harness(split!.bookkeeping, range.latest, split!.childSessions)
     expect(child.apply({ ...before, version: v(3) }).outcomes).toEqual(outcomes)
-    child.apply(writeAt(4, [put('x', '2')], { origin: origin('s', 2, { lowest: 2 }), generation: 2 }))
+    child.apply(writeAt(4, [put('x', '2')], { origin: origin('s', 2, { lowestPending: 2 }), generation: 2 }))
     expect(child.machine.sessions.known(origin('s', 1))).toBeNull()
     expect(range.machine.sessions.known(origin('s', 1))).toEqual(outcomes[0])
     range.apply(writeAt(5, [put('a', '2')], { origin: origin('s', 3), generation: 2 }))

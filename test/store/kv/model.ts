@@ -52,14 +52,14 @@ export class ModelRange {
     const origin = command.kind === 'write' || command.kind === 'split' ? command.origin : null
     const answer = origin === null ? null : this.#answer(origin, command)
     if (answer !== null) return { outcome: answer, child: null }
-    const order = (command.kind === 'write' && origin !== null && command.order) || { after: [], overtakes: [] }
+    const order = (command.kind === 'write' && origin !== null && command.order) || { after: [], abandoned: [] }
     const isExecuted = (sequence: number) =>
       ![null, 'sessionExpired', 'overtaken'].includes(this.#told({ ...origin!, sequence }, command))
     if (!order.after.every(isExecuted)) return { outcome: { kind: 'outOfOrder' }, child: null }
     const { outcome, child } = this.#run(command, endsEntry, isAlone)
     if ('version' in outcome) {
       const { version } = command
-      const overtaken = order.overtakes.filter((each) => this.#told({ ...origin!, sequence: each }, command) === null)
+      const overtaken = order.abandoned.filter((each) => this.#told({ ...origin!, sequence: each }, command) === null)
       for (const sequence of new Set(overtaken)) {
         if (sequence === origin!.sequence) continue
         this.#done.push({ origin: { ...origin!, sequence }, outcome: { kind: 'overtaken', version } })
@@ -79,7 +79,7 @@ export class ModelRange {
     const kept = this.#done.filter(
       (each) => each.origin.session === origin.session && each.outcome.version >= this.floor,
     )
-    const lowest = Math.max(0, ...kept.map((each) => each.origin.lowest))
+    const lowest = Math.max(0, ...kept.map((each) => each.origin.lowestPending))
     const first = kept.find((each) => each.origin.sequence === origin.sequence)
     if (first !== undefined && origin.sequence >= lowest) return first.outcome
     const isOld = origin.sequence < lowest || origin.firstSent < this.floor

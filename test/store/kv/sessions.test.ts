@@ -18,7 +18,7 @@ class DumbTable {
   }
 
   lowest(session: string): number {
-    return Math.max(0, ...this.kept(session).map((each) => each.origin.lowest))
+    return Math.max(0, ...this.kept(session).map((each) => each.origin.lowestPending))
   }
 
   known({ session, sequence }: Origin): Outcome | null {
@@ -90,8 +90,8 @@ describe('session table', () => {
             left.push({ table: step.follow ? table : copy, image: model.image() })
             table = step.follow ? copy : table
           } else {
-            const lowest = Math.max(1, step.sequence - step.back)
-            const from = origin(step.session, step.sequence, { lowest, firstSent: v(Math.max(0, version - step.age)) })
+            const lowestPending = Math.max(1, step.sequence - step.back)
+            const from = origin(step.session, step.sequence, { lowestPending, firstSent: v(Math.max(0, version - step.age)) })
             expect(table.known(from)).toEqual(model.known(from))
             expect(table.refuses(from)).toBe(model.refuses(from))
             if (table.known(from) !== null || table.refuses(from)) continue
@@ -122,8 +122,8 @@ describe('session table', () => {
   test('the lowest open sequence applies until the floor passes the request that named it; then a lower one can apply', () => {
     const table = new SessionTable()
     const written = (version: number): Outcome => ({ kind: 'written', version: v(version), results: [] })
-    table.remember(origin('s', 12, { lowest: 10 }), written(5))
-    table.remember(origin('s', 11, { lowest: 7 }), written(8))
+    table.remember(origin('s', 12, { lowestPending: 10 }), written(5))
+    table.remember(origin('s', 11, { lowestPending: 7 }), written(8))
     expect(table.refuses(origin('s', 9, { firstSent: v(6) }))).toBe(true)
     table.raiseFloor(v(6))
     expect(table.refuses(origin('s', 9, { firstSent: v(6) }))).toBe(false)
@@ -135,7 +135,7 @@ describe('session table', () => {
   test('a session that skips many sequences forgets older outcomes without iterating over the gap', () => {
     const table = new SessionTable()
     table.remember(origin('s', 1), { kind: 'done', version: v(1) })
-    table.remember(origin('s', 2 ** 52, { lowest: 2 ** 52 }), { kind: 'done', version: v(2) })
+    table.remember(origin('s', 2 ** 52, { lowestPending: 2 ** 52 }), { kind: 'done', version: v(2) })
     expect(table.size).toBe(1)
   })
 

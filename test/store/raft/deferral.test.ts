@@ -89,6 +89,6 @@ test('a peer whose agreement to rest arrives late gets what was deferred meanwhi
   const { term, lastIndex, readRounds } = raft.up
   raft.propose()
   expect(sent(raft.said())).toEqual([[3, 1]])
-  raft.hear({ type: 'heartbeatReply', from: 2, term, lastIndex, round: readRounds.last, rests: true })
+  raft.hear({ type: 'heartbeatReply', from: 2, term, lastIndex, round: readRounds.last, quiesce: true })
   expect(sent(raft.said())).toEqual([[2, 1]])
 })

@@ -331,7 +331,7 @@ describe('routes', () => {
     new Followers(harness)
     for (const range of [1, DATA, 3, 4]) await harness.waitForLeadership(range)
     const client = new Client()
-    const request = { kind: 'routes', id: 1, deadlineMs: 1_000, from: k('h'), limit: 10 } as const
+    const request = { kind: 'routes', id: 1, timeoutMs: 1_000, from: k('h'), limit: 10 } as const
     await harness.submitAndWait(client, request)
     const reply = client.reply(request)
     const routes = reply?.kind === 'routes' ? reply.routes : []

@@ -12,13 +12,13 @@ function createFixture() {
   const deps = { self: 1, limits, replicas: new Map(), tick: () => now.tick, monotonicMs: () => now.ms, wake() {} }
   const watch = new NodeHeartbeats(deps as unknown as NodeHeartbeatsDeps)
   const receive = (type: string, from: number = OTHER) =>
-    watch.onFrame({ from, incarnation: 1, messages: [{ type, hears: [1] }] } as unknown as PeerFrame)
+    watch.onFrame({ from, incarnation: 1, messages: [{ type, reachable: [1] }] } as unknown as PeerFrame)
   const isLeaseOverAt = (ms: number) => {
     now.ms = ms
     watch.expireLeases()
     return watch.reachability.isLeaseOver(OTHER)
   }
-  receive('beat')
+  receive('nodeHeartbeat')
   return { now, watch, receive, isLeaseOverAt }
 }
 

@@ -208,7 +208,7 @@ export class StoreHarness {
     })
     const { onApplied } = this.#options
     const store = new Store({
-      site: { domains: ['host=bench'], capacityBytes: null },
+      site: { locality: ['host=bench'], capacityBytes: null },
       limits: own,
       cluster: '0'.repeat(32) as ClusterId,
       self: this.#options.router ? infoOf(this.#bootstrap.nodes.length + 1) : this.#bootstrap.nodes[0]!,

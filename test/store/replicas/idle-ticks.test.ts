@@ -8,8 +8,8 @@ import { DATA } from './requests.js'
 it.each([1, 2, 3])('idle ticks do not skip a timeout that is set between two loop iterations (seed %i)', async (seed) => {
   const harness = await StoreHarness.open({ nodes: 3, seed })
   const sendHeartbeats = (heardByThird: number[]) => {
-    harness.receive(2, { type: 'beat', hears: [1, 3] as NodeId[] })
-    harness.receive(3, { type: 'beat', hears: heardByThird as NodeId[] })
+    harness.receive(2, { type: 'nodeHeartbeat', reachable: [1, 3] as NodeId[] })
+    harness.receive(3, { type: 'nodeHeartbeat', reachable: heardByThird as NodeId[] })
   }
   harness.scheduler.schedule(690, () => {
     harness.store.peerDown(2 as NodeId)
@@ -21,7 +21,7 @@ it.each([1, 2, 3])('idle ticks do not skip a timeout that is set between two loo
     for (const range of [META_RANGE, DATA]) harness.receive(2, heartbeat(2, 1, range))
     await harness.runFor(pauseMs)
   }
-  for (const range of [META_RANGE, DATA]) harness.receive(2, { ...heartbeat(2, 1, range), rests: true } as PeerMessage)
+  for (const range of [META_RANGE, DATA]) harness.receive(2, { ...heartbeat(2, 1, range), quiesce: true } as PeerMessage)
   for (const heard of [[1, 2], [1, 2], [1, 2], [1, 2], [1]]) {
     await harness.runFor(100)
     sendHeartbeats(heard)

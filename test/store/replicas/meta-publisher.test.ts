@@ -58,7 +58,7 @@ describe('the ranges of a cluster whose keys are long', () => {
   it('are returned to clients in pages that fit into a reply', async () => {
     const harness = await StoreHarness.open({ limits: { routesMax: 3 }, splitAt: [long(1), long(2), long(3), long(4)] })
     const client = new Client()
-    const request = { kind: 'routes', id: 1, deadlineMs: 1_000, from: k(''), limit: 100 } as const
+    const request = { kind: 'routes', id: 1, timeoutMs: 1_000, from: k(''), limit: 100 } as const
     await harness.submitAndWait(client, request)
     expect(client.reply(request)).toMatchObject({ routes: [{}, {}, {}] })
   })

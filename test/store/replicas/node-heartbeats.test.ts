@@ -6,7 +6,7 @@ import { NodeHeartbeats, type NodeHeartbeatsDeps } from '../../../src/store/repl
 it('the last node heartbeat in a merged frame wins, and is handled outside the main loop', () => {
   const deps = { self: 1, limits, replicas: new Map(), tick: () => 0, monotonicMs: () => 0, wake() {} }
   const watch = new NodeHeartbeats(deps as unknown as NodeHeartbeatsDeps)
-  const messages = [[1, 3], [1]].map((hears) => ({ type: 'beat', hears }))
+  const messages = [[1, 3], [1]].map((hears) => ({ type: 'nodeHeartbeat', reachable: hears }))
   const frame = { from: 2, incarnation: 1, wallMs: 0, messages } as unknown as PeerFrame
   expect([watch.onFrame(frame), watch.reachability.mutualHeartbeat(frame.from)?.hears]).toEqual([false, [1]])
 })
@@ -24,7 +24,7 @@ it('a heartbeat that reports a reachability change is sent before the replicas a
   const outbox = { message: () => sent.push(scanned.size) }
   const deps = { self: 1, limits, replicas, outbox, tick: () => 0, monotonicMs: () => 0, others: () => [2] }
   const watch = new NodeHeartbeats({ ...deps, wake: () => iterations++ } as unknown as NodeHeartbeatsDeps)
-  watch.onFrame({ from: 2, incarnation: 1, messages: [{ type: 'beat', hears: [1] }] } as unknown as PeerFrame)
+  watch.onFrame({ from: 2, incarnation: 1, messages: [{ type: 'nodeHeartbeat', reachable: [1] }] } as unknown as PeerFrame)
   while (iterations-- > 0) watch.onIteration()
   expect([sent, scanned.size]).toEqual([[0], 2_500])
 })

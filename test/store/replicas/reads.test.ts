@@ -152,7 +152,7 @@ describe('a read', () => {
   it('whose deadline passed is rejected as DEADLINE_EXCEEDED', async () => {
     const { harness, followers, client } = await startLeader()
     followers.ignoredTypes.add('heartbeat')
-    const read = get(['a'], { deadlineMs: 50 })
+    const read = get(['a'], { timeoutMs: 50 })
     harness.submit(client, read)
     await harness.runFor(60)
     followers.ignoredTypes.delete('heartbeat')

@@ -41,7 +41,7 @@ describe('replays the entries that a power failure removed from the state', () =
         const [key, value] = [`key ${(round * 7 + at) % 25}`, `${seed}/${round}/${at}`]
         expected.set(key, value)
         return put(key, value, {
-          origin: origin('writer', round * 3 + at + 1, { lowest: Math.max(1, round * 3 - 30) }),
+          origin: origin('writer', round * 3 + at + 1, { lowestPending: Math.max(1, round * 3 - 30) }),
         })
       })
       await harness.submitAndWait(client, ...requests)

@@ -25,14 +25,14 @@ interface RequestOptions {
   readonly range?: RangeId
   readonly generation?: number
   readonly seen?: Version
-  readonly deadlineMs?: number
+  readonly timeoutMs?: number
 }
 
 let lastId = 0
 
-function header({ range = DATA, generation = 1, seen = v(0), deadlineMs = 5_000 }: RequestOptions) {
+function header({ range = DATA, generation = 1, seen = v(0), timeoutMs = 5_000 }: RequestOptions) {
   lastId += 1
-  return { id: lastId, range, generation: generation as Generation, seen, deadlineMs }
+  return { id: lastId, range, generation: generation as Generation, seen, timeoutMs }
 }
 
 export const putWrite = (key: string, value: string): Write => ({
@@ -43,7 +43,7 @@ export const putWrite = (key: string, value: string): Write => ({
 })
 
 export function origin(session: string, sequence: number, options: Partial<Origin> = {}): Origin {
-  return { session: session.padEnd(22, '-') as SessionId, sequence, firstSent: v(0), lowest: 1, ...options }
+  return { session: session.padEnd(22, '-') as SessionId, sequence, firstSent: v(0), lowestPending: 1, ...options }
 }
 
 export function write(

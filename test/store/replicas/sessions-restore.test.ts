@@ -26,7 +26,7 @@ function historyOf(steps: readonly (typeof step extends fc.Arbitrary<infer Step>
     const [own, version] = [ranges[pick % ranges.length]!, (at + 1) as Version]
     const { range } = own
     lowest[session] = Math.max(lowest[session], version - back)
-    const origin = { session, sequence: version, lowest: lowest[session], firstSent: at }
+    const origin = { session, sequence: version, lowestPending: lowest[session], firstSent: at }
     const outcomes = [{ origin, outcome: { kind: 'written', version, results: [] } }] as never
     records.push({ range, timestamp: version, outcomes, changes: [], isCorrupt: act === 'damage' && back < 2 })
     if (!own.isFixed) own.clock = version

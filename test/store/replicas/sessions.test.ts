@@ -181,7 +181,7 @@ describe('session expiry', () => {
     const harness = await StoreHarness.open()
     const client = new Client()
     await harness.waitForLeadership(DATA)
-    await harness.submitAndWait(client, put('a', '1', { origin: origin('writer', 5, { lowest: 5 }) }))
+    await harness.submitAndWait(client, put('a', '1', { origin: origin('writer', 5, { lowestPending: 5 }) }))
     const late = put('a', 'late', { origin: origin('writer', 4) })
     await harness.submitAndWait(client, late)
     expect(client.outcome(late)).toBe('SESSION_EXPIRED')

@@ -124,8 +124,8 @@ function senderFixture({ bytesPerSecond = 1e9, boot = 0, progress = [] as object
     metrics,
     limits: { ...limits, snapshotChunkBytes: 1_000, snapshotBytesPerSecond: bytesPerSecond },
   })
-  const pull = (sequence: number, id = 1, held: SnapshotProgress | null = null, hasCallers = false) =>
-    sender.onPull(to, { type: 'snapshotPull', range, from: learner, to: leader, id, sequence, held, hasCallers })
+  const pull = (sequence: number, id = 1, progress: SnapshotProgress | null = null, hasClientLoad = false) =>
+    sender.onPull(to, { type: 'snapshotPull', range, from: learner, to: leader, id, sequence, progress, hasClientLoad })
   const chunks = () => sent.filter((message): message is SnapshotChunkMessage => message.type === 'snapshotChunk')
   const advance = (ms: number) => {
     nowMs += ms
@@ -140,7 +140,7 @@ describe('snapshots are counted', () => {
     sender.start(replica, learner)
     for (let sequence = 1; sequence <= 5; sequence++) pull(sequence)
     sender.start(replica, learner)
-    sender.onRejected(to, { type: 'snapshotRefused', range, from: learner, to: leader, id: 2, reason: 'has it' })
+    sender.onRejected(to, { type: 'snapshotRejected', range, from: learner, to: leader, id: 2, reason: 'has it' })
     sender.start(replica, learner)
     advance(limits.snapshotIdleMs + 1)
     expect(counted).toEqual({
@@ -279,7 +279,7 @@ describe('a snapshot being sent', () => {
     expect(offers()).toBe(1)
     advance(1_000)
     expect(offers()).toBe(2)
-    sender.onRejected(to, { type: 'snapshotRefused', range, from: learner, to: leader, id: 1, reason: 'has it' })
+    sender.onRejected(to, { type: 'snapshotRejected', range, from: learner, to: leader, id: 1, reason: 'has it' })
     expect(results).toEqual([null])
   })
 
@@ -289,7 +289,7 @@ describe('a snapshot being sent', () => {
     for (let sequence = 1; sequence <= 4; sequence++) all.pull(sequence)
     all.pull(1)
     expect([all.results, all.sender.activeCount]).toEqual([[null], 0])
-    expect(all.sent.at(-1)).toMatchObject({ type: 'snapshotRefused', id: 1 })
+    expect(all.sent.at(-1)).toMatchObject({ type: 'snapshotRejected', id: 1 })
 
     const broken = senderFixture()
     broken.sender.start(broken.replica, learner)
@@ -308,7 +308,7 @@ describe('a snapshot being sent', () => {
     for (let sequence = 1; sequence <= 4; sequence++) pull(sequence, 1, sequence === 1 ? held : null)
     const keys = chunks().map(({ bytes }) => JSON.parse(Buffer.from(bytes).toString()))
     expect(keys.slice(0, 3)).toEqual([[k('k3')], [k('k4')], []])
-    expect(chunks().map((each) => each.held)).toEqual([
+    expect(chunks().map((each) => each.progress)).toEqual([
       { upTo: v(4), after: held.after },
       { upTo: v(6), after: held.after },
       { upTo: v(8), after: held.after },
@@ -319,7 +319,7 @@ describe('a snapshot being sent', () => {
     expect(rest.flatMap(({ bytes }) => JSON.parse(Buffer.from(bytes).toString()))).toEqual(
       records.slice(5).map(({ key }) => key),
     )
-    expect(rest.map((each) => each.held)).toEqual([
+    expect(rest.map((each) => each.progress)).toEqual([
       { upTo: v(10), after: { key: k('k7'), version: v(8) } },
       { upTo: v(10), after: null },
     ])
@@ -337,7 +337,7 @@ describe('a snapshot being sent', () => {
       [1, true, held],
     ])
     pull(1, 1, NO_PROGRESS)
-    expect([chunks().length, sent.at(-1)!.type, results]).toEqual([2, 'snapshotRefused', [null]])
+    expect([chunks().length, sent.at(-1)!.type, results]).toEqual([2, 'snapshotRejected', [null]])
   })
 
   it('keeps its storages until the last read is done, even if it has ended', () => {
@@ -355,7 +355,7 @@ describe('a snapshot being sent', () => {
     const { sender, replica, pull, sent, results } = senderFixture()
     sender.start(replica, learner)
     pull(1, 1, { upTo: v(2), after: null })
-    expect([sent.at(-1)!.type, results]).toEqual(['snapshotRefused', [null]])
+    expect([sent.at(-1)!.type, results]).toEqual(['snapshotRejected', [null]])
   })
 
   it('ends if it takes long and its sender no longer leads, unless it is being installed', () => {
@@ -396,7 +396,7 @@ describe('a snapshot being sent', () => {
     sender.start(replica, learner)
     expect([sender.activeCount, results]).toEqual([1, []])
     pull(2)
-    expect(sent.at(-1)).toMatchObject({ type: 'snapshotRefused', id: 1 })
+    expect(sent.at(-1)).toMatchObject({ type: 'snapshotRejected', id: 1 })
     pull(1, 2)
     advance(limits.snapshotIdleMs)
     expect(results).toEqual([])
@@ -426,7 +426,7 @@ describe('a snapshot being sent', () => {
   it('is rejected if the requested one does not exist', () => {
     const { pull, sent } = senderFixture()
     pull(1, 99)
-    expect(sent).toMatchObject([{ type: 'snapshotRefused', id: 99 }])
+    expect(sent).toMatchObject([{ type: 'snapshotRejected', id: 99 }])
   })
 })
 
@@ -493,7 +493,7 @@ function receiverFixture() {
   const chunk = (sequence: number, last = false, bytes = Uint8Array.of(1), id = 1, since = pulledWith()!) =>
     receiver.chunk(from, {
       ...{ type: 'snapshotChunk', range, from: leader, to: learner, id, sequence, last, since, cost: next.cost, bytes },
-      held: { upTo: v(10), after: last ? null : { key: k('k3'), version: v(4) } },
+      progress: { upTo: v(10), after: last ? null : { key: k('k3'), version: v(4) } },
     })
   const written = () => {
     const done = ingest
@@ -501,8 +501,8 @@ function receiverFixture() {
     for (const each of done) each()
   }
   const pulls = () => sent.flatMap((message) => (message.type === 'snapshotPull' ? [message.sequence] : []))
-  const pulledWith = () => sent.flatMap((message) => (message.type === 'snapshotPull' && message.held) || []).at(-1)
-  const rejections = () => sent.filter(({ type }) => type === 'snapshotRefused').length
+  const pulledWith = () => sent.flatMap((message) => (message.type === 'snapshotPull' && message.progress) || []).at(-1)
+  const rejections = () => sent.filter(({ type }) => type === 'snapshotRejected').length
   const advance = (ms: number) => {
     nowMs += ms
     receiver.poll()
@@ -611,7 +611,7 @@ describe('a snapshot being received', () => {
     allocated()
     expect(pulledWith()).toEqual(NO_PROGRESS)
     chunk(1)
-    receiver.onRejected(from, { type: 'snapshotRefused', range, from: leader, to: learner, id: 1, reason: '' })
+    receiver.onRejected(from, { type: 'snapshotRejected', range, from: leader, to: learner, id: 1, reason: '' })
     // A chunk that is being written is finished first.
     offer({ id: 2 })
     expect(receiver.activeCount).toBe(1)

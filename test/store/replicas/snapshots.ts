@@ -28,7 +28,7 @@ export async function sendSnapshot(harness: StoreHarness, changed: Partial<Descr
   await harness.runWhile(() => harness.messagesTo(2, 'snapshotPull').length === 0)
   const bytes = replicaCodec.encodeChunk({ records: [], changeLogs: [] })
   const pull = harness.messagesTo(2, 'snapshotPull').at(-1) as SnapshotPullMessage
-  const since = pull.held!
-  const held = { upTo: v(5_000), after: null }
-  harness.receive(2, { type: 'snapshotChunk', ...between, sequence: 1, last: true, since, held, cost: 0, bytes })
+  const since = pull.progress!
+  const progress = { upTo: v(5_000), after: null }
+  harness.receive(2, { type: 'snapshotChunk', ...between, sequence: 1, last: true, since, progress, cost: 0, bytes })
 }

@@ -230,7 +230,7 @@ describe('a split', () => {
     for (const [at, { span }] of published.entries()) expect(span.end).toBe(published[at + 1]?.span.start ?? null)
     for (const { store } of cluster.nodes) {
       const client = new Client()
-      const request = { kind: 'routes', id: 1, deadlineMs: 1_000, from: k(''), limit: 100 } as const
+      const request = { kind: 'routes', id: 1, timeoutMs: 1_000, from: k(''), limit: 100 } as const
       store!.submit([request], client)
       await cluster.runWhile(() => client.reply(request) === undefined, 1_000)
       const reply = client.reply(request)

@@ -171,7 +171,7 @@ describe('the session expiry threshold', () => {
     await harness.submitAndWait(client, early)
     let firstSent = client.version(early)
     for (let sequence = 1; sequence <= 100; sequence++) {
-      const busy = put('a', `${sequence}`, { origin: origin('busy', sequence, { lowest: sequence, firstSent }) })
+      const busy = put('a', `${sequence}`, { origin: origin('busy', sequence, { lowestPending: sequence, firstSent }) })
       await harness.submitAndWait(client, busy)
       firstSent = client.version(busy)
       await harness.runFor(500)

@@ -18,7 +18,7 @@ export const anyOrigin: fc.Arbitrary<Origin> = fc.record({
   session: fc.constantFrom('session-a', 'session-b', 'session-c') as fc.Arbitrary<SessionId>,
   sequence: anyNumber,
   firstSent: anyVersion,
-  lowest: anyNumber,
+  lowestPending: anyNumber,
 })
 
 const anyReplica = fc.record({
@@ -47,7 +47,7 @@ const anyCondition = fc.oneof(
 const anyWrite = fc.oneof(
   fc.record({ kind: fc.constant('put'), key: anyKey, codec: anyCodec, value: anyValue }),
   fc.record({ kind: fc.constant('delete'), key: anyKey }),
-  fc.record({ kind: fc.constant('add'), key: anyKey, by: fc.maxSafeInteger(), codec: anyCodec }),
+  fc.record({ kind: fc.constant('increment'), key: anyKey, by: fc.maxSafeInteger(), codec: anyCodec }),
 )
 
 export const anyCommand = fc.oneof(
@@ -57,7 +57,7 @@ export const anyCommand = fc.oneof(
       kind: fc.constant('write'),
       version: anyVersion,
       origin: fc.option(anyOrigin),
-      order: fc.option(fc.record({ after: fc.array(anyNumber), overtakes: fc.array(anyNumber) }), { nil: undefined }),
+      order: fc.option(fc.record({ after: fc.array(anyNumber), abandoned: fc.array(anyNumber) }), { nil: undefined }),
       generation: anyNumber,
       conditions: fc.array(anyCondition, { maxLength: 4 }),
       writes: fc.array(anyWrite, { maxLength: 4 }),

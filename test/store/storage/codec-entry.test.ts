@@ -48,7 +48,7 @@ test('a payload owns its memory and is not changed by the next encoding', () => 
 
 test('a session id is written once per entry', () => {
   const session = 'Q'.repeat(22) as SessionId
-  const origin = { session, sequence: 1, firstSent: 1 as Version, lowest: 1 }
+  const origin = { session, sequence: 1, firstSent: 1 as Version, lowestPending: 1 }
   const command: Command = {
     kind: 'split',
     version: 7 as Version,

@@ -111,7 +111,7 @@ test('a change log record is rejected if it has a flipped byte or is stored unde
 })
 
 test('a result of an unknown kind is rejected', () => {
-  const origin = { session: 'x'.repeat(22) as SessionId, sequence: 1, firstSent: 1 as Version, lowest: 1 }
+  const origin = { session: 'x'.repeat(22) as SessionId, sequence: 1, firstSent: 1 as Version, lowestPending: 1 }
   const outcome = { kind: 'written', version: 5 as Version, results: [true] } as const
   const key = changeLogKey(3 as RangeId, 5 as Version)
   const bytes = encodeChangeLogRecord(key, { timestamp: 5 as Version, outcomes: [{ origin, outcome }], changes: [] })

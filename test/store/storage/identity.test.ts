@@ -62,7 +62,7 @@ describe('the identity of a node', () => {
     files.crash()
     const found = (await readIdentity(files))!
     expect(found.incarnations.map(({ counter }) => counter)).toEqual([1, 2, 3])
-    expect(incarnationHistoryOf(found)).toEqual({ boots: [7, 3, Number.MAX_SAFE_INTEGER], batches: [1, 11, 21], rejoins: [] })
+    expect(incarnationHistoryOf(found)).toEqual({ incarnations: [7, 3, Number.MAX_SAFE_INTEGER], batches: [1, 11, 21], rejoins: [] })
     expect([nextIncarnationCounter(found), found.hasWal]).toEqual([4, true])
   })
 

@@ -13,13 +13,13 @@ import { memoryFiles } from './wal/support.js'
  * in WAL batch 10 n.
  */
 function claim(
-  boots: readonly number[],
+  incarnations: readonly number[],
   rejoins: readonly number[] = [],
   node = 2,
-  batches = boots.map((boot) => boot * 10),
+  batches = incarnations.map((boot) => boot * 10),
 ): PeerClaim {
-  const history = { boots: boots as IncarnationId[], batches, rejoins: rejoins as IncarnationId[] }
-  return { node: node as NodeId, boot: history.boots.at(-1)!, history }
+  const history = { incarnations: incarnations as IncarnationId[], batches, rejoins: rejoins as IncarnationId[] }
+  return { node: node as NodeId, boot: history.incarnations.at(-1)!, history }
 }
 
 const openPeers = (files: Files, logger: Logger = silentLogger, clock = new FakeClock()) =>
@@ -70,8 +70,8 @@ describe('PeerIncarnations', () => {
   it('rejects a complete history whose WAL ended before the last reported position', async () => {
     const peers = await openPeers(memoryFiles())
     await peers.admit(claim([7, 8], [], 2, [1, 50]))
-    peers.onFrame({ node: NODE, boot: INCARNATION, batch: 70 })
-    peers.onFrame({ node: NODE, boot: INCARNATION, batch: 60 })
+    peers.onFrame({ node: NODE, incarnation: INCARNATION, batch: 70 })
+    peers.onFrame({ node: NODE, incarnation: INCARNATION, batch: 60 })
     // Reconnecting with the same incarnation must not reset the reported position.
     await peers.admit(claim([7, 8], [], 2, [1, 50]))
     for (const batch of [51, 69, 70]) {
@@ -85,7 +85,7 @@ describe('PeerIncarnations', () => {
   it('rejects a stale copy however often it restarts, although each start adds a batch', async () => {
     const peers = await openPeers(memoryFiles())
     await peers.admit(claim([8], [], 2, [50]))
-    peers.onFrame({ node: NODE, boot: INCARNATION, batch: 60 })
+    peers.onFrame({ node: NODE, incarnation: INCARNATION, batch: 60 })
     for (let starts = 1; starts <= 20; starts++) {
       const later = Array.from({ length: starts }, (_, i) => i + 1)
       const batches = [50, ...later.map((each) => 50 + each)]
@@ -97,16 +97,16 @@ describe('PeerIncarnations', () => {
 
   it('ignores positions reported by other incarnations and by unknown nodes', async () => {
     const peers = await openPeers(memoryFiles())
-    peers.onFrame({ node: NODE, boot: INCARNATION, batch: 70 })
+    peers.onFrame({ node: NODE, incarnation: INCARNATION, batch: 70 })
     await peers.admit(claim([7, 8], [], 2, [1, 50]))
-    peers.onFrame({ node: NODE, boot: 7 as IncarnationId, batch: 70 })
+    peers.onFrame({ node: NODE, incarnation: 7 as IncarnationId, batch: 70 })
     await peers.admit(claim([7, 8, 9], [], 2, [1, 50, 51]))
   })
 
   it('accepts a WAL that restarts at batch 1 only with a new rejoin mark', async () => {
     const peers = await openPeers(memoryFiles())
     await peers.admit(claim([7, 8], [], 2, [1, 50]))
-    peers.onFrame({ node: NODE, boot: INCARNATION, batch: 70 })
+    peers.onFrame({ node: NODE, incarnation: INCARNATION, batch: 70 })
     await expect(peers.admit(claim([7, 8, 9], [], 2, [1, 50, 1]))).rejects.toMatchObject(rolledBack)
     await peers.admit(claim([7, 8, 9], [9], 2, [1, 50, 1]))
     await expect(peers.admit(claim([7, 8, 9, 10], [9], 2, [1, 50, 1, 1]))).rejects.toMatchObject(rolledBack)
@@ -120,13 +120,13 @@ describe('PeerIncarnations', () => {
     await peers.admit(claim([7, 8], [], 2, [1, 50]))
     const writtenBatch = async () =>
       JSON.parse(Buffer.from((await files.read('peers.json'))!).toString()).peers[0].batch
-    peers.onFrame({ node: NODE, boot: INCARNATION, batch: 60 })
+    peers.onFrame({ node: NODE, incarnation: INCARNATION, batch: 60 })
     clock.advance(999)
-    peers.onFrame({ node: NODE, boot: INCARNATION, batch: 70 })
+    peers.onFrame({ node: NODE, incarnation: INCARNATION, batch: 70 })
     expect(await writtenBatch()).toBe(50)
     clock.advance(1)
     await eventually(async () => (await writtenBatch()) === 70)
-    peers.onFrame({ node: NODE, boot: INCARNATION, batch: 80 })
+    peers.onFrame({ node: NODE, incarnation: INCARNATION, batch: 80 })
     await peers.close()
     files.crash()
     await expect((await openPeers(files)).admit(claim([7, 8, 9], [], 2, [1, 50, 80]))).rejects.toMatchObject(rolledBack)
@@ -186,17 +186,17 @@ describe('PeerIncarnations', () => {
       ...claim([1, 2, 9], rejoins),
       rival: rival as IncarnationId | null,
     })
-    const sendFrame = (peers: PeerIncarnations) => peers.onFrame({ node: NODE, boot: 2 as IncarnationId, batch: 20 })
+    const sendFrame = (peers: PeerIncarnations) => peers.onFrame({ node: NODE, incarnation: 2 as IncarnationId, batch: 20 })
 
     it.each([
       ['has its incarnation in its history', [2], []],
       ['rejoined', [], [100]],
-    ])('keeps the connected process while it sends frames, even if the other one %s', async (_, boots, rejoins) => {
+    ])('keeps the connected process while it sends frames, even if the other one %s', async (_, incarnations, rejoins) => {
       const clock = new FakeClock()
       const peers = await openPeers(memoryFiles(), silentLogger, clock)
       await peers.admit(claim([1, 2]))
       sendFrame(peers)
-      const other = { ...claim([1, ...boots, 9], rejoins), rival: 2 as IncarnationId }
+      const other = { ...claim([1, ...incarnations, 9], rejoins), rival: 2 as IncarnationId }
       await expect(peers.admit(other)).rejects.toMatchObject({ code: 'UNAVAILABLE' })
       for (let ms = 0; ms < 10_500; ms += 250) {
         clock.advance(250)

@@ -106,7 +106,7 @@ function connected(quality: Partial<LinkQuality> = {}) {
   return { scheduler, net, log, listener, server, connector, connection: connector.connect('node1:7400', events) }
 }
 
-const request = (id: number): Request => ({ kind: 'status', id, deadlineMs: 1_000 })
+const request = (id: number): Request => ({ kind: 'status', id, timeoutMs: 1_000 })
 
 describe('client streams', () => {
   it('carry requests and replies in order over a link with loss and delay', async () => {
@@ -183,7 +183,7 @@ describe('client streams', () => {
   it('do not allow changes to a frame that was sent', async () => {
     const { scheduler, connection } = connected()
     await scheduler.runUntil(10)
-    const sent = { kind: 'status' as const, id: 1, deadlineMs: 1 }
+    const sent = { kind: 'status' as const, id: 1, timeoutMs: 1 }
     connection.send([sent])
     expect(() => {
       sent.id = 2

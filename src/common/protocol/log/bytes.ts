@@ -127,16 +127,16 @@ export class ByteWriter {
 export class ByteReader {
   readonly #bytes: Buffer
   readonly #end: number
-  #at: number
+  #offset: number
 
   constructor(bytes: Uint8Array, at = 0, end = bytes.length) {
     this.#bytes = Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
-    this.#at = at
+    this.#offset = at
     this.#end = end
   }
 
   get remaining(): number {
-    return this.#end - this.#at
+    return this.#end - this.#offset
   }
 
   uint8(): number {
@@ -207,9 +207,9 @@ export class ByteReader {
   }
 
   #take(length: number): number {
-    const at = this.#at
+    const at = this.#offset
     if (length > this.#end - at) throw new CorruptionError(`the bytes end ${length - (this.#end - at)} too early`)
-    this.#at = at + length
+    this.#offset = at + length
     return at
   }
 }

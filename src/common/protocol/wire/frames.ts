@@ -1,10 +1,12 @@
 import { limits } from '../../base/limits.js'
 import { Writer } from './writer.js'
+import { Reader } from './reader.js'
+import type { MessageCodec } from './runtime.js'
 
 /** All encoders share this writer. They are synchronous, so they never overlap. */
 const scratch = new Writer()
 
-/** Encodes one message. */
+/** Encodes one message, whose fields `write` writes. */
 export function encode(write: (writer: Writer) => void): Buffer {
   scratch.reset()
   write(scratch)
@@ -35,4 +37,14 @@ export function encodeFrames<Item>(
   }
   if (scratch.length > empty) frames.push(scratch.take())
   return frames
+}
+
+/** Encodes one message with a generated codec. */
+export function encodeMessage<Message>(codec: MessageCodec<Message>, message: NoInfer<Message>): Buffer {
+  return encode((writer) => codec.write(writer, message))
+}
+
+/** Decodes one message with a generated codec. Throws WireError if it is malformed or invalid. */
+export function decodeMessage<Message>(codec: MessageCodec<Message>, bytes: Uint8Array): Message {
+  return codec.read(new Reader(bytes))
 }

@@ -9,24 +9,23 @@ const SAFE = Number.MAX_SAFE_INTEGER
 
 /**
  * A protobuf decoder, used by both generated and hand-written codecs. It is safe on hostile input: every read is
- * checked against the end of the innermost message, and integers of 2^53 or more are rejected. Decoded values never
- * reference the input buffer.
+ * checked against the end of the innermost message, and integers of 2^53 or more are rejected. Only `view` references the input buffer.
  */
 export class Reader {
   readonly #buffer: Buffer
-  #at: number
+  #offset: number
   #end: number
   #tag = 0
 
   constructor(buffer: Uint8Array) {
     this.#buffer = Buffer.from(buffer.buffer, buffer.byteOffset, buffer.byteLength)
-    this.#at = 0
+    this.#offset = 0
     this.#end = buffer.length
   }
 
   /** Returns the next field's tag, or 0 at the end of the innermost message. */
   next(): number {
-    if (this.#at >= this.#end) return 0
+    if (this.#offset >= this.#end) return 0
     this.#tag = 0
     const tag = this.#varint()
     if (tag < 8 || tag > 0xffff_ffff) throw new WireError(`field number ${Math.floor(tag / 8)} is invalid`)
@@ -60,13 +59,19 @@ export class Reader {
     return high * 0x1_0000_0000 + low
   }
 
-  /** `repeated uint64`, packed. */
-  uints(): number[] {
+  /** Reads a packed repeated field, by calling `readItem` until its bytes are used up. */
+  packed(readItem: () => void): void {
     const outer = this.enter()
-    const values: number[] = []
-    while (this.remaining > 0) values.push(this.#varint())
+    while (this.remaining > 0) readItem()
     this.leave(outer)
-    return values
+  }
+
+  /** Reads a nested message. */
+  message<Message>(codec: { read(reader: Reader): Message }): Message {
+    const outer = this.enter()
+    const message = codec.read(this)
+    this.leave(outer)
+    return message
   }
 
   latin1(): string {
@@ -108,7 +113,7 @@ export class Reader {
     return copied
   }
 
-  /** A view of the frame: only for bytes used up within the turn, or that make up most of the frame. */
+  /** Reads `bytes` without copying. Use it only for data that is short-lived or makes up most of the frame. */
   view(): Uint8Array {
     const length = this.#varint()
     const at = this.#take(length)
@@ -120,14 +125,14 @@ export class Reader {
     const length = this.#varint()
     const at = this.#take(length)
     const outer = this.#end
-    this.#at = at
+    this.#offset = at
     this.#end = at + length
     return outer
   }
 
   /** Leaves a nested message, skipping what is left of it. */
   leave(outer: number): void {
-    this.#at = this.#end
+    this.#offset = this.#end
     this.#end = outer
   }
 
@@ -143,7 +148,7 @@ export class Reader {
 
   /** Unread bytes of the innermost message. */
   get remaining(): number {
-    return this.#end - this.#at
+    return this.#end - this.#offset
   }
 
   /** Skips the value of an unknown field, or of one with an unexpected wire type. */
@@ -157,11 +162,11 @@ export class Reader {
   }
 
   #take(length: number): number {
-    const at = this.#at
+    const at = this.#offset
     if (length > this.#end - at) {
-      throw new WireError(`field ${Math.floor(this.#tag / 8)} wants ${length} bytes, ${this.#end - at} are left`)
+      throw new WireError(`field ${Math.floor(this.#tag / 8)} needs ${length} bytes, ${this.#end - at} are left`)
     }
-    this.#at = at + length
+    this.#offset = at + length
     return at
   }
 
@@ -176,11 +181,11 @@ export class Reader {
    */
   #varint(): number {
     let value = 0
-    for (let at = this.#at, shift = 0; at < this.#end && shift < 28; shift += 7) {
+    for (let at = this.#offset, shift = 0; at < this.#end && shift < 28; shift += 7) {
       const byte = this.#buffer[at++]!
       value |= (byte & 0x7f) << shift
       if (byte < 0x80) {
-        this.#at = at
+        this.#offset = at
         return value
       }
     }
@@ -189,12 +194,12 @@ export class Reader {
 
   #longVarint(): number {
     const buffer = this.#buffer
-    const start = this.#at
+    const start = this.#offset
     let value = 0
     let factor = 1
     for (let i = 0; i < 10; i++) {
-      if (this.#at >= this.#end) throw new WireError(`field ${Math.floor(this.#tag / 8)} ends within an integer`)
-      const byte = buffer[this.#at++] ?? 0
+      if (this.#offset >= this.#end) throw new WireError(`field ${Math.floor(this.#tag / 8)} ends within an integer`)
+      const byte = buffer[this.#offset++] ?? 0
       value += (byte & 0x7f) * factor
       if (byte < 0x80) {
         if (value > SAFE) throw this.#tooLarge(this.#bigVarint(start))
@@ -207,7 +212,7 @@ export class Reader {
 
   #bigVarint(start: number): bigint {
     let value = 0n
-    for (let i = 0; start + i < this.#at; i++) value |= BigInt((this.#buffer[start + i] ?? 0) & 0x7f) << BigInt(7 * i)
+    for (let i = 0; start + i < this.#offset; i++) value |= BigInt((this.#buffer[start + i] ?? 0) & 0x7f) << BigInt(7 * i)
     return BigInt.asUintN(64, value)
   }
 

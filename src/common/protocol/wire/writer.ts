@@ -1,11 +1,10 @@
 import { assert } from '../../base/assert.js'
 
-/** Tags of protobuf fields: number times 8 plus wire type. */
-export const varint = (field: number): number => field * 8
+/** These compute the tag of a field (its number times 8, plus its wire type) for messages that are not in proto/. */
 export const fixed64 = (field: number): number => field * 8 + 1
 export const bytes = (field: number): number => field * 8 + 2
 
-const CAPACITY_KEPT = 2 * 1024 * 1024
+const RETAINED_CAPACITY_MAX = 2 * 1024 * 1024
 const SHORT_STRING = 32
 
 /**
@@ -14,13 +13,13 @@ const SHORT_STRING = 32
  */
 export class Writer {
   #buffer = Buffer.allocUnsafeSlow(64 * 1024)
-  #at = 0
+  #offset = 0
   /** For each open message, the number of bytes reserved for its length prefix, and the offset of its content. */
   readonly #reserved: number[] = []
   readonly #begins: number[] = []
 
   get length(): number {
-    return this.#at
+    return this.#offset
   }
 
   uint(tag: number, value: number): void {
@@ -28,7 +27,7 @@ export class Writer {
   }
 
   optionalUint(tag: number, value: number): void {
-    this.#room(20)
+    this.#reserve(20)
     this.#varint(tag)
     this.#varint(value)
   }
@@ -36,12 +35,12 @@ export class Writer {
   /** Writes a safe integer as a `sint64`. */
   signed(tag: number, value: number): void {
     assert(Number.isSafeInteger(value), 'not a safe integer', value)
-    this.#room(20)
+    this.#reserve(20)
     this.#varint(tag)
     // Zigzag encoding. The result may have 54 bits, too many for `#varint`, so the lowest seven are written separately.
     const magnitude = value < 0 ? -(value + 1) : value
     const rest = Math.floor(magnitude / 64)
-    this.#buffer[this.#at++] = ((magnitude % 64) * 2 + (value < 0 ? 1 : 0)) | (rest > 0 ? 0x80 : 0)
+    this.#buffer[this.#offset++] = ((magnitude % 64) * 2 + (value < 0 ? 1 : 0)) | (rest > 0 ? 0x80 : 0)
     if (rest > 0) this.#varint(rest)
   }
 
@@ -51,55 +50,55 @@ export class Writer {
 
   optionalFixed(tag: number, value: number): void {
     assert(Number.isSafeInteger(value) && value >= 0, 'not an unsigned safe integer', value)
-    this.#room(18)
+    this.#reserve(18)
     this.#varint(tag)
     const low = value >>> 0
-    this.#buffer.writeUInt32LE(low, this.#at)
-    this.#buffer.writeUInt32LE((value - low) / 0x1_0000_0000, this.#at + 4)
-    this.#at += 8
+    this.#buffer.writeUInt32LE(low, this.#offset)
+    this.#buffer.writeUInt32LE((value - low) / 0x1_0000_0000, this.#offset + 4)
+    this.#offset += 8
   }
 
   flag(tag: number, value: boolean): void {
     if (value) this.optionalUint(tag, 1)
   }
 
+  optionalFlag(tag: number, value: boolean): void {
+    this.optionalUint(tag, value ? 1 : 0)
+  }
+
   bytes(tag: number, value: Uint8Array): void {
     const length = value.length
-    this.#room(20 + length)
+    this.#reserve(20 + length)
     this.#varint(tag)
     this.#varint(length)
-    this.#buffer.set(value, this.#at)
-    this.#at += length
+    this.#buffer.set(value, this.#offset)
+    this.#offset += length
   }
 
   /** Writes a binary string as `bytes`, one byte per character. */
   latin1(tag: number, value: string): void {
     const length = value.length
-    this.#room(20 + length)
+    this.#reserve(20 + length)
     this.#varint(tag)
     this.#varint(length)
-    if (length > SHORT_STRING) this.#buffer.write(value, this.#at, 'latin1')
-    else for (let i = 0; i < length; i++) this.#buffer[this.#at + i] = value.charCodeAt(i)
-    this.#at += length
+    if (length > SHORT_STRING) this.#buffer.write(value, this.#offset, 'latin1')
+    else for (let i = 0; i < length; i++) this.#buffer[this.#offset + i] = value.charCodeAt(i)
+    this.#offset += length
   }
 
   utf8(tag: number, value: string): void {
     const length = Buffer.byteLength(value)
-    this.#room(20 + length)
+    this.#reserve(20 + length)
     this.#varint(tag)
     this.#varint(length)
-    this.#buffer.write(value, this.#at, 'utf8')
-    this.#at += length
+    this.#buffer.write(value, this.#offset, 'utf8')
+    this.#offset += length
   }
 
-  /** `repeated uint64`, packed. Writes nothing for an empty array. */
-  uints(tag: number, values: readonly number[]): void {
-    if (values.length === 0) return
-    this.open(tag, values.length * 7)
-    for (const value of values) {
-      this.#room(10)
-      this.#varint(value)
-    }
+  /** Writes a nested message. `expected` is as in `open`. */
+  message<Message>(tag: number, codec: { write(writer: Writer, message: Message): void }, message: NoInfer<Message>, expected = 0): void {
+    this.open(tag, expected)
+    codec.write(this, message)
     this.close()
   }
 
@@ -108,56 +107,56 @@ export class Writer {
    * the content is moved.
    */
   open(tag: number, expected = 0): void {
-    this.#room(20)
+    this.#reserve(20)
     this.#varint(tag)
     const reserved = varintLength(expected)
-    this.#at += reserved
+    this.#offset += reserved
     this.#reserved.push(reserved)
-    this.#begins.push(this.#at)
+    this.#begins.push(this.#offset)
   }
 
   close(): void {
     const reserved = this.#reserved.pop()
     const begin = this.#begins.pop()
     assert(reserved !== undefined && begin !== undefined, 'no message is open')
-    const length = this.#at - begin
+    const length = this.#offset - begin
     const shift = varintLength(length) - reserved
     if (shift !== 0) {
-      this.#room(8)
-      this.#buffer.copyWithin(begin + shift, begin, this.#at)
+      this.#reserve(8)
+      this.#buffer.copyWithin(begin + shift, begin, this.#offset)
     }
-    this.#at = begin - reserved
+    this.#offset = begin - reserved
     this.#varint(length)
-    this.#at += length
+    this.#offset += length
   }
 
   /** Removes and returns the bytes up to `end`, as a copy; the rest moves to the front. */
-  take(end = this.#at): Buffer {
+  take(end = this.#offset): Buffer {
     assert(this.#begins.length === 0, 'a message is still open')
     const taken = Buffer.allocUnsafeSlow(end)
     this.#buffer.copy(taken, 0, 0, end)
-    this.#buffer.copyWithin(0, end, this.#at)
-    this.#at -= end
-    if (this.#at === 0 && this.#buffer.length > CAPACITY_KEPT) this.#buffer = Buffer.allocUnsafeSlow(64 * 1024)
+    this.#buffer.copyWithin(0, end, this.#offset)
+    this.#offset -= end
+    if (this.#offset === 0 && this.#buffer.length > RETAINED_CAPACITY_MAX) this.#buffer = Buffer.allocUnsafeSlow(64 * 1024)
     return taken
   }
 
   /** Discards everything, including messages that an error left open. */
   reset(): void {
-    this.#at = 0
+    this.#offset = 0
     this.#begins.length = 0
     this.#reserved.length = 0
   }
 
   /** Discards what was written after `length`. */
   rewind(length: number): void {
-    assert(length <= this.#at && this.#begins.length === 0, 'nothing to rewind to', length)
-    this.#at = length
+    assert(length <= this.#offset && this.#begins.length === 0, 'nothing to rewind to', length)
+    this.#offset = length
   }
 
   #varint(value: number): void {
     const buffer = this.#buffer
-    let at = this.#at
+    let at = this.#offset
     let rest = value
     while (rest >= 0x8000_0000) {
       buffer[at++] = (rest % 128) | 0x80
@@ -168,13 +167,13 @@ export class Writer {
       rest >>>= 7
     }
     buffer[at++] = rest
-    this.#at = at
+    this.#offset = at
   }
 
-  #room(needed: number): void {
-    if (this.#at + needed <= this.#buffer.length) return
-    const larger = Buffer.allocUnsafeSlow(Math.max(this.#buffer.length * 2, this.#at + needed))
-    this.#buffer.copy(larger, 0, 0, this.#at)
+  #reserve(needed: number): void {
+    if (this.#offset + needed <= this.#buffer.length) return
+    const larger = Buffer.allocUnsafeSlow(Math.max(this.#buffer.length * 2, this.#offset + needed))
+    this.#buffer.copy(larger, 0, 0, this.#offset)
     this.#buffer = larger
   }
 }

@@ -65,13 +65,13 @@ export function configuredReply(id: number, settled: ProposalResult): Reply {
 
 function changed(settings: Settings, { replicas, deadAfterMs, paused, node }: ConfigureRequest): Settings {
   const { intents } = settings
-  const stays = node === null || (node.intent === 'decommissioning' && intents[node.id] === 'decommissioned')
+  const stays = node === null || (node.membership === 'decommissioning' && intents[node.id] === 'decommissioned')
   return {
     ...settings,
     replicas: replicas ?? settings.replicas,
     deadAfterMs: deadAfterMs ?? settings.deadAfterMs,
     paused: paused ?? settings.paused,
-    intents: stays ? intents : { ...intents, [node.id]: node.intent },
+    intents: stays ? intents : { ...intents, [node.id]: node.membership },
   }
 }
 
@@ -81,16 +81,16 @@ function refusalOfChange(picture: Picture, { replicas, node: asked }: ConfigureR
     return failure('PERMISSION_DENIED', `${replicas} replicas need as many nodes, and the cluster has ${members.length}`)
   }
   if (asked === null) return null
-  const { id, intent } = asked
+  const { id, membership } = asked
   const node = picture.nodes.find((each) => each.node === id)
   if (node === undefined)
     return failure('INVALID_ARGUMENT', `there is no node ${id}; expected one of ${members.join(', ')}`)
-  if (intent === 'active' || intent === 'decommissioned' || intent === node.intent) return null
+  if (membership === 'active' || membership === 'decommissioned' || membership === node.intent) return null
   if (isLeaving(node)) {
-    return intent === 'decommissioning' ? null : failure('PERMISSION_DENIED', `node ${id} is decommissioned: cancel that first`)
+    return membership === 'decommissioning' ? null : failure('PERMISSION_DENIED', `node ${id} is decommissioned: cancel that first`)
   }
-  const why = refusalOf(picture, node.node, intent)
+  const why = refusalOf(picture, node.node, membership)
   return why === null
     ? null
-    : failure('PERMISSION_DENIED', `node ${id} can't ${intent === 'decommissioning' ? 'leave' : 'be drained'}: ${why}`)
+    : failure('PERMISSION_DENIED', `node ${id} can't ${membership === 'decommissioning' ? 'leave' : 'be drained'}: ${why}`)
 }

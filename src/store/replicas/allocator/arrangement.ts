@@ -77,8 +77,8 @@ export class Arrangement {
   }
 
   take(from: NodeId, message: AllocatorMessage): void {
-    if (message.type === 'survey') return this.#send(from, this.figures.answer(from, message))
-    if (message.type === 'figures') return this.#arranger?.census.heard(from, message)
+    if (message.type === 'statsRequest') return this.#send(from, this.figures.answer(from, message))
+    if (message.type === 'statsResponse') return this.#arranger?.census.heard(from, message)
     const replica = this.#parts.replicas.get(message.range)
     if (replica === undefined) return
     if (message.type === 'pin') this.figures.pin(replica, message.term)

@@ -161,7 +161,7 @@ export class Arranger {
     const descriptor = this.#descriptorOf(range)
     const { epoch, generation } = descriptor
     for (const node of voterNodes(descriptor)) {
-      this.#parts.send(node, { type: 'order', range, epoch, generation, kind, to, voters, rule })
+      this.#parts.send(node, { type: 'placementOperation', range, epoch, generation, kind, to, voters, rule })
     }
   }
 

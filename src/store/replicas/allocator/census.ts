@@ -42,7 +42,7 @@ export class Census {
       const asked = this.#nodes.get(node) ?? { figures: null, missed: 0, silentBeforeMs, youngUntil: 0 }
       this.#nodes.set(node, asked)
       asked.missed++
-      send(node, { type: 'survey', survey: this.#surveys, heard: asked.figures?.survey ?? 0 })
+      send(node, { type: 'statsRequest', poll: this.#surveys, lastReceived: asked.figures?.poll ?? 0 })
     }
   }
 
@@ -84,9 +84,9 @@ export class Census {
 
   node(node: NodeId, deadAfterMs: number): Omit<NodePicture, 'intent'> {
     const asked = this.#nodes.get(node)
-    const { domains = [], capacityBytes = null, isFull = false, busyPercent = 0 } = asked?.figures ?? {}
+    const { locality = [], capacityBytes = null, isFull = false, busyPercent = 0 } = asked?.figures ?? {}
     const health = asked === undefined ? 'suspect' : this.#healthOf(asked, deadAfterMs)
-    return { node, domains, capacityBytes, isFull, busyPercent, health }
+    return { node, domains: locality, capacityBytes, isFull, busyPercent, health }
   }
 
   #healthOf({ figures, missed, silentBeforeMs, youngUntil }: Asked, deadAfterMs: number): NodeHealth {

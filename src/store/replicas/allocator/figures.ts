@@ -48,17 +48,17 @@ export class Figures {
     return this.#pinned.get(replica) === replica.raft.term
   }
 
-  answer(to: NodeId, { survey, heard }: StatsRequestMessage): StatsResponseMessage {
+  answer(to: NodeId, { poll, lastReceived }: StatsRequestMessage): StatsResponseMessage {
     const { replicas, site, busyShare, isFull } = this.#parts
-    const hasMissed = this.#last?.to !== to || this.#last.survey !== heard
-    this.#last = { to, survey }
+    const hasMissed = this.#last?.to !== to || this.#last.survey !== lastReceived
+    this.#last = { to, survey: poll }
     if (hasMissed) this.#told = new WeakMap()
-    if (hasMissed || survey % (WALK_EVERY_SURVEYS * scanIntervalFactor(replicas)) === 0) {
+    if (hasMissed || poll % (WALK_EVERY_SURVEYS * scanIntervalFactor(replicas)) === 0) {
       for (const replica of replicas.values()) if (replica.isLeader) this.led(replica)
     }
     const node = { ...site, busyPercent: Math.round(100 * busyShare()), isFull: isFull() }
     const hasData = replicas.size > Number(replicas.has(META_RANGE))
-    return { type: 'figures', survey, ...node, hasData, ranges: this.#takeNews() }
+    return { type: 'statsResponse', poll, ...node, hasData, ranges: this.#takeNews() }
   }
 
   #takeNews(): RangeStats[] {

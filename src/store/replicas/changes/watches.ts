@@ -93,8 +93,8 @@ export class Watches {
   }
 
   enqueue(replica: Replica, request: ChangesRequest, sink: ReplySink): void {
-    const { after, waitMs, deadlineMs } = request
-    const untilMs = this.#deps.monotonicMs() + Math.min(waitMs, deadlineMs / 2)
+    const { after, waitMs, timeoutMs } = request
+    const untilMs = this.#deps.monotonicMs() + Math.min(waitMs, timeoutMs / 2)
     // Like a scan, a lagging watcher pins the history that it has yet to read.
     const { collectionFloor } = replica.machine.bookkeeping
     if (hasChangeLogAbove(replica, after)) replica.retention.readers.record(maxVersion(after, collectionFloor))

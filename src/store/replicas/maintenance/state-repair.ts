@@ -179,8 +179,8 @@ export class StateRepair {
     const { range, clock } = replica
     const bounds =
       slice.kind === 'records'
-        ? { journal: null, end: slice.span.end, upTo: clock }
-        : { journal: slice.range, end: null, upTo: slice.to }
+        ? { changeLog: null, end: slice.span.end, upTo: clock }
+        : { changeLog: slice.range, end: null, upTo: slice.to }
     this.#deps.send(other.node, {
       type: 'fetchRecords',
       range,
@@ -194,7 +194,7 @@ export class StateRepair {
 
   /** Serves another replica's request for its missing records. */
   asked(node: NodeId, message: FetchRecordsMessage): void {
-    const { range, from: to, to: from, id, journal, after, end, upTo } = message
+    const { range, from: to, to: from, id, changeLog, after, end, upTo } = message
     const answer = (found: FoundRecords | null): void =>
       this.#deps.send(node, { type: 'fetchedRecords', range, from, to, id, found })
     const source = this.#sourceOf(message)
@@ -204,16 +204,16 @@ export class StateRepair {
     const { state, replicas, limits, encodeChunk } = this.#deps
     const isUnchanged = (): boolean => replicas.get(replica.range) === replica && replica.stateEpoch === stateEpoch
     const bytesMax = limits.snapshotChunkBytes
-    if (journal !== null) {
-      const part = state.gaps.readablePrefix({ kind: 'changeLog', range: journal, from: after.version, to: upTo })
+    if (changeLog !== null) {
+      const part = state.gaps.readablePrefix({ kind: 'changeLog', range: changeLog, from: after.version, to: upTo })
       if (part === null) return answer(null)
       return state.readChangeLog({ ...part, bytesMax }, (found, more) => {
         if (found === null || !isUnchanged()) return answer(null)
         const end = more ? found.at(-1)!.timestamp : part.to
         const next = end === upTo ? null : { key: '' as Key, version: end }
-        const changeLogs = found.map((record) => ({ range: journal, record }))
+        const changeLogs = found.map((record) => ({ range: changeLog, record }))
         const gcThreshold = changeLogStart(thresholdsOf(replica), NO_PROGRESS)
-        answer({ floor: gcThreshold, next, bytes: encodeChunk({ records: [], changeLogs }) })
+        answer({ gcThreshold, next, bytes: encodeChunk({ records: [], changeLogs }) })
       })
     }
     // If the range has been split since, stop at this replica's end. The next request finds the replica with the rest.
@@ -227,17 +227,17 @@ export class StateRepair {
       const next = more && last !== undefined ? { key: last.key, version: last.version } : rest
       // Take the threshold after the read, so that it covers anything that was collected during the read.
       const gcThreshold = thresholdsOf(replica).collectionFloor
-      answer({ floor: gcThreshold, next, bytes: encodeChunk({ records, changeLogs: [] }) })
+      answer({ gcThreshold, next, bytes: encodeChunk({ records, changeLogs: [] }) })
     })
   }
 
   /** Finds a local replica, of the range or a descendant, that can supply the records. It may have gaps of its own. */
-  #sourceOf({ range, journal, after, upTo }: FetchRecordsMessage) {
+  #sourceOf({ range, changeLog, after, upTo }: FetchRecordsMessage) {
     const { replicas } = this.#deps
     for (const replica of replicas.values()) {
-      const isRelated = replica.range === range || (journal === null && comesFrom(replica.lineage, range))
+      const isRelated = replica.range === range || (changeLog === null && comesFrom(replica.lineage, range))
       if (!isRelated || replica.clock < upTo) continue
-      const slice = replica.readableStorages.find(({ span }) => journal !== null || contains(span, after.key))
+      const slice = replica.readableStorages.find(({ span }) => changeLog !== null || contains(span, after.key))
       if (slice !== undefined && !sharesKeys(replica, replicas.values())) return { replica, ...slice }
     }
     return null
@@ -262,7 +262,7 @@ export class StateRepair {
       repair.request = null
       repair.rejections = 0
       repair.progressMs = this.#deps.monotonicMs()
-      if (slice.kind === 'records') repair.gcThreshold = maxVersion(repair.gcThreshold, found.floor)
+      if (slice.kind === 'records') repair.gcThreshold = maxVersion(repair.gcThreshold, found.gcThreshold)
       if (found.next === null) repair.after = startOf(repair.slices![++repair.sliceIndex])
       else repair.after = found.next
       if (this.#isCurrent(repair)) this.#fetchNext(repair)
@@ -307,7 +307,7 @@ function thresholdsOf({ machine, durable }: Replica): Pick<Bookkeeping, 'session
 }
 
 /** Whether the source's threshold is low enough that it still had every record that the repair needs. */
-function isEnough({ floor: gcThreshold }: FoundRecords, { replica, after }: Repair, { kind }: StateSlice): boolean {
+function isEnough({ gcThreshold }: FoundRecords, { replica, after }: Repair, { kind }: StateSlice): boolean {
   return gcThreshold <= (kind === 'records' ? replica.clock : after.version)
 }
 

@@ -41,7 +41,7 @@ export class OrphanedReplicas {
     const { replicas, others, send } = this.#deps
     for (const replica of replicas.values()) {
       if (!this.#mayBeRemoved(replica)) continue
-      for (const node of others()) send(node, { type: 'doubt', range: replica.range, replica: replica.id })
+      for (const node of others()) send(node, { type: 'removalCheck', range: replica.range, replica: replica.id })
     }
   }
 

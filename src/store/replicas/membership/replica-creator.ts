@@ -92,9 +92,9 @@ export class ReplicaCreator {
     const { replicas, send } = this.#deps
     const { range, nextReplica } = descriptor
     const local = replicas.get(range)
-    if (local !== undefined) return send(from, { type: 'doubt', range, replica: local.id })
+    if (local !== undefined) return send(from, { type: 'removalCheck', range, replica: local.id })
     if (nextReplica < this.#deps.minReplicaId(range) || this.#overlapsLocalReplica(descriptor)) return
-    send(from, { type: 'willing', range, nonce: this.#nonceOf(range) })
+    send(from, { type: 'inviteAccepted', range, nonce: this.#nonceOf(range) })
   }
 
   /**

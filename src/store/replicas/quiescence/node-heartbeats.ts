@@ -38,7 +38,7 @@ export class NodeHeartbeats {
     this.reachability.onFrame(from)
     let hasMore = false
     for (const message of messages) {
-      if (message.type !== 'beat') hasMore = true
+      if (message.type !== 'nodeHeartbeat') hasMore = true
       else if (this.reachability.onHeartbeat(from, incarnation, message)) this.#onReachabilityChange()
     }
     return hasMore

@@ -57,7 +57,7 @@ export class Reachability {
   }
 
   get heartbeat(): NodeHeartbeatMessage {
-    return { type: 'beat', hears: [...this.#heartbeats.keys()] }
+    return { type: 'nodeHeartbeat', reachable: [...this.#heartbeats.keys()] }
   }
 
   /** Call this forevery frame, before its messages are handled. */
@@ -65,15 +65,15 @@ export class Reachability {
     this.#lastFrameMs.set(node, this.#nowMs())
   }
 
-  onHeartbeat(node: NodeId, incarnation: IncarnationId, { hears }: NodeHeartbeatMessage): boolean {
+  onHeartbeat(node: NodeId, incarnation: IncarnationId, { reachable }: NodeHeartbeatMessage): boolean {
     if (this.#disconnected.has(node)) return false
     const last = this.#heartbeats.get(node)
     const tick = this.#tick()
-    this.#heartbeats.set(node, { incarnation, hears, tick })
-    if (hears.includes(this.#self)) this.#lastContact.set(node, tick)
+    this.#heartbeats.set(node, { incarnation, hears: reachable, tick })
+    if (reachable.includes(this.#self)) this.#lastContact.set(node, tick)
     this.#markSeen(node, tick)
-    for (const other of hears) this.#markSeen(other, tick)
-    return last?.incarnation !== incarnation || last.hears.length !== hears.length || hears.some((id) => !last.hears.includes(id))
+    for (const other of reachable) this.#markSeen(other, tick)
+    return last?.incarnation !== incarnation || last.hears.length !== reachable.length || reachable.some((id) => !last.hears.includes(id))
   }
 
   #markSeen(node: NodeId, tick: number): void {

@@ -27,10 +27,10 @@ export class Recovery {
     this.#parts = parts
   }
 
-  reply({ id, order }: RecoverRequest): Reply {
+  reply({ id, command }: RecoverRequest): Reply {
     const page = this.#isBusy
       ? failure('UNAVAILABLE', 'this node is busy with a step of a recovery')
-      : this.#take(order)
+      : this.#take(command)
     return typeof page === 'string' ? { kind: 'recovering', id, version: NO_VERSION, page } : errorReply(id, page)
   }
 

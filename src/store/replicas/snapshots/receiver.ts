@@ -211,7 +211,7 @@ export class SnapshotReceiver {
   }
 
   #reject(to: NodeId, { range, id, from, to: self }: SnapshotOfferMessage, reason: string): void {
-    this.#deps.send(to, { type: 'snapshotRefused', range, from: self, to: from, id, reason })
+    this.#deps.send(to, { type: 'snapshotRejected', range, from: self, to: from, id, reason })
   }
 
   /**
@@ -259,7 +259,7 @@ export class SnapshotReceiver {
     const { sequence, partial } = incoming
     const progress = sequence === 1 && partial !== null ? partial.progress : null
     const { hasClientLoad } = this.#deps.throttle
-    this.#deps.send(incoming.node, { type: 'snapshotPull', range, from: to, to: from, id, sequence, held: progress, hasCallers: hasClientLoad })
+    this.#deps.send(incoming.node, { type: 'snapshotPull', range, from: to, to: from, id, sequence, progress, hasClientLoad })
     this.#deps.markActive(incoming.replica)
   }
 
@@ -287,10 +287,10 @@ export class SnapshotReceiver {
     incoming.phase = 'writing'
     incoming.isMove = message.cost >= chunkCost(chunk, message.bytes.length, false)
     this.#deps.throttle.in.take(message.cost, PULL_AGAIN_MS)
-    const replaces = completedChangeLogSpan(incoming.offer, partial, message.held)
+    const replaces = completedChangeLogSpan(incoming.offer, partial, message.progress)
     this.#deps.state.ingest({ ...batchOf(chunk, partial.target), ...(replaces === null ? {} : { replaces }) }, () => {
       incoming.phase = 'pulling'
-      incoming.partial = withChunk(partial, { progress: message.held, records: chunk.records }, this.#deps.recordDigest)
+      incoming.partial = withChunk(partial, { progress: message.progress, records: chunk.records }, this.#deps.recordDigest)
       if (incoming.isAborted) return this.#abort(incoming)
       incoming.lastActivityMs = this.#deps.monotonicMs()
       incoming.sequence++

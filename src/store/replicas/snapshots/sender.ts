@@ -266,7 +266,7 @@ export class SnapshotSender {
     if (sequence === 0 || sequence < last || sequence > last + 1) return
     if (sequence === 1 && !this.#maybeBegin(outgoing, message)) return
     outgoing.pendingPull = sequence
-    outgoing.receiverHasClientLoad = message.hasCallers
+    outgoing.receiverHasClientLoad = message.hasClientLoad
     this.#maybeSendNext(outgoing)
   }
 
@@ -277,7 +277,7 @@ export class SnapshotSender {
   #maybeBegin(outgoing: OutgoingSnapshot, pull: SnapshotPullMessage): boolean {
     const { offer, storages, reader } = outgoing
     const { bookkeeping } = offer
-    const progress = pull.held ?? NO_PROGRESS
+    const progress = pull.progress ?? NO_PROGRESS
     if (reader === null ? !canResumeFrom(progress, bookkeeping) : !isSameProgress(progress, reader.since)) {
       this.#reject(outgoing.node, pull, "the snapshot cannot resume from the receiver's progress")
       this.#end(offer.id, 'failed')
@@ -291,7 +291,7 @@ export class SnapshotSender {
   }
 
   #reject(node: NodeId, { range, id, from, to }: SnapshotPullMessage, reason: string): void {
-    this.#deps.send(node, { type: 'snapshotRefused', range, from: to, to: from, id, reason })
+    this.#deps.send(node, { type: 'snapshotRejected', range, from: to, to: from, id, reason })
   }
 
   onRejected(from: NodeId, message: SnapshotRejectedMessage): void {
@@ -329,7 +329,7 @@ export class SnapshotSender {
         // Notify the receiver. A corrupt sole copy is offered repeatedly, and would otherwise occupy its slot there
         // forever.
         this.#deps.send(outgoing.node, {
-          type: 'snapshotRefused',
+          type: 'snapshotRejected',
           range,
           from,
           to,
@@ -343,7 +343,7 @@ export class SnapshotSender {
       throttle.out.take(cost)
       outgoing.next = read.next
       if (!read.last) this.#deps.limits.hit('snapshotChunkBytes')
-      const positions = { since: reader.since, held: reader.progressAt(read.next) }
+      const positions = { since: reader.since, progress: reader.progressAt(read.next) }
       outgoing.chunk = {
         type: 'snapshotChunk',
         range,

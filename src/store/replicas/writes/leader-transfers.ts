@@ -65,7 +65,7 @@ export class LeaderTransfers {
     const isFull = this.#deps.limits.exceeds('transfersWaitingMax', this.#waiting.length + 1)
     const rejection = isFull ? TOO_MANY_TRANSFERS : this.tryTransfer(replica, request.to)
     if (rejection !== null) return outbox.reply(sink, errorReply(request.id, rejection))
-    this.#waiting.push({ replica, request, sink, expiresAt: monotonicMs() + request.deadlineMs })
+    this.#waiting.push({ replica, request, sink, expiresAt: monotonicMs() + request.timeoutMs })
     markActive(replica)
   }
 

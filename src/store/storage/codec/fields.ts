@@ -48,7 +48,7 @@ export function writeOrigin(writer: ByteWriter, sessions: SessionIdEncoder, orig
   sessions.write(writer, origin.session)
   writer.varint(origin.sequence)
   writer.uint56(origin.firstSent)
-  writer.varint(origin.lowest)
+  writer.varint(origin.lowestPending)
 }
 
 export function readOrigin(reader: ByteReader, sessionIds: SessionId[]): Origin {
@@ -56,7 +56,7 @@ export function readOrigin(reader: ByteReader, sessionIds: SessionId[]): Origin 
     session: readSession(reader, sessionIds),
     sequence: reader.varint(),
     firstSent: reader.uint56() as Version,
-    lowest: reader.varint(),
+    lowestPending: reader.varint(),
   }
 }
 

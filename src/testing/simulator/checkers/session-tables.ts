@@ -41,9 +41,9 @@ export class SessionTableChecker {
     const executed = this.#executed.get(range) ?? []
     this.#executed.set(range, executed)
     for (const { origin, outcome } of journal?.outcomes ?? []) {
-      const { session, sequence, lowest } = origin
+      const { session, sequence, lowestPending } = origin
       // Only requests that were executed have a version.
-      if ('version' in outcome) executed.push({ index, session, sequence, lowest, version: outcome.version })
+      if ('version' in outcome) executed.push({ index, session, sequence, lowest: lowestPending, version: outcome.version })
     }
     if (split === null) return
     const child = split.bookkeeping.descriptor.range

@@ -26,7 +26,7 @@ export class PlacementFaults {
   inject({ action, target }: FaultAction & { kind: 'placement' }): EndFault {
     const { cluster, plan, resolve } = this.#context
     const id = resolve([target])[0]!
-    const active = { node: { id, intent: 'active' } } as const
+    const active = { node: { id, membership: 'active' } } as const
     const { nodes, replicas = nodes } = plan
     switch (action) {
       case 'join': {
@@ -36,11 +36,11 @@ export class PlacementFaults {
       case 'random operations':
         return this.#repeat(() => this.#sendRandomOperations())
       case 'drain':
-        return this.#configure({ node: { id, intent: 'draining' } }, active)
+        return this.#configure({ node: { id, membership: 'draining' } }, active)
       case 'decommission':
-        return this.#configure({ node: { id, intent: 'decommissioning' } })
+        return this.#configure({ node: { id, membership: 'decommissioning' } })
       case 'decommission cancelled':
-        return this.#configure({ node: { id, intent: 'decommissioning' } }, active)
+        return this.#configure({ node: { id, membership: 'decommissioning' } }, active)
       case 'more replicas':
         return this.#configure({ replicas: replicas + 1 }, { replicas })
       case 'short dead timeout':
@@ -87,7 +87,7 @@ export class PlacementFaults {
       const kind = now.includes(to) && random.chance(0.3) ? 'transfer' : 'move'
       const rule = random.pick(['decommissioning', 'decommissioning', 'bytes', 'dead'] as const)
       const sender = random.pick(cluster.nodes)
-      for (const node of now) sender.send(node, { type: 'order', range, epoch, generation, kind, to, voters, rule })
+      for (const node of now) sender.send(node, { type: 'placementOperation', range, epoch, generation, kind, to, voters, rule })
     }
   }
 }

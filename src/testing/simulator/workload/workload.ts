@@ -265,7 +265,7 @@ export class WorkloadClient {
     const increments = this.#increments
     if (increments.done + increments.unknown >= INCREMENTS_MAX) return this.#put(this.#randomName(), call)
     const by = COUNTER_BASE ** (this.#options.id % CLIENTS_PER_COUNTER)
-    const write: Write = { kind: 'add', key: this.#counter, by, codec: 'utf8' }
+    const write: Write = { kind: 'increment', key: this.#counter, by, codec: 'utf8' }
     try {
       const { results } = await this.#options.core.write({ conditions: [], writes: [write], returnCurrent: false }, call)
       increments.done += 1

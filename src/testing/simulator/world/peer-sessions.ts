@@ -4,15 +4,15 @@ import type { IncarnationId, NodeId } from '../../../common/base/ids.js'
 import type { Random } from '../../../common/base/ports.js'
 import type { PeerFrame, PeerMessage } from '../../../store/replicas/ports.js'
 import type { PeerIncarnations } from '../../../store/storage/peer-incarnations.js'
-import { helloOf, refusalOf, wordOf } from '../../../server/peers/handshake-check.js'
+import { createHello, checkHello, admissionErrorFor } from '../../../server/peers/handshake-check.js'
 import type { PeerIdentity } from '../../../server/peers/peer-types.js'
-import type { PeerHello } from '../../../server/peers/wire/handshake.js'
 import type { SimProcess } from './process.js'
+import type { Hello } from '../../../common/protocol/generated/peer.js'
 
 /** A message between two nodes. Each session has a unique number, assigned by the node that opens it. */
 export type Packet =
-  | { readonly kind: 'hello'; readonly session: number; readonly hello: PeerHello }
-  | { readonly kind: 'welcome'; readonly session: number; readonly hello: PeerHello }
+  | { readonly kind: 'hello'; readonly session: number; readonly hello: Hello }
+  | { readonly kind: 'welcome'; readonly session: number; readonly hello: Hello }
   | { readonly kind: 'rejected'; readonly session: number; readonly error: HoldfastError }
   | { readonly kind: 'frame'; readonly session: number; readonly batch: number; readonly frame: PeerFrame }
   /** The sender of the packet does not know this session. */
@@ -92,7 +92,7 @@ export class PeerSessions {
 
   #sendIn(session: number, to: NodeId, messages: readonly PeerMessage[]): void {
     const { identity, process, wire, lastBatch } = this.#deps
-    const frame = { from: identity.node, incarnation: identity.boot, wallMs: process.clock.wallMs(), messages }
+    const frame = { from: identity.node, incarnation: identity.incarnation, wallMs: process.clock.wallMs(), messages }
     wire.send(to, { kind: 'frame', session, batch: lastBatch(), frame })
   }
 
@@ -149,16 +149,16 @@ export class PeerSessions {
     this.#setTimer(outbound, RESEND_MS, () => this.#hello(node, outbound))
   }
 
-  #helloTo(identity: PeerIdentity, node: NodeId, isDialled: boolean): PeerHello {
+  #helloTo(identity: PeerIdentity, node: NodeId, isInitiator: boolean): Hello {
     const { process, peerIncarnations } = this.#deps
-    const known = isDialled ? peerIncarnations.bootOf(node) : null
-    return helloOf(identity, { node, channel: 'control', wallMs: process.clock.wallMs(), isDialled, known })
+    const lastSeen = isInitiator ? peerIncarnations.bootOf(node) : null
+    return createHello(identity, { node, channel: 'control', wallMs: process.clock.wallMs(), isInitiator, lastSeen })
   }
 
   #onWelcome(from: NodeId, { session, hello }: Packet & { kind: 'welcome' }): void {
     const outbound = this.#outbound.get(from)
     if (outbound === undefined || outbound.session !== session || outbound.isUp) return
-    if (refusalOf(hello, this.#deps.identity, from) !== null) return this.#fail(from)
+    if (checkHello(hello, this.#deps.identity, from) !== null) return this.#fail(from)
     outbound.isUp = true
     outbound.failedChecks = 0
     outbound.backoffMs = BACKOFF_MIN_MS
@@ -214,27 +214,27 @@ export class PeerSessions {
     const { identity, peerIncarnations, process } = this.#deps
     if (this.#accepted.has(session)) return this.#welcome(from, session)
     if (this.#handshaking.has(session)) return
-    const rejection = refusalOf(hello, identity, null)
+    const rejection = checkHello(hello, identity, null)
     if (rejection !== null) return this.#reject(from, session, rejection)
-    this.#handshaking.set(session, { node: hello.info.node, boot: hello.boot })
+    this.#handshaking.set(session, { node: hello.info.node, boot: hello.incarnation })
     const done = (action: () => void) =>
       process.enter(() => {
         this.#handshaking.delete(session)
         action()
       })
-    const { info, boot, history } = hello
+    const { info, incarnation, history } = hello
     const callers = [...this.#accepted.values(), ...this.#handshaking.values()]
-    const rival = callers.find((other) => other.node === info.node && other.boot !== boot)
-    peerIncarnations.admit({ node: info.node, boot, history, rival: rival?.boot ?? null }).then(
+    const rival = callers.find((other) => other.node === info.node && other.boot !== incarnation)
+    peerIncarnations.admit({ node: info.node, boot: incarnation, history, rival: rival?.boot ?? null }).then(
       () => done(() => this.#accept(session, hello)),
       (error: unknown) =>
         done(() =>
-          this.#reject(from, session, error instanceof HoldfastError ? wordOf(error, hello, identity) : error),
+          this.#reject(from, session, error instanceof HoldfastError ? admissionErrorFor(error, hello, identity) : error),
         ),
     )
   }
 
-  #accept(session: number, { info, boot: incarnation, wallMs, rangeVersion }: PeerHello): void {
+  #accept(session: number, { info, incarnation, wallMs, rangeVersion }: Hello): void {
     for (const [other, from] of this.#accepted) {
       if (from.node === info.node && from.boot !== incarnation) this.#accepted.delete(other)
     }
@@ -258,7 +258,7 @@ export class PeerSessions {
   #onFrame(from: NodeId, { session, batch, frame }: Packet & { kind: 'frame' }): void {
     if (this.#deps.peerIncarnations.isFenced(from)) this.forget(from)
     if (this.#accepted.has(session)) {
-      this.#deps.peerIncarnations.onFrame({ node: frame.from, boot: frame.incarnation, batch })
+      this.#deps.peerIncarnations.onFrame({ node: frame.from, incarnation: frame.incarnation, batch })
       return this.#deps.frame(frame)
     }
     this.#deps.wire.send(from, { kind: 'reset', session })

@@ -3,7 +3,7 @@ import { onTestFinished } from 'vitest'
 import { loadDefinitions } from '../../src/common/grpc/proto-files.js'
 import type { Bench } from './support.js'
 
-export interface Answer {
+export interface CallResult {
   readonly error: grpc.ServiceError | null
   readonly reply: Record<string, unknown>
 }
@@ -15,13 +15,13 @@ type Method = (
 ) => void
 
 /** A client that uses only the .proto files, like clients in other languages. */
-export function foreign(address: string, bench: Bench) {
+export function protoClient(address: string, bench: Bench) {
   const v1 = services()
   const clients = new Map<string, grpc.Client>()
   bench.atEnd(async () => {
     for (const client of clients.values()) client.close()
   })
-  return (service: 'KeyValue' | 'Admin', method: string, request: object): Promise<Answer> => {
+  return (service: 'KeyValue' | 'Admin', method: string, request: object): Promise<CallResult> => {
     const client = clients.get(service) ?? new v1[service]!(address, grpc.credentials.createInsecure())
     clients.set(service, client)
     const call = (client as unknown as Record<string, Method>)[method]!
@@ -33,9 +33,9 @@ export function foreign(address: string, bench: Bench) {
 }
 
 /** Calls KeyValue.Watch with a client built from the .proto files. The call is cancelled when the test ends. */
-export function foreignChanges(address: string, request: object): grpc.ClientReadableStream<Answer['reply']> {
+export function protoWatch(address: string, request: object): grpc.ClientReadableStream<CallResult['reply']> {
   const client = new (services().KeyValue!)(address, grpc.credentials.createInsecure())
-  const stream = client.Changes!(request) as grpc.ClientReadableStream<Answer['reply']>
+  const stream = client.Watch!(request) as grpc.ClientReadableStream<CallResult['reply']>
   onTestFinished(() => {
     stream.on('error', () => {}).cancel()
     client.close()
@@ -49,6 +49,6 @@ function services(): Record<string, grpc.ServiceClientConstructor> {
 }
 
 /** The Holdfast error code of a failed call. */
-export function codeOf({ error }: Answer): unknown {
+export function codeOf({ error }: CallResult): unknown {
   return error?.metadata.get('holdfast-code')[0]
 }

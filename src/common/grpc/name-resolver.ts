@@ -11,7 +11,7 @@ const SCHEME = 'holdfast'
  */
 const PAUSE_MS = 1_000
 
-const underWay = new Map<string, Promise<LookupAddress[]>>()
+const pendingLookups = new Map<string, Promise<LookupAddress[]>>()
 
 /**
  * Resolves a host name, sharing any lookup that is already in flight. A lookup cannot be cancelled, occupies a thread
@@ -19,8 +19,8 @@ const underWay = new Map<string, Promise<LookupAddress[]>>()
  * is unresponsive.
  */
 function lookUp(host: string): Promise<LookupAddress[]> {
-  const lookup = underWay.get(host) ?? dns.lookup(host, { all: true }).finally(() => underWay.delete(host))
-  underWay.set(host, lookup)
+  const lookup = pendingLookups.get(host) ?? dns.lookup(host, { all: true }).finally(() => pendingLookups.delete(host))
+  pendingLookups.set(host, lookup)
   return lookup
 }
 
@@ -29,7 +29,7 @@ class NameResolver implements grpc.experimental.Resolver {
   readonly #address: string
   readonly #listener: grpc.experimental.ResolverListener
   /** The current lookup, or null if idle. Its identity is compared to ignore a lookup that began before `destroy`. */
-  #round: { isWantedAgain: boolean } | null = null
+  #round: { isRequestedAgain: boolean } | null = null
 
   constructor({ path }: grpc.experimental.GrpcUri, listener: grpc.experimental.ResolverListener) {
     this.#address = path
@@ -42,7 +42,7 @@ class NameResolver implements grpc.experimental.Resolver {
 
   updateResolution(): void {
     if (this.#round === null) void this.#resolve()
-    else this.#round.isWantedAgain = true
+    else this.#round.isRequestedAgain = true
   }
 
   destroy(): void {
@@ -50,7 +50,7 @@ class NameResolver implements grpc.experimental.Resolver {
   }
 
   async #resolve(): Promise<void> {
-    const round = { isWantedAgain: false }
+    const round = { isRequestedAgain: false }
     this.#round = round
     const { host, port } = splitHostPort(this.#address)!
     const result = await lookUp(host).then(
@@ -66,7 +66,7 @@ class NameResolver implements grpc.experimental.Resolver {
     setTimeout(() => {
       if (this.#round !== round) return
       this.#round = null
-      if (round.isWantedAgain) this.updateResolution()
+      if (round.isRequestedAgain) this.updateResolution()
     }, PAUSE_MS).unref()
   }
 }

@@ -3,18 +3,18 @@ import type grpc from '@grpc/grpc-js'
 import { expect, onTestFinished, test } from 'vitest'
 import type { Key, Version } from '../../../src/common/base/ids.js'
 import { eventually } from '../../support/eventually.js'
-import { foreignChanges } from '../foreign.js'
-import { handlerOf, serve } from './support.js'
+import { protoWatch } from '../proto-client.js'
+import { fakeNode, serve } from './support.js'
 
 test('a Watch caller that stops reading pauses the source, misses nothing later, and gets an error when the node stops', async () => {
-  const change = { key: 'k' as Key, version: 1 as Version, codec: 'bytes', value: new Uint8Array(64 * 1024) } as const
+  const change = { key: 'k' as Key, version: 1 as Version, codec: 'bytes', value: new Uint8Array(64 * 1024), deleted: false } as const
   let produced = 0
   let closed = 0
-  const { handler } = handlerOf({
+  const { handler } = fakeNode({
     unary: {
-      async *changes({ from }) {
+      async *watch({ cursor }) {
         try {
-          for (produced = typeof from === 'object' ? Number(from.cursor) : 0; ; ) {
+          for (produced = Number(cursor ?? 0); ; ) {
             yield { changes: [change], cursor: String(++produced), snapshot: false }
           }
         } finally {
@@ -25,16 +25,16 @@ test('a Watch caller that stops reading pauses the source, misses nothing later,
   })
   const server = await serve(handler)
   onTestFinished(() => server.close(0))
-  const stream = foreignChanges(server.address, {})
+  const stream = protoWatch(server.address, {})
   // Before its first read, a client of grpc-js buffers without a limit.
   stream.read(0)
   await eventually(() => closed > 0)
   expect(produced).toBeLessThan(50)
 
-  const tokens: number[] = []
-  stream.on('data', ({ token }) => tokens.push(Number(token)))
-  await eventually(() => tokens.length > 60)
+  const cursors: number[] = []
+  stream.on('data', ({ cursor }) => cursors.push(Number(cursor)))
+  await eventually(() => cursors.length > 60)
   const [[error]] = await Promise.all([once(stream, 'error'), server.close(30_000)])
   expect((error as grpc.ServiceError).details).toMatch(/the node is stopping/)
-  expect(tokens).toEqual(tokens.map((_, at) => at + 1))
+  expect(cursors).toEqual(cursors.map((_, at) => at + 1))
 })

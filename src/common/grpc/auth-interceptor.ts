@@ -5,7 +5,7 @@ import { assert } from '../base/assert.js'
 import { HoldfastError } from '../base/errors.js'
 import { subjectOf } from '../security/certificates.js'
 import type { Credentials } from '../security/credentials.js'
-import { BY_HAND_KEY } from './dialer.js'
+import { AUDIT_KEY } from './dialer.js'
 import { holdfastErrorOf, statusOf } from './statuses.js'
 
 /** While this many calls await authentication, further calls without a client certificate are rejected. */
@@ -20,7 +20,7 @@ const principals = new WeakMap<grpc.Metadata, Principal>()
  * so unauthenticated callers cannot exhaust memory. The call object is patched instead of wrapped, because a wrapper
  * would slow down every message.
  */
-export function gate(admit: Admit): grpc.ServerInterceptor {
+export function authInterceptor(admit: Admit): grpc.ServerInterceptor {
   let waiting = 0
   const admitBounded: Admit = async (credentials, path) => {
     try {
@@ -46,7 +46,7 @@ export function gate(admit: Admit): grpc.ServerInterceptor {
               principals.set(metadata, principal)
               if (!isCancelled) listener.onReceiveMetadata(metadata)
             },
-            (error: unknown) => refuse(call, error),
+            (error: unknown) => rejectCall(call, error),
           )
         },
       })
@@ -59,7 +59,7 @@ export function gate(admit: Admit): grpc.ServerInterceptor {
  * Fails the call and closes its HTTP/2 stream, a private property. grpc-js would keep the stream until the caller ends
  * it, and a caller could hold 1,024 on each connection.
  */
-function refuse(call: grpc.ServerInterceptingCallInterface, error: unknown): void {
+function rejectCall(call: grpc.ServerInterceptingCallInterface, error: unknown): void {
   call.sendStatus(statusOf(holdfastErrorOf(error)))
   setImmediate(() => (call as { stream?: Http2Stream }).stream?.close())
 }
@@ -76,6 +76,6 @@ function credentialsOf(call: grpc.ServerInterceptingCallInterface, metadata: grp
     from: call.getPeer(),
     subject: subjectOf(call.getAuthContext().sslPeerCertificate ?? {}),
     authorization: metadata.get('authorization')[0]?.toString() ?? null,
-    wantsAudit: metadata.get(BY_HAND_KEY).length > 0,
+    wantsAudit: metadata.get(AUDIT_KEY).length > 0,
   }
 }

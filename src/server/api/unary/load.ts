@@ -1,7 +1,7 @@
 import type { Http2Stream } from 'node:http2'
 import type grpc from '@grpc/grpc-js'
-import { HoldfastError } from '../../base/errors.js'
-import { limits } from '../../base/limits.js'
+import { HoldfastError } from '../../../common/base/errors.js'
+import { limits } from '../../../common/base/limits.js'
 
 /**
  * A result up to this size is sent even if the byte limit has been reached. An error would be no smaller, and the
@@ -12,7 +12,7 @@ const RETRY_AFTER_MS = 100
 const RESULT_BYTES_MAX = limits.messageBytesMax - 64 * 1024
 
 /** The private properties of grpc-js that lead to a call's HTTP/2 stream. Each may be missing in another version. */
-interface Inside {
+interface GrpcInternals {
   readonly call?: { readonly stream?: Http2Stream }
 }
 
@@ -44,34 +44,34 @@ export class UnaryLoad {
       throw overloaded(`${this.#calls} unary calls are open, expected at most ${limits.clientRequestsInFlightMax}`)
     }
     const requestBytes = call.request.length
-    this.#refuseAbove(requestBytes)
+    this.#checkCapacity(requestBytes)
     this.#calls++
     this.#bytes += requestBytes
-    let gatheredBytes = 0
+    let partialBytes = 0
     const hold = (bytes: number): void => {
-      refuseLarge(gatheredBytes + bytes)
-      this.#refuseAbove(bytes)
-      gatheredBytes += bytes
+      checkResultSize(partialBytes + bytes)
+      this.#checkCapacity(bytes)
+      partialBytes += bytes
       this.#bytes += bytes
     }
     let resultBytes = 0
     try {
       const result = await serve(hold)
-      this.#bytes -= gatheredBytes
-      gatheredBytes = 0
-      if (result.length > SMALL_RESULT_BYTES) this.#refuseAbove(result.length)
+      this.#bytes -= partialBytes
+      partialBytes = 0
+      if (result.length > SMALL_RESULT_BYTES) this.#checkCapacity(result.length)
       resultBytes = result.length
       return result
     } finally {
-      this.#bytes += resultBytes - gatheredBytes
-      whenGone(call, () => {
+      this.#bytes += resultBytes - partialBytes
+      whenStreamCloses(call, () => {
         this.#calls--
         this.#bytes -= requestBytes + resultBytes
       })
     }
   }
 
-  #refuseAbove(bytes: number): void {
+  #checkCapacity(bytes: number): void {
     const wanted = this.#bytes + bytes
     if (wanted <= limits.clientBytesInFlightMax) return
     throw overloaded(`${wanted} bytes of unary calls are open, expected at most ${limits.clientBytesInFlightMax}`)
@@ -79,7 +79,7 @@ export class UnaryLoad {
 }
 
 /** @throws HoldfastError TOO_LARGE if a result of this size exceeds the message size limit. */
-export function refuseLarge(bytes: number): void {
+export function checkResultSize(bytes: number): void {
   if (bytes <= RESULT_BYTES_MAX) return
   const message = `the result has ${bytes} bytes or more, and a message holds ${RESULT_BYTES_MAX}: ask for less`
   throw new HoldfastError('TOO_LARGE', message)
@@ -93,8 +93,8 @@ export function overloaded(message: string): HoldfastError {
  * Calls `then` when the call's HTTP/2 stream has closed. If this version of grpc-js hides the stream, `then` is called
  * immediately.
  */
-function whenGone(call: grpc.ServerUnaryCall<Buffer, Buffer>, then: () => void): void {
-  const stream = (call as unknown as Inside).call?.stream
+function whenStreamCloses(call: grpc.ServerUnaryCall<Buffer, Buffer>, then: () => void): void {
+  const stream = (call as unknown as GrpcInternals).call?.stream
   if (stream === undefined || stream.closed || stream.destroyed) then()
   else stream.once('close', then)
 }

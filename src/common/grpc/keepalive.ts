@@ -5,40 +5,40 @@
  * While the last ping is still queued behind other data, progress in sending that data also counts as a sign of life,
  * because the peer cannot answer a ping that it has not received.
  */
-export class Pulse {
-  #heard = false
-  #progressed = false
-  #pingWaits = false
-  #silentBeats = 0
+export class Keepalive {
+  #hasReceived = false
+  #hasSent = false
+  #isPingQueued = false
+  #silentIntervals = 0
 
-  hear(): void {
-    this.#heard = true
+  onReceived(): void {
+    this.#hasReceived = true
   }
 
-  progress(): void {
-    this.#progressed = true
+  onSent(): void {
+    this.#hasSent = true
   }
 
   /** Call this when writing a ping, and pass the returned function as the callback of the write. */
-  pinging(): () => void {
-    this.#pingWaits = true
+  onPingQueued(): () => void {
+    this.#isPingQueued = true
     return () => {
-      this.#pingWaits = false
-      this.#progressed = true
+      this.#isPingQueued = false
+      this.#hasSent = true
     }
   }
 
   /** False while the previous ping is unsent, because queueing another one would be useless. */
-  get wantsPing(): boolean {
-    return !this.#pingWaits
+  get shouldPing(): boolean {
+    return !this.#isPingQueued
   }
 
   /** Ends an interval, and returns the number of consecutive silent intervals up to and including it. */
-  beat(): number {
-    const isAlive = this.#heard || (this.#pingWaits && this.#progressed)
-    this.#silentBeats = isAlive ? 0 : this.#silentBeats + 1
-    this.#heard = false
-    this.#progressed = false
-    return this.#silentBeats
+  endInterval(): number {
+    const isAlive = this.#hasReceived || (this.#isPingQueued && this.#hasSent)
+    this.#silentIntervals = isAlive ? 0 : this.#silentIntervals + 1
+    this.#hasReceived = false
+    this.#hasSent = false
+    return this.#silentIntervals
   }
 }

@@ -3,7 +3,7 @@ import dns from 'node:dns/promises'
 import { afterEach, expect, it, vi } from 'vitest'
 import { plainDialer } from '../../../src/common/grpc/dialer.js'
 import { callIdentify } from '../../../src/server/peers/peer-calls.js'
-import { whoFailed } from '../../../src/common/grpc/statuses.js'
+import { failureSource } from '../../../src/common/grpc/statuses.js'
 import { Bench } from '../support.js'
 
 const bench = new Bench()
@@ -12,7 +12,7 @@ afterEach(async () => {
   await bench.clear()
 })
 
-const identify = (address: string, deadlineMs = 60_000) => callIdentify(address, { deadlineMs, dialer: plainDialer })
+const identify = (address: string, timeoutMs = 60_000) => callIdentify(address, { timeoutMs, dialer: plainDialer })
 
 it('connection attempts share one pending DNS lookup, and do not cache its result', async () => {
   const node = await (await bench.node()).start()
@@ -24,14 +24,14 @@ it('connection attempts share one pending DNS lookup, and do not cache its resul
     }) as never,
   )
   for (let attempt = 0; attempt < 5; attempt++) await expect(identify(address, 20)).rejects.toThrow(/Deadline/)
-  const patient = identify(address)
+  const slowCall = identify(address)
   await vi.waitUntil(() => lookup.mock.calls.length > 0, 60_000)
   expect(lookup).toHaveBeenCalledTimes(1)
   answer([{ address: '127.0.0.1', family: 4 }])
-  expect(await patient).toMatchObject({ peerAddress: node.peer })
+  expect(await slowCall).toMatchObject({ peerAddress: node.peer })
 
   lookup.mockRejectedValue(Object.assign(new Error('unknown'), { code: 'ENOTFOUND' }))
   const error = await identify(address).catch((thrown) => thrown)
   expect(error.message).toMatch(/node\.test: ENOTFOUND/)
-  expect(whoFailed(error)).toBe('connection')
+  expect(failureSource(error)).toBe('connection')
 })

@@ -1,0 +1,101 @@
+import type grpc from '@grpc/grpc-js'
+import { HoldfastError } from '../../../common/base/errors.js'
+import { limits } from '../../../common/base/limits.js'
+import type { Logger } from '../../../common/base/ports.js'
+import { decodeMessage, encodeMessage } from '../../../common/protocol/wire/frames.js'
+import { principalOf } from '../../../common/grpc/auth-interceptor.js'
+import { holdfastErrorOf, statusOf } from '../../../common/grpc/statuses.js'
+import { overloaded } from './load.js'
+import { WatchRequest, WatchResponse } from '../../../common/protocol/generated/holdfast.js'
+import type { WatchHandler } from './handlers.js'
+import { requestChecks } from './request-checks.js'
+
+type Call = grpc.ServerWritableStream<Buffer, Buffer>
+
+const STREAMS_MAX = limits.clientRequestsInFlightMax
+/**
+ * If a caller reads no message for this long, its read-ahead is discarded. The watch resumes from the cursor once the
+ * caller catches up.
+ */
+const STALLED_MS = 1_000
+/** A message up to this size is sent even if the limit on unsent bytes has been reached. */
+const SMALL_MESSAGE_BYTES = 4 * 1024
+
+/** Serves the server-streaming call KeyValue.Watch. A caller that stops reading holds only one message in memory. */
+export class WatchStreams {
+  readonly #logger: Logger
+  readonly #open = new Set<AbortController>()
+  #unsentBytes = 0
+
+  constructor(logger: Logger) {
+    this.#logger = logger
+  }
+
+  async serve(call: Call, handler: WatchHandler): Promise<void> {
+    const abort = new AbortController()
+    for (const event of ['cancelled', 'close']) call.on(event, () => abort.abort())
+    this.#open.add(abort)
+    try {
+      if (this.#open.size > STREAMS_MAX) throw overloaded(`${STREAMS_MAX} Watch calls are open, which is the maximum`)
+      let request = decodeMessage(WatchRequest, call.request)
+      requestChecks.watch(request)
+      while (!call.cancelled) {
+        const results = handler.watch(request, abort.signal, principalOf(call))
+        const { cursor, sent } = await this.#sendUntilStalled(call, results, abort.signal)
+        await sent
+        request = { ...request, cursor, snapshot: null }
+      }
+    } catch (error) {
+      const failure = abort.signal.aborted
+        ? new HoldfastError('UNAVAILABLE', 'the node is stopping')
+        : holdfastErrorOf(error)
+      if (failure.code === 'INTERNAL') this.#logger.log('error', `${call.getPath()} failed: ${failure.message}`, { error })
+      if (!call.cancelled) call.emit('error', statusOf(failure))
+    } finally {
+      this.#open.delete(abort)
+    }
+  }
+
+  /** Ends all calls with UNAVAILABLE. */
+  stop(): void {
+    for (const abort of this.#open) abort.abort()
+  }
+
+  async #sendUntilStalled(
+    call: Call,
+    results: AsyncIterable<WatchResponse>,
+    signal: AbortSignal,
+  ): Promise<{ cursor: string; sent: Promise<void> }> {
+    for await (const result of results) {
+      signal.throwIfAborted()
+      const sent = this.#send(call, encodeMessage(WatchResponse, result), signal)
+      if (!(await settlesWithin(STALLED_MS, sent))) return { cursor: result.cursor, sent }
+    }
+    throw new HoldfastError('INTERNAL', 'the watch ended unexpectedly')
+  }
+
+  async #send(call: Call, message: Buffer, signal: AbortSignal): Promise<void> {
+    const wanted = this.#unsentBytes + message.length
+    if (message.length > SMALL_MESSAGE_BYTES && wanted > limits.clientBytesInFlightMax) {
+      throw overloaded(`${wanted} bytes of changes wait to be read, expected at most ${limits.clientBytesInFlightMax}`)
+    }
+    this.#unsentBytes = wanted
+    await new Promise<void>((resolve) => {
+      const end = (): void => {
+        signal.removeEventListener('abort', end)
+        resolve()
+      }
+      // grpc-js calls no write callbacks for messages that were still waiting when the stream ended.
+      signal.addEventListener('abort', end)
+      call.write(message, end)
+    })
+    this.#unsentBytes -= message.length
+  }
+}
+
+function settlesWithin(ms: number, action: Promise<void>): Promise<boolean> {
+  return new Promise((resolve, reject) => {
+    const timer = setTimeout(resolve, ms, false)
+    action.finally(() => clearTimeout(timer)).then(() => resolve(true), reject)
+  })
+}
