@@ -220,7 +220,7 @@ it('the command line does the same', async () => {
   expect((await holdfast('workflow tasks')).out).toContain('notify@1')
   expect([(await holdfast('workflow terminate-all verify-seller')).exit, (await run('override verdict')).exit]).toEqual([2, 2])
   expect((await run('complete notify 7 --wait')).json).toEqual([7])
-  expect((await run('history')).out).toMatch(/skipped approve\n.*\n +approve → skipped, notify → running/)
+  expect((await run('history')).out).toMatch(/skipped approve\n.*\n +notify → running/)
   expect((await run('graph --format svg')).out).toMatch(/^<svg /)
   await shop.entity(Counter, 'odd#2').add(1)
   await expect
