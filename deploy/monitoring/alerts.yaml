@@ -1,4 +1,4 @@
-# docs/guides/operations.md explains the metrics. Critical: calls fail, or soon will. Tests: test/deploy/alerts.yaml.
+# docs/guides/monitoring.md explains the metrics. Critical: calls fail, or soon will. Tests: test/deploy/alerts.yaml.
 groups:
   - name: holdfast
     rules:

@@ -30,7 +30,7 @@ function exists(line: string): boolean {
   let command = program
   while (command.commands.length > 0 && words.length > 0 && words[0] !== '--help') {
     const word = words.shift()!
-    if (word.startsWith('${')) return true
+    if (word === '…' || word.startsWith('${')) return true
     const subcommand = command.commands.find((each) => each.name() === word)
     if (subcommand === undefined) return false
     command = subcommand

@@ -225,7 +225,7 @@ describe('import', () => {
       return calls === 3 ? Promise.reject(new HoldfastError('DISK_FULL', 'no space')) : put(key, value, options)
     }
     const { exit, err } = await cli.run(['import', rowsFile(many), '--concurrency', '4'])
-    expect(err).toMatch(/line 3: no space\. \d rows were written before \(DISK_FULL\)/)
+    expect(err).toMatch(/line 3: no space\. \d rows were written before the import stopped \(DISK_FULL\)/)
     expect(exit).toBe(3)
     expect(calls).toBeLessThan(12)
   })

@@ -16,24 +16,24 @@ async function watch(...args: string[]) {
   const harness = new CliHarness()
   const requests: WatchOptions[] = []
   Object.assign(harness.cluster, {
-    async *changes(options: WatchOptions) {
+    async *watch(options: WatchOptions) {
       requests.push(options)
       yield* batches
     },
   })
-  return { ran: await harness.run(['watch', ...args]), asked: requests }
+  return { result: await harness.run(['watch', ...args]), requests }
 }
 
 it('holdfast watch prints a line for each change', async () => {
-  const { ran: result, asked: requests } = await watch('["a"]', '--snapshot')
+  const { result, requests } = await watch('["a"]', '--snapshot')
   expect(requests).toMatchObject([{ prefix: ['a'], from: { snapshot: true } }])
   expect(result.out).toBe('7  put  a  x\n8  delete  ["a",1]\n')
-  expect((await watch('--limit', '1')).ran).toMatchObject({ exit: 0, out: '7  put  a  x\n' })
-  expect((await watch('--snapshot', '--cursor', 't1')).ran.exit).toBe(2)
+  expect((await watch('--limit', '1')).result).toMatchObject({ exit: 0, out: '7  put  a  x\n' })
+  expect((await watch('--snapshot', '--cursor', 't1')).result.exit).toBe(2)
 })
 
 it('holdfast watch --json prints each cursor after its changes', async () => {
-  const { ran: result, asked: requests } = await watch('--json', '--cursor', 't0')
+  const { result, requests } = await watch('--json', '--cursor', 't0')
   expect(requests).toMatchObject([{ keyType: 'all', from: 't0' }])
   expect(result.json).toEqual([
     { key: 'a', value: 'x', version: 7, codec: 'utf8' },

@@ -50,7 +50,7 @@ describe.each(deployments)('$name', ({ file, env, grace }) => {
   it('has the settings of Node that the documentation recommends', () => {
     const { UV_THREADPOOL_SIZE: threads, NODE_OPTIONS: options } = env as Record<string, string>
     const line = `UV_THREADPOOL_SIZE=${threads} NODE_OPTIONS=${options} holdfast start`
-    expect(shipped('../docs/operations.md')).toContain(line)
+    expect(shipped('../docs/guides/operations.md')).toContain(line)
   })
 
   it('waits well beyond the time after which a node gives up stopping', () => {

@@ -188,10 +188,10 @@ describe('the metrics of a node', () => {
     await eventually(async () => (await leaders(one!)) + (await leaders(other!)) === 2)
   })
 
-  test('are exactly the ones explained in docs/guides/operations.md', () => {
+  test('are exactly the ones explained in docs/guides/monitoring.md', () => {
     const metrics = new NodeMetrics()
     new Watch({ metrics, isMember: () => false }).close()
-    const text = readFileSync(join(root, 'docs/guides/operations.md'), 'utf8')
+    const text = readFileSync(join(root, 'docs/guides/monitoring.md'), 'utf8')
     const documented = [...text.matchAll(/^\| `(holdfast_[a-z_]+)`/gm)].map(([, name]) => name)
     expect(documented.toSorted()).toEqual([...metrics.names].sort())
   })

@@ -18,7 +18,7 @@ export type NodeHealth = 'up' | 'joining' | 'suspect' | 'dead'
  */
 export type NodeMembership = 'active' | 'draining' | 'decommissioning' | 'decommissioned'
 
-/** The rules of placement, in their order of precedence; docs/guides/operations.md describes them. */
+/** The rules of placement, in their order of precedence; docs/guides/placement.md describes them. */
 export type PlacementRule =
   | 'dead'
   | 'decommissioning'
