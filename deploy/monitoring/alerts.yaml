@@ -59,7 +59,7 @@ groups:
         annotations:
           summary: The certificate or its authority expires within 3 days; then the node is cut off.
       - alert: HoldfastRefusals
-        expr: rate(holdfast_refusals_total[5m]) > 0
+        expr: rate(holdfast_requests_rejected_total[5m]) > 0
         for: 10m
         labels: { severity: warning }
         annotations:

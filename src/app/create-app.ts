@@ -64,14 +64,14 @@ export interface RunningApp extends App {
 
 const OPTION_TYPES = {
   ...APP_OPTION_TYPES,
-  listen: 'a string or nothing',
-  advertise: 'a string or nothing',
-  insecure: 'true or false or nothing',
-  watchdogTimeout: 'a duration or nothing',
-  logger: 'an object with debug, info, warn and error methods or nothing',
-  http: 'a string or nothing',
-  authenticate: 'a function or nothing',
-  fallback: 'a function or nothing',
+  listen: 'a string or undefined',
+  advertise: 'a string or undefined',
+  insecure: 'true or false or undefined',
+  watchdogTimeout: 'a duration or undefined',
+  logger: 'an object with debug, info, warn and error methods or undefined',
+  http: 'a string or undefined',
+  authenticate: 'a function or undefined',
+  fallback: 'a function or undefined',
 } satisfies Readonly<Record<keyof CreateAppOptions, ExpectedType>>
 
 const WATCHDOG_MS = 2_000

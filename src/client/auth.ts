@@ -95,7 +95,7 @@ export class AuthClient implements AuthApi {
   }
 
   async login(options: { readonly app?: string | undefined } = {}) {
-    expectOptions(options, { app: 'a string or nothing' })
+    expectOptions(options, { app: 'a string or undefined' })
     const { token, expiresInMs } = await this.#call('login', { app: options.app ?? null })
     return { token, expiresIn: expiresInMs }
   }
@@ -109,7 +109,7 @@ export class AuthClient implements AuthApi {
     const { roles, password } = settings
     expectOptions(
       { ...settings, password: password ?? undefined },
-      { roles: 'an array of strings or nothing', password: 'a string or nothing' },
+      { roles: 'an array of strings or undefined', password: 'a string or undefined' },
     )
     if (password === '') throw invalidArgument('the password', password, '12 to 256 characters, or null for none')
     return this.#call('putUser', {

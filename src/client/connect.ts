@@ -48,7 +48,7 @@ export function connect(options?: ConnectOptions): Promise<Holdfast>
 export async function connect(first?: string | readonly string[] | ConnectOptions, second?: ConnectOptions): Promise<Holdfast> {
   const options = mergeArguments(first, second)
   checkOptions('connect', options)
-  expectArgument('logger', options.logger, 'an object with debug, info, warn and error methods or nothing')
+  expectArgument('logger', options.logger, 'an object with debug, info, warn and error methods or undefined')
   const { codec = 'msgpack', timeout = limits.defaultTimeoutMs, signal } = options
   if (!isCodec(codec)) throw unknownCodec(codec)
   const endpoints = options.endpoints === undefined ? defaultEndpoints() : endpointsOf(options.endpoints)
@@ -83,7 +83,7 @@ function mergeArguments(first: unknown, second: ConnectOptions | undefined): Con
   if (second === undefined && typeof first !== 'string' && !Array.isArray(first)) {
     return first === undefined ? {} : (first as ConnectOptions)
   }
-  expectArgument('the options', second, 'an object or nothing')
+  expectArgument('the options', second, 'an object or undefined')
   if (second?.endpoints !== undefined) {
     throw new HoldfastError('INVALID_ARGUMENT', 'endpoints were passed twice; use either the argument or the option')
   }

@@ -239,7 +239,7 @@ export class ClientCore {
   /** Lists all routes page by page. `rotation` selects the node to ask. */
   async #allRoutes(rotation: number, call: CoreCallOptions): Promise<{ routes: readonly Route[]; nodes: readonly NodeInfo[] }> {
     const routes: Route[] = []
-    // A node returns at most this many at once; fewer means that it knows no more.
+    // A node returns at most this many per reply; fewer means that it knows no more.
     const limit = this.#limits.routesMax
     let from: Key | null = '' as Key
     while (from !== null) {

@@ -31,11 +31,11 @@ export interface CredentialOptions {
 }
 
 export const expectedCredentials = {
-  certs: 'a string or nothing',
-  user: 'a string or nothing',
-  password: 'a string or nothing',
-  token: 'a string or nothing',
-  audit: 'true or false or nothing',
+  certs: 'a string or undefined',
+  user: 'a string or undefined',
+  password: 'a string or undefined',
+  token: 'a string or undefined',
+  audit: 'true or false or undefined',
 } as const
 
 /**

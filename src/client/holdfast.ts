@@ -53,27 +53,27 @@ class ClusterClient implements ClusterApi {
 
   async transferLeader(target: { range: number; to: number }, options: CallOptions = {}): Promise<void> {
     checkOptions('call', options)
-    expectOptions(target, { range: 'a whole number from 1', to: 'a whole number from 1' })
+    expectOptions(target, { range: 'a positive integer', to: 'a positive integer' })
     const { range, to } = target
     await this.#core.transfer({ range: range as RangeId, to: to as NodeId }, options)
   }
 
   async placement(options: PlacementOptions = {}): Promise<PlacementReport> {
     checkOptions('placement', options)
-    expectArgument('dryRun', options.dryRun, 'true or false or nothing')
+    expectArgument('dryRun', options.dryRun, 'true or false or undefined')
     return (await this.#core.placement({ dryRun: options.dryRun ?? false, explain: null }, options)).report
   }
 
   async explain(range: number, options: CallOptions = {}): Promise<readonly string[]> {
     checkOptions('call', options)
-    expectArgument('the range', range, 'a whole number from 1')
+    expectArgument('the range', range, 'a positive integer')
     return (await this.#core.placement({ dryRun: false, explain: range }, options)).explanation
   }
 
   async configure(settings: ClusterSettings, options: CallOptions = {}): Promise<void> {
     checkOptions('call', options)
-    const count = 'a whole number from 1 or nothing'
-    expectOptions(settings, { replicas: count, deadAfter: 'a duration or nothing', paused: 'true or false or nothing' })
+    const count = 'a positive integer or undefined'
+    expectOptions(settings, { replicas: count, deadAfter: 'a duration or undefined', paused: 'true or false or undefined' })
     const { replicas = null, deadAfter, paused = null } = settings
     const deadAfterMs = deadAfter === undefined ? null : durationMs('deadAfter', deadAfter, { minMs: DEAD_AFTER_MS.min })
     await this.#core.configure({ replicas, deadAfterMs, paused }, options)
@@ -93,7 +93,7 @@ class ClusterClient implements ClusterApi {
 
   async #setMembership(id: number, membership: NodeMembership, options: CallOptions): Promise<void> {
     checkOptions('call', options)
-    expectArgument('the node', id, 'a whole number from 1')
+    expectArgument('the node', id, 'a positive integer')
     await this.#core.configure({ node: { id, membership } }, options)
   }
 

@@ -55,9 +55,9 @@ export interface InitResult {
 export async function initCluster(address: string | readonly string[], options: InitOptions = {}): Promise<InitResult> {
   const addresses = endpointsOf(address, 'address')
   expectOptions(options, {
-    replicas: 'a whole number from 1 or nothing',
-    splitAt: 'an array or nothing',
-    timeout: 'a duration or nothing',
+    replicas: 'a positive integer or undefined',
+    splitAt: 'an array or undefined',
+    timeout: 'a duration or undefined',
     ...expectedCredentials,
   })
   const { splitAt, timeout = '30s', ...rest } = options

@@ -88,7 +88,7 @@ export function checkOptions(call: keyof typeof known, options: object): void {
   }
   const { timeout, signal } = options as CallOptions
   if (timeout !== undefined) durationMs('timeout', timeout, TIMEOUT_BOUNDS)
-  expectArgument('signal', signal, 'an AbortSignal or nothing')
+  expectArgument('signal', signal, 'an AbortSignal or undefined')
 }
 
 const HINTS: Readonly<Record<string, string>> = {

@@ -54,7 +54,7 @@ type Place = Pick<NodeOptions, 'dataDirectory' | 'listen' | 'peerListen'>
  * timers.
  */
 export async function startLocalCluster(options: LocalClusterOptions = {}): Promise<LocalCluster> {
-  expectOptions(options, { nodes: 'a number or nothing', logger: 'an object with debug, info, warn and error methods or nothing' })
+  expectOptions(options, { nodes: 'a number or undefined', logger: 'an object with debug, info, warn and error methods or undefined' })
   const { nodes: count = 3, logger = toLeveledLogger(silentLogger) } = options
   if (!Number.isInteger(count) || count < 1 || count > NODES_MAX) {
     throw new HoldfastError('INVALID_ARGUMENT', `nodes: expected 1 to ${NODES_MAX}, got ${count}`)

@@ -24,7 +24,7 @@ const counters: Readonly<Record<CounterName, { readonly help: string; readonly l
     help: 'Answered requests, by kind, and by error code or OK',
     labels: ['kind', 'code'],
   },
-  refusals_total: { help: 'Connections and calls that were refused for their credentials or rights', labels: [] },
+  requests_rejected_total: { help: 'Connections and calls that were refused for their credentials or rights', labels: [] },
   snapshots_total: {
     help: 'Snapshots received and sent, by direction (in, out) and outcome (done, refused, failed)',
     labels: ['direction', 'outcome'],

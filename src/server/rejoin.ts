@@ -43,9 +43,9 @@ const ANSWER_MS_MAX = 2_000
  * answers at `join`.
  */
 export async function rejoinNode(options: RejoinOptions): Promise<Rejoined> {
-  expectOptions(options, { dataDirectory: 'a string', from: 'an object or nothing', certs: 'a string or nothing' })
+  expectOptions(options, { dataDirectory: 'a string', from: 'an object or undefined', certs: 'a string or undefined' })
   const { dataDirectory, from, certs } = options
-  if (from !== undefined) expectOptions(from, { node: 'a whole number from 1', join: 'a string' })
+  if (from !== undefined) expectOptions(from, { node: 'a positive integer', join: 'a string' })
   if (from === undefined && (await isMissing(dataDirectory))) {
     const why = `the data directory ${dataDirectory} does not exist: check the path`
     throw new HoldfastError('INVALID_ARGUMENT', `${why}. If the node's disk was lost, use --node and --join`)

@@ -59,9 +59,9 @@ const expected = {
   location: 'a string',
   dataDirectory: 'a string',
   peers: 'an array of strings',
-  node: 'a whole number from 1 or nothing',
-  name: 'a string or nothing',
-  replicas: 'a whole number from 1 or nothing',
+  node: 'a positive integer or undefined',
+  name: 'a string or undefined',
+  replicas: 'a positive integer or undefined',
 } satisfies Readonly<Record<Exclude<keyof RestoreOptions, 'at'>, ExpectedType>>
 
 /** A failed fsync ends the process, as in a node. */

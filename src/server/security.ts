@@ -27,7 +27,7 @@ interface Parts {
 /** What the listeners and connections of a node share. @throws HoldfastError INVALID_ARGUMENT for unfit certificates. */
 export async function openSecurity({ certs, insecure, hosts, logger, metrics, core, isOwn: isOwnAddress }: Parts) {
   const certificates = certs === undefined ? null : await Certificates.open(certs, { kinds: ['node'], hosts }, logger)
-  const audit = new AuditLog(logger, realClock, () => metrics.count('refusals_total', 1))
+  const audit = new AuditLog(logger, realClock, () => metrics.count('requests_rejected_total', 1))
   const users = new UserStore(core, realClock)
   const checking = (how: { allowStale: boolean }) =>
     authenticator({
@@ -37,7 +37,7 @@ export async function openSecurity({ certs, insecure, hosts, logger, metrics, co
     })
   const mode: NodeSecurity = insecure ? 'insecure' : certificates === null ? 'loopback' : 'tls'
   if (insecure) logger.log('warn', GIVEN_UP)
-  metrics.count('refusals_total', 0)
+  metrics.count('requests_rejected_total', 0)
   return {
     mode,
     audit,

@@ -160,11 +160,11 @@ export function simulate(options: SimulateOptions): SimulatedCluster {
 
 const expected = {
   seed: 'a string or a number',
-  nodes: 'a whole number from 1 or nothing',
-  faults: 'a string or an object or nothing',
-  faultDuration: 'a duration or nothing',
-  keepEvents: 'a number or nothing',
-  logger: 'an object with debug, info, warn and error methods or nothing',
+  nodes: 'a positive integer or undefined',
+  faults: 'a string or an object or undefined',
+  faultDuration: 'a duration or undefined',
+  keepEvents: 'a number or undefined',
+  logger: 'an object with debug, info, warn and error methods or undefined',
 } satisfies Readonly<Record<keyof SimulateOptions, ExpectedType>>
 
 /**
@@ -399,7 +399,7 @@ class SimulatedClusterImpl implements SimulatedCluster {
 }
 
 function timeoutOf(options: SimulatedRunOptions, defaultTimeout: Duration): number {
-  expectOptions(options, { timeout: 'a duration or nothing' })
+  expectOptions(options, { timeout: 'a duration or undefined' })
   return durationMs('timeout', options.timeout ?? defaultTimeout)
 }
 

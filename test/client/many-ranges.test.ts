@@ -190,7 +190,7 @@ describe('a scan over several ranges', () => {
     const { pages } = await scanAll(cluster, { start: raw('a'), end: null, reverse: false, limit: 3 })
     const requested = cluster.executed.map((request) => (request.kind === 'scan' ? request.at : undefined))
     expect(requested).toEqual([null, 1_000_000, null, 1_000_000])
-    expect(pages.map(({ goesOn }) => goesOn)).toEqual([false, true, false, true])
+    expect(pages.map(({ isContinuation }) => isContinuation)).toEqual([false, true, false, true])
   })
 
   it.each([false, true])('a split meanwhile causes no missing or duplicate keys (reversed: %s)', async (reverse) => {

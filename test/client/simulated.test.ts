@@ -4,7 +4,7 @@ import { entity } from '../../src/app/index.js'
 import type { BatchOperation } from '../../src/client/index.js'
 import { simulate } from '../../src/testing/index.js'
 
-const Counter = entity('counter', { initialState: () => 0, events: {} }, { commands: {}, views: { value: (n) => n } })
+const Counter = entity('counter', { initialState: () => ({ n: 0 }), events: {} }, { commands: {}, views: { value: ({ n }) => n } })
 
 async function consume(items: AsyncIterable<unknown>): Promise<void> {
   for await (const item of items) void item
@@ -26,7 +26,7 @@ it('50 calls, scans and watches share one abort listener, and the signal ends th
     expect(getEventListeners(signal, 'abort')).toHaveLength(1)
     abort.abort()
     expect((await Promise.all(calls)).flat()).toMatchObject(Array(150).fill({ reason: { code: 'CANCELLED' } }))
-    expect(await entityWatches).toMatchObject(Array(50).fill({ status: 'fulfilled' }))
+    expect(await entityWatches).toEqual(Array(50).fill({ status: 'fulfilled' }))
   })
 })
 

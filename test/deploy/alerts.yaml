@@ -80,8 +80,8 @@ tests:
         exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
   - interval: 1m
     input_series:
-      - { series: 'holdfast_refusals_total{instance="bad"}', values: 0+1x30 }
-      - { series: 'holdfast_refusals_total{instance="good"}', values: 0x16 5x13 }
+      - { series: 'holdfast_requests_rejected_total{instance="bad"}', values: 0+1x30 }
+      - { series: 'holdfast_requests_rejected_total{instance="good"}', values: 0x16 5x13 }
     promql_expr_test:
       - expr: count by (instance) (ALERTS{alertname="HoldfastRefusals",alertstate="firing"})
         eval_time: 20m

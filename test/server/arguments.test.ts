@@ -249,7 +249,7 @@ describe('invalid arguments always cause a HoldfastError, even without a compile
     [[], 'address is empty; expected at least one host:port'],
     [`${NOBODY},`, '"" of address is not an address'],
     ['http://127.0.0.1:1', '"http://127.0.0.1:1" of address is not an address'],
-    [NOBODY, 'timeout is -1; expected a whole number from 1'],
+    [NOBODY, 'timeout is -1; expected a duration'],
   ])('and no cluster is created with %j', async (address, message) => {
     await expect(client.initCluster(address, { timeout: -1 })).rejects.toMatchObject({
       code: 'INVALID_ARGUMENT',

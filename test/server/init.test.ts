@@ -130,7 +130,7 @@ describe('init refuses and creates nothing', () => {
     const nodes = await bench.unborn(3)
     const { code, message } = await refusal(initCluster(nodes[0]!.client, { replicas }))
     expect([code, message]).toEqual(['INVALID_ARGUMENT', expect.stringContaining(String(replicas))])
-    expect(message).toMatch(/expected (1 to 3 on 3 nodes|a whole number from 1)/)
+    expect(message).toMatch(/expected (1 to 3 on 3 nodes|a positive integer)/)
     for (const node of nodes) expect(await clusterOf(node)).toBeNull()
   })
 

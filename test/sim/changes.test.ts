@@ -233,11 +233,11 @@ describe('a watcher', () => {
     const token = await tokenNow()
     const wrong: [object, RegExp][] = [
       [{ from: undefined }, /from is undefined; say where to begin/],
-      [{ from: 7 }, /from is 7; expected 'now', a token/],
-      [{ from: { snapshot: false } }, /expected 'now', a token/],
+      [{ from: 7 }, /from is 7; expected 'now', a cursor/],
+      [{ from: { snapshot: false } }, /expected 'now', a cursor/],
       [{ from: token, prefix: 'a' }, /the cursor is for other keys/],
       [{ from: encodeCursor({ ...decodeCursor(token), cluster: 'other' }) }, /the cursor is from cluster other/],
-      [{ batch: { maxSize: 0 } }, /maxSize is 0; expected a whole number/],
+      [{ batch: { maxSize: 0 } }, /maxSize is 0; expected a positive integer/],
       [{ batch: { linger: -1 } }, /linger is -1; expected a duration from 0ms to 1m/],
       [{ start: 'a', end: 'a' }, /the span has no keys/],
       [{ limit: 1 }, /has no option "limit"/],

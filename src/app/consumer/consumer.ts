@@ -39,13 +39,13 @@ export function consumer<E>(
   options: ConsumerOptions<E>,
   handler: (batch: readonly ConsumedCommit<E>[], ctx: ConsumerContext) => unknown,
 ): Consumer {
-  const count = 'a whole number from 1 or nothing'
-  const duration = 'a duration or nothing'
+  const count = 'a positive integer or undefined'
+  const duration = 'a duration or undefined'
   expectOptions(options, {
     source: 'an object',
-    from: 'a string or nothing',
+    from: 'a string or undefined',
     partitions: count,
-    batch: 'an object or nothing',
+    batch: 'an object or undefined',
     maxAttempts: count,
     timeout: duration,
   })

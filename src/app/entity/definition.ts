@@ -90,16 +90,16 @@ export function entity<S, E extends Reducers<S>, C extends Commands<S, E>, V ext
   expectOptions(model, {
     initialState: 'a function',
     events: 'an object',
-    version: 'a whole number from 1 or nothing',
-    migrations: 'an object or nothing',
-    retention: 'a string or a number or nothing',
-    shards: 'a whole number from 1 or nothing',
+    version: 'a positive integer or undefined',
+    migrations: 'an object or undefined',
+    retention: 'a string or a number or undefined',
+    shards: 'a positive integer or undefined',
   })
   expectOptions(behavior, {
     commands: 'an object',
-    timers: 'an object or nothing',
-    views: 'an object or nothing',
-    onRejected: 'a function or nothing',
+    timers: 'an object or undefined',
+    views: 'an object or undefined',
+    onRejected: 'a function or undefined',
   })
   const { version: schemaVersion = 1, shards = SHARDS_DEFAULT, retention = '1h', migrations = {} } = model
   if (shards > SHARDS_MAX) throw invalidArgument('shards', shards, `at most ${SHARDS_MAX}`)
@@ -162,11 +162,11 @@ const DEFINITION_LISTS = { entities: 'entity', workflows: 'workflow', tasks: 'ta
 
 /** The expected types of all options that list definitions, for `expectOptions`. */
 export const DEFINITION_OPTION_TYPES = {
-  entities: 'an array or nothing',
-  workflows: 'an array or nothing',
-  tasks: 'an array or nothing',
-  consumers: 'an array or nothing',
-  modules: 'an array or nothing',
+  entities: 'an array or undefined',
+  workflows: 'an array or undefined',
+  tasks: 'an array or undefined',
+  consumers: 'an array or undefined',
+  modules: 'an array or undefined',
 } as const
 
 /**

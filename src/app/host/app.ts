@@ -34,7 +34,7 @@ const DRAIN_MS = 3_000
 export const APP_OPTION_TYPES = {
   name: 'a string',
   ...DEFINITION_OPTION_TYPES,
-  timeout: 'a duration or nothing',
+  timeout: 'a duration or undefined',
 } as const
 
 /**

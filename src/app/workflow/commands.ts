@@ -51,7 +51,7 @@ export function start(ctx: RunContext, input: unknown, fairnessKey: string, buil
 
 export const commands = {
   signal(ctx: RunContext, name: string, value: unknown, atMs?: number): void {
-    expectArgument('at', atMs, 'a whole number or nothing')
+    expectArgument('at', atMs, 'a whole number or undefined')
     const { run, node, baseEvent } = findNode(ctx, name, ['signal'])
     if (node.bytes > 0 && node.status !== 'skipped' && isEqual(node.value, value)) return
     expectOpen(ctx, run, `signal ${name} = ${formatArgument(value)} is too late`)

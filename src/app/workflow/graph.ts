@@ -87,7 +87,7 @@ export function buildGraph(build: Handler, version: number, input: unknown): Gra
   const builder = {
     ...steps([]),
     waitForSignal(target: string, options: { timeout?: Duration } = {}) {
-      expectOptions(options, { timeout: 'a duration or nothing' })
+      expectOptions(options, { timeout: 'a duration or undefined' })
       const { timeout } = options
       return add({ type: 'signal', target, inputs: [], ...(timeout !== undefined && { ms: durationMs('timeout', timeout) }) })
     },

@@ -49,10 +49,10 @@ export function task(name: string, ...rest: unknown[]): Task {
   const [options, handler] = optionsAndFunction<TaskOptions>(rest)
   expectName('the name of the task', name)
   expectOptions(options, {
-    version: 'a whole number from 1 or nothing',
-    timeout: 'a duration or nothing',
-    maxAttempts: 'a whole number from 1 or nothing',
-    concurrency: 'a whole number from 1 or nothing',
+    version: 'a positive integer or undefined',
+    timeout: 'a duration or undefined',
+    maxAttempts: 'a positive integer or undefined',
+    concurrency: 'a positive integer or undefined',
   })
   expectArgument(`the handler of ${name}`, handler, 'a function')
   const { version = 1, timeout = '10m', maxAttempts = 5, concurrency = 100 } = options

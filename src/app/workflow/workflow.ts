@@ -42,9 +42,9 @@ export function workflow<Input = void, Result = void>(
 export function workflow(name: string, ...rest: unknown[]): Workflow {
   const [options, build] = optionsAndFunction<WorkflowOptions>(rest)
   expectOptions(options, {
-    version: 'a whole number from 1 or nothing',
-    retention: 'a duration or nothing',
-    shards: 'a whole number from 1 or nothing',
+    version: 'a positive integer or undefined',
+    retention: 'a duration or undefined',
+    shards: 'a positive integer or undefined',
   })
   expectArgument('the workflow function', build, 'a function')
   const { version = 1, retention = '30d', shards = SHARDS_DEFAULT } = options

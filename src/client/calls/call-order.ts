@@ -30,7 +30,7 @@ export class CallOrder {
   }
 
   /**
-   * Drops ended writes below the lowest open sequence: every request carries that number, so ranges refuse older ones.
+   * Drops ended writes below the lowest open sequence: every request carries that number, so ranges reject older ones.
    */
   discardBelow(lowest: number): void {
     if (lowest === this.#lowest) return

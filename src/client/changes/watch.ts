@@ -42,8 +42,8 @@ function fromOf({ from = 'now' }: WatchOptions): FeedRequest['from'] {
 
 function sizeOf({ batch = {} }: WatchOptions): Pick<FeedRequest, 'changesMax' | 'bytesMax' | 'lingerMs'> {
   expectArgument('batch', batch, 'an object')
-  const count = 'a whole number from 1 or nothing'
-  expectOptions(batch, { maxSize: count, maxBytes: count, linger: 'a duration or nothing' })
+  const count = 'a positive integer or undefined'
+  expectOptions(batch, { maxSize: count, maxBytes: count, linger: 'a duration or undefined' })
   const { maxSize = CHANGES_MAX_DEFAULT, maxBytes = limits.changesBytesMax, linger = 0 } = batch
   return { changesMax: maxSize, bytesMax: maxBytes, lingerMs: durationMs('linger', linger, { maxMs: LINGER_MS_MAX }) }
 }

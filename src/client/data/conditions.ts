@@ -61,7 +61,7 @@ export function conditionsOf(key: Key, options: ConditionOptions & RawOptions, c
   const { raw = false, ifAbsent, ifValue, ifVersion } = options
   const conditions: Condition[] = []
   if (ifVersion !== undefined) conditions.push(versionCondition(key, ifVersion))
-  expectArgument('ifAbsent', ifAbsent, 'true or false or nothing')
+  expectArgument('ifAbsent', ifAbsent, 'true or false or undefined')
   if (ifAbsent === true) conditions.push({ kind: 'absent', key })
   if (ifValue !== undefined)
     conditions.push({ kind: 'value', key, codec, value: encodeValue(ifValue, raw ? 'bytes' : codec) })

@@ -16,7 +16,7 @@ export async function* scanEntries<T>(
   checkOptions('scan', options)
   const { timeout, signal, keysOnly = false, limit = Number.POSITIVE_INFINITY, reverse = false } = options
   if (!(limit === Number.POSITIVE_INFINITY || Number.isSafeInteger(limit)) || limit < 1) {
-    throw invalidArgument('limit', limit, 'a whole number from 1')
+    throw invalidArgument('limit', limit, 'a positive integer')
   }
   const weak = weakReadOf(options)
   const span = storedSpan(options)

@@ -32,7 +32,7 @@ export interface ScannedPage {
   readonly span: Span
   readonly at: Version
   /** Whether it was read at the same version as the previous page, because both belong to what was one range. */
-  readonly goesOn: boolean
+  readonly isContinuation: boolean
 }
 
 /**
@@ -72,7 +72,7 @@ export class SpanScanner extends WheelTimer {
     const request = { ...unread, reverse, keysOnly, limit, at: this.#pinned?.at ?? null }
     const { rows, resume, version: at, range } = this.#skipHidden(await this.#deps.scanPage(request, this.#call))
     this.#unread = resume === null ? null : this.#remainderFrom(unread, resume)
-    const goesOn = this.#pinned !== null
+    const isContinuation = this.#pinned !== null
     const pinnedSpan = this.#pinned?.span ?? range
     const remaining = resume === null ? null : this.#remainderFrom(pinnedSpan, resume)
     this.#pinned = remaining === null || !isValid(remaining) ? null : { span: remaining, at }
@@ -81,7 +81,7 @@ export class SpanScanner extends WheelTimer {
     const span = reverse
       ? { start: resume ?? unread.start, end: unread.end }
       : { start: unread.start, end: resume ?? unread.end }
-    return { rows, span, at, goesOn }
+    return { rows, span, at, isContinuation }
   }
 
   /** Removes the hidden rows from a page. If the page ends among them, the next one begins on their far side. */

@@ -10,7 +10,7 @@ const kinds = {
   'a string': isString,
   'a number': (value: unknown) => Number.isFinite(value),
   'a whole number': (value: unknown) => Number.isSafeInteger(value) && (value as number) >= 0,
-  'a whole number from 1': (value: unknown) => Number.isSafeInteger(value) && (value as number) >= 1,
+  'a positive integer': (value: unknown) => Number.isSafeInteger(value) && (value as number) >= 1,
   'true or false': (value: unknown) => typeof value === 'boolean',
   'a string or an object': (value: unknown) => isString(value) || isObject(value),
   'a string or a number': (value: unknown) => isString(value) || Number.isFinite(value),
@@ -29,8 +29,8 @@ const kinds = {
 }
 
 type Kind = keyof typeof kinds
-/** The expected type of an argument. The suffix 'or nothing' also allows undefined. */
-export type ExpectedType = Kind | `${Kind} or nothing`
+/** The expected type of an argument. The suffix 'or undefined' also allows undefined. */
+export type ExpectedType = Kind | `${Kind} or undefined`
 
 /** Error messages truncate an invalid value to this many characters. */
 const FORMATTED_LENGTH_MAX = 100
@@ -41,9 +41,9 @@ const FORMATTED_LENGTH_MAX = 100
  * @throws HoldfastError `INVALID_ARGUMENT`, naming the argument, its value and the expected type.
  */
 export function expectArgument(name: string, value: unknown, expected: ExpectedType): void {
-  const isOptional = expected.endsWith(' or nothing')
+  const isOptional = expected.endsWith(' or undefined')
   if (isOptional && value === undefined) return
-  const kind = (isOptional ? expected.slice(0, -' or nothing'.length) : expected) as Kind
+  const kind = (isOptional ? expected.slice(0, -' or undefined'.length) : expected) as Kind
   if (!kinds[kind](value)) throw invalidArgument(name, value, expected)
 }
 

@@ -41,7 +41,7 @@ export type HistogramName = 'turn_seconds' | 'event_loop_delay_seconds' | 'log_s
  */
 export type CounterName =
   | 'requests_total'
-  | 'refusals_total'
+  | 'requests_rejected_total'
   | 'snapshots_total'
   | 'snapshot_bytes_total'
   | 'overload_seconds_total'

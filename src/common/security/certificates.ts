@@ -152,7 +152,7 @@ function validateOwnCertificate(chain: X509Certificate[], cas: X509Certificate[]
     Date.parse(validFrom) > Date.now() && `is not valid before ${validFrom}`,
     !cas.some(({ publicKey }) => chain.at(-1)!.verify(publicKey)) && `is not signed by any CA in ${CERTIFICATE_FILES.ca}`,
     requirements?.kinds.includes(subject.kind) === false &&
-      `is that of a ${subject.kind}; expected one of \`holdfast cert create --${requirements.kinds[0]}\``,
+      `is a ${subject.kind} certificate; expected one from \`holdfast cert create --${requirements.kinds[0]}\``,
     ...(requirements?.hosts ?? []).map((host) => hostMismatch(certificate, host)),
   ].find(Boolean)
   if (problem) throw new Error(`${CERTIFICATE_FILES.cert} ${problem}`)

@@ -36,7 +36,7 @@ export interface Manifest {
   readonly parts: readonly Part[]
   /** Of a picture: all that the cluster held, not only what is in this layer. Else none. */
   readonly ranges: readonly RangeTally[]
-  /** Users and roles, as `db.access.dump` returns them. */
+  /** Users and roles, as `db.auth.dump` returns them. */
   readonly policy: string
 }
 

@@ -144,7 +144,7 @@ it("a certificate must be a node's, and name the address that is dialled", async
   await expect(node.start({ certs: fixture.certs('node-all'), advertise: 'db:1' })).rejects.toThrow(
     'is for IP Address:127.0.0.1, not for db',
   )
-  await expect(node.start({ certs: fixture.certs('host-app') })).rejects.toThrow('is that of a host')
+  await expect(node.start({ certs: fixture.certs('host-app') })).rejects.toThrow('is a host certificate')
   fixture.nodes.pop()
 })
 

@@ -39,7 +39,7 @@ export class ConsumerClient implements ConsumerHandle {
 
   async skip(id: string, revision: number): Promise<void> {
     expectId('the id', id)
-    expectArgument('n', revision, 'a whole number from 1')
+    expectArgument('n', revision, 'a positive integer')
     const deadLetters = (await this.status()).deadLetters.find((each) => each.id === id)
     if (deadLetters !== undefined && deadLetters.revision > revision)
       throw new RejectedError('NOT_FOUND', `the first dead letter of ${id} is revision ${deadLetters.revision}, not ${revision}`)

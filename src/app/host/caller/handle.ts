@@ -57,9 +57,9 @@ export class EntityHandle {
 
   withOptions(options: HandleOptions): EntityHandle {
     expectOptions(options, {
-      timeout: 'a duration or nothing',
-      consistency: 'a string or nothing',
-      idempotencyKey: 'a string or nothing',
+      timeout: 'a duration or undefined',
+      consistency: 'a string or undefined',
+      idempotencyKey: 'a string or undefined',
     })
     const before = this.#settings
     const { timeout = before.timeoutMs, consistency, idempotencyKey } = options
@@ -84,7 +84,7 @@ export class EntityHandle {
   }
 
   async stateAt(revision?: number): Promise<unknown> {
-    expectArgument('revision', revision, 'a whole number or nothing')
+    expectArgument('revision', revision, 'a whole number or undefined')
     const request = { op: 'state', ...this.#target, revision: revision ?? null } as const
     return this.#context.requests.query(request, this.#settings.timeoutMs).promise
   }

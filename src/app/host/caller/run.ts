@@ -18,7 +18,7 @@ const RESULT_TIMEOUT_MS_MAX = 600_000
  * host.
  */
 export async function startRun(context: AppContext, workflow: unknown, input: unknown, options: StartOptions = {}): Promise<Run> {
-  expectOptions(options, { id: 'a string or nothing', fairnessKey: 'a string or nothing' })
+  expectOptions(options, { id: 'a string or undefined', fairnessKey: 'a string or undefined' })
   const { id = context.newCallId(), fairnessKey = '' } = options
   if (fairnessKey !== '') expectId('fairnessKey', fairnessKey)
   const run = new RunHandle(context, workflow, id)
@@ -49,7 +49,7 @@ export class RunHandle implements Run {
     const { requests, polls } = this.#context
     const { timeout = this.#context.timeoutMs, ...others } = options
     const isEndless = timeout === Number.POSITIVE_INFINITY
-    expectOptions(isEndless ? others : options, { timeout: 'a duration or nothing' })
+    expectOptions(isEndless ? others : options, { timeout: 'a duration or undefined' })
     const waitMs = isEndless ? null : durationMs('timeout', timeout, { minMs: 1, maxMs: RESULT_TIMEOUT_MS_MAX })
     const pending = requests.query({ op: 'result', type: this.workflow, id: this.id }, waitMs)
     const end = () => pending.fail({ code: 'CANCELLED', message: 'the app was closed while waiting for the result; the run continues' })
@@ -67,7 +67,7 @@ export class RunHandle implements Run {
   }
 
   async signal(name: string, data?: unknown, options: Parameters<Run['signal']>[2] = {}): Promise<void> {
-    expectOptions(options, { at: 'a number or a Date or nothing' })
+    expectOptions(options, { at: 'a number or a Date or undefined' })
     await this.#call('signal', name, data, Math.max(0, Math.ceil(Number(options.at ?? 0))))
   }
 

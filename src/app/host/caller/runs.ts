@@ -20,11 +20,11 @@ export class RunQuery implements RunList {
   constructor(context: AppContext, filter: RunFilter) {
     expectOptions(filter, {
       workflow: 'a string or an object',
-      status: 'a string or nothing',
-      since: 'a number or a Date or nothing',
-      until: 'a number or a Date or nothing',
-      after: 'an object or nothing',
-      limit: 'a whole number or nothing',
+      status: 'a string or undefined',
+      since: 'a number or a Date or undefined',
+      until: 'a number or a Date or undefined',
+      after: 'an object or undefined',
+      limit: 'a whole number or undefined',
     })
     const { status, after } = filter
     if (status !== undefined && !RUN_STATUSES.includes(status)) throw invalidArgument('status', status, RUN_STATUSES.join(', '))

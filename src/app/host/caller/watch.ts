@@ -65,10 +65,10 @@ function decodeUpdate(mode: AnyWatchOptions['mode'], { revision, bytes, isPatch 
 
 function expectWatchOptions(options: AnyWatchOptions): void {
   expectOptions(options, {
-    view: 'an array or nothing',
-    mode: 'a string or nothing',
-    from: 'a whole number or nothing',
-    signal: 'an AbortSignal or nothing',
+    view: 'an array or undefined',
+    mode: 'a string or undefined',
+    from: 'a whole number or undefined',
+    signal: 'an AbortSignal or undefined',
   })
   const { mode = 'values', view } = options
   if (!['values', 'patches', 'events'].includes(mode)) throw invalidArgument('mode', mode, 'values, patches or events')

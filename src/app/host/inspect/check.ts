@@ -71,7 +71,7 @@ const STUCK_MS = 20_000
  */
 export async function check(db: Holdfast, app: string, options: CheckOptions = {}): Promise<CheckResult> {
   expectName('app', app)
-  expectOptions(options, { ...DEFINITION_OPTION_TYPES, onEntity: 'a function or nothing' })
+  expectOptions(options, { ...DEFINITION_OPTION_TYPES, onEntity: 'a function or undefined' })
   const definitions = definitionsIn(listedDefinitions(options))
   const { entityTypes, hosts } = await readAppRegistry(db, app)
   const nowMs = Math.max(0, ...[...hosts.values()].map(({ writtenMs }) => writtenMs))

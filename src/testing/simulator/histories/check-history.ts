@@ -32,12 +32,12 @@ export interface HistoryRequirements extends LinearizabilityOptions {
 }
 
 const expected = {
-  minSuccessful: 'a number or nothing',
-  minBusyKeys: 'an object or nothing',
-  minReadRatio: 'a number or nothing',
-  minFoundRatio: 'a number or nothing',
-  minUnknownRatio: 'a number or nothing',
-  maxSteps: 'a number or nothing',
+  minSuccessful: 'a number or undefined',
+  minBusyKeys: 'an object or undefined',
+  minReadRatio: 'a number or undefined',
+  minFoundRatio: 'a number or undefined',
+  minUnknownRatio: 'a number or undefined',
+  maxSteps: 'a number or undefined',
 } satisfies Readonly<Record<keyof HistoryRequirements, ExpectedType>>
 
 /** Why {@link checkHistory} rejected a history as malformed or too weak to prove anything. */

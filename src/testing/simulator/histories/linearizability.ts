@@ -35,7 +35,7 @@ export interface LinearizabilityOptions {
 export function checkLinearizability(operations: readonly Operation[], options: LinearizabilityOptions = {}): LinearizabilityVerdict {
   expectOperations(operations)
   expectArgument('the options', options, 'an object')
-  expectArgument('maxSteps', options.maxSteps, 'a number or nothing')
+  expectArgument('maxSteps', options.maxSteps, 'a number or undefined')
   const maxSteps = options.maxSteps ?? 20_000_000
   const undecided: string[] = []
   for (const [key, history] of byKey(operations)) {

@@ -120,10 +120,10 @@ export class RecordingClient {
     const invoke = history.tick()
     try {
       for (let page = await walk.next(limit()); page !== null; page = await walk.next(limit())) {
-        const { at, rows, goesOn } = page
+        const { at, rows, isContinuation } = page
         const calls = this.#pageOf(page.span, rows, keysOnly)
         history.onScanPage({ client, span: page.span, at, rows, keysOnly, seen })
-        if (weak === undefined) history.ended(client, invoke, 'ok', calls, goesOn ? 'continued' : true)
+        if (weak === undefined) history.ended(client, invoke, 'ok', calls, isContinuation ? 'continued' : true)
         await pause()
       }
     } catch (error) {
