@@ -295,7 +295,7 @@ async function startIn(
       identity: () => open?.peers.identity ?? null,
       admit: async ({ info, incarnation: theirs, history, rival }) => {
         await addressVerifier.check({ info, incarnation: theirs }, dialer)
-        await bootsSeen.admit({ node: info.node, boot: theirs, history, rival: rival() })
+        await bootsSeen.admit({ node: info.node, incarnation: theirs, history, rival: rival() })
       },
       walSynced: (reached) => {
         if (bootsSeen.isFenced(reached.node)) throw declaredLostError(reached.node)

@@ -23,7 +23,7 @@ const FRAME_DELAY_MS_MAX = 10_000
 /** What a peer reports about itself in the handshake. Its current incarnation is the last one in its history. */
 export interface PeerClaim {
   readonly node: NodeId
-  readonly boot: IncarnationId
+  readonly incarnation: IncarnationId
   readonly history: {
     readonly incarnations: readonly IncarnationId[]
     /** For each incarnation, the number of the WAL batch that recorded it. */
@@ -35,7 +35,7 @@ export interface PeerClaim {
 }
 
 interface PeerRecord {
-  readonly boot: IncarnationId
+  readonly incarnation: IncarnationId
   readonly rejoins: readonly IncarnationId[]
   /**
    * The last synced WAL batch that the peer reported. Every vote and acknowledgement it had sent by then is in this
@@ -78,11 +78,11 @@ export class PeerIncarnations {
   #cancelWrite: (() => void) | null = null
   #isClosed = false
   /** For each peer, when its last frame arrived and which incarnation sent it. */
-  readonly #lastFrames = new Map<NodeId, { readonly boot: IncarnationId; readonly atMs: number }>()
+  readonly #lastFrames = new Map<NodeId, { readonly incarnation: IncarnationId; readonly atMs: number }>()
   /**
    * For each peer, an incarnation that tried to connect while another was connected, and the time of its first attempt.
    */
-  readonly #contenders = new Map<NodeId, { readonly boot: IncarnationId; readonly sinceMs: number }>()
+  readonly #contenders = new Map<NodeId, { readonly incarnation: IncarnationId; readonly sinceMs: number }>()
 
   private constructor(
     files: Files,
@@ -182,37 +182,37 @@ export class PeerIncarnations {
 
   /** The node's last known incarnation, or null if it has never connected. */
   bootOf(node: NodeId): IncarnationId | null {
-    return this.#peers.get(node)?.boot ?? null
+    return this.#peers.get(node)?.incarnation ?? null
   }
 
   /**
    * Checks a peer's handshake, and resolves once its incarnation is durably recorded. Rejects with PERMISSION_DENIED if the
    * peer is fenced, and with UNAVAILABLE while another incarnation of it may still be running.
    */
-  async admit({ node, boot, history, rival = null }: PeerClaim): Promise<void> {
+  async admit({ node, incarnation, history, rival = null }: PeerClaim): Promise<void> {
     if (this.#isLost({ node, rejoins: history.rejoins })) throw declaredLostError(node)
-    if (rival !== null) this.#rejectDuplicate({ node, boot, rival })
+    if (rival !== null) this.#rejectDuplicate({ node, incarnation, rival })
     const known = this.#peers.get(node)
-    if (known !== undefined) rejectRollback(known, { node, boot, history })
-    const hasChanged = known?.boot !== boot || history.rejoins.some((mark) => !known.rejoins.includes(mark))
+    if (known !== undefined) rejectRollback(known, { node, incarnation, history })
+    const hasChanged = known?.incarnation !== incarnation || history.rejoins.some((mark) => !known.rejoins.includes(mark))
     if (hasChanged) {
       const rejoins = [...new Set([...(known?.rejoins ?? []), ...history.rejoins])]
-      this.#peers.set(node, { boot, rejoins, batch: history.batches.at(-1)! })
+      this.#peers.set(node, { incarnation, rejoins, batch: history.batches.at(-1)! })
       this.#isDirty = true
     }
     // The handshake counts as a sign of life, because a node that is still starting may take a while to send its first
     // frame.
-    this.#lastFrames.set(node, { boot, atMs: this.#clock.monotonicMs() })
+    this.#lastFrames.set(node, { incarnation, atMs: this.#clock.monotonicMs() })
     await this.#flush()
   }
 
   /** Throws if the incarnation that is already connected may still be running. */
-  #rejectDuplicate({ node, boot, rival }: { node: NodeId; boot: IncarnationId; rival: IncarnationId }): void {
+  #rejectDuplicate({ node, incarnation, rival }: { node: NodeId; incarnation: IncarnationId; rival: IncarnationId }): void {
     const lastFrame = this.#lastFrames.get(node)
     const nowMs = this.#clock.monotonicMs()
-    if (lastFrame === undefined || lastFrame.boot !== rival || nowMs - lastFrame.atMs >= SILENT_MS_MAX) return
+    if (lastFrame === undefined || lastFrame.incarnation !== rival || nowMs - lastFrame.atMs >= SILENT_MS_MAX) return
     const known = this.#contenders.get(node)
-    const claim = known?.boot === boot ? known : { boot, sinceMs: nowMs }
+    const claim = known?.incarnation === incarnation ? known : { incarnation, sinceMs: nowMs }
     this.#contenders.set(node, claim)
     if (lastFrame.atMs <= claim.sinceMs + FRAME_DELAY_MS_MAX) {
       throw new HoldfastError(
@@ -231,9 +231,9 @@ export class PeerIncarnations {
    * takes effect immediately and is persisted by the next periodic write.
    */
   onFrame({ node, incarnation, batch }: { node: NodeId; incarnation: IncarnationId; batch: number }): void {
-    this.#lastFrames.set(node, { boot: incarnation, atMs: this.#clock.monotonicMs() })
+    this.#lastFrames.set(node, { incarnation, atMs: this.#clock.monotonicMs() })
     const seen = this.#peers.get(node)
-    if (seen === undefined || seen.boot !== incarnation || batch <= seen.batch) return
+    if (seen === undefined || seen.incarnation !== incarnation || batch <= seen.batch) return
     seen.batch = batch
     this.#isDirty = true
     if (this.#isClosed) return
@@ -278,7 +278,7 @@ export class PeerIncarnations {
 function rejectRollback(known: PeerRecord, { node, history: { incarnations, batches, rejoins } }: PeerClaim): void {
   const latest = rejoins.at(-1)
   if (latest !== undefined && !known.rejoins.includes(latest)) return
-  const at = incarnations.indexOf(known.boot)
+  const at = incarnations.indexOf(known.incarnation)
   if (at < 0) throw rollbackError(node, 'in an incarnation that its data directory does not contain')
   // Check the incarnation that follows the known one, not the current one: an old copy that is restarted often enough
   // reaches high batch numbers too.

@@ -16,10 +16,10 @@ function claim(
   incarnations: readonly number[],
   rejoins: readonly number[] = [],
   node = 2,
-  batches = incarnations.map((boot) => boot * 10),
+  batches = incarnations.map((incarnation) => incarnation * 10),
 ): PeerClaim {
   const history = { incarnations: incarnations as IncarnationId[], batches, rejoins: rejoins as IncarnationId[] }
-  return { node: node as NodeId, boot: history.incarnations.at(-1)!, history }
+  return { node: node as NodeId, incarnation: history.incarnations.at(-1)!, history }
 }
 
 const openPeers = (files: Files, logger: Logger = silentLogger, clock = new FakeClock()) =>

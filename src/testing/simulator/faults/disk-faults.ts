@@ -294,8 +294,8 @@ export class DiskFaults {
     if (!keepsRunning) restart(id)
     this.#rolledBack.add(id)
     this.#awaitingRollback.add(id)
-    const boots = incarnationsIn(copy)
-    return () => this.#restoreCopy(id, copy, ({ disk }) => hasSeenNewerState(disk, id, { boots, lastBatch }))
+    const incarnations = incarnationsIn(copy)
+    return () => this.#restoreCopy(id, copy, ({ disk }) => hasSeenNewerState(disk, id, { incarnations, lastBatch }))
   }
 
   /**
@@ -359,22 +359,22 @@ function userKeysOf({ db }: SimDisk): readonly Key[] {
 
 function incarnationsIn({ files }: DiskCopy): number[] {
   const { incarnations } = readJson<{ incarnations: { id: number }[] }>(files.durable('node.json'), { incarnations: [] })
-  return incarnations.map((boot) => boot.id)
+  return incarnations.map((incarnation) => incarnation.id)
 }
 
 /** Whether a peer's disk shows that node `id` has restarted, or has appended to its WAL, since the copy was made. */
 function hasSeenNewerState(
   { files }: SimDisk,
   id: number,
-  copy: { boots: readonly number[]; lastBatch: number | null },
+  copy: { incarnations: readonly number[]; lastBatch: number | null },
 ): boolean {
-  type Seen = { node: number; boot: number; batch: number }
+  type Seen = { node: number; incarnation: number; batch: number }
   const { peers } = readJson<{ peers: Seen[] }>(files.durable('peers.json'), { peers: [] })
   const seen = peers.find(({ node }) => node === id)
   if (seen === undefined) return false
-  if (!copy.boots.includes(seen.boot)) return true
+  if (!copy.incarnations.includes(seen.incarnation)) return true
   // A copy of a running node's disk may contain one more, unsynced batch, and starting from the copy writes another.
-  return copy.lastBatch !== null && seen.boot === copy.boots.at(-1) && seen.batch >= copy.lastBatch + 2
+  return copy.lastBatch !== null && seen.incarnation === copy.incarnations.at(-1) && seen.batch >= copy.lastBatch + 2
 }
 
 function readJson<T>(bytes: Uint8Array | null, fallback: T): T {

@@ -225,7 +225,7 @@ export class PeerSessions {
     const { info, incarnation, history } = hello
     const callers = [...this.#accepted.values(), ...this.#handshaking.values()]
     const rival = callers.find((other) => other.node === info.node && other.boot !== incarnation)
-    peerIncarnations.admit({ node: info.node, boot: incarnation, history, rival: rival?.boot ?? null }).then(
+    peerIncarnations.admit({ node: info.node, incarnation, history, rival: rival?.boot ?? null }).then(
       () => done(() => this.#accept(session, hello)),
       (error: unknown) =>
         done(() =>
