@@ -163,8 +163,8 @@ describe('the metrics of a node', () => {
   })
 
   test('take one walk over the replicas for each scrape', async () => {
-    const figures = vi.fn(() => storeStats({ replicas: new ReplicaMap(), state: {}, log: {}, snapshots: {} } as never))
-    const open = { store: { figures }, peers: { figures: () => ({}) } } as never
+    const figures = vi.fn(() => storeStats({ replicas: new ReplicaMap(), state: {}, wal: {}, snapshots: {} } as never))
+    const open = { store: { stats: figures }, peers: { figures: () => ({}) } } as never
     const gauges = nodeGauges({
       open,
       clients: null,
