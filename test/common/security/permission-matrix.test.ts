@@ -210,6 +210,8 @@ function consoleRows(): Row[] {
       verb,
       attempt: (certName) => visit(certName, method, path.replace(':app/:type', `app/${kinds[section]}`).replace(':id', '1') + query),
     })
+    // The list of entity types reads only the app's registry, which every caller of the app needs for routing.
+    if (path === '/entities') return [row('GET', 'any-of-app')]
     return [row('GET', verbs[section]), ...(post === undefined ? [] : [row('POST', 'repair')])]
   })
 }
