@@ -64,7 +64,7 @@ it.concurrent('open watches receive nothing that is written after their permissi
 it.concurrent('sessions and idempotency keys are scoped to their user', async () => {
   const { version } = await fixture.root.put('count', 0)
   const origin = { session: 's'.repeat(22), sequence: 1, lowestPending: 1, firstSent: version }
-  const write = { origin, writes: [{ key: Buffer.from(encodeKey('count'), 'latin1'), add: 1, codec: 3 }] }
+  const write = { origin, writes: [{ key: Buffer.from(encodeKey('count'), 'latin1'), increment: 1, codec: 3 }] }
   const message = { requests: [{ id: 1, range: 2, generation: 1, timeoutMs: 60_000, write }] }
   const codeOf = ({ replies }: { replies?: { error?: { code: string } }[] }) =>
     replies && (replies[0]!.error?.code ?? 'OK')
