@@ -5,7 +5,7 @@ import { type LimitValues, limits } from '../common/base/limits.js'
 import { assert } from '../common/base/assert.js'
 import { HoldfastClient } from '../client/holdfast.js'
 import type { Holdfast } from '../client/types.js'
-import type { App } from '../app/host/types.js'
+import type { App, AppDefinitions } from '../app/host/types.js'
 import { SimCluster } from './simulator/cluster.js'
 import { FaultInjector } from './simulator/faults/fault-injector.js'
 import type { SimHost } from './simulator/hosts/host.js'
@@ -80,7 +80,7 @@ export interface SimulatedCluster {
    */
   host(options: SimulatedAppOptions): Promise<SimulatedHost>
   /** Creates an app that only makes calls, in a process that is never crashed or paused. Call it inside `run`. */
-  app(options: Omit<SimulatedAppOptions, 'runs'>): Promise<App>
+  app(options: Omit<SimulatedAppOptions, keyof AppDefinitions>): Promise<App>
   /**
    * Calls `body`, advances virtual time until its promise settles, and returns its result. `body` may wait only for the
    * cluster and for `cluster.clock`.

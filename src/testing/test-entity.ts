@@ -46,13 +46,12 @@ const ZERO_DELAY_TIMERS_MAX = 10_000
  * @example
  * ```ts
  * const counter = testEntity(Counter)
- * counter.call.add(2)
- * expect(counter.state).toEqual({ count: 2 })
+ * expect(counter.call.add(2)).toBe(2)
  * ```
  */
-export function testEntity<S, E, C, V>(of: Entity<S, E, C, V>, id = 'test'): TestEntity<S, E, C, V> {
+export function testEntity<S, E, C, V>(type: Entity<S, E, C, V>, id = 'test'): TestEntity<S, E, C, V> {
   expectId('the id', id)
-  return new InMemoryEntity(definitionOf(of), id) as unknown as TestEntity<S, E, C, V>
+  return new InMemoryEntity(definitionOf(type), id) as unknown as TestEntity<S, E, C, V>
 }
 
 class InMemoryEntity {

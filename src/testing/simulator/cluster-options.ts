@@ -16,7 +16,7 @@ export interface SimClusterOptions {
   readonly splitAt?: readonly Key[]
   /** Quality of the network links. Default: about 0.3 ms one way, no losses. */
   readonly quality?: LinkQuality
-  /** Maximum duration of a log sync. Default 1 ms. */
+  /** Maximum duration of a WAL sync. Default 1 ms. */
   readonly syncMsMax?: number
   /** Offset of each node's wall clock. Default 0. */
   readonly clockOffsetsMs?: readonly number[]

@@ -367,12 +367,12 @@ export class SimCluster {
     await this.scheduler.runUntil(this.scheduler.nowMs + ms)
   }
 
-  /** Runs while `condition` is true, for at most `limitMs`. Returns whether it ended because the condition became false. */
+  /** Runs while `condition` is true, for at most `timeoutMs`. Returns whether it ended because the condition became false. */
   runWhile(condition: () => boolean, timeoutMs: number): Promise<boolean> {
     return this.scheduler.runWhile(condition, this.scheduler.nowMs + timeoutMs)
   }
 
-  /** Runs until the promise of `body` settles, and returns its result. Throws after `limitMs`, default 60,000. */
+  /** Runs until the promise of `body` settles, and returns its result. Throws after `timeoutMs`, default 60,000. */
   async run<T>(body: () => Promise<T>, timeoutMs = 60_000): Promise<T> {
     let settled = false
     const result = body().finally(() => {

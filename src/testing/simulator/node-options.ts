@@ -45,7 +45,7 @@ export interface SimNodeOptions<Node> {
   readonly random: SeededRandom
   readonly observer: NodeObserver<Node>
   readonly wire: (node: Node) => PeerWire
-  /** Maximum duration of a log sync, in milliseconds. */
+  /** Maximum duration of a WAL sync, in milliseconds. */
   readonly syncMsMax: number
   readonly clockOffsetMs: number
   readonly limits: Limits

@@ -202,7 +202,7 @@ export class SimNodeProcess<Node extends NodeMachine> {
       limits,
       newestVersion: known.newestVersion,
       backoff: overload,
-      onCorruption: (damage) => this.#store?.reportCorruption(damage),
+      onCorruption: (corruption) => this.#store?.reportCorruption(corruption),
       ...{ clock, fatal, logger },
     })
     this.#state = state

@@ -4,7 +4,7 @@ export interface Cart {
   readonly items: Readonly<Record<string, number>>
 }
 
-/** An example service: shopping carts in Holdfast, updated only if nobody else was faster. */
+/** An example service: shopping carts in Holdfast, updated with optimistic concurrency control. */
 export class Carts {
   readonly #db: Holdfast
 
@@ -19,7 +19,7 @@ export class Carts {
       const cart: Cart = { items: { ...items, [item]: (items[item] ?? 0) + count } }
       const condition = entry === undefined ? { ifAbsent: true as const } : { ifVersion: entry.version }
       try {
-        await this.#db.put(['cart', user], cart, { ...condition, timeout: 60_000 })
+        await this.#db.put(['cart', user], cart, { ...condition, timeout: '60s' })
         return
       } catch (error) {
         if (!(error instanceof ConditionFailedError)) throw error
@@ -28,6 +28,6 @@ export class Carts {
   }
 
   async items(user: string): Promise<Cart['items']> {
-    return (await this.#db.get<Cart>(['cart', user], { timeout: 60_000 }))?.items ?? {}
+    return (await this.#db.get<Cart>(['cart', user], { timeout: '60s' }))?.items ?? {}
   }
 }

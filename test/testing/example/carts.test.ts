@@ -20,7 +20,7 @@ test('carts hold what was added, whatever happens to the nodes', async () => {
   await fc.assert(
     fc.asyncProperty(fc.nat(), fc.array(step, { maxLength: 12 }), async (seed, steps) => {
       const cluster = simulate({ seed, nodes: 3 })
-      // Two processes of the service: nothing that they add at the same time may be lost.
+      // Two instances of the service add items concurrently. No update may be lost.
       const [one, other] = [new Carts(cluster.db), new Carts(cluster.client())]
       const expected = new Map<string, number>()
       await cluster.run(
@@ -30,9 +30,9 @@ test('carts hold what was added, whatever happens to the nodes', async () => {
             if (each.do === 'wait') await cluster.clock.sleep(each.ms)
             if (each.do === 'crash') {
               const id = cluster.crash(each.node)
-              if (id !== null) cluster.clock.setTimer(3_000, () => cluster.restart(id))
+              if (id !== null) cluster.clock.setTimer('3s', () => cluster.restart(id))
             }
-            if (each.do === 'partition') cluster.clock.setTimer(3_000, cluster.partition(each.node))
+            if (each.do === 'partition') cluster.clock.setTimer('3s', cluster.partition(each.node))
             if (each.do === 'add') {
               const name = `${each.user} ${each.item}`
               expected.set(name, (expected.get(name) ?? 0) + each.count)
@@ -48,7 +48,7 @@ test('carts hold what was added, whatever happens to the nodes', async () => {
           }
           expect(expected).toEqual(new Map())
         },
-        { timeout: 120_000 },
+        { timeout: '2m' },
       )
       await cluster.verify()
     }),

@@ -1,7 +1,7 @@
 import { simulate, startLocalCluster } from 'holdfast/testing'
 import { expect, test } from 'vitest'
 
-test('a greeting outlives its leader', async () => {
+test('a write survives a crash of the leader', async () => {
   const cluster = simulate({ seed: 1, nodes: 3 })
   await cluster.run(async () => {
     await cluster.db.put('greeting', 'hello')
@@ -11,7 +11,7 @@ test('a greeting outlives its leader', async () => {
   await cluster.verify()
 })
 
-test('a greeting on a real cluster', async () => {
+test('a write can be read back from a real cluster', async () => {
   await using cluster = await startLocalCluster()
   await cluster.db.put('greeting', 'hello')
   expect(await cluster.db.get('greeting')).toBe('hello')

@@ -37,7 +37,7 @@ function modelOf(...written: readonly (readonly [range: number, ...records: Stat
 
 describe('the outcomes in a session table', () => {
   const request = (sequence: number, lowest: number, version: number): { origin: Origin; outcome: Outcome } => ({
-    origin: { session: 's', sequence, lowest, firstSent: 0 } as unknown as Origin,
+    origin: { session: 's', sequence, lowestPending: lowest, firstSent: 0 } as unknown as Origin,
     outcome: { kind: 'written', version, results: [] } as unknown as Outcome,
   })
   const requests = [request(1, 1, 10), request(3, 1, 20), request(4, 3, 30)]
@@ -50,7 +50,7 @@ describe('the outcomes in a session table', () => {
       checker.onApplied({ range: 2, index: at + 1 } as never, entryOf({ journal }))
     })
     const check = (sessions: SessionTable, { range = 2, applied = 3 } = {}) =>
-      checker.check(NODE, { range, applied, incarnation: 0, machine: { sessions } } as never)
+      checker.check(NODE, { range, applied, stateEpoch: 0, machine: { sessions } } as never)
     return { violations, checker, check }
   }
 
@@ -92,8 +92,8 @@ describe('the outcomes in a session table', () => {
 
   it('are checked once for each new table', () => {
     const { violations, checker } = setUp()
-    const replica = (incarnation: number) =>
-      ({ range: 2, applied: 3, incarnation, machine: { sessions: new SessionTable() } }) as never
+    const replica = (stateEpoch: number) =>
+      ({ range: 2, applied: 3, stateEpoch, machine: { sessions: new SessionTable() } }) as never
     checker.checkIfNew(NODE, replica(0))
     checker.checkIfNew(NODE, replica(0))
     expect(violations.messages).toHaveLength(1)
@@ -147,9 +147,9 @@ describe('removed replica ids', () => {
   it('are reported if they are forgotten after a restart', () => {
     const violations = newViolations()
     const checker = new LogChecker(violations)
-    const reopened = (lowest: number) =>
-      checker.onWalOpened(NODE, { recovered: new Map(), tombstones: new Map([[2, lowest]]) } as unknown as Wal)
-    const tombstone = (lowest: number) => [{ kind: 'tombstone', range: 2, lowest }] as unknown as WalItem[]
+    const reopened = (minReplicaId: number) =>
+      checker.onWalOpened(NODE, { recovered: new Map(), tombstones: new Map([[2, minReplicaId]]) } as unknown as Wal)
+    const tombstone = (minReplicaId: number) => [{ kind: 'tombstone', range: 2, minReplicaId }] as unknown as WalItem[]
     checker.onWalWrite(NODE, tombstone(4))()
     checker.onWalWrite(NODE, tombstone(5))
     reopened(4)
@@ -190,12 +190,12 @@ describe('a replica whose log is deleted', () => {
     const wrote = (item: object) => log.onWalWrite(3 as NodeId, [{ range: 2, ...item }] as unknown as WalItem[])()
     const checkpointOf = (storages: object[]) => ({ replica: 3, truncated: { index: 0, term: 0 }, storages })
     wrote({ kind: 'entries', entries: [{ index: 1, term: 1, kind: 'commands', payload: new Uint8Array() }] })
-    wrote({ kind: 'tombstone', lowest: 4 })
+    wrote({ kind: 'tombstone', minReplicaId: 4 })
     wrote({ kind: 'checkpoint', checkpoint: checkpointOf([]) })
-    wrote({ kind: 'tombstone', lowest: 4 })
+    wrote({ kind: 'tombstone', minReplicaId: 4 })
     expect(violations.messages).toEqual([])
     wrote({ kind: 'checkpoint', checkpoint: checkpointOf([{ storage: 1 }]) })
-    wrote({ kind: 'tombstone', lowest: 4 })
+    wrote({ kind: 'tombstone', minReplicaId: 4 })
     expect(violations.messages).toEqual(['node 3 deletes replica 3 of range 2, a voter that has not lost data'])
   })
 

@@ -188,7 +188,7 @@ export class CallChecker implements HistoryObserver {
 
   /**
    * Call this when all calls have ended. The records of these keys must be exactly what clients wrote: no failed
-   * writes, no duplicates, no partial batches, and nothing that nobody asked for.
+   * writes, no duplicates, no partial batches, and no unrequested writes.
    */
   finish(names: readonly string[]): void {
     this.#order.finish(names)

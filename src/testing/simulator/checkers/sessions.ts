@@ -22,9 +22,9 @@ export class SessionChecker {
    * Checks an entry that was applied for the first time. Its change log record lists the requests that it executed,
    * without retries that were answered from the session table.
    */
-  onApplied({ range, index }: { range: RangeId; index: LogIndex }, journal: JournalRecord | null): void {
-    if (journal === null) return
-    for (const { origin, outcome } of journal.outcomes) {
+  onApplied({ range, index }: { range: RangeId; index: LogIndex }, changeLogRecord: JournalRecord | null): void {
+    if (changeLogRecord === null) return
+    for (const { origin, outcome } of changeLogRecord.outcomes) {
       let sequences = this.#executed.get(origin.session)
       if (sequences === undefined) {
         sequences = new Map()

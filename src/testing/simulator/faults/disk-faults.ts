@@ -1,3 +1,4 @@
+import type { PeerClaim } from '../../../store/storage/peer-incarnations.js'
 import { assertNever } from '../../../common/base/assert.js'
 import type { Key } from '../../../common/base/ids.js'
 import { keyAt } from '../../../store/storage/state/keys.js'
@@ -359,7 +360,7 @@ function userKeysOf({ db }: SimDisk): readonly Key[] {
 
 function incarnationsIn({ files }: DiskCopy): number[] {
   const { incarnations } = readJson<{ incarnations: { id: number }[] }>(files.durable('node.json'), { incarnations: [] })
-  return incarnations.map((incarnation) => incarnation.id)
+  return incarnations.map(({ id }) => id)
 }
 
 /** Whether a peer's disk shows that node `id` has restarted, or has appended to its WAL, since the copy was made. */
@@ -368,8 +369,8 @@ function hasSeenNewerState(
   id: number,
   copy: { incarnations: readonly number[]; lastBatch: number | null },
 ): boolean {
-  type Seen = { node: number; incarnation: number; batch: number }
-  const { peers } = readJson<{ peers: Seen[] }>(files.durable('peers.json'), { peers: [] })
+  type PeerRecord = Pick<PeerClaim, 'node' | 'incarnation'> & { batch: number }
+  const { peers } = readJson<{ peers: PeerRecord[] }>(files.durable('peers.json'), { peers: [] })
   const seen = peers.find(({ node }) => node === id)
   if (seen === undefined) return false
   if (!copy.incarnations.includes(seen.incarnation)) return true

@@ -5,7 +5,7 @@ import type { SimNode } from '../node.js'
 import { descriptorsOf, hasTransitionalRole } from '../health.js'
 
 /**
- * What a cluster can be doing while a fault occurs; several phases can apply at once.
+ * What a cluster can be doing while a fault occurs; several phases can apply simultaneously.
  *
  * - 'election': a range has no leader among the running replicas of its highest term.
  * - 'snapshot': a node is receiving a snapshot.

@@ -172,7 +172,7 @@ export interface FaultPlan {
   readonly healedMs: number
   /** Offset of each node's wall clock, in milliseconds. */
   readonly clockOffsetsMs: readonly number[]
-  /** Maximum duration of a log sync, in milliseconds. */
+  /** Maximum duration of a WAL sync, in milliseconds. */
   readonly syncMsMax: number
   /** Quality of the links when no fault changes it. */
   readonly quality: LinkQuality

@@ -52,7 +52,7 @@ export function runKindOf(seed: number): RunKind {
   return others.find((kind) => random.chance(1 / ONE_IN[kind])) ?? 'minute'
 }
 
-/** Creates the plan for a seed of this kind. `bounds` apply to the kind 'minute'. */
+/** Creates the plan for a seed of this kind. `options` apply only to the kind 'minute'. */
 export function randomPlanOfKind(kind: RunKind, seed: number, options: Partial<RandomPlanOptions> = {}): FaultPlan {
   const base = maybeAddPlacementFaults(kind, randomBasePlan(kind, seed, options), new SeededRandom(seed).fork('moves'))
   const sized = maybeSplitBySize(kind, base, new SeededRandom(seed).fork('sizes'))

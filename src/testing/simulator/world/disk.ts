@@ -164,7 +164,7 @@ export class SimDisk {
   #newFiles(): MemoryFiles {
     const { scheduler, random } = this.#options
     const onImmediateCompletion = () => scheduler.requestMicrotaskFlush()
-    return new MemoryFiles({ schedule: this.#schedule('log'), random: random.fork('files'), onImmediateCompletion })
+    return new MemoryFiles({ schedule: this.#schedule('wal'), random: random.fork('files'), onImmediateCompletion })
   }
 
   #newDb(): MemoryStateDb {
@@ -174,7 +174,7 @@ export class SimDisk {
     return new MemoryStateDb({ ...options, latencyMs: 0.1, syncLatencyMs: 5, ...busy })
   }
 
-  #schedule(part: 'log' | 'state'): (latencyMs: number, action: () => void) => void {
+  #schedule(part: 'wal' | 'state'): (latencyMs: number, action: () => void) => void {
     const { scheduler, random, syncMsMax } = this.#options
     return (latencyMs, action) => {
       const process = this.#process
@@ -185,7 +185,7 @@ export class SimDisk {
         else if (!this.#countDown()) complete()
       }
       // File operations resolve promises, so microtasks must be flushed. The state store uses only callbacks.
-      scheduler.schedule(latencyMs + random.next() * syncMsMax, arrive, part === 'log')
+      scheduler.schedule(latencyMs + random.next() * syncMsMax, arrive, part === 'wal')
     }
   }
 

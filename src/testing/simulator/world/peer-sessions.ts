@@ -69,8 +69,8 @@ export class PeerSessions {
   readonly #deps: PeerSessionsDeps
   readonly #outbound = new Map<NodeId, OutboundSession>()
   /** The sessions opened by other nodes and accepted here. */
-  readonly #accepted = new Map<number, { readonly node: NodeId; readonly boot: IncarnationId }>()
-  readonly #handshaking = new Map<number, { readonly node: NodeId; readonly boot: IncarnationId }>()
+  readonly #accepted = new Map<number, { readonly node: NodeId; readonly incarnation: IncarnationId }>()
+  readonly #handshaking = new Map<number, { readonly node: NodeId; readonly incarnation: IncarnationId }>()
 
   constructor(deps: PeerSessionsDeps) {
     this.#deps = deps
@@ -216,7 +216,7 @@ export class PeerSessions {
     if (this.#handshaking.has(session)) return
     const rejection = checkHello(hello, identity, null)
     if (rejection !== null) return this.#reject(from, session, rejection)
-    this.#handshaking.set(session, { node: hello.info.node, boot: hello.incarnation })
+    this.#handshaking.set(session, { node: hello.info.node, incarnation: hello.incarnation })
     const done = (action: () => void) =>
       process.enter(() => {
         this.#handshaking.delete(session)
@@ -224,8 +224,8 @@ export class PeerSessions {
       })
     const { info, incarnation, history } = hello
     const callers = [...this.#accepted.values(), ...this.#handshaking.values()]
-    const rival = callers.find((other) => other.node === info.node && other.boot !== incarnation)
-    peerIncarnations.admit({ node: info.node, incarnation, history, rival: rival?.boot ?? null }).then(
+    const rival = callers.find((other) => other.node === info.node && other.incarnation !== incarnation)
+    peerIncarnations.admit({ node: info.node, incarnation, history, rival: rival?.incarnation ?? null }).then(
       () => done(() => this.#accept(session, hello)),
       (error: unknown) =>
         done(() =>
@@ -236,9 +236,9 @@ export class PeerSessions {
 
   #accept(session: number, { info, incarnation, wallMs, rangeVersion }: Hello): void {
     for (const [other, from] of this.#accepted) {
-      if (from.node === info.node && from.boot !== incarnation) this.#accepted.delete(other)
+      if (from.node === info.node && from.incarnation !== incarnation) this.#accepted.delete(other)
     }
-    this.#accepted.set(session, { node: info.node, boot: incarnation })
+    this.#accepted.set(session, { node: info.node, incarnation })
     this.#welcome(info.node, session)
     this.#deps.nodeSeen(info, rangeVersion)
     this.#redial(info.node)

@@ -20,6 +20,7 @@ export class SeededRandom implements Random {
   #c: number
   #counter = 1
 
+  /** Creates a generator. Equal seeds give equal sequences. */
   constructor(seed: number | string) {
     this.#name = String(seed)
     const word = wordsFrom(this.#name)

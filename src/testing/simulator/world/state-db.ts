@@ -269,7 +269,7 @@ export class MemoryStateDb implements StateDb {
     })
   }
 
-  reopen(written: Omit<StateExtent, 'highestStorage'>, done: (error: Error | null, damage: StateCorruption | null) => void): void {
+  reopen(written: Omit<StateExtent, 'highestStorage'>, done: (error: Error | null, corruption: StateCorruption | null) => void): void {
     this.#after(this.#latencyMs, () =>
       this.isFull ? done(diskFull(), null) : done(null, this.#corruption.repair(this.#records, written)),
     )
@@ -283,8 +283,8 @@ export class MemoryStateDb implements StateDb {
     return this.#corruption.gaps
   }
 
-  markCorrupt(damage: StateCorruption, done: (error: Error | null) => void): void {
-    this.#corruption.markCorrupt(damage)
+  markCorrupt(corruption: StateCorruption, done: (error: Error | null) => void): void {
+    this.#corruption.markCorrupt(corruption)
     this.#after(this.#latencyMs, () => done(null))
   }
 
