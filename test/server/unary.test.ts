@@ -62,11 +62,11 @@ describe('a client that knows one node and the .proto', () => {
     const operations = ['n1', 'n2', 'n3'].map((name) => ({ put: { key: bytes(name), value: bytes('x') } }))
     expect((await call('KeyValue', 'Batch', { operations })).error).toBeNull()
     const again = [{ check: { key: bytes('n1'), condition: { absent: true } } }, { delete: { key: bytes('n2') } }]
-    const refused = await call('KeyValue', 'Batch', { operations: again })
-    expect(refused.error?.code).toBe(grpc.status.FAILED_PRECONDITION)
-    expect(codeOf(refused)).toBe('CONDITION_FAILED')
-    expect(refused.error?.details).toMatch(/nothing was written: "n1" has version \d+$/)
-    expect(refused.error?.metadata.get('holdfast-may-have-been-applied')).toEqual(['false'])
+    const rejected = await call('KeyValue', 'Batch', { operations: again })
+    expect(rejected.error?.code).toBe(grpc.status.FAILED_PRECONDITION)
+    expect(codeOf(rejected)).toBe('CONDITION_FAILED')
+    expect(rejected.error?.details).toMatch(/nothing was written: "n1" has version \d+$/)
+    expect(rejected.error?.metadata.get('holdfast-may-have-been-applied')).toEqual(['false'])
     expect((await call('KeyValue', 'Delete', { key: bytes('n3') })).reply).toMatchObject({ deleted: true })
     await call('KeyValue', 'Put', { key: bytes('l1'), value: bytes('x') })
     const [seven, less] = [
@@ -196,7 +196,7 @@ describe('a client that knows one node and the .proto', () => {
       ['Scan', { start: bytes('b'), end: bytes('a') }, 'INVALID_ARGUMENT', /reversed/],
       [
         'Batch',
-        { operations: Array.from({ length: 1_001 }, () => ({ delete: { key: key } })) },
+        { operations: Array.from({ length: 1_001 }, () => ({ delete: { key } })) },
         'TOO_LARGE',
         /1001 .* at most 1000/,
       ],

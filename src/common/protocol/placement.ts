@@ -9,6 +9,7 @@ export interface NodePlacement {
   readonly id: number
   /** Whether the node responds to the allocator. */
   readonly health: NodeHealth
+  /** Whether an operator is draining or decommissioning the node. */
   readonly membership: NodeMembership
   /**
    * The node's locality, from the widest tier to the narrowest. It is empty until the node has reported to an
@@ -58,13 +59,19 @@ export interface PlacementReport {
   readonly balanced: boolean
   /** The state of each node. */
   readonly nodes: readonly NodePlacement[]
+  /** The operations in progress. */
   readonly running: readonly PlacementOperation[]
   /** The last 50 operations that this allocator saw complete, newest first. */
   readonly completed: readonly PlacementOperation[]
   /** In a dry run, the first 1,000 operations that would follow if nothing else changed. Otherwise empty. */
   readonly planned: readonly PlacementOperation[]
   /** The first 1,000 ranges that have too few live voters, or cannot move off a node that they should leave. */
-  readonly problems: readonly { readonly range: number; readonly reason: string }[]
+  readonly problems: readonly {
+    /** The id of the range. */
+    readonly range: number
+    /** A human-readable description of the problem. */
+    readonly reason: string
+  }[]
 }
 
 /** Asks the allocator for a placement report. */
@@ -81,6 +88,7 @@ export interface PlacementReplyBody {
   readonly explanation: readonly string[]
 }
 
+/** The approximate encoded size of one operation or problem. */
 const ROW_BYTES = 100
 
 export const placement: Operation<PlacementBody, PlacementReplyBody> = {

@@ -55,7 +55,7 @@ function operationOfReply({ kind }: ReplyBody): Operation<RequestBody, ReplyBody
 }
 
 function tooLarge(size: number): ReplyError {
-  const message = `the result has ${size} bytes, a message holds at most ${REPLY_BYTES_MAX}: ask for less at once`
+  const message = `the result has ${size} bytes, a message holds at most ${REPLY_BYTES_MAX}: ask for less per request`
   return { code: 'TOO_LARGE', message, retryAfterMs: null, routes: [], failed: [] }
 }
 

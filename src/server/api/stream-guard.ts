@@ -95,7 +95,7 @@ export class StreamGuard {
   #scopeToUser({ session: clientId, sequence, firstSent, lowestPending }: Origin): Origin {
     if (clientId !== this.#session.clientId) {
       const digest = createHash('sha256').update(`${this.principal.user} ${clientId}`).digest()
-      this.#session = { clientId: clientId, scopedId: digest.toString('base64url', 0, 16) as SessionId }
+      this.#session = { clientId, scopedId: digest.toString('base64url', 0, 16) as SessionId }
     }
     return { session: this.#session.scopedId, sequence, firstSent, lowestPending }
   }

@@ -91,7 +91,7 @@ const placementReport = record({
     record({
       id,
       health: fc.constantFrom('up', 'dead'),
-      membership: membership,
+      membership,
       locality: few(fc.string()),
       replicas: count,
       bytes: count,
@@ -118,6 +118,29 @@ const weak = fc.oneof(
   record({ kind: fc.constantFrom('leaderLease' as const, 'follower' as const) }),
   record({ kind: fc.constant('stale' as const), maxStaleMs: count }),
 )
+const smallId = branded<never>(fc.integer({ min: 1, max: 2 ** 31 - 1 }))
+const span = descriptor.map((range) => range.span)
+const recoveryRecord = record({
+  atMs: count,
+  lost: few(record({ node: smallId, rejoins: few(branded<never>(count)) })),
+  losses: few(record({ span, after: version })),
+})
+const replayLimit = record({ index: branded<never>(count), term: branded<never>(count) })
+const source = record({ range: smallId, replica: smallId, replayLimit })
+const recoveryStep = fc.oneof(
+  record({ kind: fc.constantFrom('replay' as const, 'discard' as const), source }),
+  record({ kind: fc.constant('forceQuorum' as const), source: nullable(source), spans: few(span) }),
+)
+const recoveryCommand = fc.oneof(
+  record({ kind: fc.constant('inventory' as const), reader: count, offset: count }),
+  record({ kind: fc.constant('record' as const), record: recoveryRecord }),
+  record({
+    kind: fc.constant('steps' as const),
+    steps: few(recoveryStep),
+    next: record({ node: smallId, range: smallId, generation: smallId, metaReplica: smallId }),
+  }),
+)
+
 export const request: fc.Arbitrary<Request> = fc.oneof(
   record({ kind: fc.constant('get' as const), ...common, keys: listOf(binary), weak }),
   record({
@@ -166,6 +189,7 @@ export const request: fc.Arbitrary<Request> = fc.oneof(
     node: nullable(record({ id, membership })),
   }),
   record({ kind: fc.constant('transfer' as const), ...common, to: branded<never>(count) }),
+  record({ kind: fc.constant('recover' as const), id: count, timeoutMs: count, command: recoveryCommand }),
   record({ kind: fc.constant('routes' as const), id: count, timeoutMs: count, from: binary, limit: count }),
   record({ kind: fc.constant('status' as const), id: count, timeoutMs: count }),
 )
@@ -286,6 +310,7 @@ export const peerMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
   fc
     .tuple(append, record({ ...type('append'), previousTerm: index, commit: index, allPersisted: index }))
     .map(([entries, rest]) => ({ ...rest, ...entries })),
+  record({ type: fc.constant('recovered' as const), record: recoveryRecord }),
   fc.constant({ type: 'full' as const }),
   record({ ...type('appendAccepted'), matchIndex: index }),
   record({

@@ -221,7 +221,7 @@ describe('malformed input', () => {
     )
   })
 
-  test('an integer of 2^53 is refused with its value, as varint and as fixed64', () => {
+  test('an integer of 2^53 is rejected with its value, as varint and as fixed64', () => {
     const [frame] = encodeRequests([{ ...get(1), range: Number.MAX_SAFE_INTEGER as RangeId }])
     expect(decodeClientFrame(frame!).requests[0]).toMatchObject({ range: Number.MAX_SAFE_INTEGER })
     const big = Buffer.from('0a0e08011080808080808080103200', 'hex')
@@ -246,7 +246,7 @@ describe('malformed input', () => {
     expect(decoded.malformed).toEqual([{ id: 2, reason: 'field 6 needs 99 bytes, 0 are left' }])
   })
 
-  test('a write of an unknown kind is refused, not treated as an empty put', () => {
+  test('a write of an unknown kind is rejected, not treated as an empty put', () => {
     // Request 7: a write of the key "k" with field 6 of message Mutation.
     const unknown = Buffer.from('0a0b080742071a050a016b3001', 'hex')
     expect(decodeClientFrame(unknown)).toMatchObject({
@@ -263,7 +263,7 @@ describe('malformed input', () => {
     expect(decodePeerFrame(Buffer.concat([unknown, frame!, unknown]), INCARNATION).messages).toEqual([known])
   })
 
-  test('an append with a gap between its entries is refused', () => {
+  test('an append with a gap between its entries is rejected', () => {
     const entry = { index: 9, term: 1, timestamp: 1, kind: 'noop', payload: new Uint8Array() }
     const message = {
       type: 'append',
@@ -294,7 +294,7 @@ describe('malformed input', () => {
     ['a chunk without sequence', { type: 'snapshotChunk', sequence: 0 }, 'SnapshotChunk.sequence is 0'],
     ['a snapshot at index 0', { type: 'snapshotOffer', index: 0 }, 'SnapshotOffer.index is 0'],
     ['a snapshot at term 0', { type: 'snapshotOffer', entryTerm: 0 }, 'SnapshotOffer.entry_term is 0'],
-  ])('%s is refused', (_, overrides, expected) => {
+  ])('%s is rejected', (_, overrides, expected) => {
     const entry = { index: 4, term: 1, timestamp: 1, kind: 'noop', payload: new Uint8Array() }
     const [range] = fc.sample(descriptor, { seed: 1, numRuns: 1 })
     const about = { range: 1, replica: 2, from: 1, to: 2, descriptor: range, nonce: null }

@@ -12,11 +12,11 @@ afterEach(async () => {
 })
 
 async function start(options: Parameters<typeof fakeNode>[0]) {
-  const parts = fakeNode(options)
+  const node = fakeNode(options)
   const lines = new Mailbox<string>()
-  const server = await serve(parts.handler, logTo(lines))
+  const server = await serve(node.handler, logTo(lines))
   cleanups.push(() => server.close(0))
-  return { ...parts, ...server, lines }
+  return { ...node, ...server, lines }
 }
 
 /** Connects without keepalive pings, because the test's own load may stall this process. */
@@ -42,8 +42,8 @@ describe('node-wide limits on client load', () => {
     const late = client(address)
     await late.open()
     late.connection.send([get(1)])
-    const [refusal] = await late.replies.count(1)
-    expect(refusal).toMatchObject({
+    const [rejection] = await late.replies.count(1)
+    expect(rejection).toMatchObject({
       kind: 'error',
       error: { code: 'OVERLOADED', retryAfterMs: expect.any(Number), message: expect.stringMatching(/of all clients/) },
     })
@@ -70,14 +70,14 @@ describe('node-wide limits on client load', () => {
       .then(() => {
         isDisconnected = true
       })
-    // Each client may have 16 MiB of waiting results before they turn into OVERLOADED; ten of them exceed the common
+    // Each client may have 16 MiB of waiting results before they iteration into OVERLOADED; ten of them exceed the common
     // limit.
     for (let each = 1; !isDisconnected; each++) {
       const stream = nonReadingStream(address)
       cleanups.push(stream.close)
-      const asked = Array.from({ length: 19 }, (_, at) => get(at + 1))
-      await Promise.all(encodeRequests(asked).map((frame) => stream.send(frame)))
-      for (let turn = 0; turn < 100 && !isDisconnected; turn++) {
+      const requests = Array.from({ length: 19 }, (_, at) => get(at + 1))
+      await Promise.all(encodeRequests(requests).map((frame) => stream.send(frame)))
+      for (let iteration = 0; iteration < 100 && !isDisconnected; iteration++) {
         peakBytes = Math.max(peakBytes, stats().replyBytes)
         await wait()
       }

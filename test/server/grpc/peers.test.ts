@@ -183,8 +183,8 @@ describe('peer transport', () => {
     const { peers, clock } = dialler(identity(1, 9))
     peers.setPeer(identity(2, node.port).info)
     await pinged(node, { peers, clock })
-    const beat = { from: 1, incarnation: 1_000, wallMs: clock.wallMs(), messages: [] }
-    expect(node.frames.items).toEqual(new Array(6).fill(beat))
+    const ping = { from: 1, incarnation: 1_000, wallMs: clock.wallMs(), messages: [] }
+    expect(node.frames.items).toEqual(new Array(6).fill(ping))
   })
 
   test('pings on the control channel slow down to one per second once answered, regardless of other traffic', async () => {
@@ -332,7 +332,7 @@ describe('peer transport', () => {
     const { peers, lines } = dialler(identity(1, 9), { clock: manualClock })
     peers.setPeer(identity(2, (silent.address() as net.AddressInfo).port).info)
     await sockets.count(1)
-    for (let beat = 0; beat < 8; beat++) manualClock.fire()
+    for (let tick = 0; tick < 8; tick++) manualClock.fire()
     await lines.find((line) => line.includes('no answer to the connection attempt within 2000 ms'))
     manualClock.fire()
     await sockets.count(2)
@@ -383,20 +383,20 @@ describe('an invalid peer is rejected, and both sides log the reason once', () =
   const other = 'f'.repeat(32) as ClusterId
 
   test('a peer of another cluster', async () => {
-    const asked = new Mailbox<number>()
+    const requests = new Mailbox<number>()
     const node: Node = await listen(2, 0, {
       identity: () => {
-        asked.put(1)
+        requests.put(1)
         return identity(2, 9)
       },
     })
     const { peers, lines } = dialler(identity(1, 9, { cluster: other }))
     peers.setPeer(identity(2, node.port).info)
-    const refused = `node 1 at 127.0.0.1:9 belongs to cluster ${other}, expected ${CLUSTER}`
-    await asked.count(10)
+    const rejected = `node 1 at 127.0.0.1:9 belongs to cluster ${other}, expected ${CLUSTER}`
+    await requests.count(10)
     await lines.count(1)
-    expect(node.lines.items).toEqual([`warn: session from 127.0.0.1:9 (control): ${refused}`])
-    expect(lines.items).toEqual([`warn: session to node 2 (control): 127.0.0.1:${node.port}: ${refused}`])
+    expect(node.lines.items).toEqual([`warn: session from 127.0.0.1:9 (control): ${rejected}`])
+    expect(lines.items).toEqual([`warn: session to node 2 (control): 127.0.0.1:${node.port}: ${rejected}`])
     expect(peers.isConnected(TWO)).toBe(false)
     expect(node.frames.items).toEqual([])
     expect(node.seen.items).toEqual([])

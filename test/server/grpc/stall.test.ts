@@ -17,19 +17,19 @@ test('a process that was blocked past the deadlines of its calls gets the answer
   const node = new Worker(new URL('./answering-worker.js', import.meta.url), { workerData: shared.buffer })
   const [address] = (await once(node, 'message')) as [string]
   const clock = new ManualClock()
-  const parts = { limits, connector: new GrpcConnector(), random: realRandom, newSessionId }
-  const core = new ClientCore({ ...parts, endpoints: [address], clock, defaultTimeoutMs: DEADLINE_MS })
+  const deps = { limits, connector: new GrpcConnector(), random: realRandom, newSessionId }
+  const core = new ClientCore({ ...deps, endpoints: [address], clock, defaultTimeoutMs: DEADLINE_MS })
   const put = (name: Key) => ({ kind: 'put', key: name, codec: 'bytes', value: new Uint8Array(0) }) as const
   const calls = Array.from({ length: CALLS }, (_, at) =>
     core.write({ conditions: [], writes: [put(key(`${at}`))], returnCurrent: false }),
   )
-  const cleanups = Promise.allSettled(calls)
+  const outcomes = Promise.allSettled(calls)
   while (Atomics.load(shared, received) < CALLS) await new Promise((resolve) => setImmediate(resolve))
   Atomics.store(shared, mayAnswer, 1)
   Atomics.wait(shared, answered, 0)
   clock.nowMs += 2 * DEADLINE_MS
   clock.fire()
-  expect((await cleanups).filter(({ status }) => status === 'rejected').length).toBe(0)
+  expect((await outcomes).filter(({ status }) => status === 'rejected').length).toBe(0)
   core.close()
   await node.terminate()
 })

@@ -81,7 +81,7 @@ describe('a stream', () => {
     expect(Math.max(...client.groups)).toBeLessThanOrEqual(2)
   })
 
-  test('is refused by a node without a cluster, with advice', async () => {
+  test('is rejected by a node without a cluster, with advice', async () => {
     const { address } = await start({ hello: () => null })
     const client = open(address)
     const [error] = await client.closes.count(1)
@@ -149,7 +149,7 @@ describe('a stream', () => {
     const relay = await relayTo(address)
     const client = open(relay.address, new GrpcConnector({ clock }))
     await client.open()
-    for (let beat = 0; beat < 20; beat++) {
+    for (let tick = 0; tick < 20; tick++) {
       const seen = relay.fromNode.items.length
       clock.fire()
       await relay.fromNode.count(seen + 1)
@@ -157,12 +157,12 @@ describe('a stream', () => {
     }
     expect(client.closes.items).toEqual([])
     relay.freeze()
-    for (let beat = 0; beat < 7; beat++) clock.fire()
+    for (let tick = 0; tick < 7; tick++) clock.fire()
     const [error] = await client.closes.count(1)
     expect(error?.message).toContain('nothing came within 1500 ms')
   })
 
-  test('of a stopping node serves open requests, refuses new ones, then ends', async () => {
+  test('of a stopping node serves open requests, rejects new ones, then ends', async () => {
     const { address, server, sinks } = await start({ answer: () => null })
     const client = open(address)
     await client.open()
@@ -170,8 +170,8 @@ describe('a stream', () => {
     const [sink] = await sinks.count(1)
     const stopped = server.close(60_000)
     client.connection.send([put(2)])
-    const refused = await client.replies.find(({ id }) => id === 2)
-    expect(refused).toMatchObject({ kind: 'error', error: { code: 'UNAVAILABLE', message: 'the node is stopping' } })
+    const rejected = await client.replies.find(({ id }) => id === 2)
+    expect(rejected).toMatchObject({ kind: 'error', error: { code: 'UNAVAILABLE', message: 'the node is stopping' } })
     sink!.replies([written(put(1))])
     await client.replies.find(({ id }) => id === 1)
     const [error] = await client.closes.count(1)
@@ -180,7 +180,7 @@ describe('a stream', () => {
   })
 })
 
-describe('a bad request is refused with the field and the value, and the stream continues', () => {
+describe('a bad request is rejected with the field and the value, and the stream continues', () => {
   const long = key('k'.repeat(limits.keyBytesMax))
   const cases: [string, Request, string, string][] = [
     ['empty key', put(1, Buffer.from('v'), key('')), 'INVALID_ARGUMENT', 'a key is empty, expected at least one byte'],
@@ -260,9 +260,9 @@ describe('a bad request is refused with the field and the value, and the stream 
     const client = open(address)
     await client.open()
     client.connection.send([bad, put(2)])
-    const refused = await client.replies.find(({ id }) => id === 1)
-    expect(refused).toMatchObject({ kind: 'error', error: { code } })
-    expect(refused.kind === 'error' && refused.error.message).toContain(message)
+    const rejected = await client.replies.find(({ id }) => id === 1)
+    expect(rejected).toMatchObject({ kind: 'error', error: { code } })
+    expect(rejected.kind === 'error' && rejected.error.message).toContain(message)
     expect(await client.replies.find(({ id }) => id === 2)).toMatchObject({ kind: 'written' })
     expect(batches.flat().map(({ id }) => id)).toEqual([2])
   })
@@ -280,14 +280,14 @@ describe('a bad request is refused with the field and the value, and the stream 
   })
 })
 
-describe('a client that exceeds a limit is refused or disconnected, and the node continues', () => {
+describe('a client that exceeds a limit is rejected or disconnected, and the node continues', () => {
   test('too many open requests: OVERLOADED, with a hint', async () => {
     const { address, sinks } = await start({ answer: () => null })
     const client = open(address)
     await client.open()
     client.connection.send(Array.from({ length: limits.clientRequestsInFlightMax + 1 }, (_, i) => get(i + 1)))
-    const [refused] = await client.replies.count(1)
-    expect(refused).toMatchObject({
+    const [rejected] = await client.replies.count(1)
+    expect(rejected).toMatchObject({
       id: limits.clientRequestsInFlightMax + 1,
       error: { code: 'OVERLOADED', retryAfterMs: 100, message: '4096 requests are open, expected at most 4096' },
     })
@@ -303,9 +303,9 @@ describe('a client that exceeds a limit is refused or disconnected, and the node
     const client = open(address)
     await client.open()
     const head = get(0) as GetRequest
-    const asked = { start: head.keys[0]!, end: null, after: head.seen, bytesMax: 1, waitMs: 0, keysOnly: false }
+    const requests = { start: head.keys[0]!, end: null, after: head.seen, bytesMax: 1, waitMs: 0, keysOnly: false }
     const count = limits.clientRequestsInFlightMax + 1
-    client.connection.send(Array.from({ length: count }, (_, i) => ({ ...head, ...asked, kind: 'changes', id: i + 1 })))
+    client.connection.send(Array.from({ length: count }, (_, i) => ({ ...head, ...requests, kind: 'changes', id: i + 1 })))
     client.connection.send([get(5_000)])
     expect(await client.replies.count(2)).toMatchObject([
       { id: count, error: { code: 'OVERLOADED' } },
@@ -319,9 +319,9 @@ describe('a client that exceeds a limit is refused or disconnected, and the node
     await client.open()
     const value = Buffer.alloc(limits.valueBytesMax)
     for (let i = 1; i <= 64; i++) client.connection.send([put(i, value)])
-    const [refused] = await client.replies.count(1)
-    expect(refused).toMatchObject({ id: 64, error: { code: 'OVERLOADED' } })
-    expect(refused!.kind === 'error' && refused!.error.message).toContain('expected at most 67108864')
+    const [rejected] = await client.replies.count(1)
+    expect(rejected).toMatchObject({ id: 64, error: { code: 'OVERLOADED' } })
+    expect(rejected!.kind === 'error' && rejected!.error.message).toContain('expected at most 67108864')
   })
 
   test('an id that is already open', async () => {
@@ -436,7 +436,7 @@ test('the receive window of a connection can be enlarged: grpc-js still gives ac
   await windows.find((bytes) => bytes === 1_000_000)
 })
 
-test('a port in use is refused with EADDRINUSE', async () => {
+test('a port in use is rejected with EADDRINUSE', async () => {
   const { server, handler } = await start()
   const { startClientServer } = await import('../../../src/server/api/client-server.js')
   const again = startClientServer({ host: '127.0.0.1', port: server.port, handler, logger: { log() {} } })
