@@ -10,8 +10,8 @@ const DAY_MS = 86_400_000
 const CA_VALID_DAYS = 3_650
 const CA_KEY_FILE = 'ca.key'
 
-export interface CertRequest {
-  readonly applicants: readonly CertificateRequest[]
+export interface IssueOptions {
+  readonly subjects: readonly CertificateRequest[]
   readonly days: number
   readonly cluster?: string | undefined
   /** Reissues every certificate that the folder already contains. */
@@ -22,18 +22,18 @@ export interface CertRequest {
  * Issues the requested certificates into subfolders of `folder`. A new folder also gets a CA and a certificate for the
  * root user. Returns every certificate in the folder, old and new.
  */
-export async function issueCertificates(folder: string, request: CertRequest) {
+export async function issueCertificates(folder: string, options: IssueOptions) {
   const existing = await readCertificates(folder)
-  if (request.renew && existing.length === 0) throw invalidArgument('the folder', folder, 'a folder with certificates from `holdfast cert create`')
-  const ca = await loadOrCreateCa(join(folder, 'authority'), request.cluster, existing.length === 0)
+  if (options.renew && existing.length === 0) throw invalidArgument('the folder', folder, 'a folder with certificates from `holdfast cert create`')
+  const ca = await loadOrCreateCa(join(folder, 'authority'), options.cluster, existing.length === 0)
   const root: CertificateRequest[] = existing.length === 0 ? [{ kind: 'user', name: ROOT, hosts: [] }] : []
   const pathOf = ({ kind, name }: CertificateRequest) => join(folder, `${kind}-${name}`)
   const wanted = new Map(
-    [...root, ...(request.renew ? existing : []), ...request.applicants].map((each) => [pathOf(each), each]),
+    [...root, ...(options.renew ? existing : []), ...options.subjects].map((each) => [pathOf(each), each]),
   )
   await replaceFiles(join(folder, 'client'), { [CERTIFICATE_FILES.ca]: ca.cert })
-  for (const [path, applicant] of wanted) {
-    const { cert, key } = await issueCertificate(ca, applicant, Date.now() + request.days * DAY_MS)
+  for (const [path, subject] of wanted) {
+    const { cert, key } = await issueCertificate(ca, subject, Date.now() + options.days * DAY_MS)
     await replaceFiles(path, { [CERTIFICATE_FILES.ca]: ca.cert, [CERTIFICATE_FILES.key]: key, [CERTIFICATE_FILES.cert]: cert })
   }
   return (await readCertificates(folder)).map((each) => ({ folder: pathOf(each), ...each, isNew: wanted.has(pathOf(each)) }))

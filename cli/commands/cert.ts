@@ -59,7 +59,7 @@ async function issueAndPrint(terminal: Terminal, folder: string, flags: CertFlag
   const { node = [], host = [], user = [], expiresIn, cluster, renew } = flags
   if (cluster !== undefined) expectAccessName('the cluster', cluster)
   const { issueCertificates } = await import('../admin/cert-folder.js')
-  const certificates = await issueCertificates(folder, { cluster, renew, days: expiresIn / DAY_MS, applicants: [...node, ...host, ...user] })
+  const certificates = await issueCertificates(folder, { cluster, renew, days: expiresIn / DAY_MS, subjects: [...node, ...host, ...user] })
   const rows = certificates.map((each) => [each.folder, each.hosts.join(',') || '-', each.until.toISOString().slice(0, 10), each.isNew ? 'now' : 'earlier'])
   await writeResult(terminal, flags, certificates, table(['FOLDER', 'ADDRESSES', 'VALID UNTIL', 'ISSUED'], rows))
 }

@@ -4,7 +4,7 @@ import type { ScanOptions, Entry } from '../../src/client/index.js'
 import { clusterCommand, JSON_LINES } from '../command.js'
 import { type Context, withCluster } from '../context.js'
 import { type ClusterOptions, type ReadCommandOptions, integer, keyTypeOption, includeInternalOption, consistencyOption, maxStalenessOption, rawOption, readOptionsOf } from '../input/arguments.js'
-import { parseKey, namespaceOf, showKey } from '../input/keys.js'
+import { parseKey, showKey } from '../input/keys.js'
 import { entryToJson, showValue } from '../input/values.js'
 import { table, oneLine } from '../output/tables.js'
 import { writeLine } from '../output/terminal.js'
@@ -65,10 +65,11 @@ function scanOptions(options: ScanCommandOptions): ScanOptions {
   const keys = Object.entries({ prefix: options.prefix, start: options.start, end: options.end })
     .filter((pair): pair is [string, string] => pair[1] !== undefined)
     .map(([name, text]) => [name, parseKey(text, options)] as const)
-  const first = keys[0]
+  // With a bound, the SDK infers the key type from it.
+  const keyType = options.keyType ?? (keys.length === 0 ? 'all' : undefined)
   return {
     ...Object.fromEntries(keys),
-    keyType: options.keyType ?? (first === undefined ? 'all' : namespaceOf(first[1])),
+    ...(keyType && { keyType }),
     limit: options.limit + 1,
     raw: true,
     includeInternal: options.includeInternal,

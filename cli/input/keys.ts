@@ -1,8 +1,7 @@
-import { isBytes } from '../../src/common/base/bytes.js'
-import { HoldfastError } from '../../src/common/base/errors.js'
 import { parseJson } from '../../src/client/data/json-text.js'
 import { keyFromJson } from '../../src/client/data/key-json.js'
 import type { KeyInput } from '../../src/client/index.js'
+import { HoldfastError } from '../../src/common/base/errors.js'
 
 /**
  * Parses a key given on the command line: text that begins with `[` is a tuple in JSON, text that begins with
@@ -32,11 +31,6 @@ export function parseKey(text: string, { raw = false }: { raw?: boolean | undefi
 export function checkValidUtf8(text: string, what: string, advice: string): void {
   if (!text.includes('\ufffd')) return
   throw new HoldfastError('INVALID_ARGUMENT', `${what} ${text} is not UTF-8, or holds U+FFFD: ${advice}`)
-}
-
-/** The namespace of a key: strings and bytes are 'raw', tuples are 'tuple'. */
-export function namespaceOf(key: KeyInput): 'raw' | 'tuple' {
-  return typeof key === 'string' || isBytes(key) ? 'raw' : 'tuple'
 }
 
 /** Splits a comma-separated list of keys. A tuple such as '["a",1]' is always a single key. */

@@ -86,9 +86,11 @@ export function variableOf(setting: string): string {
   return `HOLDFAST_${setting.toUpperCase().replaceAll('-', '_')}`
 }
 
-/** Variables with the same prefix that are not settings of a node. */
+/** Variables of the client commands and of the test suite. They share the prefix, but are not settings of a node. */
 const OTHER_VARIABLES = [
   'HOLDFAST_TIER',
+  'HOLDFAST_SEED',
+  'HOLDFAST_FIRST_FAILURE',
   'HOLDFAST_NO_SKIP',
   'HOLDFAST_ENDPOINTS',
   'HOLDFAST_PYTHON',

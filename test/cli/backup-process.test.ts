@@ -139,7 +139,7 @@ if (isFullVolume) {
     }
     // Deleting these files frees space in steps. The backup gets enough for one chunk, the first restore too little for
     // a WAL, and the second restore enough for a WAL and half of the rows.
-    const ballast = [10, 32].map((mebibytes) => ({ mebibytes, path: join(disk.mountPoint, `room ${mebibytes}`) }))
+    const ballast = [10, 32].map((mebibytes) => ({ mebibytes, path: join(disk.mountPoint, `ballast ${mebibytes}`) }))
     for (const { path, mebibytes } of ballast) writeFileSync(path, Buffer.alloc(mebibytes * 2 ** 20), { flush: true })
     const [before, free] = [parts(), await fillDisk(disk.mountPoint)]
     for (const [at, argv] of [backup, restore, restore].entries()) {

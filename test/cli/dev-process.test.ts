@@ -156,8 +156,8 @@ describe.sequential('holdfast dev', () => {
     const folderOfCopy = join(folder, 'copy')
     cpSync(data(), folderOfCopy, { recursive: true })
     await startDev()
-    const refused = await runHoldfast('dev', '--data-dir', folderOfCopy)
-    expect(refused.err).toContain('in use by another process: choose others with --port N')
+    const conflict = await runHoldfast('dev', '--data-dir', folderOfCopy)
+    expect(conflict.err).toContain('in use by another process: choose others with --port N')
     const running = await eventually(async () => {
       const [node] = await choosePorts({ nodes: 1, port: 0 })
       copy = new CliProcess(['dev', '--data-dir', folderOfCopy, '--port', String(node!.port)])

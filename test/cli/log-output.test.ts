@@ -34,7 +34,7 @@ function createLog(...next: (number | string)[]) {
   const output = new Output()
   output.next = next
   const reported: DroppedLines[] = []
-  return { output, told: reported, log: new LogOutput((dropped) => reported.push(dropped), output) }
+  return { output, reported, log: new LogOutput((dropped) => reported.push(dropped), output) }
 }
 
 describe('the log on standard output', () => {
@@ -46,7 +46,7 @@ describe('the log on standard output', () => {
   })
 
   it('drops lines while the disk is full, and reports how many afterwards', () => {
-    const { output, told: reported, log } = createLog('ENOSPC', 'ENOSPC')
+    const { output, reported, log } = createLog('ENOSPC', 'ENOSPC')
     log.write('one\n')
     log.write('two\n')
     log.write('three\n')
@@ -69,7 +69,7 @@ describe('the log on standard output', () => {
   })
 
   it('keeps lines for a slow reader, up to a limit', () => {
-    const { output, told: reported, log } = createLog('EAGAIN')
+    const { output, reported, log } = createLog('EAGAIN')
     const line = `${'x'.repeat(1024 * 1024 - 1)}\n`
     log.writeNow('first\n')
     for (let i = 0; i < 5; i++) log.write(line)

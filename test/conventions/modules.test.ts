@@ -131,9 +131,8 @@ const modules: Readonly<Record<string, Module>> = {
 const SERVER_DOORS = [
   'cli/commands/start.ts',
   'cli/commands/dev.ts',
-  'cli/commands/node-rejoin.ts',
-  'cli/commands/fork.ts',
-  'cli/commands/restore.ts',
+  'cli/commands/node.ts',
+  'cli/commands/backup.ts',
 ]
 
 /**

@@ -65,8 +65,8 @@ it('no pod waits for the readiness of another, which needs a majority', () => {
 
 it('three pods, moved to loopback, are live before init, ready after it, and end on SIGTERM', async () => {
   const folder = await bench.folder()
-  const applicants = [{ kind: 'node', name: 'all', hosts: ['localhost'] }] as const
-  await issueCertificates(join(folder, 'certs'), { applicants, days: 1 })
+  const subjects = [{ kind: 'node', name: 'all', hosts: ['localhost'] }] as const
+  await issueCertificates(join(folder, 'certs'), { subjects, days: 1 })
   const ports = new Map<string, number>()
   for (const number of [0, 1, 2]) {
     for (const { containerPort } of container.ports) ports.set(`${number}:${containerPort}`, await freePort())

@@ -60,8 +60,8 @@ export class TlsFixture extends Bench {
       { kind: 'node', name: 'all', hosts },
       { kind: 'host', name: 'app', hosts },
     ] as const
-    const applicants = [...servers, ...Object.keys(users).map((name) => ({ kind: 'user', name, hosts: [] }) as const)]
-    await issueCertificates(this.#certs, { applicants, days: 1 })
+    const subjects = [...servers, ...Object.keys(users).map((name) => ({ kind: 'user', name, hosts: [] }) as const)]
+    await issueCertificates(this.#certs, { subjects, days: 1 })
   }
 
   async makeUsers(users: PermissionsByUser): Promise<void> {

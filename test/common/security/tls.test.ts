@@ -167,13 +167,13 @@ it('certificates, and then the CA, are rotated without a restart or a failed cal
   }
   await writeFile(join(fixture.certs('node-all'), 'tls.key'), 'half written')
   await fixture.nodes[0]!.lines.find(/The previous certificates stay in use/)
-  const applicants = await issueCertificates(fixture.certs(), { applicants: [], days: 2, renew: true })
+  const subjects = await issueCertificates(fixture.certs(), { subjects: [], days: 2, renew: true })
   await shows(fixture.certs())
 
   const old = secure(ports.client, fixture.files('user-root'))
   await once(old, 'data')
   const [closed, next] = [readUntilClose(old), join(await fixture.folder(), 'next')]
-  await issueCertificates(next, { applicants, days: 1 })
+  await issueCertificates(next, { subjects, days: 1 })
   await cp(next, fixture.certs(), { recursive: true })
   await Promise.all([shows(next), closed])
   const seen = added
