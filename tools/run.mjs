@@ -63,7 +63,7 @@ const tasks = {
     about: 'the simulated cluster, one run per seed',
     program: 'test/sim/run.js',
     more: {
-      rest: { about: 'every order of messages and faults of a resting range', program: 'test/store/raft/rest/run.js' },
+      quiescence: { about: 'every interleaving of messages and faults in a quiescent range', program: 'test/store/raft/quiescence/run.js' },
       entities: { about: 'entities under faults of hosts and nodes', program: 'test/sim/entities/run.js' },
       workflows: {
         about: 'random graphs against an oracle, and a consumer, under the same faults',

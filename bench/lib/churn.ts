@@ -1,7 +1,7 @@
 import type { Key, RangeId, StorageId, Version } from '../../src/common/base/ids.js'
 import { limits } from '../../src/common/base/limits.js'
 import { silentLogger } from '../../src/common/base/ports.js'
-import type { Stored } from '../../src/store/kv/types.js'
+import type { StoredValue } from '../../src/store/kv/types.js'
 import { realClock } from '../../src/server/real-ports.js'
 import { openStateDb } from '../../src/store/storage/leveldb/open.js'
 import { openStateStore } from '../../src/store/storage/state/state-store.js'
@@ -165,7 +165,7 @@ class Churn {
     for (let from = 0; from < keys.length; from += 100) {
       const some = keys.slice(from, from + 100)
       const lookups = some.map((key) => ({ storage: STORAGE, key, upTo }))
-      const found = await new Promise<readonly (Stored | null)[] | null>((resolve) =>
+      const found = await new Promise<readonly (StoredValue | null)[] | null>((resolve) =>
         this.#store.fetch(lookups, resolve),
       )
       for (const [i, key] of some.entries()) if (!isSame(found![i] ?? null, this.#model.get(key)!)) wrong++
@@ -174,7 +174,7 @@ class Churn {
   }
 }
 
-function isSame(found: Stored | null, expected: Latest | null): boolean {
+function isSame(found: StoredValue | null, expected: Latest | null): boolean {
   if (expected === null) return found === null || found.value === null
   return found?.version === expected.version && found.value?.length === expected.bytes
 }

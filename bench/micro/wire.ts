@@ -116,7 +116,7 @@ function appendRows(batch: number): Row[] {
       range: 5,
       from: 1,
       to: 2,
-      boot: 1,
+      incarnation: 1,
       term: 4,
       previousIndex: 1e6,
       previousTerm: 4,

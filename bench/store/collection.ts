@@ -51,7 +51,7 @@ await runCommand(
     let last: SweepBaseline | null = null
     for (const what of ['collection over all keys', 'collection by the journal']) {
       await write(changed)
-      const durable = { ...placeholderBookkeeping(range, span), clock, collectionFloor: clock }
+      const durable = { ...placeholderBookkeeping(range, span), clock, gcThreshold: clock }
       await timed(what, (done) =>
         sweep({ state, limits }, { replica: { storages: [{ storage, span }] }, durable, gcThreshold: clock, last }, (end) => {
           last = end.baseline

@@ -11,7 +11,7 @@ const REDACTED = '…'
  * is added later is safe by default.
  */
 const SAFE_TEXT_FIELDS = new Set([
-  ...['level', 'time', 'msg', 'code', 'reason', 'why', 'what', 'problem', 'role', 'order', 'replicas', 'cluster', 'until'],
+  ...['level', 'time', 'msg', 'code', 'reason', 'why', 'what', 'problem', 'role', 'operation', 'replicas', 'cluster', 'until'],
   ...['subject', 'from', 'peer', 'clientAddress', 'peerAddress', 'httpAddress', 'data', 'path', 'aside'],
 ])
 const ERROR_FIELDS = new Set(['cause', 'error'])

@@ -7,7 +7,7 @@ import { META_RANGE } from '../common/base/ids.js'
 import { DATA_SPAN, META_SPAN } from '../common/base/keyspace.js'
 import { limits } from '../common/base/limits.js'
 import { REPLICAS_MAX } from '../common/base/placement.js'
-import { contains } from '../common/range/span.js'
+import { contains } from '../common/base/span.js'
 import type { IdentifyResponse } from './peers/peer-types.js'
 
 export const DEFAULT_REPLICAS = 3

@@ -38,9 +38,9 @@ it('drains and decommissions a node of a real cluster, and explains why a second
   await expect.poll(() => watched, { timeout: 60_000 }).toMatch(/from node 3 to node 4/)
   expect(await holdfast('node decommission 1')).toMatchObject({
     exit: 5,
-    err: expect.stringContaining("node 1 can't leave"),
+    err: expect.stringContaining("cannot decommission node 1"),
   })
-  expect((await holdfast('range explain 2')).out).toMatch(/node 4 \(host=127.0.0.1.*\) (has a voter|leads)/)
+  expect((await holdfast('range explain 2')).out).toMatch(/node 4 \(host=127.0.0.1.*\) (has a voter|is the leader)/)
   expect(await holdfast('node drain 3 --cancel')).toMatchObject({ exit: 5, err: expect.stringContaining('node 3 is decommissioned') })
   expect((await holdfast('node decommission 3 --cancel --json')).json).toEqual([{ node: 3, membership: 'active' }])
   await holdfast('placement pause')

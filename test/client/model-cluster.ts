@@ -3,7 +3,7 @@ import type { Condition, FailedCondition } from '../../src/common/protocol/condi
 import type { RangeRequest, Reply, ReplyError, Request } from '../../src/common/protocol/requests.js'
 import type { Route } from '../../src/common/protocol/routes.js'
 import type { Row } from '../../src/common/protocol/rows.js'
-import { compareEnds, contains } from '../../src/common/range/span.js'
+import { compareEnds, contains } from '../../src/common/base/span.js'
 import { type ReceivedRequest, asNode, FakeCluster, FIRST_VERSION, nodeStatus, replicaStatus, route } from './fake-cluster.js'
 
 /** A simple but correct cluster with one map of values. Only leaders answer, and only for their range. */

@@ -22,12 +22,12 @@ const CHANGES = [
     to: `RANGE_VERSION = ${RANGE_VERSION + 1}`,
   },
   {
-    file: 'store/kv/machine.js',
-    from: 'return applyWrite(command, descriptor, draft);',
+    file: 'store/kv/state-machine.js',
+    from: 'return applyWrite(command, descriptor, batch);',
     to: `{
       const other = (write) => ({ ...write, codec: 'utf8', value: Buffer.from('another') });
       const writes = descriptor.range > 1 && this.#bookkeeping.rangeVersion > ${RANGE_VERSION} ? command.writes.map(other) : command.writes;
-      return applyWrite({ ...command, writes }, descriptor, draft);
+      return applyWrite({ ...command, writes }, descriptor, batch);
     }`,
   },
 ]

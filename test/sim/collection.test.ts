@@ -98,7 +98,7 @@ describe('collection of old versions', () => {
       core.write({ conditions: [], writes: [{ kind: 'delete', key: rawKey('a00') }], returnCurrent: false }),
     )
     const replicas = () => cluster.nodes.map(({ store }) => store!.replica(DATA)!)
-    while (replicas().some(({ durable }) => (durable?.collectionFloor ?? 0) <= version)) await goOn(scene, 500)
+    while (replicas().some(({ durable }) => (durable?.gcThreshold ?? 0) <= version)) await goOn(scene, 500)
     // From here on nothing is written, so there are no state syncs.
     await cluster.runFor(5_500)
     for (const { id } of cluster.nodes) cluster.crash(id)

@@ -102,7 +102,7 @@ describe('a replica whose state has diverged', () => {
     const lead = cluster.node(cluster.leaderOf(DATA)!)
     lead.listener!.process.enter(() => lead.store!.compareDigests(DATA))
     expect(await cluster.runWhile(() => givenUp().length === 0 || !isWhole(cluster), 20_000)).toBe(true)
-    const remembered = cluster.nodes.map(({ store }) => store!.replica(DATA)!.machine.sessions.image())
+    const remembered = cluster.nodes.map(({ store }) => store!.replica(DATA)!.machine.sessions.dump())
     expect(remembered).toEqual(Array(3).fill(remembered[lead.id - 1]))
     expect(cluster.violations).toEqual([])
   })

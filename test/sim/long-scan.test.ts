@@ -19,7 +19,7 @@ describe('a scan that takes longer than history is kept', () => {
       const pause = (ms: number) => new Promise<void>((resolve) => void process.clock.setTimer(ms, resolve))
       const putAll = (value: string) => Promise.all(NAMES.map((name) => db.put(name, value)))
       const floor = () =>
-        cluster.node(cluster.leaderOf(DATA) ?? 1).store!.replica(DATA)!.machine.bookkeeping.collectionFloor
+        cluster.node(cluster.leaderOf(DATA) ?? 1).store!.replica(DATA)!.machine.bookkeeping.gcThreshold
       await cluster.run(() => putAll('old'))
 
       const found: string[] = []

@@ -160,7 +160,7 @@ describe('decommission', () => {
 
   it('is refused where there is no other place', () =>
     staged({ ranges: 1 }, async ({ db }) => {
-      await expect(db.cluster.decommission(3)).rejects.toThrow(/no other place .* ranges 1, 2.* node 1 has a replica/)
+      await expect(db.cluster.decommission(3)).rejects.toThrow(/no other node can take .* ranges 1, 2.* node 1 already has a replica/)
       await expect(db.cluster.decommission(4)).rejects.toThrow('there is no node 4; expected one of 1, 2, 3')
     }))
 
@@ -223,7 +223,7 @@ it('a dead node is replaced after its time, once there is a place, and drops wha
     cluster.switchOff(3)
     const diedMs = cluster.nowMs
     const { problems } = await until((report) => report.problems.length > 0)
-    expect(problems[0]!.reason).toBe('2 of 3 voters answer, and no other node can take one')
+    expect(problems[0]!.reason).toBe('2 of 3 voters are live, and no other node can take a replica')
     await join()
     expect(replicasOf(await until((report) => report.problems.length === 0))).toEqual([3, 3, 0, 3])
     expect(cluster.nowMs - diedMs).toBeGreaterThan(12_000)

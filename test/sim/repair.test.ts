@@ -218,8 +218,8 @@ describe('records that a damaged state lacks are fetched from other replicas, wi
     const child = (await cluster.run(() => db.cluster.split(NAMES[10]!))).range as RangeId
     expect(await cluster.runWhile(() => cluster.whyNotRecovered !== null || !cluster.isCaughtUp, 5_000)).toBe(true)
     const replica = (id: number, range: RangeId) => cluster.node(id).store?.replica(range)
-    replica(cluster.leaderOf(DATA)!, DATA)!.raft.transferLead(replica(1, DATA)!.id)
-    replica(cluster.leaderOf(child)!, child)!.raft.transferLead(replica(2, child)!.id)
+    replica(cluster.leaderOf(DATA)!, DATA)!.raft.transferLeadership(replica(1, DATA)!.id)
+    replica(cluster.leaderOf(child)!, child)!.raft.transferLeadership(replica(2, child)!.id)
     await cluster.runFor(500)
     expect([cluster.leaderOf(DATA), cluster.leaderOf(child)]).toEqual([1, 2])
     const isOutcome = ({ key }: DbRow) => storageOf(key) === 0 && rangeOfChangeLogKey(key) === DATA

@@ -14,7 +14,7 @@ async function restingCluster(limits = { unquiescingMax: 4 }) {
   await cluster.runFor(6_000 - cluster.nowMs)
   const rafts = (...nodes: number[]) =>
     nodes.flatMap((id) => [...cluster.node(id).store!.replicas].map(({ raft }) => raft))
-  const awake = (...nodes: number[]) => rafts(...nodes).filter(({ isResting }) => !isResting).length
+  const awake = (...nodes: number[]) => rafts(...nodes).filter(({ isQuiescent }) => !isQuiescent).length
   const terms = () => rafts(2).map(({ term }) => term)
   expect(awake(1, 2, 3)).toBe(0)
   return { cluster, rafts, awake, terms }
@@ -205,12 +205,12 @@ it('a leader whose connections break keeps its busy ranges for as long as its le
   const { cluster, rafts } = await restingCluster({ unquiescingMax: 500 })
   const db = cluster.client()
   await cluster.run(() => Promise.all(KEYS.map((key) => db.put(key, 1))))
-  const followers = rafts(2, 3).filter(({ leader, isResting }) => leader === 1 && !isResting)
+  const followers = rafts(2, 3).filter(({ leader, isQuiescent }) => leader === 1 && !isQuiescent)
   expect(followers.length).toBeGreaterThan(0)
   cluster.resetConnections(1)
   cluster.pause(1)
   await cluster.runFor(450)
-  expect(followers.filter(({ isOrphaned }) => !isOrphaned)).toHaveLength(0)
+  expect(followers.filter(({ needsFailover }) => !needsFailover)).toHaveLength(0)
 })
 
 it('the figures of a node count its replicas as they are, through writes, a split and elections', async () => {
@@ -220,7 +220,7 @@ it('the figures of a node count its replicas as they are, through writes, a spli
     const all = rafts(node)
     expect({ leaders, resting: quiescent, leaderless: leaderless.length, uncommitted: uncommitted.sum }).toEqual({
       leaders: all.filter(({ role }) => role === 'leader').length,
-      resting: all.filter(({ isResting }) => isResting).length,
+      resting: all.filter(({ isQuiescent }) => isQuiescent).length,
       leaderless: all.filter(({ leader }) => leader === null).length,
       uncommitted: all.reduce((sum, { lastIndex, commit }) => sum + lastIndex - commit, 0),
     })

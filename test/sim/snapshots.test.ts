@@ -84,7 +84,7 @@ function countWrites(cluster: SimCluster, id: number): { values: number; journal
 /** The outcomes that each range's replica on this node remembers. */
 function remembered(cluster: SimCluster, id: number): ReadonlyMap<RangeId, unknown> {
   const replicas = [...(cluster.node(id).store?.replicas ?? [])].sort((a, b) => a.range - b.range)
-  return new Map(replicas.map(({ range, machine }) => [range, machine.sessions.image()]))
+  return new Map(replicas.map(({ range, machine }) => [range, machine.sessions.dump()]))
 }
 
 describe('a node with an empty disk', () => {

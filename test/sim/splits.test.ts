@@ -66,7 +66,7 @@ it('outcomes expire in the last range, though it is split more often than they d
         await new Promise<void>((resolve) => cluster.scheduler.schedule(2_000, resolve, true))
       }
       const last = cluster.node(1).store!.replica((await db.cluster.ranges()).at(-1)!.id as never)!
-      expect(last.machine.bookkeeping.sessionFloor).toBeGreaterThan(0)
+      expect(last.machine.bookkeeping.expiryThreshold).toBeGreaterThan(0)
     },
     { sessionRetentionMs: 6_000 },
   ))
@@ -77,11 +77,11 @@ it('a start goes through the outcomes of a range once, however many were split f
   const db = cluster.client()
   await cluster.run(() => Promise.all(Array.from({ length: 200 }, (_, at) => db.put(`k${at}`, at))))
   for (const key of 'mfscjpw') await cluster.run(() => db.cluster.split(key))
-  const images = () => [...cluster.node(1).store!.replicas].map(({ machine }) => machine.sessions.image())
+  const images = () => [...cluster.node(1).store!.replicas].map(({ machine }) => machine.sessions.dump())
   const before = images()
   await cluster.run(() => new Promise<void>((resolve) => cluster.node(1).store!.stop(resolve)))
   cluster.kill(1)
-  const remember = vi.spyOn(SessionTable.prototype, 'remember')
+  const remember = vi.spyOn(SessionTable.prototype, 'record')
   cluster.restart(1)
   await cluster.runFor(500)
   const { length } = remember.mock.calls

@@ -150,7 +150,7 @@ describe('a read under the leader lease', () => {
     const { leader: old, cluster } = scene
     const { raft, descriptor } = cluster.node(old).store!.replica(DATA)!
     const { replica, node: next } = descriptor.replicas.find(({ node }) => node !== old)!
-    expect(raft.transferLead(replica)).toBe(true)
+    expect(raft.transferLeadership(replica)).toBe(true)
     // The old leader tells the next one to campaign, and receives nothing any more.
     await cluster.runWhile(() => cluster.node(next).store!.replica(DATA)!.raft.role === 'follower', 1_000)
     scene.isolate(old)

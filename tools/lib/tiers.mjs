@@ -51,7 +51,7 @@ export const SLOW = [
   // These are exhaustive searches, or test the simulator itself.
   'test/sim/sim.test.ts',
   'test/sim/state-guards.test.ts',
-  'test/store/raft/rest/rest.test.ts',
+  'test/store/raft/quiescence/quiescence.test.ts',
   'test/store/storage/leveldb-files.test.ts',
   'test/testing/simulator/shrink.test.ts',
 ]

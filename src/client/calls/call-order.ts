@@ -1,6 +1,6 @@
 import type { Key } from '../../common/base/ids.js'
 import type { WriteOrder } from '../../common/protocol/write.js'
-import { contains } from '../../common/range/span.js'
+import { contains } from '../../common/base/span.js'
 import type { CallBody, Call, WritePosition } from './call.js'
 
 const NO_CALLS: readonly Call[] = []

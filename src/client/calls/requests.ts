@@ -5,7 +5,7 @@ import type { Origin } from '../../common/protocol/origin.js'
 import { type RangeBody as WireRangeBody, type Request, rangeRequest } from '../../common/protocol/requests.js'
 import type { ScanBody } from '../../common/protocol/scan.js'
 import type { WriteOrder } from '../../common/protocol/write.js'
-import { intersection } from '../../common/range/span.js'
+import { intersection } from '../../common/base/span.js'
 import type { Call, RangeBody } from './call.js'
 
 /** Fields of a request that are known only when it is sent. */

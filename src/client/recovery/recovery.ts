@@ -3,9 +3,9 @@ import type { NodeId } from '../../common/base/ids.js'
 import type { Clock } from '../../common/base/ports.js'
 import type { PossibleLoss, NodeInventory, RecoveryCommand, RecoveryRecord } from '../../common/base/recovery.js'
 import { knownLostNodes, INVENTORY_PAGE_CHARACTERS } from '../../common/base/recovery.js'
-import { covers, worstOf } from '../../common/range/recovery/losses.js'
-import { type Plan, planRecovery } from '../../common/range/recovery/plan.js'
-import { recordOf, recordsIn } from '../../common/range/recovery/record.js'
+import { coversLosses, mergeLosses } from '../../common/range/recovery/losses.js'
+import { type RecoveryPassPlan, planRecovery } from '../../common/range/recovery/plan.js'
+import { createRecoveryRecord, recoveryRecordsIn } from '../../common/range/recovery/record.js'
 import { boundToJson } from '../data/key-json.js'
 import type { ClusterStatus } from '../status.js'
 import type { MissingWrites, RecoveryPlan, RecoveryReport } from './types.js'
@@ -29,7 +29,7 @@ interface RecoveryView {
   readonly unreachable: readonly NodeId[]
   /** The unreachable nodes that no earlier recovery has fenced off. */
   readonly unfenced: readonly NodeId[]
-  readonly plan: Plan
+  readonly plan: RecoveryPassPlan
 }
 
 /**
@@ -45,7 +45,7 @@ export class RecoveryCoordinator {
 
   async history(): Promise<RecoveryReport[]> {
     const { inventories } = await this.#collectInventories()
-    return recordsIn(inventories).map(({ atMs, lost, losses }) => {
+    return recoveryRecordsIn(inventories).map(({ atMs, lost, losses }) => {
       return { timestamp: atMs, lost: knownLostNodes(lost), missing: losses.map(missingOf) }
     })
   }
@@ -76,9 +76,9 @@ export class RecoveryCoordinator {
       if (progress.fingerprint !== fingerprintOf(now)) progress = { fingerprint: fingerprintOf(now), atMs: clock.monotonicMs() }
       if (clock.monotonicMs() - progress.atMs > STALLED_MS) throw stalledError(plan)
       // A source may lose its state meanwhile: then older writes are missing, too.
-      worst = worstOf(worst, plan.losses)
-      if (record === null || !covers(record.losses, plan.losses)) {
-        record = recordOf(inventories, { nowMs: clock.wallMs(), lost: unreachable, losses: plan.losses })
+      worst = mergeLosses(worst, plan.losses)
+      if (record === null || !coversLosses(record.losses, plan.losses)) {
+        record = createRecoveryRecord(inventories, { nowMs: clock.wallMs(), lost: unreachable, losses: plan.losses })
       }
       const { atMs } = record
       const lacking = inventories.filter(({ records }) => !records.some((each) => each.atMs === atMs))
@@ -88,7 +88,7 @@ export class RecoveryCoordinator {
     return publicPlan({ ...first, plan: { ...first.plan, losses: worst } })
   }
 
-  async #executeSteps(node: NodeId, { steps, next }: Plan): Promise<void> {
+  async #executeSteps(node: NodeId, { steps, next }: RecoveryPassPlan): Promise<void> {
     const own = steps.filter((each) => each.node === node).map(({ step }) => step)
     while (own.length > 0) await this.#deps.send(node, { kind: 'steps', steps: own.splice(0, STEPS_PER_COMMAND), next })
   }
@@ -166,7 +166,7 @@ function fingerprintOf({ unreachable, plan }: RecoveryView): string {
   return JSON.stringify([unreachable, plan.steps, plan.losses.map(({ span, after }) => [span, after])])
 }
 
-function stalledError({ awaited, steps }: Plan): HoldfastError {
+function stalledError({ awaited, steps }: RecoveryPassPlan): HoldfastError {
   const reason =
     awaited.length > 0
       ? `range ${awaited[0]} has a majority, but no leader or a replica that lags: check that the nodes reach each other`

@@ -1,6 +1,6 @@
 import type { Key } from '../../common/base/ids.js'
 import type { Limits } from '../../common/base/limits.js'
-import { contains } from '../../common/range/span.js'
+import { contains } from '../../common/base/span.js'
 import type { GetBody } from '../calls/call.js'
 import type { CachedRoute, RouteCache } from './route-cache.js'
 

@@ -3,7 +3,7 @@ import type { Key, Version } from '../../common/base/ids.js'
 import type { Reply } from '../../common/protocol/requests.js'
 import type { Row } from '../../common/protocol/rows.js'
 import type { ScanBody } from '../../common/protocol/scan.js'
-import { compareEnds, isBefore } from '../../common/range/span.js'
+import { compareEnds, isBefore } from '../../common/base/span.js'
 
 /**
  * A request for one page of a scan. `bytesMax` defaults to the size limit of a reply. `at` is the version of the

@@ -1,10 +1,10 @@
 import { assert } from '../base/assert.js'
 import type { Descriptor, Span } from '../base/descriptor.js'
 import type { Key } from '../base/ids.js'
-import { isBefore, isValid, overlaps } from './span.js'
+import { isBefore, isValid, overlaps } from '../base/span.js'
 
 /** The fields that order the items of a `RangeMap`: position and age. */
-export type Placed = Pick<Descriptor, 'range' | 'span' | 'generation' | 'epoch'>
+export type RangeExtent = Pick<Descriptor, 'range' | 'span' | 'generation' | 'epoch'>
 
 /**
  * Ranges by key: a sorted array of items that never overlap, with binary search. Inserting moves the items after it,
@@ -14,12 +14,12 @@ export type Placed = Pick<Descriptor, 'range' | 'span' | 'generation' | 'epoch'>
  * belong to different ranges (each change of which range covers a key increments it), else in generation or epoch.
  */
 export class RangeMap<T> implements Iterable<T> {
-  readonly #placedBy: (item: T) => Placed
+  readonly #extentOf: (item: T) => RangeExtent
   #items: T[] = []
 
   /** `placedBy` must always return the same for the same item. */
-  constructor(placedBy: (item: T) => Placed) {
-    this.#placedBy = placedBy
+  constructor(extentOf: (item: T) => RangeExtent) {
+    this.#extentOf = extentOf
   }
 
   get size(): number {
@@ -31,8 +31,8 @@ export class RangeMap<T> implements Iterable<T> {
   }
 
   find(key: Key): T | null {
-    const item = this.#items[this.#firstEndingBehind(key)]
-    return item !== undefined && this.#placedBy(item).span.start <= key ? item : null
+    const item = this.#items[this.#firstEndingAfter(key)]
+    return item !== undefined && this.#extentOf(item).span.start <= key ? item : null
   }
 
   /** The items that share a key with `span`, in key order. */
@@ -43,7 +43,7 @@ export class RangeMap<T> implements Iterable<T> {
 
   /** The first `limit` items that end after `key`. */
   from(key: Key, limit: number): readonly T[] {
-    const first = this.#firstEndingBehind(key)
+    const first = this.#firstEndingAfter(key)
     return this.#items.slice(first, first + limit)
   }
 
@@ -52,7 +52,7 @@ export class RangeMap<T> implements Iterable<T> {
     const gaps: Span[] = []
     let start: Key | null = span.start
     for (const item of this.overlapping(span)) {
-      const covered = this.#placedBy(item).span
+      const covered = this.#extentOf(item).span
       if (start !== null && start < covered.start) gaps.push({ start, end: covered.start })
       start = covered.end
     }
@@ -65,11 +65,11 @@ export class RangeMap<T> implements Iterable<T> {
    * new item is replaced, which is how a cache learns of a new leader.
    */
   insert(item: T): boolean {
-    const placed = this.#placedBy(item)
-    assert(isValid(placed.span), 'a range has a key', placed)
-    const { from, to } = this.#overlap(placed.span)
+    const extent = this.#extentOf(item)
+    assert(isValid(extent.span), 'a range has a key', extent)
+    const { from, to } = this.#overlap(extent.span)
     for (let at = from; at < to; at += 1) {
-      if (isNewer(this.#placedBy(this.#items[at]!), placed)) return false
+      if (isNewer(this.#extentOf(this.#items[at]!), extent)) return false
     }
     this.#items.splice(from, to - from, item)
     return true
@@ -77,7 +77,7 @@ export class RangeMap<T> implements Iterable<T> {
 
   /** Returns false if this very item is not in the map. */
   remove(item: T): boolean {
-    const at = this.#firstEndingBehind(this.#placedBy(item).span.start)
+    const at = this.#firstEndingAfter(this.#extentOf(item).span.start)
     if (this.#items[at] !== item) return false
     this.#items.splice(at, 1)
     return true
@@ -89,19 +89,19 @@ export class RangeMap<T> implements Iterable<T> {
 
   #overlap(span: Span): { from: number; to: number } {
     assert(isValid(span), 'the span has no key')
-    const from = this.#firstEndingBehind(span.start)
+    const from = this.#firstEndingAfter(span.start)
     let to = from
-    while (to < this.#items.length && overlaps(this.#placedBy(this.#items[to]!).span, span)) to += 1
+    while (to < this.#items.length && overlaps(this.#extentOf(this.#items[to]!).span, span)) to += 1
     return { from, to }
   }
 
   /** Index of the first item that ends after `key`: the only one that can contain it. */
-  #firstEndingBehind(key: Key): number {
+  #firstEndingAfter(key: Key): number {
     let low = 0
     let high = this.#items.length
     while (low < high) {
       const middle = (low + high) >>> 1
-      if (isBefore(key, this.#placedBy(this.#items[middle]!).span.end)) high = middle
+      if (isBefore(key, this.#extentOf(this.#items[middle]!).span.end)) high = middle
       else low = middle + 1
     }
     return low
@@ -112,7 +112,7 @@ export class RangeMap<T> implements Iterable<T> {
  * Whether `a` is known to be newer than `b`. Epochs count the changes of one range, so they are comparable only within
  * it.
  */
-export function isNewer(a: Placed, b: Placed): boolean {
+export function isNewer(a: RangeExtent, b: RangeExtent): boolean {
   if (a.generation !== b.generation) return a.generation > b.generation
   return a.range === b.range && a.epoch > b.epoch
 }

@@ -193,7 +193,7 @@ function checkpointOf({ descriptor, storage }: Own, node: NodeId, clock: Version
   const rangeVersion = range === META_RANGE ? POLICY_VERSION : empty.rangeVersion
   const checkpoint = {
     replica: replicas.find((each) => each.node === node)!.replica,
-    bookkeeping: { ...empty, rangeVersion, clock, sessionFloor: clock, collectionFloor: clock },
+    bookkeeping: { ...empty, rangeVersion, clock, expiryThreshold: clock, gcThreshold: clock },
     storages: [{ span, storage }],
     applied: LOG_START,
     truncated: LOG_START,

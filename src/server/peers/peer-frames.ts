@@ -74,7 +74,7 @@ function writeMessage(writer: Writer, message: PeerMessage): void {
   const expected = estimateBytes(message)
   writer.open(FRAME.messages, expected)
   if (message.type === 'append') writeAppend(writer, message, expected)
-  else if ('boot' in message) writer.message(MESSAGE.raft, proto.RaftMessage, toProtoRaftMessage(message))
+  else if ('incarnation' in message) writer.message(MESSAGE.raft, proto.RaftMessage, toProtoRaftMessage(message))
   else writer.message(MESSAGE.store, proto.StoreMessage, toProtoStoreMessage(message), expected)
   writer.close()
 }
@@ -112,7 +112,7 @@ function toProtoRaftMessage(message: Exclude<RaftMessage, Append>): proto.RaftMe
 
 /** Adds the sender's incarnation, which is transmitted only once, in the handshake. */
 function fromProtoRaftMessage(message: proto.RaftMessage | null, incarnation: IncarnationId): RaftMessage | null {
-  return message && Object.assign(message, { boot: incarnation })
+  return message && Object.assign(message, { incarnation })
 }
 
 /** A range's lineage is a linked list in memory, and a repeated field on the wire. */
@@ -179,7 +179,7 @@ function readAppend(reader: Reader, incarnation: IncarnationId): Append {
     range: rangeId(range, 'Append.range'),
     from: replicaId(from, 'Append.from'),
     to: replicaId(to, 'Append.to'),
-    boot: incarnation,
+    incarnation,
     term: term as Term,
     previousIndex: previousIndex as LogIndex,
     previousTerm: previousTerm as Term,

@@ -165,9 +165,9 @@ export class Peer {
     let bytes = 0
     let appends = 0
     for (const message of messages) {
-      if ('boot' in message) {
-        const own = message.boot === this.#identity.incarnation
-        assert(own, 'a message belongs to another incarnation', message.boot, this.#identity.incarnation)
+      if ('incarnation' in message) {
+        const own = message.incarnation === this.#identity.incarnation
+        assert(own, 'a message belongs to another incarnation', message.incarnation, this.#identity.incarnation)
       }
       bytes += 40
       if (!hasEntries(message)) continue

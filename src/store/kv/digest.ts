@@ -3,7 +3,7 @@ import type { StateRecord } from './types.js'
 const MODULUS = 2 ** 48
 
 /** Adds records to the digest of a range. `digestOf` returns a record's checksum, at most 2^32 - 1. */
-export function digestWith(
+export function addToDigest(
   digest: number,
   records: readonly StateRecord[],
   digestOf: (record: StateRecord) => number,

@@ -13,11 +13,11 @@ export const NODE_SPAN: Span = { start: metaKey('n'), end: metaKey('o') }
 export const SETTINGS_KEY = metaKey('s')
 export const SETTINGS_SPAN: Span = { start: SETTINGS_KEY, end: metaKey('t') }
 
-export interface Settings extends PlacementSettings {
+export interface ClusterSettings extends PlacementSettings {
   /** By node id. Default 'active'. */
-  readonly intents: Readonly<Record<number, NodeMembership>>
+  readonly memberships: Readonly<Record<number, NodeMembership>>
   /** By node id, as each has last told an arranger. Release 0.1.0 stores none. */
-  readonly domains?: Readonly<Record<number, readonly string[]>>
+  readonly localities?: Readonly<Record<number, readonly string[]>>
 }
 
 export type Counter = 'range' | 'node'
@@ -51,12 +51,12 @@ export function encodeMeta(value: Descriptor | NodeInfo | number): Uint8Array {
 }
 
 /** Encoded before it is proposed, so the order of fields does not matter. */
-export function encodeSettings(settings: Settings): Uint8Array {
-  return bytesOf(escaped(JSON.stringify(settings)))
+export function encodeSettings(settings: ClusterSettings): Uint8Array {
+  return bytesOf(escapeNonAscii(JSON.stringify(settings)))
 }
 
-export function decodeSettings(value: Uint8Array): Settings {
-  return decode(value) as Settings
+export function decodeSettings(value: Uint8Array): ClusterSettings {
+  return decode(value) as ClusterSettings
 }
 
 function bytesOf(ascii: string): Uint8Array {
@@ -87,14 +87,14 @@ function metaKey(bytes: string): Key {
  * their objects were built.
  */
 function asciiJson(value: Descriptor | NodeInfo | number | string): string {
-  return escaped(JSON.stringify(typeof value === 'object' ? ordered(value) : value))
+  return escapeNonAscii(JSON.stringify(typeof value === 'object' ? withCanonicalOrder(value) : value))
 }
 
-function escaped(json: string): string {
+function escapeNonAscii(json: string): string {
   return json.replace(/[^\x20-\x7e]/g, (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`)
 }
 
-function ordered(value: Descriptor | NodeInfo): Descriptor | NodeInfo {
+function withCanonicalOrder(value: Descriptor | NodeInfo): Descriptor | NodeInfo {
   if ('peerAddress' in value) {
     const { node, clientAddress, peerAddress, pid } = value
     return { node, clientAddress, peerAddress, pid }

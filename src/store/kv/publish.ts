@@ -2,7 +2,7 @@ import type { Descriptor, NodeInfo } from '../../common/base/descriptor.js'
 import type { Key, NodeId, RangeId, Version } from '../../common/base/ids.js'
 import { META_RANGE } from '../../common/base/ids.js'
 import { compareEnds } from '../../common/base/span.js'
-import type { Draft } from './draft.js'
+import type { EntryBatch } from './entry-batch.js'
 import {
   type Counter,
   counterKey,
@@ -16,7 +16,7 @@ import {
 } from './meta.js'
 import type { AllocateCommand, Outcome, PublishCommand } from './types.js'
 
-const ELSEWHERE: Outcome = { kind: 'invalid', reason: 'only the meta range publishes and allocates' }
+const NOT_META_RANGE: Outcome = { kind: 'invalid', reason: 'only the meta range publishes and allocates' }
 
 /**
  * Updates the index of ranges and nodes, and the counters that their ids are allocated from.
@@ -29,34 +29,34 @@ const ELSEWHERE: Outcome = { kind: 'invalid', reason: 'only the meta range publi
  * Damaged entries of the index are written anew, since the leaders of all ranges report until the index is right.
  * Counters are not.
  */
-export function applyPublish(command: PublishCommand, range: RangeId, draft: Draft): Outcome {
-  if (range !== META_RANGE) return ELSEWHERE
-  const present = (key: Key) => (draft.isLost(key) ? null : draft.present(key))
+export function applyPublish(command: PublishCommand, range: RangeId, batch: EntryBatch): Outcome {
+  if (range !== META_RANGE) return NOT_META_RANGE
+  const current = (key: Key) => (batch.isLost(key) ? null : batch.get(key))
   for (const [key, descriptor] of newestByEnd(command.descriptors)) {
-    const stored = present(key)
+    const stored = current(key)
     if (stored !== null && !isNewer(descriptor, decodeDescriptor(stored.value))) continue
-    draft.put(key, command.version, 'json', encodeMeta(descriptor))
+    batch.put(key, command.version, 'json', encodeMeta(descriptor))
   }
   for (const [id, node] of new Map(command.nodes.map((each) => [each.node, each]))) {
-    const stored = present(nodeKey(id))
+    const stored = current(nodeKey(id))
     if (stored !== null && isSameNode(node, decodeNode(stored.value))) continue
-    draft.put(nodeKey(id), command.version, 'json', encodeMeta(node))
+    batch.put(nodeKey(id), command.version, 'json', encodeMeta(node))
   }
   const complete = coversEverything(command.descriptors)
-  raise('range', highestRange(command) + 1, { complete, draft, version: command.version })
-  raise('node', highestNode(command) + 1, { complete, draft, version: command.version })
+  raiseCounter('range', highestRange(command) + 1, { complete, batch, version: command.version })
+  raiseCounter('node', highestNode(command) + 1, { complete, batch, version: command.version })
   return { kind: 'done', version: command.version }
 }
 
 /** Allocates `count` ids, from `first` on. Repeated with the same token, it returns the same `first`. */
-export function applyAllocate(command: AllocateCommand, range: RangeId, draft: Draft): Outcome {
+export function applyAllocate(command: AllocateCommand, range: RangeId, batch: EntryBatch): Outcome {
   const { counter, count, token, version } = command
-  if (range !== META_RANGE) return ELSEWHERE
+  if (range !== META_RANGE) return NOT_META_RANGE
   if (!Number.isSafeInteger(count) || count < 1) return { kind: 'invalid', reason: `cannot allocate ${count} ids` }
-  if (draft.lacks(command)) return { kind: 'lost' }
-  const given = token === null ? null : draft.present(tokenKey(counter, token))
-  if (given !== null) return { kind: 'allocated', version, first: decodeId(given.value) }
-  const stored = draft.present(counterKey(counter))
+  if (batch.readsLostKey(command)) return { kind: 'lost' }
+  const previous = token === null ? null : batch.get(tokenKey(counter, token))
+  if (previous !== null) return { kind: 'allocated', version, first: decodeId(previous.value) }
+  const stored = batch.get(counterKey(counter))
   if (stored === null) {
     return {
       kind: 'invalid',
@@ -65,8 +65,8 @@ export function applyAllocate(command: AllocateCommand, range: RangeId, draft: D
   }
   const first = decodeId(stored.value)
   if (!Number.isSafeInteger(first + count)) return { kind: 'invalid', reason: `cannot allocate ${count} ids` }
-  draft.put(counterKey(counter), version, 'json', encodeMeta(first + count))
-  if (token !== null) draft.put(tokenKey(counter, token), version, 'json', encodeMeta(first))
+  batch.put(counterKey(counter), version, 'json', encodeMeta(first + count))
+  if (token !== null) batch.put(tokenKey(counter, token), version, 'json', encodeMeta(first))
   return { kind: 'allocated', version, first }
 }
 
@@ -105,15 +105,15 @@ function highestRange({ descriptors }: PublishCommand): RangeId {
 }
 
 function highestNode({ descriptors, nodes }: PublishCommand): NodeId {
-  const named = [...nodes, ...descriptors.flatMap(({ replicas }) => replicas)]
-  return named.reduce((highest, { node }) => (node > highest ? node : highest), 0 as NodeId)
+  const mentioned = [...nodes, ...descriptors.flatMap(({ replicas }) => replicas)]
+  return mentioned.reduce((highest, { node }) => (node > highest ? node : highest), 0 as NodeId)
 }
 
-function raise(counter: Counter, next: number, from: { complete: boolean; draft: Draft; version: Version }): void {
-  const { complete, draft, version } = from
+function raiseCounter(counter: Counter, next: number, from: { complete: boolean; batch: EntryBatch; version: Version }): void {
+  const { complete, batch, version } = from
   const key = counterKey(counter)
-  if (draft.isLost(key)) return
-  const stored = draft.present(key)
+  if (batch.isLost(key)) return
+  const stored = batch.get(key)
   if (stored === null ? !complete : decodeId(stored.value) >= next) return
-  draft.put(key, version, 'json', encodeMeta(next))
+  batch.put(key, version, 'json', encodeMeta(next))
 }

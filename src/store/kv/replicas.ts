@@ -6,17 +6,17 @@ import type { Outcome, ReplicasCommand } from './types.js'
  * Returns why the command can't change these replicas, or null. Call it before proposing such an entry: raft uses the
  * new configuration as soon as it is in the log, so if apply refused it, raft and the state machine would disagree.
  */
-export function replicasRefusal(command: ReplicasCommand, descriptor: Descriptor, isAlone: boolean): Outcome | null {
+export function validateReplicaChange(command: ReplicasCommand, descriptor: Descriptor, isAlone: boolean): Outcome | null {
   if (!isAlone) return invalid('a change of replicas must be the only command of its entry')
   if (command.epoch !== descriptor.epoch + 1) {
-    return invalid(`a change of replicas to epoch ${command.epoch} does not follow on epoch ${descriptor.epoch}`)
+    return invalid(`a membership change to epoch ${command.epoch} cannot follow epoch ${descriptor.epoch}`)
   }
   if (command.nextReplica < descriptor.nextReplica) return invalid('replica ids are never reused')
   const known = new Map(descriptor.replicas.map(({ replica, node }) => [replica, node]))
-  const named = new Set<ReplicaId>()
+  const seen = new Set<ReplicaId>()
   for (const { replica, node } of command.replicas) {
-    if (named.has(replica)) return invalid(`replica ${replica} is listed twice`)
-    named.add(replica)
+    if (seen.has(replica)) return invalid(`replica ${replica} is listed twice`)
+    seen.add(replica)
     const isNew = replica >= descriptor.nextReplica && replica < command.nextReplica
     if (!isNew && !known.has(replica)) return invalid(`replica id ${replica} was used before, or was never allocated`)
     if (!isNew && known.get(replica) !== node) return invalid(`replica ${replica} is on another node`)

@@ -2,14 +2,14 @@ import { assert } from '../../common/base/assert.js'
 import type { SessionId, Version } from '../../common/base/ids.js'
 import { NO_VERSION } from '../../common/base/ids.js'
 import type { Origin } from '../../common/protocol/origin.js'
-import { isRemembered, type Remembered } from './outcomes.js'
+import { isRecordable, type RecordedOutcome } from './outcomes.js'
 import { Session } from './session.js'
 import type { Outcome } from './types.js'
 
 /** The contents of a session, for comparing and copying tables: outcomes in ascending order of sequence. */
-export interface SessionImage {
+export interface SessionDump {
   readonly session: SessionId
-  readonly lowest: number
+  readonly lowestPending: number
   readonly outcomes: readonly { readonly sequence: number; readonly outcome: Outcome }[]
 }
 
@@ -28,13 +28,13 @@ export interface SessionImage {
  */
 export class SessionTable {
   readonly #sessions: Map<SessionId, Session>
-  #floor: Version
+  #threshold: Version
   #size = 0
   /** Marks the sessions that only this table uses; others are shared with a clone, and copied before a change. */
   #owner = {}
 
-  constructor(floor: Version = NO_VERSION) {
-    this.#floor = floor
+  constructor(threshold: Version = NO_VERSION) {
+    this.#threshold = threshold
     this.#sessions = new Map()
   }
 
@@ -43,15 +43,15 @@ export class SessionTable {
     return this.#size
   }
 
-  get floor(): Version {
-    return this.#floor
+  get threshold(): Version {
+    return this.#threshold
   }
 
   /**
    * The lowest floor that leaves at most `count` outcomes; null if there are no more than that already. Visits every
    * outcome, so call it rarely.
    */
-  floorToKeep(count: number): Version | null {
+  thresholdToKeep(count: number): Version | null {
     assert(count >= 1, 'at least one outcome is kept', count)
     if (this.#size <= count) return null
     const versions = new Float64Array(this.#size)
@@ -62,13 +62,13 @@ export class SessionTable {
     assert(at === this.#size, 'as many outcomes as are counted', at, this.#size)
     versions.sort()
     // Outcomes at the floor itself stay, and an overtaken request has the same version as the one that overtook it.
-    let lowest = this.#size - count
-    while (lowest < this.#size - 1 && versions[lowest] === versions[lowest - 1]) lowest++
-    return versions[lowest] as Version
+    let firstKept = this.#size - count
+    while (firstKept < this.#size - 1 && versions[firstKept] === versions[firstKept - 1]) firstKept++
+    return versions[firstKept] as Version
   }
 
   /** The outcome of this request's first execution, or null. A known request need not be proposed. */
-  known(origin: Origin): Remembered | null {
+  lookup(origin: Origin): RecordedOutcome | null {
     return this.#sessions.get(origin.session)?.outcome(origin.sequence) ?? null
   }
 
@@ -76,31 +76,31 @@ export class SessionTable {
    * Whether an unknown request must not be executed, because the outcome of an earlier execution may have been
    * discarded.
    */
-  refuses(origin: Origin): boolean {
-    if (origin.firstSent < this.#floor) return true
+  isExpired(origin: Origin): boolean {
+    if (origin.firstSent < this.#threshold) return true
     const session = this.#sessions.get(origin.session)
-    return session !== undefined && origin.sequence < session.lowest
+    return session !== undefined && origin.sequence < session.lowestPending
   }
 
   /** Must be called in ascending order of the outcomes' versions. Ignores outcomes below the floor. */
-  remember(origin: Origin, outcome: Outcome): void {
-    assert(isRemembered(outcome), 'a refusal is not remembered', outcome)
-    if (outcome.version < this.#floor) return
-    const session = this.#own(origin.session)
+  record(origin: Origin, outcome: Outcome): void {
+    assert(isRecordable(outcome), 'a refusal is not remembered', outcome)
+    if (outcome.version < this.#threshold) return
+    const session = this.#getForWrite(origin.session)
     const before = session.size
-    session.remember(origin, outcome)
+    session.record(origin, outcome)
     this.#size += session.size - before
   }
 
   /** Discards everything older than `floor`. A floor below the present one changes nothing. */
-  raiseFloor(floor: Version): void {
-    if (floor <= this.#floor) return
-    this.#floor = floor
+  raiseThreshold(threshold: Version): void {
+    if (threshold <= this.#threshold) return
+    this.#threshold = threshold
     for (const [id, session] of this.#sessions) {
-      if (session.oldest >= floor) continue
-      const owned = this.#own(id)
+      if (session.oldest >= threshold) continue
+      const owned = this.#getForWrite(id)
       const before = owned.size
-      const anyLeft = owned.raiseFloor(floor)
+      const anyLeft = owned.raiseThreshold(threshold)
       this.#size += owned.size - before
       if (!anyLeft) this.#sessions.delete(id)
     }
@@ -110,7 +110,7 @@ export class SessionTable {
    * An independent copy. Copies only the map of sessions at first; a session is copied when either table changes it.
    */
   clone(): SessionTable {
-    const copy = new SessionTable(this.#floor)
+    const copy = new SessionTable(this.#threshold)
     for (const [id, session] of this.#sessions) copy.#sessions.set(id, session)
     copy.#size = this.#size
     this.#owner = {}
@@ -118,12 +118,12 @@ export class SessionTable {
   }
 
   /** All contents, sorted: equal tables have equal images. */
-  image(): readonly SessionImage[] {
+  dump(): readonly SessionDump[] {
     const ids = [...this.#sessions.keys()].sort()
-    return ids.map((session) => ({ session, ...this.#sessions.get(session)!.image() }))
+    return ids.map((session) => ({ session, ...this.#sessions.get(session)!.dump() }))
   }
 
-  #own(id: SessionId): Session {
+  #getForWrite(id: SessionId): Session {
     const found = this.#sessions.get(id)
     if (found?.owner === this.#owner) return found
     const own = found === undefined ? new Session(this.#owner) : found.copy(this.#owner)

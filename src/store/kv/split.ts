@@ -7,7 +7,7 @@ import { contains } from '../../common/base/span.js'
 import type { Outcome, SplitCommand } from './types.js'
 
 /** The descriptors of both ranges after a split. */
-export interface Halves {
+export interface SplitDescriptors {
   readonly parent: Descriptor
   readonly child: Descriptor
 }
@@ -16,7 +16,7 @@ export interface Halves {
  * Returns why the split can't be executed, or null. A split must be the last command of its entry, since later ones
  * would need the new generation.
  */
-export function splitRefusal(command: SplitCommand, descriptor: Descriptor, endsEntry: boolean): Outcome | null {
+export function validateSplit(command: SplitCommand, descriptor: Descriptor, endsEntry: boolean): Outcome | null {
   if (command.generation !== descriptor.generation) return { kind: 'rangeMoved' }
   if (descriptor.range === META_RANGE) return { kind: 'invalid', reason: 'the meta range never splits' }
   if (!endsEntry) return { kind: 'invalid', reason: 'a split must be the last command of its entry' }
@@ -27,8 +27,8 @@ export function splitRefusal(command: SplitCommand, descriptor: Descriptor, ends
   if (!contains(descriptor.span, command.at))
     return { kind: 'invalid', reason: 'the split key must lie inside the range' }
   if (splitsKeyGroup(command.at)) return { kind: 'invalid', reason: 'keys of one group are never separated' }
-  // Checked last: 'notNow' makes the client retry, which is pointless if the split is invalid anyway.
-  if (isJoint(descriptor)) return { kind: 'notNow', reason: 'a range is not split while its voters change' }
+  // Checked last: 'retryLater' makes the client retry, which is pointless if the split is invalid anyway.
+  if (isJoint(descriptor)) return { kind: 'retryLater', reason: 'a range is not split while its voters change' }
   return null
 }
 
@@ -37,7 +37,7 @@ export function splitRefusal(command: SplitCommand, descriptor: Descriptor, ends
  * per node: while a lost replica is being replaced, its node has two replica ids in the parent. It becomes a voter of
  * the child, of which it has lost nothing.
  */
-export function cut(command: SplitCommand, descriptor: Descriptor): Halves {
+export function splitDescriptor(command: SplitCommand, descriptor: Descriptor): SplitDescriptors {
   const { span } = descriptor
   const replicas = onePerNode(descriptor.replicas)
   const generation = (descriptor.generation + 1) as Generation
@@ -57,7 +57,7 @@ export function cut(command: SplitCommand, descriptor: Descriptor): Halves {
 /** One replica per node, in their order; a node with a voter and a learner counts as voter. */
 function onePerNode(replicas: readonly ReplicaDescriptor[]): readonly ReplicaDescriptor[] {
   const isFirst = (at: number): boolean => replicas.findIndex(({ node }) => node === replicas[at]!.node) === at
-  const isVoter = (of: NodeId): boolean => replicas.some(({ node, role }) => node === of && role !== 'learner')
+  const isVoter = (id: NodeId): boolean => replicas.some(({ node, role }) => node === id && role !== 'learner')
   return replicas
     .filter((_, at) => isFirst(at))
     .map((each) => ({ ...each, role: isVoter(each.node) ? 'voter' : 'learner' }))

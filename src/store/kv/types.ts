@@ -5,7 +5,6 @@ import type { Condition, FailedCondition } from '../../common/protocol/condition
 import type { Origin } from '../../common/protocol/origin.js'
 import type { WriteOrder } from '../../common/protocol/write.js'
 import type { WriteResults, Write } from '../../common/protocol/writes.js'
-import type { SessionTable } from './sessions.js'
 
 /**
  * An atomic batch: if every condition holds, all writes are applied, else none. Single puts and deletes are batches of
@@ -35,10 +34,10 @@ export interface SplitCommand {
 }
 
 /** Discards outcomes of sessions that are older than `floor`. */
-export interface SessionFloorCommand {
-  readonly kind: 'sessionFloor'
+export interface ExpiryThresholdCommand {
+  readonly kind: 'expiryThreshold'
   readonly version: Version
-  readonly floor: Version
+  readonly threshold: Version
 }
 
 /**
@@ -80,10 +79,10 @@ export interface ReplicasCommand {
 }
 
 /** Reads below `floor` are refused from here on, so records that only they could see may be deleted. */
-export interface CollectionFloorCommand {
-  readonly kind: 'collectionFloor'
+export interface GcThresholdCommand {
+  readonly kind: 'gcThreshold'
   readonly version: Version
-  readonly floor: Version
+  readonly threshold: Version
 }
 
 /** Makes every replica report the digest of its state at the same index (AppliedEntry.digest). */
@@ -104,16 +103,16 @@ export interface RangeVersionCommand {
 export type Command =
   | WriteCommand
   | SplitCommand
-  | SessionFloorCommand
+  | ExpiryThresholdCommand
   | PublishCommand
   | AllocateCommand
   | ReplicasCommand
-  | CollectionFloorCommand
+  | GcThresholdCommand
   | DigestCommand
   | RangeVersionCommand
 
 /** The newest record of a key as a reader sees it. A tombstone is `value: null`. */
-export interface Stored {
+export interface StoredValue {
   readonly version: Version
   readonly value: Uint8Array | null
   readonly codec: Codec
@@ -135,7 +134,7 @@ export type Outcome =
   /** Not remembered: the range no longer remembers this session's requests. */
   | { readonly kind: 'sessionExpired'; readonly version: Version }
   /** Not remembered: refused for a temporary reason; nothing was executed. */
-  | { readonly kind: 'notNow'; readonly reason: string }
+  | { readonly kind: 'retryLater'; readonly reason: string }
   /** Not remembered: data that the command reads is damaged, and no other replica has it. */
   | { readonly kind: 'lost' }
   /** Not remembered: the command cannot be executed by this range (split key outside, meta command elsewhere). */
@@ -154,14 +153,14 @@ export interface StateRecord {
  * Written for every applied entry with any effect, keyed by (range, entry timestamp). Session tables are rebuilt from
  * these records.
  */
-export interface JournalRecord {
+export interface ChangeLogRecord {
   readonly timestamp: Version
   readonly outcomes: readonly { readonly origin: Origin; readonly outcome: Outcome }[]
   readonly changes: readonly { readonly key: Key; readonly version: Version }[]
 }
 
 /** A piece of journal history: entries of `range` with from < timestamp <= to. */
-export interface LineagePiece {
+export interface Ancestor {
   readonly range: RangeId
   readonly to: Version
 }
@@ -171,13 +170,13 @@ export interface LineagePiece {
  * ranges `before`. Ranges with a common ancestor share the list: with copies, the total size would grow with the square
  * of the number of splits.
  */
-export interface Lineage extends LineagePiece {
+export interface Lineage extends Ancestor {
   /** Null: there is no older ancestor, or its journal is no longer needed. */
   readonly before: Lineage | null
 }
 
 /** Position of a split in the range's log. */
-export interface SplitPlace {
+export interface SplitPosition {
   readonly index: LogIndex
   readonly term: Term
 }
@@ -190,11 +189,11 @@ export interface Bookkeeping {
   readonly descriptor: Descriptor
   /** Timestamp of the last applied entry. */
   readonly clock: Version
-  readonly sessionFloor: Version
+  readonly expiryThreshold: Version
   /**
    * All versions from here on are readable; below it, replaced records may have been deleted. 0: nothing was collected.
    */
-  readonly collectionFloor: Version
+  readonly gcThreshold: Version
   /** Determines the semantics of apply: see range-version.ts. */
   readonly rangeVersion: number
   /** Null: the range was created with the cluster. */
@@ -203,7 +202,7 @@ export interface Bookkeeping {
    * The last splits (`splitsRememberedMax`) of this range: a replica that finds one in its log knows that it is committed
    * (decision 0014).
    */
-  readonly splits: readonly SplitPlace[]
+  readonly splits: readonly SplitPosition[]
   /**
    * Sum of the checksums of all records ever written, to detect divergence: deletions subtract nothing, a split copies
    * it. Below 2^48.
@@ -211,27 +210,9 @@ export interface Bookkeeping {
   readonly digest: number
 }
 
-/** The range created by a split: its bookkeeping, and a copy of the parent's session table. */
-export interface SplitEffect {
-  readonly bookkeeping: Bookkeeping
-  readonly childSessions: SessionTable
-}
-
-export interface AppliedEntry {
-  readonly records: readonly StateRecord[]
-  readonly journal: JournalRecord | null
-  /** One per command, in order. */
-  readonly outcomes: readonly Outcome[]
-  readonly split: SplitEffect | null
-  /** The new descriptor, if a `replicas` command of this entry changed it. */
-  readonly replicas: Descriptor | null
-  /** The digest after this entry, if one of its commands requested it. */
-  readonly digest: number | null
-}
-
 /** Read access for apply, by entry order: only to keys that `needs` returned. */
-export interface Reader {
-  latest(key: Key): Stored | null
+export interface ApplyReader {
+  latest(key: Key): StoredValue | null
   /** Keys whose data is damaged beyond repair: `latest` must not be called for them. */
   readonly lost: Pick<ReadonlySet<Key>, 'has' | 'size'>
 }

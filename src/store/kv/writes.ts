@@ -9,13 +9,13 @@ import { contains } from '../../common/base/span.js'
 import type { Codec } from '../../common/protocol/codecs.js'
 import type { Condition, FailedCondition } from '../../common/protocol/conditions.js'
 import type { Increment, WriteResult, WriteResults, Write } from '../../common/protocol/writes.js'
-import type { Draft, Present } from './draft.js'
+import type { EntryBatch, LiveRecord } from './entry-batch.js'
 import { isCounterKey, SETTINGS_KEY } from './meta.js'
 import type { Outcome, WriteCommand } from './types.js'
 
 /** Applies a batch: if every condition holds, all writes are applied, else none. */
-export function applyWrite(command: WriteCommand, descriptor: Descriptor, draft: Draft): Outcome {
-  if (command.generation !== descriptor.generation || !liesIn(command, descriptor)) return { kind: 'rangeMoved' }
+export function applyWrite(command: WriteCommand, descriptor: Descriptor, batch: EntryBatch): Outcome {
+  if (command.generation !== descriptor.generation || !isWithinRange(command, descriptor)) return { kind: 'rangeMoved' }
   if (
     descriptor.range === META_RANGE &&
     command.writes.some(({ key }) => key !== SETTINGS_KEY && key !== POLICY_KEY) &&
@@ -27,21 +27,21 @@ export function applyWrite(command: WriteCommand, descriptor: Descriptor, draft:
     }
   }
   if (hasDuplicate(command.writes)) return { kind: 'invalid', reason: 'a batch writes a key twice' }
-  if (draft.lacks(command)) return { kind: 'lost' }
-  const failed = failedConditions(command, draft)
+  if (batch.readsLostKey(command)) return { kind: 'lost' }
+  const failed = failedConditions(command, batch)
   if (failed.length > 0) return { kind: 'conditionFailed', version: command.version, failed }
   // Computed before anything is written: one addition that is impossible refuses the whole command.
   const sums = new Map<Write, Sum>()
   for (const write of command.writes) {
     if (write.kind !== 'increment') continue
-    const sum = sumOf(write, draft.present(write.key))
+    const sum = sumOf(write, batch.get(write.key))
     if (typeof sum === 'string') return { kind: 'invalid', reason: sum }
     sums.set(write, sum)
   }
-  return { kind: 'written', version: command.version, ...write(command, sums, draft) }
+  return { kind: 'written', version: command.version, ...write(command, sums, batch) }
 }
 
-function liesIn(command: WriteCommand, descriptor: Descriptor): boolean {
+function isWithinRange(command: WriteCommand, descriptor: Descriptor): boolean {
   for (const { key } of command.writes) if (!contains(descriptor.span, key)) return false
   for (const { key } of command.conditions) if (!contains(descriptor.span, key)) return false
   return true
@@ -56,55 +56,55 @@ function hasDuplicate(writes: readonly { readonly key: Key }[]): boolean {
  * The conditions that do not hold, with the present versions. Values are included up to the size limit of a single
  * value, and up to a limit for all commands of the entry.
  */
-function failedConditions(command: WriteCommand, draft: Draft): readonly FailedCondition[] {
+function failedConditions(command: WriteCommand, batch: EntryBatch): readonly FailedCondition[] {
   const failed: FailedCondition[] = []
-  let bytesLeft = command.returnCurrent ? Math.min(draft.returnableBytesMax, draft.returnableBytes) : -1
+  let bytesLeft = command.returnCurrent ? Math.min(batch.returnableBytesMax, batch.returnableBytes) : -1
   for (const condition of command.conditions) {
-    const present = draft.present(condition.key)
-    if (holds(condition, present)) continue
+    const current = batch.get(condition.key)
+    if (holds(condition, current)) continue
     const { key } = condition
-    if (present === null) {
+    if (current === null) {
       failed.push({ key, version: NO_VERSION, value: null, codec: 'bytes' })
       continue
     }
-    const fits = present.value.length <= bytesLeft
+    const fits = current.value.length <= bytesLeft
     if (fits) {
-      bytesLeft -= present.value.length
-      draft.returnableBytes -= present.value.length
+      bytesLeft -= current.value.length
+      batch.returnableBytes -= current.value.length
     }
     // A copy: the reply may wait for its client, and must not keep the buffer around the value in memory.
-    const value = fits ? new Uint8Array(present.value) : null
-    failed.push({ key, version: present.version, value, codec: present.codec })
+    const value = fits ? new Uint8Array(current.value) : null
+    failed.push({ key, version: current.version, value, codec: current.codec })
   }
   return failed
 }
 
-function holds(condition: Condition, present: Present | null): boolean {
+function holds(condition: Condition, current: LiveRecord | null): boolean {
   switch (condition.kind) {
     case 'version':
-      return (present?.version ?? NO_VERSION) === condition.version
+      return (current?.version ?? NO_VERSION) === condition.version
     case 'absent':
-      return present === null
+      return current === null
     case 'value':
-      return present !== null && present.codec === condition.codec && bytesEqual(present.value, condition.value)
+      return current !== null && current.codec === condition.codec && bytesEqual(current.value, condition.value)
     default:
       return assertNever(condition)
   }
 }
 
-function write(command: WriteCommand, sums: ReadonlyMap<Write, Sum>, draft: Draft): WriteResults {
+function write(command: WriteCommand, sums: ReadonlyMap<Write, Sum>, batch: EntryBatch): WriteResults {
   const results: WriteResult[] = []
   for (const write of command.writes) {
     switch (write.kind) {
       case 'put':
-        draft.put(write.key, command.version, write.codec, write.value)
+        batch.put(write.key, command.version, write.codec, write.value)
         break
       case 'delete':
-        results.push(draft.delete(write.key, command.version))
+        results.push(batch.delete(write.key, command.version))
         break
       case 'increment': {
         const sum = sums.get(write)!
-        draft.put(write.key, command.version, sum.codec, encodeInteger(sum))
+        batch.put(write.key, command.version, sum.codec, encodeInteger(sum))
         results.push(sum.sum)
         break
       }
@@ -123,15 +123,15 @@ interface Sum {
 }
 
 /** Returns a string with the reason if the addition is impossible. */
-function sumOf({ key, by, codec }: Increment, present: Present | null): Sum | string {
-  const before = present === null ? 0 : decodeInteger(present)
+function sumOf({ key, by, codec }: Increment, current: LiveRecord | null): Sum | string {
+  const before = current === null ? 0 : decodeInteger(current)
   const expected = 'expected an integer from -(2^53 - 1) to 2^53 - 1'
-  if (before === null) return `can't add to the value of ${formatKey(key)}: ${expected}`
+  if (before === null) return `cannot increment the value of ${formatKey(key)}: ${expected}`
   const sum = before + by
-  if (!Number.isSafeInteger(sum)) return `${by} can't be added to the ${before} of ${formatKey(key)}: ${expected}`
-  const kept = present?.codec ?? codec
-  if (kept === 'bytes') return "codec bytes can't represent an integer"
-  return { sum, codec: kept, isBigint: kept === 'msgpack' && BIGINTS.includes(present?.value[0] ?? 0) }
+  if (!Number.isSafeInteger(sum)) return `cannot increment ${formatKey(key)} from ${before} by ${by}: ${expected}`
+  const resultCodec = current?.codec ?? codec
+  if (resultCodec === 'bytes') return "codec bytes can't represent an integer"
+  return { sum, codec: resultCodec, isBigint: resultCodec === 'msgpack' && BIGINTS.includes(current?.value[0] ?? 0) }
 }
 
 /** First bytes of MessagePack's 64-bit integers. The SDK uses them for bigints only. */
@@ -139,7 +139,7 @@ const BIGINTS: readonly number[] = [207, 211]
 const TEXT = /^-?\d{1,16}$/
 
 /** Returns null if the value is not an integer, or not a safe one. */
-function decodeInteger({ codec, value }: Present): number | null {
+function decodeInteger({ codec, value }: LiveRecord): number | null {
   const { buffer, byteOffset, length } = value
   const view = new DataView(buffer, byteOffset, length)
   const text = (): string => (length > 17 ? '' : String.fromCharCode(...value))
@@ -173,28 +173,28 @@ function decodeMsgpack(view: DataView): number {
 function encodeInteger({ sum: value, codec, isBigint }: Sum): Uint8Array {
   if (codec !== 'msgpack') return Uint8Array.from(String(value), (digit) => digit.charCodeAt(0))
   const view = new DataView(new ArrayBuffer(9))
-  const whole = (length: number): Uint8Array => new Uint8Array(view.buffer, 0, length)
-  const tagged = (tag: number): void => view.setUint8(0, tag)
+  const firstBytes = (length: number): Uint8Array => new Uint8Array(view.buffer, 0, length)
+  const setTag = (tag: number): void => view.setUint8(0, tag)
   if (isBigint) {
-    tagged(0xd3)
+    setTag(0xd3)
     view.setBigInt64(1, BigInt(value))
-    return whole(9)
+    return firstBytes(9)
   }
   if (value >= -0x20 && value < 0x80) {
     view.setInt8(0, value)
-    return whole(1)
+    return firstBytes(1)
   }
   if (value >= -(2 ** 31) && value < 2 ** 32) {
     const size = value < 0 ? sizeOf(-(value + 1) * 2) : sizeOf(value)
-    tagged((value < 0 ? 0xd0 : 0xcc) + Math.log2(size))
+    setTag((value < 0 ? 0xd0 : 0xcc) + Math.log2(size))
     if (size === 1) view.setUint8(1, value)
     else if (size === 2) view.setUint16(1, value)
     else view.setUint32(1, value)
-    return whole(1 + size)
+    return firstBytes(1 + size)
   }
-  tagged(0xcb)
+  setTag(0xcb)
   view.setFloat64(1, value)
-  return whole(9)
+  return firstBytes(9)
 }
 
 function sizeOf(value: number): 1 | 2 | 4 {

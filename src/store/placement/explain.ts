@@ -1,105 +1,105 @@
 import { META_RANGE, type NodeId, type RangeId } from '../../common/base/ids.js'
 import { describeOperation, formatMebibytes } from '../../common/base/placement.js'
-import { BOUNDS, plan, settle } from './arrange.js'
-import { Layout, type NodeLayout } from './layout.js'
-import { drain, successors } from './lead-rules.js'
-import { isLeaving, type Picture, type RangePicture } from './picture.js'
-import { miscount, repair, worthMoving } from './replica-rules.js'
+import { CONCURRENCY_LIMITS, previewOperations, planUntilBalanced } from './plan.js'
+import { Projection, type ProjectedNode } from './projection.js'
+import { drain, transferTargets } from './leader-rules.js'
+import { isBeingRemoved, type ClusterView, type RangeView } from './cluster-view.js'
+import { describeVoterCount, repair, rebalanceThreshold } from './replica-rules.js'
 
-const NAMED_MAX = 5
+const LISTED_RANGES_MAX = 5
 
 /** The ranges that lack live voters, or can't leave a node that they should. */
-export function problemsOf(picture: Picture): { range: RangeId; why: string }[] {
-  const layout = new Layout(picture, BOUNDS)
-  return picture.ranges.flatMap((range) => {
-    const why = problemOf(range, layout)
-    return why === null ? [] : [{ range: range.range, why }]
+export function findPlacementProblems(view: ClusterView): { range: RangeId; reason: string }[] {
+  const projection = new Projection(view, CONCURRENCY_LIMITS)
+  return view.ranges.flatMap((range) => {
+    const reason = findProblem(range, projection)
+    return reason === null ? [] : [{ range: range.range, reason }]
   })
 }
 
-function problemOf(range: RangePicture, layout: Layout): string | null {
+function findProblem(range: RangeView, projection: Projection): string | null {
   const { voters, leader } = range
-  const live = layout.liveAmong(voters)
-  if (2 * live <= voters.length) return `${live} of ${voters.length} voters answer, which is no majority`
-  if (live >= layout.replicas && voters.every((node) => layout.node(node).intent === 'active')) return null
-  const hasPlace = layout.targets(range).length > 0
-  const nowhere = ', and no other node can take one'
-  if (live < layout.replicas) {
-    if (live < voters.length) return `${live} of ${voters.length} voters answer${hasPlace ? '' : nowhere}`
-    const hasLeft = layout.nodes.some(({ intent }) => intent === 'decommissioned')
-    const hint = hasLeft ? '; one that has left can after `holdfast node decommission N --cancel`' : ''
-    return `${miscount(range, layout)}${hasPlace ? '' : nowhere + hint}`
+  const live = projection.countLive(voters)
+  if (2 * live <= voters.length) return `only ${live} of ${voters.length} voters are live, so the range has no quorum`
+  if (live >= projection.replicas && voters.every((node) => projection.node(node).membership === 'active')) return null
+  const hasTarget = projection.targets(range).length > 0
+  const noTarget = ', and no other node can take a replica'
+  if (live < projection.replicas) {
+    if (live < voters.length) return `${live} of ${voters.length} voters are live${hasTarget ? '' : noTarget}`
+    const hasDecommissioned = projection.nodes.some(({ membership }) => membership === 'decommissioned')
+    const hint = hasDecommissioned ? '; to reuse a decommissioned node, run `holdfast node decommission N --cancel`' : ''
+    return `${describeVoterCount(range, projection)}${hasTarget ? '' : noTarget + hint}`
   }
-  const leaving = voters.find((node) => isLeaving(layout.node(node)))
-  if (leaving !== undefined && !hasPlace) return `a voter is to leave node ${leaving}${nowhere}`
-  const isStuck = leader !== null && layout.node(leader).intent === 'draining' && successors(range, layout).length === 0
+  const leaving = voters.find((node) => isBeingRemoved(projection.node(node)))
+  if (leaving !== undefined && !hasTarget) return `a voter must move off node ${leaving}${noTarget}`
+  const isStuck = leader !== null && projection.node(leader).membership === 'draining' && transferTargets(range, projection).length === 0
   return isStuck ? `node ${leader} is draining, and no other voter can lead` : null
 }
 
 /** Why the node can't give up all its replicas, or all its leads; null if it can. */
-export function refusalOf(picture: Picture, node: NodeId, intent: 'draining' | 'decommissioning'): string | null {
-  const nodes = picture.nodes.map((each) => (each.node === node ? { ...each, intent } : each))
-  const { end } = settle(
-    { ...picture, nodes, ranges: picture.ranges.map((range) => ({ ...range, shunned: [] })) },
-    { rules: [intent === 'decommissioning' ? repair : drain] },
+export function whyCannotVacate(view: ClusterView, node: NodeId, membership: 'draining' | 'decommissioning'): string | null {
+  const nodes = view.nodes.map((each) => (each.node === node ? { ...each, membership } : each))
+  const { end } = planUntilBalanced(
+    { ...view, nodes, ranges: view.ranges.map((range) => ({ ...range, excludedNodes: [] })) },
+    { rules: [membership === 'decommissioning' ? repair : drain] },
   )
-  const layout = new Layout(end, BOUNDS)
+  const projection = new Projection(end, CONCURRENCY_LIMITS)
   const stuck = end.ranges.filter(({ voters, leader }, at) => {
-    if (intent === 'draining') return leader === node
-    const isShort = voters.length < end.replicas && picture.ranges[at]!.voters.includes(node)
-    return isShort || voters.some((each) => isLeaving(layout.node(each)))
+    if (membership === 'draining') return leader === node
+    const isShort = voters.length < end.replicas && view.ranges[at]!.voters.includes(node)
+    return isShort || voters.some((each) => isBeingRemoved(projection.node(each)))
   })
   const [first] = stuck
   if (first === undefined) return null
-  const more = stuck.length > NAMED_MAX ? ` and ${stuck.length - NAMED_MAX} more` : ''
-  const ids = stuck.slice(0, NAMED_MAX).map(({ range }) => range)
-  const named = `${stuck.length === 1 ? 'range' : 'ranges'} ${ids.join(', ')}${more}`
-  if (intent === 'draining') return `no other voter could lead ${named}`
-  if (!layout.isFree(first)) return `${named} could not move. Range ${first.range}: ${problemOf(first, layout)}`
-  const others = layout.nodes.filter((each) => each.node !== node && each.intent !== 'decommissioned')
-  const obstacles = others.map((each) => `node ${each.node} ${layout.obstacle(first, each)}`).join(', ')
-  const why = `Range ${first.range} is to have ${end.replicas}, and ${obstacles || 'there is no other node'}`
-  return `there is no other place for the replicas of ${named}. ${why}. Add a node first`
+  const more = stuck.length > LISTED_RANGES_MAX ? ` and ${stuck.length - LISTED_RANGES_MAX} more` : ''
+  const ids = stuck.slice(0, LISTED_RANGES_MAX).map(({ range }) => range)
+  const rangeList = `${stuck.length === 1 ? 'range' : 'ranges'} ${ids.join(', ')}${more}`
+  if (membership === 'draining') return `no other voter could lead ${rangeList}`
+  if (!projection.canOperateOn(first)) return `${rangeList} could not move. Range ${first.range}: ${findProblem(first, projection)}`
+  const others = projection.nodes.filter((each) => each.node !== node && each.membership !== 'decommissioned')
+  const obstacles = others.map((each) => `node ${each.node} ${projection.whyNotTarget(first, each)}`).join(', ')
+  const reason = `Range ${first.range} needs ${end.replicas}, but ${obstacles || 'there is no other node'}`
+  return `no other node can take the replicas of ${rangeList}. ${reason}. Add a node first`
 }
 
 /** Sentences on where the range is, where it goes, and why it does not go elsewhere. */
-export function explain(picture: Picture, range: RangePicture): string[] {
-  const layout = new Layout({ ...picture, open: [] }, BOUNDS)
-  const [open, planned] = [picture.open, plan(picture)].map((all) => all.filter((each) => each.range === range.range))
+export function explainPlacement(view: ClusterView, range: RangeView): string[] {
+  const projection = new Projection({ ...view, running: [] }, CONCURRENCY_LIMITS)
+  const [open, planned] = [view.running, previewOperations(view)].map((all) => all.filter((each) => each.range === range.range))
   const size = range.bytes === null ? 'size not measured' : formatMebibytes(range.bytes)
-  const problem = problemOf(range, layout)
-  const orders = [
-    ...open!.map((order) => `under way: ${describeOperation(order)}: ${order.why} (rule: ${order.rule})`),
-    ...planned!.map((order) => `planned: ${describeOperation(order)}: ${order.why} (rule: ${order.rule})`),
+  const problem = findProblem(range, projection)
+  const operations = [
+    ...open!.map((operation) => `running: ${describeOperation(operation)}: ${operation.reason} (rule: ${operation.rule})`),
+    ...planned!.map((operation) => `planned: ${describeOperation(operation)}: ${operation.reason} (rule: ${operation.rule})`),
   ]
   const targets = [...open!, ...planned!].map(({ to }) => to)
-  const nodes = layout.nodes.filter(({ intent }) => intent !== 'decommissioned')
+  const nodes = projection.nodes.filter(({ membership }) => membership !== 'decommissioned')
   return [
-    `range ${range.range}: ${size}, a load of ${range.load} a second, ${range.voters.length} of ${picture.replicas} voters`,
+    `range ${range.range}: ${size}, load ${range.load}/s, ${range.voters.length} of ${view.replicas} voters`,
     ...(problem === null ? [] : [problem]),
     ...nodes.map((node) => {
-      const other = () => (targets.includes(node.node) ? 'is to get a voter' : whyNot(range, node, layout))
-      const part = range.voters.includes(node.node) ? roleOf(range, node) : other()
-      return `node ${node.node} (${[...node.domains, `weighs ${formatMebibytes(node.weight)}`].join(', ')}) ${part}`
+      const other = () => (targets.includes(node.node) ? 'will receive a voter' : whyNoVoter(range, node, projection))
+      const part = range.voters.includes(node.node) ? describeVoter(range, node) : other()
+      return `node ${node.node} (${[...node.locality, `weight ${formatMebibytes(node.weight)}`].join(', ')}) ${part}`
     }),
-    ...(orders.length > 0 ? orders : ['no move is planned for it']),
+    ...(operations.length > 0 ? operations : ['no operation is planned for this range']),
   ]
 }
 
-function roleOf({ leader, isLeadHeld, held }: RangePicture, { node, health }: NodeLayout): string {
-  if (health === 'suspect') return 'has a voter, and is quiet: that stays until the node counts as dead (--dead-after)'
-  if (health === 'dead') return 'has a voter, and is dead'
-  if (node === leader) return isLeadHeld ? 'leads, and keeps the lead: it was placed by hand, or lately' : 'leads'
-  return held.includes(node) ? 'has a voter, which has just arrived and stays' : 'has a voter'
+function describeVoter({ leader, isLeaderPinned, pinnedNodes }: RangeView, { node, health }: ProjectedNode): string {
+  if (health === 'suspect') return 'has a voter but is not responding; the voter stays until the node is declared dead (--dead-after)'
+  if (health === 'dead') return 'has a voter but is dead'
+  if (node === leader) return isLeaderPinned ? 'is the leader and will not be rebalanced: it was chosen manually or recently' : 'is the leader'
+  return pinnedNodes.includes(node) ? 'has a voter that arrived recently and will not be rebalanced yet' : 'has a voter'
 }
 
-function whyNot(range: RangePicture, node: NodeLayout, layout: Layout): string {
-  const obstacle = layout.obstacle(range, node)
-  if (obstacle !== null) return obstacle
+function whyNoVoter(range: RangeView, node: ProjectedNode, projection: Projection): string {
+  const whyNotTarget = projection.whyNotTarget(range, node)
+  if (whyNotTarget !== null) return whyNotTarget
   const { voters } = range
-  const isWorse = (from: NodeId) => layout.worsening(voters, layout.node(from), node) > 0
+  const isWorse = (from: NodeId) => projection.overlapChange(voters, projection.node(from), node) > 0
   if (voters.every(isWorse)) return 'would share more failure domains with the other voters'
   if (range.range === META_RANGE) return 'could take a voter'
-  const least = formatMebibytes(node.weight + node.doubt + worthMoving(range, layout))
-  return `has no voter; for balance it would take one from a node that weighs over ${least}`
+  const minimum = formatMebibytes(node.weight + node.unmeasuredWeight + rebalanceThreshold(range, projection))
+  return `has no voter; rebalancing would move one here from a node with a weight above ${minimum}`
 }

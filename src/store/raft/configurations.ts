@@ -3,7 +3,7 @@ import { type LogIndex, NO_INDEX, type ReplicaId } from '../../common/base/ids.j
 import { allVoters, isVoter } from './quorum.js'
 import type { Configuration } from './types.js'
 
-interface Placed {
+interface IndexedConfiguration {
   readonly index: LogIndex
   readonly configuration: Configuration
 }
@@ -14,12 +14,12 @@ interface Placed {
  * the entry leaving a joint configuration, but has not heard that it is committed, could be elected by the old voters
  * in a term in which the new voters elect another leader.
  */
-export class Configurations {
+export class ConfigurationHistory {
   /** In ascending order of index. The first is the last one known to be committed. Never empty. */
-  #placed: Placed[]
+  #history: IndexedConfiguration[]
 
   constructor(configuration: Configuration) {
-    this.#placed = [{ index: NO_INDEX, configuration }]
+    this.#history = [{ index: NO_INDEX, configuration }]
   }
 
   get current(): Configuration {
@@ -31,8 +31,8 @@ export class Configurations {
     return this.#last.index
   }
 
-  get #last(): Placed {
-    const last = this.#placed.at(-1)
+  get #last(): IndexedConfiguration {
+    const last = this.#history.at(-1)
     assert(last !== undefined, 'a replica without a configuration')
     return last
   }
@@ -43,28 +43,28 @@ export class Configurations {
    * 4.2.2).
    */
   mayBeVoter(replica: ReplicaId): boolean {
-    return this.#placed.some(({ configuration }) => isVoter(configuration, replica))
+    return this.#history.some(({ configuration }) => isVoter(configuration, replica))
   }
 
   /** All replicas for which `mayBeVoter` holds, without duplicates. */
   get electable(): readonly ReplicaId[] {
-    return [...new Set(this.#placed.flatMap(({ configuration }) => allVoters(configuration)))]
+    return [...new Set(this.#history.flatMap(({ configuration }) => allVoters(configuration)))]
   }
 
   append(index: LogIndex, configuration: Configuration): void {
     assert(index > this.currentIndex, 'configurations out of order', index, this.currentIndex)
-    this.#placed.push({ index, configuration })
+    this.#history.push({ index, configuration })
   }
 
   /** The log is truncated from `index` on. */
   truncateFrom(index: LogIndex): void {
-    while (this.#placed.length > 1 && this.currentIndex >= index) this.#placed.pop()
+    while (this.#history.length > 1 && this.currentIndex >= index) this.#history.pop()
     assert(this.currentIndex < index, 'a committed configuration is cut', index, this.currentIndex)
   }
 
   /** Entries up to `commit` are never truncated. */
   committed(commit: LogIndex): void {
-    while (this.#placed.length > 1 && this.#placed[1]!.index <= commit) this.#placed.shift()
+    while (this.#history.length > 1 && this.#history[1]!.index <= commit) this.#history.shift()
   }
 
   /**
@@ -72,14 +72,14 @@ export class Configurations {
    * the entries.
    */
   restore(index: LogIndex, configuration: Configuration): void {
-    this.#placed = [{ index, configuration }, ...this.#placed.filter((placed) => placed.index > index)]
+    this.#history = [{ index, configuration }, ...this.#history.filter((item) => item.index > index)]
   }
 
   /** The configuration of an entry whose payload was lost and has been read from another replica. */
   insert(index: LogIndex, configuration: Configuration): void {
-    if (this.#placed.some((placed) => placed.index === index) || index < this.#placed[0]!.index) return
-    this.#placed.push({ index, configuration })
-    this.#placed.sort((a, b) => a.index - b.index)
+    if (this.#history.some((item) => item.index === index) || index < this.#history[0]!.index) return
+    this.#history.push({ index, configuration })
+    this.#history.sort((a, b) => a.index - b.index)
   }
 }
 
@@ -88,7 +88,7 @@ export class Configurations {
  * 4.1, 4.3). Allowed are adding or removing one voter, entering a joint configuration of the current voters and any
  * others, and leaving it for those others.
  */
-export function mayFollow(current: Configuration, next: Configuration): boolean {
+export function isValidTransition(current: Configuration, next: Configuration): boolean {
   if (!isWellFormed(next)) return false
   if (current.outgoing.length > 0) return next.outgoing.length === 0 && difference(current.voters, next.voters) === 0
   if (next.outgoing.length > 0) return difference(current.voters, next.outgoing) === 0
@@ -98,8 +98,8 @@ export function mayFollow(current: Configuration, next: Configuration): boolean 
 /** There is a voter, no id is listed twice, and no learner is a voter. */
 function isWellFormed({ voters, outgoing, learners }: Configuration): boolean {
   const isUnique = (ids: readonly ReplicaId[]) => new Set(ids).size === ids.length
-  const everybody = new Set([...voters, ...outgoing])
-  return voters.length > 0 && isUnique(voters) && isUnique(outgoing) && isUnique([...everybody, ...learners])
+  const voterIds = new Set([...voters, ...outgoing])
+  return voters.length > 0 && isUnique(voters) && isUnique(outgoing) && isUnique([...voterIds, ...learners])
 }
 
 /** Number of ids that are in only one of the two lists. */

@@ -9,16 +9,15 @@ import {
   type Version,
 } from '../../common/base/ids.js'
 import { randomBelow } from '../../common/base/ports.js'
-import { Configurations } from './configurations.js'
-import type { Waiting } from './leaderless.js'
-import { ReplicaLog } from './log.js'
-import { Outbox } from './outbox.js'
+import { ConfigurationHistory } from './configurations.js'
+import { RaftLog } from './log.js'
+import { RaftOutbox } from './outbox.js'
 import { isVoter } from './quorum.js'
 import type { RoleState } from './roles.js'
 import type {
   Configuration,
   Entry,
-  Fitness,
+  Eligibility,
   HardState,
   InitialState,
   Leadership,
@@ -28,47 +27,55 @@ import type {
   RaftConfig,
   RaftPorts,
 } from './types.js'
-import { Writes } from './writes.js'
+import { WriteTracker } from './write-tracker.js'
 
 /** Election timeouts by which a replica with `campaignsLate` campaigns later than the others. */
 const LATE_TIMEOUTS = 2
+
+/** What a peer without a leader reported in its latest pre-vote request (see leaderless.ts). */
+interface LeaderlessPeer {
+  /** The peer does not lead in this term or any earlier one, and never will. */
+  readonly term: Term
+  readonly lastTerm: number
+  readonly lastIndex: number
+}
 
 /**
  * The state of one replica and its few transitions: terms and commits only rise, there is one vote per term, and
  * committed entries stay. What each role does is in election.ts, follower.ts, leader.ts and replication.ts.
  */
-export class Core {
+export class RaftCore {
   readonly config: RaftConfig
-  readonly configurations: Configurations
-  readonly log: ReplicaLog
-  readonly writes: Writes
-  readonly outbox = new Outbox()
+  readonly configurations: ConfigurationHistory
+  readonly log: RaftLog
+  readonly writes: WriteTracker
+  readonly outbox = new RaftOutbox()
   readonly #ports: RaftPorts
   state: RoleState = { role: 'follower', leader: null }
   /** The node's clock in ticks, as of the last tick() of this replica. */
   clock: number
   /** Ticks since a leader was heard, a vote was granted, or the role changed. */
-  waited = 0
+  electionElapsed = 0
   /** Nothing is due, and ticks only advance the clock (see rest.ts). */
-  isResting = false
+  isQuiescent = false
   /** The boot of its present leader, if it has rested under it. */
-  restedUnder: IncarnationId | null = null
-  #patience: number
+  quiescedLeaderIncarnation: IncarnationId | null = null
+  #electionTimeout: number
   /**
    * Until this tick a leader may hold a lease that this replica confirmed, so it grants only votes that are exempt (see
    * `Vote.transfer`).
    */
-  #boundUntilTick: number
+  #inLeaseUntilTick: number
   /** Until this tick it tells the others that it waits for a leader, unless it has heard from one. */
-  readonly #newUntilTick: number
+  readonly #startupUntilTick: number
   /** Other replicas that have said that they wait for a leader, since a leader was last heard. */
-  readonly waiting = new Map<ReplicaId, Waiting>()
+  readonly leaderlessPeers = new Map<ReplicaId, LeaderlessPeer>()
   readonly #votesKnown: boolean
-  fitness: Fitness = { mayCampaign: true, mayAssist: true, campaignsLate: false, needsSnapshot: false }
+  eligibility: Eligibility = { mayCampaign: true, mayAssist: true, campaignsLate: false, needsSnapshot: false }
   /** The voter for which this replica campaigns or leads; null: for itself. See `Fitness.mayAssist`. */
-  assisted: ReplicaId | null = null
+  assistedVoter: ReplicaId | null = null
   /** Until this tick it votes only for `to`. */
-  readonly #yielding: { readonly to: ReplicaId | null; readonly untilTick: number } | null
+  readonly #voteRestriction: { readonly to: ReplicaId | null; readonly untilTick: number } | null
   #term: Term
   #vote: ReplicaId | null
   #commit: LogIndex
@@ -83,7 +90,7 @@ export class Core {
     this.config = config
     this.clock = initial.tick ?? 0
     this.#ports = ports
-    this.log = new ReplicaLog(initial, reader, ports.tails)
+    this.log = new RaftLog(initial, reader, ports.entryCache)
     this.#term = initial.hardState.term
     this.#vote = initial.hardState.vote
     this.#applied = initial.applied
@@ -91,18 +98,18 @@ export class Core {
     this.#votesKnown = initial.votesKnown ?? false
     // The stored commit is a hint: it may be older than what was applied, or point behind a log whose tail was lost.
     this.#commit = Math.max(initial.applied, Math.min(initial.hardState.commit, initial.lastIndex)) as LogIndex
-    this.writes = new Writes(initial, this.#commit)
-    this.configurations = new Configurations(initial.configuration)
+    this.writes = new WriteTracker(initial, this.#commit)
+    this.configurations = new ConfigurationHistory(initial.configuration)
     for (const index of initial.configurationEntries) {
       assert(index > initial.applied && index <= initial.lastIndex, 'a configuration outside of the log', index)
       this.#learnConfiguration(this.log.read({ from: index, to: index, bytesMax: 0 })[0]!)
     }
     this.configurations.committed(this.#commit)
     const { start } = initial
-    this.#newUntilTick = start.kind === 'follow' ? this.clock + config.electionTicksMin : this.clock
-    this.#boundUntilTick = this.#newUntilTick
-    this.#yielding = start.kind === 'yield' ? { to: start.to, untilTick: this.clock + config.electionTicksMin } : null
-    this.#patience = this.#drawPatience()
+    this.#startupUntilTick = start.kind === 'follow' ? this.clock + config.electionTicksMin : this.clock
+    this.#inLeaseUntilTick = this.#startupUntilTick
+    this.#voteRestriction = start.kind === 'yield' ? { to: start.to, untilTick: this.clock + config.electionTicksMin } : null
+    this.#electionTimeout = this.#randomElectionTimeout()
   }
 
   get self(): ReplicaId {
@@ -148,17 +155,17 @@ export class Core {
   }
 
   /** The replica was created to receive a snapshot: it has no configuration yet and rejects appends. */
-  get isEmpty(): boolean {
+  get isUninitialized(): boolean {
     return this.configuration.voters.length === 0
   }
 
   /** It grants no votes: an empty replica may have forgotten a vote under its id, unless its node knows that there was none. */
   get mayNotVote(): boolean {
-    return this.isEmpty && !this.#votesKnown
+    return this.isUninitialized && !this.#votesKnown
   }
 
   get needsSnapshot(): boolean {
-    return this.isEmpty || this.fitness.needsSnapshot
+    return this.isUninitialized || this.eligibility.needsSnapshot
   }
 
   get isVoter(): boolean {
@@ -174,13 +181,13 @@ export class Core {
     return this.writes.isDurable(this.#term, this.#vote)
   }
 
-  get isImpatient(): boolean {
-    return this.waited >= this.#patience
+  get isPastElectionTimeout(): boolean {
+    return this.electionElapsed >= this.#electionTimeout
   }
 
   /** Ticks until the election timeout, if nothing resets it. */
-  get patienceLeft(): number {
-    return this.#patience - this.waited
+  get ticksUntilElectionTimeout(): number {
+    return this.#electionTimeout - this.electionElapsed
   }
 
   /**
@@ -188,13 +195,13 @@ export class Core {
    * shortest election timeout ago (thesis 4.2.3), or may have done so before it restarted. Only the time counts, not
    * who leads now: a leader's lease depends on it even after this replica has learned of a later term (thesis 6.4.1).
    */
-  get isBound(): boolean {
-    return this.state.role === 'leader' || this.clock < this.#boundUntilTick
+  get isInLease(): boolean {
+    return this.state.role === 'leader' || this.clock < this.#inLeaseUntilTick
   }
 
   /** It started less than an election timeout ago and knows no leader. */
-  get isNew(): boolean {
-    return this.clock < this.#newUntilTick && this.state.role === 'follower' && this.state.leader === null
+  get isStartingUp(): boolean {
+    return this.clock < this.#startupUntilTick && this.state.role === 'follower' && this.state.leader === null
   }
 
   /** The oldest unfinished write is older than an election timeout. A leader with such a disk would stall the range. */
@@ -205,64 +212,64 @@ export class Core {
 
   /** A voter with an intact log and state, or one that assists such a voter, and a disk that responds. */
   get mayCampaign(): boolean {
-    const isFit = this.fitness.mayCampaign || this.assisted !== null
-    return this.configurations.mayBeVoter(this.self) && isFit && !this.isDiskStalled
+    const isEligible = this.eligibility.mayCampaign || this.assistedVoter !== null
+    return this.configurations.mayBeVoter(this.self) && isEligible && !this.isDiskStalled
   }
 
   mayVoteFor(candidate: ReplicaId): boolean {
-    return this.#yielding === null || this.clock >= this.#yielding.untilTick || this.#yielding.to === candidate
+    return this.#voteRestriction === null || this.clock >= this.#voteRestriction.untilTick || this.#voteRestriction.to === candidate
   }
 
   /** Restarts the election timeout with a new random length, so that replicas that split the votes do not do so again. */
-  restartWait(): void {
-    this.waited = 0
-    this.#patience = this.#drawPatience()
+  resetElectionTimer(): void {
+    this.electionElapsed = 0
+    this.#electionTimeout = this.#randomElectionTimeout()
   }
 
   /**
    * Another replica campaigns in vain, as this one has more entries: it campaigns soon, without waiting for the end of its own timeout.
    * If several have more, they should not do so at the same moment.
    */
-  hurry(candidate: ReplicaId, afterTicks = 0): void {
-    const { mayCampaign, mayAssist, campaignsLate } = this.fitness
+  expediteCampaign(candidate: ReplicaId, afterTicks = 0): void {
+    const { mayCampaign, mayAssist, campaignsLate } = this.eligibility
     if (this.state.role !== 'follower' || campaignsLate || !(mayCampaign || mayAssist)) return
-    if (!mayCampaign) this.assisted = candidate
-    this.isResting = false
+    if (!mayCampaign) this.assistedVoter = candidate
+    this.isQuiescent = false
     const rivals = Math.max(1, this.configuration.voters.length - 2)
-    this.#patience = Math.min(this.#patience, this.waited + afterTicks + 1 + randomBelow(this.#ports.random, rivals))
+    this.#electionTimeout = Math.min(this.#electionTimeout, this.electionElapsed + afterTicks + 1 + randomBelow(this.#ports.random, rivals))
   }
 
   /** Its timeout ends as soon as the others, who have heard the same heartbeats, are no longer bound. */
-  campaignSoon(): void {
-    this.#patience = this.waited + 1 + Math.max(0, this.#boundUntilTick - this.clock)
+  campaignAfterLease(): void {
+    this.#electionTimeout = this.electionElapsed + 1 + Math.max(0, this.#inLeaseUntilTick - this.clock)
   }
 
   /** Its timeout leaves another one the time to campaign soon, and to ask twice. */
-  campaignSecond(): void {
+  campaignAfterSuccessor(): void {
     const { electionTicksMin, heartbeatTicks } = this.config
-    this.#patience = Math.max(this.#patience, electionTicksMin + 2 * heartbeatTicks)
+    this.#electionTimeout = Math.max(this.#electionTimeout, electionTicksMin + 2 * heartbeatTicks)
   }
 
   /** It is bound as if it had heard its leader at `tick`. */
-  bindFrom(tick: number): void {
-    this.#boundUntilTick = Math.max(this.#boundUntilTick, tick + this.config.electionTicksMin)
+  extendLeaseFrom(tick: number): void {
+    this.#inLeaseUntilTick = Math.max(this.#inLeaseUntilTick, tick + this.config.electionTicksMin)
   }
 
   /** It owes its leader nothing any more. What it may have promised before its start stays. */
-  unbind(): void {
-    this.#boundUntilTick = this.#newUntilTick
+  releaseLease(): void {
+    this.#inLeaseUntilTick = this.#startupUntilTick
   }
 
   /** Promises nothing, so it does not wait for the disk, which may hang. */
-  wake(other: ReplicaId): void {
-    this.outbox.sendNow({ type: 'wake', ...this.envelope(other) })
+  sendUnquiesce(other: ReplicaId): void {
+    this.outbox.sendNow({ type: 'unquiesce', ...this.envelope(other) })
   }
 
   moveToTerm(term: Term): void {
     assert(term > this.#term, 'the term does not rise', term, this.#term)
     this.#term = term
     this.#vote = null
-    this.outbox.dropPromises()
+    this.outbox.dropPendingResponses()
   }
 
   voteFor(replica: ReplicaId): void {
@@ -279,27 +286,27 @@ export class Core {
     if (this.state.role === 'leader') this.outbox.failReads(this.state.reads.abandon())
     if (term !== this.#term) this.moveToTerm(term)
     else if (this.state.role === 'leader') {
-      for (const { replica, restRound } of this.state.peers.values()) if (restRound > 0) this.wake(replica)
+      for (const { replica, quiesceRound } of this.state.peers.values()) if (quiesceRound > 0) this.sendUnquiesce(replica)
     }
-    this.isResting = false
-    this.restedUnder = null
+    this.isQuiescent = false
+    this.quiescedLeaderIncarnation = null
     this.state = { role: 'follower', leader }
-    this.assisted = null
-    this.restartWait()
+    this.assistedVoter = null
+    this.resetElectionTimer()
   }
 
   /** The leader of the current term was heard from. */
   follow(leader: ReplicaId): void {
     assert(this.state.role !== 'leader', 'two leaders in one term', this.#term, leader, this.self)
-    this.#boundUntilTick = this.clock + this.config.electionTicksMin
-    if (this.waiting.size > 0) this.waiting.clear()
-    this.isResting = false
-    this.assisted = null
+    this.#inLeaseUntilTick = this.clock + this.config.electionTicksMin
+    if (this.leaderlessPeers.size > 0) this.leaderlessPeers.clear()
+    this.isQuiescent = false
+    this.assistedVoter = null
     if (this.state.role === 'follower' && this.state.leader !== null) {
       assert(this.state.leader === leader, 'two leaders in one term', this.#term, this.state.leader, leader)
-      this.waited = 0
+      this.electionElapsed = 0
       // `hurry` or `campaignSoon` has cut the timeout short: it would vote for itself within the lease that it confirms now.
-      if (this.#patience < this.config.electionTicksMin) this.restartWait()
+      if (this.#electionTimeout < this.config.electionTicksMin) this.resetElectionTimer()
     } else {
       this.becomeFollower({ term: this.#term, leader })
     }
@@ -310,25 +317,25 @@ export class Core {
     assert(index <= this.log.lastIndex, 'commits what it does not have', index, this.log.lastIndex)
     this.#commit = index
     this.configurations.committed(index)
-    this.settle()
+    this.releaseLogMemory()
   }
 
   appliedTo(index: LogIndex): void {
     assert(index >= this.#applied && index <= this.#commit, 'applied out of order', index, this.#applied, this.#commit)
     this.#applied = index
-    this.settle()
+    this.releaseLogMemory()
   }
 
-  settle(): void {
+  releaseLogMemory(): void {
     const index = Math.min(this.#commit, this.writes.persistedIndex) as LogIndex
-    this.log.settle({ index, done: Math.min(this.#applied, this.#allPersisted) as LogIndex })
+    this.log.markStable({ index, evictTo: Math.min(this.#applied, this.#allPersisted) as LogIndex })
   }
 
   /** Keeps the highest index reported. One above what is persisted here cannot be right. */
   learnAllPersisted(index: LogIndex): void {
     if (index <= this.#allPersisted || index > this.writes.persistedIndex) return
     this.#allPersisted = index
-    this.settle()
+    this.releaseLogMemory()
   }
 
   /** Replaces the log from entries[0].index on. */
@@ -360,8 +367,8 @@ export class Core {
   }
 
   /** The fields common to all messages. */
-  envelope(to: ReplicaId): { range: RangeId; from: ReplicaId; to: ReplicaId; boot: IncarnationId; term: Term } {
-    return { range: this.config.range, from: this.self, to, boot: this.config.boot, term: this.#term }
+  envelope(to: ReplicaId): { range: RangeId; from: ReplicaId; to: ReplicaId; incarnation: IncarnationId; term: Term } {
+    return { range: this.config.range, from: this.self, to, incarnation: this.config.incarnation, term: this.#term }
   }
 
   /** Sends at once if the current term and vote are on disk, else after the write that makes them durable. */
@@ -379,9 +386,9 @@ export class Core {
     this.configurations.append(index, this.decodeConfiguration(payload))
   }
 
-  #drawPatience(): number {
+  #randomElectionTimeout(): number {
     const { electionTicksMin, electionTicksMax } = this.config
-    const lateTicks = this.fitness.campaignsLate ? LATE_TIMEOUTS * electionTicksMax : 0
+    const lateTicks = this.eligibility.campaignsLate ? LATE_TIMEOUTS * electionTicksMax : 0
     return electionTicksMin + lateTicks + randomBelow(this.#ports.random, electionTicksMax - electionTicksMin)
   }
 }

@@ -1,50 +1,50 @@
 import { assert } from '../../common/base/assert.js'
 import type { ReplicaId, Term } from '../../common/base/ids.js'
-import type { Core } from './core.js'
+import type { RaftCore } from './core.js'
 import { becomeLeader } from './leader.js'
-import { heardWaiting, isFirstInLine, isLeaderless } from './leaderless.js'
+import { recordLeaderlessPeer, isPreferredCandidate, isLeaderless } from './leaderless.js'
 import { allVoters, isVoter, voteResult } from './quorum.js'
-import { isInContact, isMajorityInContact, ticksUntilReminder } from './rest.js'
+import { isInContact, isMajorityInContact, ticksUntilUnquiesceRetry } from './quiescence.js'
 import type { Candidate, Leader, PreCandidate, RoleState } from './roles.js'
 import type { PreVote, PreVoteReply, TimeoutNow, Vote, VoteReply } from './types.js'
 
-export function ticksUntilImpatient(core: Core, state: NotLeading): number {
-  if (state.role === 'follower' && !core.isNew) return Math.min(core.patienceLeft, ticksUntilReminder(core))
-  const every = askEvery(core, state)
-  return Math.min(core.patienceLeft, every - ((core.waited + every - firstAsk(state)) % every))
+export function ticksUntilElectionEvent(core: RaftCore, state: NonLeader): number {
+  if (state.role === 'follower' && !core.isStartingUp) return Math.min(core.ticksUntilElectionTimeout, ticksUntilUnquiesceRetry(core))
+  const interval = voteRequestInterval(core, state)
+  return Math.min(core.ticksUntilElectionTimeout, interval - ((core.electionElapsed + interval - firstVoteRequestTick(state)) % interval))
 }
 
 /**
  * Ticks between requests for votes. From rest thousands of ranges elect at once, and a late answer is no sign of a lost
  * one: the second request comes later.
  */
-function askEvery({ config }: Core, state: NotLeading): number {
+function voteRequestInterval({ config }: RaftCore, state: NonLeader): number {
   const { heartbeatTicks, electionTicksMin } = config
-  if (state.role !== 'candidate' || !state.isFromRest) return heartbeatTicks
+  if (state.role !== 'candidate' || !state.isFromQuiescence) return heartbeatTicks
   return Math.max(heartbeatTicks, electionTicksMin - 2 * heartbeatTicks)
 }
 
 /** Ticks after a role change or timeout reset at which a replica first sends vote requests. */
-function firstAsk({ role }: NotLeading): number {
+function firstVoteRequestTick({ role }: NonLeader): number {
   return role === 'follower' ? 1 : 0
 }
 
 /** Advances the clock of a replica that does not lead. */
-export function waitForLeader(core: Core, state: NotLeading, ticks: number): void {
-  if (state.role === 'follower' && ticks === ticksUntilReminder(core)) core.wake(state.leader!)
-  core.waited += ticks
-  if (core.isImpatient) {
-    if (!core.mayCampaign) wakeVoters(core)
-    else if (isOnlySlow(core, state)) core.restartWait()
+export function tickElection(core: RaftCore, state: NonLeader, ticks: number): void {
+  if (state.role === 'follower' && ticks === ticksUntilUnquiesceRetry(core)) core.sendUnquiesce(state.leader!)
+  core.electionElapsed += ticks
+  if (core.isPastElectionTimeout) {
+    if (!core.mayCampaign) unquiesceVoters(core)
+    else if (isAwaitingSlowVotes(core, state)) core.resetElectionTimer()
     else becomePreCandidate(core)
     return
   }
-  if (core.waited % askEvery(core, state) !== firstAsk(state)) return
-  if (state.role === 'candidate') state.isFromRest = false
-  if (state.role !== 'follower') askForVotes(core, state)
-  else if (core.isNew && core.mayCampaign) {
-    askForVotes(core, state)
-    maybeCampaignAtOnce(core)
+  if (core.electionElapsed % voteRequestInterval(core, state) !== firstVoteRequestTick(state)) return
+  if (state.role === 'candidate') state.isFromQuiescence = false
+  if (state.role !== 'follower') requestVotes(core, state)
+  else if (core.isStartingUp && core.mayCampaign) {
+    requestVotes(core, state)
+    maybeCampaignImmediately(core)
   }
 }
 
@@ -52,45 +52,45 @@ export function waitForLeader(core: Core, state: NotLeading, ticks: number): voi
  * Nobody has refused this candidate, and a majority is in contact: a new term would only void the votes that are under
  * way. It goes on asking, so a voter that can answer at all ends this.
  */
-function isOnlySlow(core: Core, state: NotLeading): boolean {
+function isAwaitingSlowVotes(core: RaftCore, state: NonLeader): boolean {
   if (state.role !== 'candidate' || state.transfer || [...state.votes.values()].includes(false)) return false
   return isMajorityInContact(core)
 }
 
 /** It can't campaign, and those that could may rest under a leader that is gone. */
-function wakeVoters(core: Core): void {
-  for (const voter of allVoters(core.configuration)) if (voter !== core.self) core.wake(voter)
-  core.restartWait()
+function unquiesceVoters(core: RaftCore): void {
+  for (const voter of allVoters(core.configuration)) if (voter !== core.self) core.sendUnquiesce(voter)
+  core.resetElectionTimer()
 }
 
 /** Skips the election timeout and the check for leases if it is certain that no lease exists (see leaderless.ts). */
-function maybeCampaignAtOnce(core: Core): void {
+function maybeCampaignImmediately(core: RaftCore): void {
   const { role } = core.state
   if (role === 'leader' || role === 'candidate' || core.leader !== null) return
   if (!core.mayCampaign || !core.mayVoteFor(core.self)) return
-  if (isLeaderless(core) && isFirstInLine(core)) becomeCandidate(core, { transfer: true })
+  if (isLeaderless(core) && isPreferredCandidate(core)) becomeCandidate(core, { transfer: true })
 }
 
 /** A pre-vote request also says that its sender waits for a leader, whether it is answered or not. */
-export function onWaiting(core: Core, message: PreVote): void {
-  heardWaiting(core, message)
-  maybeCampaignAtOnce(core)
+export function onLeaderlessPeer(core: RaftCore, message: PreVote): void {
+  recordLeaderlessPeer(core, message)
+  maybeCampaignImmediately(core)
 }
 
-type NotLeading = Exclude<RoleState, Leader>
+type NonLeader = Exclude<RoleState, Leader>
 
 /** Asks all voters whether an election in the next term could be won, without changing any term (thesis 9.6). */
-export function becomePreCandidate(core: Core): void {
+export function becomePreCandidate(core: RaftCore): void {
   assert(
     core.configurations.mayBeVoter(core.self) && core.state.role !== 'leader',
     'only a waiting voter campaigns',
     core.state.role,
   )
-  assert(!core.isBound, 'campaigns within a lease', core.waited)
+  assert(!core.isInLease, 'campaigns within a lease', core.electionElapsed)
   const state: PreCandidate = { role: 'preCandidate', votes: new Map() }
   core.state = state
-  core.restartWait()
-  askForVotes(core, state)
+  core.resetElectionTimer()
+  requestVotes(core, state)
   countVote(core, state, { from: core.self, granted: true })
 }
 
@@ -98,7 +98,7 @@ export function becomePreCandidate(core: Core): void {
  * Its own vote counts only when it is on disk. Otherwise a single voter could lead a term, crash, and lead the same
  * term again with another log.
  */
-export function becomeCandidate(core: Core, { transfer = false, isFromRest = false }): void {
+export function becomeCandidate(core: RaftCore, { transfer = false, isFromQuiescence: isFromQuiescence = false }): void {
   assert(
     core.configurations.mayBeVoter(core.self) && core.state.role !== 'leader',
     'only a waiting voter campaigns',
@@ -106,107 +106,107 @@ export function becomeCandidate(core: Core, { transfer = false, isFromRest = fal
   )
   core.moveToTerm((core.term + 1) as Term)
   core.voteFor(core.self)
-  core.isResting = false
-  const state: Candidate = { role: 'candidate', votes: new Map(), transfer, isFromRest }
+  core.isQuiescent = false
+  const state: Candidate = { role: 'candidate', votes: new Map(), transfer, isFromQuiescence }
   core.state = state
-  core.restartWait()
-  askForVotes(core, state)
+  core.resetElectionTimer()
+  requestVotes(core, state)
 }
 
 /** A write became durable, which may be the candidate's vote for itself. */
-export function maybeCountOwnVote(core: Core): void {
+export function maybeCountOwnVote(core: RaftCore): void {
   const { state } = core
   if (state.role !== 'candidate' || !core.isHardStateDurable) return
   assert(core.vote === core.self, 'a candidate that voted for another', core.vote)
   countVote(core, state, { from: core.self, granted: true })
 }
 
-export function onPreVote(core: Core, message: PreVote): void {
+export function onPreVote(core: RaftCore, message: PreVote): void {
   // A pre-vote grant commits the voter to nothing: its vote, term and timeout stay. It carries the term that was asked
   // for.
   const couldVote = message.term > core.term || couldVoteInThisTerm(core, message.from)
   const mayVote = couldVote && core.mayVoteFor(message.from)
   const granted = mayVote && isUpToDate(core, message)
-  if (mayVote && !granted) core.hurry(message.from)
-  if (granted && goesFirst(core, message)) return
+  if (mayVote && !granted) core.expediteCampaign(message.from)
+  if (granted && winsPreVoteTie(core, message)) return
   const term = granted ? message.term : core.term
-  const { range, from, to, boot } = core.envelope(message.from)
-  core.send({ type: 'preVoteReply', range, from, to, boot, term, granted })
+  const { range, from, to, incarnation } = core.envelope(message.from)
+  core.send({ type: 'preVoteReply', range, from, to, incarnation, term, granted })
 }
 
 /**
  * Two equal pre-candidates that granted each other's requests would split the votes. So the lower id does not answer, for
  * half a timeout only: it may reach fewer voters than the other.
  */
-function goesFirst(core: Core, { from, term, lastIndex, lastTerm }: PreVote): boolean {
-  const { state, log, waited, config } = core
-  if (state.role !== 'preCandidate' || from < core.self || waited >= config.electionTicksMin / 2) return false
+function winsPreVoteTie(core: RaftCore, { from, term, lastIndex, lastTerm }: PreVote): boolean {
+  const { state, log, electionElapsed, config } = core
+  if (state.role !== 'preCandidate' || from < core.self || electionElapsed >= config.electionTicksMin / 2) return false
   return term === core.term + 1 && lastIndex === log.lastIndex && lastTerm === log.lastTerm && isInContact(core, from)
 }
 
-export function onVote(core: Core, message: Vote): void {
+export function onVote(core: RaftCore, message: Vote): void {
   assert(message.term === core.term, 'a vote of another term', message.term, core.term)
   const { from } = message
   const mayVote = couldVoteInThisTerm(core, from) && core.mayVoteFor(from)
   const granted = mayVote && isUpToDate(core, message)
   if (granted) {
     core.voteFor(from)
-    core.restartWait()
-  } else if (mayVote && !core.isBound) {
+    core.resetElectionTimer()
+  } else if (mayVote && !core.isInLease) {
     // A leader that stood still has gone on after the pre-vote, and was then deposed by the candidate's term. The
     // candidate may still win without this vote, so it gets a heartbeat interval to say so.
-    core.hurry(from, core.config.heartbeatTicks)
+    core.expediteCampaign(from, core.config.heartbeatTicks)
   }
-  const { range, to, boot, term } = core.envelope(from)
-  core.send({ type: 'voteReply', range, from: core.self, to, boot, term, granted })
+  const { range, to, incarnation, term } = core.envelope(from)
+  core.send({ type: 'voteReply', range, from: core.self, to, incarnation, term, granted })
 }
 
-export function onPreVoteReply(core: Core, message: PreVoteReply): void {
+export function onPreVoteReply(core: RaftCore, message: PreVoteReply): void {
   const { state } = core
   if (state.role !== 'preCandidate') return
   if (message.term === (message.granted ? core.term + 1 : core.term)) countVote(core, state, message)
 }
 
-export function onVoteReply(core: Core, message: VoteReply): void {
+export function onVoteReply(core: RaftCore, message: VoteReply): void {
   assert(message.term === core.term, 'a vote of another term', message.term, core.term)
   if (core.state.role === 'candidate') countVote(core, core.state, message)
 }
 
 /** The leader of this term hands leadership to this replica, and has given up its lease before (thesis 3.10). */
-export function onTimeoutNow(core: Core, message: TimeoutNow): void {
-  const isAsked = core.state.role === 'follower' && core.state.leader === message.from
-  if (isAsked && core.mayCampaign) becomeCandidate(core, { transfer: true })
+export function onTimeoutNow(core: RaftCore, message: TimeoutNow): void {
+  const isFromLeader = core.state.role === 'follower' && core.state.leader === message.from
+  if (isFromLeader && core.mayCampaign) becomeCandidate(core, { transfer: true })
 }
 
 /**
  * Sends a request to every voter that has not answered yet. It is repeated (`askEvery`), as it may be lost
  * or come too early. From a follower, the pre-vote only says that this replica waits for a leader (see leaderless.ts).
  */
-function askForVotes(core: Core, state: NotLeading, voters = allVoters(core.configuration)): void {
+function requestVotes(core: RaftCore, state: NonLeader, voters = allVoters(core.configuration)): void {
   const { lastIndex, lastTerm } = core.log
   for (const to of voters) {
     if (to === core.self || (state.role !== 'follower' && state.votes.has(to))) continue
-    const { range, from, boot, term } = core.envelope(to)
+    const { range, from, incarnation, term } = core.envelope(to)
     if (state.role !== 'candidate') {
-      core.send({ type: 'preVote', range, from, to, boot, term: (term + 1) as Term, lastIndex, lastTerm })
+      core.send({ type: 'preVote', range, from, to, incarnation, term: (term + 1) as Term, lastIndex, lastTerm })
     } else {
-      core.send({ type: 'vote', range, from, to, boot, term, lastIndex, lastTerm, transfer: state.transfer })
+      core.send({ type: 'vote', range, from, to, incarnation, term, lastIndex, lastTerm, transfer: state.transfer })
     }
   }
 }
 
 /** A connection to another replica was opened: repeats the requests that it may have missed. False: there are none. */
-export function maybeGreet(core: Core, to: ReplicaId): boolean {
+export function maybeResendVoteRequest(core: RaftCore, to: ReplicaId): boolean {
   const { state } = core
   if (state.role === 'leader' || !isVoter(core.configuration, to)) return false
-  if (state.role === 'follower' && !(core.isNew && core.mayCampaign)) return false
-  askForVotes(core, state, [to])
+  if (state.role === 'follower' && !(core.isStartingUp && core.mayCampaign)) return false
+  requestVotes(core, state, [to])
   return true
 }
 
 /** Counts the first answer of each voter, and acts once the election is decided. `voteResult` ignores learners. */
 function countVote(
-  core: Core,
+  core: RaftCore,
   state: PreCandidate | Candidate,
   { from, granted }: { from: ReplicaId; granted: boolean },
 ): void {
@@ -219,12 +219,12 @@ function countVote(
   else becomeLeader(core)
 }
 
-function couldVoteInThisTerm(core: Core, candidate: ReplicaId): boolean {
+function couldVoteInThisTerm(core: RaftCore, candidate: ReplicaId): boolean {
   return core.vote === candidate || (core.vote === null && core.leader === null)
 }
 
 /** Thesis 3.6.1: the log with the later last term is more up to date; with equal terms, the longer one. */
-function isUpToDate({ log }: Core, candidate: { lastIndex: number; lastTerm: number }): boolean {
+function isUpToDate({ log }: RaftCore, candidate: { lastIndex: number; lastTerm: number }): boolean {
   if (candidate.lastTerm !== log.lastTerm) return candidate.lastTerm > log.lastTerm
   return candidate.lastIndex >= log.lastIndex
 }

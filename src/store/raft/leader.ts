@@ -1,52 +1,52 @@
 import { assert } from '../../common/base/assert.js'
 import { type LogIndex, NO_INDEX, type Term, type Version } from '../../common/base/ids.js'
-import { mayFollow } from './configurations.js'
-import type { Core } from './core.js'
-import { sendDeferred } from './deferral.js'
+import { isValidTransition } from './configurations.js'
+import type { RaftCore } from './core.js'
+import { sendDeferred } from './deferred-appends.js'
 import { Progress } from './progress.js'
 import { allReplicas, isVoter, majorityValue } from './quorum.js'
 import { ReadRounds } from './reads.js'
-import { retryLost, sendAppends } from './replication.js'
-import { maybeOfferRest, mayLeaderRest, wakeLeader } from './rest.js'
+import { retryLostAppends, sendAppends } from './replication.js'
+import { maybeOfferQuiescence, mayLeaderQuiesce, unquiesceLeader } from './quiescence.js'
 import type { Leader } from './roles.js'
-import { askToCampaign, maybeGiveUpTransfer, transferLead } from './transfer.js'
+import { maybeSendTimeoutNow, maybeAbortTransfer, transferLeadership } from './transfer.js'
 import type { Configuration, EntryKind, HeartbeatReply } from './types.js'
 
 const NO_PAYLOAD = new Uint8Array(0)
 
 /** The only place where a leader is made. Its first entry lets it commit entries of earlier terms (thesis 3.6.2, 6.4). */
-export function becomeLeader(core: Core): void {
+export function becomeLeader(core: RaftCore): void {
   assert(core.state.role === 'candidate' && core.isHardStateDurable, 'only an elected candidate leads', core.state.role)
   const leader: Leader = {
     role: 'leader',
     peers: new Map(),
-    noop: (core.log.lastIndex + 1) as LogIndex,
+    noopIndex: (core.log.lastIndex + 1) as LogIndex,
     reads: new ReadRounds(),
     transfer: null,
     mayLease: true,
     uncommittedBytes: 0,
     heartbeatDue: false,
-    quietUntil: core.clock + (core.state.isFromRest ? quietTicks(core) : 0),
+    heartbeatsPausedUntil: core.clock + (core.state.isFromQuiescence ? heartbeatPauseTicks(core) : 0),
     appendsDue: true,
     preferred: [],
     hasDeferred: false,
     isDeferralOver: false,
-    offer: null,
+    quiesceOffer: null,
   }
   core.state = leader
-  followConfiguration(core, leader)
-  appendOwn(core, leader, { kind: 'noop', timestamp: core.nextTimestamp(), payload: NO_PAYLOAD })
-  if (core.assisted !== null) transferLead(core, leader, core.assisted)
+  syncProgressWithConfiguration(core, leader)
+  appendAsLeader(core, leader, { kind: 'noop', timestamp: core.nextTimestamp(), payload: NO_PAYLOAD })
+  if (core.assistedVoter !== null) transferLeadership(core, leader, core.assistedVoter)
 }
 
 /** Leaves two heartbeats before check-quorum and the followers' timeouts. */
-function quietTicks({ config }: Core): number {
+function heartbeatPauseTicks({ config }: RaftCore): number {
   return Math.max(0, config.electionTicksMin - 3 * config.heartbeatTicks)
 }
 
 /** Appends an entry of the current term to the leader's log. */
-export function appendOwn(
-  core: Core,
+export function appendAsLeader(
+  core: RaftCore,
   leader: Leader,
   proposal: { kind: EntryKind; timestamp: Version; payload: Uint8Array },
 ): { index: LogIndex; term: Term } {
@@ -56,7 +56,7 @@ export function appendOwn(
   core.append({ index, term, timestamp, kind, payload })
   leader.uncommittedBytes += payload.length
   leader.appendsDue = true
-  if (kind === 'configuration') followConfiguration(core, leader)
+  if (kind === 'configuration') syncProgressWithConfiguration(core, leader)
   return { index, term }
 }
 
@@ -64,11 +64,11 @@ export function appendOwn(
  * Tracks the replicas of the current configuration: new ones are probed from the end of the log backwards, removed ones
  * get no more messages (thesis 4.1).
  */
-function followConfiguration(core: Core, leader: Leader): void {
+function syncProgressWithConfiguration(core: RaftCore, leader: Leader): void {
   const replicas = allReplicas(core.configuration)
-  for (const { replica, restRound } of leader.peers.values()) {
+  for (const { replica, quiesceRound } of leader.peers.values()) {
     if (replicas.has(replica)) continue
-    if (restRound > 0) core.wake(replica)
+    if (quiesceRound > 0) core.sendUnquiesce(replica)
     leader.peers.delete(replica)
   }
   const next = (core.log.lastIndex + 1) as LogIndex
@@ -79,11 +79,11 @@ function followConfiguration(core: Core, leader: Leader): void {
 }
 
 /** Whether a command may be proposed. The last one accepted may exceed the limit. */
-export function canPropose(core: Core): boolean {
+export function canPropose(core: RaftCore): boolean {
   const { state, config } = core
   if (state.role !== 'leader' || state.transfer !== null) return false
   if (state.uncommittedBytes < config.uncommittedBytesMax) return true
-  config.met('rangeProposalBytesMax')
+  config.onLimitHit('rangeProposalBytesMax')
   return false
 }
 
@@ -92,7 +92,7 @@ export function canPropose(core: Core): boolean {
  * configuration with a majority of their own (the bug in the first version of the single-server algorithm). Only one
  * change may be uncommitted.
  */
-export function canChangeConfiguration(core: Core): boolean {
+export function canChangeConfiguration(core: RaftCore): boolean {
   const { state } = core
   if (state.role !== 'leader' || state.transfer !== null) return false
   return isReadyToServe(core) && core.configurations.currentIndex <= core.commit
@@ -103,60 +103,60 @@ export function canChangeConfiguration(core: Core): boolean {
  * without a state never votes; if it counted as a voter, the others might be too few to elect a leader that could send
  * it a snapshot (thesis 4.2.1).
  */
-export function mayChangeTo(core: Core, next: Configuration): boolean {
+export function mayChangeTo(core: RaftCore, next: Configuration): boolean {
   const { state, configuration } = core
-  if (state.role !== 'leader' || !canChangeConfiguration(core) || !mayFollow(configuration, next)) return false
+  if (state.role !== 'leader' || !canChangeConfiguration(core) || !isValidTransition(configuration, next)) return false
   return next.voters.every((id) => isVoter(configuration, id) || (state.peers.get(id)?.match ?? NO_INDEX) > NO_INDEX)
 }
 
-export function isReadyToServe(core: Core): boolean {
-  return core.state.role === 'leader' && core.commit >= core.state.noop
+export function isReadyToServe(core: RaftCore): boolean {
+  return core.state.role === 'leader' && core.commit >= core.state.noopIndex
 }
 
 /** Intervals follow the node's clock, not the time of the election, so that all leaders of a node send heartbeats together. */
-export function ticksUntilHeartbeat({ clock, config }: Core, { quietUntil }: Leader): number {
-  const from = Math.max(clock, quietUntil)
+export function ticksUntilHeartbeat({ clock, config }: RaftCore, { heartbeatsPausedUntil }: Leader): number {
+  const from = Math.max(clock, heartbeatsPausedUntil)
   return from - clock + config.heartbeatTicks - (from % config.heartbeatTicks)
 }
 
 /** Runs after each tick of a leader; acts once per heartbeat interval. */
-export function lead(core: Core, leader: Leader): void {
-  if (core.clock % core.config.heartbeatTicks !== 0 || core.clock <= leader.quietUntil) return
-  maybeGiveUpTransfer(core, leader)
-  const isDone = core.assisted !== null && leader.transfer === null
-  if (core.isDiskStalled || isDone || !hasQuorum(core, leader)) {
+export function tickHeartbeat(core: RaftCore, leader: Leader): void {
+  if (core.clock % core.config.heartbeatTicks !== 0 || core.clock <= leader.heartbeatsPausedUntil) return
+  maybeAbortTransfer(core, leader)
+  const isAssistOver = core.assistedVoter !== null && leader.transfer === null
+  if (core.isDiskStalled || isAssistOver || !hasQuorum(core, leader)) {
     core.becomeFollower({ term: core.term, leader: null })
     return
   }
-  core.isResting = mayLeaderRest(core, leader)
-  if (core.isResting) return
+  core.isQuiescent = mayLeaderQuiesce(core, leader)
+  if (core.isQuiescent) return
   leader.heartbeatDue = true
   sendDeferred(leader)
-  askToCampaign(core, leader)
-  for (const progress of leader.peers.values()) progress.interval()
+  maybeSendTimeoutNow(core, leader)
+  for (const progress of leader.peers.values()) progress.onHeartbeatInterval()
 }
 
 /** Check-quorum (thesis 6.2): a majority of the voters has answered within the shortest election timeout. */
-function hasQuorum(core: Core, leader: Leader): boolean {
-  const heard = majorityValue(core.configuration, (replica) =>
-    replica === core.self ? core.clock : leader.peers.get(replica)!.heardTick,
+function hasQuorum(core: RaftCore, leader: Leader): boolean {
+  const quorumActiveTick = majorityValue(core.configuration, (replica) =>
+    replica === core.self ? core.clock : leader.peers.get(replica)!.lastActiveTick,
   )
-  return core.clock - heard < core.config.electionTicksMin
+  return core.clock - quorumActiveTick < core.config.electionTicksMin
 }
 
-export function onHeartbeatReply(core: Core, leader: Leader, progress: Progress, message: HeartbeatReply): void {
+export function onHeartbeatReply(core: RaftCore, leader: Leader, progress: Progress, message: HeartbeatReply): void {
   assert(message.round <= leader.reads.lastRound, 'answers a round that has not begun', message.round)
-  progress.heartbeatAnswered(message)
-  progress.wantsSnapshot(message.needsSnapshot)
-  retryLost(core, leader, progress)
-  if (leader.reads.isOpen) confirmReads(core, leader)
+  progress.onHeartbeatReply(message)
+  progress.setNeedsSnapshot(message.needsSnapshot)
+  retryLostAppends(core, leader, progress)
+  if (leader.reads.hasUnconfirmed) confirmReads(core, leader)
 }
 
 /** Sends heartbeats, if they are due or reads wait for them, and appends. Called by takeReady. */
-export function flush(core: Core, leader: Leader): void {
-  if (core.isResting && !mayLeaderRest(core, leader)) wakeLeader(core, leader)
+export function flushLeaderMessages(core: RaftCore, leader: Leader): void {
+  if (core.isQuiescent && !mayLeaderQuiesce(core, leader)) unquiesceLeader(core, leader)
   const canRead = isReadyToServe(core)
-  if (leader.heartbeatDue || (canRead && leader.reads.isWaiting)) broadcastHeartbeat(core, leader, canRead)
+  if (leader.heartbeatDue || (canRead && leader.reads.hasWaiting)) broadcastHeartbeat(core, leader, canRead)
   if (leader.appendsDue) sendAppends(core, leader)
 }
 
@@ -167,24 +167,24 @@ export function flush(core: Core, leader: Leader): void {
  * A round that only reads have asked for leaves out the learners: their answers confirm nothing, and they are busy with
  * their snapshots. If one becomes a voter while the round is open, its answer to the next heartbeat counts for it.
  */
-function broadcastHeartbeat(core: Core, leader: Leader, canRead: boolean): void {
+function broadcastHeartbeat(core: RaftCore, leader: Leader, canRead: boolean): void {
   const isForAll = leader.heartbeatDue
   leader.heartbeatDue = false
   const { commit, allPersisted } = core
   const round = leader.reads.begin(canRead ? commit : null)
-  const quiesce = maybeOfferRest(core, leader, round)
+  const quiesce = maybeOfferQuiescence(core, leader, round)
   for (const progress of leader.peers.values()) {
     if (!isForAll && !isVoter(core.configuration, progress.replica)) continue
-    progress.heartbeatLeaves(round)
+    progress.onHeartbeatSent(round)
     // Beyond what it has acknowledged a follower may hold entries of another leader, which it must not commit.
     const known = Math.min(progress.match, commit) as LogIndex
-    const { range, from, to, boot, term } = core.envelope(progress.replica)
-    core.outbox.sendNow({ type: 'heartbeat', range, from, to, boot, term, commit: known, allPersisted, round, quiesce })
+    const { range, from, to, incarnation, term } = core.envelope(progress.replica)
+    core.outbox.sendNow({ type: 'heartbeat', range, from, to, incarnation, term, commit: known, allPersisted, round, quiesce })
   }
-  if (leader.reads.isOpen) confirmReads(core, leader)
+  if (leader.reads.hasUnconfirmed) confirmReads(core, leader)
 }
 
-function confirmReads(core: Core, leader: Leader): void {
+function confirmReads(core: RaftCore, leader: Leader): void {
   core.outbox.confirmReads(leader.reads.confirm(confirmedRound(core, leader)))
 }
 
@@ -192,10 +192,10 @@ function confirmReads(core: Core, leader: Leader): void {
  * Counts by the current configuration even if it changed while a round was open. Its majorities overlap those of the
  * one before, so a voter that elected another leader before the round is among those that must answer.
  */
-export function confirmedRound(core: Core, leader: Leader): number {
+export function confirmedRound(core: RaftCore, leader: Leader): number {
   return majorityValue(core.configuration, (replica) => {
     if (replica === core.self) return leader.reads.lastRound
     const progress = leader.peers.get(replica)!
-    return progress.forgotten ? 0 : progress.confirmedRound
+    return progress.hasLostEntries ? 0 : progress.confirmedRound
   })
 }

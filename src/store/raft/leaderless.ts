@@ -1,14 +1,6 @@
 import { NO_TERM, type ReplicaId, type Term } from '../../common/base/ids.js'
-import type { Core } from './core.js'
+import type { RaftCore } from './core.js'
 import type { PreVote } from './types.js'
-
-/** What a replica that waits for a leader has reported. */
-export interface Waiting {
-  /** It leads no term up to this one, and never will. */
-  readonly term: Term
-  readonly lastTerm: number
-  readonly lastIndex: number
-}
 
 /**
  * Whether it is certain that no other replica leads, so that no lease can exist and an election may start at once. That
@@ -25,13 +17,13 @@ export interface Waiting {
  * that has it counts that leader among its voters until the leader's removal is known to be committed, and by then the
  * leader has stepped down.
  */
-export function isLeaderless({ configurations, term, waiting, self }: Core): boolean {
-  return configurations.electable.every((id) => id === self || (waiting.get(id)?.term ?? -1) >= term)
+export function isLeaderless({ configurations, term, leaderlessPeers, self }: RaftCore): boolean {
+  return configurations.electable.every((id) => id === self || (leaderlessPeers.get(id)?.term ?? -1) >= term)
 }
 
-export function heardWaiting(core: Core, { from, term, lastTerm, lastIndex }: PreVote): void {
-  const known = core.waiting.get(from)?.term ?? NO_TERM
-  if (term > known) core.waiting.set(from, { term: (term - 1) as Term, lastTerm, lastIndex })
+export function recordLeaderlessPeer(core: RaftCore, { from, term, lastTerm, lastIndex }: PreVote): void {
+  const known = core.leaderlessPeers.get(from)?.term ?? NO_TERM
+  if (term > known) core.leaderlessPeers.set(from, { term: (term - 1) as Term, lastTerm, lastIndex })
 }
 
 /**
@@ -39,14 +31,14 @@ export function heardWaiting(core: Core, { from, term, lastTerm, lastIndex }: Pr
  * log, as all others can vote for it. Between equal logs the choice depends on the range, so that one node does not
  * lead all ranges.
  */
-export function isFirstInLine({ config, configurations, log, self, waiting }: Core): boolean {
+export function isPreferredCandidate({ config, configurations, log, self, leaderlessPeers }: RaftCore): boolean {
   const { electable } = configurations
-  const turn = (id: ReplicaId): number => (id + config.range) % electable.length
+  const rank = (id: ReplicaId): number => (id + config.range) % electable.length
   return electable.every((id) => {
-    const other = waiting.get(id)
+    const other = leaderlessPeers.get(id)
     if (id === self || other === undefined) return true
     if (other.lastTerm !== log.lastTerm) return other.lastTerm < log.lastTerm
     if (other.lastIndex !== log.lastIndex) return other.lastIndex < log.lastIndex
-    return turn(self) === turn(id) ? self < id : turn(self) < turn(id)
+    return rank(self) === rank(id) ? self < id : rank(self) < rank(id)
   })
 }

@@ -1,6 +1,6 @@
 import { assert } from '../../common/base/assert.js'
 import { type LogIndex, NO_INDEX, NO_TERM, NO_VERSION, type Term, type Version } from '../../common/base/ids.js'
-import type { Tail, Tails } from './tails.js'
+import type { CachedLog, EntryCache } from './entry-cache.js'
 import type { Entry, InitialState, LogReader, SnapshotPoint } from './types.js'
 
 /** Estimated memory of an entry besides its payload, in bytes. */
@@ -13,11 +13,11 @@ const ENTRY_BYTES = 128
  * others that somebody may still read as `Tails` has room for. Entries before `#first` are on disk: they were there at
  * the start, or are durable and will never be replaced.
  */
-export class ReplicaLog implements Tail {
+export class RaftLog implements CachedLog {
   readonly #reader: LogReader
   #truncated: InitialState['truncated']
   #unreadable = NO_INDEX
-  readonly #tails: Tails
+  readonly #entryCache: EntryCache
   /** Slots before #head are evicted; #head is the entry at #first. */
   #entries: Entry[] = []
   #head = 0
@@ -26,22 +26,22 @@ export class ReplicaLog implements Tail {
   #evictedIndex = NO_INDEX
   #evictedTerm = NO_TERM
   /** Entries up to here are persisted and committed, and may be evicted. Never falls. */
-  #settled: LogIndex
+  #stableIndex: LogIndex
   /** Memory of the entries #first..#settled. */
-  #settledBytes = 0
+  #stableBytes = 0
   #lastIndex: LogIndex
   #lastTerm: Term
   #lastTimestamp: Version
 
-  constructor(initial: InitialState, reader: LogReader, tails: Tails) {
+  constructor(initial: InitialState, reader: LogReader, entryCache: EntryCache) {
     this.#reader = reader
     this.#truncated = initial.truncated
-    this.#tails = tails
+    this.#entryCache = entryCache
     this.#lastIndex = initial.lastIndex
     this.#lastTerm = initial.lastTerm
     this.#lastTimestamp = initial.lastTimestamp
     this.#first = (initial.lastIndex + 1) as LogIndex
-    this.#settled = initial.applied
+    this.#stableIndex = initial.applied
     assert(initial.truncated.index <= initial.applied, 'applied lies before the start of the log', initial.applied)
     assert(initial.applied <= initial.lastIndex, 'applied lies behind the end of the log', initial.applied)
     assert(initial.truncated.term <= initial.lastTerm, 'terms go back', initial.truncated.term, initial.lastTerm)
@@ -93,10 +93,10 @@ export class ReplicaLog implements Tail {
   }
 
   /** The last index at or before `from` whose term is at most `term`; `floor` if there is none above it. */
-  lastAtMostTerm({ from, term, floor }: { from: LogIndex; term: Term; floor: LogIndex }): LogIndex {
+  findConflictByTerm({ from, term, lowerBound }: { from: LogIndex; term: Term; lowerBound: LogIndex }): LogIndex {
     let index = Math.min(from, this.#lastIndex) as LogIndex
-    while (index > floor && this.term(index) > term) index = (index - 1) as LogIndex
-    return Math.max(index, floor) as LogIndex
+    while (index > lowerBound && this.term(index) > term) index = (index - 1) as LogIndex
+    return Math.max(index, lowerBound) as LogIndex
   }
 
   /**
@@ -134,7 +134,7 @@ export class ReplicaLog implements Tail {
    * may be unknown.
    */
   truncateFrom(index: LogIndex): void {
-    assert(index > this.#settled, 'a committed entry is replaced', index, this.#settled)
+    assert(index > this.#stableIndex, 'a committed entry is replaced', index, this.#stableIndex)
     assert(index <= this.#lastIndex, 'there is nothing to replace', index, this.#lastIndex)
     const previous = (index - 1) as LogIndex
     this.#lastTerm = this.term(previous)
@@ -165,9 +165,9 @@ export class ReplicaLog implements Tail {
     this.#entries = []
     this.#head = 0
     this.#first = (index + 1) as LogIndex
-    this.#settled = index
-    this.#settledBytes = 0
-    this.#tails.holds(this, 0)
+    this.#stableIndex = index
+    this.#stableBytes = 0
+    this.#entryCache.setSize(this, 0)
   }
 
   /** Payload bytes of entries from..to, which must be in memory. */
@@ -185,24 +185,24 @@ export class ReplicaLog implements Tail {
   }
 
   /** Entries up to `index` are persisted and committed. Those up to `done` will not be read again. */
-  settle({ index, done }: { index: LogIndex; done: LogIndex }): void {
+  markStable({ index, evictTo }: { index: LogIndex; evictTo: LogIndex }): void {
     assert(index <= this.#lastIndex, 'settled behind the end of the log', index, this.#lastIndex)
-    const bytesBefore = this.#settledBytes
-    for (let next = Math.max(this.#settled + 1, this.#first); next <= index; next += 1) {
-      this.#settledBytes += sizeOf(this.#at(next as LogIndex))
+    const bytesBefore = this.#stableBytes
+    for (let next = Math.max(this.#stableIndex + 1, this.#first); next <= index; next += 1) {
+      this.#stableBytes += sizeOf(this.#at(next as LogIndex))
     }
-    if (index > this.#settled) this.#settled = index
-    this.#evictTo(Math.min(done, this.#settled) as LogIndex)
-    if (this.#settledBytes !== bytesBefore) this.#tails.holds(this, this.#settledBytes)
+    if (index > this.#stableIndex) this.#stableIndex = index
+    this.#evictTo(Math.min(evictTo, this.#stableIndex) as LogIndex)
+    if (this.#stableBytes !== bytesBefore) this.#entryCache.setSize(this, this.#stableBytes)
   }
 
   release(): void {
-    this.#evictTo(this.#settled)
+    this.#evictTo(this.#stableIndex)
   }
 
   /** Frees the memory: the replica has stopped. */
-  end(): void {
-    this.#tails.holds(this, 0)
+  close(): void {
+    this.#entryCache.setSize(this, 0)
   }
 
   #evictTo(index: LogIndex): void {
@@ -216,8 +216,8 @@ export class ReplicaLog implements Tail {
   #evict(): void {
     const entry = this.#entries[this.#head]
     assert(entry !== undefined && entry.index === this.#first, 'the tail lost count', this.#first)
-    assert(entry.index <= this.#settled, 'an entry that is still needed is evicted', entry.index)
-    this.#settledBytes -= sizeOf(entry)
+    assert(entry.index <= this.#stableIndex, 'an entry that is still needed is evicted', entry.index)
+    this.#stableBytes -= sizeOf(entry)
     this.#evictedIndex = entry.index
     this.#evictedTerm = entry.term
     this.#head += 1
@@ -228,12 +228,12 @@ export class ReplicaLog implements Tail {
     const start = this.#slot(from)
     const stop = this.#slot(to) + 1
     let bytes = this.#entries[start]!.payload.length
-    let end = start + 1
-    while (end < stop && bytes + this.#entries[end]!.payload.length <= bytesMax) {
-      bytes += this.#entries[end]!.payload.length
-      end += 1
+    let close = start + 1
+    while (close < stop && bytes + this.#entries[close]!.payload.length <= bytesMax) {
+      bytes += this.#entries[close]!.payload.length
+      close += 1
     }
-    return this.#entries.slice(start, end)
+    return this.#entries.slice(start, close)
   }
 
   #slot(index: LogIndex): number {

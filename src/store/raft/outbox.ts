@@ -6,7 +6,7 @@ import type { Message, Ready } from './types.js'
 type List<T> = T[] | null
 
 /** Effects collected for the next takeReady. */
-export class Outbox {
+export class RaftOutbox {
   #sendNow: List<Message> = null
   #sendAfterPersist: List<Message> = null
   #reads: List<Ready['reads'][number]> = null
@@ -27,11 +27,11 @@ export class Outbox {
   }
 
   sendNow(message: Message): void {
-    this.#sendNow = added(this.#sendNow, message)
+    this.#sendNow = pushed(this.#sendNow, message)
   }
 
   sendAfterPersist(message: Message): void {
-    this.#sendAfterPersist = added(this.#sendAfterPersist, message)
+    this.#sendAfterPersist = pushed(this.#sendAfterPersist, message)
   }
 
   acknowledge(to: ReplicaId, matchIndex: LogIndex): void {
@@ -47,30 +47,30 @@ export class Outbox {
   }
 
   confirmReads(reads: Ready['reads']): void {
-    for (const read of reads) this.#reads = added(this.#reads, read)
+    for (const read of reads) this.#reads = pushed(this.#reads, read)
   }
 
   failReads(contexts: readonly number[]): void {
-    for (const context of contexts) this.#failedReads = added(this.#failedReads, context)
+    for (const context of contexts) this.#failedReads = pushed(this.#failedReads, context)
   }
 
-  askSnapshot(replica: ReplicaId): void {
-    this.#snapshots = added(this.#snapshots, replica)
+  requestSnapshot(replica: ReplicaId): void {
+    this.#snapshots = pushed(this.#snapshots, replica)
   }
 
   /** The term changes: votes and acknowledgements of the old term that have not been sent must not be sent any more. */
-  dropPromises(): void {
+  dropPendingResponses(): void {
     this.#acknowledgement = null
     this.#sendAfterPersist = null
   }
 
   take(): Pick<Ready, 'sendNow' | 'sendAfterPersist' | 'reads' | 'failedReads' | 'snapshots'> {
     const effects = {
-      sendNow: this.#sendNow ?? NOTHING,
-      sendAfterPersist: this.#sendAfterPersist ?? NOTHING,
-      reads: this.#reads ?? NOTHING,
-      failedReads: this.#failedReads ?? NOTHING,
-      snapshots: this.#snapshots ?? NOTHING,
+      sendNow: this.#sendNow ?? EMPTY,
+      sendAfterPersist: this.#sendAfterPersist ?? EMPTY,
+      reads: this.#reads ?? EMPTY,
+      failedReads: this.#failedReads ?? EMPTY,
+      snapshots: this.#snapshots ?? EMPTY,
     }
     this.#sendNow = null
     this.#sendAfterPersist = null
@@ -81,9 +81,9 @@ export class Outbox {
   }
 }
 
-const NOTHING: readonly never[] = []
+const EMPTY: readonly never[] = []
 
-function added<T>(list: List<T>, item: T): T[] {
+function pushed<T>(list: List<T>, item: T): T[] {
   if (list === null) return [item]
   list.push(item)
   return list

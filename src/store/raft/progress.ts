@@ -3,7 +3,7 @@ import { type IncarnationId, type LogIndex, NO_INDEX, type ReplicaId } from '../
 import type { RaftConfig } from './types.js'
 
 /** An append that is not answered within this many heartbeat intervals counts as lost. */
-const QUIET_INTERVALS = 2
+const APPEND_TIMEOUT_INTERVALS = 2
 /** After a whole snapshot was sent, the replica has this many election timeouts to install it before another one is sent. */
 const INSTALL_TIMEOUTS = 8
 
@@ -18,7 +18,7 @@ const INSTALL_TIMEOUTS = 8
 export class Progress {
   readonly replica: ReplicaId
   readonly #config: RaftConfig
-  #boot: IncarnationId | null = null
+  #incarnation: IncarnationId | null = null
   #state: 'probe' | 'replicate' | 'snapshot' = 'probe'
   #match: LogIndex = NO_INDEX
   #next: LogIndex
@@ -27,11 +27,11 @@ export class Progress {
   /** Replicate only: appends not acknowledged yet, oldest first. */
   readonly #inFlight: { readonly lastIndex: LogIndex; readonly bytes: number }[] = []
   #bytesInFlight = 0
-  #quietIntervals = 0
-  #forgotten = false
+  #unansweredIntervals = 0
+  #hasLostEntries = false
   /** `match` at the time when the heartbeats of round #markRound were sent. #markRound 0: no round is watched. */
-  #markRound = 0
-  #markMatch: LogIndex = NO_INDEX
+  #checkRound = 0
+  #checkMatch: LogIndex = NO_INDEX
   /** 'running' from when the caller is asked to stream a snapshot until it reports the result. */
   #stream: 'none' | 'wanted' | 'running' = 'none'
   /** No new stream before this tick. */
@@ -39,21 +39,21 @@ export class Progress {
   /** Highest read round that this replica has answered. */
   confirmedRound = 0
   /** The round in which it agreed to rest; 0: it is awake. */
-  restRound = 0
+  quiesceRound = 0
   /** As it has last reported. */
   needsSnapshot = false
   /** The leader's tick when this replica last answered. */
-  heardTick: number
+  lastActiveTick: number
 
   constructor(replica: ReplicaId, next: LogIndex, config: RaftConfig, tick: number) {
     this.replica = replica
     this.#next = next
     this.#config = config
-    this.heardTick = tick
+    this.lastActiveTick = tick
   }
 
-  get boot(): IncarnationId | null {
-    return this.#boot
+  get incarnation(): IncarnationId | null {
+    return this.#incarnation
   }
 
   get match(): LogIndex {
@@ -73,19 +73,19 @@ export class Progress {
    * towards majorities. This is a second line of defence: a node whose log lost something is kept out anyway (decision
    * 0009).
    */
-  get forgotten(): boolean {
-    return this.#forgotten
+  get hasLostEntries(): boolean {
+    return this.#hasLostEntries
   }
 
   /** State learned from one boot of the node says nothing about the next. Returns whether the match index must be found again. */
-  sawBoot(boot: IncarnationId): boolean {
-    if (this.#boot === boot) return false
-    const isRestart = this.#boot !== null
-    this.#boot = boot
+  observeIncarnation(incarnation: IncarnationId): boolean {
+    if (this.#incarnation === incarnation) return false
+    const isRestart = this.#incarnation !== null
+    this.#incarnation = incarnation
     if (isRestart) {
       this.becomeProbe()
       this.#match = NO_INDEX
-      this.#markRound = 0
+      this.#checkRound = 0
     }
     return isRestart
   }
@@ -110,15 +110,15 @@ export class Progress {
   }
 
   /** The replica reports whether its state is missing. Appends continue, as its log may be intact. */
-  wantsSnapshot(isWanted: boolean): void {
+  setNeedsSnapshot(isWanted: boolean): void {
     this.needsSnapshot = isWanted
     if (this.#state === 'snapshot' || this.#stream === 'running') return
     this.#stream = isWanted ? 'wanted' : 'none'
   }
 
   /** Whether a snapshot stream is to start now. Returns true once per stream. */
-  maybeStream(tick: number): boolean {
-    if (this.#stream !== 'wanted' || this.#forgotten || tick < this.#streamFromTick) return false
+  maybeStartSnapshot(tick: number): boolean {
+    if (this.#stream !== 'wanted' || this.#hasLostEntries || tick < this.#streamFromTick) return false
     this.#stream = 'running'
     return true
   }
@@ -127,7 +127,7 @@ export class Progress {
    * The stream has ended. After success the replica is probed behind the snapshot; after a failure the next stream
    * waits for an election timeout.
    */
-  streamed(done: { readonly index: LogIndex } | null, tick: number): void {
+  onSnapshotFinished(done: { readonly index: LogIndex } | null, tick: number): void {
     if (this.#stream !== 'running') return
     this.#stream = 'none'
     this.#streamFromTick = tick + this.#config.electionTicksMin * (done === null ? 1 : INSTALL_TIMEOUTS)
@@ -141,28 +141,28 @@ export class Progress {
     if (this.#state === 'snapshot') return
     this.becomeProbe()
     this.#paused = true
-    this.#quietIntervals = QUIET_INTERVALS
+    this.#unansweredIntervals = APPEND_TIMEOUT_INTERVALS
   }
 
   /** Whether an append may be sent now. `last` is the leader's last index. */
   canSend(last: LogIndex): boolean {
-    if (this.#forgotten) return false
+    if (this.#hasLostEntries) return false
     if (this.#state === 'probe') return !this.#paused
     if (this.#state === 'snapshot') return false
     return this.#next <= last && !this.#isWindowFull()
   }
 
   #isWindowFull(): boolean {
-    const { appendMessagesInFlightMax, appendBytesInFlightMax, met } = this.#config
-    const areMany = this.#inFlight.length >= appendMessagesInFlightMax
-    if (areMany) met('appendMessagesInFlightMax')
-    const areLarge = this.#bytesInFlight >= appendBytesInFlightMax
-    if (areLarge) met('appendBytesInFlightMax')
-    return areMany || areLarge
+    const { appendMessagesInFlightMax, appendBytesInFlightMax, onLimitHit } = this.#config
+    const isAtMessageLimit = this.#inFlight.length >= appendMessagesInFlightMax
+    if (isAtMessageLimit) onLimitHit('appendMessagesInFlightMax')
+    const isAtByteLimit = this.#bytesInFlight >= appendBytesInFlightMax
+    if (isAtByteLimit) onLimitHit('appendBytesInFlightMax')
+    return isAtMessageLimit || isAtByteLimit
   }
 
   /** An append of the entries next..lastIndex was sent; an empty one if lastIndex = next - 1. */
-  sent(lastIndex: LogIndex, bytes: number): void {
+  onAppendSent(lastIndex: LogIndex, bytes: number): void {
     assert(lastIndex >= this.#next - 1, 'sent backwards', lastIndex, this.#next)
     if (this.#state === 'probe') {
       this.#paused = true
@@ -174,9 +174,9 @@ export class Progress {
   }
 
   /** Returns whether the match index rose. */
-  maybeAccept(matchIndex: LogIndex): boolean {
-    if (this.#forgotten) return false
-    this.#quietIntervals = 0
+  maybeUpdate(matchIndex: LogIndex): boolean {
+    if (this.#hasLostEntries) return false
+    this.#unansweredIntervals = 0
     const isNew = matchIndex > this.#match
     if (isNew) this.#match = matchIndex
     if (this.#state === 'snapshot') {
@@ -197,59 +197,59 @@ export class Progress {
   }
 
   /** Whether this rejection, of an index above `match`, answers the outstanding append and is not an old one. */
-  isRejection(rejectedIndex: LogIndex): boolean {
+  isCurrentRejection(rejectedIndex: LogIndex): boolean {
     return this.#state === 'replicate' ? rejectedIndex < this.#next : rejectedIndex === this.#next - 1
   }
 
   /** Probes again behind `matchGuess`, which is not below the match index. */
-  rejected(matchGuess: LogIndex): void {
+  onAppendRejected(matchGuess: LogIndex): void {
     assert(matchGuess >= this.#match && matchGuess + 1 <= this.#next, 'a guess out of bounds', matchGuess, this.#next)
     this.becomeProbe()
     this.#next = (matchGuess + 1) as LogIndex
-    this.#quietIntervals = 0
+    this.#unansweredIntervals = 0
   }
 
   /** Called once per heartbeat interval. */
-  interval(): void {
+  onHeartbeatInterval(): void {
     if (this.#state === 'snapshot') return
-    if (this.#paused || this.#inFlight.length > 0) this.#quietIntervals += 1
+    if (this.#paused || this.#inFlight.length > 0) this.#unansweredIntervals += 1
   }
 
   /** The heartbeats of `round` were sent: in later answers the replica's log must reach at least its current `match`. */
-  heartbeatLeaves(round: number): void {
-    if (this.#markRound > 0) return
-    this.#markRound = round
-    this.#markMatch = this.#match
+  onHeartbeatSent(round: number): void {
+    if (this.#checkRound > 0) return
+    this.#checkRound = round
+    this.#checkMatch = this.#match
   }
 
   /** The replica answered the heartbeat of `round`; its log ends at `lastIndex`. */
-  heartbeatAnswered({ round, lastIndex }: { round: number; lastIndex: LogIndex }): void {
+  onHeartbeatReply({ round, lastIndex }: { round: number; lastIndex: LogIndex }): void {
     if (round > this.confirmedRound) this.confirmedRound = round
-    if (this.#markRound === 0 || round < this.#markRound) return
-    this.#markRound = 0
-    if (lastIndex < this.#markMatch) this.#becomeForgotten()
+    if (this.#checkRound === 0 || round < this.#checkRound) return
+    this.#checkRound = 0
+    if (lastIndex < this.#checkMatch) this.#markEntriesLost()
   }
 
   /**
    * The replica answers heartbeats, but has not answered appends for so long that one must be lost. Returns what to do:
-   * 'probe' again (set here already), or 'ask' with an empty append behind everything sent.
+   * 'probe' again (set here already), or 'emptyAppend' with an empty append behind everything sent.
    */
-  maybeRetry(tick: number): 'probe' | 'ask' | null {
+  maybeRetry(tick: number): 'probe' | 'emptyAppend' | null {
     if (this.#state === 'snapshot' && this.#stream === 'none' && tick >= this.#streamFromTick) {
       this.becomeProbe()
       return 'probe'
     }
-    if (this.#forgotten || this.#quietIntervals < QUIET_INTERVALS) return null
-    this.#quietIntervals = 0
-    if (this.#state === 'replicate') return 'ask'
+    if (this.#hasLostEntries || this.#unansweredIntervals < APPEND_TIMEOUT_INTERVALS) return null
+    this.#unansweredIntervals = 0
+    if (this.#state === 'replicate') return 'emptyAppend'
     this.#paused = false
     return 'probe'
   }
 
-  #becomeForgotten(): void {
+  #markEntriesLost(): void {
     this.becomeProbe()
     this.#match = NO_INDEX
-    this.#forgotten = true
+    this.#hasLostEntries = true
   }
 
   #becomeReplicate(): void {

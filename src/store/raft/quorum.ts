@@ -52,12 +52,12 @@ function resultOf(voters: readonly ReplicaId[], votes: ReadonlyMap<ReplicaId, bo
   assert(voters.length > 0, 'a vote among nobody')
   const majority = Math.floor(voters.length / 2) + 1
   let granted = 0
-  let refused = 0
+  let rejected = 0
   for (const voter of voters) {
     const vote = votes.get(voter)
     if (vote === true) granted += 1
-    if (vote === false) refused += 1
+    if (vote === false) rejected += 1
   }
   if (granted >= majority) return 'won'
-  return voters.length - refused < majority ? 'lost' : 'pending'
+  return voters.length - rejected < majority ? 'lost' : 'pending'
 }

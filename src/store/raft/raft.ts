@@ -1,30 +1,30 @@
 import { assert } from '../../common/base/assert.js'
 import type { LogIndex, ReplicaId, Term, Version } from '../../common/base/ids.js'
-import { Core } from './core.js'
-import { sendDeferred } from './deferral.js'
-import { becomeCandidate, maybeCountOwnVote, maybeGreet, ticksUntilImpatient, waitForLeader } from './election.js'
+import { RaftCore } from './core.js'
+import { sendDeferred } from './deferred-appends.js'
+import { becomeCandidate, maybeCountOwnVote, maybeResendVoteRequest, ticksUntilElectionEvent, tickElection } from './election.js'
 import {
-  appendOwn,
+  appendAsLeader,
   canChangeConfiguration,
   canPropose,
   confirmedRound,
-  flush,
+  flushLeaderMessages,
   isReadyToServe,
-  lead,
+  tickHeartbeat,
   mayChangeTo,
   ticksUntilHeartbeat,
 } from './leader.js'
-import { commitsWhenPersisted, matchAdvanced } from './replication.js'
-import { awaitsSuccessor, isOrphaned, lineUp, mayRest, maySkipPreVote, quietTicksOf, wakeFollower } from './rest.js'
+import { commitsWhenPersisted, onMatchAdvanced } from './replication.js'
+import { awaitsSuccessor, needsFailover, scheduleFailover, mayStayQuiescent, maySkipPreVote, silentTicksOf, unquiesceFollower } from './quiescence.js'
 import { restore } from './restore.js'
 import { step } from './step.js'
-import { transferLead } from './transfer.js'
+import { transferLeadership } from './transfer.js'
 import type {
   AppendAccepted,
   Configuration,
   Entry,
   EntryKind,
-  Fitness,
+  Eligibility,
   InitialState,
   Leadership,
   LogReader,
@@ -36,7 +36,7 @@ import type {
   Role,
   SnapshotPoint,
 } from './types.js'
-import type { Written } from './writes.js'
+import type { PersistedWrite } from './write-tracker.js'
 
 /**
  * The Raft core of one replica. Synchronous and deterministic: its effects are returned as data.
@@ -45,11 +45,11 @@ import type { Written } from './writes.js'
  * write and sync, send the rest, report `persisted`. There is no waiting and there are no callbacks.
  */
 export class Raft {
-  readonly #core: Core
+  readonly #core: RaftCore
   #reported: Leadership
 
   constructor(config: RaftConfig, initial: InitialState, log: LogReader, ports: RaftPorts) {
-    this.#core = new Core(config, initial, log, ports)
+    this.#core = new RaftCore(config, initial, log, ports)
     this.#reported = this.#core.leadership
     if (initial.start.kind === 'campaign') becomeCandidate(this.#core, { transfer: true })
   }
@@ -99,14 +99,14 @@ export class Raft {
   }
 
   /** Memory of committed entries that could be read from disk instead, in bytes. Iterates over them, so don't call it often. */
-  get spareBytes(): number {
+  get evictableBytes(): number {
     const { log, commit, writes } = this.#core
     return log.bytesTo(Math.min(commit, writes.persistedIndex) as LogIndex)
   }
 
   /** Frees the memory: the replica has stopped. */
-  end(): void {
-    this.#core.log.end()
+  close(): void {
+    this.#core.log.close()
   }
 
   /** Payload bytes that this leader has proposed and that are not committed; 0 if it does not lead. */
@@ -157,18 +157,18 @@ export class Raft {
     step(this.#core, message)
   }
 
-  get isResting(): boolean {
-    return this.#core.isResting
+  get isQuiescent(): boolean {
+    return this.#core.isQuiescent
   }
 
   /** It rests, but may not any longer. Check this whenever its `Liveness` has changed, and call `wake`. */
-  get mustWake(): boolean {
-    return this.#core.isResting && !mayRest(this.#core)
+  get mustUnquiesce(): boolean {
+    return this.#core.isQuiescent && !mayStayQuiescent(this.#core)
   }
 
   /** It is awake, and its leader's node is lost. Check this like `mustWake`, and call `lineUp`. */
-  get isOrphaned(): boolean {
-    return isOrphaned(this.#core)
+  get needsFailover(): boolean {
+    return needsFailover(this.#core)
   }
 
   /** If its leader is lost, the request for its vote will wake it. `wake` is needed only in case that none comes. */
@@ -176,35 +176,35 @@ export class Raft {
     return awaitsSuccessor(this.#core)
   }
 
-  lineUp(): void {
-    if (this.isOrphaned) lineUp(this.#core)
+  scheduleFailover(): void {
+    if (this.needsFailover) scheduleFailover(this.#core)
   }
 
   /** Stops the election timer of a replica without a leader until `wake`. It still votes. False: it is not waiting. */
-  maybePark(): boolean {
+  maybePauseElection(): boolean {
     const core = this.#core
     if (core.leader !== null || core.state.role === 'candidate') return false
     // A follower keeps the time that it has waited: one that campaigns late may be parked before its timeout, every time.
     if (core.state.role !== 'follower') core.becomeFollower({ term: core.term, leader: null })
-    core.isResting = true
+    core.isQuiescent = true
     return true
   }
 
   /** There is at least one more round of heartbeats before the range rests. */
-  wake(): void {
+  unquiesce(): void {
     const core = this.#core
-    if (core.state.role === 'leader') core.state.offer = null
-    else if (core.isResting) {
-      wakeFollower(core)
-      if (maySkipPreVote(core)) becomeCandidate(core, { isFromRest: true })
+    if (core.state.role === 'leader') core.state.quiesceOffer = null
+    else if (core.isQuiescent) {
+      unquiesceFollower(core)
+      if (maySkipPreVote(core)) becomeCandidate(core, { isFromQuiescence: true })
     }
   }
 
   /** Ticks until this replica has something to do, at least 1, if no message comes before. */
   get ticksUntilDue(): number {
     const core = this.#core
-    if (core.isResting) return Number.POSITIVE_INFINITY
-    return core.state.role === 'leader' ? ticksUntilHeartbeat(core, core.state) : ticksUntilImpatient(core, core.state)
+    if (core.isQuiescent) return Number.POSITIVE_INFINITY
+    return core.state.role === 'leader' ? ticksUntilHeartbeat(core, core.state) : ticksUntilElectionEvent(core, core.state)
   }
 
   /**
@@ -215,9 +215,9 @@ export class Raft {
     const core = this.#core
     assert(ticks > 0 && ticks <= this.ticksUntilDue, 'ticks beyond the one that is due', ticks)
     core.clock += ticks
-    if (core.isResting) return
-    if (core.state.role === 'leader') lead(core, core.state)
-    else waitForLeader(core, core.state, ticks)
+    if (core.isQuiescent) return
+    if (core.state.role === 'leader') tickHeartbeat(core, core.state)
+    else tickElection(core, core.state, ticks)
   }
 
   /**
@@ -238,7 +238,7 @@ export class Raft {
       assert(canPropose(core), 'proposed beyond the bound, or while the lead is handed on', state.uncommittedBytes)
     }
     assert(proposal.timestamp > log.lastTimestamp, 'timestamps must increase', proposal.timestamp, log.lastTimestamp)
-    return appendOwn(core, state, proposal)
+    return appendAsLeader(core, state, proposal)
   }
 
   /**
@@ -257,9 +257,9 @@ export class Raft {
    * Hands leadership to a voter as soon as it has the whole log (thesis 3.10). False: this replica does not lead, or
    * `to` cannot take over.
    */
-  transferLead(to: ReplicaId): boolean {
+  transferLeadership(to: ReplicaId): boolean {
     const { state } = this.#core
-    return state.role === 'leader' && transferLead(this.#core, state, to)
+    return state.role === 'leader' && transferLeadership(this.#core, state, to)
   }
 
   /** Gives up leadership without changing the term. Does nothing if this replica does not lead. */
@@ -272,9 +272,9 @@ export class Raft {
    * The range has committed the entries at these positions. If this log has one of them, everything up to it is
    * committed too, by log matching (paper 5.3).
    */
-  learnCommitted(places: readonly { readonly index: LogIndex; readonly term: Term }[]): void {
+  learnCommitted(positions: readonly { readonly index: LogIndex; readonly term: Term }[]): void {
     const core = this.#core
-    const known = places.filter((place) => core.log.has(place)).map(({ index }) => index)
+    const known = positions.filter((position) => core.log.has(position)).map(({ index }) => index)
     const last = Math.max(core.commit, ...known) as LogIndex
     if (last > core.commit) core.commitTo(last)
   }
@@ -288,10 +288,10 @@ export class Raft {
   }
 
   /** The result of a snapshot stream that a Ready asked for: installed up to `index`, or null if it failed. */
-  snapshotSent(replica: ReplicaId, done: { readonly index: LogIndex } | null): void {
+  reportSnapshot(replica: ReplicaId, done: { readonly index: LogIndex } | null): void {
     const { state, clock } = this.#core
     if (state.role !== 'leader') return
-    state.peers.get(replica)?.streamed(done, clock)
+    state.peers.get(replica)?.onSnapshotFinished(done, clock)
     state.appendsDue = true
   }
 
@@ -307,21 +307,21 @@ export class Raft {
   }
 
   /** Call `tick` with the time passed so far first. */
-  setFitness(changes: Partial<Fitness>): void {
+  setEligibility(changes: Partial<Eligibility>): void {
     const core = this.#core
-    const fitness = { ...core.fitness, ...changes }
-    const waitsAnew = fitness.campaignsLate !== core.fitness.campaignsLate
-    core.fitness = fitness
+    const eligibility = { ...core.eligibility, ...changes }
+    const mustResetTimer = eligibility.campaignsLate !== core.eligibility.campaignsLate
+    core.eligibility = eligibility
     // Who leads only for another voter has no state, so it can't go on with a state that it just got.
-    const isToStop = core.assisted === null ? !fitness.mayCampaign : fitness.mayCampaign || !fitness.mayAssist
-    if (isToStop && core.state.role !== 'follower') core.becomeFollower({ term: core.term, leader: null })
-    else if (waitsAnew && core.state.role === 'follower') core.restartWait()
-    if (fitness.mayCampaign) core.assisted = null
-    if (core.leader !== null && this.mustWake) this.wake()
+    const mustStepDown = core.assistedVoter === null ? !eligibility.mayCampaign : eligibility.mayCampaign || !eligibility.mayAssist
+    if (mustStepDown && core.state.role !== 'follower') core.becomeFollower({ term: core.term, leader: null })
+    else if (mustResetTimer && core.state.role === 'follower') core.resetElectionTimer()
+    if (eligibility.mayCampaign) core.assistedVoter = null
+    if (core.leader !== null && this.mustUnquiesce) this.unquiesce()
   }
 
   /** The payload of an applied entry on disk is damaged: replicas that need it or an earlier one get a snapshot. */
-  lostEntry(index: LogIndex): void {
+  reportCorruptEntry(index: LogIndex): void {
     assert(index <= this.#core.applied, 'an entry is lost before it was applied', index, this.#core.applied)
     this.#core.log.unreadable = index
   }
@@ -354,7 +354,7 @@ export class Raft {
   /**
    * Whether nothing waits for this acknowledgement: a leader has committed its whole log, and that peer has all of it.
    */
-  isSettled({ term, matchIndex }: AppendAccepted): boolean {
+  isRedundantAck({ term, matchIndex }: AppendAccepted): boolean {
     const { state, commit, log, term: own } = this.#core
     if (state.role !== 'leader' || term !== own || state.transfer !== null) return false
     return commit === log.lastIndex && matchIndex === log.lastIndex
@@ -369,7 +369,7 @@ export class Raft {
   /** The effects since the last call, or null if there are none. */
   takeReady(): Ready | null {
     const core = this.#core
-    if (core.state.role === 'leader') flush(core, core.state)
+    if (core.state.role === 'leader') flushLeaderMessages(core, core.state)
     const leadership = this.#newLeadership()
     if (leadership === null && core.outbox.isEmpty && !core.writes.hasWork(core, core.log)) return null
     const isDurable = core.isHardStateDurable
@@ -377,8 +377,8 @@ export class Raft {
     const acknowledgement = core.outbox.takeAcknowledgement()
     if (acknowledgement !== null) {
       const { to, matchIndex } = acknowledgement
-      const { range, boot } = core.config
-      const message = { type: 'appendAccepted', range, from: core.self, to, boot, term: core.term, matchIndex } as const
+      const { range, incarnation } = core.config
+      const message = { type: 'appendAccepted', range, from: core.self, to, incarnation, term: core.term, matchIndex } as const
       if (isDurable && matchIndex <= core.writes.persistedIndex) core.outbox.sendNow(message)
       else core.outbox.sendAfterPersist(message)
     }
@@ -403,12 +403,12 @@ export class Raft {
    * A Ready was written and synced. Call this once for each with `mustSync`, in the order taken; calls for others are
    * allowed and do nothing. Entries that were replaced meanwhile do not count.
    */
-  persisted(written: Written): void {
+  persisted(written: PersistedWrite): void {
     const core = this.#core
     core.writes.persisted(written)
-    core.settle()
+    core.releaseLogMemory()
     maybeCountOwnVote(core)
-    if (core.state.role === 'leader') matchAdvanced(core, core.state)
+    if (core.state.role === 'leader') onMatchAdvanced(core, core.state)
   }
 
   /**
@@ -438,12 +438,12 @@ export class Raft {
   }
 
   /** A connection to a peer was opened. True: the next Ready has messages for it. */
-  maybeGreet(replica: ReplicaId): boolean {
-    return maybeGreet(this.#core, replica)
+  maybeResendVoteRequest(replica: ReplicaId): boolean {
+    return maybeResendVoteRequest(this.#core, replica)
   }
 
   /** The connection to a peer was lost, and possibly messages with it. */
-  unreachable(replica: ReplicaId): void {
+  reportUnreachable(replica: ReplicaId): void {
     const { state } = this.#core
     if (state.role !== 'leader') return
     state.peers.get(replica)?.becomeUnreachable()
@@ -462,8 +462,8 @@ export class Raft {
       configuration: core.configuration,
       isTransferring: this.isTransferring,
       progress: peers.map((peer) => {
-        const { replica, match, next, state, forgotten, needsSnapshot } = peer
-        return { replica, match, next, state, forgotten, needsSnapshot, quietTicks: quietTicksOf(core, peer) }
+        const { replica, match, next, state, hasLostEntries, needsSnapshot } = peer
+        return { replica, match, next, state, hasLostEntries, needsSnapshot, silentTicks: silentTicksOf(core, peer) }
       }),
     }
   }

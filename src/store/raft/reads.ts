@@ -14,19 +14,19 @@ interface ReadRound {
  */
 export class ReadRounds {
   #waiting: number[] = []
-  #open: ReadRound[] = []
+  #unconfirmed: ReadRound[] = []
   #lastRound = 0
 
   get lastRound(): number {
     return this.#lastRound
   }
 
-  get isWaiting(): boolean {
+  get hasWaiting(): boolean {
     return this.#waiting.length > 0
   }
 
-  get isOpen(): boolean {
-    return this.#open.length > 0
+  get hasUnconfirmed(): boolean {
+    return this.#unconfirmed.length > 0
   }
 
   add(context: number): void {
@@ -40,9 +40,9 @@ export class ReadRounds {
   begin(index: LogIndex | null): number {
     this.#lastRound += 1
     if (index !== null && this.#waiting.length > 0) {
-      const previous = this.#open.at(-1)
+      const previous = this.#unconfirmed.at(-1)
       assert(previous === undefined || previous.index <= index, 'read indexes go back', index)
-      this.#open.push({ round: this.#lastRound, index, contexts: this.#waiting })
+      this.#unconfirmed.push({ round: this.#lastRound, index, contexts: this.#waiting })
       this.#waiting = []
     }
     return this.#lastRound
@@ -53,17 +53,17 @@ export class ReadRounds {
     assert(round <= this.#lastRound, 'a round is confirmed before it began', round, this.#lastRound)
     const confirmed: { context: number; index: LogIndex }[] = []
     let count = 0
-    for (const open of this.#open) {
-      if (open.round > round) break
+    for (const pending of this.#unconfirmed) {
+      if (pending.round > round) break
       count += 1
-      for (const context of open.contexts) confirmed.push({ context, index: open.index })
+      for (const context of pending.contexts) confirmed.push({ context, index: pending.index })
     }
-    this.#open.splice(0, count)
+    this.#unconfirmed.splice(0, count)
     return confirmed
   }
 
   /** Leadership is lost: returns all reads that were not confirmed. */
   abandon(): readonly number[] {
-    return [...this.#open.flatMap(({ contexts }) => contexts), ...this.#waiting]
+    return [...this.#unconfirmed.flatMap(({ contexts }) => contexts), ...this.#waiting]
   }
 }

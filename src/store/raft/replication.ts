@@ -1,21 +1,21 @@
 import { assert } from '../../common/base/assert.js'
 import { type LogIndex, NO_INDEX, type ReplicaId } from '../../common/base/ids.js'
-import type { Core } from './core.js'
-import { mayDefer, prefer, sendsToAll } from './deferral.js'
+import type { RaftCore } from './core.js'
+import { mayDefer, updatePreferredPeers, sendsToAll } from './deferred-appends.js'
 import type { Progress } from './progress.js'
 import { majorityValue } from './quorum.js'
 import type { Leader } from './roles.js'
-import { askToCampaign, retire } from './transfer.js'
+import { maybeSendTimeoutNow, stepDownAfterRemoval } from './transfer.js'
 import type { AppendAccepted, AppendRejected, Entry } from './types.js'
 
 /** Sends every peer as much as its window allows. */
-export function sendAppends(core: Core, leader: Leader): void {
+export function sendAppends(core: RaftCore, leader: Leader): void {
   const toAll = sendsToAll(core, leader)
   leader.appendsDue = false
   leader.hasDeferred = false
   leader.isDeferralOver = false
   for (const progress of leader.peers.values()) {
-    keepSendable(core, progress)
+    skipUnsendableEntries(core, progress)
     if (!toAll && mayDefer(core, leader, progress)) {
       leader.hasDeferred = true
       continue
@@ -37,30 +37,30 @@ export function sendAppends(core: Core, leader: Leader): void {
  * behind them, and its rejection shows whether it needs a snapshot. A peer that is known to need one of them needs a
  * snapshot.
  */
-function keepSendable(core: Core, progress: Progress): void {
+function skipUnsendableEntries(core: RaftCore, progress: Progress): void {
   const lowest = (core.log.unsendable + 1) as LogIndex
   if (progress.next >= lowest) return
   if (progress.state === 'probe') progress.probeFrom(lowest)
   else if (progress.state === 'replicate') progress.becomeSnapshot()
 }
 
-function sendAppend(core: Core, progress: Progress): void {
+function sendAppend(core: RaftCore, progress: Progress): void {
   const { next } = progress
   const { lastIndex } = core.log
-  const { appendBytesMax: bytesMax, met } = core.config
+  const { appendBytesMax: bytesMax, onLimitHit } = core.config
   const entries = next <= lastIndex ? core.log.read({ from: next, to: lastIndex, bytesMax }) : []
-  if (next + entries.length <= lastIndex) met('appendBytesMax')
+  if (next + entries.length <= lastIndex) onLimitHit('appendBytesMax')
   let bytes = 0
   for (const entry of entries) bytes += entry.payload.length
   sendEntries(core, progress, entries)
-  progress.sent((next - 1 + entries.length) as LogIndex, bytes)
+  progress.onAppendSent((next - 1 + entries.length) as LogIndex, bytes)
 }
 
 /**
  * Sent before the leader has written the entries itself (thesis 10.2.1): a replica counts for the commit only with what
  * it has persisted, the leader too.
  */
-function sendEntries(core: Core, { replica, next }: Progress, entries: readonly Entry[]): void {
+function sendEntries(core: RaftCore, { replica, next }: Progress, entries: readonly Entry[]): void {
   assert(core.isHardStateDurable, 'a leader whose term is not on disk', core.term)
   const previousIndex = (next - 1) as LogIndex
   // By name: spreading an object costs as much as all the rest.
@@ -69,7 +69,7 @@ function sendEntries(core: Core, { replica, next }: Progress, entries: readonly 
     range: core.config.range,
     from: core.self,
     to: replica,
-    boot: core.config.boot,
+    incarnation: core.config.incarnation,
     term: core.term,
     previousIndex,
     previousTerm: core.log.term(previousIndex),
@@ -79,17 +79,17 @@ function sendEntries(core: Core, { replica, next }: Progress, entries: readonly 
   })
 }
 
-export function onAppendAccepted(core: Core, leader: Leader, progress: Progress, message: AppendAccepted): void {
+export function onAppendAccepted(core: RaftCore, leader: Leader, progress: Progress, message: AppendAccepted): void {
   assert(message.matchIndex <= core.log.lastIndex, 'acknowledges what was never sent', message.matchIndex)
-  if (progress.maybeAccept(message.matchIndex)) {
-    matchAdvanced(core, leader)
-    if (core.state.role === 'leader') askToCampaign(core, leader)
+  if (progress.maybeUpdate(message.matchIndex)) {
+    onMatchAdvanced(core, leader)
+    if (core.state.role === 'leader') maybeSendTimeoutNow(core, leader)
   }
   leader.appendsDue = true
 }
 
 /** Both sides skip a whole term per round trip: the follower by its hint, the leader here (paper 5.3, as refined in etcd). */
-export function onAppendRejected(core: Core, leader: Leader, progress: Progress, message: AppendRejected): void {
+export function onAppendRejected(core: RaftCore, leader: Leader, progress: Progress, message: AppendRejected): void {
   const { rejectedIndex, hintIndex, hintTerm } = message
   const start = core.log.unsendable
   if (message.needsSnapshot) {
@@ -97,56 +97,56 @@ export function onAppendRejected(core: Core, leader: Leader, progress: Progress,
     if (progress.match === NO_INDEX) progress.becomeSnapshot()
     return
   }
-  if (rejectedIndex <= progress.match || !progress.isRejection(rejectedIndex)) return
-  const floor = Math.max(progress.match, start) as LogIndex
-  const found = core.log.lastAtMostTerm({ from: hintIndex, term: hintTerm, floor })
+  if (rejectedIndex <= progress.match || !progress.isCurrentRejection(rejectedIndex)) return
+  const lowerBound = Math.max(progress.match, start) as LogIndex
+  const found = core.log.findConflictByTerm({ from: hintIndex, term: hintTerm, lowerBound })
   const guess = Math.min(found, rejectedIndex - 1) as LogIndex
   // The logs differ before the first entry that can be sent.
   if (hintIndex < start || guess < start) progress.becomeSnapshot()
-  else progress.rejected(guess)
+  else progress.onAppendRejected(guess)
   leader.appendsDue = true
 }
 
 /** The peer answers heartbeats: if an append or its answer was lost, continues. */
-export function retryLost(core: Core, leader: Leader, progress: Progress): void {
+export function retryLostAppends(core: RaftCore, leader: Leader, progress: Progress): void {
   const retry = progress.maybeRetry(core.clock)
   if (retry === 'probe') leader.appendsDue = true
-  if (retry !== 'ask') return
+  if (retry !== 'emptyAppend') return
   // The log may have been truncated meanwhile, beyond what was sent.
-  keepSendable(core, progress)
+  skipUnsendableEntries(core, progress)
   // An empty append behind everything sent: the answer is an acknowledgement if all of it arrived, else a rejection
   // that says what is missing.
   if (progress.state === 'replicate') sendEntries(core, progress, [])
 }
 
 /** A replica has persisted more: advances the commit index, and the index up to which all replicas have the log. */
-export function matchAdvanced(core: Core, leader: Leader): void {
+export function onMatchAdvanced(core: RaftCore, leader: Leader): void {
   const index = majorityValue(core.configuration, (replica) => matchOf(core, leader, replica)) as LogIndex
   // Thesis 3.6.2: an entry of an earlier term is committed only by a later one of this term, never by counting
   // replicas.
-  if (index > core.commit && core.log.term(index) === core.term) commitOwn(core, leader, index)
+  if (index > core.commit && core.log.term(index) === core.term) commitAsLeader(core, leader, index)
   let lowest = core.writes.persistedIndex
   for (const replica of leader.peers.keys()) lowest = Math.min(lowest, matchOf(core, leader, replica)) as LogIndex
   core.learnAllPersisted(lowest)
-  if (!core.isVoter && core.configurations.currentIndex <= core.commit) retire(core, leader)
+  if (!core.isVoter && core.configurations.currentIndex <= core.commit) stepDownAfterRemoval(core, leader)
 }
 
-export function commitsWhenPersisted(core: Core, leader: Leader, index: LogIndex): boolean {
+export function commitsWhenPersisted(core: RaftCore, leader: Leader, index: LogIndex): boolean {
   const ofMajority = majorityValue(core.configuration, (replica) =>
     replica === core.self ? index : matchOf(core, leader, replica),
   )
   return ofMajority > core.commit
 }
 
-function commitOwn(core: Core, leader: Leader, index: LogIndex): void {
-  const from = Math.max(core.commit + 1, leader.noop) as LogIndex
+function commitAsLeader(core: RaftCore, leader: Leader, index: LogIndex): void {
+  const from = Math.max(core.commit + 1, leader.noopIndex) as LogIndex
   leader.uncommittedBytes -= core.log.payloadBytes({ from, to: index })
   assert(leader.uncommittedBytes >= 0, 'more was committed than proposed', leader.uncommittedBytes)
-  prefer(core, leader, index)
+  updatePreferredPeers(core, leader, index)
   core.commitTo(index)
 }
 
-function matchOf(core: Core, leader: Leader, replica: ReplicaId): LogIndex {
+function matchOf(core: RaftCore, leader: Leader, replica: ReplicaId): LogIndex {
   if (replica === core.self) return core.writes.persistedIndex
   const progress = leader.peers.get(replica)
   assert(progress !== undefined, 'a voter without progress', replica)

@@ -1,6 +1,6 @@
 import { assert } from '../../common/base/assert.js'
 import type { LogIndex, Term } from '../../common/base/ids.js'
-import type { Core } from './core.js'
+import type { RaftCore } from './core.js'
 import type { SnapshotPoint } from './types.js'
 
 /**
@@ -11,28 +11,28 @@ import type { SnapshotPoint } from './types.js'
  * The log continues at `point` at once, but the acknowledgement waits until the Ready with `restored` is synced: after
  * a crash before that the replica has only its old state.
  */
-export function restore(core: Core, point: SnapshotPoint): boolean {
+export function restore(core: RaftCore, point: SnapshotPoint): boolean {
   assert(point.configuration.voters.length > 0, 'a snapshot without voters', point.index)
-  const lowest = core.fitness.needsSnapshot ? core.applied : core.commit + 1
+  const lowest = core.eligibility.needsSnapshot ? core.applied : core.commit + 1
   if (core.state.role === 'leader' || point.index < lowest) return false
   const { index, term, configuration } = point
-  const isWithin = core.log.has(point)
-  assert(isWithin || index > core.commit, 'a snapshot contradicts what is committed', index, core.commit)
+  const isInLog = core.log.has(point)
+  assert(isInLog || index > core.commit, 'a snapshot contradicts what is committed', index, core.commit)
   if (core.state.role !== 'follower' || term > core.term) {
     core.becomeFollower({ term: Math.max(term, core.term) as Term, leader: null })
   }
-  if (isWithin) {
+  if (isInLog) {
     core.log.truncateTo(point)
-    core.writes.restoredWithin({ index, term })
+    core.writes.restoreKeepingLog({ index, term })
   } else {
     core.configurations.truncateFrom((core.commit + 1) as LogIndex)
-    core.writes.restoredAnew({ index, term }, core.commit)
+    core.writes.restoreReplacingLog({ index, term }, core.commit)
     core.log.restart(point)
   }
   core.configurations.restore(index, configuration)
   if (index > core.commit) core.commitTo(index)
   core.appliedTo(index)
-  core.fitness = { ...core.fitness, needsSnapshot: false }
+  core.eligibility = { ...core.eligibility, needsSnapshot: false }
   if (core.leader !== null) core.outbox.acknowledge(core.leader, core.commit)
   return true
 }

@@ -19,7 +19,7 @@ export interface Candidate {
   readonly votes: Map<ReplicaId, boolean>
   readonly transfer: boolean
   /** It has woken from rest and skipped the pre-vote, and has asked only once. */
-  isFromRest: boolean
+  isFromQuiescence: boolean
 }
 
 export interface Leader {
@@ -27,12 +27,12 @@ export interface Leader {
   /** All other replicas of the current configuration. */
   readonly peers: Map<ReplicaId, Progress>
   /** The first entry of this term. Until it is committed, no reads are served (thesis 6.4, 3.6.2). */
-  readonly noop: LogIndex
+  readonly noopIndex: LogIndex
   /**
    * Up to this tick it sends heartbeats only for reads. After an election from rest they would hold up the elections of
    * other ranges, and could not offer rest before the first entry is committed.
    */
-  readonly quietUntil: number
+  readonly heartbeatsPausedUntil: number
   readonly reads: ReadRounds
   /** Leadership is being handed to `to`, and no proposals are taken. Given up at `untilTick`. */
   transfer: { readonly to: ReplicaId; readonly untilTick: number } | null
@@ -51,7 +51,7 @@ export interface Leader {
   /** The next appends go to all peers. */
   isDeferralOver: boolean
   /** Heartbeats from `round` on have offered rest, and told these indexes (see rest.ts). */
-  offer: { readonly round: number; readonly commit: LogIndex; readonly allPersisted: LogIndex } | null
+  quiesceOffer: { readonly round: number; readonly commit: LogIndex; readonly allPersisted: LogIndex } | null
 }
 
 export type RoleState = Follower | PreCandidate | Candidate | Leader

@@ -1,50 +1,50 @@
 import { assertNever } from '../../common/base/assert.js'
-import type { Core } from './core.js'
-import { onPreVote, onPreVoteReply, onTimeoutNow, onVote, onVoteReply, onWaiting } from './election.js'
-import { answerWithTerm, onAppend, onHeartbeat } from './follower.js'
+import type { RaftCore } from './core.js'
+import { onPreVote, onPreVoteReply, onTimeoutNow, onVote, onVoteReply, onLeaderlessPeer } from './election.js'
+import { replyToStaleLeader, onAppend, onHeartbeat } from './follower.js'
 import { onHeartbeatReply } from './leader.js'
 import { onAppendAccepted, onAppendRejected } from './replication.js'
-import { disturb } from './rest.js'
-import type { AppendAccepted, AppendRejected, HeartbeatReply, Message, Wake } from './types.js'
+import { unquiesceOnMessage } from './quiescence.js'
+import type { AppendAccepted, AppendRejected, HeartbeatReply, Message, Unquiesce } from './types.js'
 
 /**
  * Entry point of all messages: drops those for other replicas and those to be ignored, updates the term, and calls the
  * handler.
  */
-export function step(core: Core, message: Message): void {
+export function step(core: RaftCore, message: Message): void {
   if (message.range !== core.config.range || message.to !== core.self || message.from === core.self) return
-  disturb(core, message)
-  if (message.type === 'wake') return
-  take(core, message)
-  if (message.type === 'preVote') onWaiting(core, message)
+  unquiesceOnMessage(core, message)
+  if (message.type === 'unquiesce') return
+  checkTermAndDispatch(core, message)
+  if (message.type === 'preVote') onLeaderlessPeer(core, message)
 }
 
-function take(core: Core, message: Exclude<Message, Wake>): void {
-  if (isDeaf(core, message)) return
+function checkTermAndDispatch(core: RaftCore, message: Exclude<Message, Unquiesce>): void {
+  if (shouldIgnoreVoteRequest(core, message)) return
   if (message.term > core.term && !isAboutNextTerm(message)) {
     const isFromLeader = message.type === 'append' || message.type === 'heartbeat'
     core.becomeFollower({ term: message.term, leader: isFromLeader ? message.from : null })
   }
-  if (message.term < core.term) answerStale(core, message)
+  if (message.term < core.term) replyToStaleMessage(core, message)
   else dispatch(core, message)
 }
 
 /** A replica that hears from a leader ignores vote requests, and does not even take over their term (thesis 4.2.3, 9.6). */
-function isDeaf(core: Core, message: Message): boolean {
+function shouldIgnoreVoteRequest(core: RaftCore, message: Message): boolean {
   if (message.type !== 'preVote' && message.type !== 'vote') return false
   if (core.mayNotVote) return true
   if (message.type === 'vote' && message.transfer) return false
-  return message.term >= core.term && core.isBound
+  return message.term >= core.term && core.isInLease
 }
 
-function answerStale(core: Core, message: Message): void {
+function replyToStaleMessage(core: RaftCore, message: Message): void {
   const envelope = core.envelope(message.from)
-  if (message.type === 'append' || message.type === 'heartbeat') answerWithTerm(core, message)
+  if (message.type === 'append' || message.type === 'heartbeat') replyToStaleLeader(core, message)
   else if (message.type === 'preVote') core.send({ type: 'preVoteReply', ...envelope, granted: false })
   else if (message.type === 'vote') core.send({ type: 'voteReply', ...envelope, granted: false })
 }
 
-function dispatch(core: Core, message: Exclude<Message, Wake>): void {
+function dispatch(core: RaftCore, message: Exclude<Message, Unquiesce>): void {
   switch (message.type) {
     case 'preVote':
       return onPreVote(core, message)
@@ -69,19 +69,19 @@ function dispatch(core: Core, message: Exclude<Message, Wake>): void {
   }
 }
 
-function onPeerReply(core: Core, message: AppendAccepted | AppendRejected | HeartbeatReply): void {
+function onPeerReply(core: RaftCore, message: AppendAccepted | AppendRejected | HeartbeatReply): void {
   if (core.state.role !== 'leader') return
   const progress = core.state.peers.get(message.from)
   if (progress === undefined) return
-  if (progress.sawBoot(message.boot)) core.state.appendsDue = true
-  if (!progress.forgotten) progress.heardTick = core.clock
-  progress.restRound = message.type === 'heartbeatReply' && message.quiesce ? message.round : 0
+  if (progress.observeIncarnation(message.incarnation)) core.state.appendsDue = true
+  if (!progress.hasLostEntries) progress.lastActiveTick = core.clock
+  progress.quiesceRound = message.type === 'heartbeatReply' && message.quiesce ? message.round : 0
   // Nothing stays deferred for a peer that rests (see `mayDefer`).
-  if (progress.restRound > 0 && core.state.hasDeferred) core.state.appendsDue = true
+  if (progress.quiesceRound > 0 && core.state.hasDeferred) core.state.appendsDue = true
   if (message.type === 'appendAccepted') onAppendAccepted(core, core.state, progress, message)
   else if (message.type === 'appendRejected') onAppendRejected(core, core.state, progress, message)
   else onHeartbeatReply(core, core.state, progress, message)
-  if (core.state.role === 'leader' && progress.maybeStream(core.clock)) core.outbox.askSnapshot(progress.replica)
+  if (core.state.role === 'leader' && progress.maybeStartSnapshot(core.clock)) core.outbox.requestSnapshot(progress.replica)
 }
 
 /** A pre-vote and its grant carry a term that no replica has entered yet. */

@@ -1,30 +1,30 @@
 import type { ReplicaId } from '../../common/base/ids.js'
-import type { Core } from './core.js'
-import { sendDeferred } from './deferral.js'
+import type { RaftCore } from './core.js'
+import { sendDeferred } from './deferred-appends.js'
 import type { Progress } from './progress.js'
 import type { Leader } from './roles.js'
 
 /** Starts to hand leadership to a voter (thesis 3.10). Proposals are refused from now on, so that the voter can catch up. */
-export function transferLead(core: Core, leader: Leader, to: ReplicaId): boolean {
+export function transferLeadership(core: RaftCore, leader: Leader, to: ReplicaId): boolean {
   if (leader.transfer !== null) return leader.transfer.to === to
   const progress = leader.peers.get(to)
-  if (progress === undefined || progress.forgotten || !core.configuration.voters.includes(to)) return false
+  if (progress === undefined || progress.hasLostEntries || !core.configuration.voters.includes(to)) return false
   leader.transfer = { to, untilTick: core.clock + core.config.electionTicksMin }
   leader.mayLease = false
   sendDeferred(leader)
-  askToCampaign(core, leader)
+  maybeSendTimeoutNow(core, leader)
   return true
 }
 
 /** Asks the voter to campaign as soon as it has the whole log; repeated every heartbeat interval, as the request may be lost. */
-export function askToCampaign(core: Core, leader: Leader): void {
+export function maybeSendTimeoutNow(core: RaftCore, leader: Leader): void {
   if (leader.transfer === null) return
   const progress = leader.peers.get(leader.transfer.to)
   if (progress?.match === core.log.lastIndex) sendTimeoutNow(core, progress)
 }
 
 /** If the transfer has not succeeded within an election timeout, this leader continues, but without a lease. */
-export function maybeGiveUpTransfer(core: Core, leader: Leader): void {
+export function maybeAbortTransfer(core: RaftCore, leader: Leader): void {
   if (leader.transfer !== null && core.clock >= leader.transfer.untilTick) leader.transfer = null
 }
 
@@ -32,7 +32,7 @@ export function maybeGiveUpTransfer(core: Core, leader: Leader): void {
  * The configuration without this leader is committed: it steps down (thesis 4.2.2). It asks the voter with the longest
  * log to campaign, so that the range need not wait for an election timeout.
  */
-export function retire(core: Core, leader: Leader): void {
+export function stepDownAfterRemoval(core: RaftCore, leader: Leader): void {
   let best: Progress | null = null
   for (const id of core.configuration.voters) {
     const progress = leader.peers.get(id)
@@ -42,6 +42,6 @@ export function retire(core: Core, leader: Leader): void {
   core.becomeFollower({ term: core.term, leader: null })
 }
 
-function sendTimeoutNow(core: Core, { replica }: Progress): void {
+function sendTimeoutNow(core: RaftCore, { replica }: Progress): void {
   core.outbox.sendNow({ type: 'timeoutNow', ...core.envelope(replica) })
 }

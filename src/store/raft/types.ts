@@ -1,7 +1,7 @@
 import type { IncarnationId, LogIndex, RangeId, ReplicaId, Term, Version } from '../../common/base/ids.js'
 import type { Limits } from '../../common/base/limits.js'
 import type { Random } from '../../common/base/ports.js'
-import type { Tails } from './tails.js'
+import type { EntryCache } from './entry-cache.js'
 
 /** What an entry contains. An unknown kind stops the replica: skipping it would make replicas differ. */
 export type EntryKind = 'noop' | 'commands' | 'configuration'
@@ -35,7 +35,7 @@ interface Envelope {
   readonly from: ReplicaId
   readonly to: ReplicaId
   /** Boot of the sending node. State learned from one boot says nothing about the next. */
-  readonly boot: IncarnationId
+  readonly incarnation: IncarnationId
   readonly term: Term
 }
 
@@ -129,8 +129,8 @@ export interface TimeoutNow extends Envelope {
 }
 
 /** The sender is awake and misses a leader's heartbeats. Changes no term (see rest.ts). */
-export interface Wake extends Envelope {
-  readonly type: 'wake'
+export interface Unquiesce extends Envelope {
+  readonly type: 'unquiesce'
 }
 
 export type Message =
@@ -144,7 +144,7 @@ export type Message =
   | Heartbeat
   | HeartbeatReply
   | TimeoutNow
-  | Wake
+  | Unquiesce
 
 /**
  * Reads log entries that are no longer in the core's memory. Synchronous: reads are bounded and mostly served by the
@@ -160,7 +160,7 @@ export interface LogReader {
 export interface RaftConfig {
   readonly range: RangeId
   readonly replica: ReplicaId
-  readonly boot: IncarnationId
+  readonly incarnation: IncarnationId
   readonly heartbeatTicks: number
   /** Every election timeout is drawn uniformly from [min, max). */
   readonly electionTicksMin: number
@@ -176,7 +176,7 @@ export interface RaftConfig {
    * accepted may exceed it.
    */
   readonly uncommittedBytesMax: number
-  readonly met: Limits['hit']
+  readonly onLimitHit: Limits['hit']
 }
 
 /** What a replica starts with: read from disk, or given by the split or the bootstrap that created it. */
@@ -224,7 +224,7 @@ export interface InitialState {
 }
 
 /** What a replica can do at present. */
-export interface Fitness {
+export interface Eligibility {
   /** False: it votes and acknowledges, but does not campaign, and gives up leadership. */
   readonly mayCampaign: boolean
   /**
@@ -303,24 +303,24 @@ export interface RaftStatus extends Leadership {
     readonly next: LogIndex
     readonly state: 'probe' | 'replicate' | 'snapshot'
     /** Its log ends before what it has acknowledged, so it no longer counts towards majorities in this term. */
-    readonly forgotten: boolean
+    readonly hasLostEntries: boolean
     /** It has no state, by its last answer to a heartbeat. Its log may be complete. */
     readonly needsSnapshot: boolean
     /** Ticks since it last answered. */
-    readonly quietTicks: number
+    readonly silentTicks: number
   }[]
 }
 
 /** What a node knows about the nodes of a range's other replicas. Two nodes are in contact while each hears the other. */
 export interface Liveness {
   /** The boot of the replica's node; null: it is not in contact. */
-  bootOf(replica: ReplicaId): IncarnationId | null
+  incarnationOf(replica: ReplicaId): IncarnationId | null
   /** Ticks since the last beat that showed it in contact. */
-  quietTicks(replica: ReplicaId): number
+  silentTicks(replica: ReplicaId): number
   /** Its node is lost, and no message has come from there for the shortest election timeout in real time. */
   isLeaseOver(replica: ReplicaId): boolean
   /** Whether the node of `witness` is in contact, and says that it hears that of `replica`. */
-  hears(witness: ReplicaId, replica: ReplicaId): boolean
+  canReach(witness: ReplicaId, replica: ReplicaId): boolean
 }
 
 /** What the node provides to a replica. */
@@ -328,7 +328,7 @@ export interface RaftPorts {
   readonly random: Random
   readonly liveness: Liveness
   /** Shared by all replicas of the node. */
-  readonly tails: Tails
+  readonly entryCache: EntryCache
   /**
    * The timestamp for the next entry that this replica proposes. Must be higher than `above`, the timestamp of its last
    * entry.

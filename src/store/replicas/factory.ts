@@ -5,9 +5,10 @@ import { NO_INDEX, NO_TERM, NO_VERSION } from '../../common/base/ids.js'
 import type { Random } from '../../common/base/ports.js'
 import { maxVersion, nextVersion } from '../../common/base/version.js'
 import type { SessionTable } from '../kv/sessions.js'
-import type { Bookkeeping, Command, SplitEffect } from '../kv/types.js'
+import type { Bookkeeping, Command } from '../kv/types.js'
+import type { SplitEffect } from '../kv/state-machine.js'
 import { Raft } from '../raft/raft.js'
-import { Tails } from '../raft/tails.js'
+import { EntryCache } from '../raft/entry-cache.js'
 import type { HardState, InitialState, LogReader } from '../raft/types.js'
 import type { Checkpoint, Wal, RecoveredRange } from '../storage/types.js'
 import { configurationOf } from './configuration.js'
@@ -47,11 +48,11 @@ interface ReplicaFactoryDeps {
 /** Creates replicas and their Raft cores: from a checkpoint, from a split, or uninitialized to receive a snapshot. */
 export class ReplicaFactory {
   readonly #deps: ReplicaFactoryDeps
-  readonly #tails: Tails
+  readonly #tails: EntryCache
 
   constructor(deps: ReplicaFactoryDeps) {
     this.#deps = deps
-    this.#tails = new Tails(deps.host.limits)
+    this.#tails = new EntryCache(deps.host.limits)
   }
 
   /**
@@ -169,7 +170,7 @@ export class ReplicaFactory {
       {
         range,
         replica: id,
-        boot: incarnation,
+        incarnation,
         heartbeatTicks: limits.heartbeatTicks,
         electionTicksMin: limits.electionTicksMin,
         electionTicksMax: limits.electionTicksMax,
@@ -178,7 +179,7 @@ export class ReplicaFactory {
         appendBytesMax: limits.appendBytesMax,
         deferredBytesMax: limits.deferredBytesMax,
         uncommittedBytesMax: limits.rangeProposalBytesMax,
-        met: (limit) => limits.hit(limit),
+        onLimitHit: (limit) => limits.hit(limit),
       },
       {
         hardState,
@@ -196,7 +197,7 @@ export class ReplicaFactory {
       reader,
       {
         random,
-        tails: this.#tails,
+        entryCache: this.#tails,
         liveness: new RangeLiveness(this.#deps.reachability, addressBook),
         nextTimestamp: (above: Version) => replica?.timestampAbove(above) ?? maxVersion(nextVersion(above), host.now()),
         decodeConfiguration: (payload) => {
@@ -236,8 +237,8 @@ export function initialBookkeeping(descriptor: Descriptor): Bookkeeping {
   return {
     descriptor,
     clock: NO_VERSION,
-    sessionFloor: NO_VERSION,
-    collectionFloor: NO_VERSION,
+    expiryThreshold: NO_VERSION,
+    gcThreshold: NO_VERSION,
     rangeVersion: 1,
     lineage: null,
     splits: [],

@@ -1,6 +1,6 @@
 import type { NodeId, RangeId, Version } from '../../common/base/ids.js'
 import type { Message } from '../raft/types.js'
-import type { Arrangement } from './allocator/arrangement.js'
+import type { PlacementAgent } from './allocator/placement-agent.js'
 import { EarlyVotes } from './early-votes.js'
 import type { KnownNodes } from './index/known-nodes.js'
 import type { MetaPublisher } from './index/meta-publisher.js'
@@ -8,7 +8,7 @@ import type { ReplicaCreator } from './membership/replica-creator.js'
 import type { MembershipChanger } from './membership/membership-changer.js'
 import { removalNotice, type OrphanedReplicas } from './membership/orphaned-replicas.js'
 import type { AdvanceMessage, PeerMessage } from './ports.js'
-import type { Recovery } from './recovery/recovery.js'
+import type { RecoveryHandler } from './recovery/recovery.js'
 import type { Replica } from './replica.js'
 import type { SnapshotReceiver } from './snapshots/receiver.js'
 import type { SnapshotSender } from './snapshots/sender.js'
@@ -23,9 +23,9 @@ export interface PeerDispatcherDeps {
   readonly nodes: KnownNodes
   readonly metaPublisher: MetaPublisher
   readonly ids: RangeIdPool
-  readonly recovery: Recovery
+  readonly recovery: RecoveryHandler
   readonly diskSpace: DiskSpace
-  readonly arrangement: Arrangement
+  readonly arrangement: PlacementAgent
   readonly orphans: OrphanedReplicas
   readonly creator: ReplicaCreator
   readonly membership: MembershipChanger
@@ -68,7 +68,7 @@ export class PeerDispatcher {
           this.#deps.send(from, { type: 'allocated', request: message.request, first }),
         )
       case 'recovered':
-        return this.#deps.recovery.keep(message.record)
+        return this.#deps.recovery.saveRecord(message.record)
       case 'allocated':
         return ids.onAllocated(message.request, message.first)
       case 'full':
@@ -91,7 +91,7 @@ export class PeerDispatcher {
       case 'statsResponse':
       case 'placementOperation':
       case 'pin':
-        return this.#deps.arrangement.take(from, message)
+        return this.#deps.arrangement.handleMessage(from, message)
       case 'snapshotOffer':
         return receiver.onOffer(from, message)
       case 'snapshotPull':
@@ -146,5 +146,5 @@ export class PeerDispatcher {
 }
 
 function expectsReply({ type }: Message): boolean {
-  return type === 'preVote' || type === 'vote' || type === 'wake' || type === 'append' || type === 'heartbeat'
+  return type === 'preVote' || type === 'vote' || type === 'unquiesce' || type === 'append' || type === 'heartbeat'
 }

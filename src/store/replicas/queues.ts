@@ -48,7 +48,7 @@ export function queueUsages(deps: {
     },
     {
       name: 'bytes of cached entries that are already in the WAL',
-      length: all.reduce((sum, { raft }) => sum + raft.spareBytes, 0),
+      length: all.reduce((sum, { raft }) => sum + raft.evictableBytes, 0),
       bound: tailBytesMax,
     },
     { name: 'read bytes of a range', length: maxOverReplicas(({ reads }) => reads.bytes), bound: rangeReadBytesMax },

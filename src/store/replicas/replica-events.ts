@@ -1,6 +1,6 @@
 import { META_RANGE } from '../../common/base/ids.js'
 import type { Logger } from '../../common/base/ports.js'
-import type { AppliedEntry } from '../kv/types.js'
+import type { AppliedEntry } from '../kv/state-machine.js'
 import type { KnownNodes } from './index/known-nodes.js'
 import type { MetaPublisher } from './index/meta-publisher.js'
 import type { MetaIndex } from './index/meta-index.js'
@@ -46,13 +46,13 @@ export function replicaEventHandlers(deps: ReplicaEventDeps): ReplicaEvents {
           if (node !== null) nodes.onIndexed(node)
         }
       }
-      if (applied.journal !== null) replica.retention.recordWrite(replica.clock)
+      if (applied.changeLog !== null) replica.retention.recordWrite(replica.clock)
       deps.onApplied(replica, applied)
       // This comes last because the check may find that the replica has diverged and invalidate its state.
       if (applied.digest !== null) maintenance().consistency.applied(replica, applied.digest)
     },
     onSplit(parent, effect, storages) {
-      parent.load.restart()
+      parent.load.reset()
       maintenance().splitter.measureSoon(parent)
       if (parent.isLeader) deps.onLeading(parent)
       if (maintenance().lifecycle.split(parent, effect, storages)) metaPublisher().reportSoon()
@@ -63,7 +63,7 @@ export function replicaEventHandlers(deps: ReplicaEventDeps): ReplicaEvents {
       // Log only the start and the end of an election.
       if (leader !== null || role === 'preCandidate')
         logger.log('info', 'leadership', { range, role, term, leader, leaderNode })
-      replica.load.restart()
+      replica.load.reset()
       if (!replica.isLeader) return requests().onLeadershipLost(replica)
       replica.retention.readers.markUnknown()
       if (!index.has(replica.descriptor)) metaPublisher().reportSoon()

@@ -1,9 +1,10 @@
 import type { LogIndex, RangeId, ReplicaId, Term, Version } from '../../common/base/ids.js'
 import type { Limits } from '../../common/base/limits.js'
 import type { Buggify } from '../../common/base/ports.js'
-import type { RangeMachine } from '../kv/machine.js'
+import type { RangeStateMachine } from '../kv/state-machine.js'
 import type { SessionTable } from '../kv/sessions.js'
-import type { AppliedEntry, Bookkeeping, Command, SplitEffect, StateRecord } from '../kv/types.js'
+import type { Bookkeeping, Command, StateRecord } from '../kv/types.js'
+import type { AppliedEntry, SplitEffect } from '../kv/state-machine.js'
 import type { Raft } from '../raft/raft.js'
 import type { Message } from '../raft/types.js'
 import type { Checkpoint, StateChunk, StateStore } from '../storage/types.js'
@@ -71,7 +72,7 @@ export interface ReplicaInit {
 
 /** A durable state as of entry `applied`, from a snapshot or a repair, that is ready to replace the replica's state. */
 export interface StagedState {
-  readonly machine: RangeMachine
+  readonly machine: RangeStateMachine
   readonly storages: Checkpoint['storages']
   readonly applied: { readonly index: LogIndex; readonly term: Term }
 }

@@ -1,17 +1,17 @@
 import type { Descriptor, ReplicaDescriptor } from '../../common/base/descriptor.js'
 import type { Key, LogIndex, NodeId, RangeId, ReplicaId, StorageId, Term, Version } from '../../common/base/ids.js'
-import { journalsOf } from '../kv/lineage.js'
-import type { RangeMachine } from '../kv/machine.js'
+import { neededChangeLogs } from '../kv/lineage.js'
+import type { RangeStateMachine } from '../kv/state-machine.js'
 import type { Bookkeeping, Command, Lineage } from '../kv/types.js'
 import type { ReplicaStatus } from '../../common/protocol/status.js'
 import type { Raft } from '../raft/raft.js'
 import type { Entry, Message, Ready } from '../raft/types.js'
-import type { Written } from '../raft/writes.js'
-import { overlaps } from '../../common/range/span.js'
+import type { PersistedWrite } from '../raft/write-tracker.js'
+import { overlaps } from '../../common/base/span.js'
 import type { Checkpoint, VacatedSpan } from '../storage/types.js'
 import type { Schedulable } from './timer-wheel.js'
 import type { AddressBook } from './index/address-book.js'
-import { Load } from './load/load.js'
+import { RangeLoad } from './load/range-load.js'
 import type { WalClient } from './log/wal-writer.js'
 import { vacatedBy } from './membership/skipped-splits.js'
 import type { SnapshotOfferMessage } from './ports.js'
@@ -37,7 +37,7 @@ export class Replica implements WalClient, Schedulable {
   readonly addressBook: AddressBook
   readonly proposals: Proposals
   readonly reads: ReadIndexQueue
-  readonly load: Load
+  readonly load: RangeLoad
   readonly retention: Retention
   readonly #state: AppliedState
   readonly #proposer: Proposer
@@ -64,7 +64,7 @@ export class Replica implements WalClient, Schedulable {
     this.#lease = new Lease(host, leaseMsOf(host.limits))
     this.proposals = new Proposals(host.limits)
     this.reads = new ReadIndexQueue(host.limits)
-    this.load = new Load(host)
+    this.load = new RangeLoad(host)
     this.retention = new Retention(host.limits, () => host.monotonicMs(), deps.bookkeeping.clock)
     this.range = deps.range
     this.id = deps.id
@@ -78,7 +78,7 @@ export class Replica implements WalClient, Schedulable {
     this.#updateFitness()
   }
 
-  get machine(): RangeMachine {
+  get machine(): RangeStateMachine {
     return this.#state.machine
   }
 
@@ -131,7 +131,7 @@ export class Replica implements WalClient, Schedulable {
 
   /** The ranges whose change logs are needed to rebuild the session table: this range first, then its ancestors. */
   get changeLogs(): readonly RangeId[] {
-    return journalsOf(this.machine.bookkeeping)
+    return neededChangeLogs(this.machine.bookkeeping)
   }
 
   /**
@@ -275,7 +275,7 @@ export class Replica implements WalClient, Schedulable {
   }
 
   /** Called when a write is durable. Ignored once the replica is removed. */
-  persisted(written: Written): void {
+  persisted(written: PersistedWrite): void {
     if (this.#isRemoved) return
     this.syncTicks()
     const { role, commit } = this.raft
@@ -389,7 +389,7 @@ export class Replica implements WalClient, Schedulable {
   }
 
   /** Puts the invalidated state back into use after a repair, with a state machine that was rebuilt from it. */
-  resume(machine: RangeMachine): void {
+  resume(machine: RangeStateMachine): void {
     const { invalidatedStorages: storages, applied } = this.#state
     this.#state.install({ machine, storages, applied })
     this.#proposer.raiseTo(this.clock)
@@ -409,7 +409,7 @@ export class Replica implements WalClient, Schedulable {
   /** Shuts the replica down after it was removed from its range or discarded. */
   remove(): void {
     this.#isRemoved = true
-    this.raft.end()
+    this.raft.close()
     this.#state.invalidate({ isRepairable: false })
   }
 
@@ -446,7 +446,7 @@ export class Replica implements WalClient, Schedulable {
     const needsSnapshot = !this.hasState && !this.#isBeingRepaired
     const mayAssist = this.#firstCorruptIndex === null && !this.#isDraining
     const mayCampaign = this.hasState && mayAssist
-    this.raft.setFitness({ mayCampaign, mayAssist, campaignsLate: this.#isFull, needsSnapshot })
+    this.raft.setEligibility({ mayCampaign, mayAssist, campaignsLate: this.#isFull, needsSnapshot })
   }
 
   // ---- checkpoints ----
@@ -483,7 +483,7 @@ export class Replica implements WalClient, Schedulable {
 
   allowTruncationTo(index: LogIndex): void {
     this.#checkpoints.allowTruncationTo(index)
-    this.raft.lostEntry(index)
+    this.raft.reportCorruptEntry(index)
   }
 
   /** Whether a checkpoint has anything to record: a state, or an invalidated state that no checkpoint covers yet. */

@@ -71,7 +71,7 @@ export function outcomeReply(id: number, result: ProposalResult, movedRoutes: ()
         failure('SESSION_EXPIRED', 'the session has expired, so the range cannot tell whether this request was already executed'),
         result.version,
       )
-    case 'notNow':
+    case 'retryLater':
       return errorReply(id, failure('UNAVAILABLE', result.reason))
     case 'lost':
       return errorReply(id, failure('DATA_LOSS', 'the write depends on corrupt data that has no other copy; overwrite the key or restore from a backup'))

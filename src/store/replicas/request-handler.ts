@@ -337,7 +337,7 @@ export class RequestHandler {
   #admitWrite(request: WriteRequest | SplitRequest, sink: ReplySink): Replica | null {
     const local = this.#deps.replicas.get(request.range)
     const canDeduplicate = request.origin !== null && local?.hasState === true
-    const known = canDeduplicate ? local.machine.sessions.known(request.origin) : null
+    const known = canDeduplicate ? local.machine.sessions.lookup(request.origin) : null
     if (known !== null) {
       this.#settle(request, sink, known)
       return null

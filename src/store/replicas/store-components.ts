@@ -2,7 +2,7 @@ import type { NodeId, Version } from '../../common/base/ids.js'
 import { NO_VERSION } from '../../common/base/ids.js'
 import { neverBuggify } from '../../common/base/ports.js'
 import type { NodeStatus } from '../../common/protocol/status.js'
-import { Arrangement } from './allocator/arrangement.js'
+import { PlacementAgent } from './allocator/placement-agent.js'
 import { Watches } from './changes/watches.js'
 import { TimerWheel } from './timer-wheel.js'
 import { ReplicaFactory } from './factory.js'
@@ -12,14 +12,14 @@ import { MetaPublisher } from './index/meta-publisher.js'
 import { MetaIndex } from './index/meta-index.js'
 import { ReplicaMap } from './index/replica-map.js'
 import { Routes } from './index/routes.js'
-import { Busy } from './load/busy.js'
+import { BusyMeter } from './load/busy-meter.js'
 import { LogTime } from './log/log-time.js'
 import { WalWriter } from './log/wal-writer.js'
 import { StoreOutbox } from './outbox.js'
 import { PeerDispatcher } from './peer-dispatcher.js'
 import type { PeerMessage } from './ports.js'
 import { FollowerReads } from './reads/follower-reads.js'
-import { Recovery } from './recovery/recovery.js'
+import { RecoveryHandler } from './recovery/recovery.js'
 import type { Replica } from './replica.js'
 import type { ReplicaHost } from './replica-types.js'
 import { failure } from './replies.js'
@@ -66,7 +66,7 @@ export class StoreComponents {
   readonly nodes: KnownNodes
   readonly writer: WalWriter
   readonly ticker: Ticker
-  readonly busy: Busy
+  readonly busy: BusyMeter
   readonly throttle: SnapshotThrottle
   readonly time: LogTime
   readonly stateSync: StateSync
@@ -79,9 +79,9 @@ export class StoreComponents {
   readonly requests: RequestHandler
   readonly nodeHeartbeats: NodeHeartbeats
   readonly factory: ReplicaFactory
-  readonly recovery: Recovery
+  readonly recovery: RecoveryHandler
   readonly maintenance: Maintenance
-  readonly arrangement: Arrangement
+  readonly arrangement: PlacementAgent
   readonly dispatcher: PeerDispatcher
   readonly #options: StoreOptions
   readonly #loop: Loop
@@ -99,7 +99,7 @@ export class StoreComponents {
       wake()
     }
     this.#startedMs = monotonicMs()
-    this.busy = new Busy({ monotonicMs, busyMs: options.busyMs })
+    this.busy = new BusyMeter({ monotonicMs, busyMs: options.busyMs })
     this.throttle = new SnapshotThrottle(limits, () => this.ticker.now, options.overload)
     this.time = new LogTime(clock, limits)
     this.nodes = new KnownNodes(options.self, bootstrap.nodes, (info) => options.onNode?.(info))
@@ -164,7 +164,7 @@ export class StoreComponents {
       followerReads: this.followerReads,
       watches: this.watches,
       transfers: this.transfers,
-      handlePlacement: (request, sink) => this.arrangement.answer(request, (reply) => outbox.reply(sink, reply)),
+      handlePlacement: (request, sink) => this.arrangement.handleRequest(request, (reply) => outbox.reply(sink, reply)),
       recover: (request) => this.recovery.reply(request),
       markActive,
       diskSpace,
@@ -196,7 +196,7 @@ export class StoreComponents {
       others: () => nodes.others,
       syncNodesFromIndex: () => {
         for (const node of nodes.syncFromIndex(index)) options.onNodeLeft?.(node)
-        this.recovery.maybeCountClocks()
+        this.recovery.maybeUpdateClockQuorum()
       },
       reportReadToLeader: (replica, version) => this.#advance(replica, version),
       maxRangeVersionOf: (node) =>
@@ -206,7 +206,7 @@ export class StoreComponents {
       rejectAll: (replica) => this.requests.rejectAll(replica, REMOVED),
     })
     this.arrangement = this.#arrangement(send)
-    this.recovery = new Recovery({
+    this.recovery = new RecoveryHandler({
       ...options,
       ...{ replicas, index, nodes, ids, time, writer, stateSync, factory, send, markActive, wake },
       lifecycle: this.maintenance.lifecycle,
@@ -227,11 +227,11 @@ export class StoreComponents {
     })
   }
 
-  #arrangement(send: (to: NodeId, message: PeerMessage) => void): Arrangement {
+  #arrangement(send: (to: NodeId, message: PeerMessage) => void): PlacementAgent {
     const { replicas, index } = this
     const { membership, splitter } = this.maintenance
     const { markActive } = this.#loop
-    return new Arrangement({
+    return new PlacementAgent({
       ...this.#options,
       ...{ replicas, index, membership, send, markActive },
       node: this.#options.self.node,
@@ -242,7 +242,7 @@ export class StoreComponents {
       isFull: () => this.diskSpace.isLocalDiskFull,
       splitByLoad: (replica) => splitter.splitByLoad(replica),
       finalizeUpgrade: (meta, done) => this.maintenance.versions.finalizeUpgrade(meta, done),
-      handLead: (replica, to) => {
+      transferLeadership: (replica, to) => {
         this.transfers.tryTransfer(replica, to)
         markActive(replica)
       },
@@ -271,7 +271,7 @@ export class StoreComponents {
         metaPublisher: () => this.metaPublisher,
         requests: () => this.requests,
         maintenance: () => this.maintenance,
-        onLeading: (replica) => this.arrangement.figures.led(replica),
+        onLeading: (replica) => this.arrangement.stats.markDirty(replica),
         onApplied: (replica, applied) => {
           this.stateSync.countApplied(applied.outcomes.length)
           this.throttle.countRequests(applied.outcomes.length)

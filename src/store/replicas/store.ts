@@ -70,7 +70,7 @@ export class Store {
         this.#markActive(replica)
       }
       nodes.syncFromIndex(index)
-      recovery.countClocks()
+      recovery.updateClockQuorum()
       this.#serving = true
       maintenance.onStartup(broken)
       this.#components.nodeHeartbeats.unquiesceQueue.onStartup()
@@ -135,9 +135,9 @@ export class Store {
     this.#components.nodeHeartbeats.reachability.connected(node)
     this.#components.recovery.peerUp(node)
     for (const replica of this.#components.replicas.values()) {
-      if (replica.raft.isResting) continue
+      if (replica.raft.isQuiescent) continue
       for (const peer of replica.descriptor.replicas) {
-        if (peer.node === node && replica.raft.maybeGreet(peer.replica)) this.#markActive(replica)
+        if (peer.node === node && replica.raft.maybeResendVoteRequest(peer.replica)) this.#markActive(replica)
       }
     }
   }
@@ -149,8 +149,8 @@ export class Store {
     this.#components.maintenance.sender.peerDown(node)
     for (const replica of this.#components.replicas.values()) {
       // A quiescent replica has no messages in flight.
-      if (replica.raft.isResting) continue
-      for (const peer of replica.descriptor.replicas) if (peer.node === node) replica.raft.unreachable(peer.replica)
+      if (replica.raft.isQuiescent) continue
+      for (const peer of replica.descriptor.replicas) if (peer.node === node) replica.raft.reportUnreachable(peer.replica)
     }
   }
 
@@ -218,7 +218,7 @@ export class Store {
   }
 
   #canWait(message: PeerMessage): boolean {
-    return message.type === 'appendAccepted' && !!this.#components.replicas.get(message.range)?.raft.isSettled(message)
+    return message.type === 'appendAccepted' && !!this.#components.replicas.get(message.range)?.raft.isRedundantAck(message)
   }
 
   #markActive(replica: Replica): void {
@@ -294,7 +294,7 @@ export class Store {
     replica.propose()
     if (this.#buggify('late round')) this.#markActive(replica)
     else this.#startReadRound(replica)
-    if (replica.isLeader && this.#buggify('leadership transferred')) transferLead(replica)
+    if (replica.isLeader && this.#buggify('leadership transferred')) transferLeadership(replica)
     this.#handleReady(replica)
   }
 
@@ -304,7 +304,7 @@ export class Store {
       (context) => replica.raft.readIndex(context),
       () => {
         // Unquiesce the range, so that heartbeats renew the lease for as long as reads use it.
-        replica.raft.wake()
+        replica.raft.unquiesce()
         return replica.leaseIndex()
       },
     )
@@ -377,7 +377,7 @@ export class Store {
     maintenance.scheduler.run(now)
     if (metaPublisher.isDue(now)) metaPublisher.report(now, this.#components.recent.values())
     ids.tick(this.#options.clock.monotonicMs())
-    if (this.#components.arrangement.isDue(now)) this.#components.arrangement.look()
+    if (this.#components.arrangement.isDue(now)) this.#components.arrangement.runCycle()
     followerReads.tick()
     if (watches.isDue(now)) watches.tick(now)
     transfers.tick()
@@ -458,7 +458,7 @@ export class Store {
   }
 }
 
-function transferLead(replica: Replica): void {
+function transferLeadership(replica: Replica): void {
   const [target] = transferTargetsOf(replica)
-  if (target !== undefined) replica.raft.transferLead(target)
+  if (target !== undefined) replica.raft.transferLeadership(target)
 }

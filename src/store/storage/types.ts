@@ -1,6 +1,6 @@
 import type { Span } from '../../common/base/descriptor.js'
 import type { Generation, Key, LogIndex, RangeId, ReplicaId, StorageId, Term, Version } from '../../common/base/ids.js'
-import type { Bookkeeping, JournalRecord, StateRecord, Stored } from '../kv/types.js'
+import type { Bookkeeping, ChangeLogRecord, StateRecord, StoredValue } from '../kv/types.js'
 import type { Row } from '../../common/protocol/rows.js'
 import type { Entry, HardState, LogReader } from '../raft/types.js'
 
@@ -268,7 +268,7 @@ export interface Wal {
 /** The records produced by applying Raft entries, or received in a snapshot. */
 export interface StateBatch {
   readonly records: readonly { readonly storage: StorageId; readonly record: StateRecord }[]
-  readonly changeLogs: readonly { readonly range: RangeId; readonly record: JournalRecord }[]
+  readonly changeLogs: readonly { readonly range: RangeId; readonly record: ChangeLogRecord }[]
 }
 
 /** The change log records of `range` with from < timestamp <= to. */
@@ -294,7 +294,7 @@ export interface KeyLookup {
  * Receives one result per lookup, or null if any of them hit corruption, which has then been reported. `lost` lists the
  * keys that fall into known gaps, each with the highest version that may be missing.
  */
-export type FetchCallback = (found: readonly (Stored | null)[] | null, lost?: readonly KeyLookup[]) => void
+export type FetchCallback = (found: readonly (StoredValue | null)[] | null, lost?: readonly KeyLookup[]) => void
 
 /** A fetch that has not started yet. Call either `start` or `cancel`, exactly once. */
 export interface PreparedFetch {
@@ -318,7 +318,7 @@ export interface SnapshotPosition {
 /** A unit of snapshot transfer. It has no storage ids, because those are local to each node. */
 export interface StateChunk {
   readonly records: readonly StateRecord[]
-  readonly changeLogs: readonly { readonly range: RangeId; readonly record: JournalRecord }[]
+  readonly changeLogs: readonly { readonly range: RangeId; readonly record: ChangeLogRecord }[]
 }
 
 export interface SplitEstimate {
@@ -392,7 +392,7 @@ export interface StateStore {
    * Returns the key's last applied record from the cache or the write buffer, without I/O. A deleted key yields a
    * record whose value is null. Returns null if the key is known not to exist, and undefined if a `fetch` is needed.
    */
-  peek(lookup: { storage: StorageId; key: string }): Stored | null | undefined
+  peek(lookup: { storage: StorageId; key: string }): StoredValue | null | undefined
   /**
    * Reads each key's newest record with version <= `upTo`. That must be the range's applied version, because during
    * replay LevelDB may already hold later records. Results are cached unless the key was written in the meantime.
@@ -438,7 +438,7 @@ export interface StateStore {
    */
   forEachChangeLogRecord(
     slice: { range: RangeId; from: Version; to: Version },
-    visit: (record: JournalRecord) => void,
+    visit: (record: ChangeLogRecord) => void,
     done: (isIntact: boolean) => void,
   ): void
   /**
@@ -452,7 +452,7 @@ export interface StateStore {
   /** Like `readSnapshot`, for the change log records with from < timestamp <= to. */
   readChangeLog(
     page: { range: RangeId; from: Version; to: Version; bytesMax: number },
-    done: (records: readonly JournalRecord[] | null, more: boolean) => void,
+    done: (records: readonly ChangeLogRecord[] | null, more: boolean) => void,
   ): void
   /** Whether any of these change log records may have been lost. */
   hasChangeLogGap(span: ChangeLogSpan): boolean

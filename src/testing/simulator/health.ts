@@ -63,7 +63,7 @@ export function whyNotCaughtUp(nodes: readonly SimNode[]): string | null {
       if (applied !== raft.lastIndex || applied !== known) {
         return `${endpoint} applied ${applied} of ${raft.lastIndex} of range ${range}, while another replica applied ${known}`
       }
-      if (raft.spareBytes > 0) return `${endpoint} holds entries of range ${range} in memory that every replica has persisted`
+      if (raft.evictableBytes > 0) return `${endpoint} holds entries of range ${range} in memory that every replica has persisted`
     }
   }
   return null

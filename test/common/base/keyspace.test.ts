@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import { DATA_SPAN, KEYSPACES, keyspaceSpan, META_SPAN, splitStoredKey, storedKey } from '../../../src/common/base/keyspace.js'
-import { contains } from '../../../src/common/range/span.js'
+import { contains } from '../../../src/common/base/span.js'
 
 describe('stored keys', () => {
   test('a stored key is four bytes of key space, then the bytes', () => {

@@ -2,8 +2,8 @@ import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import type { Span } from '../../../src/common/base/descriptor.js'
 import type { Generation, Key, RangeId } from '../../../src/common/base/ids.js'
-import { isNewer, type Placed, RangeMap } from '../../../src/common/range/range-map.js'
-import { compareEnds, contains, intersection, isValid, mergeSpans, overlaps } from '../../../src/common/range/span.js'
+import { isNewer, type RangeExtent, RangeMap } from '../../../src/common/range/range-map.js'
+import { compareEnds, contains, intersection, isValid, mergeSpans, overlaps } from '../../../src/common/base/span.js'
 
 const key = (n: number) => String.fromCharCode(n) as Key
 const KEYS = 12
@@ -13,7 +13,7 @@ const spans: fc.Arbitrary<Span> = fc
   .tuple(fc.integer({ min: 0, max: KEYS - 1 }), fc.integer({ min: 1, max: KEYS }), fc.boolean())
   .map(([from, length, open]) => ({ start: key(from), end: open || from + length >= KEYS ? null : key(from + length) }))
 
-const placed: fc.Arbitrary<Placed> = fc.record({
+const extents: fc.Arbitrary<RangeExtent> = fc.record({
   range: fc.integer({ min: 1, max: 3 }) as fc.Arbitrary<RangeId>,
   span: spans,
   generation: fc.integer({ min: 1, max: 4 }) as fc.Arbitrary<Generation>,
@@ -54,29 +54,29 @@ describe('spans', () => {
 describe('range map', () => {
   test('equals an unsorted list', () => {
     fc.assert(
-      fc.property(fc.array(placed, { maxLength: 25 }), spans, fc.nat(), (items, span, victim) => {
-        const map = new RangeMap<Placed>((item) => item)
-        let model: Placed[] = []
+      fc.property(fc.array(extents, { maxLength: 25 }), spans, fc.nat(), (items, span, victim) => {
+        const map = new RangeMap<RangeExtent>((item) => item)
+        let model: RangeExtent[] = []
         for (const item of items) {
-          const hit = model.filter((held) => overlaps(held.span, item.span))
-          const refused = hit.some((held) => isNewer(held, item))
-          expect(map.insert(item)).toBe(!refused)
-          if (!refused) model = [...model.filter((held) => !hit.includes(held)), item]
+          const hit = model.filter((existing) => overlaps(existing.span, item.span))
+          const rejected = hit.some((existing) => isNewer(existing, item))
+          expect(map.insert(item)).toBe(!rejected)
+          if (!rejected) model = [...model.filter((existing) => !hit.includes(existing)), item]
         }
         if (model.length > 0) {
           const removed = model[victim % model.length]!
           expect(map.remove({ ...removed })).toBe(false)
           expect(map.remove(removed)).toBe(true)
-          model = model.filter((held) => held !== removed)
+          model = model.filter((existing) => existing !== removed)
         }
         model.sort((a, b) => (a.span.start < b.span.start ? -1 : 1))
         expect([...map]).toEqual(model)
         expect(map.size).toBe(model.length)
         for (let n = 0; n < KEYS; n += 1) {
-          expect(map.find(key(n))).toBe(model.find((held) => covers(held.span, n)) ?? null)
+          expect(map.find(key(n))).toBe(model.find((existing) => covers(existing.span, n)) ?? null)
         }
-        expect(map.overlapping(span)).toEqual(model.filter((held) => overlaps(held.span, span)))
-        const free = keysOf(span).filter((n) => !model.some((held) => covers(held.span, n)))
+        expect(map.overlapping(span)).toEqual(model.filter((existing) => overlaps(existing.span, span)))
+        const free = keysOf(span).filter((n) => !model.some((existing) => covers(existing.span, n)))
         expect(map.gaps(span).flatMap(keysOf)).toEqual(free)
         expect(map.gaps(span).every(isValid)).toBe(true)
       }),
@@ -85,8 +85,8 @@ describe('range map', () => {
   })
 
   test('after a split is known, the former range is refused', () => {
-    const map = new RangeMap<Placed>((item) => item)
-    const range = (id: number, start: number, end: number | null, generation: number): Placed => ({
+    const map = new RangeMap<RangeExtent>((item) => item)
+    const range = (id: number, start: number, end: number | null, generation: number): RangeExtent => ({
       range: id as RangeId,
       span: { start: key(start), end: end === null ? null : key(end) },
       generation: generation as Generation,

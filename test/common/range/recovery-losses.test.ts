@@ -1,15 +1,15 @@
 import { expect, it } from 'vitest'
 import type { PossibleLoss } from '../../../src/common/base/recovery.js'
-import { covers, worstOf } from '../../../src/common/range/recovery/losses.js'
+import { coversLosses, mergeLosses } from '../../../src/common/range/recovery/losses.js'
 
 const loss = (start: string, end: string | null, after: number) => ({ span: { start, end }, after }) as PossibleLoss
 
 it('the worst of two lists of losses has the lower version for each key', () => {
   const known = [loss('a', 'e', 5), loss('g', null, 5)]
   const later = [loss('b', 'c', 0), loss('d', 'h', 7)]
-  const worst = worstOf(known, later)
+  const worst = mergeLosses(known, later)
   expect(worst).toEqual([loss('a', 'b', 5), later[0], loss('c', 'e', 5), loss('e', 'g', 7), known[1]])
-  expect([covers(known, later), covers(worst, later), covers(worst, known)]).toEqual([false, true, true])
+  expect([coversLosses(known, later), coversLosses(worst, later), coversLosses(worst, known)]).toEqual([false, true, true])
 })
 
 it('the losses of 10,000 ranges are compared in one pass', () => {
@@ -22,6 +22,6 @@ it('the losses of 10,000 ranges are compared in one pass', () => {
       return span
     },
   }))
-  expect(covers(counted, losses)).toBe(true)
+  expect(coversLosses(counted, losses)).toBe(true)
   expect(reads).toBeLessThan(100_000)
 })

@@ -7,7 +7,7 @@ import { knownLostNodes, type NodeInventory, type RecoveryRecord, type ReplicaIn
 import { contains } from '../../../src/common/base/span.js'
 import { planRecovery } from '../../../src/common/range/recovery/plan.js'
 import { canElect } from '../../../src/common/range/recovery/quorum.js'
-import { recordOf } from '../../../src/common/range/recovery/record.js'
+import { createRecoveryRecord } from '../../../src/common/range/recovery/record.js'
 import { times } from '../../support/property.js'
 import * as proto from '../../../src/common/protocol/generated/holdfast.js'
 import { decodeMessage, encodeMessage } from '../../../src/common/protocol/wire/frames.js'
@@ -27,7 +27,7 @@ const usual = {
 }
 
 /** Its id is that of its node. */
-function on(node: number, changes: Partial<typeof usual> = {}): ReplicaInventory {
+function replicaOn(node: number, changes: Partial<typeof usual> = {}): ReplicaInventory {
   const { range, span, generation, voters, term, index, unapplied, state, isServing } = { ...usual, ...changes }
   const replicas = voters[0]!.map((id) => ({ replica: id, node: id, role: 'voter' }))
   const descriptor = { range, span, generation, epoch: 0, replicas, nextReplica: 9 }
@@ -43,38 +43,38 @@ function on(node: number, changes: Partial<typeof usual> = {}): ReplicaInventory
 
 /** The meta range is healthy. */
 function planOf(...replicas: readonly ReplicaInventory[]) {
-  const all = [on(1, { range: 1, span: META_SPAN, voters: [[1]], isServing: true }), ...replicas]
+  const all = [replicaOn(1, { range: 1, span: META_SPAN, voters: [[1]], isServing: true }), ...replicas]
   const highest = { node: 5, range: 9, generation: 9, metaReplica: 1 }
-  const surveys = [1, 2, 3].map((node) => ({
+  const inventories = [1, 2, 3].map((node) => ({
     node,
     replicas: all.filter(({ replica }) => replica === node),
     highest,
     peers: [],
   }))
-  const plan = planRecovery(surveys as unknown as NodeInventory[])
+  const plan = planRecovery(inventories as unknown as NodeInventory[])
   return { ...plan, brief: plan.steps.map(({ node, step }) => `${step.kind} ${step.source?.range} on ${node}`) }
 }
 
 it('unknown node ids are given up only with the meta range, in a record of the usual form', () => {
-  const surveys = [{ node: 1, highest: { node: 1 }, peers: [], records: [] }] as unknown as NodeInventory[]
+  const inventories = [{ node: 1, highest: { node: 1 }, peers: [], records: [] }] as unknown as NodeInventory[]
   const recordFor = (lost: Span) =>
-    recordOf(surveys, { nowMs: 1, lost: [], losses: [{ span: lost, after: 0 as Version }] })
+    createRecoveryRecord(inventories, { nowMs: 1, lost: [], losses: [{ span: lost, after: 0 as Version }] })
   expect(recordFor(DATA_SPAN).lost).toEqual([])
   expect(overTheWire(recordFor(META_SPAN)).lost).toHaveLength(9)
 })
 
 it('each recovery gives up further node ids, reports none of them, and counts on above them', () => {
   const records: RecoveryRecord[] = []
-  const surveys = () => {
+  const inventories = () => {
     const peers = (records.at(-1)?.lost ?? [{ node: 2 }, { node: 3 }]).map(({ node }) => ({ node, rejoins: [] }))
     return [{ node: 1, replicas: [], highest: { node: 3 }, peers, records }] as unknown as NodeInventory[]
   }
   for (const next of [13, 22]) {
-    const record = recordOf(surveys(), { nowMs: 1, lost: [], losses: planRecovery(surveys()).losses })
+    const record = createRecoveryRecord(inventories(), { nowMs: 1, lost: [], losses: planRecovery(inventories()).losses })
     records.push(record)
     expect(record.lost).toHaveLength(next - 2)
     expect(knownLostNodes(record.lost)).toEqual([2, 3])
-    expect(planRecovery(surveys()).next.node).toBe(next)
+    expect(planRecovery(inventories()).next.node).toBe(next)
   }
 })
 
@@ -88,57 +88,57 @@ describe('a range can elect a leader', () => {
       ],
       index: 10,
     }
-    expect(canElect([on(1, old), on(2, old)])).toBe(true)
-    expect(canElect([on(1, joint), on(2, old)])).toBe(false)
-    expect(canElect([on(1, joint), on(4, joint)])).toBe(false)
-    expect(canElect([on(1, joint), on(2, old), on(4, old)])).toBe(true)
+    expect(canElect([replicaOn(1, old), replicaOn(2, old)])).toBe(true)
+    expect(canElect([replicaOn(1, joint), replicaOn(2, old)])).toBe(false)
+    expect(canElect([replicaOn(1, joint), replicaOn(4, joint)])).toBe(false)
+    expect(canElect([replicaOn(1, joint), replicaOn(2, old), replicaOn(4, old)])).toBe(true)
   })
 
   it('only if a survivor has a state', () => {
     const none = { state: 'none' }
-    expect(canElect([on(1, none), on(2, none), on(3)])).toBe(true)
-    expect(canElect([on(1, none), on(2, none), on(3, none)])).toBe(false)
+    expect(canElect([replicaOn(1, none), replicaOn(2, none), replicaOn(3)])).toBe(true)
+    expect(canElect([replicaOn(1, none), replicaOn(2, none), replicaOn(3, none)])).toBe(false)
   })
 })
 
 describe('the plan of a recovery', () => {
   it('replays the log with the highest term, discards the other, and only then refounds', () => {
-    expect(planOf(on(1, { index: 20, unapplied: 15 }), on(2, { term: 2, unapplied: 6 })).brief).toEqual([
+    expect(planOf(replicaOn(1, { index: 20, unapplied: 15 }), replicaOn(2, { term: 2, unapplied: 6 })).brief).toEqual([
       'replay 2 on 2',
     ])
-    expect(planOf(on(1, { index: 20, unapplied: 15 }), on(2, { term: 2 })).brief).toEqual(['discard 2 on 1'])
-    expect(planOf(on(2, { term: 2 })).brief).toEqual(['forceQuorum 2 on 2'])
+    expect(planOf(replicaOn(1, { index: 20, unapplied: 15 }), replicaOn(2, { term: 2 })).brief).toEqual(['discard 2 on 1'])
+    expect(planOf(replicaOn(2, { term: 2 })).brief).toEqual(['forceQuorum 2 on 2'])
   })
 
   it('cuts a range that serves out of a replica that has missed its splits', () => {
-    const child = on(2, { range: 3, span: span('g', 'p'), generation: 3, voters: [[2]], isServing: true })
-    expect(planOf(on(1), child).steps).toMatchObject([{ node: 1, step: { spans: [span('', 'g'), span('p')] } }])
+    const child = replicaOn(2, { range: 3, span: span('g', 'p'), generation: 3, voters: [[2]], isServing: true })
+    expect(planOf(replicaOn(1), child).steps).toMatchObject([{ node: 1, step: { spans: [span('', 'g'), span('p')] } }])
   })
 
   it('keeps a lagging replica that has the only copy of a child, and takes it second', () => {
-    const plan = planOf(on(1, { unapplied: 2 }), on(2, { span: span('', 'g'), generation: 2, index: 20 }))
+    const plan = planOf(replicaOn(1, { unapplied: 2 }), replicaOn(2, { span: span('', 'g'), generation: 2, index: 20 }))
     expect(plan.losses.map(({ source }) => source?.node)).toEqual([2, 1])
     expect(plan.brief).toEqual(['forceQuorum 2 on 2'])
   })
 
   it('waits for a voter that a healthy parent has yet to create', () => {
     const voters = [[1, 2, 3]]
-    const parent = on(1, { voters, span: span('', 'g'), generation: 2, index: 20, isServing: true })
-    const child = on(1, { voters, range: 3, span: span('g'), generation: 2 })
-    expect(planOf(parent, child, on(2, { voters }))).toMatchObject({ losses: [], steps: [], awaited: [2] })
+    const parent = replicaOn(1, { voters, span: span('', 'g'), generation: 2, index: 20, isServing: true })
+    const child = replicaOn(1, { voters, range: 3, span: span('g'), generation: 2 })
+    expect(planOf(parent, child, replicaOn(2, { voters }))).toMatchObject({ losses: [], steps: [], awaited: [2] })
   })
 
   it('prefers an intact state to a damaged one, and that to none', () => {
-    const damaged = on(1, { state: 'corrupt', index: 20 })
-    expect(planOf(damaged, on(2)).losses).toMatchObject([{ after: 7, source: { node: 2 } }])
-    expect(planOf(damaged, on(2, { state: 'none' })).losses).toMatchObject([{ after: 0, source: { node: 1 } }])
+    const corrupt = replicaOn(1, { state: 'corrupt', index: 20 })
+    expect(planOf(corrupt, replicaOn(2)).losses).toMatchObject([{ after: 7, source: { node: 2 } }])
+    expect(planOf(corrupt, replicaOn(2, { state: 'none' })).losses).toMatchObject([{ after: 0, source: { node: 1 } }])
   })
 
   it('gives every key to exactly one source, of the highest generation that has it', () => {
     const bounds = fc.subarray([...'abcdef'], { minLength: 1, maxLength: 2 }).map(([start, end]) => span(start!, end))
-    const drawn = fc.array(fc.record({ span: bounds, generation: fc.integer({ min: 1, max: 4 }), index: fc.nat(9) }))
-    const holds = fc.property(drawn, (ranges) => {
-      const { losses } = planOf(...ranges.map((each, at) => on(1 + (at % 3), { ...each, range: at + 2 })))
+    const randomRanges = fc.array(fc.record({ span: bounds, generation: fc.integer({ min: 1, max: 4 }), index: fc.nat(9) }))
+    const holds = fc.property(randomRanges, (ranges) => {
+      const { losses } = planOf(...ranges.map((each, at) => replicaOn(1 + (at % 3), { ...each, range: at + 2 })))
       for (const each of ['', ...'abcdef'].map(key)) {
         const newest = Math.max(
           0,
@@ -159,7 +159,7 @@ describe('the record of a recovery', () => {
       span: span(name(at), name(at + 1)),
       after: ((at * 37) % 101) as Version,
     }))
-    const text = JSON.stringify(recordOf([], { nowMs: 1, lost: [], losses }))
+    const text = JSON.stringify(createRecoveryRecord([], { nowMs: 1, lost: [], losses }))
     expect(text.length).toBeLessThan(300_000)
     const recorded = overTheWire(JSON.parse(text)).losses
     for (const loss of losses) {

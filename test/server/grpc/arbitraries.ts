@@ -265,7 +265,7 @@ const envelope = {
   range: branded<never>(id),
   from: branded<never>(id),
   to: branded<never>(id),
-  boot: fc.constant(INCARNATION),
+  incarnation: fc.constant(INCARNATION),
   term: branded<never>(count),
 }
 const index = branded<never>(count)
@@ -294,8 +294,8 @@ const entry = record({
 const bookkeeping = record<Bookkeeping>({
   descriptor,
   clock: version,
-  sessionFloor: version,
-  collectionFloor: version,
+  expiryThreshold: version,
+  gcThreshold: version,
   rangeVersion: count,
   lineage: listOf(record({ range: branded<never>(id), to: version })).map((pieces) =>
     pieces.reduce<Lineage | null>((before, piece) => ({ ...piece, before }), null),
@@ -329,7 +329,7 @@ export const peerMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
     quiesce: fc.boolean(),
   }),
   record(type('timeoutNow')),
-  record(type('wake')),
+  record(type('unquiesce')),
   record({ type: fc.constant('nodeHeartbeat' as const), reachable: fc.array(id.map((node) => node as never)) }),
   record({ ...type('preVote'), lastIndex: index, lastTerm: index }),
   record({ ...type('preVoteReply'), granted: fc.boolean() }),

@@ -256,7 +256,7 @@ describe('malformed input', () => {
   })
 
   test('a peer message of an unknown kind is skipped, and the rest of its frame is delivered', () => {
-    const known = { type: 'timeoutNow', range: 1, from: 1, to: 2, boot: INCARNATION, term: 1 } as never
+    const known = { type: 'timeoutNow', range: 1, from: 1, to: 2, incarnation: INCARNATION, term: 1 } as never
     const [frame] = encodePeerMessages([known], { wallMs: 1, batch: 1 })
     // Three messages: field 100 of Message, of RaftMessage and of StoreMessage.
     const unknown = Buffer.from(['1a03a20600', '1a051203a20600', '1a051a03a20600'].join(''), 'hex')
@@ -270,7 +270,7 @@ describe('malformed input', () => {
       range: 1,
       from: 1,
       to: 2,
-      boot: INCARNATION,
+      incarnation: INCARNATION,
       term: 1,
       previousIndex: 7,
       previousTerm: 1,
@@ -301,8 +301,8 @@ describe('malformed input', () => {
     const bookkeeping = {
       descriptor: range,
       clock: 1,
-      sessionFloor: 0,
-      collectionFloor: 0,
+      expiryThreshold: 0,
+      gcThreshold: 0,
       rangeVersion: 1,
       lineage: null,
       splits: [],

@@ -110,7 +110,7 @@ const later = {
   incarnation: 1_001 as IncarnationId,
   history: { incarnations: [1_000 as IncarnationId, 1_001 as IncarnationId], batches: [1, 2], rejoins: [] },
 }
-const envelope = { range: 1 as never, from: 1 as never, to: 2 as never, boot: 1_000 as IncarnationId, term: 3 as never }
+const envelope = { range: 1 as never, from: 1 as never, to: 2 as never, incarnation: 1_000 as IncarnationId, term: 3 as never }
 
 function heartbeat(round: number): PeerMessage {
   return { type: 'heartbeat', ...envelope, commit: 1 as never, allPersisted: 0 as never, round, quiesce: false }

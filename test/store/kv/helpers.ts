@@ -13,9 +13,10 @@ import type {
 import { META_RANGE } from '../../../src/common/base/ids.js'
 import { KEYSPACES, META_SPAN, storedKey } from '../../../src/common/base/keyspace.js'
 import { limits } from '../../../src/common/base/limits.js'
-import { type AppliableEntry, type MachinePorts, RangeMachine } from '../../../src/store/kv/machine.js'
+import { type CommittedEntry, type StateMachinePorts, RangeStateMachine } from '../../../src/store/kv/state-machine.js'
 import type { SessionTable } from '../../../src/store/kv/sessions.js'
-import type { AppliedEntry, Bookkeeping, Command, JournalRecord, Stored, WriteCommand } from '../../../src/store/kv/types.js'
+import type { Bookkeeping, Command, ChangeLogRecord, StoredValue, WriteCommand } from '../../../src/store/kv/types.js'
+import type { AppliedEntry } from '../../../src/store/kv/state-machine.js'
 import type { Condition } from '../../../src/common/protocol/conditions.js'
 import type { Origin } from '../../../src/common/protocol/origin.js'
 import type { WriteOrder } from '../../../src/common/protocol/write.js'
@@ -39,7 +40,7 @@ export const REPLICAS: readonly ReplicaDescriptor[] = [
   { replica: 9 as ReplicaId, node: 2 as NodeId, role: 'learner' },
 ]
 
-export function descriptor(parts: Partial<Descriptor> = {}): Descriptor {
+export function descriptor(overrides: Partial<Descriptor> = {}): Descriptor {
   return {
     range: RANGE,
     span: { start: k(''), end: null },
@@ -47,21 +48,21 @@ export function descriptor(parts: Partial<Descriptor> = {}): Descriptor {
     epoch: 3,
     replicas: REPLICAS,
     nextReplica: 10 as ReplicaId,
-    ...parts,
+    ...overrides,
   }
 }
 
-export function bookkeeping(parts: Partial<Bookkeeping> = {}): Bookkeeping {
+export function bookkeeping(overrides: Partial<Bookkeeping> = {}): Bookkeeping {
   return {
     descriptor: descriptor(),
     clock: v(0),
-    sessionFloor: v(0),
-    collectionFloor: v(0),
+    expiryThreshold: v(0),
+    gcThreshold: v(0),
     rangeVersion: 1,
     lineage: null,
     splits: [],
     digest: 0,
-    ...parts,
+    ...overrides,
   }
 }
 
@@ -70,14 +71,14 @@ export const span = (start: string, end: string | null): Span => ({
   end: end === null ? null : k(end),
 })
 
-export function origin(session: string, sequence: number, parts: Partial<Origin> = {}): Origin {
-  return { session: session as SessionId, sequence, firstSent: v(0), lowestPending: 1, ...parts }
+export function origin(session: string, sequence: number, overrides: Partial<Origin> = {}): Origin {
+  return { session: session as SessionId, sequence, firstSent: v(0), lowestPending: 1, ...overrides }
 }
 
 export function writeAt(
   version: number,
   writes: readonly Write[],
-  parts: {
+  overrides: {
     conditions?: readonly Condition[]
     origin?: Origin
     order?: Partial<WriteOrder>
@@ -88,12 +89,12 @@ export function writeAt(
   return {
     kind: 'write',
     version: v(version),
-    origin: parts.origin ?? null,
-    order: parts.order === undefined ? undefined : { after: [], abandoned: [], ...parts.order },
-    generation: (parts.generation ?? 1) as Generation,
-    conditions: parts.conditions ?? [],
+    origin: overrides.origin ?? null,
+    order: overrides.order === undefined ? undefined : { after: [], abandoned: [], ...overrides.order },
+    generation: (overrides.generation ?? 1) as Generation,
+    conditions: overrides.conditions ?? [],
     writes,
-    returnCurrent: parts.returnCurrent ?? false,
+    returnCurrent: overrides.returnCurrent ?? false,
   }
 }
 
@@ -106,19 +107,19 @@ export function digestOf(record: { key: string; version: number; codec: string; 
   return digest
 }
 
-export const PORTS: MachinePorts = { recordDigest: digestOf, rangeVersion: 2, limits }
+export const PORTS: StateMachinePorts = { recordDigest: digestOf, rangeVersion: 2, limits }
 
 /** A state machine with maps instead of a store. Only reads records that the machine has requested, like the real store. */
 export class Harness {
-  readonly machine: RangeMachine
-  readonly latest: Map<Key, Stored>
-  readonly journal: JournalRecord[] = []
+  readonly machine: RangeStateMachine
+  readonly latest: Map<Key, StoredValue>
+  readonly changeLog: ChangeLogRecord[] = []
   /** Keys whose values are lost. */
   readonly lost = new Set<Key>()
   #index = 0
 
-  constructor(start: Bookkeeping = bookkeeping(), latest = new Map<Key, Stored>(), sessions?: SessionTable) {
-    this.machine = new RangeMachine(start.descriptor.range, start, PORTS, sessions)
+  constructor(start: Bookkeeping = bookkeeping(), latest = new Map<Key, StoredValue>(), sessions?: SessionTable) {
+    this.machine = new RangeStateMachine(start.descriptor.range, start, PORTS, sessions)
     this.latest = latest
   }
 
@@ -133,8 +134,8 @@ export class Harness {
   applyAt(timestamp: number, commands: readonly Command[]): AppliedEntry {
     this.#index += 1
     const place = { index: this.#index as LogIndex, term: 1 as Term }
-    const entry: AppliableEntry = { ...place, timestamp: v(timestamp), commands }
-    const needed = new Set(this.machine.needs(commands))
+    const entry: CommittedEntry = { ...place, timestamp: v(timestamp), commands }
+    const needed = new Set(this.machine.keysToRead(commands))
     const { span: own } = this.machine.bookkeeping.descriptor
     const applied = this.machine.apply(entry, {
       lost: this.lost,
@@ -149,7 +150,7 @@ export class Harness {
       this.latest.set(record.key, record)
       this.lost.delete(record.key)
     }
-    if (applied.journal !== null) this.journal.push(applied.journal)
+    if (applied.changeLog !== null) this.changeLog.push(applied.changeLog)
     return applied
   }
 }

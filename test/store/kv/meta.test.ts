@@ -14,7 +14,7 @@ import {
   nodeKey,
 } from '../../../src/store/kv/meta.js'
 import type { AllocateCommand, Command } from '../../../src/store/kv/types.js'
-import { contains } from '../../../src/common/range/span.js'
+import { contains } from '../../../src/common/base/span.js'
 import { descriptor, Harness, k, put, span, v, writeAt } from './helpers.js'
 
 const node = (id: number, port = 7400): NodeInfo => ({
@@ -23,10 +23,10 @@ const node = (id: number, port = 7400): NodeInfo => ({
   peerAddress: `127.0.0.1:${port + 100}`,
   pid: 1,
 })
-const range = (id: number, start: string, end: string | null, parts: Partial<Descriptor> = {}) =>
-  descriptor({ range: id as RangeId, span: span(start, end), ...parts })
+const range = (id: number, start: string, end: string | null, overrides: Partial<Descriptor> = {}) =>
+  descriptor({ range: id as RangeId, span: span(start, end), ...overrides })
 const meta = descriptor({ range: META_RANGE, span: META_SPAN })
-const birth = [
+const initialRanges = [
   meta,
   descriptor({ range: 2 as RangeId, span: { start: DATA_SPAN.start, end: k('m') } }),
   range(3, 'm', null),
@@ -38,13 +38,13 @@ const publish = (version: number, descriptors: readonly Descriptor[], nodes: rea
   descriptors,
   nodes,
 })
-const allocate = (version: number, parts: Partial<AllocateCommand> = {}): Command => ({
+const allocate = (version: number, overrides: Partial<AllocateCommand> = {}): Command => ({
   kind: 'allocate',
   version: v(version),
   counter: 'range',
   count: 1,
   token: null,
-  ...parts,
+  ...overrides,
 })
 const published = (harness: Harness) =>
   [...harness.latest]
@@ -54,14 +54,14 @@ const published = (harness: Harness) =>
 
 test('lost parts of the index are published again; ids are not assigned again', () => {
   const harness = Harness.meta()
-  harness.apply(publish(1, birth, [node(1)]))
+  harness.apply(publish(1, initialRanges, [node(1)]))
   const before = published(harness)
   for (const key of harness.latest.keys()) harness.lost.add(key)
   harness.latest.clear()
-  expect(harness.apply(publish(2, birth, [node(1)])).outcomes).toMatchObject([{ kind: 'done' }])
+  expect(harness.apply(publish(2, initialRanges, [node(1)])).outcomes).toMatchObject([{ kind: 'done' }])
   expect(published(harness)).toEqual(before)
   expect(harness.apply(allocate(3)).outcomes).toEqual([{ kind: 'lost' }])
-  expect(harness.apply(publish(4, birth, [node(1)])).records).toEqual([])
+  expect(harness.apply(publish(4, initialRanges, [node(1)])).records).toEqual([])
 })
 
 describe('keys and values of the meta range', () => {
@@ -125,9 +125,9 @@ describe('publish', () => {
 
   test('if a command has two descriptors with the same end, only the newer one is written', () => {
     const harness = Harness.meta()
-    const [old, young] = [range(2, 'a', 'm'), range(5, 'f', 'm', { generation: 2 as Generation })]
-    expect(harness.apply(publish(1, [young, old])).records).toHaveLength(1)
-    expect(published(harness)).toEqual([young])
+    const [old, newer] = [range(2, 'a', 'm'), range(5, 'f', 'm', { generation: 2 as Generation })]
+    expect(harness.apply(publish(1, [newer, old])).records).toHaveLength(1)
+    expect(published(harness)).toEqual([newer])
   })
 
   test('a node is written only if something about it has changed', () => {
@@ -140,20 +140,20 @@ describe('publish', () => {
   })
 
   test('published records are in the journal as changes', () => {
-    const { journal, outcomes } = Harness.meta().apply(publish(1, [range(2, 'a', 'm')]))
+    const { changeLog, outcomes } = Harness.meta().apply(publish(1, [range(2, 'a', 'm')]))
     expect(outcomes).toEqual([{ kind: 'done', version: 1 }])
-    expect(journal).toEqual({ timestamp: 1, outcomes: [], changes: [{ key: descriptorKey(k('m')), version: 1 }] })
+    expect(changeLog).toEqual({ timestamp: 1, outcomes: [], changes: [{ key: descriptorKey(k('m')), version: 1 }] })
   })
 })
 
 describe('allocate', () => {
   test('no ids are assigned before one publish has covered the whole key space', () => {
     const harness = Harness.meta()
-    harness.apply(publish(1, [meta, birth[1]!], [node(1)]))
-    harness.apply(publish(2, [birth[2]!]))
+    harness.apply(publish(1, [meta, initialRanges[1]!], [node(1)]))
+    harness.apply(publish(2, [initialRanges[2]!]))
     expect(harness.apply(allocate(3)).outcomes[0]?.kind).toBe('invalid')
     expect(harness.apply(allocate(4, { counter: 'node' })).outcomes[0]?.kind).toBe('invalid')
-    harness.apply(publish(5, [birth[2]!, meta, birth[1]!], [node(4)]))
+    harness.apply(publish(5, [initialRanges[2]!, meta, initialRanges[1]!], [node(4)]))
     expect(harness.apply(allocate(6)).outcomes).toEqual([{ kind: 'allocated', version: 6, first: 4 }])
     expect(harness.apply(allocate(7, { counter: 'node' })).outcomes).toEqual([
       { kind: 'allocated', version: 7, first: 5 },
@@ -166,16 +166,16 @@ describe('allocate', () => {
       harness.apply(publish(1, descriptors))
       return harness.apply(allocate(2)).outcomes[0]?.kind === 'allocated'
     }
-    expect(covers(birth)).toBe(true)
-    expect(covers(birth.slice(1))).toBe(false)
-    expect(covers(birth.slice(0, 2))).toBe(false)
-    expect(covers([birth[0]!, birth[2]!])).toBe(false)
+    expect(covers(initialRanges)).toBe(true)
+    expect(covers(initialRanges.slice(1))).toBe(false)
+    expect(covers(initialRanges.slice(0, 2))).toBe(false)
+    expect(covers([initialRanges[0]!, initialRanges[2]!])).toBe(false)
     expect(covers([])).toBe(false)
   })
 
   test('never assigns an id twice, or one that was published, in one entry or several', () => {
     const harness = Harness.meta()
-    harness.apply(publish(1, birth))
+    harness.apply(publish(1, initialRanges))
     const { outcomes } = harness.apply(
       allocate(2, { count: 3 }),
       allocate(3),
@@ -188,13 +188,13 @@ describe('allocate', () => {
 
   test("node ids are higher than those of all replicas' nodes, whether these are listed or not", () => {
     const harness = Harness.meta()
-    harness.apply(publish(1, birth, [node(1)]))
+    harness.apply(publish(1, initialRanges, [node(1)]))
     expect(harness.apply(allocate(2, { counter: 'node' })).outcomes[0]).toMatchObject({ first: 4 })
   })
 
   test('the same token gets the same id again, another token gets another id', () => {
     const harness = Harness.meta()
-    harness.apply(publish(1, birth))
+    harness.apply(publish(1, initialRanges))
     const join = (version: number, token: string) => allocate(version, { counter: 'node', token })
     const { outcomes } = harness.apply(join(2, 'Ä\0'), join(3, 'b'), join(4, 'Ä\0'))
     expect(outcomes.map((outcome) => (outcome.kind === 'allocated' ? outcome.first : null))).toEqual([4, 5, 4])
@@ -204,14 +204,14 @@ describe('allocate', () => {
 
   test.each([0, -1, 1.5, Number.NaN, 2 ** 53])('a count of %s is invalid', (count) => {
     const harness = Harness.meta()
-    harness.apply(publish(1, birth))
+    harness.apply(publish(1, initialRanges))
     expect(harness.apply(allocate(2, { count })).outcomes[0]?.kind).toBe('invalid')
   })
 })
 
 test('meta commands are invalid in other ranges, and writes in the meta range', () => {
   const data = new Harness()
-  const { outcomes, records } = data.apply(publish(1, birth, [node(1)]), allocate(2))
+  const { outcomes, records } = data.apply(publish(1, initialRanges, [node(1)]), allocate(2))
   expect(outcomes.map(({ kind }) => kind)).toEqual(['invalid', 'invalid'])
   expect(records).toEqual([])
   const write = { ...writeAt(1, [{ ...put('', '1'), key: nodeKey(1 as NodeId) }]) }

@@ -21,14 +21,14 @@ export class ModelRange {
   readonly id: number
   span: Span
   generation: number
-  floor = 0
-  collectionFloor = 0
+  threshold = 0
+  gcThreshold = 0
   epoch: number
   replicas: readonly ReplicaDescriptor[]
   readonly #values: Map<Key, Value>
   readonly #done: { readonly origin: Origin; readonly outcome: Outcome & { readonly version: number } }[]
 
-  constructor(parts: {
+  constructor(overrides: {
     id: number
     span: Span
     generation: number
@@ -37,15 +37,15 @@ export class ModelRange {
     replicas: readonly ReplicaDescriptor[]
     from?: ModelRange
   }) {
-    this.id = parts.id
-    this.span = parts.span
-    this.generation = parts.generation
-    this.#values = parts.values
-    this.#done = parts.from === undefined ? [] : [...parts.from.#done]
-    this.floor = parts.from?.floor ?? 0
-    this.collectionFloor = parts.from?.collectionFloor ?? 0
-    this.epoch = parts.epoch
-    this.replicas = parts.replicas
+    this.id = overrides.id
+    this.span = overrides.span
+    this.generation = overrides.generation
+    this.#values = overrides.values
+    this.#done = overrides.from === undefined ? [] : [...overrides.from.#done]
+    this.threshold = overrides.from?.threshold ?? 0
+    this.gcThreshold = overrides.from?.gcThreshold ?? 0
+    this.epoch = overrides.epoch
+    this.replicas = overrides.replicas
   }
 
   execute(command: Command, endsEntry: boolean, isAlone: boolean): { outcome: Outcome; child: ModelRange | null } {
@@ -54,46 +54,46 @@ export class ModelRange {
     if (answer !== null) return { outcome: answer, child: null }
     const order = (command.kind === 'write' && origin !== null && command.order) || { after: [], abandoned: [] }
     const isExecuted = (sequence: number) =>
-      ![null, 'sessionExpired', 'overtaken'].includes(this.#told({ ...origin!, sequence }, command))
+      ![null, 'sessionExpired', 'overtaken'].includes(this.#retryOutcomeKind({ ...origin!, sequence }, command))
     if (!order.after.every(isExecuted)) return { outcome: { kind: 'outOfOrder' }, child: null }
     const { outcome, child } = this.#run(command, endsEntry, isAlone)
     if ('version' in outcome) {
       const { version } = command
-      const overtaken = order.abandoned.filter((each) => this.#told({ ...origin!, sequence: each }, command) === null)
+      const overtaken = order.abandoned.filter((each) => this.#retryOutcomeKind({ ...origin!, sequence: each }, command) === null)
       for (const sequence of new Set(overtaken)) {
         if (sequence === origin!.sequence) continue
         this.#done.push({ origin: { ...origin!, sequence }, outcome: { kind: 'overtaken', version } })
       }
     }
-    if (origin !== null && 'version' in outcome) this.#done.push({ origin, outcome: asKept(outcome) })
+    if (origin !== null && 'version' in outcome) this.#done.push({ origin, outcome: withoutValues(outcome) })
     // The child remembers the split too.
     return { outcome, child: child === null ? null : child() }
   }
 
   /** Kind of the answer that a repeated request would get now; null: it would be executed. */
-  #told(origin: Origin, command: Command): Outcome['kind'] | null {
+  #retryOutcomeKind(origin: Origin, command: Command): Outcome['kind'] | null {
     return this.#answer(origin, command)?.kind ?? null
   }
 
   #answer(origin: Origin, { version }: Command): Outcome | null {
     const kept = this.#done.filter(
-      (each) => each.origin.session === origin.session && each.outcome.version >= this.floor,
+      (each) => each.origin.session === origin.session && each.outcome.version >= this.threshold,
     )
     const lowest = Math.max(0, ...kept.map((each) => each.origin.lowestPending))
     const first = kept.find((each) => each.origin.sequence === origin.sequence)
     if (first !== undefined && origin.sequence >= lowest) return first.outcome
-    const isOld = origin.sequence < lowest || origin.firstSent < this.floor
+    const isOld = origin.sequence < lowest || origin.firstSent < this.threshold
     return isOld ? { kind: 'sessionExpired', version } : null
   }
 
   #run(command: Command, endsEntry: boolean, isAlone: boolean): { outcome: Outcome; child: (() => ModelRange) | null } {
     const { version } = command
-    if (command.kind === 'sessionFloor') {
-      this.floor = Math.max(this.floor, command.floor)
+    if (command.kind === 'expiryThreshold') {
+      this.threshold = Math.max(this.threshold, command.threshold)
       return { outcome: { kind: 'done', version }, child: null }
     }
-    if (command.kind === 'collectionFloor') {
-      this.collectionFloor = Math.max(this.collectionFloor, command.floor)
+    if (command.kind === 'gcThreshold') {
+      this.gcThreshold = Math.max(this.gcThreshold, command.threshold)
       return { outcome: { kind: 'done', version }, child: null }
     }
     if (command.kind === 'digest') return { outcome: { kind: 'done', version }, child: null }
@@ -116,11 +116,11 @@ export class ModelRange {
       return { kind: 'invalid', reason: 'a batch writes a key twice' }
     const failed = conditions.filter((condition) => !this.#holds(condition))
     if (failed.length > 0) {
-      const there = failed.map(({ key }) => {
+      const current = failed.map(({ key }) => {
         const { version: at, codec, value } = this.#values.get(key) ?? NOTHING
         return { key, version: at, codec, value: returnCurrent ? value : null }
       })
-      return { kind: 'conditionFailed', version, failed: there }
+      return { kind: 'conditionFailed', version, failed: current }
     }
     const results: boolean[] = []
     for (const write of writes) {
@@ -139,7 +139,7 @@ export class ModelRange {
     if (!endsEntry || !this.#has(at) || at === this.span.start) {
       return { outcome: { kind: 'invalid', reason: 'any' }, child: null }
     }
-    if (isChanging) return { outcome: { kind: 'notNow', reason: 'any' }, child: null }
+    if (isChanging) return { outcome: { kind: 'retryLater', reason: 'any' }, child: null }
     const [left, right] = [
       { start: this.span.start, end: at },
       { start: at, end: this.span.end },
@@ -167,15 +167,15 @@ export class ModelRange {
   }
 
   #holds(condition: Condition): boolean {
-    const there = this.#values.get(condition.key)
-    if (condition.kind === 'absent') return there === undefined
-    if (condition.kind === 'version') return (there?.version ?? 0) === condition.version
-    return there !== undefined && there.codec === condition.codec && Buffer.compare(there.value, condition.value) === 0
+    const current = this.#values.get(condition.key)
+    if (condition.kind === 'absent') return current === undefined
+    if (condition.kind === 'version') return (current?.version ?? 0) === condition.version
+    return current !== undefined && current.codec === condition.codec && Buffer.compare(current.value, condition.value) === 0
   }
 }
 
 /** The answer to a repeated request has the versions that did not match, but no values. */
-function asKept<T extends Outcome>(outcome: T): T {
+function withoutValues<T extends Outcome>(outcome: T): T {
   if (outcome.kind !== 'conditionFailed') return outcome
   return { ...outcome, failed: outcome.failed.map((each) => ({ ...each, value: null })) }
 }

@@ -6,13 +6,13 @@ import type { ReplicasCommand, SplitCommand } from '../../../src/store/kv/types.
 import { bookkeeping, descriptor, digestOf, Harness, k, put, REPLICAS, v, writeAt } from './helpers.js'
 
 /** `descriptor()` has the replicas 4, 2 and 9 on nodes 1, 3 and 2, epoch 3, next id 10. */
-const change = (version: number, parts: Partial<ReplicasCommand> = {}): ReplicasCommand => ({
+const change = (version: number, overrides: Partial<ReplicasCommand> = {}): ReplicasCommand => ({
   kind: 'replicas',
   version: v(version),
   epoch: 4,
   replicas: REPLICAS,
   nextReplica: 10 as ReplicaId,
-  ...parts,
+  ...overrides,
 })
 const replica = (id: number, node: number, role: ReplicaDescriptor['role']): ReplicaDescriptor => ({
   replica: id as ReplicaId,
@@ -34,7 +34,7 @@ describe('a membership change', () => {
     const replicas = [...REPLICAS, replica(10, 4, 'learner')]
     const applied = range.apply(change(1, { replicas, nextReplica: 11 as ReplicaId }))
     const expected = descriptor({ replicas, epoch: 4, nextReplica: 11 as ReplicaId })
-    expect(applied).toMatchObject({ outcomes: [{ kind: 'done', version: 1 }], replicas: expected, journal: null })
+    expect(applied).toMatchObject({ outcomes: [{ kind: 'done', version: 1 }], replicas: expected, changeLog: null })
     expect(range.machine.bookkeeping.descriptor).toEqual(expected)
     expect(range.apply(writeAt(2, [put('a', '1')])).outcomes[0]?.kind).toBe('written')
     expect(range.apply(change(3, { epoch: 5, replicas, nextReplica: 11 as ReplicaId })).replicas?.epoch).toBe(5)
@@ -79,43 +79,43 @@ describe('a split', () => {
     const range = new Harness(bookkeeping({ descriptor: descriptor({ replicas: joint }) }))
     expect(isJoint(range.machine.bookkeeping.descriptor)).toBe(true)
     const applied = range.apply(splitAt(1))
-    expect(applied.outcomes).toEqual([{ kind: 'notNow', reason: 'a range is not split while its voters change' }])
+    expect(applied.outcomes).toEqual([{ kind: 'retryLater', reason: 'a range is not split while its voters change' }])
     expect(applied.split).toBeNull()
     range.apply(change(2, { replicas: [replica(4, 1, 'voter'), replica(9, 2, 'voter')] }))
     expect(range.apply(splitAt(3)).split).not.toBeNull()
   })
 
   test('keeps learners as learners, under new ids, and the collection floor', () => {
-    const range = new Harness(bookkeeping({ collectionFloor: v(1) }))
+    const range = new Harness(bookkeeping({ gcThreshold: v(1) }))
     const { bookkeeping: child } = range.apply(splitAt(2)).split!
     expect(child.descriptor.replicas).toEqual([
       replica(1, 1, 'voter'),
       replica(2, 3, 'voter'),
       replica(3, 2, 'learner'),
     ])
-    expect([child.descriptor.epoch, child.descriptor.nextReplica, child.collectionFloor]).toEqual([0, 4, 1])
+    expect([child.descriptor.epoch, child.descriptor.nextReplica, child.gcThreshold]).toEqual([0, 4, 1])
   })
 })
 
 describe('the collection floor', () => {
   test('is raised by command and never lowered', () => {
     const range = new Harness()
-    expect(range.machine.bookkeeping.collectionFloor).toBe(0)
-    range.apply({ kind: 'collectionFloor', version: v(10), floor: v(8) })
-    expect(range.machine.bookkeeping.collectionFloor).toBe(8)
-    const { outcomes } = range.apply({ kind: 'collectionFloor', version: v(11), floor: v(5) })
-    expect([outcomes, range.machine.bookkeeping.collectionFloor]).toEqual([[{ kind: 'done', version: 11 }], 8])
+    expect(range.machine.bookkeeping.gcThreshold).toBe(0)
+    range.apply({ kind: 'gcThreshold', version: v(10), threshold: v(8) })
+    expect(range.machine.bookkeeping.gcThreshold).toBe(8)
+    const { outcomes } = range.apply({ kind: 'gcThreshold', version: v(11), threshold: v(5) })
+    expect([outcomes, range.machine.bookkeeping.gcThreshold]).toEqual([[{ kind: 'done', version: 11 }], 8])
   })
 
   test("can't be in the future", () => {
     const range = new Harness()
-    expect(range.apply({ kind: 'collectionFloor', version: v(10), floor: v(11) }).outcomes[0]?.kind).toBe('invalid')
-    expect(range.apply({ kind: 'collectionFloor', version: v(12), floor: v(Number.NaN) }).outcomes[0]?.kind).toBe(
+    expect(range.apply({ kind: 'gcThreshold', version: v(10), threshold: v(11) }).outcomes[0]?.kind).toBe('invalid')
+    expect(range.apply({ kind: 'gcThreshold', version: v(12), threshold: v(Number.NaN) }).outcomes[0]?.kind).toBe(
       'invalid',
     )
-    expect(range.machine.bookkeeping.collectionFloor).toBe(0)
-    range.apply({ kind: 'collectionFloor', version: v(13), floor: v(13) })
-    expect(range.machine.bookkeeping.collectionFloor).toBe(13)
+    expect(range.machine.bookkeeping.gcThreshold).toBe(0)
+    range.apply({ kind: 'gcThreshold', version: v(13), threshold: v(13) })
+    expect(range.machine.bookkeeping.gcThreshold).toBe(13)
   })
 })
 

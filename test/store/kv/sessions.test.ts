@@ -1,51 +1,51 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import type { Version } from '../../../src/common/base/ids.js'
-import { type SessionImage, SessionTable } from '../../../src/store/kv/sessions.js'
+import { type SessionDump, SessionTable } from '../../../src/store/kv/sessions.js'
 import type { Outcome } from '../../../src/store/kv/types.js'
 import type { Origin } from '../../../src/common/protocol/origin.js'
 import { origin, v } from './helpers.js'
 
-type Told = { readonly origin: Origin; readonly outcome: Outcome & { readonly version: Version } }
+type Recorded = { readonly origin: Origin; readonly outcome: Outcome & { readonly version: Version } }
 
 /** Remembers all outcomes, and answers from those at or above the floor. */
-class DumbTable {
-  readonly told: Told[] = []
-  floor = v(0)
+class ModelTable {
+  readonly recorded: Recorded[] = []
+  threshold = v(0)
 
-  kept(session: string): Told[] {
-    return this.told.filter((each) => each.origin.session === session && each.outcome.version >= this.floor)
+  kept(session: string): Recorded[] {
+    return this.recorded.filter((each) => each.origin.session === session && each.outcome.version >= this.threshold)
   }
 
-  lowest(session: string): number {
+  lowestPending(session: string): number {
     return Math.max(0, ...this.kept(session).map((each) => each.origin.lowestPending))
   }
 
-  known({ session, sequence }: Origin): Outcome | null {
-    if (sequence < this.lowest(session)) return null
+  lookup({ session, sequence }: Origin): Outcome | null {
+    if (sequence < this.lowestPending(session)) return null
     return this.kept(session).find((each) => each.origin.sequence === sequence)?.outcome ?? null
   }
 
-  refuses({ session, sequence, firstSent }: Origin): boolean {
-    return firstSent < this.floor || sequence < this.lowest(session)
+  isExpired({ session, sequence, firstSent }: Origin): boolean {
+    return firstSent < this.threshold || sequence < this.lowestPending(session)
   }
 
-  image(): SessionImage[] {
-    const sessions = [...new Set(this.told.map((each) => each.origin.session))].sort()
+  dump(): SessionDump[] {
+    const sessions = [...new Set(this.recorded.map((each) => each.origin.session))].sort()
     return sessions
       .filter((session) => this.kept(session).length > 0)
       .map((session) => ({
         session,
-        lowest: this.lowest(session),
+        lowestPending: this.lowestPending(session),
         outcomes: this.kept(session)
-          .filter((each) => each.origin.sequence >= this.lowest(session))
+          .filter((each) => each.origin.sequence >= this.lowestPending(session))
           .map((each) => ({ sequence: each.origin.sequence, outcome: each.outcome }))
           .sort((a, b) => a.sequence - b.sequence),
       }))
   }
 }
 
-const outcomes = (version: number): Told['outcome'][] => [
+const outcomes = (version: number): Recorded['outcome'][] => [
   { kind: 'written', version: v(version), results: [] },
   { kind: 'written', version: v(version), results: [true] },
   { kind: 'conditionFailed', version: v(version), failed: [] },
@@ -65,7 +65,7 @@ const steps = fc.array(
         outcome: fc.integer({ min: 0, max: 3 }),
       }),
     },
-    { weight: 1, arbitrary: fc.record({ kind: fc.constant('floor' as const), age: fc.integer({ min: 0, max: 40 }) }) },
+    { weight: 1, arbitrary: fc.record({ kind: fc.constant('expiryThreshold' as const), age: fc.integer({ min: 0, max: 40 }) }) },
     { weight: 1, arbitrary: fc.record({ kind: fc.constant('clone' as const), follow: fc.boolean() }) },
   ),
   { maxLength: 60, size: 'max' },
@@ -76,44 +76,44 @@ describe('session table', () => {
     fc.assert(
       fc.property(steps, (script) => {
         let table = new SessionTable()
-        const model = new DumbTable()
-        const left: { table: SessionTable; image: readonly SessionImage[] }[] = []
+        const model = new ModelTable()
+        const left: { table: SessionTable; dump: readonly SessionDump[] }[] = []
         let version = 0
         for (const step of script) {
           version += 3
-          if (step.kind === 'floor') {
-            const floor = v(Math.max(0, version - step.age))
-            table.raiseFloor(floor)
-            model.floor = floor > model.floor ? floor : model.floor
+          if (step.kind === 'expiryThreshold') {
+            const threshold = v(Math.max(0, version - step.age))
+            table.raiseThreshold(threshold)
+            model.threshold = threshold > model.threshold ? threshold : model.threshold
           } else if (step.kind === 'clone') {
             const copy = table.clone()
-            left.push({ table: step.follow ? table : copy, image: model.image() })
+            left.push({ table: step.follow ? table : copy, dump: model.dump() })
             table = step.follow ? copy : table
           } else {
             const lowestPending = Math.max(1, step.sequence - step.back)
             const from = origin(step.session, step.sequence, { lowestPending, firstSent: v(Math.max(0, version - step.age)) })
-            expect(table.known(from)).toEqual(model.known(from))
-            expect(table.refuses(from)).toBe(model.refuses(from))
-            if (table.known(from) !== null || table.refuses(from)) continue
+            expect(table.lookup(from)).toEqual(model.lookup(from))
+            expect(table.isExpired(from)).toBe(model.isExpired(from))
+            if (table.lookup(from) !== null || table.isExpired(from)) continue
             const outcome = outcomes(version)[step.outcome]!
-            table.remember(from, outcome)
-            model.told.push({ origin: from, outcome })
+            table.record(from, outcome)
+            model.recorded.push({ origin: from, outcome })
           }
         }
-        expect(table.image()).toEqual(model.image())
-        const held = model.image().flatMap((session) => session.outcomes)
+        expect(table.dump()).toEqual(model.dump())
+        const held = model.dump().flatMap((session) => session.outcomes)
         expect(table.size).toBe(held.length)
-        expectFloorsToKeep(table)
+        expectThresholdsToKeep(table)
         // Copies that were not changed must be the same as before.
-        for (const copy of left) expect(copy.table.image()).toEqual(copy.image)
+        for (const copy of left) expect(copy.table.dump()).toEqual(copy.dump)
 
-        const rebuilt = new SessionTable(model.floor)
-        for (const each of model.told) rebuilt.remember(each.origin, each.outcome)
-        expect(rebuilt.image()).toEqual(table.image())
-        const fromFloor = new SessionTable(model.floor)
-        for (const each of model.told)
-          if (each.outcome.version >= model.floor) fromFloor.remember(each.origin, each.outcome)
-        expect(fromFloor.image()).toEqual(table.image())
+        const rebuilt = new SessionTable(model.threshold)
+        for (const each of model.recorded) rebuilt.record(each.origin, each.outcome)
+        expect(rebuilt.dump()).toEqual(table.dump())
+        const fromThreshold = new SessionTable(model.threshold)
+        for (const each of model.recorded)
+          if (each.outcome.version >= model.threshold) fromThreshold.record(each.origin, each.outcome)
+        expect(fromThreshold.dump()).toEqual(table.dump())
       }),
       { seed: 21, numRuns: 3_000 },
     )
@@ -122,41 +122,41 @@ describe('session table', () => {
   test('the lowest open sequence applies until the floor passes the request that named it; then a lower one can apply', () => {
     const table = new SessionTable()
     const written = (version: number): Outcome => ({ kind: 'written', version: v(version), results: [] })
-    table.remember(origin('s', 12, { lowestPending: 10 }), written(5))
-    table.remember(origin('s', 11, { lowestPending: 7 }), written(8))
-    expect(table.refuses(origin('s', 9, { firstSent: v(6) }))).toBe(true)
-    table.raiseFloor(v(6))
-    expect(table.refuses(origin('s', 9, { firstSent: v(6) }))).toBe(false)
-    expect(table.refuses(origin('s', 6, { firstSent: v(6) }))).toBe(true)
-    table.raiseFloor(v(9))
-    expect(table.image()).toEqual([])
+    table.record(origin('s', 12, { lowestPending: 10 }), written(5))
+    table.record(origin('s', 11, { lowestPending: 7 }), written(8))
+    expect(table.isExpired(origin('s', 9, { firstSent: v(6) }))).toBe(true)
+    table.raiseThreshold(v(6))
+    expect(table.isExpired(origin('s', 9, { firstSent: v(6) }))).toBe(false)
+    expect(table.isExpired(origin('s', 6, { firstSent: v(6) }))).toBe(true)
+    table.raiseThreshold(v(9))
+    expect(table.dump()).toEqual([])
   })
 
   test('a session that skips many sequences forgets older outcomes without iterating over the gap', () => {
     const table = new SessionTable()
-    table.remember(origin('s', 1), { kind: 'done', version: v(1) })
-    table.remember(origin('s', 2 ** 52, { lowestPending: 2 ** 52 }), { kind: 'done', version: v(2) })
+    table.record(origin('s', 1), { kind: 'done', version: v(1) })
+    table.record(origin('s', 2 ** 52, { lowestPending: 2 ** 52 }), { kind: 'done', version: v(2) })
     expect(table.size).toBe(1)
   })
 
   test('a refusal is never remembered, and no outcome is remembered twice', () => {
     const table = new SessionTable()
-    expect(() => table.remember(origin('s', 1), { kind: 'rangeMoved' })).toThrow('not remembered')
-    expect(() => table.remember(origin('s', 1), { kind: 'sessionExpired', version: v(1) })).toThrow('not remembered')
-    table.remember(origin('s', 1), { kind: 'done', version: v(1) })
-    expect(() => table.remember(origin('s', 1), { kind: 'done', version: v(2) })).toThrow('remembered once')
+    expect(() => table.record(origin('s', 1), { kind: 'rangeMoved' })).toThrow('not remembered')
+    expect(() => table.record(origin('s', 1), { kind: 'sessionExpired', version: v(1) })).toThrow('not remembered')
+    table.record(origin('s', 1), { kind: 'done', version: v(1) })
+    expect(() => table.record(origin('s', 1), { kind: 'done', version: v(2) })).toThrow('remembered once')
   })
 })
 
 /** A table raised to the floor for `count` keeps at most this many outcomes, and with the next lower floor it would keep more. */
-function expectFloorsToKeep(table: SessionTable): void {
+function expectThresholdsToKeep(table: SessionTable): void {
   for (const count of [1, 2, 5]) {
-    const floor = table.floorToKeep(count)
-    expect(floor === null).toBe(table.size <= count)
-    if (floor === null) continue
+    const threshold = table.thresholdToKeep(count)
+    expect(threshold === null).toBe(table.size <= count)
+    if (threshold === null) continue
     const [at, below] = [table.clone(), table.clone()]
-    at.raiseFloor(floor)
-    below.raiseFloor(v(floor - 1))
+    at.raiseThreshold(threshold)
+    below.raiseThreshold(v(threshold - 1))
     expect(at.size).toBe(count)
     expect(below.size).toBeGreaterThanOrEqual(count)
   }

@@ -2,7 +2,7 @@ import { assert } from '../../../src/common/base/assert.js'
 import type { LogIndex, ReplicaId, Term } from '../../../src/common/base/ids.js'
 import type { Entry, Message, Ready } from '../../../src/store/raft/types.js'
 import type { Cluster, ClusterEvents } from './cluster.js'
-import type { Leases } from './leases.js'
+import type { LeaseChecker } from './leases.js'
 import type { Node, Snapshot } from './node.js'
 
 /**
@@ -10,10 +10,10 @@ import type { Node, Snapshot } from './node.js'
  * and only entries synced by a majority are committed, and linearizable reads. Uses only what can be observed from
  * outside: what replicas hand out, send, write and apply.
  */
-export class Checker implements ClusterEvents {
+export class SafetyChecker implements ClusterEvents {
   cluster: Cluster | null = null
   /** Set if the clocks of all nodes run at the same speed. */
-  leases: Leases | null = null
+  leases: LeaseChecker | null = null
   readonly #leaderOf = new Map<Term, ReplicaId>()
   readonly #voteOf = new Map<string, ReplicaId>()
   /** Every entry by index and term; it must be the same everywhere and for ever. */
@@ -23,7 +23,7 @@ export class Checker implements ClusterEvents {
   readonly committed: Entry[] = []
   /** For each committed entry, the term of the leader that committed it. */
   readonly #committedIn: Term[] = []
-  readonly #readFloor = new Map<number, LogIndex>()
+  readonly #minReadIndex = new Map<number, LogIndex>()
   readsConfirmed = 0
   snapshotsRestored = 0
 
@@ -33,7 +33,7 @@ export class Checker implements ClusterEvents {
   }
 
   readBegins(context: number): void {
-    this.#readFloor.set(context, this.committed.length as LogIndex)
+    this.#minReadIndex.set(context, this.committed.length as LogIndex)
   }
 
   sent(message: Message): void {
@@ -47,11 +47,11 @@ export class Checker implements ClusterEvents {
   }
 
   ready(node: Node, ready: Ready): void {
-    const isLeader = node.up.role === 'leader'
+    const isLeader = node.raft.role === 'leader'
     const log = this.#logs.get(node.id)!
     if (ready.restored !== null) this.#restart(log, ready.restored)
     for (const entry of ready.entries) {
-      if (isLeader && entry.term === node.up.term) {
+      if (isLeader && entry.term === node.raft.term) {
         assert(entry.index === log.length + 1, 'leader append-only', node.id, entry.index)
       }
       log.length = entry.index - 1
@@ -59,15 +59,15 @@ export class Checker implements ClusterEvents {
       log.push(entry)
     }
     for (const { context, index } of ready.reads) {
-      assert(index >= this.#readFloor.get(context)!, 'a stale read', context, index, this.#readFloor.get(context))
+      assert(index >= this.#minReadIndex.get(context)!, 'a stale read', context, index, this.#minReadIndex.get(context))
       this.readsConfirmed += 1
     }
-    this.moved(node)
+    this.stateChanged(node)
   }
 
-  moved(node: Node): void {
-    if (node.raft === null) return
-    const { role, term, commit } = node.raft
+  stateChanged(node: Node): void {
+    if (node.maybeRaft === null) return
+    const { role, term, commit } = node.maybeRaft
     if (role === 'leader') {
       const other = this.#leaderOf.get(term)
       assert(other === undefined || other === node.id, 'election safety', term, other, node.id)
@@ -77,12 +77,12 @@ export class Checker implements ClusterEvents {
         this.leases?.elected(node, this.cluster!.leaders)
       }
     }
-    this.leases?.moved(node)
+    this.leases?.stateChanged(node)
     if (commit > this.committed.length) this.#checkCommit(node, this.#leaderOf.get(term) === node.id)
   }
 
   applied(node: Node, entries: readonly Entry[]): void {
-    this.moved(node)
+    this.stateChanged(node)
     for (const entry of entries) {
       assert(this.committed[entry.index - 1] === entry, 'state machine safety', node.id, entry.index)
     }
@@ -124,27 +124,27 @@ export class Checker implements ClusterEvents {
   #checkCommit(node: Node, isLeader: boolean): void {
     assert(isLeader, 'a follower commits what no leader did', node.id)
     const from = this.committed.length
-    for (let index = from + 1; index <= node.up.commit; index += 1) {
-      const [entry] = node.up.committedEntries({ from: index as LogIndex, bytesMax: 0 })
+    for (let index = from + 1; index <= node.raft.commit; index += 1) {
+      const [entry] = node.raft.committedEntries({ from: index as LogIndex, bytesMax: 0 })
       this.committed.push(entry!)
-      this.#committedIn.push(node.up.term)
+      this.#committedIn.push(node.raft.term)
     }
     // Thesis 3.6.2: an entry of an earlier term is committed only by a later one of the leader's own term, not by being
     // on a majority.
     assert(
-      this.committed.at(-1)!.term === node.up.term,
+      this.committed.at(-1)!.term === node.raft.term,
       'committed by counting copies of an older term',
       node.id,
       from + 1,
     )
-    const { voters, outgoing } = node.up.configuration
+    const { voters, outgoing } = node.raft.configuration
     for (const entry of this.committed.slice(from)) {
       for (const set of outgoing.length > 0 ? [voters, outgoing] : [voters]) {
         const copies = set.filter((id) => this.#node(id).disk.has(entry)).length
         assert(copies * 2 > set.length, 'committed without a majority on disk', entry.index, copies)
       }
     }
-    for (const other of this.cluster!.leaders) if (other.up.term > node.up.term) this.#checkCompleteness(other, from)
+    for (const other of this.cluster!.leaders) if (other.raft.term > node.raft.term) this.#checkCompleteness(other, from)
   }
 
   /**
@@ -154,7 +154,7 @@ export class Checker implements ClusterEvents {
   #checkCompleteness(leader: Node, from: number): void {
     const log = this.#logs.get(leader.id)!
     for (const { index, term } of this.committed.slice(from)) {
-      if (this.#committedIn[index - 1]! >= leader.up.term) return
+      if (this.#committedIn[index - 1]! >= leader.raft.term) return
       assert(log[index - 1]?.term === term, 'leader completeness', leader.id, index)
     }
   }

@@ -8,14 +8,14 @@ export interface ClusterEvents {
   /** A message was sent. */
   sent?(message: Message): void
   /** The role or commit index may have changed. */
-  moved?(node: Node): void
+  stateChanged?(node: Node): void
   applied?(node: Node, entries: readonly Entry[]): void
   restored?(node: Node, snapshot: Snapshot): void
 }
 
 /** A snapshot that is being sent. `of`: the core that requested it. */
 export interface Stream {
-  readonly of: Node['up']
+  readonly sender: Node['raft']
   readonly to: ReplicaId
   readonly snapshot: Snapshot | null
 }
@@ -26,9 +26,9 @@ export class Cluster {
   wire: Message[] = []
   streams: Stream[] = []
   /** Messages between these replicas and the others are lost. */
-  apart: ReadonlySet<ReplicaId> = new Set()
+  partitioned: ReadonlySet<ReplicaId> = new Set()
   /** Replicas with slow disks, which complete a write only about every ten rounds, so elections take place meanwhile. */
-  slow: ReadonlySet<ReplicaId> = new Set()
+  slowDisks: ReadonlySet<ReplicaId> = new Set()
   readonly #random: ReturnType<typeof seededRandom>
   readonly #config: NodeConfig | undefined
   readonly #events: ClusterEvents
@@ -47,23 +47,23 @@ export class Cluster {
     this.#config = options.config
     this.#events = options.events ?? {}
     for (const id of new Set([...voters, ...outgoing, ...learners])) {
-      this.place(id, options.configuration).start({ kind: 'follow' }, options.fresh !== true)
+      this.addNode(id, options.configuration).start({ kind: 'follow' }, options.fresh !== true)
     }
   }
 
   /** A new replica, not started yet. Without `birth` it waits for a snapshot. */
-  place(id: number, birth: Configuration | null): Node {
-    const node = new Node(id, birth, this.#random, this.#config)
+  addNode(id: number, initialConfiguration: Configuration | null): Node {
+    const node = new Node(id, initialConfiguration, this.#random, this.#config)
     this.nodes.set(node.id, node)
     return node
   }
 
-  get up(): readonly Node[] {
-    return [...this.nodes.values()].filter(({ raft }) => raft !== null)
+  get runningNodes(): readonly Node[] {
+    return [...this.nodes.values()].filter(({ maybeRaft }) => maybeRaft !== null)
   }
 
   get leaders(): readonly Node[] {
-    return this.up.filter(({ raft }) => raft?.role === 'leader')
+    return this.runningNodes.filter(({ maybeRaft }) => maybeRaft?.role === 'leader')
   }
 
   node(id: number): Node {
@@ -79,30 +79,30 @@ export class Cluster {
     const ready = node.take()
     if (ready === null) return
     this.#events.ready?.(node, ready)
-    for (const to of ready.snapshots) this.streams.push({ of: node.up, to, snapshot: node.snapshot() })
+    for (const to of ready.snapshots) this.streams.push({ sender: node.raft, to, snapshot: node.snapshot() })
     this.send(ready.sendNow)
   }
 
   persist(node: Node): void {
     const messages = node.persist()
-    this.#events.moved?.(node)
+    this.#events.stateChanged?.(node)
     this.send(messages)
   }
 
   deliver(message: Message): void {
     const node = this.nodes.get(message.to)
-    if (node === undefined || node.raft === null) return
-    if (this.apart.has(message.from) !== this.apart.has(message.to)) return
-    node.raft.step(message)
-    this.#events.moved?.(node)
+    if (node === undefined || node.maybeRaft === null) return
+    if (this.partitioned.has(message.from) !== this.partitioned.has(message.to)) return
+    node.maybeRaft.step(message)
+    this.#events.stateChanged?.(node)
   }
 
   /** The transfer has ended: the snapshot was received completely, or lost. */
-  finish({ of, to, snapshot }: Stream, isLost: boolean): void {
+  finish({ sender, to, snapshot }: Stream, isLost: boolean): void {
     const node = this.nodes.get(to)
-    const taken = isLost || node === undefined || node.raft === null ? null : snapshot
+    const taken = isLost || node === undefined || node.maybeRaft === null ? null : snapshot
     if (taken !== null && node?.restore(taken)) this.#events.restored?.(node, taken)
-    of.snapshotSent(to, taken === null ? null : { index: taken.point.index })
+    sender.reportSnapshot(to, taken === null ? null : { index: taken.point.index })
   }
 
   apply(node: Node): void {
@@ -112,44 +112,44 @@ export class Cluster {
 
   /** Proposes an entry with a unique payload. */
   propose(node: Node, bytes = 8): boolean {
-    if (!node.up.canPropose()) return false
+    if (!node.raft.canPropose()) return false
     this.#payloads += 1
     const payload = new Uint8Array(Math.max(bytes, 4))
     new DataView(payload.buffer).setUint32(0, this.#payloads)
-    const timestamp = (node.up.lastTimestamp + 1) as Version
-    return node.up.propose({ kind: 'commands', timestamp, payload }) !== null
+    const timestamp = (node.raft.lastTimestamp + 1) as Version
+    return node.raft.propose({ kind: 'commands', timestamp, payload }) !== null
   }
 
   change(node: Node, configuration: Configuration): boolean {
-    const timestamp = (node.up.lastTimestamp + 1) as Version
-    return node.up.propose({ kind: 'configuration', timestamp, payload: encodeConfiguration(configuration) }) !== null
+    const timestamp = (node.raft.lastTimestamp + 1) as Version
+    return node.raft.propose({ kind: 'configuration', timestamp, payload: encodeConfiguration(configuration) }) !== null
   }
 
   /** Each replica hands out, writes and delivers once, in order. */
   round(): void {
-    for (const node of this.up) this.collect(node)
-    for (const node of this.up) {
-      if (!this.slow.has(node.id)) while (node.inFlight.length > 0) this.persist(node)
+    for (const node of this.runningNodes) this.collect(node)
+    for (const node of this.runningNodes) {
+      if (!this.slowDisks.has(node.id)) while (node.inFlight.length > 0) this.persist(node)
       else if (this.#random.next() < 0.1) this.persist(node)
     }
     for (const message of this.wire.splice(0)) this.deliver(message)
     for (const stream of this.streams.splice(0)) this.finish(stream, false)
-    for (const node of this.up) this.apply(node)
+    for (const node of this.runningNodes) this.apply(node)
   }
 
   /** Repeats rounds until nothing happens any more. */
   settle(): void {
     for (let rounds = 0; rounds < 100; rounds += 1) {
       this.round()
-      for (const node of this.up) this.collect(node)
+      for (const node of this.runningNodes) this.collect(node)
       const isQuiet = this.wire.length === 0 && this.streams.length === 0
-      if (isQuiet && this.up.every(({ inFlight }) => inFlight.length === 0)) return
+      if (isQuiet && this.runningNodes.every(({ inFlight }) => inFlight.length === 0)) return
     }
     throw new Error('the cluster does not come to rest')
   }
 
   tick(times = 1): void {
-    for (let n = 0; n < times; n += 1) for (const node of this.up) node.up.tick()
+    for (let n = 0; n < times; n += 1) for (const node of this.runningNodes) node.raft.tick()
   }
 
   /** Advances the time, with everything that follows from it. */
@@ -163,7 +163,7 @@ export class Cluster {
   /** Lets one replica's election timeout end, and its election succeed. */
   elect(id: number): Node {
     const node = this.node(id)
-    for (let n = 0; n < 40 && node.up.role === 'follower'; n += 1) node.up.tick()
+    for (let n = 0; n < 40 && node.raft.role === 'follower'; n += 1) node.raft.tick()
     this.settle()
     return node
   }

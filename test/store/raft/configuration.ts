@@ -3,14 +3,14 @@ import type { Configuration } from '../../../src/store/raft/types.js'
 
 export const replica = (id: number) => id as ReplicaId
 
-export const nobody: Configuration = { voters: [], outgoing: [], learners: [] }
+export const EMPTY_CONFIGURATION: Configuration = { voters: [], outgoing: [], learners: [] }
 
 export function voters(...ids: number[]): Configuration {
-  return { ...nobody, voters: ids.map(replica) }
+  return { ...EMPTY_CONFIGURATION, voters: ids.map(replica) }
 }
 
-export function configuration(parts: { voters: number[]; outgoing?: number[]; learners?: number[] }): Configuration {
-  const { voters, outgoing = [], learners = [] } = parts
+export function configuration(fields: { voters: number[]; outgoing?: number[]; learners?: number[] }): Configuration {
+  const { voters, outgoing = [], learners = [] } = fields
   return { voters: voters.map(replica), outgoing: outgoing.map(replica), learners: learners.map(replica) }
 }
 

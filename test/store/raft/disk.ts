@@ -1,19 +1,19 @@
 import { assert } from '../../../src/common/base/assert.js'
 import type { LogIndex, Term, Version } from '../../../src/common/base/ids.js'
 import type { Configuration, Entry, HardState, InitialState, LogReader, Ready } from '../../../src/store/raft/types.js'
-import { decodeConfiguration, nobody } from './configuration.js'
+import { decodeConfiguration, EMPTY_CONFIGURATION } from './configuration.js'
 
 const START = { index: 0 as LogIndex, term: 0 as Term }
 
 /** A minimal state of a range: all applied entries, and the initial configuration. */
 export interface State {
-  readonly birth: Configuration
+  readonly initialConfiguration: Configuration
   readonly applied: readonly Entry[]
 }
 
-export function configurationOf({ birth, applied }: State): Configuration {
+export function configurationOf({ initialConfiguration, applied }: State): Configuration {
   const last = applied.findLast(({ kind }) => kind === 'configuration')
-  return last === undefined ? birth : decodeConfiguration(last.payload)
+  return last === undefined ? initialConfiguration : decodeConfiguration(last.payload)
 }
 
 /** The durable data of one replica. Only this survives a crash. */
@@ -24,8 +24,8 @@ export class Disk implements LogReader {
   state: State | null
   #entries: Entry[] = []
 
-  constructor(birth: Configuration | null) {
-    this.state = birth === null ? null : { birth, applied: [] }
+  constructor(initialConfiguration: Configuration | null) {
+    this.state = initialConfiguration === null ? null : { initialConfiguration, applied: [] }
   }
 
   get checkpoint(): LogIndex {
@@ -102,7 +102,7 @@ export class Disk implements LogReader {
   get configuration(): Configuration {
     const last = this.#entries.findLast(({ kind }) => kind === 'configuration')
     if (last !== undefined) return decodeConfiguration(last.payload)
-    return this.state === null ? nobody : configurationOf(this.state)
+    return this.state === null ? EMPTY_CONFIGURATION : configurationOf(this.state)
   }
 
   initial(): InitialState {
@@ -110,7 +110,7 @@ export class Disk implements LogReader {
     const configurations = this.#entries.filter(({ kind }) => kind === 'configuration').map(({ index }) => index)
     return {
       hardState: this.hardState,
-      configuration: this.state === null ? nobody : configurationOf(this.state),
+      configuration: this.state === null ? EMPTY_CONFIGURATION : configurationOf(this.state),
       configurationEntries: configurations.filter((index) => index > this.checkpoint),
       truncated: this.truncated,
       lastIndex: this.lastIndex,

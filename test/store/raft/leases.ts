@@ -7,7 +7,7 @@ import { testConfig } from './node.js'
  * leader's term is committed, for the shortest election timeout after a round was sent that a majority has answered. No
  * other leader may be elected meanwhile. All clocks must run at the same speed.
  */
-export class Leases {
+export class LeaseChecker {
   now = 0
   extended = 0
   /**
@@ -15,36 +15,36 @@ export class Leases {
    * no leader.
    */
   early = 0
-  readonly #startedAt = new Map<Node['up'], number>()
-  readonly #terms = new Map<Node['up'], { readonly term: number; readonly left: number[]; until: number }>()
+  readonly #startedAt = new Map<Node['raft'], number>()
+  readonly #terms = new Map<Node['raft'], { readonly term: number; readonly sentAt: number[]; until: number }>()
 
-  moved({ raft }: Node): void {
-    if (raft?.role !== 'leader') return
-    const lease = this.#of(raft)
-    const { last, confirmed } = raft.readRounds
-    while (lease.left.length < last) lease.left.push(this.now)
-    if (confirmed === 0 || !raft.mayLease || !raft.isReadyToServe()) return
-    const until = lease.left[confirmed - 1]! + testConfig.electionTicksMin
+  stateChanged({ maybeRaft }: Node): void {
+    if (maybeRaft?.role !== 'leader') return
+    const lease = this.#of(maybeRaft)
+    const { last, confirmed } = maybeRaft.readRounds
+    while (lease.sentAt.length < last) lease.sentAt.push(this.now)
+    if (confirmed === 0 || !maybeRaft.mayLease || !maybeRaft.isReadyToServe()) return
+    const until = lease.sentAt[confirmed - 1]! + testConfig.electionTicksMin
     if (until > lease.until) this.extended += 1
     lease.until = until
   }
 
-  started({ up }: Node): void {
-    this.#startedAt.set(up, this.now)
+  started({ raft }: Node): void {
+    this.#startedAt.set(raft, this.now)
   }
 
   elected(node: Node, leaders: readonly Node[]): void {
-    if (this.now < (this.#startedAt.get(node.up) ?? 0) + testConfig.electionTicksMin) this.early += 1
-    for (const { raft, id } of leaders) {
-      if (raft === null || raft === node.raft || raft.term > node.up.term || !raft.mayLease) continue
-      assert(this.now >= this.#of(raft).until, 'elected within a lease', node.id, id, this.now)
+    if (this.now < (this.#startedAt.get(node.raft) ?? 0) + testConfig.electionTicksMin) this.early += 1
+    for (const { maybeRaft, id } of leaders) {
+      if (maybeRaft === null || maybeRaft === node.maybeRaft || maybeRaft.term > node.raft.term || !maybeRaft.mayLease) continue
+      assert(this.now >= this.#of(maybeRaft).until, 'elected within a lease', node.id, id, this.now)
     }
   }
 
-  #of(raft: Node['up']) {
+  #of(raft: Node['raft']) {
     const known = this.#terms.get(raft)
     if (known?.term === raft.term) return known
-    const lease = { term: raft.term, left: [], until: 0 }
+    const lease = { term: raft.term, sentAt: [], until: 0 }
     this.#terms.set(raft, lease)
     return lease
   }

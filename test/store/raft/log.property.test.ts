@@ -2,8 +2,8 @@ import fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { type LogIndex, NO_INDEX, NO_TERM, NO_VERSION, type Term, type Version } from '../../../src/common/base/ids.js'
 import { limits } from '../../../src/common/base/limits.js'
-import { ReplicaLog } from '../../../src/store/raft/log.js'
-import { Tails } from '../../../src/store/raft/tails.js'
+import { RaftLog } from '../../../src/store/raft/log.js'
+import { EntryCache } from '../../../src/store/raft/entry-cache.js'
 import type { Entry } from '../../../src/store/raft/types.js'
 import { times } from '../../support/property.js'
 
@@ -11,12 +11,12 @@ import { times } from '../../support/property.js'
 interface Model {
   entries: Entry[]
   truncated: number
-  settled: number
+  stable: number
 }
 
 /** The data on disk: everything that the log ever had, taken from the model. */
 interface Real {
-  readonly log: ReplicaLog
+  readonly log: RaftLog
   readonly disk: Model
 }
 
@@ -26,7 +26,7 @@ const at = (index: number): LogIndex => index as LogIndex
 const lastOf = ({ entries }: Model) => entries.at(-1)
 const termAt = ({ entries }: Model, index: number) => entries[index - 1]?.term ?? 0
 
-function isWhole(model: Model, { log }: Real): void {
+function expectMatchesModel(model: Model, { log }: Real): void {
   expect(log.lastIndex).toBe(model.entries.length)
   expect(log.lastTerm).toBe(lastOf(model)?.term ?? 0)
   expect(log.truncated.index).toBe(model.truncated)
@@ -39,10 +39,10 @@ function isWhole(model: Model, { log }: Real): void {
 }
 
 class Appends implements Command {
-  readonly #termsOn: number
+  readonly #termIncrement: number
   readonly #bytes: number
-  constructor(termsOn: number, bytes: number) {
-    this.#termsOn = termsOn
+  constructor(termIncrement: number, bytes: number) {
+    this.#termIncrement = termIncrement
     this.#bytes = bytes
   }
   check = () => true
@@ -50,7 +50,7 @@ class Appends implements Command {
     const last = lastOf(model)
     const entry: Entry = {
       index: at(model.entries.length + 1),
-      term: ((last?.term ?? 1) + this.#termsOn) as Term,
+      term: ((last?.term ?? 1) + this.#termIncrement) as Term,
       timestamp: (((last?.timestamp ?? 0) as number) + 1) as Version,
       kind: 'commands',
       payload: new Uint8Array(this.#bytes),
@@ -58,9 +58,9 @@ class Appends implements Command {
     model.entries.push(entry)
     real.disk.entries = [...model.entries]
     real.log.append(entry)
-    isWhole(model, real)
+    expectMatchesModel(model, real)
   }
-  toString = () => `append(+${this.#termsOn} terms, ${this.#bytes} bytes)`
+  toString = () => `append(+${this.#termIncrement} terms, ${this.#bytes} bytes)`
 }
 
 /** The entry of a new leader replaces entries that are not settled. */
@@ -69,9 +69,9 @@ class Replaces implements Command {
   constructor(share: number) {
     this.#share = share
   }
-  check = (model: Readonly<Model>) => model.entries.length > model.settled
+  check = (model: Readonly<Model>) => model.entries.length > model.stable
   run(model: Model, real: Real): void {
-    const from = model.settled + 1 + Math.floor(this.#share * (model.entries.length - model.settled - 1))
+    const from = model.stable + 1 + Math.floor(this.#share * (model.entries.length - model.stable - 1))
     const term = (termAt(model, model.entries.length) + 1) as Term
     const timestamp = ((model.entries.at(-1)!.timestamp as number) + 1) as Version
     model.entries.length = from - 1
@@ -80,22 +80,22 @@ class Replaces implements Command {
     model.entries.push(entry)
     real.disk.entries = [...model.entries]
     real.log.append(entry)
-    isWhole(model, real)
+    expectMatchesModel(model, real)
   }
   toString = () => `replace from ${this.#share}`
 }
 
-class Settles implements Command {
+class MarksStable implements Command {
   readonly #share: number
   constructor(share: number) {
     this.#share = share
   }
   check = () => true
   run(model: Model, real: Real): void {
-    const index = model.settled + Math.floor(this.#share * (model.entries.length - model.settled + 1))
-    model.settled = Math.min(index, model.entries.length)
-    real.log.settle({ index: at(model.settled), done: at(Math.floor(model.settled * this.#share)) })
-    isWhole(model, real)
+    const index = model.stable + Math.floor(this.#share * (model.entries.length - model.stable + 1))
+    model.stable = Math.min(index, model.entries.length)
+    real.log.markStable({ index: at(model.stable), evictTo: at(Math.floor(model.stable * this.#share)) })
+    expectMatchesModel(model, real)
   }
   toString = () => `settle ${this.#share}`
 }
@@ -105,12 +105,12 @@ class Truncates implements Command {
   constructor(share: number) {
     this.#share = share
   }
-  check = (model: Readonly<Model>) => model.settled > model.truncated
+  check = (model: Readonly<Model>) => model.stable > model.truncated
   run(model: Model, real: Real): void {
-    const index = model.truncated + Math.ceil(this.#share * (model.settled - model.truncated))
+    const index = model.truncated + Math.ceil(this.#share * (model.stable - model.truncated))
     model.truncated = index
     real.log.truncateTo({ index: at(index), term: termAt(model, index) as Term })
-    isWhole(model, real)
+    expectMatchesModel(model, real)
   }
   toString = () => `truncate ${this.#share}`
 }
@@ -154,7 +154,7 @@ const commands = fc.commands(
     read,
     read,
     share.map((each) => new Replaces(each)),
-    share.map((each) => new Settles(each)),
+    share.map((each) => new MarksStable(each)),
     share.map((each) => new Truncates(each)),
   ],
   { maxCommands: 60, size: 'max' },
@@ -164,7 +164,7 @@ it('a log with a short tail in memory returns the same as one that keeps everyth
   fc.assert(
     fc.property(commands, fc.constantFrom(0, 500, 5_000), (list, tailBytesMax) => {
       fc.modelRun(() => {
-        const disk: Model = { entries: [], truncated: 0, settled: 0 }
+        const disk: Model = { entries: [], truncated: 0, stable: 0 }
         const reader = {
           term: (index: LogIndex) => termAt(disk, index) as Term,
           entries: ({ from, to, bytesMax }: { from: LogIndex; to: LogIndex; bytesMax: number }) => {
@@ -183,8 +183,8 @@ it('a log with a short tail in memory returns the same as one that keeps everyth
           lastTerm: NO_TERM,
           lastTimestamp: NO_VERSION,
         }
-        const log = new ReplicaLog(initial as never, reader as never, new Tails({ ...limits, tailBytesMax }))
-        return { model: { entries: [], truncated: 0, settled: 0 }, real: { log, disk } }
+        const log = new RaftLog(initial as never, reader as never, new EntryCache({ ...limits, tailBytesMax }))
+        return { model: { entries: [], truncated: 0, stable: 0 }, real: { log, disk } }
       }, list)
     }),
     times(100, 62),

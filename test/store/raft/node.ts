@@ -2,7 +2,7 @@ import type { IncarnationId, LogIndex, RangeId, ReplicaId, Version } from '../..
 import { limits } from '../../../src/common/base/limits.js'
 import type { Random } from '../../../src/common/base/ports.js'
 import { Raft } from '../../../src/store/raft/raft.js'
-import { Tails } from '../../../src/store/raft/tails.js'
+import { EntryCache } from '../../../src/store/raft/entry-cache.js'
 import type {
   Configuration,
   Entry,
@@ -27,7 +27,7 @@ export const testConfig = {
   appendBytesMax: 16,
   deferredBytesMax: 0,
   uncommittedBytesMax: 1_000,
-  met() {},
+  onLimitHit() {},
 } as const
 
 /** `tailBytesMax`: see limits. */
@@ -68,28 +68,28 @@ export class Node {
   /** The log existed before the replica got its id. */
   votesKnown = false
   /** null: crashed. */
-  raft: Raft | null = null
-  boot = 0
+  maybeRaft: Raft | null = null
+  starts = 0
   /** Without contacts a range of several replicas never rests. */
-  liveness: Liveness = { bootOf: () => null, quietTicks: () => 0, isLeaseOver: () => false, hears: () => false }
+  liveness: Liveness = { incarnationOf: () => null, silentTicks: () => 0, isLeaseOver: () => false, canReach: () => false }
 
   /** Without `birth` the replica waits for a snapshot. */
   constructor(
     id: number,
-    birth: Configuration | null,
+    initialConfiguration: Configuration | null,
     random: Random,
     { tailBytesMax = 300, ...config }: NodeConfig = {},
   ) {
     this.id = replica(id)
-    this.disk = new Disk(birth)
+    this.disk = new Disk(initialConfiguration)
     this.#random = random
     this.#config = config
     this.#tailBytesMax = tailBytesMax
   }
 
-  get up(): Raft {
-    if (this.raft === null) throw new Error(`replica ${this.id} is down`)
-    return this.raft
+  get raft(): Raft {
+    if (this.maybeRaft === null) throw new Error(`replica ${this.id} is down`)
+    return this.maybeRaft
   }
 
   get appliedIndex(): LogIndex {
@@ -100,25 +100,25 @@ export class Node {
    * `grown`: the replica has been running for an election timeout, so it may vote, and its own timeout is as long as
    * possible.
    */
-  start(start: InitialState['start'] = { kind: 'follow' }, grown = false): Raft {
-    this.boot += 1
-    let isGrowing = grown
-    const identity = { range: RANGE, replica: this.id, boot: (this.id * 1000 + this.boot) as IncarnationId }
+  start(start: InitialState['start'] = { kind: 'follow' }, skipStartup = false): Raft {
+    this.starts += 1
+    let isSkippingStartup = skipStartup
+    const identity = { range: RANGE, replica: this.id, incarnation: (this.id * 1000 + this.starts) as IncarnationId }
     const initial = { ...this.disk.initial(), start, votesKnown: this.votesKnown }
-    this.raft = new Raft({ ...testConfig, ...this.#config, ...identity }, initial, this.disk, {
-      random: { next: () => (isGrowing ? 0.999 : this.#random.next()) },
+    this.maybeRaft = new Raft({ ...testConfig, ...this.#config, ...identity }, initial, this.disk, {
+      random: { next: () => (isSkippingStartup ? 0.999 : this.#random.next()) },
       nextTimestamp: (above: Version) => (above + 1) as Version,
       decodeConfiguration,
       liveness: this.liveness,
-      tails: new Tails({ ...limits, tailBytesMax: this.#tailBytesMax }),
+      entryCache: new EntryCache({ ...limits, tailBytesMax: this.#tailBytesMax }),
     })
-    isGrowing = false
-    for (let n = 0; grown && n < testConfig.electionTicksMin; n += 1) this.raft.tick()
+    isSkippingStartup = false
+    for (let n = 0; skipStartup && n < testConfig.electionTicksMin; n += 1) this.maybeRaft.tick()
     // Its earlier messages are dropped.
-    if (grown && this.raft.role === 'follower') this.raft.takeReady()
+    if (skipStartup && this.maybeRaft.role === 'follower') this.maybeRaft.takeReady()
     this.applied = this.disk.state?.applied ?? []
-    if (this.isStateLost) this.raft.setFitness({ mayCampaign: false, needsSnapshot: true })
-    return this.raft
+    if (this.isStateLost) this.maybeRaft.setEligibility({ mayCampaign: false, needsSnapshot: true })
+    return this.maybeRaft
   }
 
   /** The oldest `kept` of the unfinished writes are on disk anyway. */
@@ -127,12 +127,12 @@ export class Node {
     this.inFlight.length = 0
     this.#staged.clear()
     this.#restored = null
-    this.raft = null
+    this.maybeRaft = null
   }
 
   /** Takes a Ready. Messages to be sent at once are returned; the others wait for `persist`. */
   take(): Ready | null {
-    const ready = this.up.takeReady()
+    const ready = this.raft.takeReady()
     if (ready === null) return null
     this.inFlight.push(ready)
     if (ready.restored !== null) {
@@ -149,12 +149,12 @@ export class Node {
     if (ready === undefined) return []
     this.#write(ready)
     const last = ready.entries.at(-1)
-    this.up.persisted({
+    this.raft.persisted({
       hardState: ready.hardState,
       restored: ready.restored,
       lastEntry: last === undefined ? null : { index: last.index, term: last.term },
     })
-    return ready.sendAfterPersist.filter((message) => this.up.stillValid(message))
+    return ready.sendAfterPersist.filter((message) => this.raft.stillValid(message))
   }
 
   #write(ready: Ready): void {
@@ -167,11 +167,11 @@ export class Node {
     const fresh: Entry[] = []
     while (!this.isStateLost || this.#isRestoring) {
       const from = (this.appliedIndex + 1) as LogIndex
-      const entries = this.up.committedEntries({ from, bytesMax: 20 })
+      const entries = this.raft.committedEntries({ from, bytesMax: 20 })
       if (entries.length === 0) break
       fresh.push(...entries)
       this.applied = [...this.applied, ...entries]
-      this.up.appliedTo(this.appliedIndex)
+      this.raft.appliedTo(this.appliedIndex)
     }
     return fresh
   }
@@ -183,17 +183,17 @@ export class Node {
 
   snapshot(): Snapshot | null {
     const { applied } = this
-    const birth = this.disk.state?.birth
+    const initialConfiguration = this.disk.state?.initialConfiguration
     const last = applied.at(-1)
-    if (birth === undefined || last === undefined || this.isStateLost) return null
-    const state = { birth, applied }
+    if (initialConfiguration === undefined || last === undefined || this.isStateLost) return null
+    const state = { initialConfiguration, applied }
     return { state, point: { ...last, configuration: configurationOf(state) } }
   }
 
   /** Returns false if the snapshot had nothing new. */
   restore({ point, state }: Snapshot): boolean {
-    if (!this.up.restore(point)) return false
-    this.up.setFitness({ mayCampaign: true, needsSnapshot: false })
+    if (!this.raft.restore(point)) return false
+    this.raft.setEligibility({ mayCampaign: true, needsSnapshot: false })
     this.#restored = state
     this.applied = state.applied
     return true
@@ -201,7 +201,7 @@ export class Node {
 
   /** Writes a checkpoint of what is applied and persisted, and truncates the log up to `keep` entries before it. */
   checkpoint(keep: number): void {
-    const index = Math.min(this.appliedIndex, this.up.status().persisted)
+    const index = Math.min(this.appliedIndex, this.raft.status().persisted)
     if (this.isStateLost || this.#isRestoring || this.disk.state === null || index <= this.disk.checkpoint) return
     this.disk.checkpointTo(this.applied.slice(0, index))
     this.truncateTo(index - keep)
@@ -209,7 +209,7 @@ export class Node {
 
   truncateTo(index: number): void {
     if (index <= this.disk.truncated.index) return
-    this.up.truncatedTo({ index: index as LogIndex, term: this.up.termAt(index as LogIndex) })
+    this.raft.truncatedTo({ index: index as LogIndex, term: this.raft.termAt(index as LogIndex) })
     this.disk.truncateTo(index as LogIndex)
   }
 }

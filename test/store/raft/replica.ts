@@ -3,14 +3,14 @@ import type { Configuration, Entry, InitialState, Message } from '../../../src/s
 import { replica } from './configuration.js'
 import { Node, type NodeConfig, RANGE, seededRandom } from './node.js'
 
-type Envelope = 'range' | 'from' | 'to' | 'boot'
+type Envelope = 'range' | 'from' | 'to' | 'incarnation'
 type Body<M> = M extends { needsSnapshot: boolean }
   ? Omit<M, Envelope | 'needsSnapshot'> & { readonly needsSnapshot?: boolean }
   : M extends Message
     ? Omit<M, Envelope>
     : never
 /** A message in the form used by tests: the sender and the content. */
-export type Said = Body<Message> & { readonly from: number; readonly boot?: number }
+export type TestMessage = Body<Message> & { readonly from: number; readonly incarnation?: number }
 
 export interface ReplicaOptions {
   readonly configuration: Configuration
@@ -55,21 +55,21 @@ export class Replica extends Node {
     this.start(options.start, options.start === undefined && options.fresh !== true)
   }
 
-  hear(...said: readonly Said[]): void {
-    for (const { boot, ...message } of said) this.up.step(this.#envelope(message, boot))
+  receive(...drain: readonly TestMessage[]): void {
+    for (const { incarnation, ...message } of drain) this.raft.step(this.#envelope(message, incarnation))
   }
 
   tick(times: number): void {
-    for (let n = 0; n < times; n += 1) this.up.tick()
+    for (let n = 0; n < times; n += 1) this.raft.tick()
   }
 
   /** Lets the replica's election timeout end. */
-  loseLeader(): void {
-    while (this.up.role === 'follower') this.up.tick()
+  expireElectionTimeout(): void {
+    while (this.raft.role === 'follower') this.raft.tick()
   }
 
   /** All messages that the replica sends when everything is written, in order. */
-  said(): readonly Message[] {
+  drain(): readonly Message[] {
     const messages: Message[] = []
     for (;;) {
       const ready = this.take()
@@ -83,36 +83,36 @@ export class Replica extends Node {
    * Makes the replica the leader of the next term with votes of `voters`. Its no-op is written but not acknowledged by
    * others.
    */
-  lead(...voters: readonly number[]): readonly Message[] {
-    this.loseLeader()
-    this.said()
-    const next = term(this.up.role === 'preCandidate' ? this.up.term + 1 : this.up.term)
-    if (this.up.role === 'preCandidate') {
-      this.hear(...voters.map((from) => ({ type: 'preVoteReply', from, term: next, granted: true }) as const))
-      this.said()
+  becomeLeader(...voters: readonly number[]): readonly Message[] {
+    this.expireElectionTimeout()
+    this.drain()
+    const next = term(this.raft.role === 'preCandidate' ? this.raft.term + 1 : this.raft.term)
+    if (this.raft.role === 'preCandidate') {
+      this.receive(...voters.map((from) => ({ type: 'preVoteReply', from, term: next, granted: true }) as const))
+      this.drain()
     }
-    this.hear(...voters.map((from) => ({ type: 'voteReply', from, term: next, granted: true }) as const))
-    if (this.up.role !== 'leader') throw new Error(`not elected, but ${this.up.role}`)
-    return this.said()
+    this.receive(...voters.map((from) => ({ type: 'voteReply', from, term: next, granted: true }) as const))
+    if (this.raft.role !== 'leader') throw new Error(`not elected, but ${this.raft.role}`)
+    return this.drain()
   }
 
-  accepted(from: number, matchIndex: number): void {
-    this.hear({ type: 'appendAccepted', from, term: this.up.term, matchIndex: index(matchIndex) })
+  receiveAck(from: number, matchIndex: number): void {
+    this.receive({ type: 'appendAccepted', from, term: this.raft.term, matchIndex: index(matchIndex) })
   }
 
   propose(bytes = 1): void {
-    const timestamp = (this.up.lastTimestamp + 1) as Version
-    this.up.propose({ kind: 'commands', timestamp, payload: new Uint8Array(bytes) })
+    const timestamp = (this.raft.lastTimestamp + 1) as Version
+    this.raft.propose({ kind: 'commands', timestamp, payload: new Uint8Array(bytes) })
   }
 
-  #envelope(said: Omit<Said, 'boot'>, boot: number | undefined): Message {
-    const answers = said.type === 'appendRejected' || said.type === 'heartbeatReply' ? { needsSnapshot: false } : {}
-    return { range: RANGE, to: this.id, boot: (boot ?? said.from) as IncarnationId, ...answers, ...said } as Message
+  #envelope(drain: Omit<TestMessage, 'incarnation'>, incarnation: number | undefined): Message {
+    const answers = drain.type === 'appendRejected' || drain.type === 'heartbeatReply' ? { needsSnapshot: false } : {}
+    return { range: RANGE, to: this.id, incarnation: (incarnation ?? drain.from) as IncarnationId, ...answers, ...drain } as Message
   }
 }
 
 /** Only the messages of this type. */
-export function only<T extends Message['type']>(
+export function ofType<T extends Message['type']>(
   messages: readonly Message[],
   type: T,
 ): Extract<Message, { type: T }>[] {

@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { times } from '../../support/property.js'
-import { Run } from './run.js'
+import { ScheduleRunner } from './schedule-runner.js'
 import { type Action, actionKinds, actions, membershipActions, powerActions } from './schedule.js'
 
 interface Totals {
@@ -19,14 +19,14 @@ function runAll(options: {
   runs: number
   seed: number
   schedules?: fc.Arbitrary<Action[]>
-  alike?: boolean
+  syncedClocks?: boolean
 }): Totals {
   const totals: Totals = { reads: 0, committed: 0, snapshots: 0, changes: 0, wipes: 0, leases: 0, early: 0 }
-  const { size, seed, schedules = actions, alike = false } = options
+  const { size, seed, schedules = actions, syncedClocks = false } = options
   const parameters = times(options.runs, seed)
   fc.assert(
     fc.property(fc.nat(), schedules, (timing, schedule) => {
-      const run = new Run({ size, seed: timing, alike })
+      const run = new ScheduleRunner({ size, seed: timing, syncedClocks })
       for (const action of schedule) run.act(action)
       run.heal()
       totals.reads += run.checker.readsConfirmed
@@ -73,14 +73,14 @@ test('the safety properties hold under any schedule in which replicas are added 
 
 test('no other leader is elected during a lease, whatever happens, including membership changes', () => {
   for (const schedules of [actions, membershipActions]) {
-    const totals = runAll({ size: 3, runs: 100, seed: 20_140_820, schedules, alike: true })
+    const totals = runAll({ size: 3, runs: 100, seed: 20_140_820, schedules, syncedClocks: true })
     expect(totals.leases).toBeGreaterThan(2)
   }
 })
 
 test('no leader is elected during a lease by restarted replicas that have forgotten whose lease they confirmed', () => {
   for (const size of [2, 3, 5]) {
-    const totals = runAll({ size, runs: 100, seed: 20_140_830 + size, schedules: powerActions, alike: true })
+    const totals = runAll({ size, runs: 100, seed: 20_140_830 + size, schedules: powerActions, syncedClocks: true })
     expect(totals.leases).toBeGreaterThan(2)
     expect(totals.early).toBeGreaterThan(1)
   }

@@ -5,7 +5,7 @@ const weights = {
   collect: 9,
   persist: 8,
   deliver: 18,
-  calm: 8,
+  runWithoutFaults: 8,
   propose: 4,
   read: 3,
   lose: 2,
@@ -18,10 +18,10 @@ const weights = {
   transfer: 1,
   stepDown: 0.2,
   stateLost: 0.2,
-  apart: 0.6,
+  partition: 0.6,
 } as const
 /** More rounds without faults, as a membership change takes many. */
-const membershipWeights = { ...weights, calm: 24, crash: 0.6, change: 5, wipe: 0.4, power: 0.4 } as const
+const membershipWeights = { ...weights, runWithoutFaults: 24, crash: 0.6, change: 5, wipe: 0.4, power: 0.4 } as const
 
 export type ActionKind = keyof typeof membershipWeights
 
@@ -43,7 +43,7 @@ function actionsOf(weights: Partial<Record<ActionKind, number>>): fc.Arbitrary<A
 /** Faults, crashes, snapshots and transfers, with fixed membership. */
 export const actions = actionsOf(weights)
 /** Frequent power failures, with time for an election in between. */
-export const powerActions = actionsOf({ ...weights, calm: 30, power: 3, crash: 0.4 })
+export const powerActions = actionsOf({ ...weights, runWithoutFaults: 30, power: 3, crash: 0.4 })
 /** Includes membership changes. */
 export const membershipActions = actionsOf(membershipWeights)
 export const actionKinds = Object.keys(membershipWeights) as ActionKind[]

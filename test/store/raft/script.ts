@@ -26,7 +26,7 @@ function showMessage(message: Message): string {
         : `${head} at ${message.rejectedIndex} hint ${message.hintIndex}/${message.hintTerm}`
     case 'heartbeat':
       return `${head} round ${message.round} commit ${message.commit}`
-    case 'wake':
+    case 'unquiesce':
     case 'timeoutNow':
       return head
     case 'heartbeatReply':
@@ -100,7 +100,7 @@ export function runScript(script: string): string {
         node.start({ kind: 'follow' }, true)
         break
       case 'wait':
-        while (node.up.role === 'follower') node.up.tick()
+        while (node.raft.role === 'follower') node.raft.tick()
         break
       case 'elect':
         printed = 'nothing'
@@ -108,21 +108,21 @@ export function runScript(script: string): string {
         printed = 'all'
         break
       case 'tick':
-        for (let n = 0; n < rest[0]!; n += 1) node.up.tick()
+        for (let n = 0; n < rest[0]!; n += 1) node.raft.tick()
         break
       case 'propose':
         cluster.propose(node)
         break
       case 'place':
-        cluster.place(id, null).start({ kind: 'follow' }, true)
+        cluster.addNode(id, null).start({ kind: 'follow' }, true)
         break
       case 'change': {
         const [voters, outgoing, learners] = words.map((word) => (word === '-' ? [] : [...word].map(Number)))
-        const isTaken = cluster.change(
+        const isAccepted = cluster.change(
           node,
           configuration({ voters: voters!, outgoing: outgoing!, learners: learners! }),
         )
-        if (!isTaken) lines.push('refused')
+        if (!isAccepted) lines.push('rejected')
         break
       }
       case 'cutlog':
@@ -135,14 +135,14 @@ export function runScript(script: string): string {
         node.start({ kind: 'follow' }, true)
         break
       case 'transfer':
-        node.up.transferLead(replica(rest[0]!))
+        node.raft.transferLeadership(replica(rest[0]!))
         break
       case 'stream':
       case 'break':
         for (const stream of cluster.streams.splice(0)) cluster.finish(stream, command === 'break')
         break
       case 'read':
-        node.up.readIndex(rest[0]!)
+        node.raft.readIndex(rest[0]!)
         break
       case 'take':
         cluster.collect(node)

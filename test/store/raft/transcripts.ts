@@ -88,7 +88,7 @@ export const transcripts: Readonly<Record<string, string>> = {
     > take 1
     1 writes t1 vote 1 commit 4
   `,
-  'a lost append: asked for as heartbeats are answered, refused, sent again': `
+  'a lost append: asked for as heartbeats are answered, rejected, sent again': `
     > elect 1
     > propose 1
     > take 1
@@ -394,7 +394,7 @@ export const transcripts: Readonly<Record<string, string>> = {
     > deliver
     > take 1
     > change 1 14 - -
-    refused
+    rejected
     > tick 1 4
     > run
     3 writes t1 vote 1 commit 2
@@ -407,7 +407,7 @@ export const transcripts: Readonly<Record<string, string>> = {
     3 writes t1 vote 1 commit 3
     4 writes t1 vote - commit 3
     > change 1 123 - -
-    refused
+    rejected
     > change 1 14 - -
     > take 1
     1 writes 4/1

@@ -11,17 +11,17 @@ interface Fake {
   /** The ranges that it comes from, oldest first, and the versions of the splits. */
   readonly ancestors?: readonly (readonly [range: number, to: number])[]
   readonly clock?: number
-  readonly sessionFloor?: number
-  readonly collectionFloor?: number
+  readonly expiryThreshold?: number
+  readonly gcThreshold?: number
   readonly hasState?: boolean
 }
 
-function bookkeepingOf({ range, ancestors = [], clock = 99, sessionFloor = 10, collectionFloor = 10 }: Fake): Bookkeeping {
+function bookkeepingOf({ range, ancestors = [], clock = 99, expiryThreshold = 10, gcThreshold = 10 }: Fake): Bookkeeping {
   const lineage = ancestors.reduce<Lineage | null>(
     (before, [from, to]) => ({ range: from as RangeId, to: v(to), before }),
     null,
   )
-  const rest = { clock: v(clock), sessionFloor: v(sessionFloor), collectionFloor: v(collectionFloor), lineage }
+  const rest = { clock: v(clock), expiryThreshold: v(expiryThreshold), gcThreshold: v(gcThreshold), lineage }
   return { descriptor: { range }, ...rest } as unknown as Bookkeeping
 }
 
@@ -103,8 +103,8 @@ describe("the ancestors' change logs that a snapshot can omit", () => {
         },
       ],
     ],
-    ['are none if the local relative has a higher session expiry threshold', 0, [{ range: 2, sessionFloor: 11 }]],
-    ['are none if the local relative has a higher GC threshold', 0, [{ range: 2, collectionFloor: 11 }]],
+    ['are none if the local relative has a higher session expiry threshold', 0, [{ range: 2, expiryThreshold: 11 }]],
+    ['are none if the local relative has a higher GC threshold', 0, [{ range: 2, gcThreshold: 11 }]],
   ])('%s', (_, upTo, fakes) => {
     expect(endWithReplicas(fakes)).toBe(upTo)
   })

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import type { Key, Version } from '../../../src/common/base/ids.js'
 import { limits } from '../../../src/common/base/limits.js'
-import type { Stored } from '../../../src/store/kv/types.js'
+import type { StoredValue } from '../../../src/store/kv/types.js'
 import type { Row } from '../../../src/common/protocol/rows.js'
 import { ColdReads, type ColdReadResult } from '../../../src/store/replicas/reads/cold-reads.js'
 import type { KeyLookup, PreparedFetch, StateStore } from '../../../src/store/storage/types.js'
@@ -25,7 +25,7 @@ class Disk {
 
   prepareFetch(lookups: readonly KeyLookup[]): PreparedFetch {
     const value = new Uint8Array(this.#valueBytes)
-    const found = lookups.map(({ upTo }): Stored => ({ version: upTo, codec: 'bytes', value }))
+    const found = lookups.map(({ upTo }): StoredValue => ({ version: upTo, codec: 'bytes', value }))
     this.prepared++
     return {
       start: (done) => {
@@ -85,7 +85,7 @@ describe('reads that need the disk', () => {
     const disk = new Disk()
     const cold = new ColdReads(disk, limits)
     const ended: string[] = []
-    let found: readonly (Stored | null)[] = []
+    let found: readonly (StoredValue | null)[] = []
     fetch(cold, lookups(1_000), (all) => {
       if (typeof all !== 'string') found = all
       ended.push('many')

@@ -8,7 +8,7 @@ import { DATA, v } from './requests.js'
 const SELF = 1 as ReplicaId
 
 function header(from: number, term: number, range: RangeId) {
-  return { range, from: from as ReplicaId, to: SELF, boot: BOOT, term: term as Term }
+  return { range, from: from as ReplicaId, to: SELF, incarnation: BOOT, term: term as Term }
 }
 
 /** An entry without commands. */
@@ -90,6 +90,6 @@ export class Followers {
   }
 
   #back({ range, from, to, term }: Message) {
-    return { range, from: to, to: from, boot: BOOT, term }
+    return { range, from: to, to: from, incarnation: BOOT, term }
   }
 }

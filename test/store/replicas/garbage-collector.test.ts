@@ -22,7 +22,7 @@ describe('garbage collection', () => {
   }
 
   it('stops deleting a change log if a new replica may need the rest', () => {
-    const durable = { collectionFloor: v(90), sessionFloor: v(90), clock: v(99) }
+    const durable = { gcThreshold: v(90), expiryThreshold: v(90), clock: v(99) }
     const parent = { range, stateEpoch: 0, durable, lineage: null, hasState: true, storages: [] }
     const replicas = new Map([[range, parent as unknown as Replica]])
     const passes: { readonly of: string; readonly more: () => void }[] = []
@@ -46,7 +46,7 @@ describe('garbage collection', () => {
       monotonicMs: () => 0,
     }).poll()
     passes[0]!.more()
-    const needs = { ...durable, collectionFloor: v(40), sessionFloor: v(40) }
+    const needs = { ...durable, gcThreshold: v(40), expiryThreshold: v(40) }
     const child = { ...parent, range: 3, durable: needs, lineage: { range, to: v(80), before: null } }
     replicas.set(3 as RangeId, child as unknown as Replica)
     lifecycle.addedCount++
@@ -56,7 +56,7 @@ describe('garbage collection', () => {
 
   interface Fake {
     readonly range: number
-    readonly durable: { collectionFloor: number; sessionFloor: number; clock: number } | null
+    readonly durable: { gcThreshold: number; expiryThreshold: number; clock: number } | null
     readonly splitFrom?: { readonly range: number; readonly to: number }
     readonly storages?: readonly number[]
   }
@@ -116,7 +116,7 @@ describe('garbage collection', () => {
 
   it('uses the threshold of the last checkpoint, in passes of limited size to the end of the span, once per threshold', () => {
     const { collector, passes } = createCollector([
-      { range: 2, durable: { collectionFloor: 7, sessionFloor: 0, clock: 9 } },
+      { range: 2, durable: { gcThreshold: 7, expiryThreshold: 0, clock: 9 } },
       { range: 3, durable: null },
     ])
     collector.poll()
@@ -125,15 +125,15 @@ describe('garbage collection', () => {
   })
 
   it("cools down in proportion to the range's size, and catches up when the threshold stops rising", () => {
-    const durable = { collectionFloor: 1, sessionFloor: 0, clock: 99 }
+    const durable = { gcThreshold: 1, expiryThreshold: 0, clock: 99 }
     const { collector, passes, clock } = createCollector([{ range: 2, durable }])
     for (; clock.nowMs < 2_000; clock.nowMs += 10) {
-      if (clock.nowMs < 1_200) durable.collectionFloor++
+      if (clock.nowMs < 1_200) durable.gcThreshold++
       collector.poll()
     }
     // Two passes each time, with 120 ms in between.
     expect(passes).toHaveLength(2 * 11)
-    expect(passes.at(-1)).toContain(`below ${durable.collectionFloor} `)
+    expect(passes.at(-1)).toContain(`below ${durable.gcThreshold} `)
   })
 
   it('reaches the change logs even if the thresholds keep rising', () => {
@@ -146,7 +146,7 @@ describe('garbage collection', () => {
     }
     let floor = 10
     const moving = Object.defineProperty(replica, 'durable', {
-      get: () => ({ collectionFloor: v(++floor), sessionFloor: v(floor), clock: v(99) }),
+      get: () => ({ gcThreshold: v(++floor), expiryThreshold: v(floor), clock: v(99) }),
     }) as unknown as Replica
     const steps: string[] = []
     let nowMs = 0
@@ -175,7 +175,7 @@ describe('garbage collection', () => {
 
   it('revisits deferred tombstones after a sync, even if the range is idle', () => {
     const { collector, passes, tombstones, syncs, clock } = createCollector([
-      { range: 2, durable: { collectionFloor: 7, sessionFloor: 0, clock: 9 } },
+      { range: 2, durable: { gcThreshold: 7, expiryThreshold: 0, clock: 9 } },
     ])
     tombstones.add(2)
     collector.poll()
@@ -190,7 +190,7 @@ describe('garbage collection', () => {
 
   it('sweeps a newly installed snapshot even if the threshold is unchanged', () => {
     const { collector, passes, replicas } = createCollector([
-      { range: 2, durable: { collectionFloor: 7, sessionFloor: 0, clock: 9 } },
+      { range: 2, durable: { gcThreshold: 7, expiryThreshold: 0, clock: 9 } },
     ])
     collector.poll()
     Object.assign(replicas[0]!, { stateEpoch: 1, storages: [{ ...replicas[0]!.storages[0]!, storage: 5 }] })
@@ -201,13 +201,13 @@ describe('garbage collection', () => {
 
   it('keeps the change log that the sessions of a range or its children need', () => {
     const { collector, changeLogs } = createCollector([
-      { range: 2, durable: { collectionFloor: 50, sessionFloor: 40, clock: 60 } },
-      { range: 3, durable: { collectionFloor: 50, sessionFloor: 30, clock: 60 }, splitFrom: { range: 2, to: 35 } },
+      { range: 2, durable: { gcThreshold: 50, expiryThreshold: 40, clock: 60 } },
+      { range: 3, durable: { gcThreshold: 50, expiryThreshold: 30, clock: 60 }, splitFrom: { range: 2, to: 35 } },
     ])
     collector.poll()
     expect(changeLogs).toEqual(['3 up to 29', '2 up to 29'])
     const young = createCollector([
-      { range: 2, durable: { collectionFloor: 50, sessionFloor: 40, clock: 60 } },
+      { range: 2, durable: { gcThreshold: 50, expiryThreshold: 40, clock: 60 } },
       { range: 3, durable: null, splitFrom: { range: 2, to: 35 } },
     ])
     young.collector.poll()
@@ -217,8 +217,8 @@ describe('garbage collection', () => {
   it('keeps the change log that an incoming snapshot needs, even if its range has left this node', () => {
     const incoming = {
       descriptor: { range: 3 },
-      collectionFloor: 50,
-      sessionFloor: 30,
+      gcThreshold: 50,
+      expiryThreshold: 30,
       lineage: { range: 2, to: 35, before: null },
     }
     const { collector, changeLogs, snapshots } = createCollector([], [2])
@@ -229,15 +229,15 @@ describe('garbage collection', () => {
 
   it("does not let an idle child pin its parent's change log beyond the split", () => {
     const { collector, changeLogs } = createCollector([
-      { range: 2, durable: { collectionFloor: 50, sessionFloor: 40, clock: 60 } },
-      { range: 3, durable: { collectionFloor: 30, sessionFloor: 30, clock: 31 }, splitFrom: { range: 2, to: 20 } },
+      { range: 2, durable: { gcThreshold: 50, expiryThreshold: 40, clock: 60 } },
+      { range: 3, durable: { gcThreshold: 30, expiryThreshold: 30, clock: 31 }, splitFrom: { range: 2, to: 20 } },
     ])
     collector.poll()
     expect(changeLogs).toEqual(['3 up to 29', '2 up to 39'])
   })
 
   it('deletes the whole change log of a removed range, but not that of a range awaiting split replay', () => {
-    const own = { collectionFloor: 30, sessionFloor: 30, clock: 31 }
+    const own = { gcThreshold: 30, expiryThreshold: 30, clock: 31 }
     const { collector, changeLogs, hasMore } = createCollector(
       [
         { range: 3, durable: own, splitFrom: { range: 5, to: 35 } },

@@ -85,7 +85,7 @@ describe('a requested leadership transfer', () => {
 
   it('is not started for a voter that is catching up', async () => {
     const { harness, client, replica } = await startLeader()
-    replica.raft.unreachable(replica.raft.configuration.voters[1]!)
+    replica.raft.reportUnreachable(replica.raft.configuration.voters[1]!)
     const request = transfer(2)
     harness.submit(client, request)
     await harness.runWhile(() => client.outcome(request) === 'nothing', 10)

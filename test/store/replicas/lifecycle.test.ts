@@ -21,7 +21,7 @@ const offer = {
   bookkeeping: {
     descriptor: { range, span: SPAN, replicas: [{ replica: 1, node: 1, role: 'voter' }] },
     clock: v(50),
-    sessionFloor: v(0),
+    expiryThreshold: v(0),
     rangeVersion: 1,
     lineage: null,
   },
@@ -42,7 +42,7 @@ interface FakeOptions {
 
 function bookkeepingOf({ range = 2, splitFrom, threshold = 10, clock = 50 }: FakeOptions) {
   const lineage = splitFrom === undefined ? null : { range: splitFrom, to: v(30), before: null }
-  return { descriptor: { range }, clock: v(clock), sessionFloor: v(threshold), collectionFloor: v(threshold), lineage }
+  return { descriptor: { range }, clock: v(clock), expiryThreshold: v(threshold), gcThreshold: v(threshold), lineage }
 }
 
 function replicaOf(options: FakeOptions = {}) {

@@ -4,7 +4,7 @@ import { KEYSPACES, storedKey } from '../../../src/common/base/keyspace.js'
 import { limits } from '../../../src/common/base/limits.js'
 import { encodeTuple } from '../../../src/common/base/tuple.js'
 import type { Request } from '../../../src/common/protocol/requests.js'
-import { Busy } from '../../../src/store/replicas/load/busy.js'
+import { BusyMeter } from '../../../src/store/replicas/load/busy-meter.js'
 import { Splitter } from '../../../src/store/replicas/maintenance/splitter.js'
 import { StoreHarness } from './harness.js'
 import { Client, DATA, get, k, put, putWrite, write } from './requests.js'
@@ -61,7 +61,7 @@ it("a range's load is accurate soon after an election, and halves in ten idle se
 
 it.each([100, 20_000])("a node's utilization does not depend on the sampling interval (%i ms)", (everyMs) => {
   let nowMs = 0
-  const busy = new Busy({ monotonicMs: () => nowMs, busyMs: () => 0.7 * nowMs })
+  const busy = new BusyMeter({ monotonicMs: () => nowMs, busyMs: () => 0.7 * nowMs })
   const shares: number[] = []
   for (; nowMs <= 20_000; nowMs += everyMs) shares.push(busy.share)
   expect(shares.at(-1)).toBeCloseTo(0.7)

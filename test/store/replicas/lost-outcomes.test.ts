@@ -34,5 +34,5 @@ it('a gap in the change log is forgotten only when both thresholds are durably a
   const state = { markChangeLogRepaired: () => steps.push('forgotten') }
   const lost = new LostOutcomes({ replicas: new Map(), state, stateSync: { start }, markActive: () => {} })
   lost.add({ range: 3, changeLogs: [3], isLeader: true, proposals: { offer } } as unknown as Replica)
-  expect(steps).toEqual(['sessionFloor', 'collectionFloor', 'sync', 'forgotten'])
+  expect(steps).toEqual(['expiryThreshold', 'gcThreshold', 'sync', 'forgotten'])
 })

@@ -14,7 +14,7 @@ function chain(count: number): readonly Replica[] {
   return Array.from({ length: count }, (_, at) => {
     const range = (at + 2) as RangeId
     const threshold = v(10 - at)
-    const bookkeeping = { descriptor: { range }, clock: v(99), sessionFloor: threshold, collectionFloor: threshold, lineage }
+    const bookkeeping = { descriptor: { range }, clock: v(99), expiryThreshold: threshold, gcThreshold: threshold, lineage }
     lineage = { range, to: v(20 + at), before: lineage }
     const rest = { referencedStorages: [], readableStorages: [], durable: null, isRepairable: true, isCheckpointed: false }
     return { range, machine: { bookkeeping }, ...rest } as unknown as Replica
@@ -29,7 +29,7 @@ it("overlapping slices of a common ancestor's change log are merged", () => {
   ])
   const [first, , third] = chain(3)
   const { bookkeeping } = first!.machine
-  const late = { ...first!, machine: { bookkeeping: { ...bookkeeping, sessionFloor: v(50), collectionFloor: v(50) } } }
+  const late = { ...first!, machine: { bookkeeping: { ...bookkeeping, expiryThreshold: v(50), gcThreshold: v(50) } } }
   expect(
     slicesNeededBy([third!, late as unknown as Replica]).filter((slice) => 'range' in slice && slice.range === 2),
   ).toEqual([

@@ -2,7 +2,7 @@ import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { type Descriptor, isJoint, type ReplicaDescriptor } from '../../../src/common/base/descriptor.js'
 import type { Generation, NodeId, RangeId, ReplicaId } from '../../../src/common/base/ids.js'
-import { replicasRefusal } from '../../../src/store/kv/replicas.js'
+import { validateReplicaChange } from '../../../src/store/kv/replicas.js'
 import { configurationOf } from '../../../src/store/replicas/configuration.js'
 import { nextChange } from '../../../src/store/replicas/membership/next-change.js'
 import { nextMove } from '../../../src/store/replicas/membership/next-move.js'
@@ -100,7 +100,7 @@ describe('the next membership change', () => {
           const { replicas, nextReplica } = change
           const epoch = descriptor.epoch + 1
           expect(
-            replicasRefusal({ kind: 'replicas', version: v(1), epoch, replicas, nextReplica }, descriptor, true),
+            validateReplicaChange({ kind: 'replicas', version: v(1), epoch, replicas, nextReplica }, descriptor, true),
           ).toBeNull()
           const [before, after] = [configurationOf(descriptor.replicas), configurationOf(replicas)]
           const added = after.voters.filter((id) => !before.voters.includes(id))

@@ -6,9 +6,9 @@ import { NodeHeartbeats, type NodeHeartbeatsDeps } from '../../../src/store/repl
 it('the last node heartbeat in a merged frame wins, and is handled outside the main loop', () => {
   const deps = { self: 1, limits, replicas: new Map(), tick: () => 0, monotonicMs: () => 0, wake() {} }
   const watch = new NodeHeartbeats(deps as unknown as NodeHeartbeatsDeps)
-  const messages = [[1, 3], [1]].map((hears) => ({ type: 'nodeHeartbeat', reachable: hears }))
+  const messages = [[1, 3], [1]].map((reachable) => ({ type: 'nodeHeartbeat', reachable }))
   const frame = { from: 2, incarnation: 1, wallMs: 0, messages } as unknown as PeerFrame
-  expect([watch.onFrame(frame), watch.reachability.mutualHeartbeat(frame.from)?.hears]).toEqual([false, [1]])
+  expect([watch.onFrame(frame), watch.reachability.mutualHeartbeat(frame.from)?.reachable]).toEqual([false, [1]])
 })
 
 it('a heartbeat that reports a reachability change is sent before the replicas are scanned', () => {

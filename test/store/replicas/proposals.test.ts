@@ -21,7 +21,7 @@ class ProposalRecorder {
       endsEntry: false,
       make: (version): Command => {
         this.versions.push(version)
-        return { kind: 'sessionFloor', version, floor: v(0) }
+        return { kind: 'expiryThreshold', version, threshold: v(0) }
       },
       settle: (settled) => this.settled.push(settled),
       ...options,

@@ -16,7 +16,7 @@ function createFixture(over: { state?: StateStore; replies?: Reply[]; limits?: L
   const replies = over.replies ?? []
   /** The storage ids that were read. */
   const read: number[] = []
-  const bookkeeping = { collectionFloor: v(10) }
+  const bookkeeping = { gcThreshold: v(10) }
   const state = {
     peek: () => undefined,
     prepareFetch: ([{ storage }]: [KeyLookup]) => ({
@@ -57,7 +57,7 @@ function createFixture(over: { state?: StateStore; replies?: Reply[]; limits?: L
     return replies.splice(0).map((reply) => (reply.kind === 'error' ? reply.error.code : reply.kind))
   }
   const raiseGcThreshold = (to: Version) => {
-    bookkeeping.collectionFloor = to
+    bookkeeping.gcThreshold = to
   }
   return { serve, completeReads, raiseGcThreshold, replica, read }
 }

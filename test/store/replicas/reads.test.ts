@@ -56,10 +56,10 @@ describe('a read', () => {
     const { range, from, to, term } = round
     const { lastIndex } = harness.replica(DATA).raft
     const answer = { range, from: to, to: from, term, lastIndex, needsSnapshot: false }
-    harness.receive(2, { type: 'heartbeatReply', boot: heartbeat(2, 1).boot, ...answer, round: round.round })
+    harness.receive(2, { type: 'heartbeatReply', incarnation: heartbeat(2, 1).incarnation, ...answer, round: round.round })
     await harness.runFor(1)
     expect([client.outcome(early), client.outcome(late)]).toEqual(['rows', 'nothing'])
-    harness.receive(2, { type: 'heartbeatReply', boot: heartbeat(2, 1).boot, ...answer, round: round.round + 1 })
+    harness.receive(2, { type: 'heartbeatReply', incarnation: heartbeat(2, 1).incarnation, ...answer, round: round.round + 1 })
     await harness.runFor(1)
     expect(client.outcome(late)).toBe('rows')
   })

@@ -169,8 +169,8 @@ it.each([150, 450, 750, 1_050])('a replica removed at %i ms, as its timeout is s
     harness.receive(2, message)
     await harness.runFor(150)
   }
-  const { range, from, to, boot, term } = message
-  harness.receive(2, { type: 'timeoutNow', range, from, to, boot, term }, removed)
+  const { range, from, to, incarnation, term } = message
+  harness.receive(2, { type: 'timeoutNow', range, from, to, incarnation, term }, removed)
   await harness.runFor(2_000)
   expect(harness.store.replica(DATA)).toBeUndefined()
   // A snapshot that ends after the removal makes this call.

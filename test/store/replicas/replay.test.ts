@@ -48,7 +48,7 @@ describe('replays the entries that a power failure removed from the state', () =
       expect(requests.map((request) => client.outcome(request))).toEqual(['written', 'written', 'written'])
     }
     const before = harness.replica(DATA)
-    const image = before.machine.sessions.image()
+    const image = before.machine.sessions.dump()
     expect(lastApplied(harness)).toBeGreaterThan(1)
     expect(lastApplied(harness)).toBeLessThan(before.applied)
 
@@ -57,7 +57,7 @@ describe('replays the entries that a power failure removed from the state', () =
     const after = await harness.waitForLeadership(DATA)
     expect(repeated).toBeGreaterThan(0)
     expect(after.machine.bookkeeping.digest).toBe(before.machine.bookkeeping.digest)
-    expect(after.machine.sessions.image()).toEqual(image)
+    expect(after.machine.sessions.dump()).toEqual(image)
     const read = get([...expected.keys()])
     await harness.submitAndWait(client, read)
     expect(client.values(read)).toEqual([...expected.values()])

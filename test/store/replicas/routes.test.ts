@@ -16,7 +16,7 @@ const leaderNode = 2 as NodeId
 /** A node with this replica of a range that is in its index. */
 function routesWith(replica: { hasState: boolean; descriptor: Partial<Descriptor>; voters?: number[] }): Routes {
   const { voters = [1, 2, 3], ...rest } = replica
-  const raft = { configuration: { voters, outgoing: [] }, isResting: true }
+  const raft = { configuration: { voters, outgoing: [] }, isQuiescent: true }
   const replicas = new ReplicaMap().set(range, { range, id: 1, leaderNode, raft, ...rest } as unknown as Replica)
   const index = { from: () => [indexed] } as unknown as MetaIndex
   return new Routes({ replicas, index, nodes: new Map(), limits })
@@ -68,7 +68,7 @@ it('replicas are found by key without a full scan, even after a removal or a sna
   const set = (id: number, from: number, to: number) =>
     replicas.set(
       id as RangeId,
-      { range: id, descriptor: { span: spanOf(from, to) }, raft: { isResting: true } } as Replica,
+      { range: id, descriptor: { span: spanOf(from, to) }, raft: { isQuiescent: true } } as Replica,
     )
   for (let id = 900; id >= 100; id -= 10) set(id, id, id + 10)
   replicas.delete(510 as RangeId)

@@ -3,8 +3,8 @@ import { expect, it } from 'vitest'
 import type { RangeId, Version } from '../../../src/common/base/ids.js'
 import { limits } from '../../../src/common/base/limits.js'
 import { RANGE_VERSION } from '../../../src/common/base/range-version.js'
-import { RangeMachine } from '../../../src/store/kv/machine.js'
-import type { JournalRecord, Lineage } from '../../../src/store/kv/types.js'
+import { RangeStateMachine } from '../../../src/store/kv/state-machine.js'
+import type { ChangeLogRecord, Lineage } from '../../../src/store/kv/types.js'
 import { placeholderBookkeeping } from '../../../src/store/replicas/factory.js'
 import { restoreAllSessions } from '../../../src/store/replicas/state/sessions-restore.js'
 import type { StateStore } from '../../../src/store/storage/types.js'
@@ -20,7 +20,7 @@ const step = fc.record({
 function historyOf(steps: readonly (typeof step extends fc.Arbitrary<infer Step> ? Step : never)[]) {
   const first = { range: 2 as RangeId, lineage: null as Lineage | null, clock: 0, floor: 0, isFixed: false }
   const ranges = [first]
-  const records: (JournalRecord & { range: RangeId; isCorrupt: boolean })[] = []
+  const records: (ChangeLogRecord & { range: RangeId; isCorrupt: boolean })[] = []
   const lowest = { a: 0, b: 0 }
   for (const [at, { range: pick, act, session, back }] of steps.entries()) {
     const [own, version] = [ranges[pick % ranges.length]!, (at + 1) as Version]
@@ -54,12 +54,12 @@ it('restoring ranges together gives the same sessions as restoring each alone, w
         })
       const restore = (some: typeof ranges) => {
         const machines = some.map(({ range, lineage, clock, floor }) => {
-          const bookkeeping = { ...placeholderBookkeeping(range), lineage, clock, sessionFloor: floor }
-          return new RangeMachine(range, bookkeeping as never, { limits, rangeVersion: RANGE_VERSION } as never)
+          const bookkeeping = { ...placeholderBookkeeping(range), lineage, clock, expiryThreshold: floor }
+          return new RangeStateMachine(range, bookkeeping as never, { limits, rangeVersion: RANGE_VERSION } as never)
         })
         const results: unknown[] = []
         restoreAllSessions({ forEachChangeLogRecord }, machines, (incomplete) => {
-          results.push(...machines.map((machine) => [incomplete.has(machine), machine.sessions.image()]))
+          results.push(...machines.map((machine) => [incomplete.has(machine), machine.sessions.dump()]))
         })
         while (reads.length > 0) reads.splice(draws.next().value % reads.length, 1)[0]!()
         return results

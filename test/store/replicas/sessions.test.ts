@@ -150,10 +150,10 @@ describe('a retry gets the original outcome and is not applied again', () => {
     if (reply?.kind !== 'split') throw new Error(`the split was answered by ${client.outcome(splitRequest)}`)
     await harness.waitForLeadership(reply.child)
     await harness.submitAndWait(client, put('q', 'y', { origin: origin('writer', 3), range: reply.child, generation: 2 }))
-    const images = [DATA, reply.child].map((range) => harness.replica(range).machine.sessions.image())
+    const images = [DATA, reply.child].map((range) => harness.replica(range).machine.sessions.dump())
     await harness.stop()
     await harness.start()
-    expect([DATA, reply.child].map((range) => harness.replica(range).machine.sessions.image())).toEqual(images)
+    expect([DATA, reply.child].map((range) => harness.replica(range).machine.sessions.dump())).toEqual(images)
     await harness.waitForLeadership(reply.child)
     const second = retryOf(first, { range: reply.child })
     await harness.submitAndWait(client, second)
@@ -200,12 +200,12 @@ describe('session expiry', () => {
     const firstSent = client.version(first)
     const slackMs = limits.sessionRetentionMs / 10
     await harness.runFor(limits.sessionRetentionMs)
-    expect(replica.machine.sessions.floor).toBe(0)
+    expect(replica.machine.sessions.threshold).toBe(0)
     await harness.runFor(slackMs + 15_000)
-    const { floor, size } = replica.machine.sessions
+    const { threshold, size } = replica.machine.sessions
     expect(size).toBe(0)
-    expect(floor).toBeGreaterThan(client.version(first))
-    expect(floor).toBeLessThanOrEqual(harness.store.now - limits.sessionRetentionMs * VERSION_TICKS_PER_MS)
+    expect(threshold).toBeGreaterThan(client.version(first))
+    expect(threshold).toBeLessThanOrEqual(harness.store.now - limits.sessionRetentionMs * VERSION_TICKS_PER_MS)
 
     const stale = put('a', 'stale', { origin: origin('writer', 2, { firstSent }) })
     await harness.submitAndWait(client, stale)
@@ -226,10 +226,10 @@ describe('session expiry', () => {
         await harness.submitAndWait(client, request)
         await harness.runFor(10)
       }
-      const floor: Version = client.version(requests[1]!)
+      const threshold: Version = client.version(requests[1]!)
       const replies: string[] = []
       replica.proposals.offer({
-        make: (version) => ({ kind: 'sessionFloor', version, floor }),
+        make: (version) => ({ kind: 'expiryThreshold', version, threshold }),
         settle: (settled) => replies.push(settled.kind),
         bytes: 64,
         seen: v(0),
@@ -238,13 +238,13 @@ describe('session expiry', () => {
       })
       await harness.submitAndWait(client, get(['a']))
       await harness.runWhile(() => replies.length === 0)
-      const image = replica.machine.sessions.image()
+      const image = replica.machine.sessions.dump()
       expect(image).toMatchObject([
         { session: 'writer'.padEnd(22, '-') as SessionId, outcomes: [{ sequence: 2 }, {}, {}] },
       ])
       await harness.stop()
       await harness.start()
-      expect(harness.replica(DATA).machine.sessions.image()).toEqual(image)
+      expect(harness.replica(DATA).machine.sessions.dump()).toEqual(image)
     }
   })
 })

@@ -4,7 +4,7 @@ import type { IncarnationId, LogIndex, NodeId, RangeId, ReplicaId, StorageId, Te
 import { limits } from '../../../src/common/base/limits.js'
 import { noBackoff } from '../../../src/common/base/overload.js'
 import { neverBuggify, silentLogger } from '../../../src/common/base/ports.js'
-import type { JournalRecord, StateRecord } from '../../../src/store/kv/types.js'
+import type { ChangeLogRecord, StateRecord } from '../../../src/store/kv/types.js'
 import type { SnapshotProgress, PeerMessage, SnapshotChunkMessage, SnapshotOfferMessage } from '../../../src/store/replicas/ports.js'
 import type { Replica } from '../../../src/store/replicas/replica.js'
 import { SnapshotThrottle } from '../../../src/store/replicas/snapshots/throttle.js'
@@ -50,7 +50,7 @@ class FakeState {
   /** One change log record for each data record, two per page. */
   readChangeLog(
     { from: above, to: upTo }: { from: number; to: number },
-    done: (found: readonly JournalRecord[], more: boolean) => void,
+    done: (found: readonly ChangeLogRecord[], more: boolean) => void,
   ) {
     if (!this.hasChangeLog) return done([], false)
     const rest = records.filter(({ version }) => version > above && version <= upTo)
@@ -71,8 +71,8 @@ class FakeState {
 const bookkeeping = {
   descriptor: { range, span: { start: k('a'), end: k('z') }, generation: 1, replicas: [] },
   clock: v(10),
-  sessionFloor: v(0),
-  collectionFloor: v(3),
+  expiryThreshold: v(0),
+  gcThreshold: v(3),
   lineage: null,
   splits: [],
   digest: 6,
@@ -109,7 +109,7 @@ function senderFixture({ bytesPerSecond = 1e9, boot = 0, progress = [] as object
     raft: {
       term: 3,
       status: () => ({ progress, configuration: { voters, outgoing: [] } }),
-      snapshotSent: (_: ReplicaId, done: { index: LogIndex } | null) => results.push(done?.index ?? null),
+      reportSnapshot: (_: ReplicaId, done: { index: LogIndex } | null) => results.push(done?.index ?? null),
     },
   } as unknown as Replica
   const sender = new SnapshotSender({
@@ -174,12 +174,12 @@ describe('snapshots are counted', () => {
 describe('a snapshot being sent', () => {
   it.each([
     ['all voters are healthy', {}, 1],
-    ['a voter does not answer', { quietTicks: limits.electionTicksMin }, 4],
+    ['a voter does not answer', { silentTicks: limits.electionTicksMin }, 4],
     ['a voter is being probed', { state: 'probe' }, 4],
     ['a voter has its log but no state', { needsSnapshot: true }, 4],
     ['a voter is gone, and a learner is there', { replica: 14 }, 4],
   ])('is throttled less only if it is a repair: %s', (_, third, speed) => {
-    const healthy = { replica: 12, state: 'replicate', quietTicks: 0, needsSnapshot: false }
+    const healthy = { replica: 12, state: 'replicate', silentTicks: 0, needsSnapshot: false }
     const progress = [healthy, { ...healthy, replica: 13, ...third }]
     const { sender, replica, pull, chunks } = senderFixture({ progress, voters: [leader, 12, 13] })
     sender.start(replica, learner)
@@ -644,7 +644,7 @@ describe('a snapshot being received', () => {
     behind.offer({ id: 2, bookkeeping: { ...bookkeeping, clock: v(9) } as never })
     expect([behind.rejections(), behind.receiver.activeCount]).toEqual([2, 1])
     const collected = interrupted()
-    collected.offer({ id: 2, bookkeeping: { ...bookkeeping, collectionFloor: v(11), clock: v(20) } as never })
+    collected.offer({ id: 2, bookkeeping: { ...bookkeeping, gcThreshold: v(11), clock: v(20) } as never })
     collected.allocated()
     expect([collected.dropped, collected.pulledWith()]).toEqual([[storage], NO_PROGRESS])
     const late = interrupted()
@@ -755,7 +755,7 @@ describe('a snapshot being received', () => {
     expect([other.installs, other.rejections(), other.diverged]).toEqual([[], 1, [other.replica]])
 
     const past = follower()
-    past.offer({ bookkeeping: { ...bookkeeping, collectionFloor: v(7) } as never })
+    past.offer({ bookkeeping: { ...bookkeeping, gcThreshold: v(7) } as never })
     past.allocated()
     expect(past.pulledWith()).toEqual(NO_PROGRESS)
   })

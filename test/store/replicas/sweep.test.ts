@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import type { RangeId, StorageId } from '../../../src/common/base/ids.js'
 import { limits } from '../../../src/common/base/limits.js'
-import type { Bookkeeping, JournalRecord, Lineage } from '../../../src/store/kv/types.js'
+import type { Bookkeeping, ChangeLogRecord, Lineage } from '../../../src/store/kv/types.js'
 import { type SweepDeps, sweep } from '../../../src/store/replicas/maintenance/sweep.js'
 import { k, v } from './requests.js'
 
@@ -20,11 +20,11 @@ function secondSweep({ keys, ancestors = 0, pages = 1 }: { keys: string[]; ances
     },
     readChangeLog({ from }, done) {
       const record = { timestamp: from + 1, changes: keys.map((key) => ({ key: k(key) })) }
-      done([record as unknown as JournalRecord], ++read.pages < pages)
+      done([record as unknown as ChangeLogRecord], ++read.pages < pages)
     },
   }
   const upTo = (gcThreshold: number) => {
-    const durable = { descriptor: { range: 2, span }, lineage, collectionFloor: gcThreshold, clock: gcThreshold } as Bookkeeping
+    const durable = { descriptor: { range: 2, span }, lineage, gcThreshold: gcThreshold, clock: gcThreshold } as Bookkeeping
     return { replica, durable, gcThreshold: v(gcThreshold) }
   }
   sweep({ state, limits }, { ...upTo(1), last: null }, ({ baseline }) =>

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import type { Version } from '../../../src/common/base/ids.js'
 import { type LimitValues, limits } from '../../../src/common/base/limits.js'
 import { VERSION_TICKS_PER_MS } from '../../../src/common/base/version.js'
-import type { Command, JournalRecord } from '../../../src/store/kv/types.js'
+import type { Command, ChangeLogRecord } from '../../../src/store/kv/types.js'
 import type { Replica } from '../../../src/store/replicas/replica.js'
 import { ThresholdAdvancer } from '../../../src/store/replicas/maintenance/threshold-advancer.js'
 import { Retention } from '../../../src/store/replicas/maintenance/retention.js'
@@ -26,7 +26,7 @@ describe('the GC threshold', () => {
       isLeader: true,
       hasState: true,
       retention: this.retention,
-      machine: { bookkeeping: { collectionFloor: v(0) }, sessions: { size: 0, floor: at(1e6) } },
+      machine: { bookkeeping: { gcThreshold: v(0) }, sessions: { size: 0, threshold: at(1e6) } },
       proposals: { offer: (proposal: Proposal) => this.#apply(proposal) },
     }
     readonly #advancer = new ThresholdAdvancer({
@@ -39,9 +39,9 @@ describe('the GC threshold', () => {
 
     #apply(proposal: Proposal): boolean {
       const command: Command = proposal.make(at(this.minute))
-      if (command.kind !== 'collectionFloor') throw new Error(`an unexpected ${command.kind}`)
-      this.replica.machine.bookkeeping = { collectionFloor: command.floor }
-      this.thresholds.push(Math.round((100 * command.floor) / at(1)) / 100)
+      if (command.kind !== 'gcThreshold') throw new Error(`an unexpected ${command.kind}`)
+      this.replica.machine.bookkeeping = { gcThreshold: command.threshold }
+      this.thresholds.push(Math.round((100 * command.threshold) / at(1)) / 100)
       proposal.settle({ kind: 'done', version: command.version })
       return true
     }
@@ -153,8 +153,8 @@ describe('the GC threshold', () => {
 describe('the session expiry threshold', () => {
   const small: Partial<LimitValues> = { sessionRetentionMs: 10_000, historyRetentionMs: 10_000, readPinMs: 1_000 }
 
-  async function changeLogOf(harness: StoreHarness): Promise<readonly JournalRecord[]> {
-    let found: readonly JournalRecord[] | null = null
+  async function changeLogOf(harness: StoreHarness): Promise<readonly ChangeLogRecord[]> {
+    let found: readonly ChangeLogRecord[] | null = null
     const { clock } = harness.replica(DATA)
     harness.state.readChangeLog({ range: DATA, from: v(0), to: clock, bytesMax: 1e9 }, (records) => {
       found = records
@@ -199,7 +199,7 @@ describe('the session expiry threshold', () => {
     await harness.submitAndWait(client, requests[8]!)
     await harness.runWhile(() => machine.sessions.size > 8, 1_000)
     expect(machine.sessions.size).toBe(6)
-    expect(machine.sessions.floor).toBe(client.version(requests[3]!))
+    expect(machine.sessions.threshold).toBe(client.version(requests[3]!))
     await harness.runFor(1_000)
     expect(machine.sessions.size).toBe(6)
 

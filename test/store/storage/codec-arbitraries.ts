@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import type { Descriptor } from '../../../src/common/base/descriptor.js'
 import type { Key, SessionId, Version } from '../../../src/common/base/ids.js'
-import type { Command, JournalRecord, Outcome, StateRecord } from '../../../src/store/kv/types.js'
+import type { Command, ChangeLogRecord, Outcome, StateRecord } from '../../../src/store/kv/types.js'
 import { codecs } from '../../../src/common/protocol/codecs.js'
 import type { Origin } from '../../../src/common/protocol/origin.js'
 
@@ -72,7 +72,7 @@ export const anyCommand = fc.oneof(
     at: anyKey,
     child: anyNumber,
   }),
-  fc.record({ kind: fc.constant('sessionFloor'), version: anyVersion, floor: anyVersion }),
+  fc.record({ kind: fc.constant('expiryThreshold'), version: anyVersion, threshold: anyVersion }),
   fc.record({
     kind: fc.constant('publish'),
     version: anyVersion,
@@ -93,7 +93,7 @@ export const anyCommand = fc.oneof(
     replicas: fc.array(anyReplica, { maxLength: 5 }),
     nextReplica: anyNumber,
   }),
-  fc.record({ kind: fc.constant('collectionFloor'), version: anyVersion, floor: anyVersion }),
+  fc.record({ kind: fc.constant('gcThreshold'), version: anyVersion, threshold: anyVersion }),
   fc.record({ kind: fc.constant('digest'), version: anyVersion }),
   fc.record({ kind: fc.constant('rangeVersion'), version: anyVersion, to: anyNumber }),
 ) as unknown as fc.Arbitrary<Command>
@@ -122,10 +122,10 @@ export const anyOutcome = fc.oneof(
   fc.record({ kind: fc.constantFrom('rangeMoved', 'outOfOrder') }),
   fc.record({ kind: fc.constant('overtaken'), version: anyVersion }),
   fc.record({ kind: fc.constant('sessionExpired'), version: anyVersion }),
-  fc.record({ kind: fc.constantFrom('invalid', 'notNow'), reason: fc.string({ unit: 'grapheme' }) }),
+  fc.record({ kind: fc.constantFrom('invalid', 'retryLater'), reason: fc.string({ unit: 'grapheme' }) }),
 ) as unknown as fc.Arbitrary<Outcome>
 
-export const anyChangeLogRecord: fc.Arbitrary<JournalRecord> = fc.record({
+export const anyChangeLogRecord: fc.Arbitrary<ChangeLogRecord> = fc.record({
   timestamp: anyVersion,
   outcomes: fc.array(fc.record({ origin: anyOrigin, outcome: anyOutcome }), { maxLength: 6 }),
   changes: fc.array(fc.record({ key: anyKey, version: anyVersion }), { maxLength: 6 }),

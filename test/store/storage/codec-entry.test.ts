@@ -19,7 +19,7 @@ function plain(value: unknown): unknown {
   return Object.fromEntries(Object.entries(value).map(([name, part]) => [name, plain(part)]))
 }
 
-const floor: Command = { kind: 'sessionFloor', version: 7 as Version, floor: 3 as Version }
+const floor: Command = { kind: 'expiryThreshold', version: 7 as Version, threshold: 3 as Version }
 
 /** A payload whose body was changed by `edit`, with a correct checksum. */
 function edited(commands: readonly Command[], edit: (body: Uint8Array) => void): Uint8Array {

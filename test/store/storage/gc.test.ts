@@ -3,7 +3,7 @@ import { describe, expect, test, vi } from 'vitest'
 import type { Key, RangeId, StorageId, Version } from '../../../src/common/base/ids.js'
 import { type LimitValues, limits } from '../../../src/common/base/limits.js'
 import { silentLogger } from '../../../src/common/base/ports.js'
-import type { StateRecord, Stored } from '../../../src/store/kv/types.js'
+import type { StateRecord, StoredValue } from '../../../src/store/kv/types.js'
 import type { Row } from '../../../src/common/protocol/rows.js'
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import { MemoryStateDb } from '../../../src/testing/simulator/world/state-db.js'
@@ -88,7 +88,7 @@ class Fixture {
   }
 
   latest(key: string, upTo: number): string | null {
-    const found = this.run<readonly (Stored | null)[] | null>((done) =>
+    const found = this.run<readonly (StoredValue | null)[] | null>((done) =>
       this.store.fetch([{ storage, key, upTo: v(upTo) }], done),
     )
     const value = found?.[0]?.value ?? null

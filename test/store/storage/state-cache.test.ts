@@ -2,20 +2,20 @@ import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import type { StorageId, Version } from '../../../src/common/base/ids.js'
 import { limits } from '../../../src/common/base/limits.js'
-import type { Stored } from '../../../src/store/kv/types.js'
+import type { StoredValue } from '../../../src/store/kv/types.js'
 import { LatestCache } from '../../../src/store/storage/state/latest-cache.js'
 import { times } from '../../support/property.js'
 import { anyCodec, anyKey } from './codec-arbitraries.js'
 
 const seed = 14
 const one = 1 as StorageId
-const stored = (version: number, value: string | null): Stored => ({
+const stored = (version: number, value: string | null): StoredValue => ({
   version: version as Version,
   codec: 'utf8',
   value: value === null ? null : new TextEncoder().encode(value),
 })
 
-function get(cache: LatestCache, storage: StorageId, key: string): Stored | null | undefined {
+function get(cache: LatestCache, storage: StorageId, key: string): StoredValue | null | undefined {
   const found = cache.get(storage, key)
   return found && { ...found, value: found.value && new Uint8Array(found.value) }
 }
@@ -79,7 +79,7 @@ describe('the latest-version cache', () => {
     fc.assert(
       fc.property(fc.integer({ min: 0, max: 2000 }), fc.array(change, { maxLength: 200 }), (bytes, changes) => {
         const cache = cacheOf(bytes, 35)
-        const model = new Map<string, { storage: StorageId; key: string; record: Stored | null }>()
+        const model = new Map<string, { storage: StorageId; key: string; record: StoredValue | null }>()
         for (const [i, { storage, key, record }] of changes.entries()) {
           cache.set(storage, key, record)
           model.set(`${storage}/${key}`, { storage, key, record })

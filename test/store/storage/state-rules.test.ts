@@ -8,7 +8,7 @@ import type { Key, RangeId, StorageId, Version } from '../../../src/common/base/
 import { limits } from '../../../src/common/base/limits.js'
 import { silentLogger } from '../../../src/common/base/ports.js'
 import { LAST_VERSION } from '../../../src/common/base/version.js'
-import type { Stored } from '../../../src/store/kv/types.js'
+import type { StoredValue } from '../../../src/store/kv/types.js'
 import type { Row } from '../../../src/common/protocol/rows.js'
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import { MemoryStateDb } from '../../../src/testing/simulator/world/state-db.js'
@@ -24,7 +24,7 @@ const storage = 3 as StorageId
 const OPEN_OPTIONS = { directoryToken: 'test', marker: 0, verifyAll: false, nextStorage: 100 as StorageId }
 const ALL = { start: '' as Key, end: null }
 const PAGE = { storage, span: ALL, at: 9 as Version, reverse: false, limit: 10, bytesMax: 1 << 20, keysOnly: false }
-const text = (found: Stored | null | undefined): string | null | undefined =>
+const text = (found: StoredValue | null | undefined): string | null | undefined =>
   found?.value ? Buffer.from(found.value).toString() : found && null
 
 function batchOf(key: string, version: number, value: string | null): StateBatch {
@@ -173,8 +173,8 @@ describe('the state store', () => {
     store = openWith(db)
   })
 
-  function fetched(key: string, upTo = Number.MAX_SAFE_INTEGER): Stored | null | undefined {
-    let answer: Stored | null | undefined
+  function fetched(key: string, upTo = Number.MAX_SAFE_INTEGER): StoredValue | null | undefined {
+    let answer: StoredValue | null | undefined
     store.fetch([{ storage, key, upTo: upTo as Version }], (found) => {
       answer = found?.[0]
     })
@@ -652,7 +652,7 @@ describe('the state store over LevelDB', () => {
       ['b', 9],
       ['c', 9],
     ] as const
-    const found = await new Promise<readonly (Stored | null)[] | null>((resolve) =>
+    const found = await new Promise<readonly (StoredValue | null)[] | null>((resolve) =>
       store.fetch(
         lookups.map(([key, upTo]) => ({ storage, key, upTo: upTo as Version })),
         resolve,

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest'
 import type { Key, StorageId, Version } from '../../../src/common/base/ids.js'
 import { limits } from '../../../src/common/base/limits.js'
 import { silentLogger } from '../../../src/common/base/ports.js'
-import type { Stored } from '../../../src/store/kv/types.js'
+import type { StoredValue } from '../../../src/store/kv/types.js'
 import type { Row } from '../../../src/common/protocol/rows.js'
 import { MemoryStateDb } from '../../../src/testing/simulator/world/state-db.js'
 import { openStateStore } from '../../../src/store/storage/state/state-store.js'
@@ -203,7 +203,7 @@ class ModelChecker {
     const expected = lookups.map((lookup) => this.model.latest(lookup, this.#applied))
     this.#store.fetch(
       lookups,
-      this.#expectOnce((found: readonly (Stored | null)[] | null) => expect(found!.map(plain)).toEqual(expected)),
+      this.#expectOnce((found: readonly (StoredValue | null)[] | null) => expect(found!.map(plain)).toEqual(expected)),
     )
   }
 
@@ -288,7 +288,7 @@ class ModelChecker {
   }
 }
 
-function plain(found: Stored | null): Stored | null {
+function plain(found: StoredValue | null): StoredValue | null {
   return found && { ...found, value: found.value && new Uint8Array(found.value) }
 }
 

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import type { Descriptor, ReplicaRole } from '../../../src/common/base/descriptor.js'
-import type { AppliedEntry, JournalRecord, StateRecord } from '../../../src/store/kv/types.js'
+import type { ChangeLogRecord, StateRecord } from '../../../src/store/kv/types.js'
+import type { AppliedEntry } from '../../../src/store/kv/state-machine.js'
 import type { PeerMessage } from '../../../src/store/replicas/ports.js'
 import { CallChecker } from '../../../src/testing/simulator/checkers/calls.js'
 import { DurabilityChecker } from '../../../src/testing/simulator/checkers/durability.js'
@@ -141,7 +142,7 @@ describe('no majority lacks an acknowledged entry', () => {
 })
 
 describe("a session's requests are executed once", () => {
-  const outcomesOf = (kind: string, session: string, ...sequences: number[]): JournalRecord =>
+  const outcomesOf = (kind: string, session: string, ...sequences: number[]): ChangeLogRecord =>
     ({ outcomes: sequences.map((sequence) => ({ origin: { session, sequence }, outcome: { kind } })) }) as never
   const journal = (session: string, ...sequences: number[]) => outcomesOf('written', session, ...sequences)
 
@@ -220,7 +221,7 @@ const record = (key: string, version: number, text: string | null): StateRecord 
   ({ key, version, codec: 'utf8', value: text === null ? null : Buffer.from(text) }) as unknown as StateRecord
 
 function entry(...records: StateRecord[]): AppliedEntry {
-  return { records, journal: null, outcomes: [], split: null, replicas: null, digest: null }
+  return { records, changeLog: null, outcomes: [], split: null, replicas: null, digest: null }
 }
 
 describe('the digest of a range compared to the model', () => {

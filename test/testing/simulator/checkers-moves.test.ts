@@ -15,7 +15,7 @@ function setUp() {
   const apply = (descriptor: Descriptor, effects = {}) =>
     checker.onApplied(descriptor, { records: [], replicas: null, split: null, ...effects } as never)
   const send = (node: number, from: number) =>
-    checker.onSent(node as never, [{ type: 'appendAccepted', range: 2, from, boot: 1 }] as never)
+    checker.onSent(node as never, [{ type: 'appendAccepted', range: 2, from, incarnation: 1 }] as never)
   apply(descriptorOf(['voter', 'voter', 'voter', 'learner']))
   return { found: violations.messages, apply, send }
 }

@@ -2,7 +2,8 @@ import { describe, expect, it } from 'vitest'
 import type { Descriptor } from '../../../src/common/base/descriptor.js'
 import type { LogIndex, NodeId, RangeId, ReplicaId, Term, Version } from '../../../src/common/base/ids.js'
 import { SessionTable } from '../../../src/store/kv/sessions.js'
-import type { AppliedEntry, Outcome, StateRecord } from '../../../src/store/kv/types.js'
+import type { Outcome, StateRecord } from '../../../src/store/kv/types.js'
+import type { AppliedEntry } from '../../../src/store/kv/state-machine.js'
 import type { Origin } from '../../../src/common/protocol/origin.js'
 import { CallChecker } from '../../../src/testing/simulator/checkers/calls.js'
 import { DurabilityChecker } from '../../../src/testing/simulator/checkers/durability.js'
@@ -21,7 +22,7 @@ function newViolations(): Violations {
 const NODE = 1 as never
 
 function entryOf(parts: Partial<AppliedEntry>): AppliedEntry {
-  return { records: [], journal: null, outcomes: [], split: null, replicas: null, digest: null, ...parts }
+  return { records: [], changeLog: null, outcomes: [], split: null, replicas: null, digest: null, ...parts }
 }
 
 function record(key: string, version: number, text: string | null): StateRecord {
@@ -46,8 +47,8 @@ describe('the outcomes in a session table', () => {
     const violations = newViolations()
     const checker = new SessionTableChecker(violations)
     requests.forEach((outcome, at) => {
-      const journal = { timestamp: outcome.outcome as never, outcomes: [outcome], changes: [] }
-      checker.onApplied({ range: 2, index: at + 1 } as never, entryOf({ journal }))
+      const changeLog = { timestamp: outcome.outcome as never, outcomes: [outcome], changes: [] }
+      checker.onApplied({ range: 2, index: at + 1 } as never, entryOf({ changeLog }))
     })
     const check = (sessions: SessionTable, { range = 2, applied = 3 } = {}) =>
       checker.check(NODE, { range, applied, stateEpoch: 0, machine: { sessions } } as never)
@@ -56,7 +57,7 @@ describe('the outcomes in a session table', () => {
 
   function tableOf(...remembered: typeof requests): SessionTable {
     const table = new SessionTable()
-    for (const { origin, outcome } of remembered) table.remember(origin, outcome)
+    for (const { origin, outcome } of remembered) table.record(origin, outcome)
     return table
   }
 
@@ -65,7 +66,7 @@ describe('the outcomes in a session table', () => {
     check(tableOf(...requests))
     check(tableOf(...requests.slice(0, 2)), { applied: 2 })
     const old = tableOf(...requests)
-    old.raiseFloor(25 as Version)
+    old.raiseThreshold(25 as Version)
     check(old)
     expect(violations.messages).toEqual([])
   })

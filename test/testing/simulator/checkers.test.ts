@@ -14,7 +14,7 @@ function newViolations() {
 }
 
 function heartbeat(from: number, term: number, range = 2): Heartbeat {
-  const numbers = { range, from, to: 9, boot: 1, term, commit: 0, allPersisted: 0, round: 0 }
+  const numbers = { range, from, to: 9, incarnation: 1, term, commit: 0, allPersisted: 0, round: 0 }
   return { type: 'heartbeat', ...numbers } as unknown as Heartbeat
 }
 

@@ -4,12 +4,12 @@ import { compareEnds, difference, isBefore } from '../../base/span.js'
 /** All lists here are in key order and without overlaps, so one pass compares two of them. */
 
 /** Whether `known` names every write that `losses` names. */
-export function covers(known: readonly PossibleLoss[], losses: readonly PossibleLoss[]): boolean {
+export function coversLosses(known: readonly PossibleLoss[], losses: readonly PossibleLoss[]): boolean {
   return without(losses, known).length === 0
 }
 
 /** For each key the loss that reaches further back; of equal ones the known one. */
-export function worstOf<T extends PossibleLoss>(known: readonly T[], losses: readonly T[]): readonly T[] {
+export function mergeLosses<T extends PossibleLoss>(known: readonly T[], losses: readonly T[]): readonly T[] {
   const worse = without(losses, known)
   return [...without(known, worse), ...worse].sort((a, b) => compareEnds(a.span.start, b.span.start))
 }

@@ -4,8 +4,8 @@ import { NO_VERSION } from '../../base/ids.js'
 import { DATA_SPAN, META_SPAN } from '../../base/keyspace.js'
 import type { IdCounters, PossibleLoss, NodeInventory, RecoveryStep, ReplicaInventory, ReplicaRef } from '../../base/recovery.js'
 import { compareEnds, overlaps } from '../../base/span.js'
-import { type Placed, RangeMap } from '../range-map.js'
-import { canElect, comparePlaces } from './quorum.js'
+import { type RangeExtent, RangeMap } from '../range-map.js'
+import { canElect, compareLogPositions } from './quorum.js'
 import { highestNode } from './record.js'
 
 /** Lost nodes may have used ids that no survivor has heard of, but clients have. */
@@ -25,7 +25,7 @@ export interface NodeStep {
   readonly step: RecoveryStep
 }
 
-export interface Plan {
+export interface RecoveryPassPlan {
   /** The keys that have to be recovered, in order. */
   readonly losses: readonly PlannedLoss[]
   /** What to do next, in any order. Then the nodes are surveyed again. */
@@ -49,19 +49,19 @@ interface Claim {
  * then to the one with the longest log. So a replica that lags behind a split supplies only keys of which nothing newer
  * is left.
  */
-export function planRecovery(surveys: readonly NodeInventory[]): Plan {
-  const ranges = byRange(surveys)
+export function planRecovery(inventories: readonly NodeInventory[]): RecoveryPassPlan {
+  const ranges = byRange(inventories)
   const viable = new Set(ranges.filter(canElect))
-  const taken = new RangeMap<Placed>((placed) => placed)
-  const take = ({ descriptor, state }: Survivor): readonly Span[] => {
-    const spans = state === 'none' ? [] : taken.gaps(descriptor.span)
-    for (const span of spans) taken.insert({ ...descriptor, span })
+  const claimed = new RangeMap<RangeExtent>((extent) => extent)
+  const claim = ({ descriptor, state }: Survivor): readonly Span[] => {
+    const spans = state === 'none' ? [] : claimed.gaps(descriptor.span)
+    for (const span of spans) claimed.insert({ ...descriptor, span })
     return spans
   }
-  for (const [newest] of viable) take(newest!)
+  for (const [newest] of viable) claim(newest!)
 
   // A replica that has yet to apply a split may yet create the voter, or the state, that the child lacks.
-  const behind = [...viable].flatMap(unsettledOf)
+  const behind = [...viable].flatMap(replicasThatMaySplit)
   const awaited = new Set([...viable].filter((replicas) => !isServed(replicas)).map(([each]) => rangeOf(each!)))
   const mustWait = (span: Span, generation = Number.POSITIVE_INFINITY): boolean => {
     const parent = behind.find(
@@ -71,22 +71,22 @@ export function planRecovery(surveys: readonly NodeInventory[]): Plan {
     return parent !== undefined
   }
   const stuck = ranges.filter((replicas) => !viable.has(replicas))
-  const due = new Set(stuck.filter(([each]) => !mustWait(each!.descriptor.span, each!.descriptor.generation)).flat())
+  const recoverable = new Set(stuck.filter(([each]) => !mustWait(each!.descriptor.span, each!.descriptor.generation)).flat())
   const claims = stuck
     .flat()
     .sort(newestFirst)
-    .map((source) => ({ source, spans: take(source) }))
-    .filter(({ source }) => due.has(source))
-  const gaps = [META_SPAN, DATA_SPAN].flatMap((span) => taken.gaps(span)).filter((span) => !mustWait(span))
+    .map((source) => ({ source, spans: claim(source) }))
+    .filter(({ source }) => recoverable.has(source))
+  const gaps = [META_SPAN, DATA_SPAN].flatMap((span) => claimed.gaps(span)).filter((span) => !mustWait(span))
 
   const losses = [...claims.flatMap(lossesOf), ...gaps.map((span) => ({ span, after: NO_VERSION, source: null }))]
-  const first = Math.min(...surveys.map(({ node }) => node)) as NodeId
+  const first = Math.min(...inventories.map(({ node }) => node)) as NodeId
   const empty = gaps.map((span): NodeStep => ({ node: first, step: { kind: 'forceQuorum', source: null, spans: [span] } }))
   return {
     losses: losses.sort((a, b) => compareEnds(a.span.start, b.span.start)),
     steps: losses.length === 0 ? [] : nextSteps(claims, empty),
     awaited: [...awaited],
-    next: nextIds(surveys),
+    next: nextIds(inventories),
   }
 }
 
@@ -99,19 +99,19 @@ export function planRecovery(surveys: readonly NodeInventory[]): Plan {
  *    later leader has replaced: these must not compete with the real ones.
  */
 function nextSteps(claims: readonly Claim[], empty: readonly NodeStep[]): readonly NodeStep[] {
-  const about = (kind: 'replay' | 'discard', { source }: Claim): NodeStep => {
-    return { node: source.node, step: { kind, source: surveyed(source) } }
+  const stepFor = (kind: 'replay' | 'discard', { source }: Claim): NodeStep => {
+    return { node: source.node, step: { kind, source: toReplicaRef(source) } }
   }
   const intact = claims.filter(({ source }) => source.state === 'intact')
-  const longest = firstOfEachRange(intact.toSorted((a, b) => comparePlaces(b.source.replayLimit, a.source.replayLimit)))
+  const longest = firstOfEachRange(intact.toSorted((a, b) => compareLogPositions(b.source.replayLimit, a.source.replayLimit)))
   const replays = longest.filter(({ source }) => source.applied < source.replayLimit.index)
-  if (replays.length > 0) return replays.map((claim) => about('replay', claim))
+  if (replays.length > 0) return replays.map((claim) => stepFor('replay', claim))
 
-  const needless = claims.filter(({ spans }) => spans.length === 0)
-  if (needless.length > 0) return needless.map((claim) => about('discard', claim))
+  const unused = claims.filter(({ spans }) => spans.length === 0)
+  if (unused.length > 0) return unused.map((claim) => stepFor('discard', claim))
 
   const continued = firstOfEachRange(claims).map(({ source, spans }): NodeStep => {
-    return { node: source.node, step: { kind: 'forceQuorum', source: surveyed(source), spans } }
+    return { node: source.node, step: { kind: 'forceQuorum', source: toReplicaRef(source), spans } }
   })
   const all = [...continued, ...empty]
   const meta = all.find(({ step }) => step.kind === 'forceQuorum' && overlaps(step.spans[0]!, META_SPAN))
@@ -119,9 +119,9 @@ function nextSteps(claims: readonly Claim[], empty: readonly NodeStep[]): readon
 }
 
 /** The surviving replicas of each range, newest first. */
-function byRange(surveys: readonly NodeInventory[]): readonly (readonly Survivor[])[] {
+function byRange(inventories: readonly NodeInventory[]): readonly (readonly Survivor[])[] {
   const ranges = new Map<RangeId, Survivor[]>()
-  const all = surveys.flatMap(({ node, replicas }) => replicas.map((replica) => ({ ...replica, node })))
+  const all = inventories.flatMap(({ node, replicas }) => replicas.map((replica) => ({ ...replica, node })))
   for (const each of all.sort(newestFirst)) ranges.set(rangeOf(each), [...(ranges.get(rangeOf(each)) ?? []), each])
   return [...ranges.values()]
 }
@@ -131,7 +131,7 @@ function newestFirst(a: Survivor, b: Survivor): number {
     Number(a.state === 'none') - Number(b.state === 'none') ||
     b.descriptor.generation - a.descriptor.generation ||
     Number(b.state === 'intact') - Number(a.state === 'intact') ||
-    comparePlaces(b.replayLimit, a.replayLimit) ||
+    compareLogPositions(b.replayLimit, a.replayLimit) ||
     b.applied - a.applied ||
     a.node - b.node ||
     rangeOf(a) - rangeOf(b)
@@ -139,7 +139,7 @@ function newestFirst(a: Survivor, b: Survivor): number {
 }
 
 /** The members of a range with a majority whose span may be about to shrink. */
-function unsettledOf(replicas: readonly Survivor[]): readonly Survivor[] {
+function replicasThatMaySplit(replicas: readonly Survivor[]): readonly Survivor[] {
   const newest = replicas[0]!.descriptor
   return replicas.filter(({ replica, descriptor, state }) => {
     if (state === 'none' || !newest.replicas.some((each) => each.replica === replica)) return false
@@ -160,18 +160,18 @@ function firstOfEachRange(claims: readonly Claim[]): readonly Claim[] {
   return [...new Map(claims.toReversed().map((claim) => [rangeOf(claim.source), claim])).values()]
 }
 
-function nextIds(surveys: readonly NodeInventory[]): IdCounters {
-  const highest = (name: keyof IdCounters) => Math.max(...surveys.map((survey) => survey.highest[name]))
+function nextIds(inventories: readonly NodeInventory[]): IdCounters {
+  const highest = (name: keyof IdCounters) => Math.max(...inventories.map((inventory) => inventory.highest[name]))
   return {
     // The margin is in the record, which every survey has before a step is ordered.
-    node: (highestNode(surveys) + 1) as NodeId,
+    node: (highestNode(inventories) + 1) as NodeId,
     range: (highest('range') + ID_MARGIN) as RangeId,
     generation: (highest('generation') + ID_MARGIN) as Generation,
     metaReplica: (highest('metaReplica') + ID_MARGIN) as ReplicaId,
   }
 }
 
-function surveyed(source: Survivor): ReplicaRef {
+function toReplicaRef(source: Survivor): ReplicaRef {
   return { range: rangeOf(source), replica: source.replica, replayLimit: source.replayLimit }
 }
 

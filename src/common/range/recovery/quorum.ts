@@ -2,7 +2,7 @@ import type { ReplicaId } from '../../base/ids.js'
 import type { RaftLogPosition, ReplicaInventory } from '../../base/recovery.js'
 
 /** Thesis 3.6.1. */
-export function comparePlaces(a: RaftLogPosition, b: RaftLogPosition): number {
+export function compareLogPositions(a: RaftLogPosition, b: RaftLogPosition): number {
   return a.term - b.term || a.index - b.index
 }
 
@@ -14,9 +14,9 @@ export function comparePlaces(a: RaftLogPosition, b: RaftLogPosition): number {
 export function canElect(survivors: readonly ReplicaInventory[]): boolean {
   return survivors.some((candidate) => {
     const grants = (id: ReplicaId) =>
-      survivors.some(({ replica, last }) => replica === id && comparePlaces(last, candidate.last) <= 0)
+      survivors.some(({ replica, last }) => replica === id && compareLogPositions(last, candidate.last) <= 0)
     const isMajority = (voters: readonly ReplicaId[]) => 2 * voters.filter(grants).length > voters.length
-    return mayCampaign(candidate) && leadsToState(candidate, survivors) && candidate.voters.every(isMajority)
+    return mayCampaign(candidate) && canObtainState(candidate, survivors) && candidate.voters.every(isMajority)
   })
 }
 
@@ -26,7 +26,7 @@ function mayCampaign({ replica, descriptor, voters, isLogCorrupt }: ReplicaInven
 }
 
 /** A candidate without a state must get one by repair, or pass its log on to a replica that has one. */
-function leadsToState(candidate: ReplicaInventory, survivors: readonly ReplicaInventory[]): boolean {
+function canObtainState(candidate: ReplicaInventory, survivors: readonly ReplicaInventory[]): boolean {
   if (survivors.some(({ state, last }) => state === 'intact' && last.index >= candidate.truncated)) return true
   return survivors.filter(({ state }) => state === 'repairing').length > 1
 }

@@ -25,7 +25,7 @@ export type ChangeLogPageResult = ChangePage | 'corrupt' | 'outdated' | 'compact
  * version just after it.
  */
 export function hasChangeLogAbove({ machine }: Replica, after: Version): boolean {
-  return after + 1 >= machine.bookkeeping.collectionFloor
+  return after + 1 >= machine.bookkeeping.gcThreshold
 }
 
 /**
@@ -44,7 +44,7 @@ export function readChangeLogPage(
 ): void {
   const { stateEpoch, machine } = replica
   let oldestChange = Number.POSITIVE_INFINITY
-  const isCompacted = (): boolean => oldestChange <= machine.bookkeeping.collectionFloor
+  const isCompacted = (): boolean => oldestChange <= machine.bookkeeping.gcThreshold
   const isRetained = (): boolean =>
     replica.stateEpoch === stateEpoch &&
     matchesDescriptor(replica, request) &&

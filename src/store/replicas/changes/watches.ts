@@ -1,6 +1,6 @@
 import { NO_VERSION, type Version } from '../../../common/base/ids.js'
 import { LAST_VERSION, maxVersion, nextVersion } from '../../../common/base/version.js'
-import type { AppliedEntry } from '../../kv/types.js'
+import type { AppliedEntry } from '../../kv/state-machine.js'
 import type { StoredChange } from '../../../common/protocol/changes.js'
 import type { ChangesRequest, ReplyError, ReplySink } from '../../../common/protocol/requests.js'
 import type { Routes } from '../index/routes.js'
@@ -96,8 +96,8 @@ export class Watches {
     const { after, waitMs, timeoutMs } = request
     const untilMs = this.#deps.monotonicMs() + Math.min(waitMs, timeoutMs / 2)
     // Like a scan, a lagging watcher pins the history that it has yet to read.
-    const { collectionFloor } = replica.machine.bookkeeping
-    if (hasChangeLogAbove(replica, after)) replica.retention.readers.record(maxVersion(after, collectionFloor))
+    const { gcThreshold } = replica.machine.bookkeeping
+    if (hasChangeLogAbove(replica, after)) replica.retention.readers.record(maxVersion(after, gcThreshold))
     this.#serve({ replica, request, sink, untilMs, after })
   }
 
@@ -318,7 +318,7 @@ export class Watches {
 
   #rejectCompacted(poll: Poll): void {
     const { replica, after } = poll
-    const kept = `range ${replica.range} keeps only those after ${replica.machine.bookkeeping.collectionFloor}`
+    const kept = `range ${replica.range} keeps only those after ${replica.machine.bookkeeping.gcThreshold}`
     this.#reject(poll, failure('COMPACTED', `changes after version ${after} are needed, but ${kept}: ${START_AGAIN}`))
   }
 

@@ -3,7 +3,7 @@ import type { StorageId, Version } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
 import { DESCRIPTOR_SPAN, NODE_SPAN, SETTINGS_SPAN } from '../../kv/meta.js'
 import type { Row } from '../../../common/protocol/rows.js'
-import { intersection, isValid } from '../../../common/range/span.js'
+import { intersection, isValid } from '../../../common/base/span.js'
 import type { StateStore } from '../../storage/types.js'
 
 /**

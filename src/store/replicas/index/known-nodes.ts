@@ -53,7 +53,7 @@ export class KnownNodes {
    * Adds the nodes of the meta index. Removes and returns the nodes that are decommissioned and no longer connected.
    */
   syncFromIndex({ nodes, settings }: Pick<MetaIndex, 'nodes' | 'settings'>): NodeId[] {
-    const isDecommissioned = (node: NodeId) => settings?.intents[node] === 'decommissioned'
+    const isDecommissioned = (node: NodeId) => settings?.memberships[node] === 'decommissioned'
     for (const info of nodes) if (!isDecommissioned(info.node)) this.onIndexed(info)
     const gone = this.others.filter((node) => isDecommissioned(node) && !this.#connected.has(node))
     for (const node of gone) this.#nodes.delete(node)

@@ -7,11 +7,11 @@ import {
   decodeSettings,
   NODE_SPAN,
   SETTINGS_KEY,
-  type Settings,
+  type ClusterSettings,
 } from '../../kv/meta.js'
 import type { StateRecord } from '../../kv/types.js'
 import { RangeMap } from '../../../common/range/range-map.js'
-import { contains } from '../../../common/range/span.js'
+import { contains } from '../../../common/base/span.js'
 
 /**
  * The content of the meta range in memory, on the nodes that have a replica of it. Updated when its state machine
@@ -22,7 +22,7 @@ export class MetaIndex {
   readonly #byId = new Map<RangeId, Descriptor>()
   readonly #nodes = new Map<NodeId, NodeInfo>()
   /** The cluster settings, or null if none are stored yet. */
-  settings: Settings | null = null
+  settings: ClusterSettings | null = null
   /** Rises with every change. */
   revision = 0
 

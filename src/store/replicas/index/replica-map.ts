@@ -1,6 +1,6 @@
 import type { Span } from '../../../common/base/descriptor.js'
 import type { Key, RangeId } from '../../../common/base/ids.js'
-import { isBefore, overlaps } from '../../../common/range/span.js'
+import { isBefore, overlaps } from '../../../common/base/span.js'
 import type { Replica } from '../replica.js'
 import { ReplicaCounters } from '../quiescence/replica-counters.js'
 

@@ -1,7 +1,7 @@
 import type { RangeId, StorageId } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
 import type { Entry, Message, Ready } from '../../raft/types.js'
-import type { Written } from '../../raft/writes.js'
+import type { PersistedWrite } from '../../raft/write-tracker.js'
 import type { Checkpoint, WalItem, Wal, NodeRecord } from '../../storage/types.js'
 
 /**
@@ -11,7 +11,7 @@ import type { Checkpoint, WalItem, Wal, NodeRecord } from '../../storage/types.j
 export interface WalClient {
   /** Whether anything is blocked on this write. If not, its completion does not need an immediate loop iteration. */
   waitsFor(ready: Ready): boolean
-  persisted(written: Written): void
+  persisted(written: PersistedWrite): void
   release(messages: readonly Message[]): void
 }
 

@@ -73,15 +73,15 @@ export class DiskSpace {
     for (const replica of replicas.values()) replica.isFull = this.#wasFull
     if (!this.#wasFull) return
     for (const node of others()) send(node, { type: 'full' })
-    for (const replica of replicas.values()) if (replica.isLeader) this.#transferLead(replica)
+    for (const replica of replicas.values()) if (replica.isLeader) this.#transferLeadership(replica)
   }
 
-  #transferLead(replica: Replica): void {
+  #transferLeadership(replica: Replica): void {
     if (replica.raft.isTransferring || !this.quorumHasSpace(replica)) return
     const targets = transferTargetsOf(replica).filter((id) => !this.#isFullAt(replica, id))
     if (targets.length === 0) return
     replica.syncTicks()
     // Choose at random, so that retries do not keep picking a dead voter.
-    if (replica.raft.transferLead(targets[randomBelow(this.#deps.random, targets.length)]!)) this.#deps.markActive(replica)
+    if (replica.raft.transferLeadership(targets[randomBelow(this.#deps.random, targets.length)]!)) this.#deps.markActive(replica)
   }
 }

@@ -43,7 +43,7 @@ export class Drain {
       const attempts = this.#attempts.get(replica.range) ?? 0
       this.#attempts.set(replica.range, attempts + 1)
       replica.syncTicks()
-      if (replica.raft.transferLead(targets[attempts % targets.length]!)) this.#markActive(replica)
+      if (replica.raft.transferLeadership(targets[attempts % targets.length]!)) this.#markActive(replica)
     }
     if (hasLeaderships && nowMs < this.#untilMs) return
     this.#isFinished = true
@@ -55,7 +55,7 @@ export class Drain {
 export function transferTargetsOf(replica: Replica): readonly ReplicaId[] {
   const { progress, configuration } = replica.raft.status()
   return progress
-    .filter((each) => configuration.voters.includes(each.replica) && !each.forgotten)
+    .filter((each) => configuration.voters.includes(each.replica) && !each.hasLostEntries)
     .sort((a, b) => b.match - a.match)
     .map((each) => each.replica)
 }

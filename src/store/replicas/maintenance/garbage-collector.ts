@@ -2,7 +2,7 @@ import type { RangeId, Version } from '../../../common/base/ids.js'
 import { NO_VERSION } from '../../../common/base/ids.js'
 import { LAST_VERSION } from '../../../common/base/version.js'
 import type { Bookkeeping, Lineage } from '../../kv/types.js'
-import { overlaps } from '../../../common/range/span.js'
+import { overlaps } from '../../../common/base/span.js'
 import type { StateStore } from '../../storage/types.js'
 import type { Replica } from '../replica.js'
 import type { ReplicaLifecycle } from '../state/lifecycle.js'
@@ -106,7 +106,7 @@ export class GarbageCollector {
     const { monotonicMs } = this.#deps
     const lastSweep = this.#lastSweepOf(replica)
     const doneUpTo = lastSweep?.gcThreshold ?? NO_VERSION
-    if (durable.collectionFloor <= doneUpTo || (lastSweep !== null && monotonicMs() < lastSweep.cooldownUntilMs)) return false
+    if (durable.gcThreshold <= doneUpTo || (lastSweep !== null && monotonicMs() < lastSweep.cooldownUntilMs)) return false
     const gcThreshold = this.#effectiveThreshold(durable)
     if (gcThreshold <= doneUpTo) return false
     sweep(this.#deps, { replica, durable, gcThreshold, last: lastSweep?.baseline ?? null }, ({ passes, hasDeferred, baseline }) => {
@@ -145,9 +145,9 @@ export class GarbageCollector {
    * The range's GC threshold, lowered to that of any overlapping snapshot. Spans are compared instead of ids, because
    * the range may have been split off after the snapshot began.
    */
-  #effectiveThreshold({ descriptor, collectionFloor }: Bookkeeping): Version {
+  #effectiveThreshold({ descriptor, gcThreshold }: Bookkeeping): Version {
     const sent = this.#deps.snapshots().filter((each) => overlaps(each.descriptor.span, descriptor.span))
-    return Math.min(collectionFloor, ...sent.map((each) => each.collectionFloor)) as Version
+    return Math.min(gcThreshold, ...sent.map((each) => each.gcThreshold)) as Version
   }
 
   /**
@@ -190,7 +190,7 @@ export class GarbageCollector {
     const { range, durable, lineage } = replica
     const own = { range, lineage, below: durable === null ? NO_VERSION : collectable(durable) }
     const baseline = this.#lastSweepOf(replica)?.baseline?.at
-    return baseline === undefined ? [own] : [own, { range, lineage: baseline.lineage, below: baseline.collectionFloor }]
+    return baseline === undefined ? [own] : [own, { range, lineage: baseline.lineage, below: baseline.gcThreshold }]
   }
 
   #snapshotPins(): ReadonlyMap<RangeId, Version> {
@@ -219,6 +219,6 @@ function lowestPins(pins: ChangeLogPin[]): ReadonlyMap<RangeId, Version> {
 }
 
 /** The version up to which a range no longer needs its change log. */
-function collectable({ sessionFloor, collectionFloor }: Bookkeeping): Version {
-  return Math.max(NO_VERSION, Math.min(sessionFloor, collectionFloor) - 1) as Version
+function collectable({ expiryThreshold, gcThreshold }: Bookkeeping): Version {
+  return Math.max(NO_VERSION, Math.min(expiryThreshold, gcThreshold) - 1) as Version
 }

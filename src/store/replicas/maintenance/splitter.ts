@@ -91,7 +91,7 @@ export class Splitter {
    * `loadSampleMs`.
    */
   splitByLoad(replica: Replica): void {
-    const found = maySplit(replica) ? replica.load.findCut() : null
+    const found = maySplit(replica) ? replica.load.findSplitKey() : null
     if (found === null) return
     if (found.at !== null) return this.#propose(replica, replica.descriptor.generation, found.at)
     const fields = { range: replica.range, hottestPercent: Math.round(100 * found.hottest) }

@@ -4,7 +4,7 @@ import type { Limits } from '../../../common/base/limits.js'
 import type { Logger } from '../../../common/base/ports.js'
 import { compareEnds, contains } from '../../../common/base/span.js'
 import { LAST_VERSION, maxVersion } from '../../../common/base/version.js'
-import { comesFrom } from '../../kv/lineage.js'
+import { descendsFrom } from '../../kv/lineage.js'
 import type { Bookkeeping } from '../../kv/types.js'
 import type { Checkpoint, SnapshotPosition, StateChunk, StateSlice, StateStore } from '../../storage/types.js'
 import type { FetchedRecordsMessage, FetchRecordsMessage, FoundRecords, PeerMessage } from '../ports.js'
@@ -226,7 +226,7 @@ export class StateRepair {
       const rest = part.span.end === end ? null : { key: part.span.end!, version: LAST_VERSION }
       const next = more && last !== undefined ? { key: last.key, version: last.version } : rest
       // Take the threshold after the read, so that it covers anything that was collected during the read.
-      const gcThreshold = thresholdsOf(replica).collectionFloor
+      const gcThreshold = thresholdsOf(replica).gcThreshold
       answer({ gcThreshold, next, bytes: encodeChunk({ records, changeLogs: [] }) })
     })
   }
@@ -235,7 +235,7 @@ export class StateRepair {
   #sourceOf({ range, changeLog, after, upTo }: FetchRecordsMessage) {
     const { replicas } = this.#deps
     for (const replica of replicas.values()) {
-      const isRelated = replica.range === range || (changeLog === null && comesFrom(replica.lineage, range))
+      const isRelated = replica.range === range || (changeLog === null && descendsFrom(replica.lineage, range))
       if (!isRelated || replica.clock < upTo) continue
       const slice = replica.readableStorages.find(({ span }) => changeLog !== null || contains(span, after.key))
       if (slice !== undefined && !sharesKeys(replica, replicas.values())) return { replica, ...slice }
@@ -301,9 +301,9 @@ export class StateRepair {
  * The replica's effective thresholds. Until a repaired state is back in use, its raised GC threshold is only in the
  * checkpoint.
  */
-function thresholdsOf({ machine, durable }: Replica): Pick<Bookkeeping, 'sessionFloor' | 'collectionFloor'> {
-  const { sessionFloor, collectionFloor } = machine.bookkeeping
-  return { sessionFloor, collectionFloor: maxVersion(collectionFloor, durable?.collectionFloor ?? NO_VERSION) }
+function thresholdsOf({ machine, durable }: Replica): Pick<Bookkeeping, 'expiryThreshold' | 'gcThreshold'> {
+  const { expiryThreshold, gcThreshold } = machine.bookkeeping
+  return { expiryThreshold, gcThreshold: maxVersion(gcThreshold, durable?.gcThreshold ?? NO_VERSION) }
 }
 
 /** Whether the source's threshold is low enough that it still had every record that the repair needs. */

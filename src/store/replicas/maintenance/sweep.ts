@@ -1,7 +1,7 @@
 import type { Key, Version } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
 import type { Bookkeeping } from '../../kv/types.js'
-import { contains, isValid } from '../../../common/range/span.js'
+import { contains, isValid } from '../../../common/base/span.js'
 import type { Checkpoint, StateStore } from '../../storage/types.js'
 import { changeLogAbove } from '../snapshots/plan.js'
 
@@ -57,7 +57,7 @@ function changedKeys(
   done: (keys: readonly Key[] | null) => void,
 ): void {
   const keys = new Set(last.deferred)
-  const slices = changeLogAbove({ ...last.at, clock: gcThreshold }, last.at.collectionFloor).filter(({ from }) => from < gcThreshold)
+  const slices = changeLogAbove({ ...last.at, clock: gcThreshold }, last.at.gcThreshold).filter(({ from }) => from < gcThreshold)
   const bytesMax = Math.min(limits.stateReadBytesMax, last.keysMax * CHANGE_LOG_BYTES_PER_SEEK)
   let seeks = 0
   const next = (): void => {
@@ -95,7 +95,7 @@ function visit(
     const keysMax = keys === null ? equivalentSeeks(rows, limits) : last!.keysMax
     // If a snapshot held the sweep below the range's own threshold, the change log in between may be gone by the next
     // sweep.
-    const isValidBaseline = keysMax > 0 && tracksAllDeferred && gcThreshold === durable.collectionFloor
+    const isValidBaseline = keysMax > 0 && tracksAllDeferred && gcThreshold === durable.gcThreshold
     done({ passes, hasDeferred: deferred.length > 0, baseline: isValidBaseline ? { at: durable, deferred, keysMax } : null })
   }
   const next = (): void => {

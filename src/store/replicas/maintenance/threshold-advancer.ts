@@ -8,7 +8,7 @@ import { INTERNAL_PROPOSAL } from '../writes/proposals.js'
 /** A session table with too many outcomes is trimmed to this fraction of the limit. */
 const TRIM_TARGET_FRACTION = 0.75
 
-type Kind = 'sessionFloor' | 'collectionFloor'
+type Kind = 'expiryThreshold' | 'gcThreshold'
 
 export interface ThresholdAdvancerDeps {
   readonly replicas: { values(): Iterable<Replica> }
@@ -35,7 +35,7 @@ export interface ThresholdAdvancerDeps {
 export class ThresholdAdvancer {
   readonly #deps: ThresholdAdvancerDeps
   /** Replicas whose threshold command is in flight. */
-  readonly #inFlight: Readonly<Record<Kind, Set<Replica>>> = { sessionFloor: new Set(), collectionFloor: new Set() }
+  readonly #inFlight: Readonly<Record<Kind, Set<Replica>>> = { expiryThreshold: new Set(), gcThreshold: new Set() }
 
   constructor(deps: ThresholdAdvancerDeps) {
     this.#deps = deps
@@ -58,7 +58,7 @@ export class ThresholdAdvancer {
    */
   #reportReaders(replica: Replica): void {
     const { oldRead } = replica.retention
-    if (oldRead === null || oldRead < replica.machine.bookkeeping.collectionFloor) return
+    if (oldRead === null || oldRead < replica.machine.bookkeeping.gcThreshold) return
     this.#deps.reportReadToLeader(replica, oldRead)
   }
 
@@ -66,18 +66,18 @@ export class ThresholdAdvancer {
     const { sessionOutcomesMax } = this.#deps.limits
     const { sessions } = replica.machine
     if (sessions.size > sessionOutcomesMax) {
-      const threshold = sessions.floorToKeep(Math.ceil(sessionOutcomesMax * TRIM_TARGET_FRACTION))
-      if (threshold !== null) return this.#propose(replica, { kind: 'sessionFloor', threshold, trigger: 'sessionOutcomesMax' })
+      const threshold = sessions.thresholdToKeep(Math.ceil(sessionOutcomesMax * TRIM_TARGET_FRACTION))
+      if (threshold !== null) return this.#propose(replica, { kind: 'expiryThreshold', threshold, trigger: 'sessionOutcomesMax' })
     }
     const threshold = replica.retention.sessionExpiryTarget
-    if (threshold > sessions.floor) this.#propose(replica, { kind: 'sessionFloor', threshold, trigger: 'sessionRetentionMs' })
+    if (threshold > sessions.threshold) this.#propose(replica, { kind: 'expiryThreshold', threshold, trigger: 'sessionRetentionMs' })
   }
 
   #advanceGcThreshold(replica: Replica): void {
     const { retention, machine } = replica
     const threshold = this.#deps.diskSpace.isLocalDiskFull ? retention.gcTarget : retention.gcTargetWithReaders
-    if (threshold <= machine.bookkeeping.collectionFloor) return
-    this.#propose(replica, { kind: 'collectionFloor', threshold, trigger: 'historyRetentionMs' })
+    if (threshold <= machine.bookkeeping.gcThreshold) return
+    this.#propose(replica, { kind: 'gcThreshold', threshold, trigger: 'historyRetentionMs' })
   }
 
   #propose(replica: Replica, { kind, threshold, trigger }: { kind: Kind; threshold: Version; trigger: LimitName }): void {
@@ -85,7 +85,7 @@ export class ThresholdAdvancer {
     if (inFlight.has(replica)) return
     inFlight.add(replica)
     const accepted = replica.proposals.offer({
-      make: (version): Command => ({ kind, version, floor: threshold }),
+      make: (version): Command => ({ kind, version, threshold }),
       settle: () => void inFlight.delete(replica),
       ...INTERNAL_PROPOSAL,
     })
@@ -101,6 +101,6 @@ export class ThresholdAdvancer {
  */
 export function hasUncheckpointedThresholds({ durable, machine }: Pick<Replica, 'durable' | 'machine'>): boolean {
   if (durable === null) return false
-  const { collectionFloor, sessionFloor } = machine.bookkeeping
-  return collectionFloor > durable.collectionFloor || sessionFloor > durable.sessionFloor
+  const { gcThreshold, expiryThreshold } = machine.bookkeeping
+  return gcThreshold > durable.gcThreshold || expiryThreshold > durable.expiryThreshold
 }

@@ -188,12 +188,12 @@ export class MembershipChanger {
   #viewOf({ id: own, descriptor, raft }: Replica, { vacancies, inviteNonces, catchUpTarget }: LeaderState): MembershipView & MoveView {
     const quietTicksMax = MISSED_HEARTBEATS_MAX * this.#deps.limits.heartbeatTicks
     // `match` starts at 0 in each term, so a higher value proves that the replica has acknowledged something to this
-    // leader. After quiescence, `quietTicks` reflects only the node, which may have restarted without the replica. Such
+    // leader. After quiescence, `silentTicks` reflects only the node, which may have restarted without the replica. Such
     // a replica is still in the probe state.
     const live = raft
       .status()
       .progress.filter(
-        ({ match, state, quietTicks }) => match > NO_INDEX && state !== 'probe' && quietTicks <= quietTicksMax,
+        ({ match, state, silentTicks }) => match > NO_INDEX && state !== 'probe' && silentTicks <= quietTicksMax,
       )
     const caughtUp = live.filter((each) => each.match >= catchUpTarget.commit && each.state !== 'snapshot' && !each.needsSnapshot)
     return {
@@ -223,7 +223,7 @@ export class MembershipChanger {
     const successors = transferTargetsOf(replica).filter(this.#viewOf(replica, leaderState).isCaughtUp)
     if (this.#polls < nextPoll || successors.length === 0) return
     leaderState.transferAttempts = { count: count + 1, nextPoll: this.#polls + TRANSFER_INTERVAL_POLLS }
-    replica.raft.transferLead(successors[count % successors.length]!)
+    replica.raft.transferLeadership(successors[count % successors.length]!)
     this.#deps.markActive(replica)
   }
 

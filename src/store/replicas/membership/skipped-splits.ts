@@ -1,6 +1,6 @@
 import type { Descriptor } from '../../../common/base/descriptor.js'
 import type { RangeId, ReplicaId } from '../../../common/base/ids.js'
-import { overlaps } from '../../../common/range/span.js'
+import { overlaps } from '../../../common/base/span.js'
 import type { Wal, VacatedSpan } from '../../storage/types.js'
 
 interface LocalReplica {

@@ -13,7 +13,7 @@ const SLOWDOWN = 2
 
 interface Heartbeat {
   readonly incarnation: IncarnationId
-  readonly hears: readonly NodeId[]
+  readonly reachable: readonly NodeId[]
   readonly tick: number
 }
 
@@ -60,7 +60,7 @@ export class Reachability {
     return { type: 'nodeHeartbeat', reachable: [...this.#heartbeats.keys()] }
   }
 
-  /** Call this forevery frame, before its messages are handled. */
+  /** Call this for every frame, before its messages are handled. */
   onFrame(node: NodeId): void {
     this.#lastFrameMs.set(node, this.#nowMs())
   }
@@ -69,11 +69,11 @@ export class Reachability {
     if (this.#disconnected.has(node)) return false
     const last = this.#heartbeats.get(node)
     const tick = this.#tick()
-    this.#heartbeats.set(node, { incarnation, hears: reachable, tick })
+    this.#heartbeats.set(node, { incarnation, reachable, tick })
     if (reachable.includes(this.#self)) this.#lastContact.set(node, tick)
     this.#markSeen(node, tick)
     for (const other of reachable) this.#markSeen(other, tick)
-    return last?.incarnation !== incarnation || last.hears.length !== reachable.length || reachable.some((id) => !last.hears.includes(id))
+    return last?.incarnation !== incarnation || last.reachable.length !== reachable.length || reachable.some((id) => !last.reachable.includes(id))
   }
 
   #markSeen(node: NodeId, tick: number): void {
@@ -130,10 +130,10 @@ export class Reachability {
   /** The node's last heartbeat, provided that it and this node can reach each other. */
   mutualHeartbeat(node: NodeId | null): Heartbeat | undefined {
     const heartbeat = node === null ? undefined : this.#heartbeats.get(node)
-    return heartbeat?.hears.includes(this.#self) ? heartbeat : undefined
+    return heartbeat?.reachable.includes(this.#self) ? heartbeat : undefined
   }
 
-  quietTicks(node: NodeId | null): number {
+  silentTicks(node: NodeId | null): number {
     return this.#tick() - (this.#lastContact.get(node) ?? 0)
   }
 }
@@ -148,20 +148,20 @@ export class RangeLiveness implements Liveness {
     this.#addressBook = addressBook
   }
 
-  bootOf(replica: ReplicaId): IncarnationId | null {
+  incarnationOf(replica: ReplicaId): IncarnationId | null {
     return this.#reachability.mutualHeartbeat(this.#addressBook.nodeOf(replica))?.incarnation ?? null
   }
 
-  quietTicks(replica: ReplicaId): number {
-    return this.#reachability.quietTicks(this.#addressBook.nodeOf(replica))
+  silentTicks(replica: ReplicaId): number {
+    return this.#reachability.silentTicks(this.#addressBook.nodeOf(replica))
   }
 
   isLeaseOver(replica: ReplicaId): boolean {
     return this.#reachability.isLeaseOver(this.#addressBook.nodeOf(replica))
   }
 
-  hears(witness: ReplicaId, replica: ReplicaId): boolean {
+  canReach(witness: ReplicaId, replica: ReplicaId): boolean {
     const node = this.#addressBook.nodeOf(replica)
-    return node !== null && this.#reachability.mutualHeartbeat(this.#addressBook.nodeOf(witness))?.hears.includes(node) === true
+    return node !== null && this.#reachability.mutualHeartbeat(this.#addressBook.nodeOf(witness))?.reachable.includes(node) === true
   }
 }

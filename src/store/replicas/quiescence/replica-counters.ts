@@ -26,7 +26,7 @@ export class ReplicaCounters {
     const { raft, isLeader } = replica
     const hasWork = (isLeader && replica.retention.readers.mayPinHistory) || (!isIdle(replica) && hasPendingWork(replica))
     const role = (isLeader ? IS_LEADER : 0) | (raft.leader === null ? IS_LEADERLESS : 0)
-    this.#set(replica, role | (raft.isResting ? IS_QUIESCENT : 0) | (hasWork ? HAS_WORK : 0))
+    this.#set(replica, role | (raft.isQuiescent ? IS_QUIESCENT : 0) | (hasWork ? HAS_WORK : 0))
   }
 
   delete(replica: Replica): void {
@@ -78,7 +78,7 @@ export class ReplicaCounters {
  * unapplied entries.
  */
 function isIdle({ raft }: Replica): boolean {
-  return raft.isResting && raft.leader !== null
+  return raft.isQuiescent && raft.leader !== null
 }
 
 function hasPendingWork({ raft, applied, proposals, reads }: Replica): boolean {

@@ -67,7 +67,7 @@ export class UnquiesceQueue {
   onStartup(): void {
     const { limits, replicas } = this.#deps
     if (replicas.size <= limits.unquiescingMax) return
-    for (const { raft } of replicas.values()) raft.maybePark()
+    for (const { raft } of replicas.values()) raft.maybePauseElection()
     this.startScan()
   }
 
@@ -85,8 +85,8 @@ export class UnquiesceQueue {
       const replica = replicas.get(this.#unscanned.pop()!)
       if (replica === undefined || (this.#isFirstPass && this.#maybePostpone(replica, tick))) continue
       const { raft } = replica
-      if (raft.isOrphaned) this.#scheduleFailover(replica)
-      if (!raft.mustWake) continue
+      if (raft.needsFailover) this.#scheduleFailover(replica)
+      if (!raft.mustUnquiesce) continue
       const isOrderly = !replica.isLeader && raft.leader !== null
       if (isOrderly && this.#isFirstPass) this.#pausedUntil = tick + this.#pauseTicks
       const weight = isOrderly ? ORDERLY_WEIGHT : 1
@@ -118,7 +118,7 @@ export class UnquiesceQueue {
 
   #isDone({ replica, term }: Election): boolean {
     const { raft, range } = replica
-    return raft.isResting || (raft.term > term && raft.leader !== null) || this.#deps.replicas.get(range) !== replica
+    return raft.isQuiescent || (raft.term > term && raft.leader !== null) || this.#deps.replicas.get(range) !== replica
   }
 
   get #pauseTicks(): number {
@@ -155,7 +155,7 @@ export class UnquiesceQueue {
     const { raft, range } = replica
     if (ticks < (raft.role === 'leader' ? limits.heartbeatTicks : 2 * limits.electionTicksMax)) return false
     replica.syncTicks()
-    if (raft.maybePark()) this.#postponed.push(range)
+    if (raft.maybePauseElection()) this.#postponed.push(range)
     markActive(replica)
     return true
   }
@@ -169,7 +169,7 @@ export class UnquiesceQueue {
     if (this.#unprobed.length === 0) this.#unprobed = [...replicas.keys()]
     for (const range of this.#unprobed.splice(-MEMBERSHIP_PROBE_BATCH)) {
       const replica = replicas.get(range)
-      if (!replica?.raft.isResting || replica.raft.mustWake) continue
+      if (!replica?.raft.isQuiescent || replica.raft.mustUnquiesce) continue
       // Skip a follower that cannot reach its leader, because it could not quiesce again.
       if (replica.isLeader || this.#reachability.mutualHeartbeat(replica.leaderNode) !== undefined) this.#unquiesce(replica)
     }
@@ -180,18 +180,18 @@ export class UnquiesceQueue {
    * notice the expiry when they unquiesce.
    */
   scheduleFailovers(): void {
-    for (const replica of this.#deps.replicas.values()) if (replica.raft.isOrphaned) this.#scheduleFailover(replica)
+    for (const replica of this.#deps.replicas.values()) if (replica.raft.needsFailover) this.#scheduleFailover(replica)
   }
 
   #scheduleFailover(replica: Replica): void {
     replica.syncTicks()
-    replica.raft.lineUp()
+    replica.raft.scheduleFailover()
     this.#deps.markActive(replica)
   }
 
   #unquiesce(replica: Replica): void {
     replica.syncTicks()
-    replica.raft.wake()
+    replica.raft.unquiesce()
     this.#deps.markActive(replica)
   }
 }

@@ -1,6 +1,6 @@
 import type { Key } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
-import type { Stored } from '../../kv/types.js'
+import type { StoredValue } from '../../kv/types.js'
 import type { Row } from '../../../common/protocol/rows.js'
 import type { KeyLookup, PreparedFetch, StateStore } from '../../storage/types.js'
 import type { QueueUsage } from '../queues.js'
@@ -23,7 +23,7 @@ interface DiskRead {
  * The values of the first keys, as many as fit into a reply. The result is 'corrupt' if a value is corrupt on this
  * node, and 'lost' if it also has no other copy.
  */
-export type ColdReadResult = readonly (Stored | null)[] | 'corrupt' | 'lost'
+export type ColdReadResult = readonly (StoredValue | null)[] | 'corrupt' | 'lost'
 
 interface Fetch {
   readonly lookups: readonly KeyLookup[]
@@ -43,7 +43,7 @@ interface KeyBatch {
 
 /** The progress of a fetch. */
 interface FetchProgress extends Omit<Fetch, 'lookups'> {
-  readonly found: readonly (Stored | null)[]
+  readonly found: readonly (StoredValue | null)[]
   readonly bytes: number
 }
 

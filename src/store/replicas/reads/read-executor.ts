@@ -2,7 +2,7 @@ import type { Key, Version } from '../../../common/base/ids.js'
 import { formatKey } from '../../../common/base/format-key.js'
 import type { Limits } from '../../../common/base/limits.js'
 import type { Buggify } from '../../../common/base/ports.js'
-import type { Stored } from '../../kv/types.js'
+import type { StoredValue } from '../../kv/types.js'
 import { requestKeys } from '../../../common/protocol/operations.js'
 import type { GetRequest, RangeRequest, ReplyError, ReplySink, ScanRequest } from '../../../common/protocol/requests.js'
 import type { Row } from '../../../common/protocol/rows.js'
@@ -102,7 +102,7 @@ export class ReadExecutor {
     const records = request.keys.map((key) => ({ key, storage: replica.storageOf(key) }))
     const cached = records.map((record) => this.#deps.state.peek(record))
     const lookups = records.filter((_, at) => cached[at] === undefined).map((record) => ({ ...record, upTo: version }))
-    const answer = (found: readonly (Stored | null)[]): void => {
+    const answer = (found: readonly (StoredValue | null)[]): void => {
       const rows = this.#rows(request.keys, cached, found)
       this.#deps.outbox.reply(sink, { kind: 'rows', id: request.id, version, rows })
     }
@@ -125,8 +125,8 @@ export class ReadExecutor {
    */
   #rows(
     keys: readonly Key[],
-    cached: readonly (Stored | null | undefined)[],
-    found: readonly (Stored | null)[],
+    cached: readonly (StoredValue | null | undefined)[],
+    found: readonly (StoredValue | null)[],
   ): readonly (Row | null)[] {
     const { limits } = this.#deps
     const rows: (Row | null)[] = []
@@ -171,7 +171,7 @@ export class ReadExecutor {
         failure('INVALID_ARGUMENT', `version ${at} is above ${replica.clock}, the newest of range ${replica.range}`),
       )
     }
-    if (at < replica.machine.bookkeeping.collectionFloor) return this.#rejectCompacted(replica, { request, at, sink })
+    if (at < replica.machine.bookkeeping.gcThreshold) return this.#rejectCompacted(replica, { request, at, sink })
     replica.retention.readers.record(at)
     const { start, end, reverse, keysOnly } = request
     const { limits, buggify } = this.#deps
@@ -204,7 +204,7 @@ export class ReadExecutor {
    * records that it should see may be gone. The error is retryable unless the client chose the version.
    */
   #rejectIfCompacted(replica: Replica, read: VersionedRead): boolean {
-    if (read.at >= replica.machine.bookkeeping.collectionFloor) return false
+    if (read.at >= replica.machine.bookkeeping.gcThreshold) return false
     const { request, sink } = read
     if (request.kind === 'scan' && request.at !== null) this.#rejectCompacted(replica, read)
     else
@@ -218,8 +218,8 @@ export class ReadExecutor {
   }
 
   #rejectCompacted(replica: Replica, { request, at, sink }: VersionedRead): void {
-    const { collectionFloor } = replica.machine.bookkeeping
-    const message = `version ${at} is below the GC threshold ${collectionFloor}, so its data may have been deleted; read at a newer version`
+    const { gcThreshold } = replica.machine.bookkeeping
+    const message = `version ${at} is below the GC threshold ${gcThreshold}, so its data may have been deleted; read at a newer version`
     this.#reject(request, sink, failure('COMPACTED', message))
   }
 
@@ -228,7 +228,7 @@ export class ReadExecutor {
   }
 }
 
-function toRow(key: Key, stored: Stored | null): Row | null {
+function toRow(key: Key, stored: StoredValue | null): Row | null {
   if (stored === null || stored.value === null) return null
   return { key, version: stored.version, codec: stored.codec, value: stored.value }
 }

@@ -10,56 +10,56 @@ import {
 } from '../../../common/base/recovery.js'
 import type { RecoverRequest, Reply, ReplyError } from '../../../common/protocol/requests.js'
 import { errorReply, failure } from '../replies.js'
-import type { RecoveryParts } from './parts.js'
-import { runSteps } from './steps.js'
-import { highestIds, surveyOf } from './survey.js'
+import type { RecoveryDeps } from './deps.js'
+import { runRecoverySteps } from './steps.js'
+import { highestIds, inventoryOf } from './inventory.js'
 
 /** A node's part in the recovery from a lost majority (decision 0038). It decides nothing: see `planRecovery`. */
-export class Recovery {
-  readonly #parts: RecoveryParts
+export class RecoveryHandler {
+  readonly #deps: RecoveryDeps
   /** No survey is taken meanwhile: keys that pass from one replica to another would seem to have no copy. */
   #isBusy = false
   /** The survey whose pages are being read. */
-  #open: { readonly reader: number; readonly text: string } | null = null
+  #inventory: { readonly reader: number; readonly text: string } | null = null
   #countedRevision = 0
 
-  constructor(parts: RecoveryParts) {
-    this.#parts = parts
+  constructor(deps: RecoveryDeps) {
+    this.#deps = deps
   }
 
   reply({ id, command }: RecoverRequest): Reply {
     const page = this.#isBusy
-      ? failure('UNAVAILABLE', 'this node is busy with a step of a recovery')
-      : this.#take(command)
+      ? failure('UNAVAILABLE', 'this node is busy with a recovery step')
+      : this.#execute(command)
     return typeof page === 'string' ? { kind: 'recovering', id, version: NO_VERSION, page } : errorReply(id, page)
   }
 
   /** Nodes that join later must keep the lost ones out, too, and keep the records when the survivors have left. */
   peerUp(node: NodeId): void {
-    for (const record of this.#parts.roster.records) this.#parts.send(node, { type: 'recovered', record })
+    for (const record of this.#deps.roster.records) this.#deps.send(node, { type: 'recovered', record })
   }
 
-  keep(record: RecoveryRecord, done = (): void => {}): void {
-    const { roster, logger, nodes, send } = this.#parts
+  saveRecord(record: RecoveryRecord, done = (): void => {}): void {
+    const { roster, logger, nodes, send } = this.#deps
     const isKnown = roster.records.some(({ atMs }) => atMs === record.atMs)
     roster.keep(record, done)
     if (isKnown) return
     const lost = knownLostNodes(record.lost)
-    logger.log('warn', 'a lost majority is recovered: acknowledged writes may be missing', { atMs: record.atMs, lost })
+    logger.log('warn', 'recovering from a lost majority: acknowledged writes may be missing', { atMs: record.atMs, lost })
     for (const node of nodes.others) send(node, { type: 'recovered', record })
-    this.countClocks()
+    this.updateClockQuorum()
   }
 
   /** Moves change how many clocks are needed. The index shows when there were any, as counting goes through all replicas. */
-  maybeCountClocks(): void {
-    const { index, time } = this.#parts
-    if (index.revision !== this.#countedRevision || time.clusterMs === null) this.countClocks()
+  maybeUpdateClockQuorum(): void {
+    const { index, time } = this.#deps
+    if (index.revision !== this.#countedRevision || time.clusterMs === null) this.updateClockQuorum()
     this.#countedRevision = index.revision
   }
 
   /** Tells log time of how many nodes it needs a majority, which a recovery lowers. */
-  countClocks(): void {
-    const { replicas, nodes, roster, time } = this.#parts
+  updateClockQuorum(): void {
+    const { replicas, nodes, roster, time } = this.#deps
     const lost = new Set(roster.peers.filter(({ isFenced }) => isFenced).map(({ node }) => node))
     const own = [...replicas.values()]
     const count = (ids: readonly NodeId[]) => ids.filter((node) => !lost.has(node)).length
@@ -69,42 +69,42 @@ export class Recovery {
     time.requireMajorityOf(counts.reduce((most, each) => Math.max(most, each), 1))
   }
 
-  #take(order: RecoveryCommand): string | ReplyError {
-    if (order.kind === 'inventory') return this.#page(order)
-    const { roster, self, wake } = this.#parts
-    const heard = [self, ...roster.peers.filter(({ isReachable }) => isReachable)].map(({ node }) => node)
-    const alive = order.kind === 'record' ? order.record.lost.find(({ node }) => heard.includes(node)) : undefined
+  #execute(command: RecoveryCommand): string | ReplyError {
+    if (command.kind === 'inventory') return this.#page(command)
+    const { roster, self, wake } = this.#deps
+    const reachable = [self, ...roster.peers.filter(({ isReachable }) => isReachable)].map(({ node }) => node)
+    const alive = command.kind === 'record' ? command.record.lost.find(({ node }) => reachable.includes(node)) : undefined
     if (alive !== undefined)
-      return failure('PERMISSION_DENIED', `node ${alive.node} is not lost: node ${self.node} hears it`)
-    if (order.kind === 'steps' && roster.records.length === 0) {
-      return failure('PERMISSION_DENIED', 'got the steps of a recovery, expected its record first')
+      return failure('PERMISSION_DENIED', `node ${alive.node} is not lost: it is reachable from node ${self.node}`)
+    if (command.kind === 'steps' && roster.records.length === 0) {
+      return failure('PERMISSION_DENIED', 'received recovery steps before the recovery record')
     }
     this.#isBusy = true
     const done = (): void => {
       this.#isBusy = false
     }
-    if (order.kind === 'record') this.keep(order.record, done)
-    else runSteps(this.#parts, order, done)
+    if (command.kind === 'record') this.saveRecord(command.record, done)
+    else runRecoverySteps(this.#deps, command, done)
     wake()
     return ''
   }
 
   #page({ reader, offset }: RecoveryCommand & { kind: 'inventory' }): string | ReplyError {
-    if (offset === 0) this.#open = { reader, text: JSON.stringify(this.#survey()) }
-    if (this.#open?.reader !== reader)
-      return failure('PERMISSION_DENIED', 'another recovery surveys this node: run only one')
-    const page = this.#open.text.slice(offset, offset + INVENTORY_PAGE_CHARACTERS)
-    if (page.length < INVENTORY_PAGE_CHARACTERS) this.#open = null
+    if (offset === 0) this.#inventory = { reader, text: JSON.stringify(this.#takeInventory()) }
+    if (this.#inventory?.reader !== reader)
+      return failure('PERMISSION_DENIED', "another recovery is reading this node's inventory: run only one recovery at a time")
+    const page = this.#inventory.text.slice(offset, offset + INVENTORY_PAGE_CHARACTERS)
+    if (page.length < INVENTORY_PAGE_CHARACTERS) this.#inventory = null
     return page
   }
 
-  #survey(): NodeInventory {
-    const { self, replicas, roster } = this.#parts
+  #takeInventory(): NodeInventory {
+    const { self, replicas, roster } = this.#deps
     return {
       node: self.node,
-      replicas: [...replicas.values()].map((replica) => surveyOf(replica, this.#parts)),
+      replicas: [...replicas.values()].map((replica) => inventoryOf(replica, this.#deps)),
       peers: roster.peers,
-      highest: highestIds(this.#parts),
+      highest: highestIds(this.#deps),
       records: roster.durableRecords,
     }
   }

@@ -1,7 +1,7 @@
 import type { RangeId, Version } from '../../../common/base/ids.js'
 import { NO_VERSION } from '../../../common/base/ids.js'
 import { maxVersion } from '../../../common/base/version.js'
-import { pastOf } from '../../kv/lineage.js'
+import { neededAncestors } from '../../kv/lineage.js'
 import type { Bookkeeping, Lineage } from '../../kv/types.js'
 import type { StateStore } from '../../storage/types.js'
 import type { Replica } from '../replica.js'
@@ -25,7 +25,7 @@ export function localAncestorLogEnd(
   bookkeeping: Bookkeeping,
   { replicas, state }: { replicas: ReadonlyMap<RangeId, Replica>; state: Pick<StateStore, 'hasChangeLogGap'> },
 ): Version {
-  const ends = new Map(pastOf(bookkeeping).map(({ range, to }) => [range, to]))
+  const ends = new Map(neededAncestors(bookkeeping).map(({ range, to }) => [range, to]))
   const splitVersion = [...ends.values()].at(-1)
   if (splitVersion === undefined) return NO_VERSION
   let upTo = NO_VERSION
@@ -39,8 +39,8 @@ export function localAncestorLogEnd(
 }
 
 /** Whether another range keeps its change logs at least as long as this one. */
-function retainsAtLeast({ sessionFloor, collectionFloor }: Bookkeeping, other: Bookkeeping): boolean {
-  return other.sessionFloor <= sessionFloor && other.collectionFloor <= collectionFloor
+function retainsAtLeast({ expiryThreshold, gcThreshold }: Bookkeeping, other: Bookkeeping): boolean {
+  return other.expiryThreshold <= expiryThreshold && other.gcThreshold <= gcThreshold
 }
 
 /**

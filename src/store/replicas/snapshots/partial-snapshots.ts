@@ -1,9 +1,9 @@
 import type { Span } from '../../../common/base/descriptor.js'
 import type { RangeId, StorageId } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
-import { digestWith } from '../../kv/digest.js'
+import { addToDigest } from '../../kv/digest.js'
 import type { Bookkeeping, StateRecord } from '../../kv/types.js'
-import { difference } from '../../../common/range/span.js'
+import { difference } from '../../../common/base/span.js'
 import type { Checkpoint } from '../../storage/types.js'
 import type { SnapshotProgress, SnapshotOfferMessage } from '../ports.js'
 import type { Replica } from '../replica.js'
@@ -50,8 +50,8 @@ export function withChunk(
   const { upTo, withNext } = partial.digests
   const before = records.filter(({ version }) => version <= progress.upTo)
   const digests = {
-    upTo: progress.upTo > partial.progress.upTo ? digestWith(withNext, before, digestOf) : upTo,
-    withNext: digestWith(withNext, records, digestOf),
+    upTo: progress.upTo > partial.progress.upTo ? addToDigest(withNext, before, digestOf) : upTo,
+    withNext: addToDigest(withNext, records, digestOf),
   }
   return { ...partial, progress, digests }
 }

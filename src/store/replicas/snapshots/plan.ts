@@ -1,7 +1,7 @@
 import type { Key, Version } from '../../../common/base/ids.js'
 import { NO_VERSION } from '../../../common/base/ids.js'
 import { LAST_VERSION, maxVersion } from '../../../common/base/version.js'
-import { pastOf } from '../../kv/lineage.js'
+import { neededAncestors } from '../../kv/lineage.js'
 import type { Bookkeeping } from '../../kv/types.js'
 import type { Checkpoint, SnapshotPosition, StateSlice } from '../../storage/types.js'
 import type { SnapshotProgress } from '../ports.js'
@@ -13,7 +13,7 @@ export type ChangeLogSlice = StateSlice & { readonly kind: 'changeLog' }
  * above the session expiry threshold.
  */
 export function sessionChangeLog(bookkeeping: Bookkeeping): readonly ChangeLogSlice[] {
-  return changeLogAbove(bookkeeping, below(bookkeeping.sessionFloor))
+  return changeLogAbove(bookkeeping, below(bookkeeping.expiryThreshold))
 }
 
 /** Converts a threshold to an exclusive lower bound, because a record exactly at the threshold is retained. */
@@ -26,7 +26,7 @@ export function changeLogAbove(bookkeeping: Bookkeeping, above: Version): readon
   const { descriptor, clock } = bookkeeping
   const slices: ChangeLogSlice[] = []
   let from = above
-  for (const { range, to } of [...pastOf(bookkeeping), { range: descriptor.range, to: clock }]) {
+  for (const { range, to } of [...neededAncestors(bookkeeping), { range: descriptor.range, to: clock }]) {
     if (to > from) slices.push({ kind: 'changeLog', range, from, to })
     from = maxVersion(from, to)
   }
@@ -50,8 +50,8 @@ export function isSameProgress(a: SnapshotProgress, b: SnapshotProgress): boolea
  * Whether an incremental snapshot can bring a receiver from `progress` to this state. That takes every version above
  * `progress.upTo`, including tombstones, and these exist as long as the GC threshold has not passed it.
  */
-export function canResumeFrom(progress: SnapshotProgress, { collectionFloor, clock }: Bookkeeping): boolean {
-  return progress.upTo <= clock && (progress.upTo >= collectionFloor || !includesKeys(progress))
+export function canResumeFrom(progress: SnapshotProgress, { gcThreshold, clock }: Bookkeeping): boolean {
+  return progress.upTo <= clock && (progress.upTo >= gcThreshold || !includesKeys(progress))
 }
 
 /**
@@ -73,8 +73,8 @@ export function snapshotSlices(
 
 /** The version above which the change log is sent. */
 export function changeLogStart(
-  { sessionFloor, collectionFloor }: Pick<Bookkeeping, 'sessionFloor' | 'collectionFloor'>,
+  { expiryThreshold, gcThreshold }: Pick<Bookkeeping, 'expiryThreshold' | 'gcThreshold'>,
   { upTo }: SnapshotProgress,
 ): Version {
-  return maxVersion(upTo, below(sessionFloor < collectionFloor ? sessionFloor : collectionFloor))
+  return maxVersion(upTo, below(expiryThreshold < gcThreshold ? expiryThreshold : gcThreshold))
 }

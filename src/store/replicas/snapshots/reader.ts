@@ -1,6 +1,6 @@
 import { type Key, NO_VERSION, type Version } from '../../../common/base/ids.js'
 import { contains, isBefore } from '../../../common/base/span.js'
-import type { Bookkeeping, JournalRecord } from '../../kv/types.js'
+import type { Bookkeeping, ChangeLogRecord } from '../../kv/types.js'
 import type { Checkpoint, RecordId, SnapshotPosition, StateChunk, StateSlice, StateStore } from '../../storage/types.js'
 import type { SnapshotProgress } from '../ports.js'
 import { includesKeys, type ChangeLogSlice, snapshotSlices } from './plan.js'
@@ -136,7 +136,7 @@ export class SnapshotReader {
    * The MVCC records to send with a change log record. Keys that the receiver does not have yet are left out, because
    * all their versions follow later.
    */
-  #referencedRecords({ changes }: JournalRecord, after: SnapshotPosition | null): readonly RecordId[] {
+  #referencedRecords({ changes }: ChangeLogRecord, after: SnapshotPosition | null): readonly RecordId[] {
     return changes.flatMap(({ key, version }) => {
       const storage = after === null || key <= after.key ? this.#storageOf(key) : null
       return storage === null ? [] : [{ storage, key, version }]

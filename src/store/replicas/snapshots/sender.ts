@@ -2,7 +2,7 @@ import type { IncarnationId, LogIndex, NodeId, RangeId, ReplicaId } from '../../
 import { NO_INDEX } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
 import type { Logger, Metrics } from '../../../common/base/ports.js'
-import { withoutPassed } from '../../kv/lineage.js'
+import { withoutObsoleteAncestors } from '../../kv/lineage.js'
 import type { Bookkeeping } from '../../kv/types.js'
 import type { Checkpoint, StateChunk, StateStore } from '../../storage/types.js'
 import type {
@@ -179,7 +179,7 @@ export class SnapshotSender {
     const node = replica.nodeOf(to)
     const { limits } = this.#deps
     const isFull = !hasSlot(urgencyOf(replica, to, limits), this.#outgoing, { limits, limit: 'snapshotsOutMax' })
-    if (node === null || !replica.hasState || isFull) replica.raft.snapshotSent(to, null)
+    if (node === null || !replica.hasState || isFull) replica.raft.reportSnapshot(to, null)
     else this.#offer(replica, to, node)
   }
 
@@ -201,7 +201,7 @@ export class SnapshotSender {
 
   #offer(replica: Replica, to: ReplicaId, node: NodeId): void {
     const id = this.#nextId++
-    const bookkeeping = withoutPassed(replica.machine.bookkeeping)
+    const bookkeeping = withoutObsoleteAncestors(replica.machine.bookkeeping)
     const offer: SnapshotOfferMessage = {
       type: 'snapshotOffer',
       range: replica.range,
@@ -418,7 +418,7 @@ export class SnapshotSender {
       this.#catchingUp.push({ replica, to, index, last: replica.raft.lastIndex, untilMs })
     }
     replica.syncTicks()
-    replica.raft.snapshotSent(to, done ? { index } : null)
+    replica.raft.reportSnapshot(to, done ? { index } : null)
     this.#deps.markActive(replica)
   }
 

@@ -16,7 +16,7 @@ export const EXTRA_SLOTS = URGENCY.outage
 export function urgencyOf({ id, raft }: Replica, to: ReplicaId, { electionTicksMin }: Limits): number {
   const { progress, configuration } = raft.status()
   const { voters, outgoing } = configuration
-  const live = progress.filter(({ quietTicks }) => quietTicks < electionTicksMin)
+  const live = progress.filter(({ silentTicks }) => silentTicks < electionTicksMin)
   const takesEntries = (voter: ReplicaId) =>
     voter === id || live.some(({ replica, state }) => replica === voter && state !== 'snapshot')
   const waits = (set: readonly ReplicaId[]) => set.includes(to) && 2 * set.filter(takesEntries).length <= set.length

@@ -1,11 +1,12 @@
 import { assert } from '../../../common/base/assert.js'
 import type { Key, LogIndex, RangeId, StorageId, Term, Version } from '../../../common/base/ids.js'
 import { NO_VERSION } from '../../../common/base/ids.js'
-import { RangeMachine } from '../../kv/machine.js'
-import { keysNeeded, keysWritten } from '../../kv/needs.js'
-import type { AppliedEntry, Command, JournalRecord, SplitEffect, Stored } from '../../kv/types.js'
+import { RangeStateMachine } from '../../kv/state-machine.js'
+import { keysRead, keysWritten } from '../../kv/command-keys.js'
+import type { Command, ChangeLogRecord, StoredValue } from '../../kv/types.js'
+import type { AppliedEntry, SplitEffect } from '../../kv/state-machine.js'
 import type { Entry } from '../../raft/types.js'
-import { contains } from '../../../common/range/span.js'
+import { contains } from '../../../common/base/span.js'
 import type { Checkpoint } from '../../storage/types.js'
 import type { ReplicaHost, ReplicaInit, StagedState } from '../replica-types.js'
 import { isSoleVoter } from '../configuration.js'
@@ -29,7 +30,7 @@ export class AppliedState {
   readonly #host: Pick<ReplicaHost, 'state' | 'codec' | 'walBatch'>
   readonly #self: Pick<ReplicaInit, 'id' | 'raft'>
   readonly #onFetched: () => void
-  #machine: RangeMachine
+  #machine: RangeStateMachine
   #storages: Checkpoint['storages']
   #invalidatedStorages: Checkpoint['storages']
   #isRepairable: boolean
@@ -41,7 +42,7 @@ export class AppliedState {
   #stateEpoch = 0
   #fetching = false
   /** All records that the next entry reads, once they are complete. */
-  #prefetched: ReadonlyMap<Key, Stored | null> | null = null
+  #prefetched: ReadonlyMap<Key, StoredValue | null> | null = null
   /** The keys that the next entry reads and that are permanently lost, each with the version up to which it is lost. */
   #lost: ReadonlyMap<Key, Version> = NONE
 
@@ -52,14 +53,14 @@ export class AppliedState {
     this.#onFetched = onFetched
     this.#range = deps.range
     const ports = { recordDigest: host.codec.recordDigest, rangeVersion: host.codec.rangeVersion, limits: host.limits }
-    this.#machine = new RangeMachine(deps.range, deps.bookkeeping, ports, deps.sessions ?? undefined)
+    this.#machine = new RangeStateMachine(deps.range, deps.bookkeeping, ports, deps.sessions ?? undefined)
     this.#storages = deps.storages
     this.#invalidatedStorages = deps.invalidatedStorages
     this.#isRepairable = deps.isRepairable
     this.#applied = deps.applied
   }
 
-  get machine(): RangeMachine {
+  get machine(): RangeStateMachine {
     return this.#machine
   }
 
@@ -99,7 +100,7 @@ export class AppliedState {
 
   /** Starts reading the records that the commands' conditions will need, while the entry is being replicated. */
   prefetch(commands: readonly Command[]): void {
-    const needs = this.#machine.needs(commands)
+    const needs = this.#machine.keysToRead(commands)
     if (needs.length === 0) return
     const { missing } = this.#lookUpInMemory(needs)
     if (missing.length > 0) this.#host.state.fetch(missing, () => {})
@@ -109,9 +110,9 @@ export class AppliedState {
    * Looks up these keys in memory. Returns the records found and those that must be read from disk. Keys outside the
    * range are skipped.
    */
-  #lookUpInMemory(keys: readonly Key[]): { prefetched: Map<Key, Stored | null>; missing: Lookup[] } {
+  #lookUpInMemory(keys: readonly Key[]): { prefetched: Map<Key, StoredValue | null>; missing: Lookup[] } {
     const { descriptor, clock } = this.#machine.bookkeeping
-    const prefetched = new Map<Key, Stored | null>()
+    const prefetched = new Map<Key, StoredValue | null>()
     const missing: Lookup[] = []
     for (const key of keys) {
       if (!contains(descriptor.span, key)) continue
@@ -130,7 +131,7 @@ export class AppliedState {
    */
   apply(entry: Entry, commands: readonly Command[]): AppliedEntry | null {
     assert(entry.index === this.#applied.index + 1, 'entries apply in order', this.#range, entry.index)
-    const needs = this.#prefetched === null ? this.#machine.needs(commands) : []
+    const needs = this.#prefetched === null ? this.#machine.keysToRead(commands) : []
     if (needs.length > 0) {
       const { prefetched, missing } = this.#lookUpInMemory(needs)
       if (missing.length > 0) {
@@ -143,7 +144,7 @@ export class AppliedState {
       { index: entry.index, term: entry.term, timestamp: entry.timestamp, commands },
       { latest: (key) => this.#latest(key), lost: this.#lost },
     )
-    let { journal: changeLogRecord } = applied
+    let { changeLog: changeLogRecord } = applied
     for (const [at, { kind }] of applied.outcomes.entries()) {
       if (kind === 'lost') changeLogRecord = withChanges(changeLogRecord, entry.timestamp, this.#markWritesLost(commands[at]!))
     }
@@ -154,7 +155,7 @@ export class AppliedState {
     return applied
   }
 
-  #fetch(prefetched: Map<Key, Stored | null>, missing: readonly Lookup[]): void {
+  #fetch(prefetched: Map<Key, StoredValue | null>, missing: readonly Lookup[]): void {
     this.#fetching = true
     const stateEpoch = this.#stateEpoch
     this.#host.state.fetch(missing, (found, lost = []) => {
@@ -180,20 +181,20 @@ export class AppliedState {
    * the keys that it writes are marked as lost too (tested in test/sim/one-node.test.ts). Returns those keys, which
    * must go into the change log so that watchers do not silently skip the command.
    */
-  #markWritesLost(command: Command): JournalRecord['changes'] {
+  #markWritesLost(command: Command): ChangeLogRecord['changes'] {
     const { version } = command
-    if (!keysNeeded([command]).some((key) => (this.#lost.get(key) ?? NO_VERSION) >= version)) return []
+    if (!keysRead([command]).some((key) => (this.#lost.get(key) ?? NO_VERSION) >= version)) return []
     this.#host.state.markLost(keysWritten(command).map((key) => ({ storage: this.storageOf(key), key, upTo: version })))
     return keysWritten(command).map((key) => ({ key, version }))
   }
 
-  #latest(key: Key): Stored | null {
+  #latest(key: Key): StoredValue | null {
     const stored = this.#prefetched?.get(key)
     assert(stored !== undefined, 'apply read a key that was not prefetched', this.#range)
     return stored
   }
 
-  #write(applied: AppliedEntry, changeLogRecord: JournalRecord | null): void {
+  #write(applied: AppliedEntry, changeLogRecord: ChangeLogRecord | null): void {
     if (applied.records.length === 0 && changeLogRecord === null) return
     const records = applied.records.map((record) => ({ storage: this.storageOf(record.key), record }))
     const changeLogs = changeLogRecord === null ? [] : [{ range: this.#range, record: changeLogRecord }]
@@ -235,10 +236,10 @@ export class AppliedState {
 }
 
 function withChanges(
-  changeLogRecord: JournalRecord | null,
+  changeLogRecord: ChangeLogRecord | null,
   timestamp: Version,
-  added: JournalRecord['changes'],
-): JournalRecord | null {
+  added: ChangeLogRecord['changes'],
+): ChangeLogRecord | null {
   if (added.length === 0) return changeLogRecord
   const changes = [...(changeLogRecord?.changes ?? []), ...added].sort((a, b) => a.version - b.version)
   return { timestamp, outcomes: changeLogRecord?.outcomes ?? [], changes }

@@ -1,7 +1,7 @@
 import type { RangeId, Version } from '../../../common/base/ids.js'
 import { NO_VERSION } from '../../../common/base/ids.js'
 import { maxVersion } from '../../../common/base/version.js'
-import { journalsOf } from '../../kv/lineage.js'
+import { neededChangeLogs } from '../../kv/lineage.js'
 import type { Wal } from '../../storage/types.js'
 
 /** What the WAL implies about the contents of the state store. */
@@ -21,7 +21,7 @@ export function knownState({ recovered }: Pick<Wal, 'recovered'>): KnownState {
   const times = [...ranges.map((range) => range.lastTimestamp), ...checkpoints.map((each) => each.bookkeeping.clock)]
   return {
     newestVersion: times.reduce(maxVersion, NO_VERSION),
-    changeLogs: [...new Set(checkpoints.flatMap(({ bookkeeping }) => journalsOf(bookkeeping)))],
+    changeLogs: [...new Set(checkpoints.flatMap(({ bookkeeping }) => neededChangeLogs(bookkeeping)))],
     isComplete: checkpoints.every(({ storages, isInvalidated }) => storages.length > 0 && !isInvalidated),
   }
 }

@@ -4,9 +4,9 @@ import type { RangeId, ReplicaId, StorageId } from '../../../common/base/ids.js'
 import { META_RANGE } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
 import type { Logger } from '../../../common/base/ports.js'
-import { comesFrom, journalsOf } from '../../kv/lineage.js'
-import { type MachinePorts, RangeMachine } from '../../kv/machine.js'
-import type { SplitEffect } from '../../kv/types.js'
+import { descendsFrom, neededChangeLogs } from '../../kv/lineage.js'
+import { type StateMachinePorts, RangeStateMachine } from '../../kv/state-machine.js'
+import type { SplitEffect } from '../../kv/state-machine.js'
 import type { Row } from '../../../common/protocol/rows.js'
 import type { Ready } from '../../raft/types.js'
 import type { Checkpoint, WalItem, Wal, StateCorruption, StateSlice, StateStore } from '../../storage/types.js'
@@ -36,7 +36,7 @@ export interface ReplicaLifecycleDeps {
   readonly state: StateStore
   readonly stateSync: StateSync
   readonly index: MetaIndex
-  readonly codec: Omit<MachinePorts, 'limits'>
+  readonly codec: Omit<StateMachinePorts, 'limits'>
   readonly logger: Logger
   markActive(replica: Replica): void
   /**
@@ -56,7 +56,7 @@ export interface ReplicaLifecycleDeps {
 interface StagedSnapshot {
   readonly replica: Replica
   readonly offer: SnapshotOfferMessage
-  readonly machine: RangeMachine
+  readonly machine: RangeStateMachine
   readonly target: SnapshotTarget
   /** For the meta range: the records from which its index is built. */
   readonly indexRows: readonly Row[]
@@ -307,7 +307,7 @@ export class ReplicaLifecycle {
     done: (installed: boolean) => void,
   ): void {
     const { state, stateSync, codec, limits } = this.#deps
-    const machine = new RangeMachine(replica.range, offer.bookkeeping, { ...codec, limits })
+    const machine = new RangeStateMachine(replica.range, offer.bookkeeping, { ...codec, limits })
     stateSync.start(() =>
       restoreSessions(state, machine, (isIntact) => {
         if (!isIntact) return done(false)
@@ -355,14 +355,14 @@ export class ReplicaLifecycle {
    * then be incomplete.
    */
   #hasCorruptChangeLog({ bookkeeping }: SnapshotOfferMessage, storages: Checkpoint['storages']): boolean {
-    const firstSafeStorages = journalsOf(bookkeeping).map((range) => this.#corruptChangeLogs.get(range) ?? 0)
+    const firstSafeStorages = neededChangeLogs(bookkeeping).map((range) => this.#corruptChangeLogs.get(range) ?? 0)
     return storages.some(({ storage }) => firstSafeStorages.some((next) => storage < next))
   }
 
   /** Whether a range that was split from this one has no checkpoint of its own yet. */
   hasUncheckpointedChild(parent: Replica): boolean {
     for (const replica of this.#deps.replicas.values()) {
-      if (!replica.isCheckpointed && comesFrom(replica.lineage, parent.range)) return true
+      if (!replica.isCheckpointed && descendsFrom(replica.lineage, parent.range)) return true
     }
     return false
   }

@@ -35,12 +35,12 @@ export class LostOutcomes {
   onBecameLeader(replica: Replica): void {
     if (!replica.isLeader || !this.#replicas.has(replica)) return
     const sync = (): void => this.#deps.stateSync.start(() => this.#onThresholdsDurable(replica))
-    this.#raise(replica, 'sessionFloor', () => this.#raise(replica, 'collectionFloor', sync))
+    this.#raise(replica, 'expiryThreshold', () => this.#raise(replica, 'gcThreshold', sync))
   }
 
-  #raise(replica: Replica, threshold: 'sessionFloor' | 'collectionFloor', done: () => void): void {
+  #raise(replica: Replica, threshold: 'expiryThreshold' | 'gcThreshold', done: () => void): void {
     replica.proposals.offer({
-      make: (version) => ({ kind: threshold, version, floor: version }),
+      make: (version) => ({ kind: threshold, version, threshold: version }),
       settle: ({ kind }) => {
         if (kind === 'done') done()
       },

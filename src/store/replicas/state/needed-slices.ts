@@ -21,8 +21,8 @@ export function slicesNeededBy(replicas: readonly Replica[]): readonly StateSlic
 }
 
 function withDurableThresholds({ durable, machine }: Replica): Replica['machine']['bookkeeping'] {
-  const { sessionFloor, collectionFloor } = durable ?? machine.bookkeeping
-  return { ...machine.bookkeeping, sessionFloor, collectionFloor }
+  const { expiryThreshold, gcThreshold } = durable ?? machine.bookkeeping
+  return { ...machine.bookkeeping, expiryThreshold, gcThreshold }
 }
 
 function mergeSlice(parts: readonly ChangeLogSlice[], slice: ChangeLogSlice): readonly ChangeLogSlice[] {

@@ -4,7 +4,7 @@ import { META_RANGE } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
 import type { Logger } from '../../../common/base/ports.js'
 import { checkRangeVersion } from '../../../common/base/range-version.js'
-import { journalsOf } from '../../kv/lineage.js'
+import { neededChangeLogs } from '../../kv/lineage.js'
 import type { Checkpoint, Wal, RecoveredRange, StateStore, StateDbHealth } from '../../storage/types.js'
 import { type BootstrapConfig, EMPTY_RAFT_STATE, LOG_START, type ReplicaFactory, initialBookkeeping } from '../factory.js'
 import { readIndex } from '../index/index-rows.js'
@@ -109,7 +109,7 @@ function isAffected(verdict: StateDbHealth, { storages, bookkeeping }: Checkpoin
 }
 
 function isChangeLogAffected(verdict: StateDbHealth, { bookkeeping }: Pick<Checkpoint, 'bookkeeping'>): boolean {
-  return verdict.kind === 'corrupt' && journalsOf(bookkeeping).some((each) => verdict.corruption.changeLogs.includes(each))
+  return verdict.kind === 'corrupt' && neededChangeLogs(bookkeeping).some((each) => verdict.corruption.changeLogs.includes(each))
 }
 
 function restoreAll(

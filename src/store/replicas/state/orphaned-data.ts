@@ -1,6 +1,6 @@
 import type { Span } from '../../../common/base/descriptor.js'
 import type { Key, StorageId } from '../../../common/base/ids.js'
-import { difference, mergeSpans } from '../../../common/range/span.js'
+import { difference, mergeSpans } from '../../../common/base/span.js'
 import type { StateStore } from '../../storage/types.js'
 import type { Replica } from '../replica.js'
 

@@ -2,11 +2,11 @@ import type { Version } from '../../../common/base/ids.js'
 import { META_RANGE } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
 import { maxVersion } from '../../../common/base/version.js'
-import { comesFrom } from '../../kv/lineage.js'
-import { type MachinePorts, RangeMachine } from '../../kv/machine.js'
+import { descendsFrom } from '../../kv/lineage.js'
+import { type StateMachinePorts, RangeStateMachine } from '../../kv/state-machine.js'
 import type { Bookkeeping } from '../../kv/types.js'
 import type { Row } from '../../../common/protocol/rows.js'
-import { overlaps } from '../../../common/range/span.js'
+import { overlaps } from '../../../common/base/span.js'
 import type { Checkpoint, StateSlice, StateStore } from '../../storage/types.js'
 import { readIndex } from '../index/index-rows.js'
 import type { MetaIndex } from '../index/meta-index.js'
@@ -19,7 +19,7 @@ import type { StateSync } from './state-sync.js'
 
 export interface RepairFinalizerDeps {
   readonly limits: Limits
-  readonly codec: Omit<MachinePorts, 'limits'>
+  readonly codec: Omit<StateMachinePorts, 'limits'>
   readonly state: StateStore
   readonly writer: Pick<WalWriter, 'writeCheckpoints'>
   readonly stateSync: Pick<StateSync, 'start'>
@@ -76,7 +76,7 @@ export class RepairFinalizer {
   requiresSnapshot(replica: Replica): boolean {
     const { all } = this.#deps.lifecycle
     const conflicts = (other: Replica): boolean =>
-      other.hasState && other.overlaps(replica.descriptor.span) && !comesFrom(other.lineage, replica.range)
+      other.hasState && other.overlaps(replica.descriptor.span) && !descendsFrom(other.lineage, replica.range)
     return sharesKeys(replica, all) || all.some((other) => other !== replica && conflicts(other))
   }
 
@@ -91,7 +91,7 @@ export class RepairFinalizer {
     const { lifecycle, stateSync, writer } = this.#deps
     if (lifecycle.hasUncheckpointedChild(replica)) return stateSync.start(() => this.#afterSync(repair, stateEpoch))
     const { bookkeeping: before } = replica.machine
-    const bookkeeping = { ...before, collectionFloor: maxVersion(before.collectionFloor, gcThreshold) }
+    const bookkeeping = { ...before, gcThreshold: maxVersion(before.gcThreshold, gcThreshold) }
     const { isInvalidated: _, isRepairable: __, ...rest } = replica.checkpoint()
     const checkpoint = { ...rest, bookkeeping }
     replica.beginCheckpointWrite(checkpoint)
@@ -126,10 +126,10 @@ export class RepairFinalizer {
   #restore(
     bookkeeping: Bookkeeping,
     replica: Replica,
-    done: (machine: RangeMachine | null, rows: readonly Row[]) => void,
+    done: (machine: RangeStateMachine | null, rows: readonly Row[]) => void,
   ): void {
     const { state, codec, limits } = this.#deps
-    const machine = new RangeMachine(replica.range, bookkeeping, { ...codec, limits })
+    const machine = new RangeStateMachine(replica.range, bookkeeping, { ...codec, limits })
     restoreSessions(state, machine, (isIntact) => {
       if (!isIntact) return done(null, [])
       if (replica.range !== META_RANGE) return done(machine, [])

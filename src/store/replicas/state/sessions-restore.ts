@@ -1,7 +1,7 @@
 import type { RangeId, Version } from '../../../common/base/ids.js'
-import type { RangeMachine } from '../../kv/machine.js'
+import type { RangeStateMachine } from '../../kv/state-machine.js'
 import type { SessionTable } from '../../kv/sessions.js'
-import type { JournalRecord } from '../../kv/types.js'
+import type { ChangeLogRecord } from '../../kv/types.js'
 import type { ChangeLogSpan, StateStore } from '../../storage/types.js'
 import { sessionChangeLog } from '../snapshots/plan.js'
 
@@ -11,7 +11,7 @@ const CONCURRENT_READS_MAX = 64
 type ChangeLogSource = Pick<StateStore, 'forEachChangeLogRecord'>
 
 interface Reader {
-  readonly machine: RangeMachine
+  readonly machine: RangeStateMachine
   /** The change log slices that remain to be replayed for this machine, oldest first. */
   readonly slices: ChangeLogSpan[]
 }
@@ -20,7 +20,7 @@ interface Reader {
  * Rebuilds a state machine's session table from the change log. Calls `done(false)` if part of the change log is
  * corrupt. The table is then incomplete, and the caller must not apply entries on top of it.
  */
-export function restoreSessions(state: ChangeLogSource, machine: RangeMachine, done: (isIntact: boolean) => void): void {
+export function restoreSessions(state: ChangeLogSource, machine: RangeStateMachine, done: (isIntact: boolean) => void): void {
   restoreAllSessions(state, [machine], (incomplete) => done(incomplete.size === 0))
 }
 
@@ -31,15 +31,15 @@ export function restoreSessions(state: ChangeLogSource, machine: RangeMachine, d
  */
 export function restoreAllSessions(
   state: ChangeLogSource,
-  machines: readonly RangeMachine[],
-  done: (incomplete: ReadonlySet<RangeMachine>) => void,
+  machines: readonly RangeStateMachine[],
+  done: (incomplete: ReadonlySet<RangeStateMachine>) => void,
 ): void {
   const all = machines.map((machine): Reader => ({ machine, slices: [...sessionChangeLog(machine.bookkeeping)] }))
   const changeLogs = new Map<RangeId, { wantedBy: number; readonly waiting: Reader[] }>()
   for (const { range } of all.flatMap(({ slices }) => slices)) {
     changeLogs.set(range, { wantedBy: 1 + (changeLogs.get(range)?.wantedBy ?? 0), waiting: [] })
   }
-  const incomplete = new Set<RangeMachine>()
+  const incomplete = new Set<RangeStateMachine>()
   const ready: Reader[][] = []
   let [unfinished, reading] = [all.length, 0]
   // Corruption in a shared change log may affect only some of its readers, so each then reads its own slice.
@@ -86,13 +86,13 @@ export function restoreAllSessions(
  * is changed.
  */
 function readTogether(state: ChangeLogSource, readers: readonly Reader[], done: (isIntact: boolean) => void): void {
-  const oldest = readers.reduce((a, b) => (b.machine.sessions.floor < a.machine.sessions.floor ? b : a))
+  const oldest = readers.reduce((a, b) => (b.machine.sessions.threshold < a.machine.sessions.threshold ? b : a))
   const table = oldest.machine.sessions.clone()
   const ends = [...new Set(readers.map(({ slices }) => slices[0]!.to))].sort((a, b) => b - a)
   const copies = new Map<Version, SessionTable>()
-  const each = ({ timestamp, outcomes }: JournalRecord): void => {
+  const each = ({ timestamp, outcomes }: ChangeLogRecord): void => {
     while (ends.at(-1)! < timestamp) copies.set(ends.pop()!, table.clone())
-    for (const { origin, outcome } of outcomes) table.remember(origin, outcome)
+    for (const { origin, outcome } of outcomes) table.record(origin, outcome)
   }
   state.forEachChangeLogRecord({ ...oldest.slices[0]!, to: ends[0]! }, each, (isIntact) => {
     if (isIntact) for (const { machine, slices } of readers) machine.restoreFrom(copies.get(slices[0]!.to) ?? table)

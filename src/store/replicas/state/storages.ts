@@ -1,5 +1,5 @@
 import type { Span } from '../../../common/base/descriptor.js'
-import { intersection } from '../../../common/range/span.js'
+import { intersection } from '../../../common/base/span.js'
 import type { Checkpoint } from '../../storage/types.js'
 
 /** Restricts a list of storages to `span`. A split uses this to give each range its own list without moving data. */

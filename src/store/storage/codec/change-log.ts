@@ -1,7 +1,7 @@
 import { crc32 } from 'node:zlib'
 import { assertNever } from '../../../common/base/assert.js'
 import type { Key, RangeId, SessionId, Version } from '../../../common/base/ids.js'
-import type { JournalRecord, Outcome } from '../../kv/types.js'
+import type { ChangeLogRecord, Outcome } from '../../kv/types.js'
 import { codecNumber, storedCodecOf } from '../../../common/protocol/codecs.js'
 import type { FailedCondition } from '../../../common/protocol/conditions.js'
 import { ByteReader, ByteWriter } from '../../../common/protocol/log/bytes.js'
@@ -25,7 +25,7 @@ const Kind = {
   rangeMoved: 6,
   sessionExpired: 7,
   invalid: 8,
-  notNow: 9,
+  retryLater: 9,
   lost: 10,
   outOfOrder: 11,
   overtaken: 12,
@@ -38,7 +38,7 @@ const sessions = new SessionIdEncoder()
  * Encodes the value to store under `physicalKey`. The encoding is deterministic. Short results share Node's 8 KiB
  * buffer pool, so do not retain them for long.
  */
-export function encodeChangeLogRecord(physicalKey: Uint8Array, record: JournalRecord): Uint8Array {
+export function encodeChangeLogRecord(physicalKey: Uint8Array, record: ChangeLogRecord): Uint8Array {
   writer.reset()
   sessions.reset()
   writePayloadHeader(writer, 0)
@@ -64,7 +64,7 @@ export function encodeChangeLogRecord(physicalKey: Uint8Array, record: JournalRe
  * Verifies and decodes a stored change log record. The result does not reference `stored`. Throws CorruptionError or
  * UnknownFormatError.
  */
-export function decodeChangeLogRecord(physicalKey: Uint8Array, stored: Uint8Array): JournalRecord {
+export function decodeChangeLogRecord(physicalKey: Uint8Array, stored: Uint8Array): ChangeLogRecord {
   const end = stored.length - CHECKSUM_BYTES
   if (end < 0) throw new CorruptionError(`a change log record is too short: ${stored.length} bytes`)
   const actual = crc32(stored.subarray(0, end), crc32(physicalKey))
@@ -115,7 +115,7 @@ function writeOutcome(outcome: Outcome): void {
     case 'lost':
       return
     case 'invalid':
-    case 'notNow':
+    case 'retryLater':
       writer.text(outcome.reason)
       return
     default:
@@ -137,7 +137,7 @@ function readOutcome(reader: ByteReader): Outcome {
   if (kind === Kind.outOfOrder) return { kind: 'outOfOrder' }
   if (kind === Kind.lost) return { kind: 'lost' }
   if (kind === Kind.invalid) return { kind: 'invalid', reason: reader.text() }
-  if (kind === Kind.notNow) return { kind: 'notNow', reason: reader.text() }
+  if (kind === Kind.retryLater) return { kind: 'retryLater', reason: reader.text() }
   if (kind < Kind.written || kind > Kind.overtaken) throw new UnknownFormatError(`unknown outcome kind ${kind}`)
   const version = reader.uint56() as Version
   switch (kind) {

@@ -37,11 +37,11 @@ const BODY_AT = 5
 const Kind = {
   write: 1,
   split: 2,
-  sessionFloor: 3,
+  expiryThreshold: 3,
   publish: 4,
   allocate: 5,
   replicas: 6,
-  collectionFloor: 7,
+  gcThreshold: 7,
   digest: 8,
   rangeVersion: 9,
 } as const
@@ -93,9 +93,9 @@ function writeCommand(command: Command): void {
       writeClientCommandHeader(Kind.split, command)
       encodeLogSplit(writer, command)
       return
-    case 'sessionFloor':
-      writeCommandHeader(Kind.sessionFloor, command.version, 0)
-      writer.uint56(command.floor)
+    case 'expiryThreshold':
+      writeCommandHeader(Kind.expiryThreshold, command.version, 0)
+      writer.uint56(command.threshold)
       return
     case 'publish':
       writeCommandHeader(Kind.publish, command.version, 0)
@@ -117,9 +117,9 @@ function writeCommand(command: Command): void {
       writer.varint(command.nextReplica)
       writeReplicas(writer, command.replicas)
       return
-    case 'collectionFloor':
-      writeCommandHeader(Kind.collectionFloor, command.version, 0)
-      writer.uint56(command.floor)
+    case 'gcThreshold':
+      writeCommandHeader(Kind.gcThreshold, command.version, 0)
+      writer.uint56(command.threshold)
       return
     case 'digest':
       writeCommandHeader(Kind.digest, command.version, 0)
@@ -157,16 +157,16 @@ function readCommand(reader: ByteReader, sessionIds: SessionId[]): Command {
       return readWrite(reader, sessionIds, { version, hasOrigin: flags !== 0 })
     case Kind.split:
       return readSplit(reader, sessionIds, { version, hasOrigin: flags !== 0 })
-    case Kind.sessionFloor:
-      return { kind: 'sessionFloor', version, floor: reader.uint56() as Version }
+    case Kind.expiryThreshold:
+      return { kind: 'expiryThreshold', version, threshold: reader.uint56() as Version }
     case Kind.publish:
       return readPublish(reader, version)
     case Kind.allocate:
       return readAllocate(reader, version)
     case Kind.replicas:
       return readReplicasCommand(reader, version)
-    case Kind.collectionFloor:
-      return { kind: 'collectionFloor', version, floor: reader.uint56() as Version }
+    case Kind.gcThreshold:
+      return { kind: 'gcThreshold', version, threshold: reader.uint56() as Version }
     case Kind.digest:
       return { kind: 'digest', version }
     case Kind.rangeVersion:

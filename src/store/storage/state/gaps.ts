@@ -2,7 +2,7 @@ import type { Span } from '../../../common/base/descriptor.js'
 import type { Key, RangeId, StorageId, Version } from '../../../common/base/ids.js'
 import { isValid } from '../../../common/base/span.js'
 import { maxVersion } from '../../../common/base/version.js'
-import type { Stored } from '../../kv/types.js'
+import type { StoredValue } from '../../kv/types.js'
 import { overlapsGap } from '../corruption.js'
 import type { StateGap, KeyLookup, StateDb, StateSlice } from '../types.js'
 import { type KeyBounds, changeLogBounds, recordBounds } from './bounds.js'
@@ -36,7 +36,7 @@ export class GapIndex {
    * Returns the lookups for which a record newer than the one found may be missing, each with the highest version that
    * may be lost.
    */
-  lostLookups(lookups: readonly KeyLookup[], found: readonly (Stored | null)[]): readonly KeyLookup[] {
+  lostLookups(lookups: readonly KeyLookup[], found: readonly (StoredValue | null)[]): readonly KeyLookup[] {
     return lookups.flatMap((lookup, at) => {
       const { storage, key, upTo } = lookup
       const stored = found[at] ?? null

@@ -1,7 +1,7 @@
 import { assert } from '../../../common/base/assert.js'
 import type { StorageId, Version } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
-import type { Stored } from '../../kv/types.js'
+import type { StoredValue } from '../../kv/types.js'
 import { codecNumber, storedCodecOf } from '../../../common/protocol/codecs.js'
 
 const WORD = 4
@@ -74,7 +74,7 @@ export class LatestCache {
    * shared 8 KiB buffer pool, so copy it again to retain it for long. A separate allocation per value would take three
    * times as long.
    */
-  get(id: StorageId, key: string): Stored | null | undefined {
+  get(id: StorageId, key: string): StoredValue | null | undefined {
     const storage = this.#aliases.get(id) ?? id
     const slot = this.#find(storage, key, hashOf(storage, key))
     if (slot < 0) return undefined
@@ -93,7 +93,7 @@ export class LatestCache {
   }
 
   /** Sets the newest record of a key. Null records that the key does not exist. */
-  set(id: StorageId, key: string, record: Stored | null): void {
+  set(id: StorageId, key: string, record: StoredValue | null): void {
     const storage = this.#aliases.get(id) ?? id
     const hash = hashOf(storage, key)
     const existing = this.#find(storage, key, hash)

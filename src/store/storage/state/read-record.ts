@@ -1,4 +1,4 @@
-import type { JournalRecord, StateRecord, Stored } from '../../kv/types.js'
+import type { ChangeLogRecord, StateRecord, StoredValue } from '../../kv/types.js'
 import { CorruptionError } from '../../../common/protocol/log/errors.js'
 import { decodeChangeLogRecord } from '../codec/change-log.js'
 import { decodeRecordValue } from '../codec/record.js'
@@ -17,7 +17,7 @@ export function readRecord(row: DbRow): StateRecord {
 /** Decodes the results of seeks. If a row is invalid, returns its `decodeError` instead of throwing. */
 export function readStored(rows: readonly (DbRow | null)[]): {
   decodeError: Error | null
-  found: readonly (Stored | null)[]
+  found: readonly (StoredValue | null)[]
 } {
   try {
     const found = rows.map((row) => {
@@ -32,7 +32,7 @@ export function readStored(rows: readonly (DbRow | null)[]): {
 }
 
 /** Like `readRecord`, for a change log record. */
-export function readChangeLogRecord(row: DbRow): JournalRecord {
+export function readChangeLogRecord(row: DbRow): ChangeLogRecord {
   return withKeyInError(row, () => decodeChangeLogRecord(row.key, row.value))
 }
 

@@ -1,7 +1,7 @@
 import type { Span } from '../../../common/base/descriptor.js'
 import type { RangeId, StorageId, Version } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
-import type { JournalRecord, StateRecord } from '../../kv/types.js'
+import type { ChangeLogRecord, StateRecord } from '../../kv/types.js'
 import { CorruptionError } from '../../../common/protocol/log/errors.js'
 import type { DbRow, RecordId, SnapshotPosition, StateDb } from '../types.js'
 import { singleKeyBounds } from './bounds.js'
@@ -45,7 +45,7 @@ export function readRecords(source: Source, page: SnapshotPage, done: PageCallba
 export function readChangeLog(
   source: Source,
   { range, from, to, bytesMax }: { range: RangeId; from: Version; to: Version; bytesMax: number },
-  done: PageCallback<JournalRecord>,
+  done: PageCallback<ChangeLogRecord>,
 ): void {
   const bounds = { gte: changeLogKey(range, from + 1), lt: changeLogKey(range, to + 1) }
   readPage(source, { bounds, bytesMax, decode: readChangeLogRecord }, done)

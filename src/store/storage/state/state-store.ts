@@ -5,7 +5,7 @@ import type { Limits } from '../../../common/base/limits.js'
 import type { Backoff } from '../../../common/base/overload.js'
 import type { Clock, Fatal, Logger } from '../../../common/base/ports.js'
 import { LAST_VERSION, maxVersion } from '../../../common/base/version.js'
-import type { JournalRecord, StateRecord, Stored } from '../../kv/types.js'
+import type { ChangeLogRecord, StateRecord, StoredValue } from '../../kv/types.js'
 import { CorruptionError } from '../../../common/protocol/log/errors.js'
 import type { Row } from '../../../common/protocol/rows.js'
 import { corruptionFromGap, mergeCorruption } from '../corruption.js'
@@ -169,7 +169,7 @@ class LevelStateStore implements StateStore {
     this.#writer.whenSpaceAvailable(action)
   }
 
-  peek({ storage, key }: { storage: StorageId; key: string }): Stored | null | undefined {
+  peek({ storage, key }: { storage: StorageId; key: string }): StoredValue | null | undefined {
     const cached = this.#cache.get(storage, key)
     const found = cached !== undefined ? cached : this.#writeBuffer.latest({ storage, key })
     if (found === undefined || this.#gaps.isEmpty) return found
@@ -188,7 +188,7 @@ class LevelStateStore implements StateStore {
    * cache, a write made in between.
    */
   prepareFetch(lookups: readonly KeyLookup[]): PreparedFetch {
-    const results: (Stored | null)[] = []
+    const results: (StoredValue | null)[] = []
     const missing: { readonly index: number; readonly pending: PendingFetch; readonly bounds: KeyBounds }[] = []
     for (const [index, lookup] of lookups.entries()) {
       const { storage, key, upTo } = lookup
@@ -285,7 +285,7 @@ class LevelStateStore implements StateStore {
 
   forEachChangeLogRecord(
     { range, from, to }: { range: RangeId; from: Version; to: Version },
-    visit: (record: JournalRecord) => void,
+    visit: (record: ChangeLogRecord) => void,
     done: (isIntact: boolean) => void,
   ): void {
     const next = (after: Version): void =>
@@ -310,7 +310,7 @@ class LevelStateStore implements StateStore {
     )
   }
 
-  readChangeLog(page: ChangeLogPage, done: (records: readonly JournalRecord[] | null, more: boolean) => void): void {
+  readChangeLog(page: ChangeLogPage, done: (records: readonly ChangeLogRecord[] | null, more: boolean) => void): void {
     if (this.hasChangeLogGap(page)) return done(null, false)
     this.#readChangeLog(page, done)
   }
@@ -320,9 +320,9 @@ class LevelStateStore implements StateStore {
   }
 
   /** Reads the existing records, even if others are missing. */
-  #readChangeLog(page: ChangeLogPage, done: (records: readonly JournalRecord[] | null, more: boolean) => void): void {
+  #readChangeLog(page: ChangeLogPage, done: (records: readonly ChangeLogRecord[] | null, more: boolean) => void): void {
     this.#corruption.trackChangeLog(page.range)
-    this.#read<JournalRecord, boolean>(
+    this.#read<ChangeLogRecord, boolean>(
       `the change log of range ${page.range}`,
       changeLogBounds(page),
       (respond) => readChangeLog({ db: this.#db, limits: this.#limits }, page, respond),
@@ -434,10 +434,10 @@ class LevelStateStore implements StateStore {
   /** Reads the first record within each of the bounds. Yields null if any of them is corrupt. */
   #seek(
     missing: readonly { readonly bounds: KeyBounds }[],
-    done: (found: readonly (Stored | null)[] | null) => void,
+    done: (found: readonly (StoredValue | null)[] | null) => void,
   ): void {
     const seeks = missing.map(({ bounds }) => bounds)
-    this.#reader.read<readonly (Stored | null)[]>(
+    this.#reader.read<readonly (StoredValue | null)[]>(
       enclosingBounds(seeks),
       (respond) =>
         this.#db.seek(seeks, (error, rows) => {

@@ -1,10 +1,10 @@
 import type { Span } from '../../../common/base/descriptor.js'
 import type { Key, StorageId, Version } from '../../../common/base/ids.js'
 import { contains } from '../../../common/base/span.js'
-import type { StateRecord, Stored } from '../../kv/types.js'
+import type { StateRecord, StoredValue } from '../../kv/types.js'
 
 /** A record that is written but not yet in LevelDB. The records of one key are linked in the order written. */
-export interface BufferedRecord extends Stored {
+export interface BufferedRecord extends StoredValue {
   readonly storage: StorageId
   readonly key: string
   older: BufferedRecord | null
@@ -50,12 +50,12 @@ export class WriteBuffer {
     return false
   }
 
-  latest({ storage, key }: { storage: StorageId; key: string }): Stored | undefined {
+  latest({ storage, key }: { storage: StorageId; key: string }): StoredValue | undefined {
     return storedOf(this.#newest.get(storage)?.get(key))
   }
 
   /** The newest record of the key with version <= upTo. */
-  upTo({ storage, key, upTo }: { storage: StorageId; key: string; upTo: Version }): Stored | undefined {
+  upTo({ storage, key, upTo }: { storage: StorageId; key: string; upTo: Version }): StoredValue | undefined {
     let record = this.#newest.get(storage)?.get(key)
     while (record !== undefined && record.version > upTo) record = record.older ?? undefined
     return storedOf(record)
@@ -63,6 +63,6 @@ export class WriteBuffer {
 }
 
 /** Copies the record without its links, which would keep other records in memory. */
-function storedOf(record: BufferedRecord | undefined): Stored | undefined {
+function storedOf(record: BufferedRecord | undefined): StoredValue | undefined {
   return record && { version: record.version, value: record.value, codec: record.codec }
 }

@@ -1,5 +1,5 @@
 import type { LogIndex, RangeId, ReplicaId, StorageId, Term } from '../../../common/base/ids.js'
-import type { Lineage, LineagePiece } from '../../kv/types.js'
+import type { Lineage, Ancestor } from '../../kv/types.js'
 import type { NodeRecord, RecoveredRange, VacatedSpan } from '../types.js'
 import { lineageRefOf, unpackVacated } from './bodies.js'
 import type { TocRow } from './layout.js'
@@ -16,7 +16,7 @@ export class WalContents {
    * For each range created by a split, its parent and the version of the split. Kept for all ancestors of existing
    * ranges.
    */
-  #lineageLinks = new Map<RangeId, LineagePiece>()
+  #lineageLinks = new Map<RangeId, Ancestor>()
   #node: NodeRecord = { nextStorage: 1 as StorageId, directoryToken: '', incarnationCounter: 0, stateMarker: 0 }
   #hasLostToken = false
   /** Per segment, the number of entries that are neither replaced nor truncated. */
@@ -122,14 +122,14 @@ export class WalContents {
   }
 
   /** Returns the lineage records that some checkpoint still refers to, directly or indirectly. */
-  #referencedLinks(following: readonly WalRecord[]): Map<RangeId, LineagePiece> {
+  #referencedLinks(following: readonly WalRecord[]): Map<RangeId, Ancestor> {
     const links = new Map(this.#lineageLinks)
     const lineageRefs = [...this.#ranges.values()].map(({ lineageRef }) => lineageRef)
     for (const record of following) {
       if (record.type === 'lineage') links.set(record.range as RangeId, lineageLinkOf(record))
       if (record.type === 'checkpoint' && record.length > 0) lineageRefs.push(lineageRefOf(record.body))
     }
-    const needed = new Map<RangeId, LineagePiece>()
+    const needed = new Map<RangeId, Ancestor>()
     for (let range of lineageRefs) {
       while (range !== null && !needed.has(range)) {
         const link = links.get(range)
@@ -174,7 +174,7 @@ export class WalContents {
    * Returns the lineage that a range had when it was created. `cache` lets ranges share the links of common ancestors.
    */
   #ancestryOf(range: RangeId, cache: Map<RangeId, Lineage>): Lineage | null {
-    const links: (readonly [RangeId, LineagePiece])[] = []
+    const links: (readonly [RangeId, Ancestor])[] = []
     let at = range
     for (let link = this.#lineageLinks.get(at); link !== undefined && !cache.has(at); link = this.#lineageLinks.get(at)) {
       links.push([at, link])

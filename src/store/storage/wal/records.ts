@@ -1,5 +1,5 @@
 import type { LogIndex, RangeId, ReplicaId, StorageId, Term, Version } from '../../../common/base/ids.js'
-import type { LineagePiece } from '../../kv/types.js'
+import type { Ancestor } from '../../kv/types.js'
 import type { Entry, HardState } from '../../raft/types.js'
 import type { NodeRecord, VacatedSpan } from '../types.js'
 import { packToken, packVacated, unpackToken } from './bodies.js'
@@ -71,11 +71,11 @@ export function checkpointRecord(
 export const LOST_CHECKPOINT = NO_BODY
 
 /** Records that `range` was split from range `index`, whose change log up to `timestamp` is part of its history. */
-export function lineageRecord(range: RangeId, { range: index, to: timestamp }: LineagePiece): WalRecord {
+export function lineageRecord(range: RangeId, { range: index, to: timestamp }: Ancestor): WalRecord {
   return { type: 'lineage', kind: null, range, index, term: 0, timestamp, length: 0, body: NO_BODY }
 }
 
-export function lineageLinkOf({ index, timestamp }: TocRow): LineagePiece {
+export function lineageLinkOf({ index, timestamp }: TocRow): Ancestor {
   return { range: index as RangeId, to: timestamp as Version }
 }
 

@@ -1,6 +1,6 @@
 import type { Descriptor } from '../../../common/base/descriptor.js'
 import type { LogIndex, NodeId, RangeId, Term } from '../../../common/base/ids.js'
-import type { AppliedEntry } from '../../../store/kv/types.js'
+import type { AppliedEntry } from '../../../store/kv/state-machine.js'
 import type { PeerMessage } from '../../../store/replicas/ports.js'
 import type { Replica } from '../../../store/replicas/replica.js'
 import type { WalItem, Wal } from '../../../store/storage/types.js'
@@ -123,7 +123,7 @@ export class ClusterCheckers {
     }
     if (this.applied.onApplied(node, state)) {
       this.#onFirstApplied(state, bookkeeping.descriptor, applied)
-      const { collectionFloor: history, sessionFloor: sessions } = bookkeeping
+      const { gcThreshold: history, expiryThreshold: sessions } = bookkeeping
       this.retention.onApplied(state, { history, sessions })
     }
     if (!this.applied.isTampered(node, state)) this.#tables.checkIfNew(node, replica)
@@ -134,7 +134,7 @@ export class ClusterCheckers {
     const { range, index, term, digest } = state
     this.durability.onCommitted({ index, term, descriptor })
     this.#moves.onApplied(descriptor, applied)
-    this.#sessions.onApplied({ range, index }, applied.journal)
+    this.#sessions.onApplied({ range, index }, applied.changeLog)
     this.#tables.onApplied({ range, index }, applied)
     this.#writeAhead.onApplied({ range, index, term }, applied.records)
     this.records.onApplied(range, applied, digest)

@@ -1,5 +1,5 @@
 import type { RangeId, StorageId, Version } from '../../../common/base/ids.js'
-import { contains } from '../../../common/range/span.js'
+import { contains } from '../../../common/base/span.js'
 import { decodeRecordKey, rangeOfChangeLogKey, timestampOfChangeLogKey } from '../../../store/storage/state/keys.js'
 import { CHANGE_LOG_STORAGE, storageOf } from '../storage-ids.js'
 import type { SimNode } from '../node.js'

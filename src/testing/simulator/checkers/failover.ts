@@ -85,7 +85,7 @@ async function awaitQuiescence(cluster: SimCluster, after: string): Promise<void
 function whyNotQuiescent({ nodes }: SimCluster): string | null {
   for (const { endpoint, store } of nodes) {
     for (const { range, raft } of store?.replicas ?? [])
-      if (!raft.isResting) return `range ${range} is not quiescent on ${endpoint}`
+      if (!raft.isQuiescent) return `range ${range} is not quiescent on ${endpoint}`
   }
   return null
 }

@@ -1,7 +1,7 @@
 import { type Descriptor, voterNodes } from '../../../common/base/descriptor.js'
 import type { Key, NodeId, RangeId, ReplicaId } from '../../../common/base/ids.js'
 import { decodeSettings, SETTINGS_KEY } from '../../../store/kv/meta.js'
-import type { AppliedEntry } from '../../../store/kv/types.js'
+import type { AppliedEntry } from '../../../store/kv/state-machine.js'
 import type { PeerMessage } from '../../../store/replicas/ports.js'
 import type { Violations } from './violations.js'
 
@@ -28,7 +28,7 @@ export class MoveChecker {
   onSent(node: NodeId, messages: readonly PeerMessage[]): void {
     for (const message of messages) {
       if (message.type === 'place') this.#checkIdAssigned(node, message.descriptor.range, message.replica)
-      if (!('boot' in message)) continue
+      if (!('incarnation' in message)) continue
       const { range, from, type } = message
       this.#senders[range] ??= []
       const senders = this.#senders[range]

@@ -1,6 +1,6 @@
 import type { LogIndex, NodeId, RangeId, SessionId, Version } from '../../../common/base/ids.js'
 import type { SessionTable } from '../../../store/kv/sessions.js'
-import type { AppliedEntry } from '../../../store/kv/types.js'
+import type { AppliedEntry } from '../../../store/kv/state-machine.js'
 import type { Violations } from './violations.js'
 
 /** A request that was executed by a range, or by one that it was split from. */
@@ -9,7 +9,7 @@ interface ExecutedRequest {
   readonly index: LogIndex
   readonly session: SessionId
   readonly sequence: number
-  readonly lowest: number
+  readonly lowestPending: number
   readonly version: Version
 }
 
@@ -18,7 +18,7 @@ interface CheckedReplica {
   readonly range: RangeId
   readonly applied: LogIndex
   readonly stateEpoch: number
-  readonly machine: { readonly sessions: Pick<SessionTable, 'image' | 'floor'> }
+  readonly machine: { readonly sessions: Pick<SessionTable, 'dump' | 'threshold'> }
 }
 
 /**
@@ -37,13 +37,13 @@ export class SessionTableChecker {
   }
 
   /** Records the requests of an entry that was applied for the first time. */
-  onApplied({ range, index }: { range: RangeId; index: LogIndex }, { journal, split }: AppliedEntry): void {
+  onApplied({ range, index }: { range: RangeId; index: LogIndex }, { changeLog, split }: AppliedEntry): void {
     const executed = this.#executed.get(range) ?? []
     this.#executed.set(range, executed)
-    for (const { origin, outcome } of journal?.outcomes ?? []) {
+    for (const { origin, outcome } of changeLog?.outcomes ?? []) {
       const { session, sequence, lowestPending } = origin
       // Only requests that were executed have a version.
-      if ('version' in outcome) executed.push({ index, session, sequence, lowest: lowestPending, version: outcome.version })
+      if ('version' in outcome) executed.push({ index, session, sequence, lowestPending, version: outcome.version })
     }
     if (split === null) return
     const child = split.bookkeeping.descriptor.range
@@ -67,8 +67,8 @@ export class SessionTableChecker {
 
   check(node: NodeId, { range, applied, machine }: CheckedReplica): void {
     const { sessions } = machine
-    const expected = this.#expected(range, applied, sessions.floor)
-    const actual = new Map(sessions.image().map(({ session, lowest, outcomes }) => [session, { lowest, outcomes }]))
+    const expected = this.#expected(range, applied, sessions.threshold)
+    const actual = new Map(sessions.dump().map(({ session, lowestPending, outcomes }) => [session, { lowestPending, outcomes }]))
     for (const session of new Set([...expected.keys(), ...actual.keys()])) {
       const expectedText = describe(expected.get(session))
       const actualText = describe(actual.get(session))
@@ -80,25 +80,25 @@ export class SessionTableChecker {
     }
   }
 
-  #expected(range: RangeId, upTo: LogIndex, expiryThreshold: Version): Map<SessionId, { lowest: number; outcomes: ExecutedRequest[] }> {
-    const expected = new Map<SessionId, { lowest: number; outcomes: ExecutedRequest[] }>()
+  #expected(range: RangeId, upTo: LogIndex, expiryThreshold: Version): Map<SessionId, { lowestPending: number; outcomes: ExecutedRequest[] }> {
+    const expected = new Map<SessionId, { lowestPending: number; outcomes: ExecutedRequest[] }>()
     for (const executed of this.#executed.get(range) ?? []) {
       if (executed.index > upTo || executed.version < expiryThreshold) continue
-      const { session, lowest } = executed
-      const known = expected.get(session) ?? { lowest: 0, outcomes: [] }
-      known.lowest = Math.max(known.lowest, lowest)
+      const { session, lowestPending } = executed
+      const known = expected.get(session) ?? { lowestPending: 0, outcomes: [] }
+      known.lowestPending = Math.max(known.lowestPending, lowestPending)
       known.outcomes.push(executed)
       expected.set(session, known)
     }
     for (const each of expected.values()) {
-      each.outcomes = each.outcomes.filter(({ sequence }) => sequence >= each.lowest)
+      each.outcomes = each.outcomes.filter(({ sequence }) => sequence >= each.lowestPending)
     }
     return expected
   }
 }
 
-function describe(table: { lowest: number; outcomes: readonly { sequence: number }[] } | undefined): string {
+function describe(table: { lowestPending: number; outcomes: readonly { sequence: number }[] } | undefined): string {
   if (table === undefined) return 'nothing'
   const sequences = table.outcomes.map(({ sequence }) => sequence).sort((a, b) => a - b)
-  return `outcomes ${sequences.join(', ')} (lowest ${table.lowest})`
+  return `outcomes ${sequences.join(', ')} (lowestPending ${table.lowestPending})`
 }

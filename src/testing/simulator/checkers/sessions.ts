@@ -1,5 +1,5 @@
 import type { LogIndex, RangeId, SessionId } from '../../../common/base/ids.js'
-import type { JournalRecord } from '../../../store/kv/types.js'
+import type { ChangeLogRecord } from '../../../store/kv/types.js'
 import type { Violations } from './violations.js'
 
 /** Marks a request that was overtaken by a later one. It was not executed, and must never be. */
@@ -22,7 +22,7 @@ export class SessionChecker {
    * Checks an entry that was applied for the first time. Its change log record lists the requests that it executed,
    * without retries that were answered from the session table.
    */
-  onApplied({ range, index }: { range: RangeId; index: LogIndex }, changeLogRecord: JournalRecord | null): void {
+  onApplied({ range, index }: { range: RangeId; index: LogIndex }, changeLogRecord: ChangeLogRecord | null): void {
     if (changeLogRecord === null) return
     for (const { origin, outcome } of changeLogRecord.outcomes) {
       let sequences = this.#executed.get(origin.session)

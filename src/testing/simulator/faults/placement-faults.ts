@@ -2,7 +2,7 @@ import { assertNever } from '../../../common/base/assert.js'
 import { voterNodes } from '../../../common/base/descriptor.js'
 import { DEAD_AFTER_MS } from '../../../common/base/placement.js'
 import type { ClientCore } from '../../../client/core.js'
-import { swapped } from '../../../store/placement/layout.js'
+import { votersAfterMove } from '../../../store/placement/projection.js'
 import type { FaultAction } from '../plans/fault-plan.js'
 import { descriptorsOf } from '../health.js'
 import type { FaultContext, EndFault } from './context.js'
@@ -83,7 +83,7 @@ export class PlacementFaults {
       const { range, epoch, generation } = descriptor
       const now = voterNodes(descriptor)
       const to = random.pick(cluster.nodes).id
-      const voters = now.includes(to) ? now : swapped(now, { from: random.pick(now), to })
+      const voters = now.includes(to) ? now : votersAfterMove(now, { from: random.pick(now), to })
       const kind = now.includes(to) && random.chance(0.3) ? 'transfer' : 'move'
       const rule = random.pick(['decommissioning', 'decommissioning', 'bytes', 'dead'] as const)
       const sender = random.pick(cluster.nodes)

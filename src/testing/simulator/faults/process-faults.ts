@@ -81,7 +81,7 @@ export class ProcessFaults {
         const { voters } = replica.raft.configuration
         replica.syncTicks()
         const others = voters.filter((id) => id !== replica.id)
-        if (replica.raft.transferLead(this.#context.random.pick(others))) begun++
+        if (replica.raft.transferLeadership(this.#context.random.pick(others))) begun++
       }
     })
     return begun === 0 ? null : () => {}

@@ -1,11 +1,11 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import type { Version } from '../../../../src/common/base/ids.js'
-import { mayFollow } from '../../../../src/store/raft/configurations.js'
+import { isValidTransition } from '../../../../src/store/raft/configurations.js'
 import type { Configuration, Entry } from '../../../../src/store/raft/types.js'
 import { Cluster } from '../cluster.js'
 import { configuration, encodeConfiguration, replica, voters } from '../configuration.js'
-import { entry, index, only, Replica, type Said, term } from '../replica.js'
+import { entry, index, ofType, Replica, type TestMessage, term } from '../replica.js'
 
 const three = voters(1, 2, 3)
 
@@ -13,7 +13,7 @@ function configurationEntry(at: { index: number; term: number }, next: Configura
   return { ...entry(at), kind: 'configuration', payload: encodeConfiguration(next) }
 }
 
-function append(previous: readonly [number, number], inTerm: number, entries: readonly Entry[], commit = 0): Said {
+function append(previous: readonly [number, number], inTerm: number, entries: readonly Entry[], commit = 0): TestMessage {
   const [previousIndex, previousTerm] = [index(previous[0]), term(previous[1])]
   const place = { previousIndex, previousTerm, commit: index(commit), allPersisted: index(0) }
   return { type: 'append', from: 2, term: term(inTerm), ...place, entries }
@@ -24,59 +24,59 @@ class Leader extends Replica {
   constructor(configuration: Configuration, log: readonly number[] = []) {
     super({ configuration, log })
     const others = [...configuration.voters, ...configuration.outgoing].filter((id) => id !== 1)
-    this.lead(...others)
-    for (const id of others) this.accepted(id, this.up.lastIndex)
-    this.said()
+    this.becomeLeader(...others)
+    for (const id of others) this.receiveAck(id, this.raft.lastIndex)
+    this.drain()
   }
 
   change(next: Configuration): boolean {
-    const timestamp = (this.up.lastTimestamp + 1) as Version
-    return this.up.propose({ kind: 'configuration', timestamp, payload: encodeConfiguration(next) }) !== null
+    const timestamp = (this.raft.lastTimestamp + 1) as Version
+    return this.raft.propose({ kind: 'configuration', timestamp, payload: encodeConfiguration(next) }) !== null
   }
 }
 
 test('4.1: a configuration takes effect when it is appended, and ends when its entry is truncated', () => {
   const raft = new Replica({ configuration: three, term: 1 })
   const four = configuration({ voters: [1, 2, 3], learners: [4] })
-  raft.hear(append([0, 0], 1, [entry({ index: 1, term: 1 }), configurationEntry({ index: 2, term: 1 }, four)]))
-  expect(raft.up.commit).toBe(0)
-  expect(raft.up.configuration).toEqual(four)
-  raft.hear(append([1, 1], 2, [entry({ index: 2, term: 2 })]))
-  expect(raft.up.configuration).toEqual(three)
+  raft.receive(append([0, 0], 1, [entry({ index: 1, term: 1 }), configurationEntry({ index: 2, term: 1 }, four)]))
+  expect(raft.raft.commit).toBe(0)
+  expect(raft.raft.configuration).toEqual(four)
+  raft.receive(append([1, 1], 2, [entry({ index: 2, term: 2 })]))
+  expect(raft.raft.configuration).toEqual(three)
 })
 
 test('4.1: after a restart the last configuration of the log is in effect, committed or not', () => {
   const raft = new Replica({ configuration: three, term: 1 })
   const changes = [configuration({ voters: [1, 2, 3], learners: [4] }), configuration({ voters: [1, 2] })]
-  raft.hear(append([0, 0], 1, [configurationEntry({ index: 1, term: 1 }, changes[0]!)], 1))
-  raft.hear(append([1, 1], 1, [configurationEntry({ index: 2, term: 1 }, changes[1]!)], 1))
-  raft.said()
+  raft.receive(append([0, 0], 1, [configurationEntry({ index: 1, term: 1 }, changes[0]!)], 1))
+  raft.receive(append([1, 1], 1, [configurationEntry({ index: 2, term: 1 }, changes[1]!)], 1))
+  raft.drain()
   raft.crash()
   raft.start()
-  expect(raft.up.configuration).toEqual(changes[1])
-  raft.hear(append([1, 1], 2, [entry({ index: 2, term: 2 })]))
-  expect(raft.up.configuration).toEqual(changes[0])
+  expect(raft.raft.configuration).toEqual(changes[1])
+  raft.receive(append([1, 1], 2, [entry({ index: 2, term: 2 })]))
+  expect(raft.raft.configuration).toEqual(changes[0])
 })
 
 test("4.1: no change before an entry of the leader's term is committed", () => {
   const raft = new Replica({ configuration: three, log: [1] })
-  raft.lead(2)
-  raft.accepted(2, 1)
-  expect(raft.up.canChangeConfiguration()).toBe(false)
+  raft.becomeLeader(2)
+  raft.receiveAck(2, 1)
+  expect(raft.raft.canChangeConfiguration()).toBe(false)
   const payload = encodeConfiguration(configuration({ voters: [1, 2] }))
-  expect(raft.up.propose({ kind: 'configuration', timestamp: 99_999 as Version, payload })).toBe(null)
-  raft.accepted(2, 2)
-  expect(raft.up.canChangeConfiguration()).toBe(true)
+  expect(raft.raft.propose({ kind: 'configuration', timestamp: 99_999 as Version, payload })).toBe(null)
+  raft.receiveAck(2, 2)
+  expect(raft.raft.canChangeConfiguration()).toBe(true)
 })
 
 test('4.1: only one change at a time', () => {
   const raft = new Leader(three)
   expect(raft.change(configuration({ voters: [1, 2, 3], learners: [4] }))).toBe(true)
-  expect(raft.up.canChangeConfiguration()).toBe(false)
+  expect(raft.raft.canChangeConfiguration()).toBe(false)
   expect(raft.change(configuration({ voters: [1, 2, 3] }))).toBe(false)
-  raft.said()
-  raft.accepted(3, 2)
-  expect(raft.up.canChangeConfiguration()).toBe(true)
+  raft.drain()
+  raft.receiveAck(3, 2)
+  expect(raft.raft.canChangeConfiguration()).toBe(true)
 })
 
 test('4.1: the majorities of a configuration and its successor always overlap', () => {
@@ -89,7 +89,7 @@ test('4.1: the majorities of a configuration and its successor always overlap', 
   let followed = 0
   fc.assert(
     fc.property(pairs, ({ current, next }) => {
-      if (!mayFollow(current, next)) return true
+      if (!isValidTransition(current, next)) return true
       followed += 1
       return quorums(current).every((one) => quorums(next).every((other) => (one & other) !== 0))
     }),
@@ -124,43 +124,43 @@ test.each([
     false,
   ],
 ])('4.1, 4.3: %s', (_, current, next, may) => {
-  expect(mayFollow(current, next)).toBe(may)
+  expect(isValidTransition(current, next)).toBe(may)
 })
 
 test('4.2.1: a new replica is a learner first, gets the log, and votes after it has acknowledged some of it', () => {
   const raft = new Leader(three)
   expect(raft.change(voters(1, 2, 3, 4))).toBe(false)
   raft.change(configuration({ voters: [1, 2, 3], learners: [4] }))
-  expect(only(raft.said(), 'append').some(({ to }) => to === 4)).toBe(true)
-  raft.accepted(2, 2)
-  expect(raft.up.commit).toBe(2)
+  expect(ofType(raft.drain(), 'append').some(({ to }) => to === 4)).toBe(true)
+  raft.receiveAck(2, 2)
+  expect(raft.raft.commit).toBe(2)
   expect(raft.change(voters(1, 2, 3, 4))).toBe(false)
-  raft.accepted(4, 2)
+  raft.receiveAck(4, 2)
   expect(raft.change(voters(1, 2, 3, 4))).toBe(true)
 })
 
 test('4.2.1: a learner does not count towards majorities, neither for commits nor for votes nor for reads', () => {
   const raft = new Leader(configuration({ voters: [1, 2, 3], learners: [4, 5, 6] }))
   raft.propose()
-  raft.up.readIndex(1)
-  raft.said()
+  raft.raft.readIndex(1)
+  raft.drain()
   for (const from of [4, 5, 6]) {
-    raft.accepted(from, 2)
-    raft.hear({ type: 'heartbeatReply', from, term: term(1), round: 1, lastIndex: index(2) })
+    raft.receiveAck(from, 2)
+    raft.receive({ type: 'heartbeatReply', from, term: term(1), round: 1, lastIndex: index(2) })
   }
-  expect(raft.up.commit).toBe(1)
+  expect(raft.raft.commit).toBe(1)
   expect(raft.take()?.reads ?? []).toEqual([])
 })
 
 test('4.2.2: a removed leader leads until that is committed, without counting itself, and transfers leadership', () => {
   const raft = new Leader(three)
   expect(raft.change(configuration({ voters: [2, 3] }))).toBe(true)
-  raft.said()
-  raft.accepted(2, 2)
-  expect([raft.up.role, raft.up.commit]).toEqual(['leader', 1])
-  raft.accepted(3, 2)
-  expect([raft.up.role, raft.up.commit]).toEqual(['follower', 2])
-  expect(only(raft.said(), 'timeoutNow').map(({ to }) => to)).toEqual([2])
+  raft.drain()
+  raft.receiveAck(2, 2)
+  expect([raft.raft.role, raft.raft.commit]).toEqual(['leader', 1])
+  raft.receiveAck(3, 2)
+  expect([raft.raft.role, raft.raft.commit]).toEqual(['follower', 2])
+  expect(ofType(raft.drain(), 'timeoutNow').map(({ to }) => to)).toEqual([2])
 })
 
 test('4.2.2: a replica removed by a change that may not be committed campaigns, and leads to commit it', () => {
@@ -173,16 +173,16 @@ test('4.2.2: a replica removed by a change that may not be committed campaigns, 
   leader.crash()
   leader.start()
   cluster.run(60)
-  expect(cluster.node(2).up.role).toBe('leader')
-  expect(cluster.node(2).up.configuration).toEqual(voters(2))
+  expect(cluster.node(2).raft.role).toBe('leader')
+  expect(cluster.node(2).raft.configuration).toEqual(voters(2))
 })
 
 test('4.2.2: a replica removed by a committed change never campaigns', () => {
   const raft = new Replica({ configuration: three, term: 1 })
-  raft.hear(append([0, 0], 1, [configurationEntry({ index: 1, term: 1 }, voters(2, 3))], 1))
+  raft.receive(append([0, 0], 1, [configurationEntry({ index: 1, term: 1 }, voters(2, 3))], 1))
   raft.tick(1)
   for (let n = 0; n < 100; n += 1) raft.tick(1)
-  expect(raft.up.role).toBe('follower')
+  expect(raft.raft.role).toBe('follower')
 })
 
 test('4.2.3: a removed voter that does not know it disturbs nobody', () => {
@@ -192,13 +192,13 @@ test('4.2.3: a removed voter that does not know it disturbs nobody', () => {
   const isFor3 = ({ to }: { to: number }) => to === 3
   for (let n = 0; n < 100; n += 1) {
     cluster.tick()
-    for (const node of cluster.up) cluster.collect(node)
-    for (const node of cluster.up) while (node.inFlight.length > 0) cluster.persist(node)
+    for (const node of cluster.runningNodes) cluster.collect(node)
+    for (const node of cluster.runningNodes) while (node.inFlight.length > 0) cluster.persist(node)
     for (const message of cluster.wire.splice(0)) if (!isFor3(message) || message.from === 2) cluster.deliver(message)
   }
-  expect(cluster.node(3).up.configuration).toEqual(three)
-  expect(cluster.node(3).up.role).toBe('preCandidate')
-  expect([leader.up.role, leader.up.term]).toEqual(['leader', 1])
+  expect(cluster.node(3).raft.configuration).toEqual(three)
+  expect(cluster.node(3).raft.role).toBe('preCandidate')
+  expect([leader.raft.role, leader.raft.term]).toEqual(['leader', 1])
 })
 
 test.each([1, 2, 3, 4])(
@@ -206,7 +206,7 @@ test.each([1, 2, 3, 4])(
   (down) => {
     const cluster = new Cluster({ configuration: three, seed: 40 + down })
     cluster.elect(1)
-    cluster.place(4, null).start({ kind: 'follow' }, true)
+    cluster.addNode(4, null).start({ kind: 'follow' }, true)
     const steps = [
       configuration({ voters: [1, 2, 3], learners: [4] }),
       configuration({ voters: [1, 2, 4], outgoing: [1, 2, 3] }),
@@ -221,26 +221,26 @@ test.each([1, 2, 3, 4])(
       const leader = cluster.leaders[0]!
       expect(cluster.propose(leader)).toBe(true)
       cluster.settle()
-      expect(leader.up.commit).toBe(leader.up.lastIndex)
+      expect(leader.raft.commit).toBe(leader.raft.lastIndex)
       // If the old leader was the only one with this change and has crashed, the change is lost and must be proposed
       // again.
-      if (JSON.stringify(leader.up.configuration) !== JSON.stringify(step)) cluster.change(leader, step)
+      if (JSON.stringify(leader.raft.configuration) !== JSON.stringify(step)) cluster.change(leader, step)
       cluster.node(down).start()
       cluster.run(30)
-      expect(cluster.leaders[0]!.up.configuration).toEqual(step)
+      expect(cluster.leaders[0]!.raft.configuration).toEqual(step)
     }
   },
 )
 
 test('4.3: in a joint configuration elections need both majorities', () => {
   const raft = new Replica({ configuration: configuration({ voters: [1, 4, 5], outgoing: [1, 2, 3] }) })
-  raft.loseLeader()
-  const grant = (from: number) => raft.hear({ type: 'preVoteReply', from, term: term(1), granted: true })
+  raft.expireElectionTimeout()
+  const grant = (from: number) => raft.receive({ type: 'preVoteReply', from, term: term(1), granted: true })
   grant(4)
   grant(5)
-  expect(raft.up.role).toBe('preCandidate')
+  expect(raft.raft.role).toBe('preCandidate')
   grant(2)
-  expect(raft.up.role).toBe('candidate')
+  expect(raft.raft.role).toBe('candidate')
 })
 
 test('4.3: a joint configuration can only be left, by any leader, once it is committed', () => {
@@ -249,30 +249,30 @@ test('4.3: a joint configuration can only be left, by any leader, once it is com
   expect(raft.change(three)).toBe(false)
   expect(raft.change(configuration({ voters: [1, 4], outgoing: [1, 4, 5] }))).toBe(false)
   expect(raft.change(voters(1, 4, 5))).toBe(true)
-  expect(raft.up.status().progress.map(({ replica }) => replica)).toEqual([4, 5])
+  expect(raft.raft.status().progress.map(({ replica }) => replica)).toEqual([4, 5])
 })
 
 test("4.3: a follower with an uncommitted leave entry can't be elected by the old voters in the term of the new ones", () => {
   // Replicas 1 and 2 remain from the configuration 1, 2, 3. Replica 4 has the entry that leaves the joint configuration
   // for 2, 4, 5, which 3 has never received.
   const raft = new Replica({ configuration: configuration({ voters: [1, 4, 5], outgoing: [1, 2, 3] }), log: [1] })
-  raft.hear(append([1, 1], 1, [configurationEntry({ index: 2, term: 1 }, voters(1, 4, 5))]))
-  raft.said()
-  raft.loseLeader()
-  for (const from of [2, 3]) raft.hear({ type: 'preVoteReply', from, term: term(2), granted: true })
-  expect(raft.up.role).toBe('preCandidate')
-  expect(new Set(only(raft.said(), 'preVote').map(({ to }) => to))).toEqual(new Set([4, 5]))
+  raft.receive(append([1, 1], 1, [configurationEntry({ index: 2, term: 1 }, voters(1, 4, 5))]))
+  raft.drain()
+  raft.expireElectionTimeout()
+  for (const from of [2, 3]) raft.receive({ type: 'preVoteReply', from, term: term(2), granted: true })
+  expect(raft.raft.role).toBe('preCandidate')
+  expect(new Set(ofType(raft.drain(), 'preVote').map(({ to }) => to))).toEqual(new Set([4, 5]))
 })
 
 test('6.4: a read whose round is open during a membership change is confirmed by majorities of the current configuration', () => {
   const raft = new Leader(configuration({ voters: [1, 2, 3], learners: [4, 5] }))
-  raft.accepted(4, 1)
-  raft.accepted(5, 1)
-  raft.up.readIndex(1)
-  raft.said()
+  raft.receiveAck(4, 1)
+  raft.receiveAck(5, 1)
+  raft.raft.readIndex(1)
+  raft.drain()
   raft.change(configuration({ voters: [1, 4, 5], outgoing: [1, 2, 3] }))
   const answer = (from: number) =>
-    raft.hear({ type: 'heartbeatReply', from, term: term(1), round: 1, lastIndex: index(2) })
+    raft.receive({ type: 'heartbeatReply', from, term: term(1), round: 1, lastIndex: index(2) })
   answer(2)
   expect(raft.take()?.reads).toEqual([])
   answer(4)
@@ -281,7 +281,7 @@ test('6.4: a read whose round is open during a membership change is confirmed by
 
 test('a refused change has no effect', () => {
   const raft = new Leader(three)
-  const before = [raft.up.lastIndex, raft.up.status().progress.length]
+  const before = [raft.raft.lastIndex, raft.raft.status().progress.length]
   expect(raft.change(voters(1, 8, 9))).toBe(false)
-  expect([raft.up.lastIndex, raft.up.status().progress.length]).toEqual(before)
+  expect([raft.raft.lastIndex, raft.raft.status().progress.length]).toEqual(before)
 })

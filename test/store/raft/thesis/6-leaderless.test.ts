@@ -7,7 +7,7 @@ import { entries, index, term } from '../replica.js'
 const { electionTicksMin, heartbeatTicks } = testConfig
 
 /** Replicas whose logs have these terms and that start at the same time. */
-function startedAnew(logs: readonly (readonly number[])[], seed = 1): Cluster {
+function restartedCluster(logs: readonly (readonly number[])[], seed = 1): Cluster {
   const ids = logs.map((_, at) => at + 1)
   const cluster = new Cluster({ configuration: voters(...ids), seed, fresh: true })
   for (const [at, log] of logs.entries()) {
@@ -25,13 +25,13 @@ const leadersOf = (cluster: Cluster): readonly number[] => cluster.leaders.map((
 describe('6.4.1: no lease exists if it is certain that nobody leads', () => {
   test.each([1, 2, 3, 5])('%i restarted replicas have a leader at once', (size) => {
     for (let seed = 1; seed <= 20; seed += 1) {
-      const cluster = startedAnew(
+      const cluster = restartedCluster(
         Array.from({ length: size }, () => [1, 4]),
         seed,
       )
       cluster.run(1)
       expect(cluster.leaders).toHaveLength(1)
-      expect(cluster.leaders[0]!.up.term).toBe(5)
+      expect(cluster.leaders[0]!.raft.term).toBe(5)
     }
   })
 
@@ -54,14 +54,14 @@ describe('6.4.1: no lease exists if it is certain that nobody leads', () => {
         1,
       ],
     ] as const) {
-      const cluster = startedAnew(logs)
+      const cluster = restartedCluster(logs)
       cluster.run(1)
       expect(leadersOf(cluster)).toEqual([leader])
     }
   })
 
   test('the others wait for an election timeout until every replica has said that it does not lead', () => {
-    const cluster = startedAnew([[4], [4], [4]])
+    const cluster = restartedCluster([[4], [4], [4]])
     cluster.node(3).crash()
     cluster.run(electionTicksMin - 1)
     expect(cluster.leaders).toEqual([])
@@ -75,28 +75,28 @@ describe('6.4.1: no lease exists if it is certain that nobody leads', () => {
     for (const id of [2, 3]) cluster.node(id).crash()
     // The leader steps down and asks for votes, without success.
     cluster.run(3 * testConfig.electionTicksMax)
-    expect(cluster.node(1).up.role).toBe('preCandidate')
+    expect(cluster.node(1).raft.role).toBe('preCandidate')
     for (const id of [2, 3]) cluster.node(id).start()
     cluster.run(heartbeatTicks)
     expect(cluster.leaders).toHaveLength(1)
   })
 
   test('replicas report it when a connection is opened, not only at the next interval', () => {
-    const cluster = startedAnew([[4], [4], [4]])
+    const cluster = restartedCluster([[4], [4], [4]])
     cluster.run(1)
     // Drops all messages so far, as if there had been no connections.
     for (const node of cluster.nodes.values()) {
       node.crash()
       node.start()
-      node.up.tick()
-      node.up.takeReady()
+      node.raft.tick()
+      node.raft.takeReady()
     }
     for (const node of cluster.nodes.values()) {
-      for (const { id } of cluster.nodes.values()) if (id !== node.id) expect(node.up.maybeGreet(id)).toBe(true)
+      for (const { id } of cluster.nodes.values()) if (id !== node.id) expect(node.raft.maybeResendVoteRequest(id)).toBe(true)
     }
     cluster.settle()
     expect(cluster.leaders).toHaveLength(1)
-    expect(cluster.leaders[0]!.up.maybeGreet(cluster.node(1).id)).toBe(false)
+    expect(cluster.leaders[0]!.raft.maybeResendVoteRequest(cluster.node(1).id)).toBe(false)
   })
 
   test('a replica that restarts while there is a leader disturbs nobody', () => {
@@ -108,6 +108,6 @@ describe('6.4.1: no lease exists if it is certain that nobody leads', () => {
     }
     cluster.run(5 * testConfig.electionTicksMax)
     expect(leadersOf(cluster)).toEqual([1])
-    expect(leader.up.term).toBe(1)
+    expect(leader.raft.term).toBe(1)
   })
 })

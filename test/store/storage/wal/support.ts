@@ -103,8 +103,8 @@ export function checkpoint(range: number, truncated: { index: number; term: numb
     bookkeeping: {
       descriptor,
       clock,
-      sessionFloor: 0 as Version,
-      collectionFloor: 0 as Version,
+      expiryThreshold: 0 as Version,
+      gcThreshold: 0 as Version,
       rangeVersion: 1,
       lineage,
       splits: [position],

@@ -1,0 +1,46 @@
+import { assertNever } from '../../common/base/assert.js'
+import type { Key } from '../../common/base/ids.js'
+import { writeKind } from '../../common/protocol/writes.js'
+import { counterKey, descriptorKey, nodeKey, tokenKey } from './meta.js'
+import type { Command } from './types.js'
+
+/** Keys whose latest record these commands may read, without duplicates. A put without conditions reads none. */
+export function keysRead(commands: readonly Command[]): readonly Key[] {
+  const keys: Key[] = []
+  for (const command of commands) addKeysRead(command, keys)
+  return keys.length > 1 ? [...new Set(keys)] : keys
+}
+
+/** Keys that the command may write. */
+export function keysWritten(command: Command): readonly Key[] {
+  if (command.kind === 'write') return command.writes.map(({ key }) => key)
+  return keysRead([command])
+}
+
+function addKeysRead(command: Command, keys: Key[]): void {
+  switch (command.kind) {
+    case 'write':
+      for (const { key } of command.conditions) keys.push(key)
+      for (const write of command.writes) if (writeKind(write).readsCurrentValue) keys.push(write.key)
+      return
+    case 'publish':
+      for (const { span } of command.descriptors) keys.push(descriptorKey(span.end))
+      for (const { node } of command.nodes) keys.push(nodeKey(node))
+      keys.push(counterKey('range'))
+      keys.push(counterKey('node'))
+      return
+    case 'allocate':
+      keys.push(counterKey(command.counter))
+      if (command.token !== null) keys.push(tokenKey(command.counter, command.token))
+      return
+    case 'split':
+    case 'expiryThreshold':
+    case 'replicas':
+    case 'gcThreshold':
+    case 'digest':
+    case 'rangeVersion':
+      return
+    default:
+      assertNever(command)
+  }
+}

@@ -1,0 +1,69 @@
+import type { Key, Version } from '../../common/base/ids.js'
+import type { Limits } from '../../common/base/limits.js'
+import type { Codec } from '../../common/protocol/codecs.js'
+import { keysRead } from './command-keys.js'
+import type { Command, ApplyReader, StateRecord, StoredValue } from './types.js'
+
+/**
+ * Limits the values that failed conditions return for one whole entry, as a multiple of the largest value: every
+ * replica produces all outcomes at once.
+ */
+const VALUES_RETURNED_MAX = 4
+
+/** A key's newest record, which exists and is not a tombstone. */
+export type LiveRecord = StoredValue & { readonly value: Uint8Array }
+
+/** The records written by the entry being applied. Its later commands read them as if they were stored already. */
+export class EntryBatch {
+  readonly records: StateRecord[] = []
+  /**
+   * Bytes of values that one failed command may return, and that all commands of the entry together may still return.
+   */
+  readonly returnableBytesMax: number
+  returnableBytes: number
+  readonly #reader: ApplyReader
+  /** The first `#indexed` records by key. Filled by reads, as most entries have none. */
+  #byKey: Map<Key, StateRecord> | null = null
+  #indexed = 0
+
+  constructor(reader: ApplyReader, { valueBytesMax }: Pick<Limits, 'valueBytesMax'>) {
+    this.returnableBytesMax = valueBytesMax
+    this.returnableBytes = VALUES_RETURNED_MAX * valueBytesMax
+    this.#reader = reader
+  }
+
+  /** Whether the command reads a key whose data is damaged beyond repair. */
+  readsLostKey(command: Command): boolean {
+    return this.#reader.lost.size > 0 && keysRead([command]).some((key) => this.isLost(key))
+  }
+
+  /** Whether the key's present value is unknown because it is damaged beyond repair. */
+  isLost(key: Key): boolean {
+    return this.#reader.lost.has(key) && !this.#latest.has(key)
+  }
+
+  get(key: Key): LiveRecord | null {
+    const stored = this.#latest.get(key) ?? this.#reader.latest(key)
+    return stored === null || stored.value === null ? null : (stored as LiveRecord)
+  }
+
+  put(key: Key, version: Version, codec: Codec, value: Uint8Array): void {
+    this.records.push({ key, version, codec, value })
+  }
+
+  /** Writes a tombstone if the key exists; returns whether it did. */
+  delete(key: Key, version: Version): boolean {
+    if (this.get(key) === null) return false
+    this.records.push({ key, version, codec: 'bytes', value: null })
+    return true
+  }
+
+  get #latest(): ReadonlyMap<Key, StateRecord> {
+    this.#byKey ??= new Map()
+    while (this.#indexed < this.records.length) {
+      const record = this.records[this.#indexed++]!
+      this.#byKey.set(record.key, record)
+    }
+    return this.#byKey
+  }
+}

@@ -1,0 +1,307 @@
+import { assert, assertNever } from '../../common/base/assert.js'
+import type { Descriptor } from '../../common/base/descriptor.js'
+import type { Key, LogIndex, RangeId, Term, Version } from '../../common/base/ids.js'
+import type { Limits } from '../../common/base/limits.js'
+import { checkRangeVersion } from '../../common/base/range-version.js'
+import { maxVersion } from '../../common/base/version.js'
+import type { Origin } from '../../common/protocol/origin.js'
+import type { WriteOrder } from '../../common/protocol/write.js'
+import { addToDigest } from './digest.js'
+import { EntryBatch } from './entry-batch.js'
+import { isObsoleteAncestor } from './lineage.js'
+import { keysRead } from './command-keys.js'
+import { isRecordable, withoutValues } from './outcomes.js'
+import { applyAllocate, applyPublish } from './publish.js'
+import { validateReplicaChange, withReplicas } from './replicas.js'
+import { SessionTable } from './sessions.js'
+import { splitDescriptor, validateSplit } from './split.js'
+import type { Bookkeeping, GcThresholdCommand, Command, ChangeLogRecord, Outcome, RangeVersionCommand, ApplyReader, ExpiryThresholdCommand, SplitCommand, StateRecord } from './types.js'
+import { applyWrite } from './writes.js'
+
+export interface StateMachinePorts {
+  /** A checksum of a record's content, at most 2^32 - 1, equal on all nodes. */
+  recordDigest(record: StateRecord): number
+  /** The newest range version that this program supports. */
+  readonly rangeVersion: number
+  /** Equal on all nodes. */
+  readonly limits: Pick<Limits, 'valueBytesMax' | 'splitsRememberedMax' | 'exceeds'>
+}
+
+/** A committed log entry. `commands` is empty for no-ops. */
+export interface CommittedEntry {
+  readonly index: LogIndex
+  readonly term: Term
+  readonly timestamp: Version
+  readonly commands: readonly Command[]
+}
+
+/** The range created by a split: its bookkeeping, and a copy of the parent's session table. */
+export interface SplitEffect {
+  readonly bookkeeping: Bookkeeping
+  readonly childSessions: SessionTable
+}
+
+/** The effects of applying one entry, which the caller must store and act on. */
+export interface AppliedEntry {
+  readonly records: readonly StateRecord[]
+  readonly changeLog: ChangeLogRecord | null
+  /** One per command, in order. */
+  readonly outcomes: readonly Outcome[]
+  readonly split: SplitEffect | null
+  /** The new descriptor, if a `replicas` command of this entry changed it. */
+  readonly replicas: Descriptor | null
+  /** The digest after this entry, if one of its commands requested it. */
+  readonly digest: number | null
+}
+
+/**
+ * The state machine of one range. Pure, deterministic and total: from the same bookkeeping, sessions, entries and reads
+ * it computes the same records, journal, outcomes and digest, and every command that can be decoded gets an outcome,
+ * even an inconsistent one. It throws only if the log itself is inconsistent (versions that do not ascend), or needs a
+ * range version that this program does not support.
+ *
+ * Each command is checked first against the session table: a retry gets the outcome of its first execution, even if its
+ * keys have left the range since. Then follow generation and span, the conditions, and the writes.
+ */
+export class RangeStateMachine {
+  #sessions: SessionTable
+  readonly #ports: StateMachinePorts
+  #bookkeeping: Bookkeeping
+
+  /**
+   * `sessions`: the table created by the split that created this range (SplitEffect.childSessions). Without it the
+   * table starts empty, and must be restored from the journal before the first entry.
+   */
+  constructor(range: RangeId, bookkeeping: Bookkeeping, ports: StateMachinePorts, sessions?: SessionTable) {
+    assert(bookkeeping.descriptor.range === range, 'bookkeeping of another range', bookkeeping.descriptor.range, range)
+    checkRangeVersion(bookkeeping.rangeVersion, { known: ports.rangeVersion, range })
+    this.#bookkeeping = bookkeeping
+    this.#ports = ports
+    this.#sessions = sessions ?? new SessionTable(bookkeeping.expiryThreshold)
+    assert(this.#sessions.threshold === bookkeeping.expiryThreshold, 'sessions of another floor', this.#sessions.threshold)
+  }
+
+  /** The state after the last applied entry. Immutable: references to it stay valid. */
+  get bookkeeping(): Bookkeeping {
+    return this.#bookkeeping
+  }
+
+  get sessions(): SessionTable {
+    return this.#sessions
+  }
+
+  /** Keys whose latest record `apply` may read, without duplicates. All of them lie in the range. */
+  keysToRead(commands: readonly Command[]): readonly Key[] {
+    return keysRead(commands)
+  }
+
+  /**
+   * Rebuilds the session table up to the bookkeeping: pass the journal records of the range and its lineage, in order,
+   * before the first entry. Records with a timestamp below the session floor may be omitted.
+   */
+  restore(changeLog: ChangeLogRecord): void {
+    assert(changeLog.timestamp <= this.#bookkeeping.clock, 'a journal record from the future', changeLog.timestamp)
+    for (const { origin, outcome } of changeLog.outcomes) this.#sessions.record(origin, outcome)
+  }
+
+  /** The same from a table that was given these records, whose floor is not above this one's. It is copied. */
+  restoreFrom(sessions: SessionTable): void {
+    assert(sessions.threshold <= this.#bookkeeping.expiryThreshold, 'sessions of a higher floor', sessions.threshold)
+    this.#sessions = sessions.clone()
+    this.#sessions.raiseThreshold(this.#bookkeeping.expiryThreshold)
+  }
+
+  apply(entry: CommittedEntry, reader: ApplyReader): AppliedEntry {
+    this.#checkVersions(entry)
+    const batch = new EntryBatch(reader, this.#ports.limits)
+    const outcomes: Outcome[] = []
+    const recordedOutcomes: { origin: Origin; outcome: Outcome }[] = []
+    for (const [at, command] of entry.commands.entries()) {
+      const origin = 'origin' in command ? command.origin : null
+      const order = 'order' in command ? command.order : undefined
+      const sessionOutcome = origin === null ? null : this.#checkSession(origin, order, command.version)
+      const outcome = sessionOutcome ?? this.#execute(command, { batch, at, commandCount: entry.commands.length })
+      if (sessionOutcome === null && origin !== null && isRecordable(outcome)) {
+        if (order !== undefined) recordedOutcomes.push(...this.#markOvertaken(origin, order, command.version))
+        const recorded = withoutValues(outcome)
+        this.#sessions.record(origin, recorded)
+        recordedOutcomes.push({ origin, outcome: recorded })
+      }
+      outcomes.push(outcome)
+    }
+    this.#advance(entry.timestamp, batch.records)
+    const replicas = this.#maybeChangeReplicas(entry, outcomes)
+    const split = this.#maybeSplit(entry, outcomes)
+    const { records } = batch
+    const digest = entry.commands.some(({ kind }) => kind === 'digest') ? this.#bookkeeping.digest : null
+    return { records, changeLog: toChangeLogRecord(entry.timestamp, recordedOutcomes, records), outcomes, split, replicas, digest }
+  }
+
+  /** By name (docs/reference/performance.md, "Code that runs per entry"). */
+  #advance(clock: Version, records: readonly StateRecord[]): void {
+    const { descriptor, gcThreshold, rangeVersion, lineage, splits } = this.#bookkeeping
+    const expiryThreshold = this.#sessions.threshold
+    const digest = addToDigest(this.#bookkeeping.digest, records, this.#ports.recordDigest)
+    this.#bookkeeping = { descriptor, clock, expiryThreshold, gcThreshold, rangeVersion, lineage, splits, digest }
+  }
+
+  #checkVersions({ timestamp, commands }: CommittedEntry): void {
+    let last = this.#bookkeeping.clock
+    assert(timestamp > last, 'entry timestamps ascend', timestamp, last)
+    for (const { version } of commands) {
+      assert(version > last && version <= timestamp, 'versions ascend up to the timestamp', version, last, timestamp)
+      last = version
+    }
+  }
+
+  /** The outcome that the session table determines by itself (a retry or a refusal); null: execute the command. */
+  #checkSession(origin: Origin, order: WriteOrder | undefined, version: Version): Outcome | null {
+    const known = this.#sessions.lookup(origin)
+    if (known !== null) return known
+    if (this.#sessions.isExpired(origin)) return { kind: 'sessionExpired', version }
+    if (!isWellFormed(origin, version)) {
+      const reason = 'a request needs 1 <= lowest <= sequence, and a first-sent version below its own'
+      return { kind: 'invalid', reason }
+    }
+    return order === undefined || this.#arePredecessorsApplied(origin, order) ? null : { kind: 'outOfOrder' }
+  }
+
+  /**
+   * Keeps the writes of one client to one key in the order in which the client issued them, whatever route they took. A
+   * write lists the earlier ones that may still be in flight. Those that the client still waits for (`after`) must have
+   * been executed, and so, by induction, all that they listed. Those that the client gave up (`abandoned`), if not
+   * executed yet, are recorded as overtaken, so that no late copy of them is executed.
+   *
+   * An overtaken write does not satisfy `after`. It may be a batch, overtaken by a later write to one of its keys; that
+   * says nothing about the earlier writes to its other keys. The client knows by then that the batch was given up, and
+   * lists those writes in its retry.
+   */
+  #arePredecessorsApplied(origin: Origin, { after }: WriteOrder): boolean {
+    return after.every((sequence) => {
+      const known = this.#sessions.lookup({ ...origin, sequence })
+      return known !== null && known.kind !== 'overtaken'
+    })
+  }
+
+  #markOvertaken(by: Origin, { abandoned }: WriteOrder, version: Version): ChangeLogRecord['outcomes'] {
+    // Sequences below `lowest` are refused anyway, once `by` is remembered.
+    const sequences = new Set(abandoned.filter((sequence) => sequence >= by.lowestPending && sequence !== by.sequence))
+    const overtaken = [...sequences]
+      .map((sequence) => ({ origin: { ...by, sequence }, outcome: { kind: 'overtaken', version } as const }))
+      .filter(({ origin }) => this.#sessions.lookup(origin) === null && !this.#sessions.isExpired(origin))
+    for (const { origin, outcome } of overtaken) this.#sessions.record(origin, outcome)
+    return overtaken
+  }
+
+  #execute(command: Command, { batch, at, commandCount }: { batch: EntryBatch; at: number; commandCount: number }): Outcome {
+    const { descriptor } = this.#bookkeeping
+    switch (command.kind) {
+      case 'write':
+        return applyWrite(command, descriptor, batch)
+      case 'split': {
+        const { version, child } = command
+        return validateSplit(command, descriptor, at === commandCount - 1) ?? { kind: 'split', version, child }
+      }
+      case 'expiryThreshold':
+        return this.#raiseExpiryThreshold(command)
+      case 'publish':
+        return applyPublish(command, descriptor.range, batch)
+      case 'allocate':
+        return applyAllocate(command, descriptor.range, batch)
+      case 'replicas':
+        return validateReplicaChange(command, descriptor, commandCount === 1) ?? { kind: 'done', version: command.version }
+      case 'gcThreshold':
+        return this.#raiseGcThreshold(command)
+      case 'digest':
+        return { kind: 'done', version: command.version }
+      case 'rangeVersion':
+        return this.#raiseRangeVersion(command)
+      default:
+        return assertNever(command)
+    }
+  }
+
+  #raiseExpiryThreshold({ threshold, version }: ExpiryThresholdCommand): Outcome {
+    if (!(threshold <= version)) return { kind: 'invalid', reason: 'a session floor must not lie in the future' }
+    this.#dropOldLineage()
+    this.#sessions.raiseThreshold(threshold)
+    return { kind: 'done', version }
+  }
+
+  /**
+   * Drops pieces of the lineage that lie below both floors: their journals are no longer needed. Uses the floors from
+   * before the present raise, because until the next one every node still collects the journals that the list names.
+   * The last piece is kept: it records which range this one was split off from.
+   */
+  #dropOldLineage(): void {
+    const { lineage } = this.#bookkeeping
+    if (lineage === null || lineage.before === null || !isObsoleteAncestor(lineage.before, this.#bookkeeping)) return
+    this.#bookkeeping = { ...this.#bookkeeping, lineage: { ...lineage, before: null } }
+  }
+
+  /** A floor below the present one changes nothing. */
+  #raiseGcThreshold({ threshold, version }: GcThresholdCommand): Outcome {
+    if (!(threshold <= version)) return { kind: 'invalid', reason: 'a collection floor must not lie in the future' }
+    this.#dropOldLineage()
+    const gcThreshold = maxVersion(threshold, this.#bookkeeping.gcThreshold)
+    this.#bookkeeping = { ...this.#bookkeeping, gcThreshold }
+    return { kind: 'done', version }
+  }
+
+  #raiseRangeVersion({ to, version }: RangeVersionCommand): Outcome {
+    checkRangeVersion(to, { known: this.#ports.rangeVersion, range: this.#bookkeeping.descriptor.range })
+    const rangeVersion = Math.max(to, this.#bookkeeping.rangeVersion)
+    this.#bookkeeping = { ...this.#bookkeeping, rangeVersion }
+    return { kind: 'done', version }
+  }
+
+  #maybeChangeReplicas({ commands }: CommittedEntry, outcomes: readonly Outcome[]): Descriptor | null {
+    const command = commands.at(0)
+    if (command?.kind !== 'replicas' || outcomes.at(0)?.kind !== 'done') return null
+    const descriptor = withReplicas(this.#bookkeeping.descriptor, command)
+    this.#bookkeeping = { ...this.#bookkeeping, descriptor }
+    return descriptor
+  }
+
+  /**
+   * Runs after all other effects of the entry, because the child inherits them: clock, digest, and the sessions
+   * including the outcome of the split itself (which is in the parent's journal, from which the child's table would be
+   * restored).
+   */
+  #maybeSplit({ index, term, timestamp, commands }: CommittedEntry, outcomes: readonly Outcome[]): SplitEffect | null {
+    const command = commands.at(-1)
+    if (command?.kind !== 'split' || !isFirstExecution(command, outcomes.at(-1))) return null
+    const { parent, child } = splitDescriptor(command, this.#bookkeeping.descriptor)
+    const { lineage: past } = this.#bookkeeping
+    const before = past === null || isObsoleteAncestor(past, this.#bookkeeping) ? null : past
+    const lineage = { range: parent.range, to: timestamp, before }
+    const bookkeeping = { ...this.#bookkeeping, descriptor: child, lineage, splits: [] }
+    const splits = [...this.#bookkeeping.splits, { index, term }]
+    if (this.#ports.limits.exceeds('splitsRememberedMax', splits.length)) splits.shift()
+    this.#bookkeeping = { ...this.#bookkeeping, descriptor: parent, splits }
+    return { bookkeeping, childSessions: this.#sessions.clone() }
+  }
+}
+
+/**
+ * A leader assigns versions above everything that the request's client has seen, so `firstSent` of a valid request is
+ * below its version.
+ */
+function isWellFormed({ sequence, lowestPending, firstSent }: Origin, version: Version): boolean {
+  const areIntegers = Number.isSafeInteger(sequence) && Number.isSafeInteger(lowestPending)
+  return areIntegers && lowestPending >= 1 && lowestPending <= sequence && firstSent < version
+}
+
+/** Whether this very command was executed: a retry's outcome carries the version of the first execution. */
+function isFirstExecution(command: SplitCommand, outcome: Outcome | undefined): boolean {
+  return outcome?.kind === 'split' && outcome.version === command.version
+}
+
+function toChangeLogRecord(
+  timestamp: Version,
+  outcomes: ChangeLogRecord['outcomes'],
+  records: readonly StateRecord[],
+): ChangeLogRecord | null {
+  if (outcomes.length === 0 && records.length === 0) return null
+  return { timestamp, outcomes, changes: records.map(({ key, version }) => ({ key, version })) }
+}

@@ -1,0 +1,224 @@
+import { META_RANGE, type NodeId, type RangeId } from '../../common/base/ids.js'
+import { isUnderReplicated } from '../../common/base/placement.js'
+import { rangeAfter, isLive, type NodeView, type AllocatorOperation, type ClusterView, type RangeView, whyIneligible } from './cluster-view.js'
+
+/** What a range weighs besides its bytes, so that empty ranges are spread by their number. */
+const RANGE_BASE_WEIGHT = 2 ** 20
+/** No node takes a replica with which it would hold more than this part of its disk. */
+const TARGET_DISK_FRACTION_MAX = 0.75
+/** Above the number of pairs among the voters of a range. */
+const PAIRS_MAX = 64
+
+/** How many orders may be open at once. */
+export interface ConcurrencyLimits {
+  readonly movesIn: number
+  readonly movesOut: number
+  readonly leaderOperations: number
+}
+
+/** The nodes of one host share its cores, so leads are balanced between hosts. */
+export interface ProjectedHost {
+  load: number
+  leaderships: number
+}
+
+export interface ProjectedNode extends NodeView {
+  readonly host: ProjectedHost
+  /** To each node, by id: the failure domains that they share. */
+  readonly localityOverlap: readonly number[]
+  weight: number
+  /** What it may weigh more, if its ranges that are not measured are as large as the largest. */
+  unmeasuredWeight: number
+  leaderships: number
+  movesIn: number
+  movesOut: number
+  /** One of the moves into it makes a missing copy. */
+  hasIncomingRepair: boolean
+}
+
+export interface NodePair {
+  readonly from: ProjectedNode
+  readonly to: ProjectedNode
+}
+
+/** An order without what follows from its range. */
+export type ProposedOperation = Pick<AllocatorOperation, 'kind' | 'from' | 'to' | 'rule'> & { reason(): string }
+
+export function weightOf({ range, bytes }: RangeView): number {
+  return range === META_RANGE ? 0 : RANGE_BASE_WEIGHT + (bytes ?? 0)
+}
+
+export function votersAfterMove(voters: readonly NodeId[], { from, to }: Pick<AllocatorOperation, 'from' | 'to'>): NodeId[] {
+  return [...voters.filter((node) => node !== from), ...(to === null ? [] : [to])]
+}
+
+/** The item with the lowest scores, of which earlier ones count first; of equal items the first. */
+export function minByScores<T>(items: readonly T[], scoresOf: (item: T) => readonly number[]): T | undefined {
+  let best: T | undefined
+  let lowest: readonly number[] = []
+  for (const item of items) {
+    const scores = scoresOf(item)
+    if (best !== undefined && !isLower(scores, lowest)) continue
+    best = item
+    lowest = scores
+  }
+  return best
+}
+
+function isLower(a: readonly number[], b: readonly number[]): boolean {
+  for (let at = 0; at < a.length; at++) if (a[at] !== b[at]) return a[at]! < b[at]!
+  return false
+}
+
+/** One pair of voters in a wider domain outweighs all pairs in narrower ones. */
+function localityOverlapOf(a: readonly string[], b: readonly string[], levels: number): number {
+  let localityOverlap = 0
+  for (let level = 0; level < a.length && a[level] === b[level]; level++) localityOverlap += PAIRS_MAX ** (levels - 1 - level)
+  return localityOverlap
+}
+
+/** What lies on each node and host, as if all open orders were done, and those that are given here. */
+export class Projection {
+  readonly replicas: number
+  /** By id. */
+  readonly nodes: readonly ProjectedNode[]
+  /** Those that take replicas and leads. */
+  readonly eligibleNodes: readonly ProjectedNode[]
+  readonly operations: AllocatorOperation[] = []
+  /** Of the fit nodes and their hosts, if these had everything. */
+  readonly mean: { readonly weight: number; readonly load: number; readonly leaderships: number }
+  readonly #byId: ProjectedNode[] = []
+  readonly #limits: ConcurrencyLimits
+  readonly #largestBytes: number
+  readonly #busyRanges = new Set<RangeId>()
+  #leaderOperations = 0
+
+  constructor({ replicas, nodes, ranges, running }: ClusterView, limits: ConcurrencyLimits) {
+    this.replicas = replicas
+    this.#limits = limits
+    this.#largestBytes = ranges.reduce((most, { bytes }) => Math.max(most, bytes ?? 0), 0)
+    const hosts = new Map(nodes.map(({ locality }) => [locality.join(), { load: 0, leaderships: 0 }]))
+    const levels = Math.max(...nodes.map(({ locality }) => locality.length))
+    // By name: objects made by spreading are slower to read, and these are read for each range and rule.
+    for (const { node, locality, health, membership, capacityBytes, isFull, busyPercent } of nodes) {
+      const host = hosts.get(locality.join())!
+      const localityOverlap: number[] = []
+      for (const other of nodes)
+        localityOverlap[other.node] = other.node === node ? 0 : localityOverlapOf(locality, other.locality, levels)
+      this.#byId[node] = {
+        node,
+        locality,
+        health,
+        membership,
+        capacityBytes,
+        isFull,
+        busyPercent,
+        host,
+        localityOverlap,
+        weight: 0,
+        unmeasuredWeight: 0,
+        leaderships: 0,
+        movesIn: 0,
+        movesOut: 0,
+        hasIncomingRepair: false,
+      }
+    }
+    this.nodes = Object.values(this.#byId)
+    this.eligibleNodes = this.nodes.filter((node) => whyIneligible(node) === null)
+    const operations = new Map(running.map((tryAdd) => [tryAdd.range, tryAdd]))
+    for (const range of ranges) {
+      this.#addToTotals(range, 1)
+      const tryAdd = operations.get(range.range)
+      if (tryAdd !== undefined) this.#project(range, tryAdd)
+    }
+    const eligibleHosts = new Set(this.eligibleNodes.map(({ host }) => host)).size
+    this.mean = {
+      weight: this.nodes.reduce((sum, { weight }) => sum + weight, 0) / this.eligibleNodes.length,
+      load: ranges.reduce((sum, { load }) => sum + load, 0) / eligibleHosts,
+      leaderships: ranges.length / eligibleHosts,
+    }
+  }
+
+  node(id: NodeId): ProjectedNode {
+    return this.#byId[id]!
+  }
+
+  countLive(nodes: readonly NodeId[]): number {
+    return nodes.reduce((live, node) => (isLive(this.node(node)) ? live + 1 : live), 0)
+  }
+
+  /** Whether an order for the range may be given, and could be carried out. */
+  canOperateOn({ range, voters, isJoint }: RangeView): boolean {
+    return !this.#busyRanges.has(range) && !isJoint && 2 * this.countLive(voters) > voters.length
+  }
+
+  /** How much the node shares with the voters, but for itself and the one that it would replace. */
+  overlapWithVoters({ localityOverlap }: ProjectedNode, voters: readonly NodeId[], replaced: NodeId | null = null): number {
+    let overlapWithVoters = 0
+    for (const voter of voters) if (voter !== replaced) overlapWithVoters += localityOverlap[voter]!
+    return overlapWithVoters
+  }
+
+  /** By how much the move would make the spread worse; negative: better. */
+  overlapChange(voters: readonly NodeId[], from: ProjectedNode, to: ProjectedNode): number {
+    return this.overlapWithVoters(to, voters, from.node) - this.overlapWithVoters(from, voters)
+  }
+
+  /** Why the node can't get a voter of the range; null if it can. */
+  whyNotTarget(range: RangeView, node: ProjectedNode): string | null {
+    const ineligible = whyIneligible(node)
+    if (ineligible !== null) return ineligible
+    if (range.voters.includes(node.node)) return 'already has a replica'
+    if (range.excludedNodes.includes(node.node)) return 'recently failed to take the replica or its leadership'
+    const { capacityBytes, weight } = node
+    return capacityBytes !== null && weight + weightOf(range) > TARGET_DISK_FRACTION_MAX * capacityBytes ? 'has too little free disk space' : null
+  }
+
+  targets(range: RangeView): ProjectedNode[] {
+    return this.eligibleNodes.filter((node) => this.whyNotTarget(range, node) === null)
+  }
+
+  /** Gives the order if the bounds allow it. */
+  tryAdd(range: RangeView, proposal: ProposedOperation): void {
+    if (!this.#hasSlot(range, proposal)) return
+    const voters = proposal.kind === 'move' ? votersAfterMove(range.voters, proposal) : range.voters
+    const { kind, from, to, rule, reason } = proposal
+    const tryAdd = { kind, from, to, rule, reason: reason(), range: range.range, voters, bytes: range.bytes ?? 0 }
+    this.operations.push(tryAdd)
+    this.#project(range, tryAdd)
+  }
+
+  /** Other moves take minutes, so one missing copy at a time does not wait for those into its target. */
+  #hasSlot(range: RangeView, { kind, from, to }: ProposedOperation): boolean {
+    const { leaderOperations: leaderships, movesIn, movesOut } = this.#limits
+    if (kind !== 'move') return this.#leaderOperations < leaderships
+    if (from !== null && this.node(from).movesOut >= movesOut) return false
+    return to === null || this.node(to).movesIn < movesIn || (this.#isUnderReplicated(range) && !this.node(to).hasIncomingRepair)
+  }
+
+  #isUnderReplicated({ voters }: RangeView): boolean {
+    return isUnderReplicated({ live: this.countLive(voters), voters: voters.length })
+  }
+
+  #project(range: RangeView, tryAdd: AllocatorOperation): void {
+    const { kind, from, to } = tryAdd
+    this.#busyRanges.add(range.range)
+    this.#addToTotals(range, -1)
+    this.#addToTotals(rangeAfter(range, tryAdd), 1)
+    if (tryAdd.isLate) return
+    if (kind !== 'move') this.#leaderOperations++
+    if (kind === 'move' && from !== null) this.node(from).movesOut++
+    if (kind === 'move' && to !== null) this.node(to).movesIn++
+    if (kind === 'move' && to !== null && this.#isUnderReplicated(range)) this.node(to).hasIncomingRepair = true
+  }
+
+  #addToTotals(range: RangeView, sign: 1 | -1): void {
+    for (const node of range.voters) this.node(node).weight += sign * weightOf(range)
+    if (range.bytes === null) for (const node of range.voters) this.node(node).unmeasuredWeight += sign * this.#largestBytes
+    if (range.leader === null) return
+    const leader = this.node(range.leader)
+    leader.leaderships += sign
+    leader.host.leaderships += sign
+    leader.host.load += sign * range.load
+  }
+}

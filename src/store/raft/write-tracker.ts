@@ -1,0 +1,138 @@
+import { assert } from '../../common/base/assert.js'
+import type { LogIndex, ReplicaId, Term } from '../../common/base/ids.js'
+import type { RaftLog } from './log.js'
+import type { HardState, InitialState, Ready } from './types.js'
+
+/** What one Ready wrote, as the caller reports it back. */
+export interface PersistedWrite {
+  readonly hardState: HardState | null
+  readonly restored: Ready['restored']
+  readonly lastEntry: { readonly index: LogIndex; readonly term: Term } | null
+}
+
+interface WriteInFlight {
+  readonly term: Term
+  readonly vote: ReplicaId | null
+  readonly restored: PersistedWrite['restored']
+  readonly lastEntry: PersistedWrite['lastEntry']
+  /** Up to this index the write is still part of the log. Lowered when a later write replaces some of it. */
+  validTo: LogIndex
+  readonly sinceTick: number
+}
+
+/**
+ * Tracks which writes were handed out and which of them are durable.
+ *
+ * If a write of entries 5..10 is replaced from 8 on while its fsync runs, it counts only up to 7, even if the same
+ * entries are appended again later: in between, the disk has something else. Therefore each write in flight has a
+ * limit, and (index, term) is not compared when the fsync is done.
+ */
+export class WriteTracker {
+  #issued: HardState
+  #issuedIndex: LogIndex
+  #durableTerm: Term
+  #durableVote: ReplicaId | null
+  #persistedIndex: LogIndex
+  /** A snapshot was restored; the next write must include that. */
+  #restored: Ready['restored'] = null
+  readonly #inFlight: WriteInFlight[] = []
+
+  constructor(initial: InitialState, commit: LogIndex) {
+    this.#issued = { ...initial.hardState, commit }
+    this.#issuedIndex = initial.lastIndex
+    this.#durableTerm = initial.hardState.term
+    this.#durableVote = initial.hardState.vote
+    this.#persistedIndex = initial.lastIndex
+  }
+
+  get persistedIndex(): LogIndex {
+    return this.#persistedIndex
+  }
+
+  isDurable(term: Term, vote: ReplicaId | null): boolean {
+    return this.#durableTerm === term && this.#durableVote === vote
+  }
+
+  /** The tick at which the oldest unfinished write was handed out; null if all is durable. */
+  get oldestSinceTick(): number | null {
+    return this.#inFlight[0]?.sinceTick ?? null
+  }
+
+  hasWork(now: { term: Term; vote: ReplicaId | null; commit: LogIndex }, log: RaftLog): boolean {
+    const issued = this.#issued
+    return (
+      this.#restored !== null ||
+      now.term !== issued.term ||
+      now.vote !== issued.vote ||
+      now.commit !== issued.commit ||
+      log.lastIndex > this.#issuedIndex
+    )
+  }
+
+  /** Hands out what is new since the last call. `now` is the current hard state. */
+  take(now: HardState, log: RaftLog, tick: number): Pick<Ready, 'hardState' | 'mustSync' | 'restored' | 'entries'> {
+    const isTermOrVoteNew = now.term !== this.#issued.term || now.vote !== this.#issued.vote
+    const changed = isTermOrVoteNew || now.commit !== this.#issued.commit
+    assert(now.term >= this.#issued.term, 'the term goes back', now.term, this.#issued.term)
+    assert(now.commit >= this.#issued.commit, 'the commit goes back', now.commit, this.#issued.commit)
+    const entries = log.lastIndex > this.#issuedIndex ? log.readTail((this.#issuedIndex + 1) as LogIndex) : []
+    const restored = this.#restored
+    const mustSync = isTermOrVoteNew || entries.length > 0 || restored !== null
+    this.#restored = null
+    this.#issued = now
+    this.#issuedIndex = log.lastIndex
+    if (mustSync) {
+      const lastEntry = entries.length > 0 ? { index: log.lastIndex, term: log.lastTerm } : null
+      const validTo = lastEntry?.index ?? (Math.max(this.#persistedIndex, restored?.index ?? 0) as LogIndex)
+      this.#inFlight.push({ term: now.term, vote: now.vote, restored, lastEntry, validTo, sinceTick: tick })
+    }
+    return { hardState: changed || restored !== null ? now : null, mustSync, restored, entries }
+  }
+
+  /** Entries from `index` on are replaced. */
+  truncateFrom(index: LogIndex): void {
+    const before = (index - 1) as LogIndex
+    if (this.#issuedIndex > before) this.#issuedIndex = before
+    if (this.#persistedIndex > before) this.#persistedIndex = before
+    for (const write of this.#inFlight) if (write.validTo > before) write.validTo = before
+  }
+
+  /** A snapshot at `point` covers entries that this log also has: those not handed out yet need not be written any more. */
+  restoreKeepingLog(point: { index: LogIndex; term: Term }): void {
+    this.#restored = point
+    if (this.#issuedIndex < point.index) this.#issuedIndex = point.index
+  }
+
+  /** A snapshot at `point` replaces the log. Only entries up to `commit` still count as durable, as they are the same in both. */
+  restoreReplacingLog(point: { index: LogIndex; term: Term }, commit: LogIndex): void {
+    this.truncateFrom((commit + 1) as LogIndex)
+    this.#restored = point
+    this.#issuedIndex = point.index
+  }
+
+  /** The oldest write in flight is durable. Writes without `mustSync` need not be reported. */
+  persisted(written: PersistedWrite): void {
+    const { hardState, restored, lastEntry } = written
+    if (
+      lastEntry === null &&
+      restored === null &&
+      (hardState === null || this.isDurable(hardState.term, hardState.vote))
+    )
+      return
+    const write = this.#inFlight.shift()
+    assert(write !== undefined, 'more was persisted than was handed out')
+    assert(
+      lastEntry?.index === write.lastEntry?.index && lastEntry?.term === write.lastEntry?.term,
+      'persisted out of order',
+      lastEntry,
+      write.lastEntry,
+    )
+    assert(restored?.index === write.restored?.index, 'persisted out of order', restored, write.restored)
+    assert(hardState === null || hardState.term === write.term, 'persisted out of order', hardState, write.term)
+    assert(write.term >= this.#durableTerm, 'the durable term goes back', write.term, this.#durableTerm)
+    this.#durableTerm = write.term
+    this.#durableVote = write.vote
+    if (write.validTo > this.#persistedIndex) this.#persistedIndex = write.validTo
+    assert(this.#persistedIndex <= this.#issuedIndex, 'persisted more than handed out', this.#persistedIndex)
+  }
+}

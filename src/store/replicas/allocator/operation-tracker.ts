@@ -1,0 +1,160 @@
+import type { Generation, NodeId, RangeId } from '../../../common/base/ids.js'
+import { describeOperation, isRepair } from '../../../common/base/placement.js'
+import type { Logger } from '../../../common/base/ports.js'
+import {
+  isBeingRemoved,
+  isLive,
+  type NodeView,
+  type AllocatorOperation,
+  type RangeView,
+  whyIneligible,
+} from '../../placement/cluster-view.js'
+
+/** How long an order may show no effect. */
+const TIMEOUT_MS = { move: 30_000, transfer: 10_000, split: 60_000 }
+/** A move whose learner is there is late after as much more as a slow snapshot takes, and given up after so many times that. */
+const STARTED_MOVE = { bytesPerMs: 83, abortFactor: 20 }
+const PINNED_MS = 600_000
+const EXCLUDED_MS = 30_000
+const HISTORY_MAX = 50
+
+/** A range as it is now, and the nodes. */
+export interface RangeObservation {
+  readonly range: RangeView
+  readonly generation: Generation
+  node(id: NodeId): NodeView
+}
+
+interface RunningOperation {
+  readonly operation: AllocatorOperation
+  readonly before: Omit<RangeObservation, 'node'>
+  readonly startedAtMs: number
+}
+
+interface Cooldown {
+  readonly kind: 'replicaPinned' | 'leaderPinned' | 'excluded'
+  readonly node: NodeId
+  readonly untilMs: number
+}
+
+type Cooldowns = Pick<RangeView, 'pinnedNodes' | 'isLeaderPinned' | 'excludedNodes'>
+const NO_COOLDOWNS: Cooldowns = { pinnedNodes: [], isLeaderPinned: false, excludedNodes: [] }
+
+/** The orders of one arranger, from when they are given until their ranges show them done, and what they leave behind. */
+export class OperationTracker {
+  readonly #logger: Logger
+  readonly #nowMs: () => number
+  readonly #running = new Map<RangeId, RunningOperation>()
+  readonly #cooldowns = new Map<RangeId, readonly Cooldown[]>()
+  /** The latest first. */
+  completed: readonly AllocatorOperation[] = []
+  /** Rises when an order is late or ends, or a mark does. */
+  revision = 0
+
+  constructor(logger: Logger, nowMs: () => number) {
+    this.#logger = logger
+    this.#nowMs = nowMs
+  }
+
+  get running(): AllocatorOperation[] {
+    return [...this.#running.values()].map(({ operation }) => operation)
+  }
+
+  cooldownsOf(range: RangeId): Cooldowns {
+    const cooldowns = this.#cooldowns.get(range)
+    if (cooldowns === undefined) return NO_COOLDOWNS
+    const nodes = (of: Cooldown['kind']) => cooldowns.filter(({ kind }) => kind === of).map(({ node }) => node)
+    return { pinnedNodes: nodes('replicaPinned'), isLeaderPinned: nodes('leaderPinned').length > 0, excludedNodes: nodes('excluded') }
+  }
+
+  start(operation: AllocatorOperation, before: RangeObservation): void {
+    this.#running.set(operation.range, { operation, before, startedAtMs: this.#nowMs() })
+    this.#log('placement operation started', operation)
+  }
+
+  checkProgress(observe: (range: RangeId) => RangeObservation): void {
+    for (const [range, running] of this.#running) {
+      const current = observe(range)
+      if (isDone(running, current)) this.#complete(running.operation)
+      else if (!isStillWanted(running, current)) this.#end('placement operation withdrawn', running.operation)
+      else this.#checkAge(running, current)
+    }
+  }
+
+  expireCooldowns(): void {
+    const nowMs = this.#nowMs()
+    for (const [range, cooldowns] of this.#cooldowns) {
+      const remaining = cooldowns.filter(({ untilMs }) => untilMs > nowMs)
+      if (remaining.length < cooldowns.length) this.revision++
+      if (remaining.length > 0) this.#cooldowns.set(range, remaining)
+      else this.#cooldowns.delete(range)
+    }
+  }
+
+  #checkAge(running: RunningOperation, { range }: RangeObservation): void {
+    const { kind, to, bytes, reason, isLate } = running.operation
+    const ageMs = this.#nowMs() - running.startedAtMs
+    const hasBegun = kind === 'move' && (range.isJoint || (to !== null && range.learners.includes(to)))
+    const lateMs = TIMEOUT_MS[kind] + Math.max(bytes, range.bytes ?? 0) / STARTED_MOVE.bytesPerMs
+    if (ageMs > (hasBegun ? STARTED_MOVE.abortFactor * lateMs : TIMEOUT_MS[kind])) return this.#abort(running.operation)
+    if (isLate || ageMs <= lateMs) return
+    const operation = { ...running.operation, isLate: true, reason: `${reason}; running late: check the logs of the range's leader and the target node` }
+    this.#running.set(operation.range, { ...running, operation })
+    this.revision++
+    this.#log('placement operation late', operation)
+  }
+
+  #complete(operation: AllocatorOperation): void {
+    const { range, kind, rule, to } = operation
+    if (to !== null && !isRepair(rule) && rule !== 'drain')
+      this.#addCooldown(range, kind === 'move' ? 'replicaPinned' : 'leaderPinned', to)
+    this.completed = [operation, ...this.completed].slice(0, HISTORY_MAX)
+    this.#end('placement operation completed', operation)
+  }
+
+  #abort(operation: AllocatorOperation): void {
+    if (operation.kind === 'split') this.#addCooldown(operation.range, 'leaderPinned', operation.from!)
+    else if (operation.to !== null) this.#addCooldown(operation.range, 'excluded', operation.to)
+    this.#end('placement operation aborted', operation)
+  }
+
+  #addCooldown(range: RangeId, kind: Cooldown['kind'], node: NodeId): void {
+    const untilMs = this.#nowMs() + (kind === 'excluded' ? EXCLUDED_MS : PINNED_MS)
+    this.#cooldowns.set(range, [...(this.#cooldowns.get(range) ?? []), { kind, node, untilMs }])
+  }
+
+  #end(message: string, operation: AllocatorOperation): void {
+    this.#running.delete(operation.range)
+    this.revision++
+    this.#log(message, operation)
+  }
+
+  #log(message: string, operation: AllocatorOperation): void {
+    this.#logger.log('info', message, { range: operation.range, operation: describeOperation(operation), reason: operation.reason })
+  }
+}
+
+function isDone({ operation, before }: RunningOperation, { range, generation }: RangeObservation): boolean {
+  if (operation.kind === 'split') return generation > before.generation
+  if (operation.kind === 'transfer') return range.leader === operation.to
+  return !range.isJoint && range.learners.length === 0 && areSame(range.voters, operation.voters)
+}
+
+/** An order that can't be carried out must not keep its slot, nor its range from being repaired. */
+function isStillWanted({ operation, before }: RunningOperation, { range, node }: RangeObservation): boolean {
+  const { kind, rule, from, to } = operation
+  const live = range.voters.filter((each) => isLive(node(each))).length
+  if (2 * live <= range.voters.length) return false
+  if (kind === 'move' && areSame(range.voters, operation.voters)) return true
+  if (!areSame(range.voters, before.range.voters) || (to !== null && whyIneligible(node(to)) !== null)) return false
+  if (kind !== 'move' && range.leader !== from) return false
+  if (rule === 'dead') return !isLive(node(from!))
+  if (rule === 'decommissioning') return isBeingRemoved(node(from!))
+  if (rule === 'drain') return node(from!).membership !== 'active'
+  if (kind !== 'move' && (range.isLeaderPinned || node(from!).membership !== 'active')) return false
+  return rule === 'replication' || live === range.voters.length
+}
+
+function areSame(a: readonly NodeId[], b: readonly NodeId[]): boolean {
+  return a.length === b.length && a.every((node) => b.includes(node))
+}

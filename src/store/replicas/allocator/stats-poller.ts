@@ -1,0 +1,98 @@
+import type { NodeId, RangeId } from '../../../common/base/ids.js'
+import type { NodeHealth } from '../../../common/base/placement.js'
+import type { NodeView } from '../../placement/cluster-view.js'
+import type { StatsResponseMessage, RangeStats, StatsRequestMessage } from '../ports.js'
+import { differsSignificantly } from './stats-reporter.js'
+
+const SUSPECT_AFTER_POLLS = 3
+const JOINING_POLLS = 60
+
+interface PolledNode {
+  stats: Omit<StatsResponseMessage, 'ranges'> | null
+  /** Surveys since its last answer. They are its measure of time, so an arranger that stood still blames nobody. */
+  missed: number
+  /** For how long it had been silent before the first survey; 0 once it has answered. */
+  silentBeforeMs: number
+  joiningUntil: number
+}
+
+/** What the nodes have told one arranger. */
+export class StatsPoller {
+  readonly #pollIntervalMs: number
+  readonly #silentMs: (node: NodeId) => number
+  readonly #nodes = new Map<NodeId, PolledNode>()
+  readonly #ranges = new Map<RangeId, RangeStats & { readonly leader: NodeId }>()
+  #polls = 0
+  /** Rises when the figures of a range change. */
+  revision = 0
+
+  /**
+   * `surveyMs`: the time between two calls of `survey`. `silentMs`: since any node has had a beat of that one. Without
+   * it, a dead node would never be replaced if arrangers changed more often than it takes to count as dead.
+   */
+  constructor(pollIntervalMs: number, silentMs: (node: NodeId) => number) {
+    this.#pollIntervalMs = pollIntervalMs
+    this.#silentMs = silentMs
+  }
+
+  poll(nodes: readonly NodeId[], send: (to: NodeId, message: StatsRequestMessage) => void): void {
+    this.#polls++
+    for (const node of nodes) {
+      const silentBeforeMs = this.#polls === 1 ? this.#silentMs(node) : 0
+      const polled = this.#nodes.get(node) ?? { stats: null, missed: 0, silentBeforeMs, joiningUntil: 0 }
+      this.#nodes.set(node, polled)
+      polled.missed++
+      send(node, { type: 'statsRequest', poll: this.#polls, lastReceived: polled.stats?.poll ?? 0 })
+    }
+  }
+
+  onResponse(from: NodeId, { ranges, ...stats }: StatsResponseMessage): void {
+    const polled = this.#nodes.get(from)
+    if (polled === undefined) return
+    if (polled.missed > SUSPECT_AFTER_POLLS) polled.joiningUntil = this.#polls + JOINING_POLLS
+    polled.missed = 0
+    polled.silentBeforeMs = 0
+    polled.stats = stats
+    for (const reported of ranges) {
+      const { term = 0, bytes = null, load = reported.load } = this.#ranges.get(reported.range) ?? {}
+      if (reported.term < term) continue
+      const isResized = reported.bytes !== null && (bytes === null || differsSignificantly(bytes, reported.bytes))
+      // A new leader has hardly seen requests yet. If its node looked idle it would get more leads.
+      this.#ranges.set(reported.range, {
+        ...reported,
+        leader: from,
+        load: reported.term > term ? load : reported.load,
+        bytes: isResized ? reported.bytes : bytes,
+      })
+      this.revision++
+    }
+  }
+
+  /** Whether the node has answered, or has had the time. */
+  isHealthKnown(node: NodeId): boolean {
+    const polled = this.#nodes.get(node)
+    return polled !== undefined && (polled.stats !== null || polled.missed > SUSPECT_AFTER_POLLS)
+  }
+
+  hasData(node: NodeId): boolean {
+    return this.#nodes.get(node)?.stats?.hasData ?? false
+  }
+
+  range(range: RangeId) {
+    return this.#ranges.get(range)
+  }
+
+  node(node: NodeId, deadAfterMs: number): Omit<NodeView, 'membership'> {
+    const polled = this.#nodes.get(node)
+    const { locality = [], capacityBytes = null, isFull = false, busyPercent = 0 } = polled?.stats ?? {}
+    const health = polled === undefined ? 'suspect' : this.#healthOf(polled, deadAfterMs)
+    return { node, locality, capacityBytes, isFull, busyPercent, health }
+  }
+
+  #healthOf({ stats, missed, silentBeforeMs, joiningUntil }: PolledNode, deadAfterMs: number): NodeHealth {
+    const silentMs = silentBeforeMs + (missed - 1) * this.#pollIntervalMs
+    if (missed > SUSPECT_AFTER_POLLS) return silentMs >= deadAfterMs ? 'dead' : 'suspect'
+    if (stats === null) return 'suspect'
+    return this.#polls < joiningUntil ? 'joining' : 'up'
+  }
+}

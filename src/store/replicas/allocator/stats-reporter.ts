@@ -1,0 +1,87 @@
+import { META_RANGE, type NodeId, type RangeId, type Term } from '../../../common/base/ids.js'
+import type { StatsResponseMessage, RangeStats, StatsRequestMessage } from '../ports.js'
+import type { Replica } from '../replica.js'
+import type { Site } from '../store-options.js'
+import { scanIntervalFactor } from '../maintenance/jobs.js'
+
+const RANGES_PER_MESSAGE = 2_000
+const FULL_SCAN_POLLS = 5
+/** Each leader measures its own LevelDB: smaller differences would set off moves whenever leads move. */
+const SIGNIFICANT_FRACTION = 1 / 5
+
+export interface StatsReporterDeps {
+  readonly site: Site
+  readonly replicas: ReadonlyMap<RangeId, Replica>
+  bytesOf(replica: Replica): number | null
+  busyShare(): number
+  isFull(): boolean
+}
+
+export function differsSignificantly(a: number, b: number): boolean {
+  return Math.abs(a - b) > SIGNIFICANT_FRACTION * Math.max(a, b)
+}
+
+/** Answers the arranger's surveys: with this node's figures, and those of the ranges led here that it does not have. */
+export class StatsReporter {
+  readonly #deps: StatsReporterDeps
+  #reported = new WeakMap<Replica, RangeStats>()
+  #last: { readonly to: NodeId; readonly poll: number } | null = null
+  /** Their figures may have changed. */
+  readonly #dirty = new Set<RangeId>()
+  /** The terms in which this node leads by an operator's wish. */
+  readonly #pinned = new WeakMap<Replica, Term>()
+
+  constructor(deps: StatsReporterDeps) {
+    this.#deps = deps
+  }
+
+  markDirty({ range }: Replica): void {
+    this.#dirty.add(range)
+  }
+
+  pin(replica: Replica, term: Term): void {
+    this.#pinned.set(replica, term)
+    this.markDirty(replica)
+  }
+
+  isPinned(replica: Replica): boolean {
+    return this.#pinned.get(replica) === replica.raft.term
+  }
+
+  report(to: NodeId, { poll, lastReceived }: StatsRequestMessage): StatsResponseMessage {
+    const { replicas, site, busyShare, isFull } = this.#deps
+    const hasMissed = this.#last?.to !== to || this.#last.poll !== lastReceived
+    this.#last = { to, poll }
+    if (hasMissed) this.#reported = new WeakMap()
+    if (hasMissed || poll % (FULL_SCAN_POLLS * scanIntervalFactor(replicas)) === 0) {
+      for (const replica of replicas.values()) if (replica.isLeader) this.markDirty(replica)
+    }
+    const node = { ...site, busyPercent: Math.round(100 * busyShare()), isFull: isFull() }
+    const hasData = replicas.size > Number(replicas.has(META_RANGE))
+    return { type: 'statsResponse', poll, ...node, hasData, ranges: this.#takeChanges() }
+  }
+
+  #takeChanges(): RangeStats[] {
+    const changes: RangeStats[] = []
+    for (const range of this.#dirty) {
+      if (changes.length === RANGES_PER_MESSAGE) break
+      this.#dirty.delete(range)
+      const replica = this.#deps.replicas.get(range)
+      if (!replica?.isLeader) continue
+      const bytes = this.#deps.bytesOf(replica)
+      const load = Math.round(replica.load.perSecond)
+      const stats = { range, term: replica.raft.term, bytes, load, isPinned: this.isPinned(replica) }
+      const reported = this.#reported.get(replica)
+      if (!hasChanged(stats, reported)) continue
+      // The arranger does not believe the first load of a term, so the next one is news.
+      this.#reported.set(replica, reported?.term === stats.term ? stats : { ...stats, load: -1 })
+      changes.push(stats)
+    }
+    return changes
+  }
+}
+
+function hasChanged(now: RangeStats, reported: RangeStats | undefined): boolean {
+  if (reported?.term !== now.term || reported.isPinned !== now.isPinned || differsSignificantly(reported.load, now.load)) return true
+  return now.bytes !== null && (reported.bytes === null || differsSignificantly(reported.bytes, now.bytes))
+}

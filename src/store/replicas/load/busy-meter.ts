@@ -1,0 +1,27 @@
+const HALF_LIFE_MS = 2_000
+
+/** How much of the last few seconds a node has been at work. It costs nothing while nobody asks. */
+export class BusyMeter {
+  readonly #monotonicMs: () => number
+  readonly #busyMs: () => number
+  #last: { readonly atMs: number; readonly busyMs: number }
+  #share = 0
+
+  constructor({ monotonicMs, busyMs }: { monotonicMs(): number; busyMs(): number }) {
+    this.#monotonicMs = monotonicMs
+    this.#busyMs = busyMs
+    this.#last = { atMs: monotonicMs(), busyMs: busyMs() }
+  }
+
+  /** From 0 to 1. */
+  get share(): number {
+    const now = { atMs: this.#monotonicMs(), busyMs: this.#busyMs() }
+    const elapsedMs = now.atMs - this.#last.atMs
+    if (elapsedMs > 0) {
+      const recentShare = (now.busyMs - this.#last.busyMs) / elapsedMs
+      this.#share = recentShare + (this.#share - recentShare) * 0.5 ** (elapsedMs / HALF_LIFE_MS)
+      this.#last = now
+    }
+    return Math.min(1, this.#share)
+  }
+}

@@ -1,0 +1,227 @@
+import fc from 'fast-check'
+import { describe, expect, it } from 'vitest'
+import type { Generation, NodeId, RangeId } from '../../../src/common/base/ids.js'
+import { describeOperation, isRepair } from '../../../src/common/base/placement.js'
+import { silentLogger } from '../../../src/common/base/ports.js'
+import { planPlacement, CONCURRENCY_LIMITS, withOperationsCompleted, planUntilBalanced } from '../../../src/store/placement/plan.js'
+import { findPlacementProblems, whyCannotVacate } from '../../../src/store/placement/explain.js'
+import {
+  isLive,
+  type NodeView,
+  type AllocatorOperation,
+  type ClusterView,
+  type RangeView,
+  whyIneligible,
+} from '../../../src/store/placement/cluster-view.js'
+import { OperationTracker } from '../../../src/store/replicas/allocator/operation-tracker.js'
+import { times } from '../../support/property.js'
+
+const MiB = 2 ** 20
+const ids = (...nodes: number[]) => nodes as NodeId[]
+const many = <T>(length: number, item: T): T[] => Array(length).fill(item)
+
+function viewOf(
+  nodes: readonly Partial<NodeView>[],
+  ranges: readonly Partial<RangeView>[],
+  replicas = 3,
+): ClusterView {
+  const node = { health: 'up', membership: 'active', capacityBytes: null, isFull: false, busyPercent: 0 } as const
+  const range = {
+    voters: ids(1, 2, 3),
+    learners: [],
+    isJoint: false,
+    bytes: 63 * MiB,
+    load: 0,
+    pinnedNodes: [],
+    isLeaderPinned: false,
+    excludedNodes: [],
+  }
+  return {
+    replicas,
+    nodes: nodes.map((each, at) => ({ ...node, node: (at + 1) as NodeId, locality: [`host=${at}`], ...each })),
+    ranges: ranges.map((each, at) => ({
+      ...range,
+      range: (at + 2) as RangeId,
+      leader: (each.voters ?? range.voters)[0]!,
+      ...each,
+    })),
+    running: [],
+  }
+}
+
+const mostly = <const T>(usual: T, ...others: T[]) => fc.constantFrom(...many(4 * others.length, usual), ...others)
+const anyNode = fc.record({
+  locality: fc.tuple(fc.constantFrom('zone=a', 'zone=b', 'zone=c'), fc.constantFrom('host=1', 'host=2')),
+  health: mostly('up', 'joining', 'suspect', 'dead'),
+  membership: mostly('active', 'draining', 'decommissioning'),
+  capacityBytes: mostly<number | null>(null, 300 * MiB, 900 * MiB),
+  isFull: mostly(false, false, true),
+  busyPercent: fc.constantFrom(10, 90),
+})
+const views = fc.array(anyNode, { minLength: 1, maxLength: 8 }).chain((nodes) => {
+  const all = nodes.map((_, at) => (at + 1) as NodeId)
+  const range = fc
+    .record({
+      order: fc.oneof(fc.constant(all), fc.shuffledSubarray(all, { minLength: all.length })),
+      count: mostly(3, 1, 2, 5),
+      lone: mostly(0, 1),
+      bytes: fc.option(fc.nat(100 * MiB)),
+      load: fc.constantFrom(0, 0, 10, 300, 5_000),
+      isJoint: mostly(false, true),
+    })
+    .map(({ order, count, lone: learnerCount, ...rest }) => ({
+      ...rest,
+      voters: order.slice(0, count),
+      learners: order.slice(count, count + learnerCount),
+    }))
+  return fc
+    .tuple(fc.array(range, { maxLength: 30, size: 'max' }), mostly(3, 1, 5))
+    .map(([ranges, replicas]) => viewOf(nodes, ranges, replicas))
+})
+
+/** Runs until nothing is open, while the orders are done one at a time, in any order. */
+function forAllRuns(check: (operation: AllocatorOperation, range: RangeView, view: ClusterView) => void): void {
+  const property = fc.property(views, fc.infiniteStream(fc.nat()), (first, picks) => {
+    let view = first
+    for (let steps = 0; ; steps++) {
+      if (steps > 20 * first.ranges.length) throw new Error('orders do not end')
+      const started = planPlacement(view)
+      const running = [...view.running, ...started]
+      for (const operation of started) check(operation, view.ranges[operation.range - 2]!, { ...view, running })
+      if (running.length === 0) return
+      view = { ...withOperationsCompleted({ ...view, running: running.splice(picks.next().value % running.length, 1) }), running }
+    }
+  })
+  fc.assert(property, times(100, 17))
+}
+
+/** Pairs in one zone, then on one host. */
+function sharing(voters: readonly NodeId[], { nodes }: ClusterView): number {
+  const pairs = (levels: number) => {
+    const places = voters.map((node) => nodes[node - 1]!.locality.slice(0, levels).join())
+    return places.flatMap((place, at) => places.slice(0, at).filter((other) => other === place)).length
+  }
+  return 1_000 * pairs(1) + pairs(2)
+}
+
+describe('arrange', () => {
+  it('ends within its bounds, never goes below the policy, and spreads no worse unless a repair has no choice', () =>
+    forAllRuns((order, range, view) => {
+      const { nodes, replicas, running } = view
+      const live = (voters: readonly NodeId[]) => new Set(voters.filter((node) => isLive(nodes[node - 1]!))).size
+      const target = order.to === null ? null : nodes[order.to - 1]!
+      const kept = order.voters.filter((node) => node !== order.to)
+      const choices = nodes
+        .filter((each) => whyIneligible(each) === null && each.capacityBytes === null && !range.voters.includes(each.node))
+        .map(({ node }) => [...kept, node])
+      const rivals = isRepair(order.rule) && target !== null ? choices : [range.voters]
+      const into = running.filter(({ kind, to }) => kind === 'move' && to === order.to)
+      const moved = view.ranges.filter((each) => into.some(({ range }) => range === each.range))
+      const hasExtra = moved.filter(({ voters }) => live(voters) < Math.max(3, voters.length)).length === 1
+      const broken = Object.entries({
+        'one order a range': running.filter((each) => each.range === order.range).length === 1,
+        bounds: target === null || into.length <= CONCURRENCY_LIMITS.movesIn + Number(hasExtra),
+        'a fit target': target === null || (isLive(target) && target.membership === 'active' && !target.isFull),
+        voters: order.voters.length >= Math.min(replicas, range.voters.length),
+        'live voters': live(order.voters) >= Math.min(replicas, live(range.voters)),
+        majorities: [order, range].every(({ voters }) => 2 * live(voters) > voters.length),
+        spread: rivals.every((voters) => sharing(order.voters, view) <= sharing(voters, view)),
+      }).find(([, holds]) => !holds)
+      if (broken !== undefined) throw new Error(`${broken[0]}: ${JSON.stringify(order)}`)
+    }))
+
+  it('is silent on its own result, however that is listed', () => {
+    const property = fc.property(views, (view) => {
+      const { end } = planUntilBalanced(view)
+      expect(planPlacement({ ...end, nodes: end.nodes.toReversed(), ranges: end.ranges.toReversed() })).toEqual([])
+    })
+    fc.assert(property, times(100, 17))
+  })
+
+  const planned = (view: ClusterView) => planUntilBalanced(view).operations.map((order) => `${order.rule}: ${describeOperation(order)}`)
+
+  it('fills two new nodes, moves no replica twice, and ignores sizes that differ a little', () => {
+    const { operations, end } = planUntilBalanced(viewOf(many(5, {}), many(64, { isLeaderPinned: true })))
+    expect(end.nodes.map(({ node }) => end.ranges.filter(({ voters }) => voters.includes(node)).length).sort()).toEqual(
+      [36, 36, 40, 40, 40],
+    )
+    expect(operations).toHaveLength(72)
+    expect(
+      planPlacement({ ...end, ranges: end.ranges.map((range, at) => ({ ...range, bytes: (61 + (at % 5)) * MiB })) }),
+    ).toEqual([])
+  })
+
+  it('does not take a node for empty whose ranges are not measured yet', () => {
+    const ranges = [...many(4, { voters: ids(1) }), ...many(4, { voters: ids(2), bytes: null })]
+    expect(planPlacement(viewOf(many(2, {}), ranges, 1))).toEqual([])
+  })
+
+  it('keeps a learner while a voter is quiet, and lets it replace that one once it is dead', () => {
+    const withThird = (health: NodeView['health']) =>
+      planPlacement(viewOf([{}, {}, { health }, {}, {}], [{ learners: ids(5) }])).map(({ from, to }) => [from, to])
+    expect([withThird('suspect'), withThird('dead')]).toEqual([[], [[3, 5]]])
+    const onLeaving = viewOf([{}, {}, { health: 'suspect' }, { membership: 'decommissioning' }], [{ learners: ids(4) }])
+    expect(planned(onLeaving)).toEqual(['unfinished: drop a learner'])
+  })
+
+  it.each(['active', 'decommissioning'] as const)('replaces one copy of a dead, %s node beside other moves', (membership) => {
+    const ranges = many(10, { voters: ids(1, 2, 4) })
+    const running = planPlacement(viewOf([{}, {}, { health: 'suspect' }, {}, {}], ranges)).filter(({ kind }) => kind === 'move')
+    expect(running.map(({ to }) => to)).toEqual([5, 5])
+    const later = viewOf([{}, {}, { health: 'dead', membership }, {}, {}], [...ranges, {}, {}])
+    expect(planPlacement({ ...later, running }).filter(({ kind }) => kind === 'move')).toMatchObject([{ from: 3, to: 5 }])
+  })
+
+  it('lets no node leave that a range needs for the copies it has yet to get', () => {
+    expect(whyCannotVacate(viewOf(many(3, {}), [{ voters: ids(1, 2) }]), 1 as NodeId, 'decommissioning')).toMatch('needs 3')
+  })
+
+  it('spreads over zones before hosts', () => {
+    const nodes = ['a 1', 'a 1', 'b 2', 'a 3', 'c 4'].map((place) => ({ locality: place.split(' ') }))
+    expect(planned(viewOf(nodes, [{}]))).toEqual(['spread: move the replica from node 2 to node 5'])
+  })
+
+  it('relieves a disk above 85 %, and fills none above 75 %', () => {
+    const disks = (...sizes: number[]) =>
+      viewOf(
+        sizes.map((size) => ({ capacityBytes: size * MiB })),
+        [{}],
+      )
+    expect(planned(disks(99, 74, 99, 86))).toEqual(['capacity: move the replica from node 2 to node 4'])
+    expect([...planned(disks(99, 76, 99, 86)), ...planned(disks(99, 74, 99, 85))]).toEqual([])
+    expect(whyCannotVacate(disks(99, 99, 99, 85), 1 as NodeId, 'decommissioning')).toContain('node 4 has too little free disk space')
+  })
+
+  it('moves leads by load only from a busy node to another host, and splits what is too heavy', () => {
+    const loaded = (node: Partial<NodeView>, ranges: number) =>
+      planned(viewOf(many(3, node), many(ranges, { load: 900 })))
+    expect(loaded({ busyPercent: 60 }, 3)).toEqual([2, 3].map((to) => `load: move the leadership from node 1 to node ${to}`))
+    expect(loaded({ busyPercent: 60 }, 1)).toEqual(['load: split by load'])
+    expect([...loaded({ busyPercent: 40 }, 3), ...loaded({ busyPercent: 99, locality: ['host=a'] }, 50)]).toEqual([])
+  })
+})
+
+it('a problem tells voters that are missing from those that do not answer', () => {
+  const reasonFor = (voters: NodeId[]) => findPlacementProblems(viewOf([{}, {}, { health: 'suspect' }], [{ voters }]))[0]!.reason
+  expect(reasonFor(ids(1))).toBe('the range has 1 voter but should have 3')
+  expect(reasonFor(ids(1, 2, 3))).toMatch(/^2 of 3 voters are live/)
+})
+
+it.each([
+  { bytes: 0, ageMs: 599_000, running: 1 },
+  { bytes: 0, ageMs: 601_000, running: 0 },
+  { bytes: 63 * MiB, ageMs: 601_000, running: 1 },
+])('a move that began before its range was measured has the time that its size needs: %j', ({ bytes, ageMs, running }) => {
+  const view = viewOf([{}, {}, { membership: 'decommissioning' }, {}], [{ bytes: null }])
+  const before = {
+    range: view.ranges[0]!,
+    generation: 1 as Generation,
+    node: (id: NodeId) => view.nodes[id - 1]!,
+  }
+  let nowMs = 0
+  const operations = new OperationTracker(silentLogger, () => nowMs)
+  operations.start(planPlacement(view)[0]!, before)
+  nowMs = ageMs
+  operations.checkProgress(() => ({ ...before, range: { ...before.range, bytes, learners: ids(4) } }))
+  expect(operations.running).toHaveLength(running)
+})
