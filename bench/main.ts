@@ -3,7 +3,7 @@
 // without leases, and all callers in this process. In each round the systems take turns, and each starts fresh; a row
 // is the median of its rounds. "first puts" are calls 101 to 1,100 of a new cluster.
 import Table from 'cli-table3'
-import { runCommand, Usage } from '../jepsen-like-tests/runner/command.js'
+import { runCommand, UsageError } from '../jepsen-like-tests/runner/command.js'
 import { fill, type Measured, measure, measureFirst } from './lib/load.js'
 import { type System, systems } from './lib/systems.js'
 
@@ -102,6 +102,6 @@ function choose(names: string): System[] {
   return names.split(',').map((name) => {
     const system = systems.find((each) => each.name === name)
     if (system !== undefined) return system
-    throw new Usage(`--systems: expected some of ${systems.map((each) => each.name).join(', ')}, got ${name}`)
+    throw new UsageError(`--systems: expected some of ${systems.map((each) => each.name).join(', ')}, got ${name}`)
   })
 }

@@ -35,11 +35,11 @@ await runCommand(
     let kills = 0
     const keepKilling = async () => {
       for (await sleep(FIRST_KILL_MS); !isOver; await sleep(pause * 1_000)) {
-        const leader = await cluster.busiest(db)
+        const leader = await cluster.busiestLeader(db)
         if (isOver) return
         kills++
         process.kill(hosts.shift()!.pid, 'SIGKILL')
-        await leader.end('SIGKILL')
+        await leader.kill('SIGKILL')
         leader.start()
         await eventually('the return of a node', 60_000, async () => (await leader.isReady()) || null)
         hosts.push(await addHost())

@@ -3,7 +3,7 @@
 import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Worker } from 'node:worker_threads'
-import { runCommand, type Scope, Usage } from '../../jepsen-like-tests/runner/command.js'
+import { runCommand, type Scope, UsageError } from '../../jepsen-like-tests/runner/command.js'
 import { type Fault, faults, Stage } from '../lib/game/stage.js'
 import type { AuditorReport, Period, PlayersData, PlayersReport } from '../lib/game/types.js'
 
@@ -26,7 +26,7 @@ await runCommand(
   async ({ tables, seconds, think, faults: named }, scope) => {
     const chosen = named.split(',').map((name) => {
       if (Object.hasOwn(faults, name)) return name as Fault
-      throw new Usage(`--faults: expected some of ${Object.keys(faults).join(', ')}, got ${name}`)
+      throw new UsageError(`--faults: expected some of ${Object.keys(faults).join(', ')}, got ${name}`)
     })
     const stage = await Stage.start(scope)
     const { endpoints } = stage.cluster
@@ -44,7 +44,7 @@ await runCommand(
     const tooLong = [...pauses]
       .filter(([fault, all]) => fault.startsWith('host') && Math.max(...all) > HOST_PAUSE_MS_MAX)
       .map(([fault]) => `${fault}: a table paused for more than ${HOST_PAUSE_MS_MAX} ms`)
-    return [played.violations, audited.violations, stage.ownEnds, tooLong].flatMap((all) =>
+    return [played.violations, audited.violations, stage.unexpectedExits, tooLong].flatMap((all) =>
       all.slice(0, VIOLATIONS_SHOWN),
     )
   },

@@ -132,8 +132,8 @@ async function breakThings(cluster: ProcessCluster, db: Holdfast, progress: Prog
   const killed: NodeProcess[] = []
   for (const part of [0.15, 0.45]) {
     await reached(part)
-    const node = await cluster.busiest(db)
-    await node.end('SIGKILL')
+    const node = await cluster.busiestLeader(db)
+    await node.kill('SIGKILL')
     killed.push(node)
     await reached(part + 0.1)
     node.start()

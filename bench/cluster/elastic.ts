@@ -3,7 +3,7 @@
 // moved includes ten minutes of history, so each step is compared with what the nodes that came or went have on their disks.
 import { setTimeout as sleep } from 'node:timers/promises'
 import { messageOf, runCommand } from '../../jepsen-like-tests/runner/command.js'
-import { differingDigests } from '../../jepsen-like-tests/cluster/whole.js'
+import { differingDigests } from '../../jepsen-like-tests/cluster/health.js'
 import type { Holdfast } from '../../src/client/index.js'
 import { ElasticCluster } from '../lib/elastic-cluster.js'
 import { hashOfExport } from '../lib/exports.js'

@@ -2,7 +2,7 @@
 // Measures how long writes pause when the leading node is killed (-9) or stopped (SIGSTOP), and when two or all three
 // nodes are killed and restarted at once, as after a power cut. Callers write without pauses; the result is the longest
 // time between two acknowledged writes of one caller. Prints median and maximum.
-import { runCommand, Usage } from '../../jepsen-like-tests/runner/command.js'
+import { runCommand, UsageError } from '../../jepsen-like-tests/runner/command.js'
 import { eventually, type NodeProcess, ProcessCluster } from '../../jepsen-like-tests/cluster/processes.js'
 import type { Holdfast } from '../../src/client/index.js'
 
@@ -18,7 +18,7 @@ interface Strike {
 /** Each causes the fault and then ends it. */
 const faults = {
   kill: async ({ leader, load }: Strike) => {
-    await leader.end('SIGKILL')
+    await leader.kill('SIGKILL')
     await load.steady()
     leader.start()
   },
@@ -92,7 +92,7 @@ await runCommand(
   async ({ times, faults: named, ranges, json }, scope) => {
     const chosen = named.split(',').map((name): Fault => {
       if (Object.hasOwn(faults, name)) return name as Fault
-      throw new Usage(`--faults: expected some of ${Object.keys(faults).join(', ')}, got ${name}`)
+      throw new UsageError(`--faults: expected some of ${Object.keys(faults).join(', ')}, got ${name}`)
     })
     /** A range begins at each of these, except the first. */
     const prefixes = Array.from({ length: ranges }, (_, at) => String(at).padStart(4, '0'))
@@ -143,7 +143,7 @@ async function pauseOf(fault: Fault, { cluster, db, load }: Bench): Promise<numb
 
 /** They are started when all of them have ended, as writes could otherwise continue. */
 async function restart(nodes: readonly NodeProcess[]): Promise<void> {
-  await Promise.all(nodes.map((node) => node.end('SIGKILL')))
+  await Promise.all(nodes.map((node) => node.kill('SIGKILL')))
   for (const node of nodes) node.start()
 }
 

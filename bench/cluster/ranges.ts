@@ -148,14 +148,14 @@ function growth(before: number[], after: number[]): number {
 async function killOne(cluster: ProcessCluster, db: Holdfast) {
   const termsOf = async () =>
     (await db.cluster.status()).ranges.map(({ states }) => Math.max(...states.map(({ term }) => term)))
-  const [terms, victim] = [await termsOf(), await cluster.busiest(db)]
+  const [terms, victim] = [await termsOf(), await cluster.busiestLeader(db)]
   const missing = async () => {
     const pages = cluster.nodes.filter((node) => node !== victim).map(({ httpAddress }) => Page.of(httpAddress))
     return (await Promise.all(pages)).reduce((left, page) => left - page.value('holdfast_leaders'), terms.length)
   }
   const leads = await missing()
   const killedMs = performance.now()
-  await victim.end('SIGKILL')
+  await victim.kill('SIGKILL')
   let left = leads
   const msUntil = async (most: number) => {
     while (left > most) left = await sleep(LOOK_EVERY_MS).then(missing)

@@ -8,9 +8,9 @@
 // disk is replaced, the receiver is restarted and receives SERVICE_MIB through the log, like any follower. Its peak
 // then is compared with the peak during the snapshot. For the sender, the comparison is its memory when idle after the
 // fill. The receiver's growth since its start is printed too.
-import { runCommand, Skip } from '../../jepsen-like-tests/runner/command.js'
+import { runCommand, SkipError } from '../../jepsen-like-tests/runner/command.js'
 import { eventually, type NodeProcess, ProcessCluster, runCli } from '../../jepsen-like-tests/cluster/processes.js'
-import { differingDigests, wholeAgain } from '../../jepsen-like-tests/cluster/whole.js'
+import { differingDigests, waitUntilHealthy } from '../../jepsen-like-tests/cluster/health.js'
 import type { Holdfast } from '../../src/client/index.js'
 import { anonymousBytes, MemoryWatch } from '../lib/memory.js'
 
@@ -39,19 +39,19 @@ await runCommand(
   },
   async ({ mib, 'memory-mib': memoryMib }, scope) => {
     if (process.platform !== 'linux')
-      throw new Skip('anonymous memory is read from /proc, which this system does not have')
+      throw new SkipError('anonymous memory is read from /proc, which this system does not have')
     const cluster = await ProcessCluster.start({
       flags: ['--range-max-size', `${4 * (mib + SERVICE_MIB)}MiB`],
-      onMade: (made) => scope.defer('processes', () => made.stop()),
+      onCreated: (made) => scope.defer('processes', () => made.stop()),
     })
     const db = await cluster.connect({ timeout: 60_000 })
     scope.defer('client', () => db.close())
     await fill(db, { mib, from: 0 })
-    await wholeAgain(cluster, db, 120_000)
+    await waitUntilHealthy(cluster, db, 120_000)
     const leader = await leaderOf(cluster, db)
     const victim = cluster.nodes.find((node) => node !== leader)!
     const serving = await inService(cluster, db, { victim, from: rowsOf(mib) })
-    await victim.end('SIGTERM')
+    await victim.kill('SIGTERM')
     console.log((await runCli(['node', 'rejoin', '--data-dir', victim.directory])).trim())
 
     const before = anonymousBytes(leader.pid)
@@ -62,7 +62,7 @@ await runCommand(
     const receiver = new MemoryWatch(() => [victim.pid], 50)
     scope.defer('receiver watch', () => receiver.stop())
     const began = performance.now()
-    await wholeAgain(cluster, db, 120_000)
+    await waitUntilHealthy(cluster, db, 120_000)
     const seconds = (performance.now() - began) / 1_000
     const violations = await differingDigests(db)
     const sent = mib + SERVICE_MIB
@@ -113,13 +113,13 @@ async function inService(
   db: Holdfast,
   { victim, from }: { victim: NodeProcess; from: number },
 ): Promise<number> {
-  await victim.end('SIGTERM')
+  await victim.kill('SIGTERM')
   await startAgain(victim)
-  await wholeAgain(cluster, db, 120_000)
+  await waitUntilHealthy(cluster, db, 120_000)
   const watch = new MemoryWatch(() => [victim.pid], 50)
   try {
     await fill(db, { mib: SERVICE_MIB, from })
-    await wholeAgain(cluster, db, 120_000)
+    await waitUntilHealthy(cluster, db, 120_000)
     return watch.take()
   } finally {
     watch.stop()

@@ -42,8 +42,8 @@ await runCommand(
     scope.defer(folder, () => rm(folder, { recursive: true }))
     const location = to || join(folder, 'backups')
     const rows = new Rows(mib)
-    const onMade = (made: ProcessCluster) => scope.defer('processes', () => made.stop())
-    const cluster = await ProcessCluster.start({ splitAt: rows.cuts(RANGES), onMade })
+    const onCreated = (made: ProcessCluster) => scope.defer('processes', () => made.stop())
+    const cluster = await ProcessCluster.start({ splitAt: rows.cuts(RANGES), onCreated })
     const db = await cluster.connect(PATIENCE)
     scope.defer('client', () => db.close())
     await db.delete('ready')
@@ -104,8 +104,8 @@ function keepKilling(cluster: ProcessCluster, db: Holdfast, pauseMs: number): ()
   const kills = (async () => {
     let count = 0
     for (; await sleep(count === 0 ? 1_000 : pauseMs, true, stop).catch(() => false); count++) {
-      const node = await cluster.busiest(db)
-      await node.end('SIGKILL')
+      const node = await cluster.busiestLeader(db)
+      await node.kill('SIGKILL')
       node.start()
       await eventually('the restart', PATIENCE.timeout, async () => (await node.isReady()) || null)
     }
@@ -134,7 +134,7 @@ async function restored(
   const nodes = peers.map((peerListen, at) => {
     const directory = join(folder, `node-${at + 1}`)
     const place = { peerListen, listen: addresses[3 + at]!, http: addresses[6 + at]! }
-    return new NodeProcess({ place, directory, logFile: `${directory}.log`, join: peers })
+    return new NodeProcess({ addresses: place, directory, logFile: `${directory}.log`, join: peers })
   })
   const cluster = new ProcessCluster(nodes)
   scope.defer('new processes', () => cluster.stop())

@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { runCommand } from '../../jepsen-like-tests/runner/command.js'
 import { eventually, type ProcessCluster, runCli } from '../../jepsen-like-tests/cluster/processes.js'
-import { wholeAgain } from '../../jepsen-like-tests/cluster/whole.js'
+import { waitUntilHealthy } from '../../jepsen-like-tests/cluster/health.js'
 import type { Holdfast } from '../../src/client/index.js'
 import { ElasticCluster } from '../lib/elastic-cluster.js'
 import { Page } from '../lib/node-metrics.js'
@@ -107,7 +107,7 @@ async function wipe(
 ): Promise<Pair> {
   const node = cluster.nodes[WIPED - 1]!
   const received = async () => (await Page.of(node.httpAddress)).snapshotsIn
-  await node.end('SIGTERM')
+  await node.kill('SIGTERM')
   await runCli(['node', 'rejoin', '--data-dir', node.directory])
   console.log(`without the node: ${await load.during(() => sleep(WITHOUT_MS))}`)
   node.start()
@@ -115,9 +115,9 @@ async function wipe(
   if (nice > 0) setPriority(node.pid, nice)
   const startedMs = performance.now()
   const { snapshots, beganMs, ms } = await whileReceiving(load, received, RANGES + 1)
-  await wholeAgain(cluster, db, PATIENCE_MS)
+  await waitUntilHealthy(cluster, db, PATIENCE_MS)
 
-  await node.end('SIGTERM')
+  await node.kill('SIGTERM')
   node.start()
   await sleep(beganMs - startedMs)
   await eventually('the restart', PATIENCE_MS, received)

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { Scope } from '../../jepsen-like-tests/runner/command.js'
 import { freePorts } from '../../jepsen-like-tests/cluster/free-ports.js'
 import { NodeProcess, type ProcessCluster } from '../../jepsen-like-tests/cluster/processes.js'
-import { STUCK_AFTER_MS } from '../../jepsen-like-tests/cluster/whole.js'
+import { STUCK_AFTER_MS } from '../../jepsen-like-tests/cluster/health.js'
 import type { Holdfast } from '../../src/client/index.js'
 import { Page } from './node-metrics.js'
 
@@ -41,7 +41,7 @@ export class ElasticCluster {
     const [listen, peerListen, http] = (await freePorts(3)).map((port) => `127.0.0.1:${port}`)
     const directory = join(dirname(cluster.nodes[0]!.directory), `node-${id}`)
     const node = new NodeProcess({
-      place: { listen: listen!, peerListen: peerListen!, http: http! },
+      addresses: { listen: listen!, peerListen: peerListen!, http: http! },
       directory,
       logFile: `${directory}.log`,
       join: this.#running.map(({ peerAddress }) => peerAddress),
@@ -76,14 +76,14 @@ export class ElasticCluster {
     await this.#parts.db.cluster.decommission(id)
     await this.hasLeft(id)
     await this.movedBytes()
-    await node.end('SIGTERM')
+    await node.kill('SIGTERM')
     await this.settled()
     return bytes
   }
 
   async kill(id: number): Promise<void> {
     await this.movedBytes()
-    await (await this.#processOf(id)).end('SIGKILL')
+    await (await this.#processOf(id)).kill('SIGKILL')
   }
 
   /** Waits until every range has all its copies on running nodes, and nothing is to be moved. */
@@ -113,7 +113,7 @@ export class ElasticCluster {
   async #until(what: string, isSo: (placement: Placement) => boolean): Promise<void> {
     let last = { done: '', moved: -1, atMs: 0 }
     for (; ; await sleep(1_000)) {
-      const ended = [...this.#received.keys()].find(({ endedByItself }) => endedByItself !== null)
+      const ended = [...this.#received.keys()].find(({ unrequestedExitStatus }) => unrequestedExitStatus !== null)
       if (ended !== undefined) throw new Error(`a node has ended:\n${(await ended.lastLines(5)).join('\n')}`)
       const placement = await this.#parts.db.cluster.placement({ timeout: 60_000 })
       if (isSo(placement)) return

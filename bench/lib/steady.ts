@@ -58,8 +58,8 @@ interface Filling extends Pick<ClusterOptions, 'dataFolder'> {
 
 export async function startFilled(scope: Scope, { rows, ranges, pace, ...folders }: Filling) {
   const flags = pace === '' ? [] : ['--snapshot-rate', `${pace}MiB`]
-  const onMade = (made: ProcessCluster) => scope.defer('processes', () => made.stop())
-  const cluster = await ProcessCluster.start({ splitAt: rows.cuts(ranges), flags, onMade, ...folders })
+  const onCreated = (made: ProcessCluster) => scope.defer('processes', () => made.stop())
+  const cluster = await ProcessCluster.start({ splitAt: rows.cuts(ranges), flags, onCreated, ...folders })
   const db = await cluster.connect()
   scope.defer('client', () => db.close())
   await rows.fill(db)

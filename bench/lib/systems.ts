@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { Etcd3 } from 'etcd3'
-import { Usage } from '../../jepsen-like-tests/runner/command.js'
+import { UsageError } from '../../jepsen-like-tests/runner/command.js'
 import { freePorts } from '../../jepsen-like-tests/cluster/free-ports.js'
 import { eventually, ProcessCluster } from '../../jepsen-like-tests/cluster/processes.js'
 import type { Holdfast } from '../../src/client/index.js'
@@ -70,7 +70,7 @@ const etcd: System = {
   callers: [1, 64, 256, 512],
   async start() {
     if (spawnSync('etcd', ['--version']).error !== undefined) {
-      throw new Usage('etcd is not in the path: install it, or add --systems holdfast,limit')
+      throw new UsageError('etcd is not in the path: install it, or add --systems holdfast,limit')
     }
     const directory = await mkdtemp(join(tmpdir(), 'etcd-'))
     const ports = await freePorts(6)

@@ -64,7 +64,7 @@ await runCommand(
       const calls = await load(put, { callers, seconds })
       const client = await new Promise<Profiler.Profile>((resolve) => session.stop(resolve))
       signal()
-      const leader = await cluster.busiest(db)
+      const leader = await cluster.busiestLeader(db)
       const read = async (pid: number): Promise<Steps> => {
         const file = join(directory, `${pid}.json`)
         const text = await eventually('a profile', 20_000, () =>

@@ -7,9 +7,9 @@ import { createWriteStream } from 'node:fs'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { runCommand, type Scope, Skip } from '../../jepsen-like-tests/runner/command.js'
+import { runCommand, type Scope, SkipError } from '../../jepsen-like-tests/runner/command.js'
 import { eventually, ProcessCluster, runCli } from '../../jepsen-like-tests/cluster/processes.js'
-import { wholeAgain } from '../../jepsen-like-tests/cluster/whole.js'
+import { waitUntilHealthy } from '../../jepsen-like-tests/cluster/health.js'
 import { endpoints, exportInto, hashOfExport } from '../lib/exports.js'
 import { MemoryWatch, processorSeconds } from '../lib/memory.js'
 
@@ -35,7 +35,7 @@ await runCommand(
   },
   async ({ keys, 'memory-mib': memoryMib, 'restart-seconds': restartSeconds }, scope) => {
     if (process.platform !== 'linux')
-      throw new Skip('anonymous memory is read from /proc, which this system does not have')
+      throw new SkipError('anonymous memory is read from /proc, which this system does not have')
     const violations: string[] = []
     const directory = await mkdtemp(join(tmpdir(), 'holdfast-million-'))
     scope.defer(directory, () => rm(directory, { recursive: true }))
@@ -82,8 +82,8 @@ await runCommand(
 )
 
 async function startCluster(scope: Scope): Promise<ProcessCluster> {
-  const onMade = (made: ProcessCluster): void => scope.defer('processes', () => made.stop())
-  const cluster = await ProcessCluster.start({ onMade })
+  const onCreated = (made: ProcessCluster): void => scope.defer('processes', () => made.stop())
+  const cluster = await ProcessCluster.start({ onCreated })
   // Written at the start to check that the cluster serves; not part of the data.
   await runCli(['delete', 'ready', ...endpoints(cluster)])
   return cluster
@@ -111,11 +111,11 @@ async function restart(
   signal: 'SIGTERM' | 'SIGKILL',
 ): Promise<{ seconds: number; processor: number }> {
   const nodes = how === 'one node' ? cluster.nodes.slice(0, 1) : cluster.nodes
-  await Promise.all(nodes.map((node) => node.end(signal)))
+  await Promise.all(nodes.map((node) => node.kill(signal)))
   const begin = performance.now()
   for (const node of nodes) node.start()
   const db = await eventually('a node that answers', 120_000, () => cluster.connect())
-  await wholeAgain(cluster, db, 120_000)
+  await waitUntilHealthy(cluster, db, 120_000)
   await db.get('key000000001')
   const seconds = (performance.now() - begin) / 1_000
   await db.close()

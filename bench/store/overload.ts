@@ -99,7 +99,7 @@ class Overload {
     const refused = (await Page.of(node.httpAddress)).answered('OVERLOADED') - before.answered('OVERLOADED')
     this.results.push({ what, grewMiB, boundMiB, refused, recoverMs })
     if (grewMiB > boundMiB) this.violations.push(`${what}: the node grew by ${grewMiB} MiB, the bound is ${boundMiB}`)
-    if (!node.isUp) this.violations.push(`${what}: the node ended: ${JSON.stringify(node.ended)}`)
+    if (!node.isUp) this.violations.push(`${what}: the node ended: ${JSON.stringify(node.exitStatus)}`)
   }
 
   /** Clients that request large values and read none of the replies. */

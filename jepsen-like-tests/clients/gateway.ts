@@ -5,7 +5,7 @@ import { unpack } from 'msgpackr'
 
 const PROTO = fileURLToPath(new URL('../../../proto/holdfast/v1/holdfast.proto', import.meta.url))
 const CODEC_MSGPACK = 3
-const DEADLINE_MS = 20_000
+const TIMEOUT_MS = 20_000
 
 interface Entry {
   readonly key: Buffer
@@ -19,16 +19,16 @@ interface ScanResponse {
 }
 
 type ScanMethod = (
-  call: object,
+  request: object,
   options: { deadline: number },
   done: (error: Error | null, result: ScanResponse) => void,
 ) => void
 
 /**
- * Sends all requests to one node, with plain unary calls like clients in other languages. The node forwards requests
- * for ranges that it does not lead.
+ * A plain gRPC client, like one generated for another language, that sends all requests to one node. The node forwards
+ * requests for ranges that it does not lead.
  */
-export class Gateway {
+export class GatewayClient {
   readonly #client: InstanceType<ServiceClientConstructor>
 
   constructor(address: string) {
@@ -38,7 +38,7 @@ export class Gateway {
     this.#client = new service(address, credentials.createInsecure(), { 'grpc.use_local_subchannel_pool': 1 })
   }
 
-  /** For string keys and msgpack values. */
+  /** Scans all string keys, and decodes msgpack values. */
   async *scan(): AsyncGenerator<{ key: string; value: unknown }> {
     let start: Buffer | undefined
     do {
@@ -55,10 +55,10 @@ export class Gateway {
   }
 
   #page(start: Buffer | undefined): Promise<ScanResponse> {
-    const call = { key_type: 0, ...(start === undefined ? {} : { start }) }
+    const request = { key_type: 0, ...(start === undefined ? {} : { start }) }
     return new Promise((resolve, reject) => {
       const scan = this.#client.Scan as ScanMethod
-      scan.call(this.#client, call, { deadline: Date.now() + DEADLINE_MS }, (error, result) => {
+      scan.call(this.#client, request, { deadline: Date.now() + TIMEOUT_MS }, (error, result) => {
         if (error === null) resolve(result)
         else reject(error)
       })

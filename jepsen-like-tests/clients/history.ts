@@ -1,14 +1,14 @@
 import type { Operation } from '../../src/testing/index.js'
 
 /** The effect of one client call on one key. */
-export type Call = Operation extends infer Each
+export type KeyOperation = Operation extends infer Each
   ? Each extends Operation
     ? Omit<Each, 'client' | 'invoke' | 'complete' | 'status'>
     : never
   : never
 
-/** Counts the operations of one workload. */
-export interface Tally {
+/** Operation counts of one workload. */
+export interface OperationCounts {
   ok: number
   reads: number
   writes: number
@@ -18,33 +18,33 @@ export interface Tally {
 }
 
 /**
- * The operations of all clients of a run, in the order in which they ended. All clients are in this process. Times are
- * in nanoseconds from the start of the log, on one monotonic clock, and no two are equal, except that the parts of one
- * call with several keys begin at the same time.
+ * The history of a run: the operations of all clients, in order of completion. All clients are in this process, so
+ * times come from one monotonic clock, in nanoseconds since the history began. No two times are equal, except that the
+ * operations of one multi-key call share their invocation time.
  */
-export class HistoryLog {
+export class HistoryRecorder {
   readonly operations: Operation[] = []
-  readonly #beginNs = process.hrtime.bigint()
+  readonly #startNs = process.hrtime.bigint()
   #lastNs = 0
   #lastClient = 0
   /** Number of failed calls by error code. */
   readonly errors = new Map<string, number>()
-  readonly #tallies = new Map<string, Tally>()
+  readonly #countsByWorkload = new Map<string, OperationCounts>()
 
-  /** The counts of one workload. */
-  tally(workload: string): Tally {
-    let tally = this.#tallies.get(workload)
-    if (tally === undefined) {
-      tally = { ok: 0, reads: 0, writes: 0, unknown: 0, okByKey: new Map() }
-      this.#tallies.set(workload, tally)
+  /** The live counts of one workload, which is identified by its key prefix. */
+  counts(workload: string): OperationCounts {
+    let counts = this.#countsByWorkload.get(workload)
+    if (counts === undefined) {
+      counts = { ok: 0, reads: 0, writes: 0, unknown: 0, okByKey: new Map() }
+      this.#countsByWorkload.set(workload, counts)
     }
-    return tally
+    return counts
   }
 
   /** The sum over all workloads. */
-  total(): Tally {
-    const sum: Tally = { ok: 0, reads: 0, writes: 0, unknown: 0, okByKey: new Map() }
-    for (const { ok, reads, writes, unknown, okByKey } of this.#tallies.values()) {
+  total(): OperationCounts {
+    const sum: OperationCounts = { ok: 0, reads: 0, writes: 0, unknown: 0, okByKey: new Map() }
+    for (const { ok, reads, writes, unknown, okByKey } of this.#countsByWorkload.values()) {
       sum.ok += ok
       sum.reads += reads
       sum.writes += writes
@@ -54,35 +54,35 @@ export class HistoryLog {
     return sum
   }
 
-  /** The current position on the real-time axis. */
+  /** Returns the current time, which is greater than every time returned before. */
   now(): number {
-    this.#lastNs = Math.max(Number(process.hrtime.bigint() - this.#beginNs), this.#lastNs + 1)
+    this.#lastNs = Math.max(Number(process.hrtime.bigint() - this.#startNs), this.#lastNs + 1)
     return this.#lastNs
   }
 
-  /** A new client number, for a new client and for one that does not know the outcome of its last call. */
+  /** Allocates a client id (a "process" in Jepsen). A client needs a new id after each indeterminate operation. */
   newClient(): number {
     return ++this.#lastClient
   }
 
-  /** A call has ended now. Returns its position in the history. */
-  add(what: { client: string | number; invoke: number; status: Operation['status'] }, call: Call): number {
-    this.#count(what.status, call)
-    this.operations.push({ ...call, ...what, complete: this.now() } as Operation)
+  /** Records an operation that has just completed, and returns its index in the history. */
+  add(invocation: { client: string | number; invoke: number; status: Operation['status'] }, call: KeyOperation): number {
+    this.#count(invocation.status, call)
+    this.operations.push({ ...call, ...invocation, complete: this.now() } as Operation)
     return this.operations.length - 1
   }
 
-  failed(code: string): void {
+  countError(code: string): void {
     this.errors.set(code, (this.errors.get(code) ?? 0) + 1)
   }
 
-  #count(status: Operation['status'], { key, op }: Call): void {
-    const tally = this.tally(key.slice(0, key.indexOf('/')))
-    if (op === 'get') tally.reads++
-    else tally.writes++
-    if (status === 'info') tally.unknown++
+  #count(status: Operation['status'], { key, op }: KeyOperation): void {
+    const counts = this.counts(key.slice(0, key.indexOf('/')))
+    if (op === 'get') counts.reads++
+    else counts.writes++
+    if (status === 'info') counts.unknown++
     if (status !== 'ok') return
-    tally.ok++
-    tally.okByKey.set(key, (tally.okByKey.get(key) ?? 0) + 1)
+    counts.ok++
+    counts.okByKey.set(key, (counts.okByKey.get(key) ?? 0) + 1)
   }
 }

@@ -15,15 +15,18 @@ interface Counter {
   unknown: number
 }
 
-/** Records the acknowledged writes of a load: unique writes, and counters with conditional increments. */
+/**
+ * Performs unique writes and counter increments, records which were acknowledged, and later compares that record with
+ * the store. It detects lost and duplicated writes in runs that are too large for a linearizability check.
+ */
 export class Ledger {
   readonly valueBytes: number
   readonly acknowledged = new Set<string>()
   /** Writes with unknown outcome. */
   readonly unknown = new Set<string>()
   readonly counters = new Map<string, Counter>()
-  /** Number of refusals, which are certainly not applied. */
-  refused = 0
+  /** Number of calls that failed and were definitely not applied. */
+  rejected = 0
 
   constructor(valueBytes: number) {
     this.valueBytes = valueBytes
@@ -33,7 +36,7 @@ export class Ledger {
     return [...this.counters.values()].reduce((sum, { acknowledged }) => sum + acknowledged, 0)
   }
 
-  get unknowns(): number {
+  get unknownCount(): number {
     return [...this.counters.values()].reduce((sum, { unknown }) => sum + unknown, this.unknown.size)
   }
 
@@ -42,11 +45,11 @@ export class Ledger {
       await db.put(key, valueFor(key, this.valueBytes))
       this.acknowledged.add(key)
     } catch (error) {
-      if (this.#mayBeDone(error)) this.unknown.add(key)
+      if (this.#classifyFailure(error)) this.unknown.add(key)
     }
   }
 
-  /** Reads the counter and writes the next number on condition that it is unchanged; another caller may have been faster. */
+  /** Tries once to increment a counter by compare-and-set. Losing the race to another client is not an error. */
   async increment(db: Holdfast, key: string): Promise<void> {
     let counter = this.counters.get(key)
     if (counter === undefined) {
@@ -59,18 +62,20 @@ export class Ledger {
       counter.acknowledged++
     } catch (error) {
       if (error instanceof ConditionFailedError) return
-      if (this.#mayBeDone(error)) counter.unknown++
+      if (this.#classifyFailure(error)) counter.unknown++
     }
   }
 
-  /** The differences to the acknowledged unique writes whose keys begin with `prefix`. No calls may be in progress. */
+  /**
+   * Compares `rows` with the recorded writes under `prefix`, and describes the differences. No write may be in flight.
+   */
   async check(rows: AsyncIterable<{ key: unknown; value: unknown }>, prefix: string): Promise<string[]> {
     const differences = new Differences()
     const missing = new Set([...this.acknowledged].filter((key) => key.startsWith(prefix)))
     for await (const { key, value } of rows) {
       if (typeof key !== 'string' || !key.startsWith(prefix)) continue
       if (!missing.delete(key) && !this.unknown.has(key)) differences.add(`unexpected: ${key}`)
-      else if (value !== valueFor(key, this.valueBytes)) differences.add(`wrong value: ${key}: ${short(value)}`)
+      else if (value !== valueFor(key, this.valueBytes)) differences.add(`wrong value: ${key}: ${preview(value)}`)
     }
     for (const key of missing) differences.add(`missing: ${key}`)
     return differences.list()
@@ -79,18 +84,18 @@ export class Ledger {
   async checkCounters(db: Holdfast): Promise<string[]> {
     const differences = new Differences()
     for (const [key, { acknowledged, unknown }] of this.counters) {
-      const stands = (await db.get<number>(key)) ?? 0
-      if (stands >= acknowledged && stands <= acknowledged + unknown) continue
+      const actual = (await db.get<number>(key)) ?? 0
+      if (actual >= acknowledged && actual <= acknowledged + unknown) continue
       differences.add(
-        `counter ${key}: ${acknowledged} increments acknowledged, ${unknown} unknown, its value is ${stands}`,
+        `counter ${key}: ${acknowledged} increments acknowledged, ${unknown} unknown, its value is ${actual}`,
       )
     }
     return differences.list()
   }
 
-  #mayBeDone(error: unknown): boolean {
+  #classifyFailure(error: unknown): boolean {
     if (!(error instanceof HoldfastError)) throw error
-    if (!error.mayHaveBeenApplied) this.refused++
+    if (!error.mayHaveBeenApplied) this.rejected++
     return error.mayHaveBeenApplied
   }
 }
@@ -110,12 +115,12 @@ class Differences {
   }
 }
 
-function short(value: unknown): string {
+function preview(value: unknown): string {
   return (JSON.stringify(value) ?? 'undefined').slice(0, 60)
 }
 
-/** Callers that repeat a given call until they are stopped. */
-export class Callers {
+/** A set of concurrent loops that each repeat a call until they are stopped. */
+export class CallLoops {
   #isStopped = false
   #running: Promise<unknown> = Promise.resolve()
 
@@ -125,7 +130,7 @@ export class Callers {
       for (let n = 0; !this.#isStopped; n++) await call(caller, n)
     }
     this.#running = Promise.all(Array.from({ length: count }, (_, caller) => loop(caller)))
-    // Handled in `stop`; an earlier failure must not count as unhandled.
+    // `stop` rethrows the error. Until then it must not count as an unhandled rejection.
     this.#running.catch(() => {})
   }
 

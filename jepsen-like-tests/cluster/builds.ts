@@ -4,11 +4,11 @@ import { mkdir, mkdtemp, readFile, rename, rm, symlink } from 'node:fs/promises'
 import { join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
-import { messageOf, type Scope, Usage } from '../runner/command.js'
+import { messageOf, type Scope, UsageError } from '../runner/command.js'
 
 const run = promisify(execFile)
 
-/** A checkout of Holdfast that is compiled. */
+/** A compiled checkout of Holdfast. */
 export class Build {
   readonly name: string
   readonly root: string
@@ -18,8 +18,8 @@ export class Build {
     this.root = root
   }
 
-  /** The command line tool. */
-  get program(): string {
+  /** Path of the command line tool. */
+  get cliPath(): string {
     return join(this.root, 'dist/holdfast/main.js')
   }
 
@@ -34,41 +34,41 @@ export class Build {
 
 export const THIS_BUILD = new Build('this build', fileURLToPath(new URL('../../..', import.meta.url)))
 
-/** Takes a commit from the history of this checkout, and builds it, once, in .holdfast/builds. */
-export async function buildOf(commit: string, scope: Scope): Promise<Build> {
+/** Builds a commit from this repository's history. The result is cached in .holdfast/builds. */
+export async function buildCommit(commit: string, scope: Scope): Promise<Build> {
   const git = (...args: string[]) => run('git', args, { cwd: THIS_BUILD.root })
   const { stdout } = await git('rev-parse', '--verify', '--end-of-options', `${commit}^{commit}`).catch((error) => {
-    const remedy = 'expected a git checkout whose history has it; after a shallow clone run `git fetch --unshallow`'
-    throw new Usage(`commit ${commit} is not found, ${remedy}\n${messageOf(error).trim()}`)
+    const remedy = 'run this in a git checkout that contains it (after a shallow clone, run `git fetch --unshallow`)'
+    throw new UsageError(`commit ${commit} not found: ${remedy}\n${messageOf(error).trim()}`)
   })
   const hash = stdout.trim()
   const builds = join(THIS_BUILD.root, '.holdfast/builds')
-  const canBorrow = await areInstalled((await git('show', `${hash}:package-lock.json`)).stdout)
-  const build = new Build(hash.slice(0, 7), join(builds, canBorrow ? hash : `${hash}-with-packages`))
+  const canSharePackages = await hasSamePackages((await git('show', `${hash}:package-lock.json`)).stdout)
+  const build = new Build(hash.slice(0, 7), join(builds, canSharePackages ? hash : `${hash}-with-packages`))
   if (existsSync(build.root)) return build
   console.log(`building ${build.name} in ${build.root}`)
   await mkdir(builds, { recursive: true })
   const cwd = await mkdtemp(join(builds, 'unfinished-'))
-  const ended = new AbortController()
+  const abort = new AbortController()
   scope.defer('an unfinished build', () => {
-    ended.abort()
+    abort.abort()
     return rm(cwd, { recursive: true, force: true, maxRetries: 5 })
   })
   const archive = join(cwd, 'sources.tar')
   await git('archive', '--output', archive, hash)
   await run('tar', ['-xf', archive], { cwd })
   await rm(archive)
-  if (canBorrow) await symlink('../../../node_modules', join(cwd, 'node_modules'))
+  if (canSharePackages) await symlink('../../../node_modules', join(cwd, 'node_modules'))
   const compile = ['--eval', "import('./tools/lib/build.mjs').then(({ build }) => build(process.cwd()))"]
-  await run(process.execPath, canBorrow ? compile : ['tools/run.mjs', 'build'], { cwd, signal: ended.signal })
-  // Another run may have been faster.
+  await run(process.execPath, canSharePackages ? compile : ['tools/run.mjs', 'build'], { cwd, signal: abort.signal })
+  // A concurrent run may have finished the same build first.
   if (!existsSync(build.root)) await rename(cwd, build.root)
   return build
 }
 
-/** Whether this checkout has all packages of that lock file, in the same versions. Installing takes longer than compiling. */
-async function areInstalled(lockFile: string): Promise<boolean> {
+/** Whether this checkout has every package of `lockFile` in the same version, so that a slow install can be skipped. */
+async function hasSamePackages(lockFile: string): Promise<boolean> {
   const packagesOf = (text: string): Record<string, { integrity?: string }> => JSON.parse(text).packages
-  const own = packagesOf(await readFile(join(THIS_BUILD.root, 'package-lock.json'), 'utf8'))
-  return Object.entries(packagesOf(lockFile)).every(([path, { integrity }]) => own[path]?.integrity === integrity)
+  const installed = packagesOf(await readFile(join(THIS_BUILD.root, 'package-lock.json'), 'utf8'))
+  return Object.entries(packagesOf(lockFile)).every(([path, { integrity }]) => installed[path]?.integrity === integrity)
 }

@@ -6,31 +6,31 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type ConnectOptions, connect, type Holdfast } from '../../src/client/index.js'
 import { type Build, THIS_BUILD } from './builds.js'
-import { type Ended, type OwnEnd, ownEnd } from './ends.js'
+import { type ExitStatus, type UnexpectedExit, unexpectedExit } from './exits.js'
 import { freePorts } from './free-ports.js'
 
-/** Time limit for creating a cluster until it serves, also on slow machines. */
-const START_WITHIN_MS = 120_000
+/** How long a new cluster may take to start serving, even on a slow machine. */
+const START_TIMEOUT_MS = 120_000
 
-/** Repeats `attempt` until it returns a value. Throws its last error after `withinMs`. */
-export async function eventually<T>(what: string, withinMs: number, attempt: () => Promise<T | null>): Promise<T> {
-  const until = Date.now() + withinMs
-  let last: unknown = null
-  while (Date.now() < until) {
+/** Retries `attempt` until it returns something other than null. On timeout, the last error becomes the `cause`. */
+export async function eventually<T>(description: string, timeoutMs: number, attempt: () => Promise<T | null>): Promise<T> {
+  const deadline = Date.now() + timeoutMs
+  let lastError: unknown = null
+  while (Date.now() < deadline) {
     try {
       const value = await attempt()
       if (value !== null) return value
     } catch (error) {
-      last = error
+      lastError = error
     }
     await new Promise((resolve) => setTimeout(resolve, 50))
   }
-  throw new Error(`${what}: not within ${withinMs} ms`, { cause: last })
+  throw new Error(`timed out after ${timeoutMs} ms waiting for: ${description}`, { cause: lastError })
 }
 
 /** Runs the command line tool. Resolves with its output, and rejects if it fails. */
 export async function runCli(args: readonly string[], build = THIS_BUILD): Promise<string> {
-  const child = spawn(process.execPath, [build.program, ...args], { stdio: ['ignore', 'pipe', 'pipe'] })
+  const child = spawn(process.execPath, [build.cliPath, ...args], { stdio: ['ignore', 'pipe', 'pipe'] })
   let output = ''
   let errors = ''
   child.stdout.setEncoding('utf8').on('data', (text: string) => {
@@ -40,12 +40,12 @@ export async function runCli(args: readonly string[], build = THIS_BUILD): Promi
     errors += text
   })
   const [code] = (await once(child, 'close')) as [number | null]
-  if (code !== 0) throw new Error(`holdfast ${args.join(' ')} ended with ${code}: ${errors.trim()}`)
+  if (code !== 0) throw new Error(`holdfast ${args.join(' ')} exited with code ${code}: ${errors.trim()}`)
   return output
 }
 
-/** The addresses of a node, and how to start it there. */
-export interface NodePlace {
+/** The addresses of a node, and how to start it inside its network. */
+export interface NodeAddresses {
   /** host:port for clients; `peerListen` and `http` have the same form. */
   readonly listen: string
   readonly peerListen: string
@@ -59,7 +59,7 @@ export interface NodePlace {
 }
 
 export interface NodeOptions {
-  readonly place: NodePlace
+  readonly addresses: NodeAddresses
   /** The data directory. */
   readonly directory: string
   /** The output of the node is appended to this file. */
@@ -73,7 +73,7 @@ export interface NodeOptions {
   readonly env?: Readonly<Record<string, string>>
 }
 
-/** A node in a separate process. */
+/** Controls a node that runs as a child process (`holdfast start`). It can be killed and restarted on the same data. */
 export class NodeProcess {
   /** The address for clients to connect to. */
   readonly clientAddress: string
@@ -83,21 +83,21 @@ export class NodeProcess {
   readonly httpAddress: string
   readonly directory: string
   readonly logFile: string
-  /** All ends of its processes that the test did not request. */
-  readonly ownEnds: OwnEnd[] = []
-  /** What the next `start` runs. */
+  /** The unexpected exits of this node, across restarts. */
+  readonly unexpectedExits: UnexpectedExit[] = []
+  /** The build that the next `start` runs. */
   build = THIS_BUILD
   readonly #options: NodeOptions
   #child: ChildProcess | null = null
-  #asked: 'SIGKILL' | 'SIGTERM' | null = null
+  #sentSignal: 'SIGKILL' | 'SIGTERM' | null = null
   #isClosed = false
 
   constructor(options: NodeOptions) {
-    const { place, advertise } = options
-    this.listenAddress = place.listen
-    this.clientAddress = advertise ?? place.listen
-    this.peerAddress = place.peerAdvertise ?? place.peerListen
-    this.httpAddress = place.http
+    const { addresses, advertise } = options
+    this.listenAddress = addresses.listen
+    this.clientAddress = advertise ?? addresses.listen
+    this.peerAddress = addresses.peerAdvertise ?? addresses.peerListen
+    this.httpAddress = addresses.http
     this.directory = options.directory
     this.logFile = options.logFile
     this.#options = options
@@ -111,64 +111,64 @@ export class NodeProcess {
     return this.#child !== null && this.#child.exitCode === null && this.#child.signalCode === null
   }
 
-  /** How the last process ended; null if it is running, or there was none. */
-  get ended(): Ended | null {
+  /** How the last process exited, or null if it is running or was never started. */
+  get exitStatus(): ExitStatus | null {
     if (this.#child === null || this.isUp) return null
     return { code: this.#child.exitCode, signal: this.#child.signalCode }
   }
 
-  /** How the last process ended, if the test did not request it. */
-  get endedByItself(): Ended | null {
-    return this.#asked === null ? this.ended : null
+  /** Like `exitStatus`, but null if the test asked the process to exit. */
+  get unrequestedExitStatus(): ExitStatus | null {
+    return this.#sentSignal === null ? this.exitStatus : null
   }
 
-  /** Throws after `close`. */
+  /** Spawns the process without waiting for it to be ready. Throws after `close`. */
   start(): void {
-    if (this.#isClosed) throw new Error('the cluster is being taken down')
-    const { place, join: others, flags = [], env = {} } = this.#options
+    if (this.#isClosed) throw new Error('cannot start a node: the cluster has been stopped')
+    const { addresses, join: others, flags = [], env = {} } = this.#options
     const log = openSync(this.logFile, 'a')
-    const listen = ['--listen', place.listen, '--peer-listen', place.peerListen, '--http', place.http]
-    const told = [...flag('--advertise', this.#options.advertise), ...flag('--peer-advertise', place.peerAdvertise)]
-    const args = ['start', '--data-dir', this.directory, ...listen, ...told, '--join', others.join(','), ...flags]
-    const [command, ...rest] = [...(place.wrapper ?? []), process.execPath, this.build.program, ...args]
-    this.#asked = null
+    const listen = ['--listen', addresses.listen, '--peer-listen', addresses.peerListen, '--http', addresses.http]
+    const advertiseFlags = [...flag('--advertise', this.#options.advertise), ...flag('--peer-advertise', addresses.peerAdvertise)]
+    const args = ['start', '--data-dir', this.directory, ...listen, ...advertiseFlags, '--join', others.join(','), ...flags]
+    const [command, ...rest] = [...(addresses.wrapper ?? []), process.execPath, this.build.cliPath, ...args]
+    this.#sentSignal = null
     const fromByte = fstatSync(log).size
     this.#child = spawn(command!, rest, { stdio: ['ignore', log, log], env: { ...process.env, ...env } })
-    // Registered first, before anybody else can react and start the next process.
+    // This listener is registered first, so it runs before another one can restart the node.
     this.#child.once('exit', (code, signal) => {
-      const end = ownEnd({ code, signal }, { asked: this.#asked, logFile: this.logFile, fromByte })
-      if (end !== null) this.ownEnds.push(end)
+      const exit = unexpectedExit({ code, signal }, { sentSignal: this.#sentSignal, logFile: this.logFile, fromByte })
+      if (exit !== null) this.unexpectedExits.push(exit)
     })
     closeSync(log)
   }
 
   signal(signal: NodeJS.Signals): void {
-    if (signal === 'SIGKILL' || signal === 'SIGTERM') this.#asked = signal
+    if (signal === 'SIGKILL' || signal === 'SIGTERM') this.#sentSignal = signal
     process.kill(this.pid, signal)
   }
 
-  /** Sends the signal and waits until the process has ended. */
-  async end(signal: 'SIGKILL' | 'SIGTERM'): Promise<void> {
+  /** Sends the signal and waits until the process has exited. */
+  async kill(signal: 'SIGKILL' | 'SIGTERM'): Promise<void> {
     if (this.#child === null || !this.isUp) return
-    const gone = once(this.#child, 'exit')
-    this.#asked = signal
+    const exited = once(this.#child, 'exit')
+    this.#sentSignal = signal
     this.#child.kill(signal)
-    await gone
+    await exited
   }
 
   /** Kills the process and prevents further starts. */
   async close(): Promise<void> {
     this.#isClosed = true
     if (this.isUp) this.signal('SIGCONT')
-    await this.end('SIGKILL')
+    await this.kill('SIGKILL')
   }
 
   /** The result of /readyz; false if there is no answer. */
   async isReady(): Promise<boolean> {
     try {
-      const answer = await fetch(`http://${this.httpAddress}/readyz`, { signal: AbortSignal.timeout(2_000) })
-      await answer.arrayBuffer()
-      return answer.ok
+      const response = await fetch(`http://${this.httpAddress}/readyz`, { signal: AbortSignal.timeout(2_000) })
+      await response.arrayBuffer()
+      return response.ok
     } catch {
       return false
     }
@@ -190,14 +190,15 @@ export interface ClusterOptions {
   readonly advertise?: (listen: string) => Promise<string>
   /** Additional flags of `holdfast start`. */
   readonly flags?: readonly string[]
-  /** With certificates. Clients are root. */
+  /** Enables TLS. Clients authenticate as the root user. */
   readonly hasTls?: boolean
-  /** Default: this one. */
+  /** The build that the nodes run. Default: this checkout. */
   readonly build?: Build | undefined
   /** Called before the first process starts, so that the caller can stop the cluster if it is interrupted. */
-  readonly onMade?: (cluster: ProcessCluster) => void
+  readonly onCreated?: (cluster: ProcessCluster) => void
 }
 
+/** A cluster of real node processes, for black-box tests and benchmarks. */
 export class ProcessCluster {
   readonly nodes: readonly NodeProcess[]
   /** The folder of `holdfast cert create`, if there is TLS. */
@@ -213,12 +214,12 @@ export class ProcessCluster {
     const certs = options.hasTls ? join(directory, 'certs') : undefined
     if (certs) await runCli(['cert', 'create', certs, '--node', 'all=127.0.0.1'])
     const flags = [...(options.flags ?? []), ...flag('--certs', certs && join(certs, 'node-all'))]
-    const cluster = new TemporaryCluster(directory, await makeNodes(directory, { ...options, flags }))
+    const cluster = new TemporaryCluster(directory, await createNodes(directory, { ...options, flags }))
     cluster.certs = certs
     for (const node of cluster.nodes) node.build = options.build ?? THIS_BUILD
-    options.onMade?.(cluster)
+    options.onCreated?.(cluster)
     try {
-      await cluster.begin(options.splitAt ?? [])
+      await cluster.bootstrap(options.splitAt ?? [])
     } catch (error) {
       await cluster.stop()
       throw error
@@ -227,7 +228,7 @@ export class ProcessCluster {
   }
 
   /** Starts all nodes, creates a cluster with a replica of every range on each node, and waits until it has accepted a write. */
-  async begin(splitAt: readonly string[]): Promise<void> {
+  async bootstrap(splitAt: readonly string[]): Promise<void> {
     for (const node of this.nodes) node.start()
     const splits = splitAt.flatMap((key) => ['--split-at', key])
     const replicas = ['--replicas', String(this.nodes.length)]
@@ -237,15 +238,15 @@ export class ProcessCluster {
       this.nodes[0]!.listenAddress,
       ...replicas,
       ...splits,
-      ...flag('--certs', this.#root),
+      ...flag('--certs', this.#rootCerts),
     ]
-    await eventually('init', START_WITHIN_MS, () => runCli(init, this.nodes[0]!.build))
+    await eventually('init', START_TIMEOUT_MS, () => runCli(init, this.nodes[0]!.build))
     const db = await this.connect()
-    await eventually('first write', START_WITHIN_MS, () => db.put('ready', true))
+    await eventually('first write', START_TIMEOUT_MS, () => db.put('ready', true))
     await db.close()
   }
 
-  get #root(): string | undefined {
+  get #rootCerts(): string | undefined {
     return this.certs && join(this.certs, 'user-root')
   }
 
@@ -253,13 +254,13 @@ export class ProcessCluster {
     return this.nodes.map((node) => node.clientAddress)
   }
 
-  /** `deadlineMs`: for calls without their own deadline. Default: 20,000. */
+  /** Connects an SDK client, with a default timeout of 20 s. */
   connect(options: ConnectOptions = {}): Promise<Holdfast> {
-    return connect({ endpoints: this.endpoints, certs: this.#root, timeout: 20_000, ...options })
+    return connect({ endpoints: this.endpoints, certs: this.#rootCerts, timeout: 20_000, ...options })
   }
 
   /** The node that leads the most ranges now. */
-  async busiest(db: Holdfast): Promise<NodeProcess> {
+  async busiestLeader(db: Holdfast): Promise<NodeProcess> {
     const { nodes } = await db.cluster.status()
     const up = nodes.filter((node) => node.up).sort((a, b) => b.leaders - a.leaders)
     return this.nodes.find((node) => node.clientAddress === up[0]?.address)!
@@ -286,19 +287,19 @@ class TemporaryCluster extends ProcessCluster {
   }
 }
 
-async function makeNodes(directory: string, options: ClusterOptions): Promise<NodeProcess[]> {
+async function createNodes(directory: string, options: ClusterOptions): Promise<NodeProcess[]> {
   const count = options.nodes ?? 3
   const ports = await freePorts(count * 3)
-  const address = (at: number): string => `127.0.0.1:${ports[at]}`
-  const peers = Array.from({ length: count }, (_, at) => address(count + at))
+  const address = (index: number): string => `127.0.0.1:${ports[index]}`
+  const peers = Array.from({ length: count }, (_, index) => address(count + index))
   const nodes: NodeProcess[] = []
-  for (let at = 0; at < count; at++) {
-    const folder = join(directory, `node-${at + 1}`)
-    const advertise = await options.advertise?.(address(at))
+  for (let index = 0; index < count; index++) {
+    const folder = join(directory, `node-${index + 1}`)
+    const advertise = await options.advertise?.(address(index))
     nodes.push(
       new NodeProcess({
-        place: { listen: address(at), peerListen: address(count + at), http: address(2 * count + at) },
-        directory: (await options.dataFolder?.(at + 1, directory)) ?? folder,
+        addresses: { listen: address(index), peerListen: address(count + index), http: address(2 * count + index) },
+        directory: (await options.dataFolder?.(index + 1, directory)) ?? folder,
         logFile: `${folder}.log`,
         join: peers,
         ...(advertise === undefined ? {} : { advertise }),

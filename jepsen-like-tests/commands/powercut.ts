@@ -1,6 +1,6 @@
 // npm run jepsen -- powercut [--one N --majority N --all N]
-import { runCommand, Skip } from '../runner/command.js'
-import { noLoopDisks } from '../faults/loop-disk.js'
+import { runCommand, SkipError } from '../runner/command.js'
+import { whyNoLoopDisks } from '../faults/loop-disk.js'
 import { seeded } from '../runner/random.js'
 import { PowercutRun } from '../runs/powercut.js'
 
@@ -18,8 +18,8 @@ await runCommand(
     secondsMax: ({ one, majority, all }) => 300 + (one + majority + all) * 180,
   },
   async ({ one, majority, all, seed, 'image-mib': mebibytes }, scope) => {
-    const reason = await noLoopDisks()
-    if (reason !== null) throw new Skip(reason)
+    const reason = await whyNoLoopDisks()
+    if (reason !== null) throw new SkipError(reason)
     const violations: string[] = []
     const kinds = [
       { name: 'one node', victims: 1, cycles: one },
@@ -28,7 +28,7 @@ await runCommand(
     ]
     for (const { name, victims, cycles } of kinds) {
       if (cycles === 0) continue
-      const run = await PowercutRun.begin({ scope, mebibytes, random: seeded(seed + victims) })
+      const run = await PowercutRun.create({ scope, mebibytes, random: seeded(seed + victims) })
       for (let cycle = 1; cycle <= cycles; cycle++) {
         await run.cycle(cycle, victims)
         if (cycle % 5 === 0 && cycle < cycles) console.log(`power cut of ${name}: ${cycle} of ${cycles} cycles`)

@@ -7,7 +7,7 @@ await runCommand(
   {
     name: 'jepsen -- retry-storm',
     about:
-      'Loses one in five reply messages to clients, by closing the connection after the node has replied and before the reply is delivered.',
+      'Drops replies to clients by closing their connections, and checks that no retried write is applied twice.',
     settings: {
       seconds: { value: 600, min: 1, max: 86_400, about: 'duration' },
       callers: { value: 64, min: 4, max: 1_024, about: 'concurrent calls' },
@@ -17,7 +17,7 @@ await runCommand(
     secondsMax: ({ seconds }) => seconds + 180,
   },
   async ({ seconds, callers, percent, seed }, scope) => {
-    const storm = await RetryStorm.begin({ scope, callers, percent, random: seeded(seed) })
+    const storm = await RetryStorm.create({ scope, callers, percent, random: seeded(seed) })
     storm.start()
     await new Promise((resolve) => setTimeout(resolve, seconds * 1_000))
     await storm.finish()

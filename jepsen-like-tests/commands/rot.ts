@@ -1,52 +1,52 @@
 // npm run jepsen -- rot [--keys N]
 import { runCommand } from '../runner/command.js'
-import { RotRun } from '../runs/rot.js'
-import { ROUNDS, type RotCase } from '../runs/rot-cases.js'
-import { lane, WorkList } from '../runs/rot-lanes.js'
-import { RotReport } from '../runs/rot-report.js'
+import { BitRotRun } from '../runs/rot.js'
+import { ROUNDS, type BitRotCase } from '../runs/rot-cases.js'
+import { runCases, CaseQueue } from '../runs/rot-queue.js'
+import { BitRotReport } from '../runs/rot-report.js'
 
-const DAMAGED_NODE = 1
+const CORRUPTED_NODE = 1
 
 await runCommand(
   {
     name: 'jepsen -- rot',
     about:
-      'Damages each kind of file of a stopped node (a flipped bit, half of the file) and tables of a running one; then a different kind on each ' +
-      'node. Restarts the nodes and compares all reads.',
+      'Corrupts each kind of file on a stopped node, then tables of a running node, then a different file on every ' +
+      'node. Restarts the nodes and verifies all data each time.',
     settings: {
-      keys: { value: 20_000, min: 1_000, max: 10_000_000, about: 'keys before the first damage' },
-      from: { value: 1, min: 1, max: 1_000, about: 'number of the first damage of one node' },
-      cases: { value: 1_000, min: 0, max: 1_000, about: 'largest number of damages of one stopped node' },
-      running: { value: 3, min: 0, max: 100, about: 'damages of each kind in a running node' },
-      all: { value: ROUNDS.length, min: 0, max: 100, about: 'damages of all nodes at once' },
+      keys: { value: 20_000, min: 1_000, max: 10_000_000, about: 'keys to write before the first case' },
+      from: { value: 1, min: 1, max: 1_000, about: 'first stopped-node case to run' },
+      cases: { value: 1_000, min: 0, max: 1_000, about: 'maximum number of stopped-node cases' },
+      running: { value: 3, min: 0, max: 100, about: 'repetitions of each running-node case' },
+      all: { value: ROUNDS.length, min: 0, max: 100, about: 'rounds that corrupt all nodes together' },
       lanes: { value: 2, min: 1, max: 16, about: 'concurrent clusters' },
     },
     // On an idle machine one case takes four seconds.
     secondsMax: ({ cases, running, all, keys }) => (Math.min(cases, 100) + 2 * running + all) * (60 + keys / 5_000),
   },
   async ({ keys, from, cases: casesMax, running, all, lanes }, scope) => {
-    const report = new RotReport()
-    const work = new WorkList(DAMAGED_NODE)
-    const first = await RotRun.begin({ scope, keys })
-    const cases = (await first.cases(DAMAGED_NODE)).slice(from - 1, from - 1 + casesMax)
-    for (const each of cases) work.add((run) => run.damageOne(DAMAGED_NODE, each), leadsAfter(each, cases))
+    const report = new BitRotReport()
+    const queue = new CaseQueue(CORRUPTED_NODE)
+    const first = await BitRotRun.create({ scope, keys })
+    const cases = (await first.cases(CORRUPTED_NODE)).slice(from - 1, from - 1 + casesMax)
+    for (const each of cases) queue.add((run) => run.corruptStoppedNode(CORRUPTED_NODE, each), needsThoroughCheck(each, cases))
     for (let n = 0; n < running; n++) {
-      work.add((run) => run.cutRunning(DAMAGED_NODE))
-      work.add((run) => run.flipRunning(DAMAGED_NODE))
+      queue.add((run) => run.truncateWhileRunning(CORRUPTED_NODE))
+      queue.add((run) => run.flipBitWhileRunning(CORRUPTED_NODE))
     }
-    for (let round = 0; round < all; round++) work.add((run) => run.damageRound(round), true)
-    const others = Array.from({ length: lanes - 1 }, () => RotRun.begin({ scope, keys }))
-    await Promise.all([first, ...others].map(async (run) => lane(await run, work, report, { scope, keys })))
+    for (let round = 0; round < all; round++) queue.add((run) => run.corruptAllNodes(round), true)
+    const others = Array.from({ length: lanes - 1 }, () => BitRotRun.create({ scope, keys }))
+    await Promise.all([first, ...others].map(async (run) => runCases(await run, queue, report, { scope, keys })))
     report.print()
     return report.violations
   },
 )
 
 /**
- * Whether to run the more expensive comparison, with the damaged node as the leader: for damage in the middle of the
- * log, and for the last case of each kind.
+ * Whether a case gets the expensive check, which makes the corrupted node the leader. That applies to corruption in the
+ * middle of the WAL, and to the last case of each kind of file.
  */
-function leadsAfter(each: RotCase, cases: readonly RotCase[]): boolean {
-  const isInLog = each.kind === 'log segment' && each.place === 'middle'
-  return isInLog || cases.findLast(({ kind }) => kind === each.kind) === each
+function needsThoroughCheck(each: BitRotCase, cases: readonly BitRotCase[]): boolean {
+  const isInWal = each.kind === 'WAL segment' && each.mode === 'middle'
+  return isInWal || cases.findLast(({ kind }) => kind === each.kind) === each
 }

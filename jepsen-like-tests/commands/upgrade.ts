@@ -1,5 +1,5 @@
 // npm run jepsen -- upgrade [--from COMMIT] [--ci]
-import { buildOf } from '../cluster/builds.js'
+import { buildCommit } from '../cluster/builds.js'
 import { runCommand } from '../runner/command.js'
 import { upgrade } from '../runs/upgrade.js'
 
@@ -20,13 +20,13 @@ await runCommand(
     },
     secondsMax: ({ calls }) => 1_200 + calls / 10,
   },
-  async ({ from, calls, 'deadline-ms': deadlineMs, ci }, scope) => {
-    const old = await buildOf(from, scope)
+  async ({ from, calls, 'deadline-ms': timeoutMs, ci }, scope) => {
+    const old = await buildCommit(from, scope)
     return upgrade({
       scope,
       old,
       isShort: ci,
-      ...(ci ? { calls: calls / 10, deadlineMs: 60_000 } : { calls, deadlineMs }),
+      ...(ci ? { calls: calls / 10, timeoutMs: 60_000 } : { calls, timeoutMs }),
     })
   },
 )

@@ -11,13 +11,13 @@ const BLOCK_BYTES = 4096
 /** Fills the file system that is mounted there. Resolves to a function that frees the space. */
 export async function fillDisk(mountPoint: string): Promise<() => Promise<void>> {
   const filler = join(mountPoint, FILLER)
-  let at = 0
+  let offset = 0
   try {
-    // In several steps, as the file system needs some of the free space for its own tables.
+    // Allocate in several steps, because the file system needs some of the free space for its metadata.
     for (let bytes = await freeBytes(mountPoint); bytes >= BLOCK_BYTES; ) {
       try {
-        await run('fallocate', ['--offset', String(at), '--length', String(bytes), filler])
-        at += bytes
+        await run('fallocate', ['--offset', String(offset), '--length', String(bytes), filler])
+        offset += bytes
         bytes = Math.min(bytes, await freeBytes(mountPoint))
       } catch {
         bytes = Math.floor(bytes / 2)

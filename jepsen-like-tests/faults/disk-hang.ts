@@ -4,11 +4,11 @@ import { promisify } from 'node:util'
 
 const run = promisify(execFile)
 
-/** Limit in case this process ends: a file system that stays frozen blocks every process that writes to it. */
-const THAWS_AFTER_S = 15
+/** A watchdog unfreezes the disk after this time, in case the test dies. Otherwise its writers would block forever. */
+const WATCHDOG_SECONDS = 15
 
 /** Why file systems can't be frozen on this machine; null if they can. */
-export async function noFreezing(): Promise<string | null> {
+export async function whyNoFsfreeze(): Promise<string | null> {
   try {
     await run('fsfreeze', ['--version'])
     return null
@@ -19,31 +19,31 @@ export async function noFreezing(): Promise<string | null> {
 
 /** Makes writes and syncs wait until the returned function is called, for 15 s at most. A waiting process can't be killed. */
 export async function hangDisk(mountPoint: string): Promise<() => Promise<void>> {
-  const guard = spawn('sh', ['-c', `sleep ${THAWS_AFTER_S}; fsfreeze --unfreeze "$0"`, mountPoint], {
+  const watchdog = spawn('sh', ['-c', `sleep ${WATCHDOG_SECONDS}; fsfreeze --unfreeze "$0"`, mountPoint], {
     detached: true,
     stdio: 'ignore',
   })
-  await once(guard, 'spawn')
-  guard.unref()
+  await once(watchdog, 'spawn')
+  watchdog.unref()
   try {
     await run('fsfreeze', ['--freeze', mountPoint])
   } catch (error) {
-    end(guard)
+    killWatchdog(watchdog)
     throw error
   }
   return async () => {
     try {
       await run('fsfreeze', ['--unfreeze', mountPoint])
     } catch (error) {
-      // The time limit was reached, or the power was cut meanwhile.
+      // The disk is no longer frozen: the watchdog fired, or a power cut remounted it.
       if (!/Invalid argument/.test((error as Error).message)) throw error
     }
-    end(guard)
+    killWatchdog(watchdog)
   }
 }
 
-/** Ends the process and the sleep that it waits for. */
-function end({ pid, exitCode }: ChildProcess): void {
+/** Kills the watchdog's process group, which includes its `sleep`. */
+function killWatchdog({ pid, exitCode }: ChildProcess): void {
   if (pid === undefined || exitCode !== null) return
   try {
     process.kill(-pid, 'SIGKILL')

@@ -1,24 +1,24 @@
 import { stat } from 'node:fs/promises'
-import { Cgroup, noCgroup } from './cgroup.js'
+import { Cgroup, whyNoCgroup } from './cgroup.js'
 
 /** Why disks can't be slowed down on this machine; null if they can. */
-export function noSlowDisks(): Promise<string | null> {
-  return noCgroup('blkio')
+export function whyNoSlowDisks(): Promise<string | null> {
+  return whyNoCgroup('blkio')
 }
 
 /**
- * Limits the number of write requests per second from the process to the disk with `path`; an fsync needs two or more.
- * Ends when the returned function is called, or with the process.
+ * Throttles a process's write requests to the disk that holds `path`. An fsync needs two or more of them. Resolves to a
+ * function that removes the limit.
  */
-export async function slowDisk(what: {
+export async function slowDisk(options: {
   pid: number
   path: string
   writesPerSecond: number
 }): Promise<() => Promise<void>> {
-  const { dev } = await stat(what.path)
-  const bound = `${deviceOf(dev)} ${what.writesPerSecond}`
-  const group = await Cgroup.make('blkio', { 'blkio.throttle.write_iops_device': bound })
-  await group.take(what.pid)
+  const { dev } = await stat(options.path)
+  const limit = `${deviceOf(dev)} ${options.writesPerSecond}`
+  const group = await Cgroup.create('blkio', { 'blkio.throttle.write_iops_device': limit })
+  await group.addProcess(options.pid)
   return () => group.remove()
 }
 

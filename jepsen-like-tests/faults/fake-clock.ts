@@ -28,8 +28,8 @@ export class FakeClock {
     this.#library = library
   }
 
-  /** Creates a clock that shows the right time. `library`: result of `libfaketime`. */
-  static async make(file: string, library: string): Promise<FakeClock> {
+  /** Creates a clock that shows the correct time. `library` is the path returned by `libfaketime`. */
+  static async create(file: string, library: string): Promise<FakeClock> {
     const clock = new FakeClock(file, library)
     await clock.heal()
     return clock
@@ -49,7 +49,7 @@ export class FakeClock {
     return this.#write(`${seconds < 0 ? '' : '+'}${seconds}`)
   }
 
-  /** Applies from the start of the process on, so the clock also jumps. */
+  /** Changes the clock's speed. libfaketime applies the rate since the process started, so the clock also jumps. */
   rate(factor: number): Promise<void> {
     return this.#write(`+0 x${factor}`)
   }
@@ -58,7 +58,7 @@ export class FakeClock {
     return this.jump(0)
   }
 
-  /** Atomic, as an empty file would stop the library. */
+  /** Replaces the file atomically, because libfaketime fails on an empty file. */
   async #write(text: string): Promise<void> {
     await writeFile(`${this.#file}.new`, `${text}\n`)
     await rename(`${this.#file}.new`, this.#file)

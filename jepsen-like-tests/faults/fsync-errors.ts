@@ -7,7 +7,7 @@ const run = promisify(execFile)
 
 const FLAG = 'FSYNC_FAILS_WHILE'
 
-/** Replaces functions of the C library. While the file named by the variable exists, nothing is synced and every call fails. */
+/** An LD_PRELOAD library. While the flag file exists, fsync and fdatasync sync nothing and fail with EIO. */
 const SHIM = `
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -33,7 +33,7 @@ int fdatasync(int fd) { return synced(fd, "fdatasync"); }
 `
 
 /** Why fsync can't be made to fail on this machine; null if it can. */
-export async function noFsyncErrors(): Promise<string | null> {
+export async function whyNoFsyncErrors(): Promise<string | null> {
   if (process.platform !== 'linux') return 'LD_PRELOAD needs Linux'
   try {
     await run('gcc', ['--version'])
@@ -55,17 +55,17 @@ export class FsyncErrors {
   }
 
   /** Creates files in `directory`, which must exist as long as the node runs. */
-  static async make({ directory, name }: { directory: string; name: string }): Promise<FsyncErrors> {
+  static async create({ directory, name }: { directory: string; name: string }): Promise<FsyncErrors> {
     const shim = join(directory, 'fsync-errors.so')
     await access(shim).catch(() => compile(directory, shim))
     return new FsyncErrors(shim, join(directory, `${name}.eio`))
   }
 
-  async begin(): Promise<void> {
+  async enable(): Promise<void> {
     await writeFile(this.#flag, '')
   }
 
-  async end(): Promise<void> {
+  async disable(): Promise<void> {
     await rm(this.#flag, { force: true })
   }
 }

@@ -8,7 +8,7 @@ const run = promisify(execFile)
 const CANARY = Buffer.alloc(64 * 1024, 'canary;')
 
 /** Why power cuts of disks can't be simulated on this machine; null if they can. */
-export async function noLoopDisks(): Promise<string | null> {
+export async function whyNoLoopDisks(): Promise<string | null> {
   if (process.platform !== 'linux') return 'loop mounts need Linux'
   if (process.getuid?.() !== 0) return 'loop mounts need root'
   try {
@@ -21,21 +21,22 @@ export async function noLoopDisks(): Promise<string | null> {
 }
 
 /**
- * An ext4 file system in a file. With `commit=300`, data reaches that file soon only through fsync. So a copy of the
- * file has what a disk would have after a power cut: everything that was synced, and what happened to be written back.
+ * A loop-mounted ext4 image, for simulating power cuts. It is mounted with `commit=300`, so only fsync gets data into
+ * the image promptly. A copy of the image therefore holds what a disk would hold after a power cut: everything that was
+ * synced, and whatever happened to be written back.
  */
 export class LoopDisk {
   readonly mountPoint: string
   readonly #directory: string
   readonly #name: string
   /** Number of power cuts, used to give each image a new name. */
-  #life = 0
-  /** Number of canary files, used in the same way. */
+  #powerCuts = 0
+  /** Number of canary pairs written, used to give each a new name. */
   #canaries = 0
   #isMounted = false
   #isRemoved = false
-  /** The last operation on the disk: cleaning up waits until it is done. */
-  #last: Promise<unknown> = Promise.resolve()
+  /** The most recently queued operation. Operations run one at a time, so that cleanup waits for a power cut. */
+  #lastOperation: Promise<unknown> = Promise.resolve()
 
   private constructor(directory: string, name: string) {
     this.#directory = directory
@@ -44,7 +45,7 @@ export class LoopDisk {
   }
 
   /** Creates and mounts an empty disk. */
-  static async make(options: { directory: string; name: string; mebibytes: number }): Promise<LoopDisk> {
+  static async create(options: { directory: string; name: string; mebibytes: number }): Promise<LoopDisk> {
     const disk = new LoopDisk(options.directory, options.name)
     await mkdir(disk.mountPoint, { recursive: true })
     const file = await open(disk.#image, 'w')
@@ -56,15 +57,14 @@ export class LoopDisk {
   }
 
   /**
-   * Cuts and restores the power. No files on the disk may be open. Returns whether unsynced data was lost as intended:
-   * a canary file that `arm` wrote without syncing must be gone, and the synced one must be intact. Otherwise the cut
-   * proves nothing.
+   * Cuts and restores the power. No file on the disk may be open. Returns whether the cut worked as intended: of the
+   * files from `writeCanaries`, the unsynced one must be lost and the synced one intact.
    */
   cutPower(): Promise<boolean> {
-    return this.#inTurn(async () => {
-      if (this.#isRemoved) throw new Error('the disk is gone')
+    return this.#enqueue(async () => {
+      if (this.#isRemoved) throw new Error('cannot cut the power: the disk has been removed')
       const before = this.#image
-      this.#life++
+      this.#powerCuts++
       await run('cp', ['--sparse=always', before, this.#image])
       await this.#unmount()
       await rm(before)
@@ -76,8 +76,8 @@ export class LoopDisk {
   }
 
   /** Writes the canary files, which show whether a power cut took effect. */
-  async arm(): Promise<void> {
-    // With new names, as ext4 writes a file at once that replaces an older one.
+  async writeCanaries(): Promise<void> {
+    // Use new names, because ext4 immediately flushes a file that replaces an existing one.
     const number = ++this.#canaries
     const file = await open(this.#canary(`synced.${number}`), 'wx')
     await file.writeFile(CANARY)
@@ -87,16 +87,16 @@ export class LoopDisk {
   }
 
   remove(): Promise<void> {
-    return this.#inTurn(async () => {
+    return this.#enqueue(async () => {
       this.#isRemoved = true
       await this.#unmount()
       await rm(this.#image, { force: true })
     })
   }
 
-  #inTurn<T>(action: () => Promise<T>): Promise<T> {
-    const result = this.#last.then(action)
-    this.#last = result.catch(() => {})
+  #enqueue<T>(action: () => Promise<T>): Promise<T> {
+    const result = this.#lastOperation.then(action)
+    this.#lastOperation = result.catch(() => {})
     return result
   }
 
@@ -107,10 +107,10 @@ export class LoopDisk {
   }
 
   get #image(): string {
-    return join(this.#directory, `${this.#name}.${this.#life}.img`)
+    return join(this.#directory, `${this.#name}.${this.#powerCuts}.img`)
   }
 
-  /** `discard`: removes freed blocks from the image, which keeps copies small. */
+  /** The `discard` option removes freed blocks from the image, which keeps copies small. */
   async #mount(): Promise<void> {
     await run('mount', ['-o', 'loop,commit=300,discard', this.#image, this.mountPoint])
     this.#isMounted = true

@@ -1,12 +1,12 @@
 import type { Socket } from 'node:net'
 import { ProxyServer } from '../network/proxy-server.js'
-import { ReplyMessages } from './reply-messages.js'
+import { GrpcMessageScanner } from './grpc-message-scanner.js'
 
 export interface ReplyProxyOptions {
   /** host:port of the node's client listener. */
   readonly target: string
   /** Called for each reply message; returns whether it is lost. */
-  readonly drops: () => boolean
+  readonly shouldDrop: () => boolean
 }
 
 /**
@@ -28,7 +28,7 @@ export class ReplyProxy {
 
   static async start(options: ReplyProxyOptions): Promise<ReplyProxy> {
     const proxy = new ReplyProxy(options)
-    proxy.#server = await ProxyServer.start({ allowHalfOpen: false, join: (client) => proxy.#join(client) })
+    proxy.#server = await ProxyServer.start({ allowHalfOpen: false, onConnection: (client) => proxy.#onConnection(client) })
     return proxy
   }
 
@@ -41,19 +41,19 @@ export class ReplyProxy {
     return this.#server.close()
   }
 
-  #join(client: Socket): void {
+  #onConnection(client: Socket): void {
     const node = this.#server.dial(this.#options.target)
-    const cut = (): void => {
+    const disconnect = (): void => {
       client.destroy()
       node.destroy()
     }
-    client.on('close', cut)
-    node.on('close', cut)
+    client.on('close', disconnect)
+    node.on('close', disconnect)
     client.pipe(node)
-    const messages = new ReplyMessages()
+    const messages = new GrpcMessageScanner()
     node.on('data', (bytes: Buffer) => {
-      const at = messages.read(bytes, ({ number }) => number > 1 && this.#isLost())
-      if (at !== null) return cut()
+      const offset = messages.read(bytes, ({ number }) => number > 1 && this.#isLost())
+      if (offset !== null) return disconnect()
       if (!client.write(bytes)) {
         node.pause()
         client.once('drain', () => node.resume())
@@ -63,7 +63,7 @@ export class ReplyProxy {
 
   #isLost(): boolean {
     this.replies++
-    if (!this.#options.drops()) return false
+    if (!this.#options.shouldDrop()) return false
     this.dropped++
     return true
   }

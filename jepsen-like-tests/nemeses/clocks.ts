@@ -1,7 +1,7 @@
 import { join } from 'node:path'
 import { FakeClock, libfaketime } from '../faults/fake-clock.js'
 import { pick } from '../runner/random.js'
-import { choose, named, type Target } from './targets.js'
+import { chooseNodes, formatNodes, type NemesisTarget } from './targets.js'
 import type { ClusterPlan, Nemesis } from './types.js'
 
 const JUMP_SECONDS = [-3_600, -30, -1, 1, 30, 3_600]
@@ -28,7 +28,7 @@ class Clocks {
     if (this.#clocks.size > 0) return
     const library = (await libfaketime())!
     for (const { env, number } of nodes) {
-      const clock = await FakeClock.make(join(directory, `clock-${number}`), library)
+      const clock = await FakeClock.create(join(directory, `clock-${number}`), library)
       this.#clocks.set(number, clock)
       const { LD_PRELOAD, ...rest } = clock.env
       Object.assign(env, rest, { LD_PRELOAD: [LD_PRELOAD, env.LD_PRELOAD].filter(Boolean).join(':') })
@@ -38,24 +38,24 @@ class Clocks {
   nemesis(options: {
     name: string
     about: string
-    target: Target
+    target: NemesisTarget
     change: (clock: FakeClock, random: () => number) => Promise<string>
   }): Nemesis {
     return {
       name: options.name,
       about: options.about,
       family: 'clocks',
-      whyNot: async () => ((await libfaketime()) === null ? 'libfaketime is missing (package libfaketime)' : null),
+      whyUnsupported: async () => ((await libfaketime()) === null ? 'libfaketime is missing (package libfaketime)' : null),
       prepare: (plan) => this.prepare(plan),
-      strike: async (context) => {
-        const chosen = await choose(context, options.target)
+      inject: async (context) => {
+        const chosen = await chooseNodes(context, options.target)
         if (chosen === null) return null
-        const done: string[] = []
+        const changes: string[] = []
         for (const number of chosen) {
-          done.push(`${named([number])} ${await options.change(this.#clocks.get(number)!, context.random)}`)
+          changes.push(`${formatNodes([number])} ${await options.change(this.#clocks.get(number)!, context.random)}`)
         }
         return {
-          what: `clocks: ${done.join('; ')}`,
+          description: `clocks: ${changes.join('; ')}`,
           heal: async () => {
             for (const number of chosen) await this.#clocks.get(number)!.heal()
           },
@@ -65,13 +65,13 @@ class Clocks {
   }
 }
 
-/** Only wall clocks, as monotonic clocks don't jump on real machines. */
+/** Clock skew nemeses. They change only wall clocks, because monotonic clocks do not jump on real machines. */
 export function clockNemeses(): Nemesis[] {
   const clocks = new Clocks()
   return [
     clocks.nemesis({
       name: 'clock-jump-one',
-      about: 'the wall clock of one node jumps, by a second up to an hour, and back when it is healed',
+      about: 'the wall clock of one node jumps by between a second and an hour, and later jumps back',
       target: 'one',
       change: jump,
     }),

@@ -1,88 +1,88 @@
 import { fillDisk } from '../faults/disk-full.js'
-import { hangDisk, noFreezing } from '../faults/disk-hang.js'
-import { noSlowDisks, slowDisk } from '../faults/disk-slow.js'
+import { hangDisk, whyNoFsfreeze } from '../faults/disk-hang.js'
+import { whyNoSlowDisks, slowDisk } from '../faults/disk-slow.js'
 import type { NodeProcess } from '../cluster/processes.js'
 import { pick } from '../runner/random.js'
-import { InForce } from './in-force.js'
-import { lastErrors } from './last-errors.js'
+import { ActiveFaults } from './active-faults.js'
+import { expectedErrors } from './expected-errors.js'
 import { nodeDisks } from './node-disks.js'
-import { choose, named, processesOf, type Target } from './targets.js'
+import { chooseNodes, formatNodes, processesOf, type NemesisTarget } from './targets.js'
 import type { Nemesis } from './types.js'
 
-const inForce = new InForce()
+const activeFaults = new ActiveFaults()
 
 interface DiskFault {
   readonly name: string
   readonly about: string
   /** The targets from which one is chosen. */
-  readonly targets: readonly Target[]
-  /** The error with which nodes may end. Default: they must not end. */
-  readonly saying?: RegExp
-  whyNot(): Promise<string | null>
-  /** Resolves to a description and a function that ends the fault; null: the node is not running. */
-  begin(node: NodeProcess, random: () => number): Promise<{ how: string; undo: () => Promise<void> } | null>
+  readonly targets: readonly NemesisTarget[]
+  /** The error with which affected nodes may exit. By default they must keep running. */
+  readonly exitPattern?: RegExp
+  whyUnsupported(): Promise<string | null>
+  /** Injects the fault. Resolves to a description and a function that heals it, or to null if the node is down. */
+  inject(node: NodeProcess, random: () => number): Promise<{ detail: string; undo: () => Promise<void> } | null>
 }
 
-function onDisks({ name, about, targets, saying, whyNot, begin }: DiskFault): Nemesis {
+function diskNemesis({ name, about, targets, exitPattern, whyUnsupported, inject }: DiskFault): Nemesis {
   return {
     name,
     about,
     family: 'disks',
     disk: 'power',
-    whyNot: async () => (await nodeDisks.whyNot()) ?? (await whyNot()),
+    whyUnsupported: async () => (await nodeDisks.whyUnsupported()) ?? (await whyUnsupported()),
     prepare: async (plan) => {
       await nodeDisks.prepare(plan)
-      inForce.prepare(plan, name)
+      activeFaults.prepare(plan, name)
     },
-    strike: async (context) => {
-      const numbers = await choose(context, pick(context.random, targets))
+    inject: async (context) => {
+      const numbers = await chooseNodes(context, pick(context.random, targets))
       if (numbers === null) return null
-      const struck: { number: number; node: NodeProcess; how: string; heal: () => Promise<void> }[] = []
-      for (const [at, node] of processesOf(context, numbers).entries()) {
-        const begun = await begin(node, context.random)
-        if (begun !== null) struck.push({ number: numbers[at]!, node, how: begun.how, heal: inForce.add(begun.undo) })
+      const affected: { number: number; node: NodeProcess; detail: string; heal: () => Promise<void> }[] = []
+      for (const [index, node] of processesOf(context, numbers).entries()) {
+        const fault = await inject(node, context.random)
+        if (fault !== null) affected.push({ number: numbers[index]!, node, detail: fault.detail, heal: activeFaults.add(fault.undo) })
       }
-      if (struck.length === 0) return null
+      if (affected.length === 0) return null
       return {
-        what: `disk of ${named(struck.map(({ number }) => number))} ${struck[0]!.how}`,
-        ...(saying === undefined ? {} : { mayEnd: { nodes: struck.map(({ node }) => node), saying } }),
+        description: `disk of ${formatNodes(affected.map(({ number }) => number))} ${affected[0]!.detail}`,
+        ...(exitPattern === undefined ? {} : { mayExit: { nodes: affected.map(({ node }) => node), pattern: exitPattern } }),
         heal: async () => {
-          for (const { heal } of struck) await heal()
+          for (const { heal } of affected) await heal()
         },
       }
     },
   }
 }
 
-const full = onDisks({
+const full = diskNemesis({
   name: 'disk-full',
   about: 'the disk of one node, of the busiest leader, or of all nodes is full',
   targets: ['one', 'leader', 'all'],
-  // A node that is restarted meanwhile can't record its start.
-  saying: lastErrors.full,
-  whyNot: async () => null,
-  begin: async (node) => ({ how: 'full', undo: await fillDisk(nodeDisks.of(node).mountPoint) }),
+  // A node that is restarted while its disk is full cannot record its new incarnation.
+  exitPattern: expectedErrors.full,
+  whyUnsupported: async () => null,
+  inject: async (node) => ({ detail: 'full', undo: await fillDisk(nodeDisks.of(node).mountPoint) }),
 })
 
-/** Shorter than the time that tests wait for a node, but longer than an election. */
-const hung = onDisks({
+/** The hang outlasts an election timeout, but is shorter than the time that tests wait for a node. */
+const hung = diskNemesis({
   name: 'disk-hung',
   about: 'writes and syncs of one node, or of the busiest leader, do not return',
   targets: ['one', 'leader'],
-  whyNot: noFreezing,
-  begin: async (node) => ({ how: 'hung', undo: await hangDisk(nodeDisks.of(node).mountPoint) }),
+  whyUnsupported: whyNoFsfreeze,
+  inject: async (node) => ({ detail: 'hung', undo: await hangDisk(nodeDisks.of(node).mountPoint) }),
 })
 
-const slow = onDisks({
+const slow = diskNemesis({
   name: 'disk-slow',
-  about: 'few writes a second to the disk of one node, or of the busiest leader',
+  about: 'the disk of one node, or of the busiest leader, is throttled to a few writes per second',
   targets: ['one', 'leader'],
-  whyNot: noSlowDisks,
-  begin: async (node, random) => {
+  whyUnsupported: whyNoSlowDisks,
+  inject: async (node, random) => {
     if (!node.isUp) return null
     const writesPerSecond = pick(random, [5, 20, 100])
     const undo = await slowDisk({ pid: node.pid, path: nodeDisks.of(node).mountPoint, writesPerSecond })
-    return { how: `takes ${writesPerSecond} writes a second`, undo }
+    return { detail: `throttled to ${writesPerSecond} writes per second`, undo }
   },
 })
 

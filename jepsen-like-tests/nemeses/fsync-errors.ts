@@ -1,38 +1,38 @@
-import { FsyncErrors, noFsyncErrors } from '../faults/fsync-errors.js'
-import { lastErrors } from './last-errors.js'
-import { choose, named, processesOf, type Target } from './targets.js'
+import { FsyncErrors, whyNoFsyncErrors } from '../faults/fsync-errors.js'
+import { expectedErrors } from './expected-errors.js'
+import { chooseNodes, formatNodes, processesOf, type NemesisTarget } from './targets.js'
 import type { Nemesis } from './types.js'
 
 const byNode = new Map<number, FsyncErrors>()
 
-function onTarget(target: Target): Nemesis {
+function fsyncNemesis(target: NemesisTarget): Nemesis {
   return {
     name: `eio-${target}`,
-    about: `fsync of ${target === 'one' ? 'one node' : 'the node that leads most ranges'} fails with EIO: the node must end`,
+    about: `fsync of ${target === 'one' ? 'one node' : 'the node that leads most ranges'} fails with EIO: the node must exit`,
     family: 'processes',
-    whyNot: () => noFsyncErrors(),
+    whyUnsupported: () => whyNoFsyncErrors(),
     prepare: async ({ directory, nodes, scope }) => {
       for (const node of nodes) {
-        const errors = await FsyncErrors.make({ directory, name: `node-${node.number}` })
+        const errors = await FsyncErrors.create({ directory, name: `node-${node.number}` })
         // Another nemesis may have added a library too.
-        const loaded = new Set([...(node.env.LD_PRELOAD ?? '').split(':'), errors.env.LD_PRELOAD].filter(Boolean))
-        Object.assign(node.env, errors.env, { LD_PRELOAD: [...loaded].join(':') })
+        const libraries = new Set([...(node.env.LD_PRELOAD ?? '').split(':'), errors.env.LD_PRELOAD].filter(Boolean))
+        Object.assign(node.env, errors.env, { LD_PRELOAD: [...libraries].join(':') })
         byNode.set(node.number, errors)
       }
       scope.defer('fsync errors', () => byNode.clear())
     },
-    strike: async (context) => {
-      const numbers = await choose(context, target)
+    inject: async (context) => {
+      const numbers = await chooseNodes(context, target)
       if (numbers === null) return null
       const [node] = processesOf(context, numbers)
       const errors = byNode.get(numbers[0]!)
       if (node === undefined || errors === undefined || !node.isUp) return null
-      await errors.begin()
+      await errors.enable()
       return {
-        what: `fsync of ${named(numbers)} fails`,
-        mayEnd: { nodes: [node], saying: lastErrors.eio },
+        description: `fsync of ${formatNodes(numbers)} fails`,
+        mayExit: { nodes: [node], pattern: expectedErrors.eio },
         heal: async () => {
-          await errors.end()
+          await errors.disable()
           if (!node.isUp) node.start()
         },
       }
@@ -40,4 +40,5 @@ function onTarget(target: Target): Nemesis {
   }
 }
 
-export const fsyncNemeses: readonly Nemesis[] = [onTarget('one'), onTarget('leader')]
+/** Nemeses that make every fsync of a node fail with EIO. The node must exit rather than acknowledge writes. */
+export const fsyncNemeses: readonly Nemesis[] = [fsyncNemesis('one'), fsyncNemesis('leader')]

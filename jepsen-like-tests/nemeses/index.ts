@@ -1,9 +1,9 @@
 import { clockNemeses } from './clocks.js'
 import { diskNemeses } from './disks.js'
 import { fsyncNemeses } from './fsync-errors.js'
-import { fsyncLost } from './losing-disks.js'
-import { delay, loss } from './loss.js'
-import { lossNemeses } from './lost-disks.js'
+import { fsyncLost } from './lost-writes.js'
+import { delay, loss } from './packets.js'
+import { dataLossNemeses } from './data-loss.js'
 import { partitionNemeses } from './partitions.js'
 import { powerNemeses } from './power.js'
 import { processNemeses } from './processes.js'
@@ -12,7 +12,7 @@ import { replies } from './replies.js'
 import { slowNode } from './slow-node.js'
 import type { Nemesis } from './types.js'
 
-/** All nemeses for one run, in the order of `--list`; some of them have state of the run's cluster. */
+/** Returns all nemeses, in the order of `--list`. Call it once per run, because some keep state about the cluster. */
 export function allNemeses(): Nemesis[] {
   return [
     ...processNemeses,
@@ -26,7 +26,7 @@ export function allNemeses(): Nemesis[] {
     ...fsyncNemeses,
     fsyncLost,
     ...diskNemeses,
-    ...lossNemeses,
+    ...dataLossNemeses,
     ...rangeNemeses,
   ]
 }

@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import { LoopDisk, noLoopDisks } from '../faults/loop-disk.js'
+import { LoopDisk, whyNoLoopDisks } from '../faults/loop-disk.js'
 import type { NodeProcess } from '../cluster/processes.js'
 import type { ClusterPlan } from './types.js'
 
@@ -9,14 +9,14 @@ const MEBIBYTES = 512
 export class NodeDisks {
   readonly #byDataFolder = new Map<string, LoopDisk>()
 
-  whyNot(): Promise<string | null> {
-    return noLoopDisks()
+  whyUnsupported(): Promise<string | null> {
+    return whyNoLoopDisks()
   }
 
   async prepare({ directory, nodes, scope }: ClusterPlan): Promise<void> {
     for (const node of nodes) {
       if (this.#byDataFolder.has(node.dataFolder)) continue
-      const disk = await LoopDisk.make({ directory, name: `disk-${node.number}`, mebibytes: MEBIBYTES })
+      const disk = await LoopDisk.create({ directory, name: `disk-${node.number}`, mebibytes: MEBIBYTES })
       const dataFolder = join(disk.mountPoint, 'data')
       scope.defer(disk.mountPoint, async () => {
         this.#byDataFolder.delete(dataFolder)
@@ -29,7 +29,7 @@ export class NodeDisks {
 
   of(node: NodeProcess): LoopDisk {
     const disk = this.#byDataFolder.get(node.directory)
-    if (disk === undefined) throw new Error(`${node.directory} is on no disk of its own`)
+    if (disk === undefined) throw new Error(`${node.directory} is not on a loop disk: call prepare() first`)
     return disk
   }
 }

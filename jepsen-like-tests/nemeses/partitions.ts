@@ -1,17 +1,17 @@
-import { type Block, type Host, type Network, noFaults } from '../network/types.js'
+import { type BlockedLink, type NetworkHost, type Network, noFaults } from '../network/types.js'
 import { pick, shuffled } from '../runner/random.js'
-import { choose, leaderOf, named } from './targets.js'
-import type { Nemesis, NemesisContext, Strike } from './types.js'
+import { chooseNodes, findBusiestLeader, formatNodes } from './targets.js'
+import type { Nemesis, NemesisContext, ActiveFault } from './types.js'
 
 const FLAP_MS = { on: 400, off: 300 }
 
-/** Which hosts are cut off from each other, and a description. null: not possible now. */
-interface Cut {
-  readonly what: string
-  readonly blocks: readonly Block[]
+/** The blocked links of a partition (a "grudge" in Jepsen). */
+interface Partition {
+  readonly description: string
+  readonly blocks: readonly BlockedLink[]
 }
 
-function both(left: readonly Host[], right: readonly Host[]): Block[] {
+function blockBothWays(left: readonly NetworkHost[], right: readonly NetworkHost[]): BlockedLink[] {
   return left.flatMap((a) =>
     right.flatMap((b) => [
       { from: a, to: b },
@@ -20,11 +20,11 @@ function both(left: readonly Host[], right: readonly Host[]): Block[] {
   )
 }
 
-function numbersOf({ cluster }: NemesisContext): number[] {
-  return cluster.nodes.map((_, at) => at + 1)
+function nodeNumbers({ cluster }: NemesisContext): number[] {
+  return cluster.nodes.map((_, index) => index + 1)
 }
 
-function others(all: readonly number[], without: readonly number[]): number[] {
+function except(all: readonly number[], without: readonly number[]): number[] {
   return all.filter((number) => !without.includes(number))
 }
 
@@ -32,96 +32,96 @@ function partition(options: {
   shape: string
   about: string
   nodesMin?: number
-  cut: (context: NemesisContext) => Promise<Cut | null>
+  plan: (context: NemesisContext) => Promise<Partition | null>
 }): Nemesis {
-  const { shape, about, nodesMin, cut } = options
+  const { shape, about, nodesMin, plan } = options
   return {
     name: `partition-${shape}`,
     about,
     family: 'network',
     ...(nodesMin === undefined ? {} : { nodesMin }),
-    whyNot: async ({ noBlocks }) => noBlocks,
-    strike: async (context): Promise<Strike | null> => {
-      const found = await cut(context)
+    whyUnsupported: async ({ whyNoPartitions }) => whyNoPartitions,
+    inject: async (context): Promise<ActiveFault | null> => {
+      const found = await plan(context)
       if (found === null) return null
       await imposeBlocks(context.network, found.blocks)
-      return { what: `partition: ${found.what}`, heal: () => context.network.impose(noFaults) }
+      return { description: `partition: ${found.description}`, heal: () => context.network.setFaults(noFaults) }
     },
   }
 }
 
-function imposeBlocks(network: Network, blocks: readonly Block[]): Promise<void> {
-  return network.impose({ ...noFaults, blocks })
+function imposeBlocks(network: Network, blocks: readonly BlockedLink[]): Promise<void> {
+  return network.setFaults({ ...noFaults, blocks })
 }
 
 /** Splits the nodes into a majority and a minority; clients can reach both. */
 const halves = partition({
   shape: 'halves',
   about: 'two halves, one of them a majority; clients reach both',
-  cut: async (context) => {
-    const order = shuffled(context.random, numbersOf(context))
+  plan: async (context) => {
+    const order = shuffled(context.random, nodeNumbers(context))
     const right = order.splice(0, Math.floor(order.length / 2))
-    return { what: `${named(order)} | ${named(right)}`, blocks: both(order, right) }
+    return { description: `${formatNodes(order)} | ${formatNodes(right)}`, blocks: blockBothWays(order, right) }
   },
 })
 
 const isolate = partition({
   shape: 'isolate',
-  about: 'one node alone, without clients',
-  cut: async (context) => {
-    const [alone] = (await choose(context, 'one'))!
-    const rest = others(numbersOf(context), [alone!])
-    return { what: `node ${alone} alone`, blocks: both([alone!], [...rest, 'clients']) }
+  about: 'one node is isolated from all other nodes and from clients',
+  plan: async (context) => {
+    const [isolated] = (await chooseNodes(context, 'one'))!
+    const rest = except(nodeNumbers(context), [isolated!])
+    return { description: `node ${isolated} isolated`, blocks: blockBothWays([isolated!], [...rest, 'clients']) }
   },
 })
 
 const leader = partition({
   shape: 'leader',
   about: 'the busiest leader is cut off from the other nodes; clients still reach it',
-  cut: async (context) => {
-    const alone = await leaderOf(context)
-    if (alone === null) return null
-    return { what: `leader ${alone} | the others`, blocks: both([alone], others(numbersOf(context), [alone])) }
+  plan: async (context) => {
+    const isolated = await findBusiestLeader(context)
+    if (isolated === null) return null
+    return { description: `leader ${isolated} | the others`, blocks: blockBothWays([isolated], except(nodeNumbers(context), [isolated])) }
   },
 })
 
 const oneWay = partition({
   shape: 'one-way',
   about: 'the busiest leader can only receive from the other nodes, or only send to them',
-  cut: async (context) => {
-    const node = await leaderOf(context)
+  plan: async (context) => {
+    const node = await findBusiestLeader(context)
     if (node === null) return null
-    const rest = others(numbersOf(context), [node])
+    const rest = except(nodeNumbers(context), [node])
     if (context.random() < 0.5) {
-      return { what: `leader ${node} can't send to the others`, blocks: rest.map((to) => ({ from: node, to })) }
+      return { description: `leader ${node} can't send to the others`, blocks: rest.map((to) => ({ from: node, to })) }
     }
-    return { what: `leader ${node} can't receive from the others`, blocks: rest.map((from) => ({ from, to: node })) }
+    return { description: `leader ${node} can't receive from the others`, blocks: rest.map((from) => ({ from, to: node })) }
   },
 })
 
 const pair = partition({
   shape: 'pair',
   about: 'two nodes do not reach each other, all others reach both',
-  cut: async (context) => {
-    const [a, b] = shuffled(context.random, numbersOf(context)) as [number, number]
-    return { what: `node ${a} and node ${b} from each other`, blocks: both([a], [b]) }
+  plan: async (context) => {
+    const [a, b] = shuffled(context.random, nodeNumbers(context)) as [number, number]
+    return { description: `node ${a} | node ${b}`, blocks: blockBothWays([a], [b]) }
   },
 })
 
-/** Each node can reach a majority, but no two the same one. */
+/** Jepsen's "majorities ring": each node reaches a majority, but no two nodes reach the same one. */
 const ring = partition({
   shape: 'ring',
   about: 'each node reaches its two neighbours in a ring only (5 nodes)',
   nodesMin: 5,
-  cut: async (context) => {
-    const order = shuffled(context.random, numbersOf(context))
-    const apart = order.flatMap((a, at) =>
-      order.flatMap((b, bt) => {
-        const distance = Math.min((bt - at + order.length) % order.length, (at - bt + order.length) % order.length)
+  plan: async (context) => {
+    const order = shuffled(context.random, nodeNumbers(context))
+    const apart = order.flatMap((a, index) =>
+      order.flatMap((b, otherIndex) => {
+        const distance = Math.min((otherIndex - index + order.length) % order.length, (index - otherIndex + order.length) % order.length)
         return distance > 1 ? [{ from: a, to: b }] : []
       }),
     )
-    return { what: `ring ${order.join('-')}`, blocks: apart }
+    return { description: `ring ${order.join('-')}`, blocks: apart }
   },
 })
 
@@ -129,21 +129,21 @@ const bridge = partition({
   shape: 'bridge',
   about: 'two halves that only one node connects (5 nodes)',
   nodesMin: 5,
-  cut: async (context) => {
-    const [middle, ...rest] = shuffled(context.random, numbersOf(context)) as [number, ...number[]]
+  plan: async (context) => {
+    const [middle, ...rest] = shuffled(context.random, nodeNumbers(context)) as [number, ...number[]]
     const right = rest.splice(0, Math.floor(rest.length / 2))
-    return { what: `${named(rest)} | bridge ${middle} | ${named(right)}`, blocks: both(rest, right) }
+    return { description: `${formatNodes(rest)} | bridge ${middle} | ${formatNodes(right)}`, blocks: blockBothWays(rest, right) }
   },
 })
 
 const peers = partition({
   shape: 'peers',
   about: 'no node reaches any other, clients reach all',
-  cut: async (context) => {
-    const all = numbersOf(context)
+  plan: async (context) => {
+    const all = nodeNumbers(context)
     return {
-      what: 'no node reaches another',
-      blocks: all.flatMap((from) => others(all, [from]).map((to) => ({ from, to }))),
+      description: 'no node reaches another',
+      blocks: all.flatMap((from) => except(all, [from]).map((to) => ({ from, to }))),
     }
   },
 })
@@ -151,39 +151,39 @@ const peers = partition({
 const clients = partition({
   shape: 'clients',
   about: 'clients do not reach the busiest leader, the other nodes do; sometimes they reach no node',
-  cut: async (context) => {
-    const cutOff = context.random() < 0.3 ? numbersOf(context) : await choose(context, 'leader')
+  plan: async (context) => {
+    const cutOff = context.random() < 0.3 ? nodeNumbers(context) : await chooseNodes(context, 'leader')
     if (cutOff === null) return null
-    return { what: `clients | ${named(cutOff)}`, blocks: both(['clients'], cutOff) }
+    return { description: `clients | ${formatNodes(cutOff)}`, blocks: blockBothWays(['clients'], cutOff) }
   },
 })
 
-/** Long enough for an election to begin, and short enough to disturb it. */
+/** Each disconnection is long enough for an election to begin, and short enough to disturb it. */
 const flapping: Nemesis = {
   name: 'partition-flapping',
   about: `one node is cut off for ${FLAP_MS.on} ms, connected for ${FLAP_MS.off} ms, repeatedly; often it is the leader`,
   family: 'network',
-  whyNot: async ({ noBlocks }) => noBlocks,
-  strike: async (context) => {
-    const alone = (await choose(context, pick(context.random, ['one', 'leader', 'leader'])))?.[0]
-    if (alone === undefined) return null
-    const rest = others(numbersOf(context), [alone])
+  whyUnsupported: async ({ whyNoPartitions }) => whyNoPartitions,
+  inject: async (context) => {
+    const isolated = (await chooseNodes(context, pick(context.random, ['one', 'leader', 'leader'])))?.[0]
+    if (isolated === undefined) return null
+    const rest = except(nodeNumbers(context), [isolated])
     let isHealed = false
     const flap = async (): Promise<void> => {
       while (!isHealed) {
-        await imposeBlocks(context.network, both([alone], rest))
+        await imposeBlocks(context.network, blockBothWays([isolated], rest))
         await pauseFor(FLAP_MS.on)
-        await context.network.impose(noFaults)
+        await context.network.setFaults(noFaults)
         if (!isHealed) await pauseFor(FLAP_MS.off)
       }
     }
-    const flapped = flap()
-    flapped.catch(() => {})
+    const flapLoop = flap()
+    flapLoop.catch(() => {})
     return {
-      what: `flapping: node ${alone} | the others`,
+      description: `flapping: node ${isolated} | the others`,
       heal: async () => {
         isHealed = true
-        await flapped
+        await flapLoop
       },
     }
   },
@@ -193,6 +193,7 @@ function pauseFor(ms: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms))
 }
 
+/** Network partitions of various shapes. */
 export const partitionNemeses: readonly Nemesis[] = [
   halves,
   isolate,

@@ -1,8 +1,8 @@
 import type { LoopDisk } from '../faults/loop-disk.js'
-import { cutPowerTearing } from '../faults/torn-writes.js'
+import { cutPowerWithTornWrites } from '../faults/torn-writes.js'
 import type { NodeProcess } from '../cluster/processes.js'
 import { nodeDisks } from './node-disks.js'
-import { choose, named, processesOf, type Target } from './targets.js'
+import { chooseNodes, formatNodes, processesOf, type NemesisTarget } from './targets.js'
 import type { Nemesis, NemesisContext } from './types.js'
 
 interface Victim {
@@ -10,35 +10,35 @@ interface Victim {
   readonly disk: LoopDisk
 }
 
-/** Returns a description of the result. */
-type Cut = (victim: Victim, random: () => number) => Promise<string>
+/** Cuts the power of a killed node's disk, and describes what was lost. */
+type PowerCut = (victim: Victim, random: () => number) => Promise<string>
 
-const clean: Cut = async ({ disk }) => ((await disk.cutPower()) ? 'unsynced data lost' : 'nothing was unsynced')
+const dropUnsynced: PowerCut = async ({ disk }) => ((await disk.cutPower()) ? 'unsynced data lost' : 'nothing was unsynced')
 
-const tearing: Cut = async ({ node, disk }, random) => {
-  const { kept, lost } = await cutPowerTearing(disk, node.directory, random)
+const tearUnsynced: PowerCut = async ({ node, disk }, random) => {
+  const { kept, lost } = await cutPowerWithTornWrites(disk, node.directory, random)
   return `${kept} of ${kept + lost} unsynced sectors kept`
 }
 
-function onTarget(name: string, about: string, target: Target, cut: Cut): Nemesis {
+function powerNemesis(name: string, about: string, target: NemesisTarget, cut: PowerCut): Nemesis {
   return {
     name,
     about,
     // No other fault may start these nodes meanwhile.
     family: 'processes',
     disk: 'power',
-    whyNot: () => nodeDisks.whyNot(),
+    whyUnsupported: () => nodeDisks.whyUnsupported(),
     prepare: (plan) => nodeDisks.prepare(plan),
-    strike: async (context) => {
-      const numbers = await choose(context, target)
+    inject: async (context) => {
+      const numbers = await chooseNodes(context, target)
       if (numbers === null) return null
-      const victims = await armed(context, numbers)
+      const victims = await prepareVictims(context, numbers)
       if (victims === null) return null
-      await Promise.all(victims.map(({ node }) => node.end('SIGKILL')))
-      const came: string[] = []
-      for (const victim of victims) came.push(await cut(victim, context.random))
+      await Promise.all(victims.map(({ node }) => node.kill('SIGKILL')))
+      const outcomes: string[] = []
+      for (const victim of victims) outcomes.push(await cut(victim, context.random))
       return {
-        what: `power of ${named(numbers)} cut: ${came.join('; ')}`,
+        description: `power of ${formatNodes(numbers)} cut: ${outcomes.join('; ')}`,
         heal: async () => {
           for (const { node } of victims) node.start()
         },
@@ -47,12 +47,12 @@ function onTarget(name: string, about: string, target: Target, cut: Cut): Nemesi
   }
 }
 
-/** null: one of the nodes is not running, or has no space for the canary files. */
-async function armed(context: NemesisContext, numbers: readonly number[]): Promise<Victim[] | null> {
+/** Writes the canary files on these nodes' disks. Returns null if a node is down or its disk is full. */
+async function prepareVictims(context: NemesisContext, numbers: readonly number[]): Promise<Victim[] | null> {
   const victims = processesOf(context, numbers).map((node) => ({ node, disk: nodeDisks.of(node) }))
   if (victims.some(({ node }) => !node.isUp)) return null
   try {
-    for (const { disk } of victims) await disk.arm()
+    for (const { disk } of victims) await disk.writeCanaries()
     return victims
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOSPC') return null
@@ -62,9 +62,9 @@ async function armed(context: NemesisContext, numbers: readonly number[]): Promi
 
 /** The process is killed, and unsynced writes are lost, completely or in part. */
 export const powerNemeses: readonly Nemesis[] = [
-  onTarget('powercut-one', 'kill -9 of one node, which loses all unsynced data', 'one', clean),
-  onTarget('powercut-majority', 'kill -9 of a majority, which loses all unsynced data', 'majority', clean),
-  onTarget('powercut-all', 'kill -9 of all nodes, which lose all unsynced data', 'all', clean),
-  onTarget('torn-one', 'kill -9 of one node, which loses random unsynced sectors', 'one', tearing),
-  onTarget('torn-all', 'kill -9 of all nodes, each of which loses random unsynced sectors', 'all', tearing),
+  powerNemesis('powercut-one', 'kill -9 of one node, which loses all unsynced data', 'one', dropUnsynced),
+  powerNemesis('powercut-majority', 'kill -9 of a majority, which loses all unsynced data', 'majority', dropUnsynced),
+  powerNemesis('powercut-all', 'kill -9 of all nodes, which lose all unsynced data', 'all', dropUnsynced),
+  powerNemesis('torn-one', 'kill -9 of one node, which loses random unsynced sectors', 'one', tearUnsynced),
+  powerNemesis('torn-all', 'kill -9 of all nodes, each of which loses random unsynced sectors', 'all', tearUnsynced),
 ]

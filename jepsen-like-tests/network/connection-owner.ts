@@ -1,15 +1,14 @@
 import { readdir, readFile, readlink } from 'node:fs/promises'
 
-/** Indexes of the address and state columns of /proc/net/tcp, whose lines are separated by spaces. */
+/** Column indexes in /proc/net/tcp. */
 const LOCAL = 1
 const REMOTE = 2
 const INODE = 9
 
 /**
- * Which of these processes has the connection from `from` to `to`, both ports of this machine; null if none has it (any
- * more).
+ * Returns which of these processes owns the TCP connection between the local ports `from` and `to`, or null if none.
  */
-export async function ownerOf(
+export async function connectionOwner(
   { from, to }: { from: number; to: number },
   processIds: readonly number[],
 ): Promise<number | null> {

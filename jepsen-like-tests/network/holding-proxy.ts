@@ -1,10 +1,10 @@
 import type { Socket } from 'node:net'
 import { ProxyServer } from './proxy-server.js'
-import type { Host } from './types.js'
+import type { NetworkHost } from './types.js'
 
-/** The present state of one direction. */
-export interface Obstacle {
-  /** Nothing is delivered now, but later. */
+/** The current state of one direction of a connection. */
+export interface LinkState {
+  /** Whether data is buffered instead of delivered. */
   readonly isHeld: boolean
   /** Delay for data that arrives now. */
   readonly delayMs: number
@@ -14,26 +14,26 @@ export interface HoldingProxyOptions {
   /** host:port of the server behind the proxy. */
   readonly target: string
   /** Returns the host that has connected; called before any data is delivered. */
-  readonly callerOf: (socket: Socket) => Promise<Host>
+  readonly callerOf: (socket: Socket) => Promise<NetworkHost>
   /**
-   * Called once for each direction of a connection; the returned function is called for each piece of data. `in`: from
-   * the caller.
+   * Called once for each direction of a connection, where 'in' is towards the server. The returned function is called
+   * for each chunk of data.
    */
-  readonly obstacle: (caller: Host, direction: 'in' | 'out') => () => Obstacle
+  readonly linkState: (caller: NetworkHost, direction: 'in' | 'out') => () => LinkState
 }
 
 /** If more than this is held back, the proxy stops reading, so the sender's own buffers fill up. */
 const HELD_BYTES_MAX = 1024 * 1024
 
 /**
- * A proxy that holds back data and the ends of connections, but never closes any by itself. So hosts that it cuts off
- * notice nothing, as in a partition, and data in flight arrives after the partition, as if repeated by TCP. New
- * connections are accepted and held back too.
+ * A TCP proxy that simulates partitions and latency by buffering data. It never closes a connection by itself, and it
+ * holds back a peer's close like data. Partitioned hosts therefore see only silence, and data in flight arrives when
+ * the partition heals, as if TCP had retransmitted it. New connections are accepted and held back too.
  */
 export class HoldingProxy {
   readonly #options: HoldingProxyOptions
   #server!: ProxyServer
-  readonly #lanes = new Set<Lane>()
+  readonly #pipes = new Set<Pipe>()
 
   private constructor(options: HoldingProxyOptions) {
     this.#options = options
@@ -41,7 +41,7 @@ export class HoldingProxy {
 
   static async start(options: HoldingProxyOptions): Promise<HoldingProxy> {
     const proxy = new HoldingProxy(options)
-    proxy.#server = await ProxyServer.start({ allowHalfOpen: true, join: (socket) => void proxy.#join(socket) })
+    proxy.#server = await ProxyServer.start({ allowHalfOpen: true, onConnection: (socket) => void proxy.#onConnection(socket) })
     return proxy
   }
 
@@ -49,59 +49,59 @@ export class HoldingProxy {
     return this.#server.address
   }
 
-  /** The obstacles have changed. */
-  wake(): void {
-    for (const lane of this.#lanes) lane.pump()
+  /** Delivers any data that is no longer held. Call it when a link state has changed. */
+  flush(): void {
+    for (const pipe of this.#pipes) pipe.pump()
   }
 
   close(): Promise<void> {
     return this.#server.close()
   }
 
-  async #join(socket: Socket): Promise<void> {
+  async #onConnection(socket: Socket): Promise<void> {
     // Data that arrives before there is a listener stays in the socket.
     const caller = await this.#options.callerOf(socket)
     if (socket.destroyed) return
     const node = this.#server.dial(this.#options.target)
-    this.#lane(socket, node, this.#options.obstacle(caller, 'in'))
-    this.#lane(node, socket, this.#options.obstacle(caller, 'out'))
+    this.#addPipe(socket, node, this.#options.linkState(caller, 'in'))
+    this.#addPipe(node, socket, this.#options.linkState(caller, 'out'))
   }
 
-  #lane(from: Socket, to: Socket, obstacle: () => Obstacle): void {
-    const lane: Lane = new Lane({ from, to, obstacle, onDone: () => this.#lanes.delete(lane) })
-    this.#lanes.add(lane)
+  #addPipe(from: Socket, to: Socket, linkState: () => LinkState): void {
+    const pipe: Pipe = new Pipe({ from, to, linkState, onDone: () => this.#pipes.delete(pipe) })
+    this.#pipes.add(pipe)
   }
 }
 
 /** One direction of one connection. */
-class Lane {
+class Pipe {
   readonly #from: Socket
   readonly #to: Socket
-  readonly #obstacle: () => Obstacle
-  /** null: the end of the connection. */
+  readonly #linkState: () => LinkState
+  /** Buffered chunks. A chunk whose `bytes` is null marks the end of the connection. */
   readonly #queue: { readonly bytes: Buffer | null; readonly dueMs: number }[] = []
   #queuedBytes = 0
   #timer: NodeJS.Timeout | null = null
   readonly #onDone: () => void
 
-  constructor(options: { from: Socket; to: Socket; obstacle: () => Obstacle; onDone: () => void }) {
+  constructor(options: { from: Socket; to: Socket; linkState: () => LinkState; onDone: () => void }) {
     const { from, to } = options
     this.#from = from
     this.#to = to
-    this.#obstacle = options.obstacle
+    this.#linkState = options.linkState
     this.#onDone = options.onDone
-    from.on('data', (bytes: Buffer) => this.#arrive(bytes))
-    from.on('close', () => this.#arrive(null))
-    from.on('end', () => this.#arrive(null))
+    from.on('data', (bytes: Buffer) => this.#enqueue(bytes))
+    from.on('close', () => this.#enqueue(null))
+    from.on('end', () => this.#enqueue(null))
     to.on('drain', () => this.pump())
-    to.on('close', () => this.#forget())
+    to.on('close', () => this.#discard())
   }
 
   /** Delivers what may be delivered now. */
   pump(): void {
     if (this.#timer !== null) clearTimeout(this.#timer)
     this.#timer = null
-    if (this.#obstacle().isHeld) return
+    if (this.#linkState().isHeld) return
     for (let next = this.#queue[0]; next !== undefined; next = this.#queue[0]) {
       const waitMs = next.dueMs - performance.now()
       if (waitMs > 0) {
@@ -110,7 +110,7 @@ class Lane {
       }
       this.#queue.shift()
       if (next.bytes === null) {
-        // In both directions: with these protocols, a side that stops sending also stops reading.
+        // Close both directions: in these protocols, a side that stops sending also stops reading.
         this.#to.destroySoon()
         this.#onDone()
         return
@@ -121,18 +121,18 @@ class Lane {
     if (this.#queuedBytes < HELD_BYTES_MAX && !this.#to.writableNeedDrain) this.#from.resume()
   }
 
-  #arrive(bytes: Buffer | null): void {
-    if (this.#to.destroyed) return this.#forget()
-    // In order, even if delays differ: data can be overtaken only by that of other connections.
-    const dueMs = Math.max(performance.now() + this.#obstacle().delayMs, this.#queue.at(-1)?.dueMs ?? 0)
+  #enqueue(bytes: Buffer | null): void {
+    if (this.#to.destroyed) return this.#discard()
+    // A chunk is never due before the previous one, because TCP preserves order within a connection.
+    const dueMs = Math.max(performance.now() + this.#linkState().delayMs, this.#queue.at(-1)?.dueMs ?? 0)
     this.#queue.push({ bytes, dueMs })
     this.#queuedBytes += bytes?.length ?? 0
     if (this.#queuedBytes >= HELD_BYTES_MAX || this.#to.writableNeedDrain) this.#from.pause()
     this.pump()
   }
 
-  /** The receiver is gone. The sender learns that through the other direction, subject to its obstacles. */
-  #forget(): void {
+  /** Drops the buffered data when the receiver is gone. The sender finds out through the opposite direction's pipe. */
+  #discard(): void {
     if (this.#timer !== null) clearTimeout(this.#timer)
     this.#queue.length = 0
     this.#queuedBytes = 0

@@ -3,8 +3,8 @@ import { once } from 'node:events'
 import { readlink } from 'node:fs/promises'
 import { promisify } from 'node:util'
 import type { Scope } from '../runner/command.js'
-import { eventually, type NodePlace } from '../cluster/processes.js'
-import type { Block, Host, Network, NetworkFaults, NetworkOptions } from './types.js'
+import { eventually, type NodeAddresses } from '../cluster/processes.js'
+import type { BlockedLink, NetworkHost, Network, NetworkFaults, NetworkOptions } from './types.js'
 
 const run = promisify(execFile)
 
@@ -12,14 +12,14 @@ const run = promisify(execFile)
 const SUBNET = '10.77.0'
 const CLIENTS = `${SUBNET}.100`
 /** Prefix for commands that must be killed when this process ends for any reason. */
-const WITH_PARENT = ['setpriv', '--pdeathsig', 'KILL']
+const DIE_WITH_PARENT = ['setpriv', '--pdeathsig', 'KILL']
 const PORTS = { client: 7400, peer: 7500, http: 7600 }
 
 /** Why network namespaces for nodes are not available on this machine; null if they are. */
-export async function noNamespaces(): Promise<string | null> {
+export async function whyNoNamespaces(): Promise<string | null> {
   if (process.platform !== 'linux') return 'network namespaces need Linux'
   if (process.getuid?.() !== 0) return 'network namespaces need root'
-  for (const [command, packaged] of [
+  for (const [command, packageName] of [
     ['ip', 'iproute2'],
     ['nft', 'nftables'],
     ['nsenter', 'util-linux'],
@@ -28,10 +28,10 @@ export async function noNamespaces(): Promise<string | null> {
       () => false,
       (error: NodeJS.ErrnoException) => error.code === 'ENOENT',
     )
-    if (missing) return `${command} is missing (package ${packaged})`
+    if (missing) return `${command} is missing (package ${packageName})`
   }
   try {
-    await run('unshare', ['--net', ...WITH_PARENT, 'nft', 'list', 'ruleset'])
+    await run('unshare', ['--net', ...DIE_WITH_PARENT, 'nft', 'list', 'ruleset'])
     return null
   } catch (error) {
     return `network namespaces do not work here: ${(error as Error).message.trim()}`
@@ -44,13 +44,12 @@ export async function noNamespaces(): Promise<string | null> {
  * is affected, and everything disappears with this process and its nodes, however they end.
  */
 export class NamespaceNetwork implements Network {
-  readonly kind = 'a network namespace for each node'
-  readonly noBlocks = null
-  readonly noLoss = null
-  readonly noDelay = 'packets can be lost here, not delayed (no netem)'
+  readonly description = 'a network namespace for each node'
+  readonly whyNoPartitions = null
+  readonly whyNoPacketLoss = null
+  readonly whyNoDelay = 'the namespace network cannot delay packets (no netem)'
   /**
-   * For each node, an idle process that keeps its namespace. It ends when its standard input is closed, and so with
-   * this process.
+   * One idle process per node keeps its namespace alive. It exits when its stdin closes, and thus with this process.
    */
   readonly #keepers: readonly ChildProcess[]
 
@@ -58,43 +57,43 @@ export class NamespaceNetwork implements Network {
     this.#keepers = keepers
   }
 
-  static async make({ scope, nodes }: NetworkOptions): Promise<NamespaceNetwork> {
+  static async create({ scope, nodes }: NetworkOptions): Promise<NamespaceNetwork> {
     await run('ip', ['link', 'add', 'hub', 'type', 'bridge'])
     scope.defer('the bridge', () => run('ip', ['link', 'del', 'hub']))
     await run('ip', ['addr', 'add', `${CLIENTS}/24`, 'dev', 'hub'])
     await run('ip', ['link', 'set', 'hub', 'up'])
     const keepers: ChildProcess[] = []
-    for (let number = 1; number <= nodes; number++) keepers.push(await keepNamespace(scope, number))
+    for (let number = 1; number <= nodes; number++) keepers.push(await createNamespace(scope, number))
     return new NamespaceNetwork(keepers)
   }
 
-  place(number: number): NodePlace {
+  addresses(number: number): NodeAddresses {
     const { client, peer, http } = PORTS
     return {
       listen: `${addressOf(number)}:${client}`,
       peerListen: `${addressOf(number)}:${peer}`,
       http: `${addressOf(number)}:${http}`,
-      wrapper: [...WITH_PARENT, 'nsenter', `--net=/proc/${this.#keepers[number - 1]!.pid}/ns/net`],
+      wrapper: [...DIE_WITH_PARENT, 'nsenter', `--net=/proc/${this.#keepers[number - 1]!.pid}/ns/net`],
     }
   }
 
   attach(): void {}
 
   /** Each host drops incoming packets that must not reach it. */
-  async impose({ blocks, lossPercent }: NetworkFaults): Promise<void> {
-    const hosts: Host[] = [...this.#keepers.map((_, at) => at + 1), 'clients']
+  async setFaults({ blocks, lossPercent }: NetworkFaults): Promise<void> {
+    const hosts: NetworkHost[] = [...this.#keepers.map((_, index) => index + 1), 'clients']
     await Promise.all(
       hosts.map((host) =>
-        this.#filter(host, [...dropsOf(host, blocks), ...(host === 'clients' ? [] : loss(lossPercent))]),
+        this.#filter(host, [...dropRules(host, blocks), ...(host === 'clients' ? [] : lossRules(lossPercent))]),
       ),
     )
   }
 
-  async #filter(host: Host, rules: readonly string[]): Promise<void> {
+  async #filter(host: NetworkHost, rules: readonly string[]): Promise<void> {
     const chain = ['chain input {', 'type filter hook input priority 0; policy accept', ...rules, '}']
     const table = ['table inet jepsen', 'delete table inet jepsen', 'table inet jepsen {', ...chain, '}', '']
     const [command, ...args] =
-      host === 'clients' ? ['nft', '-f', '-'] : [...this.place(host).wrapper!, 'nft', '-f', '-']
+      host === 'clients' ? ['nft', '-f', '-'] : [...this.addresses(host).wrapper!, 'nft', '-f', '-']
     const nft = spawn(command!, args, { stdio: ['pipe', 'ignore', 'pipe'] })
     let errors = ''
     nft.stderr.setEncoding('utf8').on('data', (text: string) => {
@@ -106,24 +105,24 @@ export class NamespaceNetwork implements Network {
   }
 }
 
-function addressOf(host: Host): string {
+function addressOf(host: NetworkHost): string {
   return host === 'clients' ? CLIENTS : `${SUBNET}.${host}`
 }
 
-function dropsOf(host: Host, blocks: readonly Block[]): string[] {
+function dropRules(host: NetworkHost, blocks: readonly BlockedLink[]): string[] {
   return blocks.filter(({ to }) => to === host).map(({ from }) => `ip saddr ${addressOf(from)} drop`)
 }
 
-function loss(percent: number): string[] {
+function lossRules(percent: number): string[] {
   return percent === 0 ? [] : [`iifname != "lo" numgen random mod 1000 < ${Math.round(percent * 10)} drop`]
 }
 
-async function keepNamespace(scope: Scope, number: number): Promise<ChildProcess> {
+async function createNamespace(scope: Scope, number: number): Promise<ChildProcess> {
   const keeper = spawn('unshare', ['--net', 'cat'], { stdio: ['pipe', 'ignore', 'inherit'] })
   scope.defer(`namespace of node ${number}`, async () => {
-    const gone = once(keeper, 'exit')
+    const exited = once(keeper, 'exit')
     keeper.stdin.end()
-    await gone
+    await exited
   })
   const own = await readlink('/proc/self/ns/net')
   await eventually(`namespace of node ${number}`, 60_000, async () =>

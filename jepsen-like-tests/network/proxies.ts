@@ -1,24 +1,24 @@
 import type { Socket } from 'node:net'
 import type { Scope } from '../runner/command.js'
 import { freePorts } from '../cluster/free-ports.js'
-import type { NodePlace, NodeProcess } from '../cluster/processes.js'
-import { ownerOf } from './connection-owner.js'
-import { HoldingProxy, type Obstacle } from './holding-proxy.js'
-import { Pace } from './pace.js'
-import { type Host, type Network, type NetworkFaults, type NetworkOptions, noFaults } from './types.js'
+import type { NodeAddresses, NodeProcess } from '../cluster/processes.js'
+import { connectionOwner } from './connection-owner.js'
+import { HoldingProxy, type LinkState } from './holding-proxy.js'
+import { Jitter } from './jitter.js'
+import { type NetworkHost, type Network, type NetworkFaults, type NetworkOptions, noFaults } from './types.js'
 
 type Process = Pick<NodeProcess, 'pid' | 'isUp'>
 
 /**
- * All nodes are on loopback, each behind two proxies: one for other nodes and one for clients. Blocked data is held
- * back and no connection is closed, as a reset would notify both sides at once, unlike a partition.
+ * A network that needs no privileges. All nodes are on loopback, each behind one proxy for peers and one for clients.
+ * Blocked data is held back and no connection is closed, because a reset would notify both sides, unlike a partition.
  */
 export class ProxyNetwork implements Network {
-  readonly kind = 'loopback, with a proxy before every node'
-  readonly noBlocks = process.platform === 'linux' ? null : 'proxies distinguish nodes by /proc, which needs Linux'
-  readonly noLoss = 'proxies see the bytes of a connection, not packets: none can be lost'
-  readonly noDelay = null
-  readonly #places: NodePlace[] = []
+  readonly description = 'loopback, with proxies in front of every node'
+  readonly whyNoPartitions = process.platform === 'linux' ? null : 'proxies distinguish nodes by /proc, which needs Linux'
+  readonly whyNoPacketLoss = 'TCP proxies cannot drop individual packets'
+  readonly whyNoDelay = null
+  readonly #addresses: NodeAddresses[] = []
   readonly #proxies: HoldingProxy[] = []
   #nodes: readonly NodeProcess[] = []
   #clients: readonly Process[] = []
@@ -30,35 +30,35 @@ export class ProxyNetwork implements Network {
     this.#random = random
   }
 
-  static async make({ scope, nodes, random }: NetworkOptions): Promise<ProxyNetwork> {
+  static async create({ scope, nodes, random }: NetworkOptions): Promise<ProxyNetwork> {
     const network = new ProxyNetwork(random)
     const ports = await freePorts(nodes * 3)
-    const address = (at: number): string => `127.0.0.1:${ports[at]}`
-    for (let at = 0; at < nodes; at++) {
-      const place = { listen: address(at), peerListen: address(nodes + at), http: address(2 * nodes + at) }
-      const peers = await network.#proxy(scope, { number: at + 1, target: place.peerListen })
-      const clients = await network.#proxy(scope, { number: at + 1, target: place.listen, isForClients: true })
-      network.#places.push({ ...place, advertise: clients.address, peerAdvertise: peers.address })
+    const address = (index: number): string => `127.0.0.1:${ports[index]}`
+    for (let index = 0; index < nodes; index++) {
+      const addresses = { listen: address(index), peerListen: address(nodes + index), http: address(2 * nodes + index) }
+      const peers = await network.#proxy(scope, { number: index + 1, target: addresses.peerListen })
+      const clients = await network.#proxy(scope, { number: index + 1, target: addresses.listen, isForClients: true })
+      network.#addresses.push({ ...addresses, advertise: clients.address, peerAdvertise: peers.address })
     }
     return network
   }
 
-  place(number: number): NodePlace {
-    return this.#places[number - 1]!
+  addresses(number: number): NodeAddresses {
+    return this.#addresses[number - 1]!
   }
 
   attach(nodes: readonly NodeProcess[]): void {
     this.#nodes = nodes
   }
 
-  /** Clients that can be cut off one by one. Their numbers follow those of the nodes. */
+  /** Registers client processes that can be partitioned individually. They are numbered after the nodes. */
   attachClients(clients: readonly Process[]): void {
     this.#clients = clients
   }
 
-  async impose(faults: NetworkFaults): Promise<void> {
+  async setFaults(faults: NetworkFaults): Promise<void> {
     this.#faults = faults
-    for (const proxy of this.#proxies) proxy.wake()
+    for (const proxy of this.#proxies) proxy.flush()
   }
 
   async #proxy(
@@ -68,38 +68,39 @@ export class ProxyNetwork implements Network {
     const proxy = await HoldingProxy.start({
       target,
       callerOf: async (socket) => {
-        // A dead client is dialled all the time, in vain, and each search of /proc takes milliseconds.
+        // Skip the search of /proc, which takes milliseconds, if the target is a dead client: it is redialled
+        // constantly.
         if (this.#clients[number - this.#nodes.length - 1]?.isUp === false) return 'clients'
         return this.#callerOf(socket, isForClients ? this.#clients : this.#nodes)
       },
-      obstacle: (caller, direction) => this.#obstacles(direction === 'in' ? [caller, number] : [number, caller]),
+      linkState: (caller, direction) => this.#linkState(direction === 'in' ? [caller, number] : [number, caller]),
     })
     scope.defer(`proxy of node ${number}`, () => proxy.close())
     this.#proxies.push(proxy)
     return proxy
   }
 
-  /** If the process of a connection has already ended, its host does not matter. */
-  async #callerOf(socket: Socket, among: readonly Process[]): Promise<Host> {
-    const running = among.filter((node) => node.isUp)
+  /** Finds the host that opened a connection. An unknown or exited process counts as 'clients'. */
+  async #callerOf(socket: Socket, candidates: readonly Process[]): Promise<NetworkHost> {
+    const running = candidates.filter((node) => node.isUp)
     if (running.length === 0) return 'clients'
     const ports = { from: socket.remotePort ?? 0, to: socket.localPort ?? 0 }
-    const pid = await ownerOf(
+    const pid = await connectionOwner(
       ports,
       running.map((node) => node.pid),
     )
-    const at = [...this.#nodes, ...this.#clients].findIndex((node) => node.isUp && node.pid === pid)
-    return at === -1 ? 'clients' : at + 1
+    const index = [...this.#nodes, ...this.#clients].findIndex((node) => node.isUp && node.pid === pid)
+    return index === -1 ? 'clients' : index + 1
   }
 
-  /** The obstacles for one connection. */
-  #obstacles([from, to]: readonly [Host, Host]): () => Obstacle {
-    const pace = new Pace(this.#random, () => performance.now())
+  /** Returns a function that gives the current state of one direction of a connection. */
+  #linkState([from, to]: readonly [NetworkHost, NetworkHost]): () => LinkState {
+    const jitter = new Jitter(this.#random, () => performance.now())
     return () => {
       const { blocks, delayMs, jitterMs } = this.#faults
       return {
         isHeld: blocks.some((block) => block.from === from && block.to === to),
-        delayMs: delayMs + pace.share * jitterMs,
+        delayMs: delayMs + jitter.fraction * jitterMs,
       }
     }
   }

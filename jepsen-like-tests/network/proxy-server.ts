@@ -7,16 +7,16 @@ export class ProxyServer {
   readonly #allowHalfOpen: boolean
   readonly #sockets = new Set<Socket>()
 
-  private constructor(options: { allowHalfOpen: boolean; join: (socket: Socket) => void }) {
+  private constructor(options: { allowHalfOpen: boolean; onConnection: (socket: Socket) => void }) {
     this.#allowHalfOpen = options.allowHalfOpen
     this.#server = createServer({ allowHalfOpen: options.allowHalfOpen }, (socket) => {
-      this.#keep(socket)
-      options.join(socket)
+      this.#track(socket)
+      options.onConnection(socket)
     })
   }
 
-  /** `join` gets each incoming connection. `allowHalfOpen`: see node:net; applies to both sides. */
-  static async start(options: { allowHalfOpen: boolean; join: (socket: Socket) => void }): Promise<ProxyServer> {
+  /** Starts listening. `allowHalfOpen` is the option of node:net, and applies to the sockets on both sides. */
+  static async start(options: { allowHalfOpen: boolean; onConnection: (socket: Socket) => void }): Promise<ProxyServer> {
     const server = new ProxyServer(options)
     server.#server.listen(0, '127.0.0.1')
     await once(server.#server, 'listening')
@@ -31,7 +31,7 @@ export class ProxyServer {
   dial(target: string): Socket {
     const [host, port] = target.split(':') as [string, string]
     const socket = connect({ host, port: Number(port), allowHalfOpen: this.#allowHalfOpen })
-    this.#keep(socket)
+    this.#track(socket)
     return socket
   }
 
@@ -43,10 +43,10 @@ export class ProxyServer {
     await closed
   }
 
-  #keep(socket: Socket): void {
+  #track(socket: Socket): void {
     this.#sockets.add(socket)
     socket.setNoDelay(true)
-    // The end is reported by 'close'.
+    // Errors need no handling, because 'close' follows.
     socket.on('error', () => {})
     socket.on('close', () => this.#sockets.delete(socket))
   }

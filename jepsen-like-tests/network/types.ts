@@ -1,18 +1,18 @@
 import type { Scope } from '../runner/command.js'
-import type { NodePlace, NodeProcess } from '../cluster/processes.js'
+import type { NodeAddresses, NodeProcess } from '../cluster/processes.js'
 
 /** The number of a node, from 1, or all clients. */
-export type Host = number | 'clients'
+export type NetworkHost = number | 'clients'
 
 /** Data sent `from` one host `to` the other is lost. */
-export interface Block {
-  readonly from: Host
-  readonly to: Host
+export interface BlockedLink {
+  readonly from: NetworkHost
+  readonly to: NetworkHost
 }
 
-/** The present faults of the network. Replaces the former ones; `noFaults` has none. */
+/** The complete set of active network faults. */
 export interface NetworkFaults {
-  readonly blocks: readonly Block[]
+  readonly blocks: readonly BlockedLink[]
   /** Percentage of packets lost at every node. */
   readonly lossPercent: number
   /**
@@ -26,7 +26,7 @@ export interface NetworkFaults {
 export const noFaults: NetworkFaults = { blocks: [], lossPercent: 0, delayMs: 0, jitterMs: 0 }
 
 export interface NetworkOptions {
-  /** Cleans up whatever the network consists of. */
+  /** Receives the network's cleanup actions. */
   readonly scope: Scope
   readonly nodes: number
   /** The only source of random numbers, in [0, 1). */
@@ -35,17 +35,18 @@ export interface NetworkOptions {
 
 /** Connects the nodes of a cluster with each other and with clients, and can disturb these connections. */
 export interface Network {
-  /** A description for people. */
-  readonly kind: string
+  /** A description for the progress output. */
+  readonly description: string
   /** Why hosts can't be cut off; null if they can. */
-  readonly noBlocks: string | null
+  readonly whyNoPartitions: string | null
   /** Why single packets can't be lost; null if they can. */
-  readonly noLoss: string | null
+  readonly whyNoPacketLoss: string | null
   /** Why data can't be delayed; null if it can. */
-  readonly noDelay: string | null
+  readonly whyNoDelay: string | null
   /** The addresses of a node, and the prefix of its command line. */
-  place(number: number): NodePlace
+  addresses(number: number): NodeAddresses
   /** Called with the node processes when they exist. */
   attach(nodes: readonly NodeProcess[]): void
-  impose(faults: NetworkFaults): Promise<void>
+  /** Replaces the active faults. Pass `noFaults` to heal the network. */
+  setFaults(faults: NetworkFaults): Promise<void>
 }

@@ -1,11 +1,11 @@
 import { mkdir, rm } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
-import { type Scope, Usage } from './command.js'
+import { type Scope, UsageError } from './command.js'
 import type { Nemesis, NodePlan } from '../nemeses/types.js'
 import type { Network } from '../network/types.js'
 import { NodeProcess, ProcessCluster } from '../cluster/processes.js'
 
-export interface PreparedOptions {
+export interface TestClusterOptions {
   readonly scope: Scope
   /** Directory for the nodes' logs. */
   readonly out: string
@@ -16,14 +16,14 @@ export interface PreparedOptions {
   readonly random: () => number
 }
 
-/** Starts a cluster in this network, prepared by its nemeses, and waits until it serves. */
-export async function startPrepared(options: PreparedOptions): Promise<ProcessCluster> {
+/** Lets the nemeses adjust the nodes' configuration, starts the cluster in `network`, and waits until it serves. */
+export async function startTestCluster(options: TestClusterOptions): Promise<ProcessCluster> {
   const { scope, out, network, nemeses, random } = options
   const data = await freshFolder(join(out, 'data'))
   scope.defer(data, () => rm(data, { recursive: true, force: true }))
   const plans: NodePlan[] = []
   for (let number = 1; number <= options.nodes; number++) {
-    const place = network.place(number)
+    const place = network.addresses(number)
     const dataFolder = join(data, `node-${number}`)
     const advertise = place.advertise ?? place.listen
     plans.push({ ...place, number, dataFolder, advertise, env: {}, flags: ['--insecure'] })
@@ -34,14 +34,14 @@ export async function startPrepared(options: PreparedOptions): Promise<ProcessCl
   for (const plan of plans) {
     const { advertise, dataFolder: directory, env, flags, number } = plan
     const logFile = join(out, `node-${number}.log`)
-    // From an earlier run.
+    // Remove the log of an earlier run.
     await rm(logFile, { force: true })
-    processes.push(new NodeProcess({ place: plan, directory, logFile, join: peers, advertise, flags, env }))
+    processes.push(new NodeProcess({ addresses: plan, directory, logFile, join: peers, advertise, flags, env }))
   }
   const cluster = new ProcessCluster(processes)
   scope.defer('processes', () => cluster.stop())
   network.attach(cluster.nodes)
-  await cluster.begin(options.splitAt)
+  await cluster.bootstrap(options.splitAt)
   return cluster
 }
 
@@ -53,8 +53,8 @@ async function freshFolder(path: string): Promise<string> {
     return path
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error
-    throw new Usage(
-      `${path} is there already: another run is going on in that folder, or was killed. Choose another --out`,
+    throw new UsageError(
+      `${path} already exists: another run is using it, or was killed. Delete it or choose another --out`,
     )
   }
 }

@@ -1,24 +1,24 @@
 import { parseArgs } from 'node:util'
 
-/** A number that can be set on the command line. */
-export interface Setting {
+/** A numeric command line option. `value` is its default. */
+export interface NumberSetting {
   readonly value: number
   readonly min: number
   readonly max: number
   readonly about: string
 }
 
-/** A word that can be set on the command line. */
-export interface Word {
+/** A string command line option. `value` is its default. */
+export interface StringSetting {
   readonly value: string
   readonly about: string
 }
 
-/** By name: a number, a word, or a switch (with its description). */
-type Settings = Readonly<Record<string, Setting | Word | string>>
+/** A command's options by name. A plain string declares a boolean flag and is its help text. */
+type Settings = Readonly<Record<string, NumberSetting | StringSetting | string>>
 
-type Given<S extends Settings> = {
-  readonly [Name in keyof S]: S[Name] extends Setting ? number : S[Name] extends Word ? string : boolean
+type SettingValues<S extends Settings> = {
+  readonly [Name in keyof S]: S[Name] extends NumberSetting ? number : S[Name] extends StringSetting ? string : boolean
 }
 
 export interface CommandSpec<S extends Settings> {
@@ -27,119 +27,120 @@ export interface CommandSpec<S extends Settings> {
   readonly about: string
   readonly settings: S
   /** Time limit for the whole run; exceeding it is a failure. */
-  readonly secondsMax: (settings: Given<S>) => number
+  readonly secondsMax: (settings: SettingValues<S>) => number
 }
 
 /** Collects clean-up actions, which run in reverse order however the run ends. */
 export class Scope {
-  readonly #undo: { what: string; action: () => Promise<unknown> | unknown }[] = []
+  readonly #cleanups: { description: string; action: () => Promise<unknown> | unknown }[] = []
 
-  defer(what: string, action: () => Promise<unknown> | unknown): void {
-    this.#undo.push({ what, action })
+  defer(description: string, action: () => Promise<unknown> | unknown): void {
+    this.#cleanups.push({ description, action })
   }
 
-  /** Runs all of them, and reports those that fail. */
+  /** Runs all cleanup actions, and prints the errors of those that fail. */
   async close(): Promise<void> {
-    for (let next = this.#undo.pop(); next !== undefined; next = this.#undo.pop()) {
+    for (let next = this.#cleanups.pop(); next !== undefined; next = this.#cleanups.pop()) {
       try {
         await next.action()
       } catch (error) {
-        console.error(`not removed: ${next.what}: ${messageOf(error)}`)
+        console.error(`cleanup of ${next.description} failed: ${messageOf(error)}`)
       }
     }
   }
 }
 
 /** Thrown if this machine lacks something that the command needs. */
-export class Skip extends Error {}
+export class SkipError extends Error {}
 
 /** Thrown if the options are invalid. */
-export class Usage extends Error {}
+export class UsageError extends Error {}
 
 /**
- * Runs a black-box command: parses its settings, handles `--help`, enforces the time limit, and cleans up in all cases.
- * `main` resolves to the violations found, or to null if it only measures. Then the process ends: with 0 if there were
- * none, 1 after violations or a failure, 2 after a usage error, 130 after Ctrl-C. If the command was skipped it ends
- * with 0, but with 1 if HOLDFAST_NO_SKIP=1.
+ * The entry point of a test or benchmark command. It parses the options, handles `--help`, enforces the time limit, and
+ * always cleans up. `main` resolves to the violations found, or to null if it only measures.
+ *
+ * The process exits with 0 on success, 1 after a violation or failure, 2 after a usage error, and 130 after Ctrl-C. A
+ * skipped command exits with 0, or with 1 if HOLDFAST_NO_SKIP=1.
  */
 export async function runCommand<const S extends Settings>(
   spec: CommandSpec<S>,
-  main: (settings: Given<S>, scope: Scope) => Promise<readonly string[] | null>,
+  main: (settings: SettingValues<S>, scope: Scope) => Promise<readonly string[] | null>,
 ): Promise<never> {
   const settings = readSettings(spec)
   const scope = new Scope()
-  let isEnding = false
-  const end = async (code: number, line: string | null): Promise<void> => {
-    if (isEnding) return
-    isEnding = true
+  let isExiting = false
+  const exit = async (code: number, line: string | null): Promise<void> => {
+    if (isExiting) return
+    isExiting = true
     if (line !== null) console.log(line)
     await scope.close()
     process.exit(code)
   }
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const)
-    process.on(signal, () => void end(130, `${signal}: cleaning up`))
-  process.on('uncaughtException', (error) => void end(1, `${spec.name}: ${error.stack ?? error.message}`))
+    process.on(signal, () => void exit(130, `${signal}: cleaning up`))
+  process.on('uncaughtException', (error) => void exit(1, `${spec.name}: ${error.stack ?? error.message}`))
   const secondsMax = spec.secondsMax(settings)
-  setTimeout(() => void end(1, `${spec.name}: not done within ${secondsMax} s`), secondsMax * 1_000).unref()
+  setTimeout(() => void exit(1, `${spec.name}: timed out after ${secondsMax} s`), secondsMax * 1_000).unref()
   try {
     const violations = await main(settings, scope)
-    if (violations === null) await end(0, null)
+    if (violations === null) await exit(0, null)
     for (const violation of violations ?? []) console.log(`VIOLATION ${violation}`)
     if (violations !== null)
-      await end(
+      await exit(
         violations.length === 0 ? 0 : 1,
         violations.length === 0 ? 'no violations' : `${violations.length} violations`,
       )
   } catch (error) {
-    if (error instanceof Skip) {
+    if (error instanceof SkipError) {
       const isFailure = process.env.HOLDFAST_NO_SKIP === '1'
-      await end(isFailure ? 1 : 0, `skipped: ${error.message}${isFailure ? ' (with HOLDFAST_NO_SKIP=1 a failure)' : ''}`)
-    } else if (error instanceof Usage) await end(2, `${spec.name}: ${error.message}`)
-    else await end(1, `${spec.name}: ${detailsOf(error)}`)
+      await exit(isFailure ? 1 : 0, `skipped: ${error.message}${isFailure ? ' (a failure because HOLDFAST_NO_SKIP=1)' : ''}`)
+    } else if (error instanceof UsageError) await exit(2, `${spec.name}: ${error.message}`)
+    else await exit(1, `${spec.name}: ${detailsOf(error)}`)
   }
-  // The process is already being ended by a signal or the time limit.
+  // A signal or the time limit has already started the shutdown.
   return new Promise<never>(() => {})
 }
 
-function readSettings<S extends Settings>(spec: CommandSpec<S>): Given<S> {
-  const named = Object.entries(spec.settings)
+function readSettings<S extends Settings>(spec: CommandSpec<S>): SettingValues<S> {
+  const entries = Object.entries(spec.settings)
   const options = Object.fromEntries(
-    named.map(([name, setting]) => [name, { type: typeof setting === 'string' ? 'boolean' : 'string' } as const]),
+    entries.map(([name, setting]) => [name, { type: typeof setting === 'string' ? 'boolean' : 'string' } as const]),
   )
   try {
     const { values } = parseArgs({ options: { ...options, help: { type: 'boolean' } } })
     if (values.help === true) {
-      console.log(helpOf(spec))
+      console.log(helpText(spec))
       process.exit(0)
     }
-    const given = values as Readonly<Record<string, string | boolean | undefined>>
-    return Object.fromEntries(named.map(([name, setting]) => [name, valueFrom(name, given[name], setting)])) as Given<S>
+    const raw = values as Readonly<Record<string, string | boolean | undefined>>
+    return Object.fromEntries(entries.map(([name, setting]) => [name, parseSetting(name, raw[name], setting)])) as SettingValues<S>
   } catch (error) {
-    console.error(`${messageOf(error)}\n\n${helpOf(spec)}`)
+    console.error(`${messageOf(error)}\n\n${helpText(spec)}`)
     process.exit(2)
   }
 }
 
-function valueFrom(
+function parseSetting(
   name: string,
-  given: string | boolean | undefined,
-  setting: Setting | Word | string,
+  raw: string | boolean | undefined,
+  setting: NumberSetting | StringSetting | string,
 ): number | string | boolean {
-  if (typeof setting === 'string') return given === true
-  if (typeof setting.value === 'string') return given === undefined ? setting.value : String(given)
-  const { value, min, max } = setting as Setting
-  const number = given === undefined ? value : Number(given)
+  if (typeof setting === 'string') return raw === true
+  if (typeof setting.value === 'string') return raw === undefined ? setting.value : String(raw)
+  const { value, min, max } = setting as NumberSetting
+  const number = raw === undefined ? value : Number(raw)
   if (number >= min && number <= max) return number
-  throw new Error(`--${name}: expected ${min} to ${max}, got ${given}`)
+  throw new Error(`--${name}: expected ${min} to ${max}, got ${raw}`)
 }
 
-function helpOf<S extends Settings>({ name, about, settings }: CommandSpec<S>): string {
+function helpText<S extends Settings>({ name, about, settings }: CommandSpec<S>): string {
   const rows = Object.entries(settings).map(([flag, setting]) => {
     if (typeof setting === 'string') return `  --${flag.padEnd(16)} ${setting}`
-    const { value, about: what } = setting
-    const bounds = typeof value === 'number' ? `; ${(setting as Setting).min} to ${(setting as Setting).max}` : ''
-    const usual = value === '' ? '' : ` (default ${value}${bounds})`
-    return `  --${`${flag} ${bounds === '' ? '<word>' : '<n>'}`.padEnd(16)} ${what}${usual}`
+    const { value, about: description } = setting
+    const bounds = typeof value === 'number' ? `; ${(setting as NumberSetting).min} to ${(setting as NumberSetting).max}` : ''
+    const defaultText = value === '' ? '' : ` (default ${value}${bounds})`
+    return `  --${`${flag} ${bounds === '' ? '<word>' : '<n>'}`.padEnd(16)} ${description}${defaultText}`
   })
   const line = name.includes(' -- ') ? name : `${name} --`
   return `npm run ${line} [options]\n\n${about}\n\n${rows.join('\n')}\n  --${'help'.padEnd(16)} this text`

@@ -1,4 +1,4 @@
-import type { Bars } from './bars.js'
+import type { CoverageThresholds } from './coverage.js'
 
 /** One run of `--ci`, in terms of the command line options. */
 export interface Mix {
@@ -8,8 +8,8 @@ export interface Mix {
 }
 
 /**
- * Every kind of nemesis and workload is in at least one of the runs. The history of the register workload must meet the
- * requirements.
+ * The runs of `--ci`, which together include every nemesis and workload. The coverage thresholds apply to the first
+ * workload of each.
  */
 export const ciMixes: readonly Mix[] = [
   { workload: 'register,set', nemesis: 'kill,powercut,torn,split,transfer', nodes: 3 },
@@ -24,18 +24,18 @@ export const ciMixes: readonly Mix[] = [
   { workload: 'register,long-read', nemesis: 'rolling-restart,disk', nodes: 3 },
 ]
 
-export const ciBars: Bars = {
+export const ciThresholds: CoverageThresholds = {
   faultSeconds: 30,
   ok: 3_000,
   keys: 10,
   okPerKey: 200,
-  readShare: 0.5,
-  unknownShare: 0.05,
+  readRatio: 0.5,
+  unknownRatio: 0.05,
   secondsMax: 120,
 }
 
-/** Nemeses that a CI machine need not support, with the reason. */
+/** Nemeses that a CI machine need not support. */
 export const skipsAllowed: ReadonlySet<string> = new Set()
 
 /** Longer than in CI, for effects that take minutes. */
-export const soakBars: Bars = { ...ciBars, faultSeconds: 60, secondsMax: 240 }
+export const soakThresholds: CoverageThresholds = { ...ciThresholds, faultSeconds: 60, secondsMax: 240 }

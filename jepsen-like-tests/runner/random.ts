@@ -1,4 +1,4 @@
-/** A small random generator: the same seed gives the same numbers on every machine. In [0, 1). */
+/** Returns a generator of random numbers in [0, 1). The same seed gives the same sequence on every machine. */
 export function seeded(seed: number): () => number {
   let state = seed >>> 0
   const next = (): number => {
@@ -6,7 +6,7 @@ export function seeded(seed: number): () => number {
     return state / 2 ** 32
   }
   // The first numbers of similar seeds are similar, so they are skipped.
-  for (let at = 0; at < 8; at++) next()
+  for (let index = 0; index < 8; index++) next()
   return next
 }
 

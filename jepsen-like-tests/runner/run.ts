@@ -2,79 +2,81 @@ import { mkdir } from 'node:fs/promises'
 import { type Holdfast, HoldfastError } from '../../src/client/index.js'
 import { validateHistory } from '../../src/testing/index.js'
 import { messageOf, Scope } from './command.js'
-import { HistoryLog } from '../clients/history.js'
+import { HistoryRecorder } from '../clients/history.js'
 import type { Nemesis, NemesisContext } from '../nemeses/types.js'
 import type { Network, NetworkOptions } from '../network/types.js'
 import { eventually, type ProcessCluster } from '../cluster/processes.js'
 import { pick, seeded } from './random.js'
-import { differingDigests, STUCK_AFTER_MS, wholeAgain } from '../cluster/whole.js'
+import { differingDigests, STUCK_AFTER_MS, waitUntilHealthy } from '../cluster/health.js'
 import { register } from '../workloads/register.js'
-import type { Finding, RunningWorkload, Workload } from '../workloads/types.js'
-import { type Bars, missing } from './bars.js'
-import { startPrepared } from './cluster.js'
-import { writeReport, writeSeen } from './report.js'
-import { Storm } from './storm.js'
-import { type Skipped, usableOf } from './usable.js'
-import { judge } from './verdict.js'
+import type { Violation, RunningWorkload, Workload } from '../workloads/types.js'
+import { type CoverageThresholds, unmetThresholds } from './coverage.js'
+import { startTestCluster } from './cluster.js'
+import { writeReport, writeHistory } from './report.js'
+import { NemesisScheduler } from './scheduler.js'
+import { type SkippedNemesis, selectUsableNemeses } from './usable.js'
+import { checkKeys } from './checker.js'
 
 const CONNECTIONS = 4
-/** For calls of the nemeses and the final reads. */
-const DEADLINE_MS = 3_000
-const LAST_DEADLINE_MS = 20_000
-/** A cluster without faults that makes no progress for this long counts as stuck. */
+/** The default timeout of calls while faults are injected. */
+const TIMEOUT_MS = 3_000
+const FINAL_READ_TIMEOUT_MS = 20_000
 /** Number of calls that must succeed after the last fault has ended. */
-const CALLS_AFTER = 100
-/** Part of the writes that clients abandon. Most of these have an unknown outcome, so every history has some. */
-const HANG_UPS = 0.08
-const LOOK_EVERY_MS = 100
+const CALLS_AFTER_HEALING = 100
+/** The fraction of writes that clients abort after sending them, so that every history has indeterminate operations. */
+const ABORT_RATIO = 0.08
+const POLL_INTERVAL_MS = 100
 
 export interface RunOptions {
   readonly name: string
   readonly workloads: readonly Workload[]
-  /** Those that are impossible here are skipped. */
+  /** Nemeses that this machine cannot run are skipped. */
   readonly nemeses: readonly Nemesis[]
   readonly seed: number
   readonly nodes: number
   /** The directory for the results. */
   readonly out: string
-  readonly bars: Bars
-  /** Called with messages about the progress, for people. Default: there are none. */
-  readonly say?: (line: string) => void
-  readonly makeNetwork: (options: NetworkOptions, nemeses: readonly Nemesis[]) => Promise<Network>
+  readonly thresholds: CoverageThresholds
+  /** Receives progress messages. */
+  readonly log?: (line: string) => void
+  readonly createNetwork: (options: NetworkOptions, nemeses: readonly Nemesis[]) => Promise<Network>
 }
 
 export interface RunResult {
   readonly name: string
   readonly verdict: 'ok' | 'violated' | 'undecided'
-  readonly findings: readonly Finding[]
-  /** Why the run proves too little. */
+  readonly violations: readonly Violation[]
+  /** The reasons why the run is inconclusive, such as too few operations. */
   readonly undecided: readonly string[]
-  readonly skipped: readonly Skipped[]
-  readonly history: HistoryLog
-  readonly storm: Storm
+  readonly skipped: readonly SkippedNemesis[]
+  readonly history: HistoryRecorder
+  readonly scheduler: NemesisScheduler
   readonly seconds: number
 }
 
-/** Runs one cluster with its clients and faults. Afterwards everything is removed except the files in `out`. */
+/**
+ * Runs one Jepsen test: starts a cluster, runs the workloads while the nemeses inject faults, waits for recovery, does
+ * the final reads, and checks the history. Everything is cleaned up afterwards, except the results in `options.out`.
+ */
 export async function runJepsen(options: RunOptions, outer: Scope): Promise<RunResult> {
   const scope = new Scope()
   outer.defer(options.name, () => scope.close())
-  const run = new Run(options, scope)
+  const run = new JepsenRun(options, scope)
   try {
-    return await run.go()
+    return await run.execute()
   } catch (error) {
-    throw run.withFindings(error)
+    throw run.withViolations(error)
   } finally {
     await scope.close()
   }
 }
 
-class Run {
+class JepsenRun {
   readonly #options: RunOptions
   readonly #scope: Scope
   readonly #random: () => number
-  readonly #history = new HistoryLog()
-  readonly #findings: Finding[] = []
+  readonly #history = new HistoryRecorder()
+  readonly #violations: Violation[] = []
   readonly #undecided: string[] = []
 
   constructor(options: RunOptions, scope: Scope) {
@@ -83,55 +85,55 @@ class Run {
     this.#random = seeded(options.seed)
   }
 
-  async go(): Promise<RunResult> {
+  async execute(): Promise<RunResult> {
     const { name, out, workloads } = this.#options
     const beginMs = performance.now()
     await mkdir(out, { recursive: true })
-    const { makeNetwork, nodes } = this.#options
-    const made = { scope: this.#scope, nodes, random: seeded(this.#options.seed + 2) }
-    const network = await makeNetwork(made, this.#options.nemeses)
-    const { skipped, usable: nemeses } = await usableOf(this.#options.nemeses, { nodes, network })
-    this.#say(`starting ${nodes} nodes: ${network.kind}`)
-    const { cluster, context } = await this.#begin(network, nemeses)
+    const { createNetwork, nodes } = this.#options
+    const networkOptions = { scope: this.#scope, nodes, random: seeded(this.#options.seed + 2) }
+    const network = await createNetwork(networkOptions, this.#options.nemeses)
+    const { skipped, usable: nemeses } = await selectUsableNemeses(this.#options.nemeses, { nodes, network })
+    this.#log(`starting ${nodes} nodes: ${network.description}`)
+    const { cluster, context } = await this.#startCluster(network, nemeses)
     const running = await this.#startClients(cluster)
-    const storm = new Storm({
+    const scheduler = new NemesisScheduler({
       nemeses,
       context,
       history: this.#history,
-      served: () => this.#history.total().ok,
-      struck: ({ nemesis, start_ns, what }) => this.#say(`${(start_ns / 1e9).toFixed(1)} s  ${nemesis}: ${what}`),
+      successfulCalls: () => this.#history.total().ok,
+      onInjected: ({ nemesis, start_ns, description }) => this.#log(`${(start_ns / 1e9).toFixed(1)} s  ${nemesis}: ${description}`),
     })
     let isReported = false
-    // In all cases, as the history is needed to analyse a failure.
-    this.#scope.defer(`what was seen, in ${out}`, async () => {
-      if (!isReported) await writeSeen(out, { history: this.#history, storm })
+    // Save the history even if the run fails or is interrupted, because it is needed to analyse the failure.
+    this.#scope.defer(`the history in ${out}`, async () => {
+      if (!isReported) await writeHistory(out, { history: this.#history, scheduler })
     })
-    await this.#weather(storm, cluster)
-    this.#say('all faults have ended; waiting for every replica')
-    const lookAfter = (): void => this.#lookAfter(cluster, storm)
-    const isWhole = await this.#recovers({ cluster, db: context.db, lookAfter }, running)
+    await this.#injectFaults(scheduler, cluster)
+    this.#log('all faults are healed; waiting for every replica to catch up')
+    const supervise = (): void => this.#supervise(cluster, scheduler)
+    const hasRecovered = await this.#waitForRecovery({ cluster, db: context.db, supervise }, running)
     await Promise.all(running.map((workload) => workload.stop()))
-    if (isWhole) await this.#lastLook({ cluster, lookAfter }, running)
-    lookAfter()
-    this.#say(`judging ${this.#history.operations.length} operations`)
-    const { findings, undecided } = judge(this.#history.operations)
-    this.#findings.push(...findings)
-    this.#undecided.push(...undecided.map((key) => `${key}: undecided within the limit`))
-    this.#demand()
-    const contradictions = this.#history.errors.get('INTERNAL') ?? 0
-    if (contradictions > 0) this.#finding(`${contradictions} calls ended with INTERNAL: a node found a contradiction`)
+    if (hasRecovered) await this.#finalReads({ cluster, supervise }, running)
+    supervise()
+    this.#log(`checking ${this.#history.operations.length} operations`)
+    const { violations, undecided } = checkKeys(this.#history.operations)
+    this.#violations.push(...violations)
+    this.#undecided.push(...undecided.map((key) => `${key}: the linearizability check reached its step limit`))
+    this.#checkCoverage()
+    const internalErrors = this.#history.errors.get('INTERNAL') ?? 0
+    if (internalErrors > 0) this.#reportViolation(`${internalErrors} calls failed with INTERNAL`)
     for (const workload of workloads) {
-      const { ok } = this.#history.tally(workload.name)
+      const { ok } = this.#history.counts(workload.name)
       if (ok === 0) this.#undecided.push(`${workload.name}: no operation succeeded`)
     }
     const result: RunResult = {
       name,
-      verdict: this.#findings.length > 0 ? 'violated' : this.#undecided.length > 0 ? 'undecided' : 'ok',
-      findings: this.#findings,
+      verdict: this.#violations.length > 0 ? 'violated' : this.#undecided.length > 0 ? 'undecided' : 'ok',
+      violations: this.#violations,
       undecided: this.#undecided,
       skipped,
       history: this.#history,
-      storm,
+      scheduler,
       seconds: (performance.now() - beginMs) / 1_000,
     }
     await writeReport(this.#options, result)
@@ -139,38 +141,38 @@ class Run {
     return result
   }
 
-  /** Adds the findings so far, which may explain the error. */
-  withFindings(error: unknown): unknown {
-    if (this.#findings.length === 0) return error
-    const found = this.#findings.map(({ what }) => `  ${what}`).join('\n')
-    return new Error(`${messageOf(error)}\nfound until then:\n${found}`, { cause: error })
+  /** Adds the violations found so far to an error, since they may explain it. */
+  withViolations(error: unknown): unknown {
+    if (this.#violations.length === 0) return error
+    const found = this.#violations.map(({ description }) => `  ${description}`).join('\n')
+    return new Error(`${messageOf(error)}\nviolations so far:\n${found}`, { cause: error })
   }
 
-  async #begin(
+  async #startCluster(
     network: Network,
     nemeses: readonly Nemesis[],
   ): Promise<{ cluster: ProcessCluster; context: NemesisContext }> {
     const { nodes, out, workloads } = this.#options
     const splitAt = workloads.flatMap((workload) => workload.splitAt).sort()
     const random = seeded(this.#options.seed + 1)
-    const cluster = await startPrepared({ scope: this.#scope, out, nodes, network, nemeses, splitAt, random })
-    const db = await this.#connect(cluster, DEADLINE_MS)
+    const cluster = await startTestCluster({ scope: this.#scope, out, nodes, network, nemeses, splitAt, random })
+    const db = await this.#connect(cluster, TIMEOUT_MS)
     const splitKey = (): string => pick(random, workloads).splitKey(random)
-    const failed = (error: unknown): void => {
+    const onCallError = (error: unknown): void => {
       if (!(error instanceof HoldfastError)) throw error
-      if (error.code === 'INTERNAL') this.#finding(`a call of a nemesis ended with INTERNAL: ${error.message}`)
+      if (error.code === 'INTERNAL') this.#reportViolation(`a nemesis call failed with INTERNAL: ${error.message}`)
     }
-    return { cluster, context: { cluster, db, network, random, splitKey, failed } }
+    return { cluster, context: { cluster, db, network, random, splitKey, onCallError } }
   }
 
   async #startClients(cluster: ProcessCluster): Promise<RunningWorkload[]> {
     const connections: Holdfast[] = []
-    for (let at = 0; at < CONNECTIONS; at++) connections.push(await this.#connect(cluster, DEADLINE_MS))
+    for (let index = 0; index < CONNECTIONS; index++) connections.push(await this.#connect(cluster, TIMEOUT_MS))
     const context = {
       history: this.#history,
       random: this.#random,
       connection: (caller: number) => connections[caller % CONNECTIONS]!,
-      hangUps: HANG_UPS,
+      abortRatio: ABORT_RATIO,
     }
     return Promise.all(this.#options.workloads.map((workload) => workload.start(context)))
   }
@@ -181,110 +183,110 @@ class Run {
     return db
   }
 
-  /** Causes faults until the requirements are met or the time is over. */
-  async #weather(storm: Storm, cluster: ProcessCluster): Promise<void> {
-    const { bars } = this.#options
-    const untilMs = performance.now() + bars.secondsMax * 1_000
-    const storming = storm.run(() => this.#lookAfter(cluster, storm))
-    // Awaited below; an earlier failure ends the wait.
+  /** Injects faults until the coverage thresholds are reached or time runs out. */
+  async #injectFaults(scheduler: NemesisScheduler, cluster: ProcessCluster): Promise<void> {
+    const { thresholds } = this.#options
+    const untilMs = performance.now() + thresholds.secondsMax * 1_000
+    const injecting = scheduler.run(() => this.#supervise(cluster, scheduler))
+    // A failure ends the polling loop, and is rethrown by the await below.
     let hasFailed = false
-    storming.catch(() => {
+    injecting.catch(() => {
       hasFailed = true
     })
-    while (!hasFailed && performance.now() < untilMs && this.#misses(storm).length > 0)
-      await new Promise((resolve) => setTimeout(resolve, LOOK_EVERY_MS))
-    storm.over()
-    await storming
-    this.#undecided.push(...this.#misses(storm).map((what) => `after ${bars.secondsMax} s: ${what}`))
+    while (!hasFailed && performance.now() < untilMs && this.#unmetThresholds(scheduler).length > 0)
+      await new Promise((resolve) => setTimeout(resolve, POLL_INTERVAL_MS))
+    scheduler.stop()
+    await injecting
+    this.#undecided.push(...this.#unmetThresholds(scheduler).map((description) => `after ${thresholds.secondsMax} s: ${description}`))
   }
 
-  /** With few operations, a legal history proves little. */
-  #demand(): void {
-    const { ok, keys, okPerKey, readShare, unknownShare } = this.#options.bars
+  /** Marks the run undecided if the register history is too small or one-sided for linearizability to mean much. */
+  #checkCoverage(): void {
+    const { ok, keys, okPerKey, readRatio, unknownRatio } = this.#options.thresholds
     const operations = this.#history.operations.filter(({ key }) => key.startsWith(`${register.name}/`))
     if (operations.length === 0) return
     const rejection = validateHistory(operations, {
       minSuccessful: ok,
       minBusyKeys: { keys, ok: okPerKey },
-      minReadRatio: readShare,
-      minUnknownRatio: unknownShare,
+      minReadRatio: readRatio,
+      minUnknownRatio: unknownRatio,
     })
     if (rejection !== null) this.#undecided.push(`${rejection.reason}: ${rejection.message}`)
   }
 
-  #misses(storm: Storm): string[] {
+  #unmetThresholds(scheduler: NemesisScheduler): string[] {
     const first = this.#options.workloads[0]!
-    return missing(this.#options.bars, {
-      faultSeconds: storm.faultMs / 1_000,
-      tally: this.#history.tally(first.name),
-      unseen: storm.unseen,
+    return unmetThresholds(this.#options.thresholds, {
+      faultSeconds: scheduler.faultMs / 1_000,
+      counts: this.#history.counts(first.name),
+      neverInjected: scheduler.neverInjected,
     })
   }
 
-  /**
-   * Restarts nodes that have ended, like a supervisor. For some faults it is normal that a node ends; otherwise it is a
-   * finding.
-   */
-  #lookAfter(cluster: ProcessCluster, storm: Storm): void {
-    for (const [at, node] of cluster.nodes.entries()) {
-      for (const end of node.ownEnds.splice(0))
-        if (!storm.explains(node, end)) this.#finding(`node ${at + 1} ${end.what}; see its log`)
-      if (node.endedByItself !== null) node.start()
+  /** Restarts nodes that have exited, and reports each exit that no fault explains. */
+  #supervise(cluster: ProcessCluster, scheduler: NemesisScheduler): void {
+    for (const [index, node] of cluster.nodes.entries()) {
+      for (const exit of node.unexpectedExits.splice(0))
+        if (!scheduler.explainsExit(node, exit)) this.#reportViolation(`node ${index + 1} ${exit.description}; see its log`)
+      if (node.unrequestedExitStatus !== null) node.start()
     }
   }
 
-  /** After the last fault the cluster must recover and serve. */
-  async #recovers(
-    { cluster, db, lookAfter }: { cluster: ProcessCluster; db: Holdfast; lookAfter: () => void },
+  /**
+   * Waits until the healed cluster is healthy and serves all workloads. Otherwise reports a violation and returns
+   * false.
+   */
+  async #waitForRecovery(
+    { cluster, db, supervise }: { cluster: ProcessCluster; db: Holdfast; supervise: () => void },
     running: readonly RunningWorkload[],
   ): Promise<boolean> {
     try {
       // The consequences of a fault may appear only now.
-      await wholeAgain(cluster, db, STUCK_AFTER_MS, lookAfter)
-      for (const { name } of this.#options.workloads) await this.#serves(name)
-      for (const workload of running) await this.#hasSeenEnough(workload)
+      await waitUntilHealthy(cluster, db, STUCK_AFTER_MS, supervise)
+      for (const { name } of this.#options.workloads) await this.#waitForProgress(name)
+      for (const workload of running) await this.#waitForCompletion(workload)
       return true
     } catch (error) {
-      this.#finding(`the cluster does not recover: ${messageOf(error)}`)
+      this.#reportViolation(`the cluster did not recover: ${messageOf(error)}`)
       return false
     }
   }
 
-  /** Clients must be served again: slowly on a slow machine, but without long interruptions. */
-  async #serves(workload: string): Promise<void> {
-    const goal = this.#history.tally(workload).ok + CALLS_AFTER
-    for (let left = CALLS_AFTER; left > 0; left = goal - this.#history.tally(workload).ok) {
-      const what = `a successful call of ${workload} after all faults have ended (${CALLS_AFTER - left} did)`
-      await eventually(what, STUCK_AFTER_MS, async () => (goal - this.#history.tally(workload).ok < left ? true : null))
+  /** Waits for more successful calls of a workload. Only a stall times out, so that slow machines pass. */
+  async #waitForProgress(workload: string): Promise<void> {
+    const target = this.#history.counts(workload).ok + CALLS_AFTER_HEALING
+    for (let remaining = CALLS_AFTER_HEALING; remaining > 0; remaining = target - this.#history.counts(workload).ok) {
+      const description = `a successful call of ${workload} after healing (${CALLS_AFTER_HEALING - remaining} so far)`
+      await eventually(description, STUCK_AFTER_MS, async () => (target - this.#history.counts(workload).ok < remaining ? true : null))
     }
   }
 
-  async #hasSeenEnough(workload: RunningWorkload): Promise<void> {
-    const lack = (): string | null => workload.lack?.() ?? null
-    await eventually('enough seen', STUCK_AFTER_MS, async () => (lack() === null ? true : null)).catch(() => {})
-    const stillLacking = lack()
-    if (stillLacking !== null) this.#undecided.push(stillLacking)
+  async #waitForCompletion(workload: RunningWorkload): Promise<void> {
+    const whyIncomplete = (): string | null => workload.whyIncomplete?.() ?? null
+    await eventually('completion of the workload', STUCK_AFTER_MS, async () => (whyIncomplete() === null ? true : null)).catch(() => {})
+    const reason = whyIncomplete()
+    if (reason !== null) this.#undecided.push(reason)
   }
 
-  /** Checks the final data, when nobody writes any more. */
-  async #lastLook(
-    { cluster, lookAfter }: { cluster: ProcessCluster; lookAfter: () => void },
+  /** Does the final reads and compares the replicas, after all writers have stopped. */
+  async #finalReads(
+    { cluster, supervise }: { cluster: ProcessCluster; supervise: () => void },
     running: readonly RunningWorkload[],
   ): Promise<void> {
-    const db = await this.#connect(cluster, LAST_DEADLINE_MS)
-    for (const workload of running) this.#findings.push(...(await workload.check(db)))
-    // These reads may be the first to notice the damage of a fault.
-    await wholeAgain(cluster, db, STUCK_AFTER_MS, lookAfter)
-    for (const difference of await differingDigests(db)) this.#finding(difference)
+    const db = await this.#connect(cluster, FINAL_READ_TIMEOUT_MS)
+    for (const workload of running) this.#violations.push(...(await workload.check(db)))
+    // The final reads may be the first to hit corrupt data, which can make a node exit.
+    await waitUntilHealthy(cluster, db, STUCK_AFTER_MS, supervise)
+    for (const difference of await differingDigests(db)) this.#reportViolation(difference)
   }
 
-  #say(line: string): void {
-    this.#options.say?.(line)
+  #log(line: string): void {
+    this.#options.log?.(line)
   }
 
-  /** Reports each finding once, as a node may end at every start for the same reason. */
-  #finding(what: string): void {
-    if (this.#findings.some((finding) => finding.what === what)) return
-    this.#findings.push({ what, operations: [] })
+  /** Records a violation unless it is a duplicate, since a node may exit for the same reason at every start. */
+  #reportViolation(description: string): void {
+    if (this.#violations.some((violation) => violation.description === description)) return
+    this.#violations.push({ description, operations: [] })
   }
 }

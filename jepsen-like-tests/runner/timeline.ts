@@ -1,42 +1,42 @@
 import type { Operation } from '../../src/testing/index.js'
-import type { Finding } from '../workloads/types.js'
-import type { FaultLine } from './storm.js'
+import type { Violation } from '../workloads/types.js'
+import type { FaultRecord } from './scheduler.js'
 import { SCRIPT, STYLE } from './timeline-page.js'
 
 export interface Timeline {
   readonly title: string
   readonly operations: readonly Operation[]
-  readonly faults: readonly FaultLine[]
-  readonly findings: readonly Finding[]
+  readonly faults: readonly FaultRecord[]
+  readonly violations: readonly Violation[]
 }
 
-/** With more operations a browser becomes slow. Then those far from any finding are omitted. */
+/** A browser becomes slow with more operations than this, so those far from any violation are omitted. */
 const OPERATIONS_MAX = 60_000
 /** Operations this long before and after an invalid one are kept. */
-const AROUND_NS = 2e9
+const CONTEXT_NS = 2e9
 
 /** A self-contained page that shows all calls over time, the active faults, and invalid operations in red. */
-export function timelineHtml({ title, operations, faults, findings }: Timeline): string {
-  const offending = new Set(findings.flatMap((finding) => finding.operations))
-  const shown = chosen(operations, offending)
-  const rows = shown.map((at) => {
-    const { client, key, status, invoke, complete } = operations[at]!
-    return [at, String(client), describe(operations[at]!), key, status, invoke, complete, offending.has(at) ? 1 : 0]
+export function timelineHtml({ title, operations, faults, violations }: Timeline): string {
+  const offending = new Set(violations.flatMap((violation) => violation.operations))
+  const shown = selectOperations(operations, offending)
+  const rows = shown.map((index) => {
+    const { client, key, status, invoke, complete } = operations[index]!
+    return [index, String(client), describe(operations[index]!), key, status, invoke, complete, offending.has(index) ? 1 : 0]
   })
   const data = {
     rows,
-    faults: faults.map(({ nemesis, what, start_ns, end_ns }) => [`${nemesis}: ${what}`, start_ns, end_ns]),
-    findings: findings.map(({ what, operations: places }) => ({ what, places })),
+    faults: faults.map(({ nemesis, description, start_ns, end_ns }) => [`${nemesis}: ${description}`, start_ns, end_ns]),
+    violations: violations.map(({ description, operations: indexes }) => ({ description, indexes })),
     left: operations.length - shown.length,
   }
   return `<!doctype html>
 <html lang="en">
 <meta charset="utf-8">
-<title>${escaped(title)}</title>
+<title>${escapeHtml(title)}</title>
 <style>${STYLE}</style>
-<h1>${escaped(title)}</h1>
-<div id="findings"></div>
-<p><input id="filter" placeholder="only keys that contain …"> wheel: zoom, drag: move, double click: all of it, point: details <span id="left"></span></p>
+<h1>${escapeHtml(title)}</h1>
+<div id="violations"></div>
+<p><input id="filter" placeholder="only keys that contain …"> wheel: zoom, drag: move, double click: reset, hover: details <span id="left"></span></p>
 <div id="details"></div>
 <canvas id="canvas"></canvas>
 <script>const data = ${JSON.stringify(data).replaceAll('<', '\\u003c')}
@@ -45,17 +45,17 @@ ${SCRIPT}</script>
 `
 }
 
-/** Positions in the history, ordered by start. */
-function chosen(operations: readonly Operation[], offending: ReadonlySet<number>): number[] {
-  const all = operations.map((_, at) => at).sort((a, b) => operations[a]!.invoke - operations[b]!.invoke)
+/** Returns the history indexes of the operations to show, ordered by invocation time. */
+function selectOperations(operations: readonly Operation[], offending: ReadonlySet<number>): number[] {
+  const all = operations.map((_, index) => index).sort((a, b) => operations[a]!.invoke - operations[b]!.invoke)
   if (all.length <= OPERATIONS_MAX) return all
-  const marks = [...offending].map((at) => operations[at]!)
+  const offenders = [...offending].map((index) => operations[index]!)
   const isNear = ({ invoke, complete }: Operation): boolean =>
-    marks.some((mark) => complete > mark.invoke - AROUND_NS && invoke < mark.complete + AROUND_NS)
-  const near = marks.length === 0 ? all : all.filter((at) => offending.has(at) || isNear(operations[at]!))
+    offenders.some((offender) => complete > offender.invoke - CONTEXT_NS && invoke < offender.complete + CONTEXT_NS)
+  const near = offenders.length === 0 ? all : all.filter((index) => offending.has(index) || isNear(operations[index]!))
   const rest = near.slice(0, OPERATIONS_MAX)
-  const cut = near.slice(OPERATIONS_MAX).filter((at) => offending.has(at))
-  return [...rest, ...cut]
+  const laterOffenders = near.slice(OPERATIONS_MAX).filter((index) => offending.has(index))
+  return [...rest, ...laterOffenders]
 }
 
 function describe(operation: Operation): string {
@@ -74,6 +74,6 @@ function describe(operation: Operation): string {
   }
 }
 
-function escaped(text: string): string {
+function escapeHtml(text: string): string {
   return text.replaceAll('&', '&amp;').replaceAll('<', '&lt;')
 }

@@ -1,35 +1,35 @@
 import type { Nemesis } from '../nemeses/types.js'
 import type { Network } from '../network/types.js'
 
-/** A requested nemesis that is impossible here. */
-export interface Skipped {
+/** A requested nemesis that cannot run, and the reason. */
+export interface SkippedNemesis {
   readonly nemesis: string
-  readonly why: string
+  readonly reason: string
 }
 
 /**
- * Which nemeses are possible on this machine, with this number of nodes, in one run, and why the others are not. The
- * first nemesis that needs special disks determines their kind.
+ * Splits the requested nemeses into those that can run together on this machine and cluster, and those that must be
+ * skipped. The first nemesis that needs special disks determines the kind of disk for the run.
  */
-export async function usableOf(
+export async function selectUsableNemeses(
   nemeses: readonly Nemesis[],
   { nodes, network }: { nodes: number; network: Network },
-): Promise<{ usable: readonly Nemesis[]; skipped: readonly Skipped[] }> {
+): Promise<{ usable: readonly Nemesis[]; skipped: readonly SkippedNemesis[] }> {
   const usable: Nemesis[] = []
-  const skipped: Skipped[] = []
+  const skipped: SkippedNemesis[] = []
   for (const nemesis of nemeses) {
-    const why = lackOf(nemesis, { nodes, others: usable }) ?? (await nemesis.whyNot(network))
-    if (why === null) usable.push(nemesis)
-    else skipped.push({ nemesis: nemesis.name, why })
+    const reason = whyIncompatible(nemesis, { nodes, others: usable }) ?? (await nemesis.whyUnsupported(network))
+    if (reason === null) usable.push(nemesis)
+    else skipped.push({ nemesis: nemesis.name, reason })
   }
   return { usable, skipped }
 }
 
-function lackOf(
+function whyIncompatible(
   { disk, nodesMin = 3 }: Nemesis,
   { nodes, others }: { nodes: number; others: readonly Nemesis[] },
 ): string | null {
   if (nodes < nodesMin) return `it needs ${nodesMin} nodes`
   const other = disk === undefined ? undefined : others.find((each) => each.disk !== undefined && each.disk !== disk)
-  return other === undefined ? null : `it needs other disks than ${other.name}`
+  return other === undefined ? null : `it needs a different kind of disk than ${other.name}`
 }

@@ -4,9 +4,9 @@ import { join } from 'node:path'
 import type { Holdfast } from '../../src/client/index.js'
 import type { Scope } from '../runner/command.js'
 import { LoopDisk } from '../faults/loop-disk.js'
-import { Callers, Ledger } from '../clients/ledger.js'
+import { CallLoops, Ledger } from '../clients/ledger.js'
 import { eventually, type NodeProcess, ProcessCluster } from '../cluster/processes.js'
-import { differingDigests, STUCK_AFTER_MS, wholeAgain } from '../cluster/whole.js'
+import { differingDigests, STUCK_AFTER_MS, waitUntilHealthy } from '../cluster/health.js'
 
 const NODES = 3
 const CALLERS = 48
@@ -27,88 +27,88 @@ export class PowercutRun {
   readonly #db: Holdfast
   readonly #random: () => number
   readonly #ledger = new Ledger(VALUE_BYTES)
-  readonly #callers = new Callers()
+  readonly #callers = new CallLoops()
   #cycles = 0
   #cuts = 0
-  #effective = 0
-  #switched = 0
-  #slowestReturnMs = 0
+  #effectiveCuts = 0
+  #memtableSwitches = 0
+  #slowestRecoveryMs = 0
 
-  private constructor(parts: {
+  private constructor(deps: {
     disks: readonly LoopDisk[]
     cluster: ProcessCluster
     db: Holdfast
     random: () => number
   }) {
-    this.#disks = parts.disks
-    this.#cluster = parts.cluster
-    this.#db = parts.db
-    this.#random = parts.random
+    this.#disks = deps.disks
+    this.#cluster = deps.cluster
+    this.#db = deps.db
+    this.#random = deps.random
   }
 
-  static async begin(options: { scope: Scope; mebibytes: number; random: () => number }): Promise<PowercutRun> {
+  static async create(options: { scope: Scope; mebibytes: number; random: () => number }): Promise<PowercutRun> {
     const { scope, mebibytes, random } = options
     const directory = await mkdtemp(join(tmpdir(), 'holdfast-powercut-'))
     scope.defer(directory, () => rm(directory, { recursive: true }))
     const disks: LoopDisk[] = []
     const dataFolder = async (number: number): Promise<string> => {
-      const disk = await LoopDisk.make({ directory, name: `disk-${number}`, mebibytes })
+      const disk = await LoopDisk.create({ directory, name: `disk-${number}`, mebibytes })
       scope.defer(disk.mountPoint, () => disk.remove())
       disks.push(disk)
       return join(disk.mountPoint, 'data')
     }
-    const onMade = (made: ProcessCluster): void => scope.defer('processes', () => made.stop())
-    const cluster = await ProcessCluster.start({ nodes: NODES, splitAt: ['m', 'w/4'], dataFolder, onMade })
+    const onCreated = (created: ProcessCluster): void => scope.defer('processes', () => created.stop())
+    const cluster = await ProcessCluster.start({ nodes: NODES, splitAt: ['m', 'w/4'], dataFolder, onCreated })
     const db = await cluster.connect({ timeout: 120_000 })
     return new PowercutRun({ disks, cluster, db, random })
   }
 
-  /** One cycle: load, power cut, restart, comparison. */
+  /** Applies load, cuts the power of `victims` nodes, restarts them, and verifies the data. */
   async cycle(cycle: number, victims: number): Promise<void> {
     const prefix = `w/${cycle % 10}/${cycle}/`
-    this.#load(prefix)
+    this.#startLoad(prefix)
     const chosen = this.#choose(victims)
     const before = await Promise.all(chosen.map(({ node }) => newestStateLog(node)))
-    await this.#written(CYCLE_BYTES)
-    for (const { disk } of chosen) await disk.arm()
+    await this.#waitForWrites(CYCLE_BYTES)
+    for (const { disk } of chosen) await disk.writeCanaries()
     await new Promise((resolve) => setTimeout(resolve, this.#random() * 300))
-    await Promise.all(chosen.map(({ node }) => node.end('SIGKILL')))
+    await Promise.all(chosen.map(({ node }) => node.kill('SIGKILL')))
     const after = await Promise.all(chosen.map(({ node }) => newestStateLog(node)))
-    this.#switched += after.filter((number, at) => number > before[at]!).length
-    const begin = performance.now()
+    this.#memtableSwitches += after.filter((number, index) => number > before[index]!).length
+    const startMs = performance.now()
     for (const { disk } of chosen) {
       this.#cuts++
-      if (await disk.cutPower()) this.#effective++
+      if (await disk.cutPower()) this.#effectiveCuts++
     }
     for (const { node } of chosen) node.start()
-    await wholeAgain(this.#cluster, this.#db, STUCK_AFTER_MS)
-    this.#slowestReturnMs = Math.max(this.#slowestReturnMs, performance.now() - begin)
+    await waitUntilHealthy(this.#cluster, this.#db, STUCK_AFTER_MS)
+    this.#slowestRecoveryMs = Math.max(this.#slowestRecoveryMs, performance.now() - startMs)
     await this.#callers.stop()
     this.#cycles++
-    await this.#compare(prefix)
+    await this.#verify(prefix)
     if (this.violations.length > 0) throw new Error(`cycle ${cycle}: ${this.violations.join('\n')}`)
   }
 
-  /** Compares everything again and stops the cluster. */
+  /** Verifies the data of all cycles and stops the cluster. */
   async finish(): Promise<void> {
-    await this.#compare('w/')
-    if (this.#effective < this.#cuts)
-      this.violations.push(`only ${this.#effective} of ${this.#cuts} cuts lost anything`)
+    await this.#verify('w/')
+    if (this.#effectiveCuts < this.#cuts)
+      this.violations.push(`only ${this.#effectiveCuts} of ${this.#cuts} power cuts discarded unsynced data`)
     await this.#db.close()
     await this.#cluster.stop()
     for (const disk of this.#disks) await disk.remove()
   }
 
   describe(): string {
-    const { acknowledged, acknowledgedIncrements, unknowns, refused } = this.#ledger
+    const { acknowledged, acknowledgedIncrements, unknownCount, rejected } = this.#ledger
     return (
-      `${this.#cycles} cycles, ${this.#cuts} disks cut (${this.#effective} lost unsynced data, ${this.#switched} with a memtable ` +
+      `${this.#cycles} cycles, ${this.#cuts} disks cut (${this.#effectiveCuts} lost unsynced data, ${this.#memtableSwitches} with a memtable ` +
       `switched since the last cut), ${acknowledged.size} writes and ${acknowledgedIncrements} increments acknowledged, ` +
-      `${unknowns} unknown, ${refused} refused, 0 missing; slowest return of all nodes ${(this.#slowestReturnMs / 1_000).toFixed(1)} s`
+      `${unknownCount} unknown, ${rejected} rejected, ${this.violations.length} violations; slowest recovery ${(this.#slowestRecoveryMs / 1_000).toFixed(1)} s`
     )
   }
 
-  #load(prefix: string): void {
+  #startLoad(prefix: string): void {
     this.#callers.start(CALLERS, (caller, n) =>
       caller < COUNTERS
         ? this.#ledger.increment(this.#db, `counter-${caller}`)
@@ -117,27 +117,27 @@ export class PowercutRun {
   }
 
   #choose(victims: number): { node: NodeProcess; disk: LoopDisk }[] {
-    const all = this.#cluster.nodes.map((node, at) => ({ node, disk: this.#disks[at]!, order: this.#random() }))
+    const all = this.#cluster.nodes.map((node, index) => ({ node, disk: this.#disks[index]!, order: this.#random() }))
     return all.sort((a, b) => a.order - b.order).slice(0, victims)
   }
 
-  /** Waits for the writes. Slow disks are accepted, but no long interruptions. */
-  async #written(bytes: number): Promise<void> {
+  /** Waits until `bytes` more have been acknowledged. Only a stall times out, so that slow disks pass. */
+  async #waitForWrites(bytes: number): Promise<void> {
     const until = this.#ledger.acknowledged.size + bytes / VALUE_BYTES
     for (let last = this.#ledger.acknowledged.size; last < until; last = this.#ledger.acknowledged.size) {
-      const what = `one more of the writes that make ${bytes} bytes (${until - last} are missing)`
-      await eventually(what, STUCK_AFTER_MS, async () => this.#ledger.acknowledged.size > last || null)
+      const description = `the next acknowledged write (${until - last} remaining)`
+      await eventually(description, STUCK_AFTER_MS, async () => this.#ledger.acknowledged.size > last || null)
     }
   }
 
-  async #compare(prefix: string): Promise<void> {
+  async #verify(prefix: string): Promise<void> {
     this.violations.push(...(await this.#ledger.check(this.#db.scan({ prefix }), prefix)))
     this.violations.push(...(await this.#ledger.checkCounters(this.#db)))
     this.violations.push(...(await differingDigests(this.#db)))
   }
 }
 
-/** LevelDB starts a new log file with every memtable. */
+/** The number of LevelDB's newest log file, which increases with every new memtable. */
 async function newestStateLog(node: NodeProcess): Promise<number> {
   const names = await readdir(join(node.directory, 'state'))
   return Math.max(0, ...names.filter((name) => name.endsWith('.log')).map((name) => Number.parseInt(name, 10)))

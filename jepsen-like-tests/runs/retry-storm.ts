@@ -1,13 +1,13 @@
 import { ConditionFailedError, type Holdfast, HoldfastError } from '../../src/client/index.js'
 import type { Scope } from '../runner/command.js'
 import { ReplyProxy } from '../faults/reply-proxy.js'
-import { Callers, Ledger, valueFor } from '../clients/ledger.js'
+import { CallLoops, Ledger, valueFor } from '../clients/ledger.js'
 import { ProcessCluster } from '../cluster/processes.js'
 
-const DEADLINE_MS = 60_000
+const TIMEOUT_MS = 60_000
 const VALUE_BYTES = 64
 
-/** Callers of each kind. */
+/** The kinds of client; see `RetryStorm`. */
 export const KINDS = ['counter', 'append', 'register', 'remove'] as const
 type Kind = (typeof KINDS)[number]
 
@@ -24,7 +24,7 @@ export interface RetryStormOptions {
  * notice if a request were executed twice:
  *
  * - counter: reads, and puts the next number on condition that the version is unchanged. The final sum must be exact.
- * - append: puts a new key on condition that it is absent. A second execution would be refused.
+ * - append: puts a new key on condition that it is absent. A second execution would fail that condition.
  * - register: unconditionally puts 1, 2, 3, … under its own key and reads it. An older number must not return. (After
  *   an unknown outcome, which may still be executed, it uses another key.)
  * - remove: puts and deletes its own key. A second execution of the delete would find nothing.
@@ -36,36 +36,36 @@ export class RetryStorm {
   readonly #db: Holdfast
   readonly #proxies: readonly ReplyProxy[]
   readonly #ledger = new Ledger(VALUE_BYTES)
-  readonly #callers = new Callers()
+  readonly #callers = new CallLoops()
   readonly #done: Record<Kind, number> = { counter: 0, append: 0, register: 0, remove: 0 }
   #unknown = 0
   #calls = 0
 
   private constructor(
     options: RetryStormOptions,
-    parts: { cluster: ProcessCluster; db: Holdfast; proxies: ReplyProxy[] },
+    deps: { cluster: ProcessCluster; db: Holdfast; proxies: ReplyProxy[] },
   ) {
     this.#options = options
-    this.#cluster = parts.cluster
-    this.#db = parts.db
-    this.#proxies = parts.proxies
+    this.#cluster = deps.cluster
+    this.#db = deps.db
+    this.#proxies = deps.proxies
   }
 
-  static async begin(options: RetryStormOptions): Promise<RetryStorm> {
+  static async create(options: RetryStormOptions): Promise<RetryStorm> {
     const { scope, random, percent } = options
     const proxies: ReplyProxy[] = []
     const isOn = { now: false }
     const cluster = await ProcessCluster.start({
       splitAt: ['c', 'm'],
-      onMade: (made) => scope.defer('processes', () => made.stop()),
+      onCreated: (created) => scope.defer('processes', () => created.stop()),
       advertise: async (target) => {
-        const proxy = await ReplyProxy.start({ target, drops: () => isOn.now && random() * 100 < percent })
+        const proxy = await ReplyProxy.start({ target, shouldDrop: () => isOn.now && random() * 100 < percent })
         scope.defer('proxy', () => proxy.close())
         proxies.push(proxy)
         return proxy.address
       },
     })
-    const db = await cluster.connect({ timeout: DEADLINE_MS })
+    const db = await cluster.connect({ timeout: TIMEOUT_MS })
     isOn.now = true
     return new RetryStorm(options, { cluster, db, proxies })
   }
@@ -78,18 +78,18 @@ export class RetryStorm {
     this.#callers.start(this.#options.callers, (caller, n) => this.#call(KINDS[caller % KINDS.length]!, caller, n))
   }
 
-  /** Stops the load and compares the data, asking each node. */
+  /** Stops the load and verifies the data. */
   async finish(): Promise<void> {
     await this.#callers.stop()
     await this.#db.close()
-    const db = await this.#cluster.connect({ timeout: DEADLINE_MS })
+    const db = await this.#cluster.connect({ timeout: TIMEOUT_MS })
     this.violations.push(...(await this.#ledger.check(db.scan({ prefix: 'append/' }), 'append/')))
     this.violations.push(...(await this.#ledger.checkCounters(db)))
     await db.close()
-    if (this.#ledger.refused > 0) this.violations.push(`${this.#ledger.refused} increments were refused`)
-    if (this.dropped === 0) this.violations.push('no reply was lost: this proves nothing')
+    if (this.#ledger.rejected > 0) this.violations.push(`${this.#ledger.rejected} increments were rejected`)
+    if (this.dropped === 0) this.violations.push('inconclusive: no reply was dropped')
     if (this.#unknown > this.#calls / 20)
-      this.violations.push(`${this.#unknown} of ${this.#calls} outcomes unknown: this proves little`)
+      this.violations.push(`inconclusive: ${this.#unknown} of ${this.#calls} outcomes are unknown`)
   }
 
   describe(): string {
@@ -98,7 +98,7 @@ export class RetryStorm {
     return (
       `${this.dropped} of ${replies} reply messages lost (${((100 * this.dropped) / replies).toFixed(1)} %), each by cutting its connection ` +
       `before it is delivered; ${counter} increments, ${append} appends, ${register} blind puts, ${remove} deletes acknowledged, ` +
-      `${this.#unknown} outcomes unknown, ${this.violations.length} lost or doubled`
+      `${this.#unknown} outcomes unknown, ${this.violations.length} lost or duplicated`
     )
   }
 
@@ -129,7 +129,7 @@ export class RetryStorm {
       this.#ledger.acknowledged.add(key)
       this.#done.append++
     } catch (error) {
-      if (error instanceof ConditionFailedError) this.violations.push(`${key} was there already: the put was applied twice`)
+      if (error instanceof ConditionFailedError) this.violations.push(`${key} already existed: the put was applied twice`)
       else {
         if (error instanceof HoldfastError && error.mayHaveBeenApplied) this.#ledger.unknown.add(key)
         throw error
@@ -140,8 +140,8 @@ export class RetryStorm {
   async #overwrite(key: string, n: number): Promise<void> {
     await this.#db.put(key, n)
     this.#done.register++
-    const stands = await this.#db.get<number>(key)
-    if (stands !== n) this.violations.push(`${key} is ${stands} after ${n} was acknowledged`)
+    const actual = await this.#db.get<number>(key)
+    if (actual !== n) this.violations.push(`${key} is ${actual} after ${n} was acknowledged`)
   }
 
   async #remove(key: string): Promise<void> {

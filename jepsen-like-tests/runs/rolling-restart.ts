@@ -2,16 +2,16 @@ import Table from 'cli-table3'
 import { type Holdfast, HoldfastError } from '../../src/client/index.js'
 import type { Build } from '../cluster/builds.js'
 import type { Scope } from '../runner/command.js'
-import { Callers, valueFor } from '../clients/ledger.js'
+import { CallLoops, valueFor } from '../clients/ledger.js'
 import { eventually, type NodeProcess, ProcessCluster } from '../cluster/processes.js'
-import { STUCK_AFTER_MS, wholeAgain } from '../cluster/whole.js'
+import { STUCK_AFTER_MS, waitUntilHealthy } from '../cluster/health.js'
 
 const KEYS = 10_000
 const VALUE_BYTES = 256
 const FAILURES_SHOWN_MAX = 10
 
-/** What callers experienced during some time. */
-class Watch {
+/** Client latency during one period. */
+class LatencyStats {
   calls = 0
   slowestMs = 0
   /** The longest time between two successful calls of any callers. */
@@ -26,7 +26,7 @@ class Watch {
   }
 }
 
-/** The orderly restart of one node, as experienced by callers. */
+/** Measurements of one graceful restart. */
 interface Restart {
   readonly node: number
   readonly build: string
@@ -42,16 +42,16 @@ export interface RollingOptions {
   readonly scope: Scope
   readonly callers: number
   readonly thinkMs: number
-  readonly deadlineMs: number
-  /** That makes the cluster. Default: this one. */
+  readonly timeoutMs: number
+  /** The build that creates the cluster. Default: this checkout. */
   readonly build?: Build
-  /** Further cuts, for other loads. */
+  /** Additional split keys, for other workloads on the same cluster. */
   readonly splitAt?: readonly string[]
 }
 
 /**
- * Three nodes with eight data ranges. Callers read and write all the time while each node in turn is stopped with
- * SIGTERM and restarted.
+ * Checks that graceful restarts cause no failed or slow calls. Clients continuously read and write eight ranges while
+ * each of three nodes in turn is stopped with SIGTERM and restarted.
  */
 export class RollingRestart {
   readonly cluster: ProcessCluster
@@ -59,10 +59,10 @@ export class RollingRestart {
   readonly #failures: string[] = []
   readonly #restarts: Restart[] = []
   #failed = 0
-  readonly #callers = new Callers()
+  readonly #callers = new CallLoops()
   readonly #thinkMs: number
-  readonly #whole = new Watch()
-  #part = new Watch()
+  readonly #overall = new LatencyStats()
+  #currentRestart = new LatencyStats()
 
   private constructor(cluster: ProcessCluster, db: Holdfast, thinkMs: number) {
     this.cluster = cluster
@@ -70,17 +70,17 @@ export class RollingRestart {
     this.#thinkMs = thinkMs
   }
 
-  static async begin(options: RollingOptions): Promise<RollingRestart> {
-    const { scope, build, deadlineMs: timeout, splitAt: others = [] } = options
-    const own = Array.from({ length: 7 }, (_, at) => keyAt(((at + 1) * KEYS) / 8))
-    const onMade = (made: ProcessCluster): void => scope.defer('processes', () => made.stop())
-    const cluster = await ProcessCluster.start({ splitAt: [...own, ...others].sort(), build, onMade })
+  static async create(options: RollingOptions): Promise<RollingRestart> {
+    const { scope, build, timeoutMs: timeout, splitAt: others = [] } = options
+    const own = Array.from({ length: 7 }, (_, index) => keyAt(((index + 1) * KEYS) / 8))
+    const onCreated = (created: ProcessCluster): void => scope.defer('processes', () => created.stop())
+    const cluster = await ProcessCluster.start({ splitAt: [...own, ...others].sort(), build, onCreated })
     const run = new RollingRestart(cluster, await cluster.connect({ timeout }), options.thinkMs)
-    await wholeAgain(cluster, run.db, STUCK_AFTER_MS)
+    await waitUntilHealthy(cluster, run.db, STUCK_AFTER_MS)
     run.#callers.start(options.callers, (caller, n) => run.#call(caller, n))
     // Warm-up, so that no unoptimised code is measured.
     await pause(3_000)
-    run.#whole.slowestMs = 0
+    run.#overall.slowestMs = 0
     return run
   }
 
@@ -92,63 +92,63 @@ export class RollingRestart {
     }
   }
 
-  /** Ends the load, prints what it has seen, and returns the violations. `barMs`: the longest time a call may take. */
-  async finish(barMs: number): Promise<string[]> {
+  /** Stops the load, prints the measurements, and returns the violations. */
+  async finish(latencyMsMax: number): Promise<string[]> {
     await this.#callers.stop()
     await this.db.close()
     const table = new Table({
       style: { head: [], border: [] },
-      head: ['node', 'starts as', 'led', 'stop ms', 'to ready ms', 'calls', 'slowest call ms', 'longest pause ms'],
+      head: ['node', 'build', 'leaderships', 'stop ms', 'startup ms', 'calls', 'slowest call ms', 'longest pause ms'],
     })
     for (const { node, build, leaders, stopMs, startMs, calls, slowestMs, longestPauseMs } of this.#restarts)
       table.push([node, build, leaders, stopMs, startMs, calls, slowestMs, longestPauseMs])
     console.log(table.toString())
     const longest = Math.max(...this.#restarts.map(({ longestPauseMs }) => longestPauseMs))
-    const slowestMs = Math.round(this.#whole.slowestMs)
+    const slowestMs = Math.round(this.#overall.slowestMs)
     console.log(
-      `${this.#restarts.length} restarts: ${this.#whole.calls} calls, ${this.#failed} failed, ` +
-        `slowest ${slowestMs} ms (bar ${barMs}), longest pause ${longest} ms`,
+      `${this.#restarts.length} restarts: ${this.#overall.calls} calls, ${this.#failed} failed, ` +
+        `slowest ${slowestMs} ms (limit ${latencyMsMax}), longest pause ${longest} ms`,
     )
-    return [...this.#failures, ...(slowestMs > barMs ? [`a call took ${slowestMs} ms, the limit is ${barMs}`] : [])]
+    return [...this.#failures, ...(slowestMs > latencyMsMax ? [`a call took ${slowestMs} ms, the limit is ${latencyMsMax}`] : [])]
   }
 
   /** Stops the node, and starts `build` on its data. Returns the node's id. */
   async restart(node: NodeProcess, build = node.build): Promise<number> {
     const { nodes } = await this.db.cluster.status()
     const report = nodes.find(({ address }) => address === node.clientAddress)!
-    this.#part = new Watch()
-    const part = this.#part
-    const begin = performance.now()
-    await node.end('SIGTERM')
+    this.#currentRestart = new LatencyStats()
+    const stats = this.#currentRestart
+    const beginMs = performance.now()
+    await node.kill('SIGTERM')
     const stopped = performance.now()
-    if (node.ended?.code !== 0) this.#failures.push(`node ${report.id} ended with ${JSON.stringify(node.ended)}`)
+    if (node.exitStatus?.code !== 0) this.#failures.push(`node ${report.id} exited with ${JSON.stringify(node.exitStatus)}`)
     node.build = build
     node.start()
-    // Waits for the node's own answer, like an operator during an update.
+    // Wait only for /readyz, as an operator would during a rolling upgrade.
     await eventually('/readyz', STUCK_AFTER_MS, async () => !node.isUp || (await node.isReady()) || null)
-    if (!node.isUp) throw new Error(`node ${report.id} ${node.ownEnds.at(-1)?.what}`)
+    if (!node.isUp) throw new Error(`node ${report.id} ${node.unexpectedExits.at(-1)?.description}`)
     this.#restarts.push({
       node: report.id,
       build: build.name,
       leaders: report.leaders,
-      stopMs: Math.round(stopped - begin),
+      stopMs: Math.round(stopped - beginMs),
       startMs: Math.round(performance.now() - stopped),
-      calls: part.calls,
-      slowestMs: Math.round(part.slowestMs),
-      longestPauseMs: Math.round(part.longestPauseMs),
+      calls: stats.calls,
+      slowestMs: Math.round(stats.slowestMs),
+      longestPauseMs: Math.round(stats.longestPauseMs),
     })
     return report.id
   }
 
   async #call(caller: number, n: number): Promise<void> {
     const key = keyAt((caller * 7_919 + n * 104_729) % KEYS)
-    const begin = performance.now()
+    const beginMs = performance.now()
     try {
       if (n % 2 === 0) await this.db.put(key, valueFor(key, VALUE_BYTES))
       else await this.db.get(key)
       const end = performance.now()
-      this.#whole.add(begin, end)
-      this.#part.add(begin, end)
+      this.#overall.add(beginMs, end)
+      this.#currentRestart.add(beginMs, end)
     } catch (error) {
       if (!(error instanceof HoldfastError)) throw error
       this.#failed++

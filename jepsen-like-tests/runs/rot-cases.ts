@@ -1,75 +1,82 @@
-import { largestOfKind, type NodeFile, PLACES, type Place } from '../faults/bit-rot.js'
+import { largestOfKind, type NodeFile, CORRUPTION_MODES, type CorruptionMode } from '../faults/bit-rot.js'
 
-/** Exists from when a start finds damage until the damaged data is given up, so only a killed node leaves this file. */
-export const DAMAGE_RECORD = 'state damage found'
+/**
+ * CORRUPTION.json exists only between finding corruption at startup and invalidating the affected data, so only a
+ * killed node leaves it behind.
+ */
+export const CORRUPTION_RECORD = 'corruption record'
 
-export type Stop = 'SIGTERM' | 'SIGKILL'
+export type StopSignal = 'SIGTERM' | 'SIGKILL'
 
-/** One file of one node, damaged while the node is down. */
-export interface RotCase {
+/** A test case: stop a node with `signal`, then corrupt one of its files. */
+export interface BitRotCase {
   readonly kind: string
-  readonly place: Place
-  readonly stop: Stop
+  readonly mode: CorruptionMode
+  readonly signal: StopSignal
 }
 
-/** Files for which a flipped bit is corrected without loss. */
-const MENDED = ['state table', 'state log']
+/** A single flipped bit in these files is corrected without loss, so they also get a zeroed sector. */
+const CORRECTABLE_KINDS = ['state table', 'state log']
 
-/** Every kind of file and every position, for files left after either way to end the process. */
-export function casesOf(leftBy: Readonly<Record<Stop, readonly NodeFile[]>>): RotCase[] {
-  const stops = new Map<string, Stop[]>([[DAMAGE_RECORD, ['SIGKILL']]])
-  for (const stop of ['SIGTERM', 'SIGKILL'] as const) {
-    for (const { kind } of largestOfKind(leftBy[stop])) {
-      if (kind === DAMAGE_RECORD) continue
-      stops.set(kind, [...(stops.get(kind) ?? []), stop])
+/**
+ * Returns every combination of file kind, corruption mode and signal, given the files that each signal leaves behind.
+ */
+export function casesOf(filesAfter: Readonly<Record<StopSignal, readonly NodeFile[]>>): BitRotCase[] {
+  const signalsByKind = new Map<string, StopSignal[]>([[CORRUPTION_RECORD, ['SIGKILL']]])
+  for (const signal of ['SIGTERM', 'SIGKILL'] as const) {
+    for (const { kind } of largestOfKind(filesAfter[signal])) {
+      if (kind === CORRUPTION_RECORD) continue
+      signalsByKind.set(kind, [...(signalsByKind.get(kind) ?? []), signal])
     }
   }
-  return [...stops].flatMap(([kind, ends]) =>
-    [...PLACES, ...(MENDED.includes(kind) ? (['sector'] as const) : [])].flatMap((place) =>
-      ends.map((stop): RotCase => ({ kind, place, stop })),
+  return [...signalsByKind].flatMap(([kind, signals]) =>
+    [...CORRUPTION_MODES, ...(CORRECTABLE_KINDS.includes(kind) ? (['sector'] as const) : [])].flatMap((mode) =>
+      signals.map((signal): BitRotCase => ({ kind, mode, signal })),
     ),
   )
 }
 
-/** 'a value': a bit inside a value, in a range that the other damage of the round does not affect. */
-export interface RoundDamage {
+/**
+ * The corruption of one node in a round. 'value' flips a bit inside a stored value, in a different range on each node.
+ */
+export interface RoundCorruption {
   readonly kind: string
-  readonly place: Place | 'a value'
+  readonly mode: CorruptionMode | 'value'
 }
 
 /**
- * Three simultaneous damages, each to another node, in rotation. For every range two replicas keep what they have
- * acknowledged and applied: if one node loses everything because of its damaged file, the others lose nothing.
+ * Each round corrupts all three nodes at the same time. Two replicas of every range stay intact: if one node loses
+ * everything because of its corrupt file, the others lose nothing.
  */
-export const ROUNDS: readonly (readonly [RoundDamage, RoundDamage, RoundDamage])[] = [
+export const ROUNDS: readonly (readonly [RoundCorruption, RoundCorruption, RoundCorruption])[] = [
   [
-    { kind: 'state table', place: 'a value' },
-    { kind: 'state log', place: 'a value' },
-    { kind: 'log segment', place: 'a value' },
+    { kind: 'state table', mode: 'value' },
+    { kind: 'state log', mode: 'value' },
+    { kind: 'WAL segment', mode: 'value' },
   ],
   [
-    { kind: 'node.json', place: 'middle' },
-    { kind: 'peers.json', place: 'middle' },
-    { kind: 'how it ended', place: 'head' },
+    { kind: 'node.json', mode: 'middle' },
+    { kind: 'peers.json', mode: 'middle' },
+    { kind: 'shutdown marker', mode: 'head' },
   ],
   [
-    { kind: 'state MANIFEST', place: 'middle' },
-    { kind: 'what LevelDB says', place: 'middle' },
-    { kind: 'peers.json', place: 'cut in half' },
+    { kind: 'state MANIFEST', mode: 'middle' },
+    { kind: 'LevelDB info log', mode: 'middle' },
+    { kind: 'peers.json', mode: 'truncate' },
   ],
   [
-    { kind: 'log segment', place: 'cut in half' },
-    { kind: 'peers.json', place: 'tail' },
-    { kind: 'what LevelDB says', place: 'cut in half' },
+    { kind: 'WAL segment', mode: 'truncate' },
+    { kind: 'peers.json', mode: 'tail' },
+    { kind: 'LevelDB info log', mode: 'truncate' },
   ],
   [
-    { kind: 'FORMAT', place: 'cut in half' },
-    { kind: 'LOCK', place: 'head' },
-    { kind: 'peers.json', place: 'head' },
+    { kind: 'FORMAT', mode: 'truncate' },
+    { kind: 'LOCK', mode: 'head' },
+    { kind: 'peers.json', mode: 'head' },
   ],
   [
-    { kind: 'state CURRENT', place: 'tail' },
-    { kind: 'how it ended', place: 'cut in half' },
-    { kind: 'LOCK', place: 'cut in half' },
+    { kind: 'state CURRENT', mode: 'tail' },
+    { kind: 'shutdown marker', mode: 'truncate' },
+    { kind: 'LOCK', mode: 'truncate' },
   ],
 ]

@@ -1,46 +1,46 @@
 import Table from 'cli-table3'
-import type { RotResult } from './rot.js'
+import type { BitRotResult } from './rot.js'
 
 interface Counts {
-  damages: number
-  alone: number
-  commanded: number
+  cases: number
+  automatic: number
+  byCommand: number
   violated: number
 }
 
-/** The results by kind of damage. */
-export class RotReport {
+/** Collects and prints the results of the bit rot test, by kind of file. */
+export class BitRotReport {
   readonly violations: string[] = []
   /** Comparisons that could not be made in time, for instance on a busy machine. */
   readonly undecided: string[] = []
   readonly #byKind = new Map<string, Counts>()
-  readonly #begin = performance.now()
+  readonly #startMs = performance.now()
   reads = 0
 
-  add({ kind, what, comebacks, violations }: RotResult, number: number): void {
-    const counts = this.#byKind.get(kind) ?? { damages: 0, alone: 0, commanded: 0, violated: 0 }
+  add({ kind, description, recoveries, violations }: BitRotResult, number: number): void {
+    const counts = this.#byKind.get(kind) ?? { cases: 0, automatic: 0, byCommand: 0, violated: 0 }
     this.#byKind.set(kind, counts)
-    counts.damages++
+    counts.cases++
     if (violations.length > 0) counts.violated++
-    else if (comebacks.includes('by command')) counts.commanded++
-    else counts.alone++
+    else if (recoveries.includes('by command')) counts.byCommand++
+    else counts.automatic++
     this.violations.push(...violations)
-    const how = violations.length > 0 ? violations[0] : comebacks.join(', ')
-    console.log(`${violations.length === 0 ? 'ok  ' : 'FAIL'} ${number}. ${what}: ${how}`)
+    const detail = violations.length > 0 ? violations[0] : recoveries.join(', ')
+    console.log(`${violations.length === 0 ? 'ok  ' : 'FAIL'} ${number}. ${description}: ${detail}`)
   }
 
   print(): void {
-    const head = ['damaged', 'times', 'came back by itself', 'by the command it named', 'violations']
+    const head = ['corrupted', 'cases', 'recovered automatically', 'recovered by command', 'violations']
     const table = new Table({ style: { head: [], border: [] }, head })
-    const total: Counts = { damages: 0, alone: 0, commanded: 0, violated: 0 }
+    const total: Counts = { cases: 0, automatic: 0, byCommand: 0, violated: 0 }
     for (const [kind, counts] of this.#byKind) {
-      table.push([kind, counts.damages, counts.alone, counts.commanded, counts.violated])
+      table.push([kind, counts.cases, counts.automatic, counts.byCommand, counts.violated])
       for (const name of Object.keys(total) as (keyof Counts)[]) total[name] += counts[name]
     }
-    table.push(['all', total.damages, total.alone, total.commanded, total.violated])
+    table.push(['all', total.cases, total.automatic, total.byCommand, total.violated])
     console.log(table.toString())
-    for (const what of this.undecided) console.log(`undecided: ${what}`)
-    const minutes = ((performance.now() - this.#begin) / 60_000).toFixed(1)
-    console.log(`${this.reads} reads compared while nodes were down or coming back, ${minutes} minutes`)
+    for (const description of this.undecided) console.log(`undecided: ${description}`)
+    const minutes = ((performance.now() - this.#startMs) / 60_000).toFixed(1)
+    console.log(`${this.reads} reads verified while nodes were down or recovering, ${minutes} minutes`)
   }
 }

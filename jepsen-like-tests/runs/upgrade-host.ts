@@ -1,4 +1,5 @@
-// A host of counters, of any build. Arguments: name and folder of the build, endpoints, app. It ends with its parent.
+// A child process of the upgrade test that hosts counter entities with the SDK of a given build. Its arguments are the
+// build's name and directory, the endpoints, and the app name. It exits with its parent.
 import { Build } from '../cluster/builds.js'
 
 const [name, root, endpoints, app] = process.argv.slice(2) as [string, string, string, string]
@@ -26,6 +27,6 @@ const Counter = entity(
   },
 )
 
-// A slow machine must not look like an endless command.
+// Disable the watchdog, which could mistake a slow machine for a command in an infinite loop.
 await createApp(await connect({ endpoints, timeout: 60_000 }), { name: app, modules: [Counter], watchdogTimeout: 0 })
 process.send!('ready')

@@ -2,7 +2,7 @@ import { type Build, THIS_BUILD } from '../cluster/builds.js'
 import { messageOf, type Scope } from '../runner/command.js'
 import { eventually, type NodeProcess, runCli } from '../cluster/processes.js'
 import { seeded } from '../runner/random.js'
-import { differingDigests, STUCK_AFTER_MS, wholeAgain } from '../cluster/whole.js'
+import { differingDigests, STUCK_AFTER_MS, waitUntilHealthy } from '../cluster/health.js'
 import { RollingRestart } from './rolling-restart.js'
 import { MixedLoad, WORKLOADS } from './upgrade-load.js'
 
@@ -14,20 +14,20 @@ interface Options {
   readonly old: Build
   /** Checked calls after each restart. */
   readonly calls: number
-  readonly deadlineMs: number
+  readonly timeoutMs: number
   /** Only one node goes back, and none gets snapshots. */
   readonly isShort: boolean
 }
 
 /** A rolling upgrade, the way back, and the step that closes it, all under load. Returns the violations. */
 export async function upgrade(options: Options): Promise<string[]> {
-  const { scope, old, deadlineMs } = options
+  const { scope, old, timeoutMs } = options
   const splitAt = WORKLOADS.flatMap((workload) => workload.splitAt)
-  const rolling = await RollingRestart.begin({ scope, build: old, splitAt, deadlineMs, callers: 8, thinkMs: 10 })
-  const load = new MixedLoad({ scope, deadlineMs, builds: [old, THIS_BUILD], endpoints: rolling.cluster.endpoints })
+  const rolling = await RollingRestart.create({ scope, build: old, splitAt, timeoutMs, callers: 8, thinkMs: 10 })
+  const load = new MixedLoad({ scope, timeoutMs, builds: [old, THIS_BUILD], endpoints: rolling.cluster.endpoints })
   await load.start()
   const violations = await new Upgrade(options, rolling, load).run()
-  return [...violations, ...(await load.finish()), ...(await rolling.finish(deadlineMs))]
+  return [...violations, ...(await load.finish()), ...(await rolling.finish(timeoutMs))]
 }
 
 class Upgrade {
@@ -47,7 +47,7 @@ class Upgrade {
     const { old, calls, isShort } = this.#options
     const { cluster, db } = this.#rolling
     const [first, second, last] = cluster.nodes as [NodeProcess, NodeProcess, NodeProcess]
-    await this.#load.served(calls)
+    await this.#load.waitForProgress(calls)
 
     await this.#replace(first, THIS_BUILD)
     if (!isShort) await this.#refill(first)
@@ -72,12 +72,12 @@ class Upgrade {
     // After a kill the step may be only in the log, after an orderly stop it is in a checkpoint.
     await this.#refusesOld(first, 'SIGKILL')
     await this.#refusesOld(second, 'SIGTERM')
-    await this.#load.served(calls)
+    await this.#load.waitForProgress(calls)
     await this.#hasUsers('ann')
 
     const now = await this.#replicas()
     for (const replica of replicas) if (!now.includes(replica)) this.#violations.push(`${replica} was replaced`)
-    const ends = cluster.nodes.flatMap(({ ownEnds }, at) => ownEnds.map(({ what }) => `node ${at + 1} ${what}`))
+    const ends = cluster.nodes.flatMap(({ unexpectedExits }, index) => unexpectedExits.map(({ description }) => `node ${index + 1} ${description}`))
     return [...this.#violations, ...ends, ...(await differingDigests(db))]
   }
 
@@ -91,7 +91,7 @@ class Upgrade {
     const { range } = await cluster.split(`${WORKLOADS[0]!.splitKey(this.#random)}${this.#random()}`, SLOWLY)
     await lead(range)
     await cluster.configure({ deadAfter: 600_000 + to }, SLOWLY)
-    await this.#load.served(this.#options.calls)
+    await this.#load.waitForProgress(this.#options.calls)
     console.log(`node ${to} runs ${build.name}`)
   }
 
@@ -99,7 +99,7 @@ class Upgrade {
   async #refill(node: NodeProcess): Promise<void> {
     const { cluster, db } = this.#rolling
     const before = await this.#replicas()
-    await node.end('SIGTERM')
+    await node.kill('SIGTERM')
     await runCli(['node', 'rejoin', '--data-dir', node.directory], node.build)
     node.start()
     await eventually('a new voter of each range', STUCK_AFTER_MS, async () => {
@@ -126,23 +126,23 @@ class Upgrade {
   }
 
   async #refusesOld(node: NodeProcess, signal: 'SIGKILL' | 'SIGTERM'): Promise<void> {
-    await node.end(signal)
+    await node.kill(signal)
     node.build = this.#options.old
     node.start()
     await eventually('the refusal of the older build', STUCK_AFTER_MS, async () => !node.isUp || null)
-    this.#expect(`after ${signal} the older build ${node.ownEnds.pop()?.what}`, /start a newer version on this node/)
+    this.#expect(`after ${signal} the older build ${node.unexpectedExits.pop()?.description}`, /start a newer version on this node/)
     node.build = THIS_BUILD
     node.start()
     await this.#whole()
   }
 
-  #expect(said: string, expected: RegExp): void {
-    console.log(said)
-    if (!expected.test(said)) this.#violations.push(`got "${said}", expected ${expected}`)
+  #expect(message: string, expected: RegExp): void {
+    console.log(message)
+    if (!expected.test(message)) this.#violations.push(`got "${message}", expected ${expected}`)
   }
 
   #whole(): Promise<void> {
-    return wholeAgain(this.#rolling.cluster, this.#rolling.db, STUCK_AFTER_MS)
+    return waitUntilHealthy(this.#rolling.cluster, this.#rolling.db, STUCK_AFTER_MS)
   }
 
   async #replicas(): Promise<string[]> {

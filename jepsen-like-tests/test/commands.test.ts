@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, it } from 'vitest'
 import { Scope } from '../runner/command.js'
-import { noLoopDisks } from '../faults/loop-disk.js'
+import { whyNoLoopDisks } from '../faults/loop-disk.js'
 import { eventually } from '../cluster/processes.js'
 import { seeded } from '../runner/random.js'
 import { PowercutRun } from '../runs/powercut.js'
@@ -12,11 +12,11 @@ afterEach(async () => {
   scope = new Scope()
 })
 
-const noDisks = await noLoopDisks()
+const noDisks = await whyNoLoopDisks()
 
 describe('short runs of the black-box commands', () => {
-  it('nothing is lost or repeated while one in five replies is lost', async () => {
-    const storm = await RetryStorm.begin({ scope, random: seeded(1), callers: 32, percent: 20 })
+  it('no write is lost or duplicated while one in five replies is dropped', async () => {
+    const storm = await RetryStorm.create({ scope, random: seeded(1), callers: 32, percent: 20 })
     storm.start()
     for (let last = 0; last < 100; last = storm.dropped)
       await eventually('one more lost reply', 60_000, async () => storm.dropped > last || null)
@@ -25,9 +25,9 @@ describe('short runs of the black-box commands', () => {
   })
 
   it.skipIf(noDisks !== null)(
-    `after the power of one node and of all was cut, all that was acknowledged is there${noDisks === null ? '' : ` (${noDisks})`}`,
+    `acknowledged writes survive power cuts of one node and of all nodes${noDisks === null ? '' : ` (${noDisks})`}`,
     async () => {
-      const run = await PowercutRun.begin({ scope, mebibytes: 512, random: seeded(1) })
+      const run = await PowercutRun.create({ scope, mebibytes: 512, random: seeded(1) })
       await run.cycle(1, 1)
       await run.cycle(2, 3)
       await run.finish()

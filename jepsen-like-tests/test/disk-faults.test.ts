@@ -8,22 +8,22 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { startNode } from '../../src/server/index.js'
 import { Scope } from '../runner/command.js'
 import { fillDisk } from '../faults/disk-full.js'
-import { hangDisk, noFreezing } from '../faults/disk-hang.js'
-import { deviceOf, noSlowDisks, slowDisk } from '../faults/disk-slow.js'
-import { FsyncErrors, noFsyncErrors } from '../faults/fsync-errors.js'
-import { LoopDisk, noLoopDisks } from '../faults/loop-disk.js'
-import { LosingDisk, noLosingDisks, readExtents, zerosOf } from '../faults/losing-disk.js'
-import { noSlowNodes, slowNode } from '../faults/slow-node.js'
-import { cutPowerTearing, differing } from '../faults/torn-writes.js'
+import { hangDisk, whyNoFsfreeze } from '../faults/disk-hang.js'
+import { deviceOf, whyNoSlowDisks, slowDisk } from '../faults/disk-slow.js'
+import { FsyncErrors, whyNoFsyncErrors } from '../faults/fsync-errors.js'
+import { LoopDisk, whyNoLoopDisks } from '../faults/loop-disk.js'
+import { LossyDisk, whyNoLossyDisks, parseExtents, zeroExtents } from '../faults/lossy-disk.js'
+import { whyNoSlowNodes, slowNode } from '../faults/slow-node.js'
+import { cutPowerWithTornWrites, differingSectors } from '../faults/torn-writes.js'
 import { eventually } from '../cluster/processes.js'
 
 const run = promisify(execFile)
 const MiB = 1024 * 1024
-const noFsync = await noFsyncErrors()
-const noDisks = (await noLoopDisks()) ?? (await noFreezing())
-const noLosing = await noLosingDisks()
-const noGroups = (await noSlowDisks()) ?? (await noSlowNodes())
-const because = (why: string | null): string => (why === null ? '' : ` (${why})`)
+const noFsync = await whyNoFsyncErrors()
+const noDisks = (await whyNoLoopDisks()) ?? (await whyNoFsfreeze())
+const noLossyDisks = await whyNoLossyDisks()
+const noGroups = (await whyNoSlowDisks()) ?? (await whyNoSlowNodes())
+const skipNote = (reason: string | null): string => (reason === null ? '' : ` (${reason})`)
 
 let scope = new Scope()
 let directory: string
@@ -37,7 +37,7 @@ afterEach(async () => {
 })
 
 /** Drops the file from the cache, so that the next read comes from the disk. */
-async function forgetCached(path: string): Promise<void> {
+async function dropFromCache(path: string): Promise<void> {
   await run('dd', [`if=${path}`, 'iflag=nocache', 'count=0'])
 }
 
@@ -51,53 +51,53 @@ it('sectors differ if any of their bytes differs, or if they are not on the disk
   const onDisk = Buffer.alloc(1_100, 'a')
   const written = Buffer.alloc(2_000, 'a')
   written[600] = 1
-  expect(differing(written, onDisk)).toEqual([512, 1_024, 1_536])
-  expect(differing(onDisk, onDisk)).toEqual([])
+  expect(differingSectors(written, onDisk)).toEqual([512, 1_024, 1_536])
+  expect(differingSectors(onDisk, onDisk)).toEqual([])
 })
 
-it('the position of a file is taken from the output of filefrag', () => {
-  const said = `Filesystem type is: ef53
+it('parses the extents of a file from the output of filefrag', () => {
+  const message = `Filesystem type is: ef53
 File size of wal/0000000001.seg is 33554432 (8192 blocks of 4096 bytes)
  ext:     logical_offset:        physical_offset: length:   expected: flags:
    0:        0..       1:      34816..     34817:      2:
    1:        2..    8191:      40960..     49149:   8190:      34818: last,eof
 wal/0000000001.seg: 2 extents found`
-  expect(readExtents(said)).toEqual([
-    { at: 34_816 * 4_096, length: 8_192 },
-    { at: 40_960 * 4_096, length: 8_190 * 4_096 },
+  expect(parseExtents(message)).toEqual([
+    { offset: 34_816 * 4_096, length: 8_192 },
+    { offset: 40_960 * 4_096, length: 8_190 * 4_096 },
   ])
 })
 
-it('device numbers are split like in the kernel', () => {
+it('splits a device number into major and minor as the kernel does', () => {
   expect(deviceOf(0x0700)).toBe('7:0')
   expect(deviceOf(0xfe01)).toBe('254:1')
   expect(deviceOf(0x100703)).toBe('7:259')
 })
 
-it.skipIf(noFsync !== null)(`fsync fails as long as it is told to${because(noFsync)}`, async () => {
-  const errors = await FsyncErrors.make({ directory, name: 'node-1' })
+it.skipIf(noFsync !== null)(`fsync fails only while the fault is active${skipNote(noFsync)}`, async () => {
+  const errors = await FsyncErrors.create({ directory, name: 'node-1' })
   const program = "const f = fs.openSync(process.argv[1], 'w'); fs.fsyncSync(f); fs.fdatasyncSync(f)"
   const synced = () =>
     run(process.execPath, ['-e', program, join(directory, 'file')], { env: { ...process.env, ...errors.env } })
   await synced()
-  await errors.begin()
+  await errors.enable()
   await expect(synced()).rejects.toThrow('EIO')
-  await errors.end()
+  await errors.disable()
   await synced()
 })
 
-describe.skipIf(noDisks !== null)(`a disk of its own${because(noDisks)}`, () => {
+describe.skipIf(noDisks !== null)(`a loop disk${skipNote(noDisks)}`, () => {
   let disk: LoopDisk
   beforeEach(async () => {
-    disk = await LoopDisk.make({ directory, name: 'disk', mebibytes: 64 })
+    disk = await LoopDisk.create({ directory, name: 'disk', mebibytes: 64 })
     scope.defer(disk.mountPoint, () => disk.remove())
   })
 
   it('has no space while it is full, and has space again afterwards', async () => {
     const path = join(disk.mountPoint, 'file')
-    const empty = await fillDisk(disk.mountPoint)
+    const freeSpace = await fillDisk(disk.mountPoint)
     await expect(writeFile(path, Buffer.alloc(1024 * 1024))).rejects.toMatchObject({ code: 'ENOSPC' })
-    await empty()
+    await freeSpace()
     await writeFile(path, Buffer.alloc(1024 * 1024))
   })
 
@@ -111,12 +111,12 @@ describe.skipIf(noDisks !== null)(`a disk of its own${because(noDisks)}`, () => 
     }
     await (await start()).stop()
     const before = await readFile(join(dataDirectory, 'node.json'))
-    const empty = await fillDisk(disk.mountPoint)
+    const freeSpace = await fillDisk(disk.mountPoint)
     await expect(start()).rejects.toMatchObject({
       code: 'DISK_FULL',
       message: expect.stringContaining(`no space is left on the device of the data directory ${dataDirectory}`),
     })
-    await empty()
+    await freeSpace()
     await start()
     expect(await readFile(join(dataDirectory, 'node.json'))).toEqual(before)
   })
@@ -142,18 +142,18 @@ describe.skipIf(noDisks !== null)(`a disk of its own${because(noDisks)}`, () => 
     await file.writeFile(Buffer.alloc(64 * 1024, 'old'))
     await file.sync()
     await run('sync', ['--file-system', disk.mountPoint])
-    await disk.arm()
+    await disk.writeCanaries()
     await file.write(Buffer.alloc(16 * 1024, 'new'), 0, 16 * 1024, 32 * 1024)
     await file.close()
     let even = 0
-    const { kept, lost, wasCut } = await cutPowerTearing(disk, data, () => (even++ % 2) * 0.9)
+    const { kept, lost, wasCut } = await cutPowerWithTornWrites(disk, data, () => (even++ % 2) * 0.9)
     expect({ wasCut, kept, lost }).toEqual({ wasCut: true, kept: 16, lost: 16 })
     const found = await readFile(path)
     expect(found.subarray(0, 32 * 1024)).toEqual(Buffer.alloc(64 * 1024, 'old').subarray(0, 32 * 1024))
     expect(found.includes('newnewnew')).toBe(true)
   })
 
-  it.skipIf(noGroups !== null)(`is slow for one process${because(noGroups)}`, async () => {
+  it.skipIf(noGroups !== null)(`can be throttled for one process${skipNote(noGroups)}`, async () => {
     const { pid } = child('sleep', '60')
     const undo = await slowDisk({ pid: pid!, path: disk.mountPoint, writesPerSecond: 20 })
     scope.defer('slow disk', () => undo().catch(() => {}))
@@ -165,7 +165,7 @@ describe.skipIf(noDisks !== null)(`a disk of its own${because(noDisks)}`, () => 
   })
 })
 
-it.skipIf(noGroups !== null)(`a process has its share of a core until it is let go${because(noGroups)}`, async () => {
+it.skipIf(noGroups !== null)(`a process's CPU is limited until the fault is healed${skipNote(noGroups)}`, async () => {
   const { pid } = child('sleep', '60')
   const undo = await slowNode({ pid: pid!, percent: 10 })
   scope.defer('slow node', () => undo().catch(() => {}))
@@ -177,16 +177,16 @@ it.skipIf(noGroups !== null)(`a process has its share of a core until it is let 
 
 it('finds blocks that contain only zeros, and nothing after them', () => {
   const bytes = Buffer.concat([Buffer.alloc(8_192), Buffer.alloc(4_096, 1), Buffer.alloc(8_192), Buffer.alloc(100)])
-  expect(zerosOf(bytes)).toEqual([
-    { at: 0, length: 8_192 },
-    { at: 12_288, length: 8_192 },
+  expect(zeroExtents(bytes)).toEqual([
+    { offset: 0, length: 8_192 },
+    { offset: 12_288, length: 8_192 },
   ])
-  expect(zerosOf(Buffer.alloc(4_096, 1))).toEqual([])
+  expect(zeroExtents(Buffer.alloc(4_096, 1))).toEqual([])
 })
 
-describe.skipIf(noLosing !== null)(`a disk that loses what is written${because(noLosing)}`, () => {
+describe.skipIf(noLossyDisks !== null)(`a disk that loses writes${skipNote(noLossyDisks)}`, () => {
   it('reports the error once, seems to work afterwards, and still has the earlier data', async () => {
-    const disk = await LosingDisk.make({ directory, name: 'losing', mebibytes: 64 })
+    const disk = await LossyDisk.create({ directory, name: 'lossy', mebibytes: 64 })
     scope.defer(disk.mountPoint, () => disk.remove())
     const folder = join(disk.mountPoint, 'wal')
     await mkdir(folder)
@@ -198,9 +198,9 @@ describe.skipIf(noLosing !== null)(`a disk that loses what is written${because(n
       await file.close()
     }
     // Some of these files are located directly after the segment.
-    const small = Array.from({ length: 50 }, (_, at) => join(disk.mountPoint, `small-${at}`))
+    const small = Array.from({ length: 50 }, (_, index) => join(disk.mountPoint, `small-${index}`))
     for (const each of small) await writeFile(each, 'kept', { flush: true })
-    const undo = await disk.lose(folder)
+    const undo = await disk.loseWrites(folder)
     const file = await open(path, 'r+')
     scope.defer(path, () => file.close())
     await file.write(Buffer.alloc(8_192, 'lost'), 0, 8_192, 65_536)
@@ -214,12 +214,12 @@ describe.skipIf(noLosing !== null)(`a disk that loses what is written${because(n
     await undo()
     await file.write(Buffer.alloc(8_192, 'late'), 0, 8_192, 131_072)
     await file.datasync()
-    await forgetCached(path)
+    await dropFromCache(path)
     const onDisk = await readFile(path)
-    const at = (place: number) => onDisk.toString('latin1', place, place + 4)
-    expect([at(0), at(65_536), at(131_072)]).toEqual(['kept', '\0\0\0\0', 'late'])
+    const index = (place: number) => onDisk.toString('latin1', place, place + 4)
+    expect([index(0), index(65_536), index(131_072)]).toEqual(['kept', '\0\0\0\0', 'late'])
     for (const each of [...small, elsewhere]) {
-      await forgetCached(each)
+      await dropFromCache(each)
       expect((await readFile(each)).toString('latin1', 0, 4)).toBe('kept')
     }
   })

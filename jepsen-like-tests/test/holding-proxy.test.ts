@@ -1,19 +1,19 @@
 import { once } from 'node:events'
 import { connect, createServer, type Server, type Socket } from 'node:net'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { ownerOf } from '../network/connection-owner.js'
-import { HoldingProxy, type Obstacle } from '../network/holding-proxy.js'
-import { Pace } from '../network/pace.js'
+import { connectionOwner } from '../network/connection-owner.js'
+import { HoldingProxy, type LinkState } from '../network/holding-proxy.js'
+import { Jitter } from '../network/jitter.js'
 import { seeded } from '../runner/random.js'
 
-const FREE: Obstacle = { isHeld: false, delayMs: 0 }
-const HELD: Obstacle = { isHeld: true, delayMs: 0 }
+const FREE: LinkState = { isHeld: false, delayMs: 0 }
+const HELD: LinkState = { isHeld: true, delayMs: 0 }
 
 /** A server behind a proxy, and a client connected to it. */
-class Line {
-  readonly way: { in: () => Obstacle; out: () => Obstacle } = { in: () => FREE, out: () => FREE }
+class ProxyFixture {
+  readonly links: { in: () => LinkState; out: () => LinkState } = { in: () => FREE, out: () => FREE }
   /** What each end has received. */
-  readonly got = { node: '', client: '' }
+  readonly received = { node: '', client: '' }
   readonly ended: string[] = []
   proxy!: HoldingProxy
   client!: Socket
@@ -27,15 +27,15 @@ class Line {
     this.proxy = await HoldingProxy.start({
       target: `127.0.0.1:${(this.#server.address() as { port: number }).port}`,
       callerOf: async () => 2,
-      obstacle: (caller, direction) => {
+      linkState: (caller, direction) => {
         expect(caller).toBe(2)
-        return () => this.way[direction]()
+        return () => this.links[direction]()
       },
     })
-    Object.assign(this, await this.another())
+    Object.assign(this, await this.openConnection())
     for (const end of ['client', 'node'] as const) {
       this[end].setEncoding('utf8').on('data', (text: string) => {
-        this.got[end] += text
+        this.received[end] += text
       })
       this[end].on('end', () => this.ended.push(end))
       this[end].on('error', () => {})
@@ -43,7 +43,7 @@ class Line {
   }
 
   /** Both ends of another connection through the proxy. */
-  async another(): Promise<{ client: Socket; node: Socket }> {
+  async openConnection(): Promise<{ client: Socket; node: Socket }> {
     const accepted = once(this.#server, 'connection') as Promise<[Socket]>
     const client = connect({ host: '127.0.0.1', port: Number(this.proxy.address.split(':')[1]) })
     const [node] = await accepted
@@ -58,108 +58,108 @@ class Line {
   }
 }
 
-/** Waits until `isSo` is true; the time limit of the test ends the wait. */
-async function until(isSo: () => boolean): Promise<void> {
-  while (!isSo()) await new Promise((resolve) => setImmediate(resolve))
+/** Polls until `condition` holds or the test times out. */
+async function until(condition: () => boolean): Promise<void> {
+  while (!condition()) await new Promise((resolve) => setImmediate(resolve))
 }
 
-let line: Line
+let fixture: ProxyFixture
 beforeEach(async () => {
-  line = new Line()
-  await line.open()
+  fixture = new ProxyFixture()
+  await fixture.open()
 })
-afterEach(() => line.close())
+afterEach(() => fixture.close())
 
 describe('a proxy that holds data back', () => {
-  it('passes everything on in both directions without an obstacle', async () => {
-    line.client.write('to the node')
-    await until(() => line.got.node === 'to the node')
-    line.node.write('and back')
-    await until(() => line.got.client === 'and back')
+  it('forwards data in both directions on a healthy link', async () => {
+    fixture.client.write('to the node')
+    await until(() => fixture.received.node === 'to the node')
+    fixture.node.write('and back')
+    await until(() => fixture.received.client === 'and back')
   })
 
   it('blocks one direction only, closes nothing, and delivers everything in the end', async () => {
-    line.way.in = () => HELD
-    line.client.write('one ')
-    line.client.write('two')
+    fixture.links.in = () => HELD
+    fixture.client.write('one ')
+    fixture.client.write('two')
     // Data sent later in the other direction has arrived, so the rest is really held back.
-    line.node.write('heard')
-    await until(() => line.got.client === 'heard')
-    expect(line.got.node).toBe('')
-    expect(line.ended).toEqual([])
-    line.way.in = () => FREE
-    line.proxy.wake()
-    await until(() => line.got.node === 'one two')
+    fixture.node.write('reply')
+    await until(() => fixture.received.client === 'reply')
+    expect(fixture.received.node).toBe('')
+    expect(fixture.ended).toEqual([])
+    fixture.links.in = () => FREE
+    fixture.proxy.flush()
+    await until(() => fixture.received.node === 'one two')
   })
 
   it('does not report the end of a connection before the data sent earlier', async () => {
-    line.way.in = () => HELD
-    line.client.end('last words')
-    line.node.write('still here')
-    await until(() => line.got.client === 'still here')
-    expect(line.ended).not.toContain('node')
-    line.way.in = () => FREE
-    line.proxy.wake()
-    await until(() => line.ended.includes('node'))
-    expect(line.got.node).toBe('last words')
+    fixture.links.in = () => HELD
+    fixture.client.end('last words')
+    fixture.node.write('still here')
+    await until(() => fixture.received.client === 'still here')
+    expect(fixture.ended).not.toContain('node')
+    fixture.links.in = () => FREE
+    fixture.proxy.flush()
+    await until(() => fixture.ended.includes('node'))
+    expect(fixture.received.node).toBe('last words')
   })
 
   it('does not report the end of one side to the other while that is blocked', async () => {
-    line.way.out = () => HELD
-    line.node.destroy()
-    line.client.write('into the void')
-    const other = connect({ host: '127.0.0.1', port: Number(line.proxy.address.split(':')[1]) })
+    fixture.links.out = () => HELD
+    fixture.node.destroy()
+    fixture.client.write('into the void')
+    const other = connect({ host: '127.0.0.1', port: Number(fixture.proxy.address.split(':')[1]) })
     await once(other, 'connect')
     other.destroy()
-    expect(line.ended).toEqual([])
-    line.way.out = () => FREE
-    line.proxy.wake()
-    await until(() => line.ended.includes('client'))
+    expect(fixture.ended).toEqual([])
+    fixture.links.out = () => FREE
+    fixture.proxy.flush()
+    await until(() => fixture.ended.includes('client'))
   })
 
-  it('preserves the order, whatever the delay of each piece', async () => {
+  it('preserves order even if chunks have different delays', async () => {
     const random = seeded(1)
-    line.way.in = () => ({ isHeld: false, delayMs: random() * 20 })
+    fixture.links.in = () => ({ isHeld: false, delayMs: random() * 20 })
     let sent = ''
-    for (let piece = 0; piece < 50; piece++) {
-      sent += `${piece},`
-      line.client.write(`${piece},`)
+    for (let chunk = 0; chunk < 50; chunk++) {
+      sent += `${chunk},`
+      fixture.client.write(`${chunk},`)
       await new Promise((resolve) => setImmediate(resolve))
     }
-    await until(() => line.got.node.length === sent.length)
-    expect(line.got.node).toBe(sent)
+    await until(() => fixture.received.node.length === sent.length)
+    expect(fixture.received.node).toBe(sent)
   })
 
   it('lets later data on another connection overtake', async () => {
-    let asked = 0
-    line.way.in = () => {
-      asked++
+    let lookups = 0
+    fixture.links.in = () => {
+      lookups++
       return { isHeld: false, delayMs: 60_000 }
     }
-    line.client.write('sent first')
-    await until(() => asked > 0)
-    line.way.in = () => FREE
-    const other = await line.another()
-    let got = ''
+    fixture.client.write('sent first')
+    await until(() => lookups > 0)
+    fixture.links.in = () => FREE
+    const other = await fixture.openConnection()
+    let received = ''
     other.node.setEncoding('utf8').on('data', (text: string) => {
-      got += text
+      received += text
     })
     other.client.write('sent last')
-    await until(() => got === 'sent last')
-    expect(line.got.node).toBe('')
+    await until(() => received === 'sent last')
+    expect(fixture.received.node).toBe('')
   })
 
   it('stops reading when it holds back too much, and loses nothing', async () => {
-    line.way.in = () => HELD
+    fixture.links.in = () => HELD
     const size = 16 * 1024 * 1024
-    const flushed = new Promise((resolve) => line.client.write('x'.repeat(size), resolve))
-    line.node.write('heard')
-    await until(() => line.got.client === 'heard')
-    expect(line.client.writableLength).toBeGreaterThan(0)
-    line.way.in = () => FREE
-    line.proxy.wake()
+    const flushed = new Promise((resolve) => fixture.client.write('x'.repeat(size), resolve))
+    fixture.node.write('reply')
+    await until(() => fixture.received.client === 'reply')
+    expect(fixture.client.writableLength).toBeGreaterThan(0)
+    fixture.links.in = () => FREE
+    fixture.proxy.flush()
     await flushed
-    await until(() => line.got.node.length === size)
+    await until(() => fixture.received.node.length === size)
   })
 })
 
@@ -167,28 +167,28 @@ describe('the delay of a connection', () => {
   it('stays the same for some time and then changes, independently of other connections', () => {
     let nowMs = 0
     const random = seeded(1)
-    const [one, other] = [new Pace(random, () => nowMs), new Pace(random, () => nowMs)]
+    const [one, other] = [new Jitter(random, () => nowMs), new Jitter(random, () => nowMs)]
     const changes: number[] = []
     const isAhead = new Set<boolean>()
-    for (let last = one.share; nowMs < 10_000; nowMs++) {
-      const { share } = one
-      expect(share >= 0 && share < 1).toBe(true)
-      if (share !== last) changes.push(nowMs)
-      last = share
-      isAhead.add(share < other.share)
+    for (let last = one.fraction; nowMs < 10_000; nowMs++) {
+      const { fraction } = one
+      expect(fraction >= 0 && fraction < 1).toBe(true)
+      if (fraction !== last) changes.push(nowMs)
+      last = fraction
+      isAhead.add(fraction < other.fraction)
     }
-    const kept = changes.slice(1).map((at, nth) => at - changes[nth]!)
-    expect(Math.min(...kept)).toBeGreaterThanOrEqual(50)
-    expect(Math.max(...kept)).toBeLessThanOrEqual(401)
+    const intervals = changes.slice(1).map((index, nth) => index - changes[nth]!)
+    expect(Math.min(...intervals)).toBeGreaterThanOrEqual(50)
+    expect(Math.max(...intervals)).toBeLessThanOrEqual(401)
     expect([...isAhead].sort()).toEqual([false, true])
   })
 })
 
 describe.skipIf(process.platform !== 'linux')('the process that opened a connection', () => {
   it('is found by the ports of both ends', async () => {
-    const ports = { from: line.client.localPort!, to: line.client.remotePort! }
-    expect(await ownerOf(ports, [process.ppid, process.pid])).toBe(process.pid)
-    expect(await ownerOf(ports, [process.ppid])).toBe(null)
-    expect(await ownerOf({ from: 1, to: ports.to }, [process.pid])).toBe(null)
+    const ports = { from: fixture.client.localPort!, to: fixture.client.remotePort! }
+    expect(await connectionOwner(ports, [process.ppid, process.pid])).toBe(process.pid)
+    expect(await connectionOwner(ports, [process.ppid])).toBe(null)
+    expect(await connectionOwner({ from: 1, to: ports.to }, [process.pid])).toBe(null)
   })
 })

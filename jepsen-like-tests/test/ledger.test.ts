@@ -7,7 +7,7 @@ const ok = { put: async () => ({ version: 1 }) } as unknown as Holdfast
 const failing = (code: 'OUTCOME_UNKNOWN' | 'UNAVAILABLE') =>
   ({
     put: async () => {
-      throw new HoldfastError(code, 'as the test wants it')
+      throw new HoldfastError(code, 'injected failure')
     },
   }) as unknown as Holdfast
 
@@ -24,23 +24,23 @@ describe('the ledger', () => {
     expect(await ledger.check(rows('w/1', 'w/2', 'w/3'), 'w/')).toEqual([])
     expect(await ledger.check(rows('w/1', 'w/2', 'w/3', 'w/4'), 'w/')).toEqual([])
     expect(await ledger.check(rows('w/1', 'w/3', 'w/5'), 'w/')).toEqual(['unexpected: w/5', 'missing: w/2'])
-    async function* damaged() {
+    async function* corrupted() {
       yield* rows('w/1', 'w/2')
       yield { key: 'w/3', value: valueFor('w/2', BYTES) as unknown }
     }
-    expect(await ledger.check(damaged(), 'w/')).toEqual([expect.stringContaining('wrong value: w/3')])
-    expect(ledger.refused).toBe(1)
+    expect(await ledger.check(corrupted(), 'w/')).toEqual([expect.stringContaining('wrong value: w/3')])
+    expect(ledger.rejected).toBe(1)
   })
 
   it('allows a counter to include increments of unknown outcome, and no more', async () => {
     const ledger = new Ledger(BYTES)
-    let stands = 0
-    const counting = { getEntry: async () => undefined, get: async () => stands, put: async () => ({ version: 1 }) }
+    let actual = 0
+    const counting = { getEntry: async () => undefined, get: async () => actual, put: async () => ({ version: 1 }) }
     await ledger.increment(counting as unknown as Holdfast, 'c')
     const unknown = { ...counting, put: failing('OUTCOME_UNKNOWN').put }
     await ledger.increment(unknown as unknown as Holdfast, 'c')
     const verdicts: number[] = []
-    for (stands = 0; stands < 4; stands++)
+    for (actual = 0; actual < 4; actual++)
       verdicts.push((await ledger.checkCounters(counting as unknown as Holdfast)).length)
     expect(verdicts).toEqual([1, 0, 0, 1])
   })

@@ -1,25 +1,25 @@
 import { runInNewContext } from 'node:vm'
 import { describe, expect, it } from 'vitest'
 import type { Operation } from '../../src/testing/index.js'
-import { HistoryLog } from '../clients/history.js'
-import { missing } from '../runner/bars.js'
+import { HistoryRecorder } from '../clients/history.js'
+import { unmetThresholds } from '../runner/coverage.js'
 import { findNemeses, findWorkloads } from '../runner/choices.js'
-import { ciBars, ciMixes, skipsAllowed } from '../runner/mixes.js'
+import { ciThresholds, ciMixes, skipsAllowed } from '../runner/mixes.js'
 import { timelineHtml } from '../runner/timeline.js'
-import { judge } from '../runner/verdict.js'
+import { checkKeys } from '../runner/checker.js'
 
 /** One client puts 1, 2, 3, … under a key and reads it each time. */
 function sequential(key: string, calls: number): Operation[] {
-  return Array.from({ length: calls }, (_, at): Operation => {
-    const timed = { client: 1, key, invoke: at * 10, complete: at * 10 + 5, status: 'ok' as const }
-    const value = String(at >> 1)
-    return at % 2 === 0 ? { ...timed, op: 'put', value } : { ...timed, op: 'get', result: value }
+  return Array.from({ length: calls }, (_, index): Operation => {
+    const timed = { client: 1, key, invoke: index * 10, complete: index * 10 + 5, status: 'ok' as const }
+    const value = String(index >> 1)
+    return index % 2 === 0 ? { ...timed, op: 'put', value } : { ...timed, op: 'get', result: value }
   })
 }
 
-describe('the verdict on a history', () => {
-  it('has no findings for a legal one', () => {
-    expect(judge([...sequential('a', 40), ...sequential('b', 40)])).toEqual({ findings: [], undecided: [] })
+describe('the history checker', () => {
+  it('finds no violation in a linearizable history', () => {
+    expect(checkKeys([...sequential('a', 40), ...sequential('b', 40)])).toEqual({ violations: [], undecided: [] })
   })
 
   it('names exactly the operations around a read with a wrong value', () => {
@@ -27,28 +27,28 @@ describe('the verdict on a history', () => {
     // The eleventh read of b returns the value of the fifth one.
     const place = 40 + 21
     history[place] = { ...history[place]!, op: 'get', result: '4' } as Operation
-    const { findings } = judge(history)
-    expect(findings).toHaveLength(1)
-    expect(findings[0]!.what).toContain('b is not linearizable')
-    expect(findings[0]!.operations).toContain(place)
-    expect(findings[0]!.operations.length).toBeLessThan(5)
-    expect(findings[0]!.operations.every((at) => history[at]!.key === 'b')).toBe(true)
+    const { violations } = checkKeys(history)
+    expect(violations).toHaveLength(1)
+    expect(violations[0]!.description).toContain('b is not linearizable')
+    expect(violations[0]!.operations).toContain(place)
+    expect(violations[0]!.operations.length).toBeLessThan(5)
+    expect(violations[0]!.operations.every((index) => history[index]!.key === 'b')).toBe(true)
   })
 })
 
 describe('the timeline', () => {
   const history = sequential('<a>', 10)
-  const faults = [{ nemesis: 'kill-one', what: 'kill node 1', start_ns: 12, end_ns: 40 }]
+  const faults = [{ nemesis: 'kill-one', description: 'kill node 1', start_ns: 12, end_ns: 40 }]
   const page = timelineHtml({
     title: 'a < b',
     operations: history,
     faults,
-    findings: [{ what: 'it should not be', operations: [3, 4] }],
+    violations: [{ description: 'a violation', operations: [3, 4] }],
   })
 
   it('marks only the invalid operations', () => {
     const data = JSON.parse(/const data = (.*)/.exec(page)![1]!) as { rows: (string | number)[][] }
-    expect(data.rows.filter((row) => row.at(-1) === 1).map(([at]) => at)).toEqual([3, 4])
+    expect(data.rows.filter((row) => row.at(-1) === 1).map(([index]) => index)).toEqual([3, 4])
     expect(data.rows).toHaveLength(10)
   })
 
@@ -80,7 +80,7 @@ describe('the timeline', () => {
     expect(page).not.toContain('<a>')
   })
 
-  it('omits operations that are far from every finding if there are too many', () => {
+  it('omits operations far from any violation if there are too many', () => {
     const many = sequential('k', 70_000).map((operation) => ({
       ...operation,
       invoke: operation.invoke * 1e6,
@@ -90,17 +90,17 @@ describe('the timeline', () => {
       title: '',
       operations: many,
       faults: [],
-      findings: [{ what: '', operations: [69_000] }],
+      violations: [{ description: '', operations: [69_000] }],
     })
     const data = JSON.parse(/const data = (.*)/.exec(cut)![1]!) as { rows: (string | number)[][]; left: number }
-    expect(data.rows.some(([at]) => at === 69_000)).toBe(true)
+    expect(data.rows.some(([index]) => index === 69_000)).toBe(true)
     expect(data.rows.length + data.left).toBe(70_000)
     expect(data.rows.length).toBeLessThan(1_000)
   })
 })
 
 describe('names on the command line', () => {
-  it('an unknown name is refused, with a list of the known ones', () => {
+  it('an unknown name is rejected with a list of the known ones', () => {
     expect(() => findWorkloads('register,regster')).toThrow(/no workload regster; there are: register, set/)
     expect(() => findNemeses('kil')).toThrow(
       /no nemesis kil; did you mean kill-one, .*--list names all, groups are all, kill/,
@@ -125,30 +125,30 @@ describe('names on the command line', () => {
   })
 })
 
-describe('the requirements that a run does not meet', () => {
+describe('unmet coverage thresholds', () => {
   it('are listed one by one', () => {
-    const history = new HistoryLog()
-    const bars = { ...ciBars, ok: 4, keys: 2, okPerKey: 2 }
-    const tally = history.tally('register')
-    expect(missing(bars, { faultSeconds: 31, tally, unseen: ['kill-one'] })).toEqual([
+    const history = new HistoryRecorder()
+    const thresholds = { ...ciThresholds, ok: 4, keys: 2, okPerKey: 2 }
+    const counts = history.counts('register')
+    expect(unmetThresholds(thresholds, { faultSeconds: 31, counts, neverInjected: ['kill-one'] })).toEqual([
       '0 of 4 operations ok',
       '0 of 2 keys with 2 operations ok',
       'kill-one never took effect',
     ])
     const add = (key: string, status: Operation['status'], op: 'get' | 'put'): void => {
-      const begun = { client: history.newClient(), invoke: history.now(), status }
-      history.add(begun, op === 'get' ? { op, key, result: null } : { op, key, value: '1' })
+      const invocation = { client: history.newClient(), invoke: history.now(), status }
+      history.add(invocation, op === 'get' ? { op, key, result: null } : { op, key, value: '1' })
     }
     for (const key of ['register/a', 'register/b', 'set/c']) {
       add(key, 'ok', 'get')
       add(key, 'ok', 'put')
     }
-    expect(missing(bars, { faultSeconds: 29, tally, unseen: [] })).toEqual([
+    expect(unmetThresholds(thresholds, { faultSeconds: 29, counts, neverInjected: [] })).toEqual([
       '29.0 of 30 s of faults',
       '0.0 of 5 % writes unknown',
     ])
     add('register/a', 'info', 'put')
     add('register/a', 'fail', 'get')
-    expect(missing(bars, { faultSeconds: 30, tally, unseen: [] })).toEqual([])
+    expect(unmetThresholds(thresholds, { faultSeconds: 30, counts, neverInjected: [] })).toEqual([])
   })
 })

@@ -1,57 +1,58 @@
 import { describe, expect, it } from 'vitest'
-import { HistoryLog } from '../clients/history.js'
+import { HistoryRecorder } from '../clients/history.js'
 import { seeded } from '../runner/random.js'
-import { judge } from '../runner/verdict.js'
+import { checkKeys } from '../runner/checker.js'
 import { workloads } from '../workloads/index.js'
-import { type Flaw, FlawedDb } from './flawed-db.js'
+import { type Bug, BuggyDb } from './buggy-db.js'
 
 const OK_MIN = 250
 
-/** Runs the workload on a store with this error, and returns all findings, including those of the linearizability check. */
-async function findings(name: string, flaw: Flaw, seed = 5): Promise<string[]> {
+/**
+ * Runs a workload on a store with this bug, and returns the violations found by it and by the linearizability check.
+ */
+async function violations(name: string, bug: Bug, seed = 5): Promise<string[]> {
   const workload = workloads.find((each) => each.name === name)!
-  const history = new HistoryLog()
-  const db = new FlawedDb(flaw, seeded(seed)).asHoldfast()
-  const context = { history, random: seeded(seed + 1), connection: () => db, hangUps: 0.05 }
+  const history = new HistoryRecorder()
+  const db = new BuggyDb(bug, seeded(seed)).asHoldfast()
+  const context = { history, random: seeded(seed + 1), connection: () => db, abortRatio: 0.05 }
   const running = await workload.start(context)
-  while (history.tally(name).ok < OK_MIN || (running.lack?.() ?? null) !== null)
+  while (history.counts(name).ok < OK_MIN || (running.whyIncomplete?.() ?? null) !== null)
     await new Promise((resolve) => setImmediate(resolve))
   await running.stop()
-  const found = [...(await running.check(db)), ...judge(history.operations).findings]
-  for (const { operations } of found) for (const at of operations) expect(history.operations[at]).toBeDefined()
-  return found.map(({ what }) => what)
+  const found = [...(await running.check(db)), ...checkKeys(history.operations).violations]
+  for (const { operations } of found) for (const index of operations) expect(history.operations[index]).toBeDefined()
+  return found.map(({ description }) => description)
 }
 
-describe('a workload has no findings on a correct store', () => {
+describe('a workload finds no violation in a correct store', () => {
   it.each(workloads.map(({ name }) => name))('%s', async (name) => {
-    expect(await findings(name, 'none')).toEqual([])
+    expect(await violations(name, 'none')).toEqual([])
   })
 })
 
-describe('a workload detects the error of a faulty store', () => {
-  it.each<[string, Flaw]>([
-    ['register', 'loses'],
-    ['register', 'forgets'],
-    ['register', 'lags'],
-    ['set', 'loses'],
-    ['set', 'invents'],
-    ['set', 'hides'],
-    ['append', 'doubles'],
-    ['append', 'loses'],
-    ['counter', 'doubles'],
-    ['counter', 'loses'],
-    ['scan', 'disorders'],
-    ['scan', 'hides'],
-    ['scan', 'loses'],
-    ['batch', 'tears'],
-    ['batch', 'hides'],
-    ['long-read', 'tears'],
-    ['long-read', 'hides'],
-  ])('%s: one that %s', async (name, flaw) => {
-    // An error is noticed only if the key is read before it is overwritten. With this many short runs that happens
-    // almost certainly.
+describe('a workload detects the bug in a faulty store', () => {
+  it.each<[string, Bug]>([
+    ['register', 'lost writes'],
+    ['register', 'stale reads'],
+    ['register', 'stale followers'],
+    ['set', 'lost writes'],
+    ['set', 'phantom keys'],
+    ['set', 'incomplete scans'],
+    ['append', 'duplicate writes'],
+    ['append', 'lost writes'],
+    ['counter', 'duplicate writes'],
+    ['counter', 'lost writes'],
+    ['scan', 'unordered scans'],
+    ['scan', 'incomplete scans'],
+    ['scan', 'lost writes'],
+    ['batch', 'torn batches'],
+    ['batch', 'incomplete scans'],
+    ['long-read', 'torn batches'],
+    ['long-read', 'incomplete scans'],
+  ])('%s detects %s', async (name, bug) => {
+    // A bug is noticed only if the key is read before it is overwritten, which is almost certain in this many runs.
     const found: string[] = []
-    for (let run = 0; found.length === 0 && run < 20; run++) found.push(...(await findings(name, flaw, 5 + 2 * run)))
+    for (let run = 0; found.length === 0 && run < 20; run++) found.push(...(await violations(name, bug, 5 + 2 * run)))
     expect(found).not.toEqual([])
   })
 })

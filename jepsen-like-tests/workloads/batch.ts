@@ -1,6 +1,6 @@
-import type { Caller } from './caller.js'
+import type { RecordingClient } from './recording-client.js'
 import { ClientLoops } from './client-loops.js'
-import type { Finding, RunningWorkload, Workload, WorkloadContext } from './types.js'
+import type { Violation, RunningWorkload, Workload, WorkloadContext } from './types.js'
 
 const NAME = 'batch'
 const WRITERS = 3
@@ -12,7 +12,7 @@ const MEMBERS = ['a', 'b', 'c', 'd']
 class RunningBatch implements RunningWorkload {
   readonly #context: WorkloadContext
   readonly #loops: ClientLoops
-  readonly #findings: Finding[] = []
+  readonly #violations: Violation[] = []
   #values = 0
 
   constructor(context: WorkloadContext) {
@@ -26,22 +26,22 @@ class RunningBatch implements RunningWorkload {
     return this.#loops.stop()
   }
 
-  async check(): Promise<Finding[]> {
-    return this.#findings
+  async check(): Promise<Violation[]> {
+    return this.#violations
   }
 
   #group(): number {
     return Math.floor(this.#context.random() * GROUPS)
   }
 
-  async #read(caller: Caller, group: number): Promise<void> {
-    const scanned = await caller.scan(`${NAME}/${group}/`, keysOf(group))
+  async #read(client: RecordingClient, group: number): Promise<void> {
+    const scanned = await client.scan(`${NAME}/${group}/`, keysOf(group))
     if (scanned === null) return
     const found = new Map(scanned.entries.map(({ key, value }) => [key, value]))
     const values = keysOf(group).map((key) => found.get(key) ?? null)
     if (values.every((value) => value === values[0])) return
-    const what = `group ${group} read as ${values.join(', ')}: a batch was seen in part`
-    this.#findings.push({ what, operations: [...scanned.places.values()] })
+    const description = `group ${group} read as ${values.join(', ')}: a batch was seen in part`
+    this.#violations.push({ description, operations: [...scanned.indexes.values()] })
   }
 }
 

@@ -1,7 +1,7 @@
-import { Caller } from './caller.js'
+import { RecordingClient } from './recording-client.js'
 import type { WorkloadContext } from './types.js'
 
-/** A short pause between two calls of a client, as faults are to be tested, not the load. */
+/** Clients pause briefly between calls, because the aim is to test faults rather than overload. */
 const THINK_MS = { from: 2, to: 12 }
 
 /** Clients that repeat a given step until they are stopped. */
@@ -14,24 +14,21 @@ export class ClientLoops {
     this.#context = context
   }
 
-  /**
-   * Adds clients, each with its own connection, that repeat this step. `thinkMs`: limits for the pause after each step;
-   * default 2 to 12.
-   */
-  start(count: number, step: (caller: Caller) => Promise<unknown>, thinkMs = THINK_MS): void {
+  /** Starts `count` more clients that repeat `step`, with a random pause in the range `thinkMs` after each. */
+  start(count: number, step: (client: RecordingClient) => Promise<unknown>, thinkMs = THINK_MS): void {
     for (let left = count; left > 0; left--) {
       const db = this.#context.connection(this.#loops.length)
-      const loop = this.#loop(new Caller({ ...this.#context, db }), step, thinkMs)
-      // Handled in `stop`; an earlier failure must not count as unhandled.
+      const loop = this.#loop(new RecordingClient({ ...this.#context, db }), step, thinkMs)
+      // `stop` rethrows the error. Until then it must not count as an unhandled rejection.
       loop.catch(() => {})
       this.#loops.push(loop)
     }
   }
 
-  async #loop(caller: Caller, step: (caller: Caller) => Promise<unknown>, thinkMs: typeof THINK_MS): Promise<void> {
+  async #loop(client: RecordingClient, step: (client: RecordingClient) => Promise<unknown>, thinkMs: typeof THINK_MS): Promise<void> {
     const { random } = this.#context
     while (!this.#isStopped) {
-      await step(caller)
+      await step(client)
       const waitMs = thinkMs.from + random() * (thinkMs.to - thinkMs.from)
       await new Promise((resolve) => setTimeout(resolve, waitMs))
     }

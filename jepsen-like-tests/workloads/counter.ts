@@ -1,10 +1,10 @@
 import type { Holdfast } from '../../src/client/index.js'
-import { Caller } from './caller.js'
+import { RecordingClient } from './recording-client.js'
 import { ClientLoops } from './client-loops.js'
-import type { Finding, RunningWorkload, Workload, WorkloadContext } from './types.js'
+import type { Violation, RunningWorkload, Workload, WorkloadContext } from './types.js'
 
 const NAME = 'counter'
-const CALLERS = 4
+const CLIENTS = 4
 const COUNTERS = 3
 
 interface Counter {
@@ -20,39 +20,39 @@ class RunningCounter implements RunningWorkload {
 
   constructor(context: WorkloadContext) {
     this.#context = context
-    this.#counters = Array.from({ length: COUNTERS }, (_, at) => ({
-      key: `${NAME}/${at}`,
+    this.#counters = Array.from({ length: COUNTERS }, (_, index) => ({
+      key: `${NAME}/${index}`,
       acknowledged: 0,
       unknown: 0,
     }))
     this.#loops = new ClientLoops(context)
-    this.#loops.start(CALLERS, (caller) => increment(caller, this.#counters[Math.floor(context.random() * COUNTERS)]!))
+    this.#loops.start(CLIENTS, (client) => increment(client, this.#counters[Math.floor(context.random() * COUNTERS)]!))
   }
 
   stop(): Promise<void> {
     return this.#loops.stop()
   }
 
-  async check(db: Holdfast): Promise<Finding[]> {
-    const reader = Caller.calm({ ...this.#context, db })
-    const findings: Finding[] = []
+  async check(db: Holdfast): Promise<Violation[]> {
+    const reader = RecordingClient.withLongTimeout({ ...this.#context, db })
+    const violations: Violation[] = []
     for (const { key, acknowledged, unknown } of this.#counters) {
-      const { value, at } = await reader.get(key)
-      const stands = Number(value ?? 0)
-      if (value !== undefined && stands >= acknowledged && stands <= acknowledged + unknown) continue
-      const what = `${key} is ${value} after ${acknowledged} acknowledged increments and ${unknown} unknown ones`
-      findings.push({ what, operations: [at] })
+      const { value, index } = await reader.get(key)
+      const actual = Number(value ?? 0)
+      if (value !== undefined && actual >= acknowledged && actual <= acknowledged + unknown) continue
+      const description = `${key} is ${value} after ${acknowledged} acknowledged increments and ${unknown} unknown ones`
+      violations.push({ description, operations: [index] })
     }
-    return findings
+    return violations
   }
 }
 
-async function increment(caller: Caller, counter: Counter): Promise<void> {
+async function increment(client: RecordingClient, counter: Counter): Promise<void> {
   const { key } = counter
-  const { value } = await caller.get(key)
+  const { value } = await client.get(key)
   if (value === undefined) return
-  const { done, status } = await caller.cas(key, { expect: value, value: String(Number(value ?? 0) + 1) })
-  if (done === true) counter.acknowledged++
+  const { applied, status } = await client.cas(key, { expect: value, value: String(Number(value ?? 0) + 1) })
+  if (applied === true) counter.acknowledged++
   if (status === 'info') counter.unknown++
 }
 

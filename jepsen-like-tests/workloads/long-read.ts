@@ -1,7 +1,7 @@
 import { HoldfastError } from '../../src/client/index.js'
-import { Caller } from './caller.js'
+import { RecordingClient } from './recording-client.js'
 import { ClientLoops } from './client-loops.js'
-import type { Finding, RunningWorkload, Workload, WorkloadContext } from './types.js'
+import type { Violation, RunningWorkload, Workload, WorkloadContext } from './types.js'
 
 const NAME = 'long-read'
 const WRITERS = 2
@@ -9,13 +9,13 @@ const WRITERS = 2
 const PAIRS = 1_200
 const READ_EVERY_MS = { from: 50, to: 200 }
 /** A reader pauses after this many entries, so it fetches its pages over more than a second. */
-const REST = { every: 400, ms: 200 }
-const PAGE_DEADLINE_MS = 3_000
+const READER_PAUSE = { every: 400, ms: 200 }
+const PAGE_TIMEOUT_MS = 3_000
 
 class RunningLongRead implements RunningWorkload {
   readonly #context: WorkloadContext
   readonly #loops: ClientLoops
-  readonly #findings: Finding[] = []
+  readonly #violations: Violation[] = []
   #values = 0
   #finished = 0
 
@@ -32,67 +32,67 @@ class RunningLongRead implements RunningWorkload {
     return this.#loops.stop()
   }
 
-  async check(): Promise<Finding[]> {
-    return this.#findings
+  async check(): Promise<Violation[]> {
+    return this.#violations
   }
 
-  lack(): string | null {
-    return this.#finished + this.#findings.length > 0 ? null : 'no complete scan has finished'
+  whyIncomplete(): string | null {
+    return this.#finished + this.#violations.length > 0 ? null : 'no complete scan has finished'
   }
 
   /** Both keys of a pair are always written together, so at any version they have the same value. */
   async #read(): Promise<void> {
     const { history } = this.#context
-    const begun = { client: history.newClient(), invoke: history.now(), status: 'ok' as const }
-    const firsts: string[] = []
+    const invocation = { client: history.newClient(), invoke: history.now(), status: 'ok' as const }
+    const firstHalf: string[] = []
     let count = 0
     try {
-      const scan = this.#context.connection(WRITERS).scan<string>({ prefix: `${NAME}/`, timeout: PAGE_DEADLINE_MS })
+      const scan = this.#context.connection(WRITERS).scan<string>({ prefix: `${NAME}/`, timeout: PAGE_TIMEOUT_MS })
       for await (const { key, value } of scan) {
-        if (count < PAIRS) firsts.push(value)
-        else if (value !== firsts[count - PAIRS]) {
-          const results = [firsts[count - PAIRS]!, value]
-          const operations = pair(count - PAIRS).map((each, at) =>
-            history.add(begun, { op: 'get', key: each, result: results[at]! }),
+        if (count < PAIRS) firstHalf.push(value)
+        else if (value !== firstHalf[count - PAIRS]) {
+          const results = [firstHalf[count - PAIRS]!, value]
+          const operations = pair(count - PAIRS).map((each, index) =>
+            history.add(invocation, { op: 'get', key: each, result: results[index]! }),
           )
-          this.#findings.push({ what: `${String(key)} and its twin read as ${results.join(' and ')}`, operations })
+          this.#violations.push({ description: `${String(key)} and its paired key were read as ${results.join(' and ')}`, operations })
           return
         }
-        if (++count % REST.every === 0) await new Promise((resolve) => setTimeout(resolve, REST.ms))
+        if (++count % READER_PAUSE.every === 0) await new Promise((resolve) => setTimeout(resolve, READER_PAUSE.ms))
       }
     } catch (error) {
       if (!(error instanceof HoldfastError)) throw error
-      history.failed(error.code)
+      history.countError(error.code)
       return
     }
     this.#finished++
     if (count === 2 * PAIRS) return
-    this.#findings.push({
-      what: `a read of ${2 * PAIRS} keys, none of which is ever deleted, returned ${count}`,
+    this.#violations.push({
+      description: `a read of ${2 * PAIRS} keys, none of which is ever deleted, returned ${count}`,
       operations: [],
     })
   }
 }
 
-function pair(at: number): [string, string] {
-  return [keyAt(at), keyAt(at + PAIRS)]
+function pair(index: number): [string, string] {
+  return [keyAt(index), keyAt(index + PAIRS)]
 }
 
-function keyAt(at: number): string {
-  return `${NAME}/${String(at).padStart(4, '0')}`
+function keyAt(index: number): string {
+  return `${NAME}/${String(index).padStart(4, '0')}`
 }
 
 /** Gives all keys the same value before the readers start. */
 async function fill(context: WorkloadContext): Promise<void> {
-  const caller = Caller.calm({ ...context, db: context.connection(0), hangUps: 0 })
-  for (let at = 0; at < PAIRS; at += PAIRS / 4) {
-    const keys = Array.from({ length: PAIRS / 4 }, (_, n) => pair(at + n)).flat()
-    const { done } = await caller.putAll(keys, 'v0')
-    if (done !== true) throw new Error(`${NAME}: it could not be filled`)
+  const client = RecordingClient.withLongTimeout({ ...context, db: context.connection(0), abortRatio: 0 })
+  for (let index = 0; index < PAIRS; index += PAIRS / 4) {
+    const keys = Array.from({ length: PAIRS / 4 }, (_, n) => pair(index + n)).flat()
+    const { applied } = await client.putAll(keys, 'v0')
+    if (applied !== true) throw new Error(`${NAME}: could not write the initial data`)
   }
 }
 
-/** Scans that take seconds and several pages, all at one version. */
+/** Checks that a slow scan of several pages reads from one snapshot. */
 export const longRead: Workload = {
   name: NAME,
   about: 'scans that take seconds, while pairs of distant keys are written together: the whole scan has one version',

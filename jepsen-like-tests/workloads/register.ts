@@ -1,31 +1,31 @@
 import type { Holdfast } from '../../src/client/index.js'
 import { pick } from '../runner/random.js'
-import { Caller } from './caller.js'
+import { RecordingClient } from './recording-client.js'
 import { ClientLoops } from './client-loops.js'
-import type { Finding, RunningWorkload, Workload, WorkloadContext } from './types.js'
+import type { Violation, RunningWorkload, Workload, WorkloadContext } from './types.js'
 
 const NAME = 'register'
-const CALLERS = 14
+const CLIENTS = 14
 const SLOTS = 12
-/** The key of a slot is replaced after this many calls, as checking the history of one key takes ever longer. */
+/** A slot moves to a new key after this many calls, because long histories are expensive to check. */
 const CALLS_PER_KEY = 500
 
 /** Proportion of steps that read from a follower; these are not part of the history. */
-const FOLLOWER_SHARE = 0.05
+const FOLLOWER_READ_RATIO = 0.05
 
 /** Proportions of the calls; the rest are deletes. */
-const SHARE = { get: 0.54, put: 0.2, cas: 0.19 }
+const RATIOS = { get: 0.54, put: 0.2, cas: 0.19 }
 
 /** A position in the key space, and the key currently used there. */
 class Slot {
   readonly #prefix: string
   #generation = 0
   #calls = 0
-  /** The last value that any client has read from the current key. */
+  /** The last value that any client read from or wrote to the current key. */
   lastSeen: string | null = null
 
-  constructor(at: number) {
-    this.#prefix = `${NAME}/${String(at).padStart(2, '0')}`
+  constructor(index: number) {
+    this.#prefix = `${NAME}/${String(index).padStart(2, '0')}`
   }
 
   /** The key for the next call. */
@@ -41,15 +41,15 @@ class Slot {
 
 class RunningRegister implements RunningWorkload {
   readonly #context: WorkloadContext
-  readonly #slots = Array.from({ length: SLOTS }, (_, at) => new Slot(at))
+  readonly #slots = Array.from({ length: SLOTS }, (_, index) => new Slot(index))
   readonly #loops: ClientLoops
-  readonly #findings: Finding[] = []
+  readonly #violations: Violation[] = []
   #values = 0
 
   constructor(context: WorkloadContext) {
     this.#context = context
     this.#loops = new ClientLoops(context)
-    this.#loops.start(CALLERS, (caller) => this.#step(caller))
+    this.#loops.start(CLIENTS, (client) => this.#step(client))
   }
 
   stop(): Promise<void> {
@@ -57,42 +57,42 @@ class RunningRegister implements RunningWorkload {
   }
 
   /** Reads every key again. The linearizability check decides whether the results are right. */
-  async check(db: Holdfast): Promise<Finding[]> {
+  async check(db: Holdfast): Promise<Violation[]> {
     const { operations } = this.#context.history
     const keys = new Set(operations.map(({ key }) => key).filter((key) => key.startsWith(`${NAME}/`)))
-    const reader = Caller.calm({ ...this.#context, db })
-    const findings = [...this.#findings]
+    const reader = RecordingClient.withLongTimeout({ ...this.#context, db })
+    const violations = [...this.#violations]
     for (const key of keys) {
-      const { at, value } = await reader.get(key)
-      if (value === undefined) findings.push({ what: `${key} can't be read`, operations: [at] })
+      const { index, value } = await reader.get(key)
+      if (value === undefined) violations.push({ description: `${key} can't be read`, operations: [index] })
     }
-    return findings
+    return violations
   }
 
-  async #step(caller: Caller): Promise<void> {
+  async #step(client: RecordingClient): Promise<void> {
     const { random } = this.#context
-    if (random() < FOLLOWER_SHARE) {
-      const mark = `${NAME}/${String(Math.floor(random() * SLOTS)).padStart(2, '0')}/mark`
-      const older = await caller.followed(mark, random() < 0.5 ? `m${++this.#values}` : null)
-      if (older !== null) this.#findings.push({ what: older, operations: [] })
+    if (random() < FOLLOWER_READ_RATIO) {
+      const probeKey = `${NAME}/${String(Math.floor(random() * SLOTS)).padStart(2, '0')}/mark`
+      const violation = await client.checkFollowerRead(probeKey, random() < 0.5 ? `m${++this.#values}` : null)
+      if (violation !== null) this.#violations.push({ description: violation, operations: [] })
       return
     }
     const slot = pick(random, this.#slots)
     const key = slot.next()
-    const dice = random()
+    const roll = random()
     const value = `v${++this.#values}`
-    if (dice < SHARE.get) {
-      const read = await caller.get(key)
+    if (roll < RATIOS.get) {
+      const read = await client.get(key)
       if (read.value !== undefined) slot.lastSeen = read.value
-    } else if (dice < SHARE.get + SHARE.put) {
-      const { done } = await caller.put(key, value)
-      if (done === true) slot.lastSeen = value
-    } else if (dice < SHARE.get + SHARE.put + SHARE.cas) {
-      const { done } = await caller.cas(key, { expect: slot.lastSeen, value })
-      if (done === true) slot.lastSeen = value
+    } else if (roll < RATIOS.get + RATIOS.put) {
+      const { applied } = await client.put(key, value)
+      if (applied === true) slot.lastSeen = value
+    } else if (roll < RATIOS.get + RATIOS.put + RATIOS.cas) {
+      const { applied } = await client.cas(key, { expect: slot.lastSeen, value })
+      if (applied === true) slot.lastSeen = value
     } else {
-      const { done } = await caller.delete(key)
-      if (done !== undefined) slot.lastSeen = null
+      const { applied } = await client.delete(key)
+      if (applied !== undefined) slot.lastSeen = null
     }
   }
 }

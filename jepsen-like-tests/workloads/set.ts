@@ -1,24 +1,24 @@
 import type { Holdfast } from '../../src/client/index.js'
 import { pick } from '../runner/random.js'
-import { Caller } from './caller.js'
+import { RecordingClient } from './recording-client.js'
 import { ClientLoops } from './client-loops.js'
-import type { Finding, RunningWorkload, Workload, WorkloadContext } from './types.js'
+import type { Violation, RunningWorkload, Workload, WorkloadContext } from './types.js'
 
 const NAME = 'set'
-const CALLERS = 4
+const CLIENTS = 4
 /** Proportion of reads; the other calls insert. */
-const READS = 0.2
+const READ_RATIO = 0.2
 const DIGITS = '0123456789abcdef'
 
 class RunningSet implements RunningWorkload {
   readonly #context: WorkloadContext
   readonly #loops: ClientLoops
-  readonly #tried: string[] = []
+  readonly #attempted: string[] = []
 
   constructor(context: WorkloadContext) {
     this.#context = context
     this.#loops = new ClientLoops(context)
-    this.#loops.start(CALLERS, (caller) => this.#step(caller))
+    this.#loops.start(CLIENTS, (client) => this.#step(client))
   }
 
   stop(): Promise<void> {
@@ -26,33 +26,33 @@ class RunningSet implements RunningWorkload {
   }
 
   /** Reads everything in pages. Keys that were never inserted are reported here, as they are in no key's history. */
-  async check(db: Holdfast): Promise<Finding[]> {
-    const reader = Caller.calm({ ...this.#context, db })
-    const scanned = await reader.scan(`${NAME}/`, this.#tried)
-    if (scanned === null) return [{ what: `${NAME}: it can't be read`, operations: [] }]
-    const tried = new Set(this.#tried)
-    const strangers = scanned.entries.filter(({ key }) => !tried.has(key))
-    return strangers.map(({ key, value }) => ({ what: `${key} = ${value} was never inserted`, operations: [] }))
+  async check(db: Holdfast): Promise<Violation[]> {
+    const reader = RecordingClient.withLongTimeout({ ...this.#context, db })
+    const scanned = await reader.scan(`${NAME}/`, this.#attempted)
+    if (scanned === null) return [{ description: `${NAME}: the final scan failed`, operations: [] }]
+    const attempted = new Set(this.#attempted)
+    const phantoms = scanned.entries.filter(({ key }) => !attempted.has(key))
+    return phantoms.map(({ key, value }) => ({ description: `${key} = ${value} was never inserted`, operations: [] }))
   }
 
-  #step(caller: Caller): Promise<unknown> {
+  #step(client: RecordingClient): Promise<unknown> {
     const { random } = this.#context
-    if (this.#tried.length > 0 && random() < READS) return caller.get(pick(random, this.#tried))
-    const key = `${NAME}/${place(random)}/${this.#tried.length}`
-    this.#tried.push(key)
-    return caller.cas(key, { expect: null, value: String(this.#tried.length) })
+    if (this.#attempted.length > 0 && random() < READ_RATIO) return client.get(pick(random, this.#attempted))
+    const key = `${NAME}/${randomPrefix(random)}/${this.#attempted.length}`
+    this.#attempted.push(key)
+    return client.cas(key, { expect: null, value: String(this.#attempted.length) })
   }
 }
 
-function place(random: () => number): string {
+function randomPrefix(random: () => number): string {
   return pick(random, [...DIGITS]) + pick(random, [...DIGITS])
 }
 
-/** Inserts unique keys throughout the key space on condition that they are absent: a second execution would be refused. */
+/** Inserts unique keys with `ifAbsent`, so that an insert that is executed twice fails its own condition. */
 export const set: Workload = {
   name: NAME,
   about: 'unique inserts, then everything is read: exactly the acknowledged ones exist, each once',
   splitAt: [`${NAME}/5`, `${NAME}/b`],
-  splitKey: (random) => `${NAME}/${place(random)}/`,
+  splitKey: (random) => `${NAME}/${randomPrefix(random)}/`,
   start: async (context) => new RunningSet(context),
 }

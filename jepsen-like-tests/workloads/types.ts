@@ -1,23 +1,23 @@
 import type { Holdfast } from '../../src/client/index.js'
-import type { HistoryLog } from '../clients/history.js'
+import type { HistoryRecorder } from '../clients/history.js'
 
 export interface WorkloadContext {
   /** The history of all clients of the run. */
-  readonly history: HistoryLog
+  readonly history: HistoryRecorder
   /** The only source of random numbers. */
   readonly random: () => number
-  /** The connection for the n-th caller. Several callers share one, like the tasks of an application. */
-  readonly connection: (caller: number) => Holdfast
-  /** Proportion of writes that their caller abandons directly after they were sent, so their outcome is unknown, 0 to 1. */
-  readonly hangUps: number
-  /** Of each call. Default: 3,000. */
-  readonly deadlineMs?: number
+  /** Returns the connection for the n-th client. Several clients share one, as concurrent requests in a service do. */
+  readonly connection: (client: number) => Holdfast
+  /** The fraction of writes to abort right after sending them, which makes them indeterminate. From 0 to 1. */
+  readonly abortRatio: number
+  /** The timeout of each call. Default: 3,000. */
+  readonly timeoutMs?: number
 }
 
-/** An error in the data, with the lines of the history that show it. */
-export interface Finding {
-  readonly what: string
-  /** Positions in the history. */
+/** A broken guarantee, with the operations that show it. */
+export interface Violation {
+  readonly description: string
+  /** Indexes in the history. */
   readonly operations: readonly number[]
 }
 
@@ -25,10 +25,10 @@ export interface Finding {
 export interface RunningWorkload {
   /** Stops the clients; resolves when none has a call in progress. Rejects with a client's error. */
   stop(): Promise<void>
-  /** Reads the final data, when the cluster has recovered and nobody writes any more, and returns what is wrong with it. */
-  check(db: Holdfast): Promise<Finding[]>
-  /** What must still happen before the workload may be stopped; null: nothing. Checked when all faults have ended. */
-  lack?(): string | null
+  /** Does the final reads, after the cluster has recovered and all writers have stopped, and returns the violations. */
+  check(db: Holdfast): Promise<Violation[]>
+  /** Returns why the workload must keep running, or null if it may stop. Polled after all faults are healed. */
+  whyIncomplete?(): string | null
 }
 
 /** The calls that clients make, and the conditions that their results must meet. */

@@ -19,7 +19,7 @@ async function startFixture(options: Parameters<typeof ProcessCluster.start>[0])
   const cluster = await ProcessCluster.start({
     nodes: 1,
     ...options,
-    onMade: (made) => onTestFinished(() => made.stop()),
+    onCreated: (made) => onTestFinished(() => made.stop()),
   })
   const db = await cluster.connect({ timeout: 60_000 })
   onTestFinished(() => db.close())
@@ -67,7 +67,7 @@ it('restores a TLS cluster on other nodes to a point in time, with its users, an
     const directory = join(folder, `node-${at}`)
     const place = { peerListen, listen: addresses[3 + at]!, http: 'off' }
     return new NodeProcess({
-      place,
+      addresses: place,
       directory,
       logFile: `${directory}.log`,
       join: peers,
@@ -116,14 +116,14 @@ it('restores a TLS cluster on other nodes to a point in time, with its users, an
 if (isFullVolume) {
   it('a power cut, full disk or kill never leaves a partial backup or a partly restored node that starts', async () => {
     const { folder, cluster, db } = await startFixture({})
-    const disk = await LoopDisk.make({ directory: folder, name: 'disk', mebibytes: 320 })
+    const disk = await LoopDisk.create({ directory: folder, name: 'disk', mebibytes: 320 })
     onTestFinished(() => disk.remove())
     const [location, data] = [join(disk.mountPoint, 'backups'), join(disk.mountPoint, 'data')]
     const backup = ['backup', 'create', location, '--full', '-e', cluster.endpoints.join()]
     const restore = ['backup', 'restore', location, '--data-dir', data]
     const parts = () => readdirSync(join(location, 'parts')).length
     const cutPower = async (argv: string[], isDue: () => boolean) => {
-      await disk.arm()
+      await disk.writeCanaries()
       const process = new CliProcess(argv)
       await eventually(() => isDue() || process.child.exitCode !== null)
       await process.stop('SIGKILL')

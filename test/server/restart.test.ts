@@ -100,7 +100,7 @@ describe('no acknowledged write is lost', () => {
     bench.atEnd(() => db.close())
     const writer = new Writer(db, 32)
     await writer.reach(500)
-    await Promise.all(cluster.nodes.map((node) => node.end('SIGKILL')))
+    await Promise.all(cluster.nodes.map((node) => node.kill('SIGKILL')))
     for (const node of cluster.nodes) node.start()
     await writer.reach(writer.acknowledged.size + 300)
     await writer.stop()

@@ -4,16 +4,16 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { type Scope, Skip } from '../../../jepsen-like-tests/runner/command.js'
+import { type Scope, SkipError } from '../../../jepsen-like-tests/runner/command.js'
 import { ProxyNetwork } from '../../../jepsen-like-tests/network/proxies.js'
 import { noFaults } from '../../../jepsen-like-tests/network/types.js'
 import {
   eventually,
-  type NodePlace,
+  type NodeAddresses,
   type NodeProcess,
   type ProcessCluster,
 } from '../../../jepsen-like-tests/cluster/processes.js'
-import { startPrepared } from '../../../jepsen-like-tests/runner/cluster.js'
+import { startTestCluster } from '../../../jepsen-like-tests/runner/cluster.js'
 import type { Holdfast } from '../../../src/client/index.js'
 
 const NODES = 3
@@ -40,7 +40,7 @@ export const faults = {
 export type Fault = keyof typeof faults
 
 async function restart(victim: Victim, signal: 'SIGKILL' | 'SIGTERM'): Promise<void> {
-  await victim.end(signal)
+  await victim.kill(signal)
   await sleep(FAULT_MS)
   await start(victim)
 }
@@ -69,10 +69,10 @@ export class Stage {
     const out = await mkdtemp(join(tmpdir(), 'holdfast-game-'))
     scope.defer(out, () => rm(out, { recursive: true, force: true }))
     const { random } = Math
-    const network = await ProxyNetwork.make({ scope, nodes: NODES + HOSTS, random })
-    const cluster = await startPrepared({ scope, out, nodes: NODES, network, nemeses: [], splitAt: [], random })
+    const network = await ProxyNetwork.create({ scope, nodes: NODES + HOSTS, random })
+    const cluster = await startTestCluster({ scope, out, nodes: NODES, network, nemeses: [], splitAt: [], random })
     const stage = new Stage(cluster, network, await cluster.connect())
-    scope.defer('the hosts', () => Promise.all(stage.#hosts.map((host) => host.end('SIGKILL'))))
+    scope.defer('the hosts', () => Promise.all(stage.#hosts.map((host) => host.kill('SIGKILL'))))
     await Promise.all(stage.#hosts.map(start))
     return stage
   }
@@ -81,15 +81,15 @@ export class Stage {
     this.cluster = cluster
     this.#network = network
     this.#db = db
-    this.#hosts = Array.from({ length: HOSTS }, (_, at) => new HostProcess(network.place(NODES + at + 1), cluster))
+    this.#hosts = Array.from({ length: HOSTS }, (_, at) => new HostProcess(network.addresses(NODES + at + 1), cluster))
     this.#all = [...cluster.nodes, ...this.#hosts]
     network.attachClients(this.#hosts)
   }
 
   /** Ends of processes that no fault has caused. */
-  get ownEnds(): string[] {
-    return this.#all.flatMap(({ ownEnds }, at) =>
-      ownEnds.map(({ what }) => `a ${at < NODES ? 'node' : 'host'} ${what}`),
+  get unexpectedExits(): string[] {
+    return this.#all.flatMap(({ unexpectedExits }, at) =>
+      unexpectedExits.map(({ description }) => `a ${at < NODES ? 'node' : 'host'} ${description}`),
     )
   }
 
@@ -108,33 +108,33 @@ export class Stage {
 
   /** From all nodes, hosts and bots, in both directions. */
   async cutOff(victim: Victim): Promise<void> {
-    if (this.#network.noBlocks !== null) throw new Skip(this.#network.noBlocks)
+    if (this.#network.whyNoPartitions !== null) throw new SkipError(this.#network.whyNoPartitions)
     const own = this.#all.indexOf(victim) + 1
     const others = ['clients' as const, ...this.#all.map((_, at) => at + 1)].filter((other) => other !== own)
     const blocks = others.flatMap((other) => [
       { from: own, to: other },
       { from: other, to: own },
     ])
-    await this.#network.impose({ ...noFaults, blocks })
+    await this.#network.setFaults({ ...noFaults, blocks })
     await sleep(FAULT_MS)
-    await this.#network.impose(noFaults)
+    await this.#network.setFaults(noFaults)
   }
 }
 
 class HostProcess {
-  readonly ownEnds: { what: string }[] = []
+  readonly unexpectedExits: { description: string }[] = []
   readonly #args: string[]
   readonly #env: NodeJS.ProcessEnv
   #child: ChildProcess | null = null
   #isReady = false
 
-  constructor({ listen, advertise = listen }: NodePlace, { endpoints }: ProcessCluster) {
+  constructor({ listen, advertise = listen }: NodeAddresses, { endpoints }: ProcessCluster) {
     this.#args = [listen, advertise]
     this.#env = { ...process.env, HOLDFAST_ENDPOINTS: endpoints.join() }
   }
 
   get pid(): number {
-    if (this.#child === null) throw new Error(`a host ${this.ownEnds.at(-1)?.what}`)
+    if (this.#child === null) throw new Error(`a host ${this.unexpectedExits.at(-1)?.description}`)
     return this.#child.pid!
   }
 
@@ -155,11 +155,11 @@ class HostProcess {
     })
     child.on('exit', (code, signal) => {
       this.#child = null
-      if (!child.killed) this.ownEnds.push({ what: `ended by itself: ${signal ?? code}` })
+      if (!child.killed) this.unexpectedExits.push({ description: `ended by itself: ${signal ?? code}` })
     })
   }
 
-  async end(signal: 'SIGKILL' | 'SIGTERM'): Promise<void> {
+  async kill(signal: 'SIGKILL' | 'SIGTERM'): Promise<void> {
     if (this.#child?.kill(signal)) await once(this.#child, 'exit')
   }
 }

@@ -1,12 +1,12 @@
 import { join } from 'node:path'
-import { LosingDisk, noLosingDisks } from '../faults/losing-disk.js'
-import { lastErrors } from './last-errors.js'
-import { choose, named, processesOf } from './targets.js'
+import { LossyDisk, whyNoLossyDisks } from '../faults/lossy-disk.js'
+import { expectedErrors } from './expected-errors.js'
+import { chooseNodes, formatNodes, processesOf } from './targets.js'
 import type { Nemesis } from './types.js'
 
 const MEBIBYTES = 384
 
-const disks = new Map<string, LosingDisk>()
+const disks = new Map<string, LossyDisk>()
 
 /**
  * Like a failing disk, or a thin volume whose backing store is full: the error is reported once, and afterwards
@@ -15,13 +15,13 @@ const disks = new Map<string, LosingDisk>()
 export const fsyncLost: Nemesis = {
   name: 'eio-lost',
   about:
-    'an fsync of one node fails and its data is lost, later ones succeed, reads come from the cache: the node must end',
+    'an fsync of one node fails and its data is lost, later ones succeed, reads come from the cache: the node must exit',
   family: 'processes',
-  disk: 'losing',
-  whyNot: () => noLosingDisks(),
+  disk: 'lossy',
+  whyUnsupported: () => whyNoLossyDisks(),
   prepare: async ({ directory, nodes, scope }) => {
     for (const node of nodes) {
-      const disk = await LosingDisk.make({ directory, name: `losing-${node.number}`, mebibytes: MEBIBYTES })
+      const disk = await LossyDisk.create({ directory, name: `lossy-${node.number}`, mebibytes: MEBIBYTES })
       node.dataFolder = join(disk.mountPoint, 'data')
       disks.set(node.dataFolder, disk)
       const { dataFolder } = node
@@ -31,21 +31,21 @@ export const fsyncLost: Nemesis = {
       })
     }
   },
-  strike: async (context) => {
-    const numbers = (await choose(context, 'one'))!
+  inject: async (context) => {
+    const numbers = (await chooseNodes(context, 'one'))!
     const [node] = processesOf(context, numbers)
     const disk = node === undefined ? undefined : disks.get(node.directory)
     if (node === undefined || disk === undefined || !node.isUp) return null
     node.signal('SIGSTOP')
-    const undo = await disk.lose(join(node.directory, 'wal')).finally(() => node.isUp && node.signal('SIGCONT'))
+    const undo = await disk.loseWrites(join(node.directory, 'wal')).finally(() => node.isUp && node.signal('SIGCONT'))
     return {
-      what: `log writes of ${named(numbers)} are lost`,
-      mayEnd: { nodes: [node], saying: lastErrors.lost },
+      description: `WAL writes of ${formatNodes(numbers)} are lost`,
+      mayExit: { nodes: [node], pattern: expectedErrors.lost },
       heal: async () => {
         await undo()
         if (node.isUp) return
         // The next start either reads the lost data from the cache, or finds that it is gone.
-        if (context.random() < 0.5) await disk.forget()
+        if (context.random() < 0.5) await disk.dropCache()
         node.start()
       },
     }

@@ -1,14 +1,14 @@
 import type { ClusterPlan } from './types.js'
 
-/** The faults that are active. They are ended when the run ends, at the latest. */
-export class InForce {
+/** Tracks active faults that would outlive the test process, and heals any that remain when the run ends. */
+export class ActiveFaults {
   readonly #undos = new Set<() => Promise<void>>()
 
-  prepare({ scope }: ClusterPlan, what: string): void {
-    scope.defer(what, () => this.#end())
+  prepare({ scope }: ClusterPlan, description: string): void {
+    scope.defer(description, () => this.#healAll())
   }
 
-  /** Returns a function that ends the fault, once. */
+  /** Registers a fault, and returns an idempotent function that heals it. */
   add(undo: () => Promise<void>): () => Promise<void> {
     const once = async (): Promise<void> => {
       if (this.#undos.delete(once)) await undo()
@@ -17,7 +17,7 @@ export class InForce {
     return once
   }
 
-  async #end(): Promise<void> {
+  async #healAll(): Promise<void> {
     for (const undo of [...this.#undos]) await undo()
   }
 }

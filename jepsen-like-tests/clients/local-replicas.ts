@@ -17,7 +17,7 @@ const CODEC_MSGPACK = 3
 /** Follower reads: any replica answers once it has applied what the caller has seen. */
 const FOLLOWER = { kind: 2 }
 const KEYSPACE_BYTES = 4
-const DEADLINE_MS = 20_000
+const TIMEOUT_MS = 20_000
 const PAGE_ROWS = 1_000
 const PAGE_BYTES = 1024 * 1024
 const ROUTES_MAX = 1_000
@@ -51,19 +51,19 @@ interface Reply {
 
 type Stream = ClientDuplexStream<object, { readonly replies: readonly Reply[] }>
 
-interface Waiting {
+interface PendingRequest {
   readonly resolve: (reply: Reply) => void
   readonly reject: (error: Error) => void
 }
 
 /**
- * Reads what the replicas of one node have, whether they lead or not. Uses follower reads over the client stream, which
- * nodes never forward.
+ * Reads the contents of one node's own replicas, whether they are leaders or followers. It sends follower reads over
+ * the SDK's stream protocol, because nodes never forward those.
  */
-export class OwnReplicas {
+export class LocalReplicaReader {
   readonly #client: InstanceType<ServiceClientConstructor>
   readonly #stream: Stream
-  readonly #waiting = new Map<number, Waiting>()
+  readonly #pending = new Map<number, PendingRequest>()
   #lastId = 0
 
   constructor(address: string) {
@@ -76,30 +76,30 @@ export class OwnReplicas {
     this.#stream.on('data', ({ replies }) => {
       for (const reply of replies) this.#settle(reply)
     })
-    this.#stream.on('error', (error: Error) => this.#end(error))
-    this.#stream.on('end', () => this.#end(new Error(`${address} ended the stream`)))
+    this.#stream.on('error', (error: Error) => this.#rejectAll(error))
+    this.#stream.on('end', () => this.#rejectAll(new Error(`${address} ended the stream`)))
   }
 
   /**
-   * All string keys of the raw namespace with their msgpack values, at version `seen` or later. Rejects with the node's
-   * error if it has no replica of a range, or if the replica does not reach that version within 20 s.
+   * Scans all string keys at version `seen` or later. Rejects with the node's error if the node has no replica of a
+   * range, or if a replica does not reach that version within 20 s.
    */
   async *scan(seen: number): AsyncGenerator<{ key: string; value: unknown }> {
-    for (const span of await this.#spans()) yield* this.#scanOne(span, seen)
+    for (const span of await this.#spans()) yield* this.#scanRange(span, seen)
   }
 
-  /** Values of string keys of the raw namespace; undefined if a key is absent. Rejects like `scan`. */
+  /** Reads the values of string keys, with undefined for an absent key. Rejects like `scan`. */
   async getMany(keys: readonly string[], seen: number): Promise<unknown[]> {
     const spans = await this.#spans()
-    const asked = keys.map((key) => Buffer.concat([RAW, Buffer.from(key)]))
+    const storedKeys = keys.map((key) => Buffer.concat([RAW, Buffer.from(key)]))
     const values = await Promise.all(
-      asked.map(async (key) => {
-        const { range, generation } = spans.find((span) => holds(span, key))!
+      storedKeys.map(async (key) => {
+        const { range, generation } = spans.find((span) => contains(span, key))!
         const { rows } = await this.#request({ range, generation, seen, get: { keys: [key], weak: FOLLOWER } })
         return rows!.rows[0]
       }),
     )
-    return values.map((row) => (row === undefined || row.version === 0 ? undefined : decoded(row)))
+    return values.map((row) => (row === undefined || row.version === 0 ? undefined : decodeValue(row)))
   }
 
   close(): void {
@@ -113,48 +113,48 @@ export class OwnReplicas {
     return routes!.routes.map(({ descriptor }) => ({ ...descriptor, ...descriptor.span })).filter(({ range }) => range !== META_RANGE)
   }
 
-  async *#scanOne(
+  async *#scanRange(
     { range, generation, start, end }: Span,
     seen: number,
   ): AsyncGenerator<{ key: string; value: unknown }> {
     const span = { ...(end === undefined ? {} : { end }), limit: PAGE_ROWS, bytes_max: PAGE_BYTES }
     let from = start
-    for (let at: number | null = null; ; ) {
-      const scan = { ...span, start: from, weak: FOLLOWER, ...(at === null ? {} : { at }) }
+    for (let snapshotVersion: number | null = null; ; ) {
+      const scan = { ...span, start: from, weak: FOLLOWER, ...(snapshotVersion === null ? {} : { at: snapshotVersion }) }
       const { page, version } = await this.#request({ range, generation, seen, scan })
       const { rows, next } = page!
-      for (const row of rows) yield { key: row.key.toString('utf8', KEYSPACE_BYTES), value: decoded(row) }
+      for (const row of rows) yield { key: row.key.toString('utf8', KEYSPACE_BYTES), value: decodeValue(row) }
       if (next === undefined) return
-      at ??= version
+      snapshotVersion ??= version
       from = next
     }
   }
 
-  #request(what: object): Promise<Reply> {
+  #request(body: object): Promise<Reply> {
     const id = ++this.#lastId
     return new Promise((resolve, reject) => {
-      this.#waiting.set(id, { resolve, reject })
-      this.#stream.write({ requests: [{ id, timeout_ms: DEADLINE_MS, ...what }] })
+      this.#pending.set(id, { resolve, reject })
+      this.#stream.write({ requests: [{ id, timeout_ms: TIMEOUT_MS, ...body }] })
     })
   }
 
   #settle(reply: Reply): void {
-    const waiting = this.#waiting.get(reply.id)
-    this.#waiting.delete(reply.id)
-    if (reply.error === undefined || reply.error === null) waiting?.resolve(reply)
-    else waiting?.reject(new Error(`${reply.error.code}: ${reply.error.message}`))
+    const pending = this.#pending.get(reply.id)
+    this.#pending.delete(reply.id)
+    if (reply.error === undefined || reply.error === null) pending?.resolve(reply)
+    else pending?.reject(new Error(`${reply.error.code}: ${reply.error.message}`))
   }
 
-  #end(error: Error): void {
-    for (const { reject } of this.#waiting.values()) reject(error)
-    this.#waiting.clear()
+  #rejectAll(error: Error): void {
+    for (const { reject } of this.#pending.values()) reject(error)
+    this.#pending.clear()
   }
 }
 
-function holds({ start, end }: Span, key: Buffer): boolean {
+function contains({ start, end }: Span, key: Buffer): boolean {
   return Buffer.compare(start, key) <= 0 && (end === undefined || end === null || Buffer.compare(key, end) < 0)
 }
 
-function decoded({ value, codec }: Row): unknown {
+function decodeValue({ value, codec }: Row): unknown {
   return codec === CODEC_MSGPACK ? unpack(value) : value
 }

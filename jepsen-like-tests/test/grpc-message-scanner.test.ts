@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { ReplyMessages } from '../faults/reply-messages.js'
+import { GrpcMessageScanner } from '../faults/grpc-message-scanner.js'
 import { seeded } from '../runner/random.js'
 
 function frame(type: number, stream: number, payload: Buffer): Buffer {
@@ -35,23 +35,23 @@ describe('gRPC messages in the bytes of an HTTP/2 connection', () => {
   it('are found exactly once, however the bytes are split', () => {
     const random = seeded(7)
     for (let run = 0; run < 500; run++) {
-      const messages = new ReplyMessages()
+      const messages = new GrpcMessageScanner()
       const found: string[] = []
-      for (let at = 0; at < wire.length; ) {
-        const end = at + 1 + Math.floor(random() * random() * 200)
-        messages.read(wire.subarray(at, end), ({ stream, number }) => {
+      for (let index = 0; index < wire.length; ) {
+        const end = index + 1 + Math.floor(random() * random() * 200)
+        messages.read(wire.subarray(index, end), ({ stream, number }) => {
           found.push(`${stream}.${number}`)
           return false
         })
-        at = end
+        index = end
       }
       expect(found).toEqual(EXPECTED)
     }
   })
 
   it('reading stops before the body of the requested message', () => {
-    const messages = new ReplyMessages()
-    const at = messages.read(wire, ({ stream, number }) => stream === 3 && number === 1)
-    expect(at).toBe(wire.indexOf(second.subarray(0, 10)))
+    const messages = new GrpcMessageScanner()
+    const index = messages.read(wire, ({ stream, number }) => stream === 3 && number === 1)
+    expect(index).toBe(wire.indexOf(second.subarray(0, 10)))
   })
 })
