@@ -1,5 +1,5 @@
-import { HoldfastError } from '../src/common/base/errors.js'
 import type { ConnectOptions, Holdfast, InitOptions, InitResult } from '../src/client/index.js'
+import { HoldfastError } from '../src/common/base/errors.js'
 import { type ClusterOptions, credentialsOf, endpointsOf } from './input/arguments.js'
 import type { Terminal } from './output/terminal.js'
 

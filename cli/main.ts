@@ -1,5 +1,5 @@
-import { runCli } from './program.js'
 import { processTerminal } from './output/terminal.js'
+import { runCli } from './program.js'
 
 const client = () => import('../src/client/index.js')
 

@@ -1,4 +1,4 @@
-import { Option, Argument, InvalidArgumentError } from 'commander'
+import { Argument, InvalidArgumentError, Option } from 'commander'
 import type { ConsoleSecurity } from '../../src/app/console/console.js'
 import type { EntityCategory } from '../../src/app/entity/definition.js'
 import { decode } from '../../src/app/entity/values.js'
@@ -21,7 +21,8 @@ export interface EntityName {
   readonly id: string
 }
 
-export const appOption = (description = 'the app, if several apps use this name') => new Option('--app <name>', description)
+export const appOption = (description = 'the app, if several apps use this name') =>
+  new Option('--app <name>', description)
 
 export const entityArgument = (name = '<type/id>', description = 'the entity') =>
   new Argument(name, description).argParser((text): EntityName => {
@@ -44,7 +45,12 @@ export async function selectApps(db: Holdfast, app: string | undefined): Promise
  *
  * @throws HoldfastError `INVALID_ARGUMENT` if `name` is unknown, or exists in several apps and --app is not given.
  */
-export async function findTypes(db: Holdfast, options: AppCommandOptions, category: EntityCategory | 'any', name?: string) {
+export async function findTypes(
+  db: Holdfast,
+  options: AppCommandOptions,
+  category: EntityCategory | 'any',
+  name?: string,
+) {
   const registered = await readEntityTypes(db, await selectApps(db, options.app))
   const candidates = registered.filter((each) => category === 'any' || each.category === category)
   if (name === undefined) return candidates
@@ -60,7 +66,12 @@ export async function findTypes(db: Holdfast, options: AppCommandOptions, catego
 }
 
 /** Runs `action` with a client of the app `name`, which hosts nothing itself, and always closes that client. */
-export async function withApp<T>(db: Holdfast, name: string, { timeout }: ClusterOptions, action: (app: App) => Promise<T>): Promise<T> {
+export async function withApp<T>(
+  db: Holdfast,
+  name: string,
+  { timeout }: ClusterOptions,
+  action: (app: App) => Promise<T>,
+): Promise<T> {
   const app = await createApp(db, { name, timeout })
   try {
     return await action(app)

@@ -10,7 +10,10 @@ export interface AuthChangeOptions extends ClusterOptions {
 }
 
 export const finalizeUpgradeOption = () =>
-  new Option('--finalize-upgrade', 'in a cluster created by an older release: accept that it can no longer be downgraded')
+  new Option(
+    '--finalize-upgrade',
+    'in a cluster created by an older release: accept that it can no longer be downgraded',
+  )
 
 /** Applies a change to the users or roles, then prints `message`, and the `password` if one was generated for the change. */
 export function changeAuth(
@@ -24,7 +27,8 @@ export function changeAuth(
     const { user } = await auth.whoAmI()
     if (options.finalizeUpgrade) await auth.finalizeUpgrade()
     const { changed } = await change(auth)
-    if (user === '-') terminal.note('permissions are enforced only by nodes that run with --certs and without --insecure\n')
+    if (user === '-')
+      terminal.note('permissions are enforced only by nodes that run with --certs and without --insecure\n')
     if (options.json) return writeJson(terminal, { changed, password })
     if (password !== undefined) terminal.note(`${message}, with this password, which is shown only once:\n`)
     await writeLine(terminal, password ?? message)

@@ -3,7 +3,13 @@ import { join } from 'node:path'
 import { ROOT } from '../../src/common/access/policy.js'
 import { invalidArgument } from '../../src/common/base/arguments.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
-import { type CertificateRequest, parseCertificate, issueCertificate, type KeyPair, createCa } from '../../src/common/security/ca.js'
+import {
+  type CertificateRequest,
+  createCa,
+  issueCertificate,
+  type KeyPair,
+  parseCertificate,
+} from '../../src/common/security/ca.js'
 import { CERTIFICATE_FILES, readIfExists } from '../../src/common/security/certificates.js'
 
 const DAY_MS = 86_400_000
@@ -24,7 +30,8 @@ export interface IssueOptions {
  */
 export async function issueCertificates(folder: string, options: IssueOptions) {
   const existing = await readCertificates(folder)
-  if (options.renew && existing.length === 0) throw invalidArgument('the folder', folder, 'a folder with certificates from `holdfast cert create`')
+  if (options.renew && existing.length === 0)
+    throw invalidArgument('the folder', folder, 'a folder with certificates from `holdfast cert create`')
   const ca = await loadOrCreateCa(join(folder, 'authority'), options.cluster, existing.length === 0)
   const root: CertificateRequest[] = existing.length === 0 ? [{ kind: 'user', name: ROOT, hosts: [] }] : []
   const pathOf = ({ kind, name }: CertificateRequest) => join(folder, `${kind}-${name}`)
@@ -34,9 +41,17 @@ export async function issueCertificates(folder: string, options: IssueOptions) {
   await replaceFiles(join(folder, 'client'), { [CERTIFICATE_FILES.ca]: ca.cert })
   for (const [path, subject] of wanted) {
     const { cert, key } = await issueCertificate(ca, subject, Date.now() + options.days * DAY_MS)
-    await replaceFiles(path, { [CERTIFICATE_FILES.ca]: ca.cert, [CERTIFICATE_FILES.key]: key, [CERTIFICATE_FILES.cert]: cert })
+    await replaceFiles(path, {
+      [CERTIFICATE_FILES.ca]: ca.cert,
+      [CERTIFICATE_FILES.key]: key,
+      [CERTIFICATE_FILES.cert]: cert,
+    })
   }
-  return (await readCertificates(folder)).map((each) => ({ folder: pathOf(each), ...each, isNew: wanted.has(pathOf(each)) }))
+  return (await readCertificates(folder)).map((each) => ({
+    folder: pathOf(each),
+    ...each,
+    isNew: wanted.has(pathOf(each)),
+  }))
 }
 
 async function readCertificates(folder: string) {
@@ -44,12 +59,16 @@ async function readCertificates(folder: string) {
   const subfolders = (await readdir(folder, { withFileTypes: true })).filter(
     (each) => each.isDirectory() && /^(node|host|user)-/.test(each.name),
   )
-  const certs = await Promise.all(subfolders.map(({ name }) => readIfExists(join(folder, name, CERTIFICATE_FILES.cert))))
+  const certs = await Promise.all(
+    subfolders.map(({ name }) => readIfExists(join(folder, name, CERTIFICATE_FILES.cert))),
+  )
   return certs.flatMap((cert) => (cert === undefined ? [] : [parseCertificate(cert)]))
 }
 
 async function loadOrCreateCa(path: string, cluster: string | undefined, mayCreate: boolean): Promise<KeyPair> {
-  const [cert, key] = await Promise.all([CERTIFICATE_FILES.ca, CA_KEY_FILE].map((name) => readIfExists(join(path, name))))
+  const [cert, key] = await Promise.all(
+    [CERTIFICATE_FILES.ca, CA_KEY_FILE].map((name) => readIfExists(join(path, name))),
+  )
   if (cert === undefined && mayCreate) {
     const created = await createCa(cluster ?? 'holdfast', Date.now() + CA_VALID_DAYS * DAY_MS)
     await replaceFiles(path, { [CA_KEY_FILE]: created.key, [CERTIFICATE_FILES.ca]: created.cert })

@@ -1,12 +1,12 @@
 import type { Command } from 'commander'
-import type { NodeMembership, NodePlacement, Holdfast, PlacementReport } from '../../src/client/index.js'
+import type { Holdfast, NodeMembership, NodePlacement, PlacementReport } from '../../src/client/index.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
 import { pluralize } from '../../src/common/base/placement.js'
 import { type Context, withCluster } from '../context.js'
-import { integer, type ClusterOptions } from '../input/arguments.js'
+import { type ClusterOptions, integer } from '../input/arguments.js'
 import { formatSize } from '../input/size.js'
 import { placementReports } from '../output/placement-reports.js'
-import { writeResult, type Terminal } from '../output/terminal.js'
+import { type Terminal, writeResult } from '../output/terminal.js'
 
 /** An operation that moves work off a node. `node drain` and `node decommission` differ only in these fields. */
 interface Evacuation {
@@ -31,7 +31,9 @@ export const DECOMMISSION: Evacuation = {
   membership: 'decommissioning',
   remaining({ membership, replicas, bytes }) {
     if (membership === 'decommissioned') return null
-    return replicas === 0 ? 'no voter left, finishing' : `${pluralize(replicas, 'replica')} (${formatSize(bytes)}) left to move`
+    return replicas === 0
+      ? 'no voter left, finishing'
+      : `${pluralize(replicas, 'replica')} (${formatSize(bytes)}) left to move`
   },
   successMessage: 'is decommissioned and can be shut down',
 }

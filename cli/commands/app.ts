@@ -1,21 +1,25 @@
 import { pathToFileURL } from 'node:url'
 import type { Command } from 'commander'
 import { messageOf } from '../../src/app/entity/outcome.js'
-import { type RestoredRow, keys } from '../../src/app/entity/rows.js'
+import { keys, type RestoredRow } from '../../src/app/entity/rows.js'
 import { check } from '../../src/app/host/inspect/check.js'
 import { readApps } from '../../src/app/host/inspect/lists.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
 import { selectApps } from '../admin/apps.js'
-import { commandGroup, clusterCommand } from '../command.js'
+import { clusterCommand, commandGroup } from '../command.js'
 import { type Context, withCluster } from '../context.js'
 import { type ClusterOptions, commaList } from '../input/arguments.js'
-import { table, printable } from '../output/tables.js'
+import { printable, table } from '../output/tables.js'
 import { writeResult } from '../output/terminal.js'
 
 const EXIT_PROBLEMS = 1
 
 export function appCommand(context: Context): Command {
-  return commandGroup('app', { summary: 'list apps, check their stored data, and resume them after a restore' }, [listCommand(context), checkCommand(context), resumeCommand(context)])
+  return commandGroup('app', { summary: 'list apps, check their stored data, and resume them after a restore' }, [
+    listCommand(context),
+    checkCommand(context),
+    resumeCommand(context),
+  ])
 }
 
 function listCommand(context: Context): Command {
@@ -32,7 +36,12 @@ function listCommand(context: Context): Command {
         restoredTo: restore && new Date(restore.atMs).toISOString(),
         restoredFrom: restore?.cluster,
       }))
-      const rows = apps.map(({ app, state, restoredTo = '-', restoredFrom = '-' }) => [app, state, restoredTo, restoredFrom])
+      const rows = apps.map(({ app, state, restoredTo = '-', restoredFrom = '-' }) => [
+        app,
+        state,
+        restoredTo,
+        restoredFrom,
+      ])
       await writeResult(context.terminal, options, apps, table(['APP', 'STATE', 'RESTORED TO', 'FROM CLUSTER'], rows))
     }),
   )
@@ -52,7 +61,12 @@ stop the original's hosts first, or make sure that the new hosts cannot reach re
       withCluster(context, options, async (db) => {
         await selectApps(db, app)
         const { deleted: resumed } = await db.delete(keys.restored(app))
-        await writeResult(context.terminal, options, { app, resumed }, resumed ? `resumed ${app}` : `${app} was not paused`)
+        await writeResult(
+          context.terminal,
+          options,
+          { app, resumed },
+          resumed ? `resumed ${app}` : `${app} was not paused`,
+        )
       }),
     )
 }
@@ -65,7 +79,11 @@ Reads the whole history, and is safe while the app is running. It checks that lo
 no call ran twice, that no timer fired early, and that all pending work is indexed. With --modules it
 also replays the events and compares the result with each snapshot. It warns about suspended
 entities, and about messages that are stuck or dead-lettered. Exits with 1 if it finds problems.`,
-    examples: ['holdfast app check game', 'holdfast app check game --modules dist/table.js,dist/wallet.js', "NODE_OPTIONS='--import tsx' holdfast app check game --modules table.ts"],
+    examples: [
+      'holdfast app check game',
+      'holdfast app check game --modules dist/table.js,dist/wallet.js',
+      "NODE_OPTIONS='--import tsx' holdfast app check game --modules table.ts",
+    ],
   })
     .argument('<app>', 'the app')
     .option('--modules <file,…>', "JavaScript modules that export the app's entities", commaList)

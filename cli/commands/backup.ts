@@ -1,22 +1,22 @@
-import { type Command, Argument, Option, InvalidArgumentError } from 'commander'
+import { Argument, type Command, InvalidArgumentError, Option } from 'commander'
 import { connectionOf } from '../../src/client/connections.js'
 import type { Holdfast } from '../../src/client/index.js'
-import { realRandom, realClock } from '../../src/client/real-ports.js'
+import { realClock, realRandom } from '../../src/client/real-ports.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
 import { limits } from '../../src/common/base/limits.js'
 import { pluralize, REPLICAS_MAX } from '../../src/common/base/placement.js'
-import { type Written, Backup } from '../../src/server/backup/backup.js'
+import { Backup, type Written } from '../../src/server/backup/backup.js'
 import { timeOf } from '../../src/server/backup/layers.js'
 import { addTo, emptyTally } from '../../src/server/backup/parts.js'
 import type { Source } from '../../src/server/backup/source.js'
 import { withRepository } from '../../src/server/backup/stores/open.js'
-import { commandGroup, clusterCommand, localCommand } from '../command.js'
+import { clusterCommand, commandGroup, localCommand } from '../command.js'
 import { type Context, withCluster } from '../context.js'
-import { type ClusterOptions, duration, addressList, integer } from '../input/arguments.js'
+import { addressList, type ClusterOptions, duration, integer } from '../input/arguments.js'
 import { formatSize } from '../input/size.js'
 import { interruptible } from '../interrupt.js'
 import { table } from '../output/tables.js'
-import { writeLine, type OutputOptions, writeResult } from '../output/terminal.js'
+import { type OutputOptions, writeLine, writeResult } from '../output/terminal.js'
 
 const DEFAULT_INTERVAL_MS = 10_000
 /** A continuous backup must read the changes well before the cluster garbage-collects them. */
@@ -32,7 +32,13 @@ Only "create" needs a running cluster. S3 is configured with AWS_ACCESS_KEY_ID,
 AWS_SECRET_ACCESS_KEY and AWS_REGION, plus AWS_ENDPOINT_URL for S3-compatible stores.
 See docs/guides/backup.md.`,
   }
-  return commandGroup('backup', spec, [createCommand(context), listCommand(context), verifyCommand(context), pruneCommand(context), restoreCommand(context)])
+  return commandGroup('backup', spec, [
+    createCommand(context),
+    listCommand(context),
+    verifyCommand(context),
+    pruneCommand(context),
+    restoreCommand(context),
+  ])
 }
 
 const locationArgument = () => new Argument('<location>', 'a folder, or s3://BUCKET/PREFIX')
@@ -54,7 +60,12 @@ or is killed does not affect the others. With TLS, the command needs the "backup
     timeoutMs: 60_000,
   })
     .addArgument(locationArgument())
-    .addOption(new Option('--full', 'write all rows, not only those that changed since the last backup').conflicts(['follow', 'interval']))
+    .addOption(
+      new Option('--full', 'write all rows, not only those that changed since the last backup').conflicts([
+        'follow',
+        'interval',
+      ]),
+    )
     .option('--follow', 'keep running and back up every change, for point-in-time restore')
     .addOption(
       new Option('--interval <duration>', 'how often --follow writes, from 1s to 5m (default: 10s)')
@@ -66,12 +77,18 @@ or is killed does not affect the others. With TLS, the command needs the "backup
 
 function createBackup(context: Context, location: string, flags: CreateFlags): Promise<void> {
   const { terminal } = context
-  const print = (result: Written) => writeLine(terminal, flags.json ? JSON.stringify(summarize(result)) : formatBackup(result))
+  const print = (result: Written) =>
+    writeLine(terminal, flags.json ? JSON.stringify(summarize(result)) : formatBackup(result))
   const note = (text: string) => terminal.note(`${new Date().toISOString()} ${text}\n`)
   return withRepository(location, (repository) =>
     withCluster(context, flags, (db) =>
       interruptible(async (signal) => {
-        const backup = new Backup({ source: backupSource(db, flags.timeout, signal), repository, random: realRandom, note })
+        const backup = new Backup({
+          source: backupSource(db, flags.timeout, signal),
+          repository,
+          random: realRandom,
+          note,
+        })
         if (flags.follow) await backup.follow(flags.interval ?? DEFAULT_INTERVAL_MS, (result) => void print(result))
         else await print(await backup.picture({ isFull: flags.full ?? false }))
       }),
@@ -120,7 +137,12 @@ function listCommand({ terminal }: Context): Command {
         const backups = catalog.layers.filter((backup) => from <= backup.to && backup.to <= to)
         return { from: timeOf(from), to: timeOf(to), version: to, kinds: [...new Set(backups.map(({ kind }) => kind))] }
       })
-      const rows = restorable.map(({ from, to, version, kinds }) => [from, to === from ? '-' : to, version, kinds.join(', ')])
+      const rows = restorable.map(({ from, to, version, kinds }) => [
+        from,
+        to === from ? '-' : to,
+        version,
+        kinds.join(', '),
+      ])
       const text = `backups of cluster ${cluster}\n${table(['FROM', 'TO', 'LAST VERSION', 'KINDS'], rows)}`
       await writeResult(terminal, flags, { cluster, restorable }, text)
     })
@@ -136,35 +158,47 @@ function verifyCommand({ terminal }: Context): Command {
       withRepository(location, async (repository) => {
         const { problems, layers: backups, bytes } = await repository.verify()
         if (problems.length > 0) {
-          const advice = 'Run `holdfast backup create --full` now. docs/guides/backup.md says how to restore despite a corrupt backup'
+          const advice =
+            'Run `holdfast backup create --full` now. docs/guides/backup.md says how to restore despite a corrupt backup'
           throw new HoldfastError('DATA_LOSS', [...problems, advice].join('\n'))
         }
         // This throws for a location without backups, which must not pass as verified.
         await repository.filledCatalog()
-        await writeResult(terminal, flags, { backups, bytes }, `verified ${pluralize(backups, 'backup')}, ${formatSize(bytes)}`)
+        await writeResult(
+          terminal,
+          flags,
+          { backups, bytes },
+          `verified ${pluralize(backups, 'backup')}, ${formatSize(bytes)}`,
+        )
       }),
     )
 }
 
 function pruneCommand({ terminal }: Context): Command {
-  return localCommand('prune', {
-    summary: 'delete old backups',
-    details: `
+  return (
+    localCommand('prune', {
+      summary: 'delete old backups',
+      details: `
 A full backup is kept as long as a later backup builds on it, so pruning frees space only if you
 create a full backup regularly. The oldest backup that remains is verified before any is deleted.`,
-    examples: ['holdfast backup prune s3://backups/shop --retention 7d'],
-  })
-    .addArgument(locationArgument())
-    // The minimum catches "--retention 7", which would mean 7 ms and delete nearly everything.
-    .requiredOption('--retention <duration>', 'how far back from the newest backup restores must stay possible', duration({ minMs: 1_000 }))
-    .action((location: string, flags: OutputOptions & { retention: number }) =>
-      withRepository(location, async (repository) => {
-        const deleted = (await repository.prune(flags.retention)).length
-        // This throws for a location without backups, which is probably misspelled.
-        await repository.filledCatalog()
-        await writeResult(terminal, flags, { deleted }, `deleted ${pluralize(deleted, 'backup')}`)
-      }),
-    )
+      examples: ['holdfast backup prune s3://backups/shop --retention 7d'],
+    })
+      .addArgument(locationArgument())
+      // The minimum catches "--retention 7", which would mean 7 ms and delete nearly everything.
+      .requiredOption(
+        '--retention <duration>',
+        'how far back from the newest backup restores must stay possible',
+        duration({ minMs: 1_000 }),
+      )
+      .action((location: string, flags: OutputOptions & { retention: number }) =>
+        withRepository(location, async (repository) => {
+          const deleted = (await repository.prune(flags.retention)).length
+          // This throws for a location without backups, which is probably misspelled.
+          await repository.filledCatalog()
+          await writeResult(terminal, flags, { deleted }, `deleted ${pluralize(deleted, 'backup')}`)
+        }),
+      )
+  )
 }
 
 interface RestoreFlags extends OutputOptions {
@@ -196,7 +230,11 @@ Restored apps are paused until you run "holdfast app resume".`,
     .option('--peers <host:port,…>', `peer addresses of all new nodes (default: ${DEFAULT_PEER})`, addressList)
     .option('--node <n>', "this node's position in --peers, starting at 1", integer({ min: 1, max: 1_000 }))
     .option('--name <name>', 'name of the new cluster: the same on all of its nodes, and different for each restore')
-    .option('--replicas <n>', 'replicas per range (default: 3, or the number of nodes if that is lower)', integer({ min: 1, max: REPLICAS_MAX }))
+    .option(
+      '--replicas <n>',
+      'replicas per range (default: 3, or the number of nodes if that is lower)',
+      integer({ min: 1, max: REPLICAS_MAX }),
+    )
     .action(async (location: string, { dataDir, peers = [DEFAULT_PEER], json, ...flags }: RestoreFlags) => {
       if (peers.length > 1 && (flags.name === undefined || flags.node === undefined))
         throw new HoldfastError('INVALID_ARGUMENT', '--name and --node are required when --peers lists several nodes')
@@ -208,7 +246,8 @@ Restored apps are paused until you run "holdfast app resume".`,
         `node ${node} of cluster ${cluster}, a copy of cluster ${from}`,
         `Start it with --data-dir ${dataDir} and the peer address ${peers[node - 1]}. Apps are paused until \`holdfast app resume\`.`,
       ]
-      if (peers.length > 1) lines.push(`Restore the other nodes with --at ${version}. They must all print the same cluster id.`)
+      if (peers.length > 1)
+        lines.push(`Restore the other nodes with --at ${version}. They must all print the same cluster id.`)
       await writeResult(terminal, { json }, restored, lines.join('\n'))
     })
 }

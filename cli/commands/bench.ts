@@ -2,11 +2,11 @@ import { type Command, Option } from 'commander'
 import type { Holdfast } from '../../src/client/index.js'
 import { formatDuration } from '../../src/common/base/duration.js'
 import { limits } from '../../src/common/base/limits.js'
-import { type LoadOptions, LoadGenerator, type LoadResult } from '../bench/load.js'
+import { LoadGenerator, type LoadOptions, type LoadResult } from '../bench/load.js'
 import { clusterCommand } from '../command.js'
 import { type Context, withCluster } from '../context.js'
-import { integer, duration, size, type ClusterOptions } from '../input/arguments.js'
-import { interruptible, EXIT_INTERRUPTED } from '../interrupt.js'
+import { type ClusterOptions, duration, integer, size } from '../input/arguments.js'
+import { EXIT_INTERRUPTED, interruptible } from '../interrupt.js'
 import { EXIT_UNAVAILABLE } from '../output/failure.js'
 import { table } from '../output/tables.js'
 import { writeResult } from '../output/terminal.js'
@@ -18,11 +18,24 @@ export function benchCommand(context: Context): Command {
 Writes string keys under --prefix and a random id, so it never touches existing keys. It deletes
 them at the end, also after Ctrl-C. If a request fails, the exit code is 3, and the request counts
 as the full --timeout in the latencies.`,
-    examples: ['holdfast bench', 'holdfast bench --op get --concurrency 512 --duration 5s', 'holdfast bench --count 1000 --value-size 4KiB --json'],
+    examples: [
+      'holdfast bench',
+      'holdfast bench --op get --concurrency 512 --duration 5s',
+      'holdfast bench --count 1000 --value-size 4KiB --json',
+    ],
   })
     .addOption(new Option('--op <op>', 'operation to measure').choices(['put', 'get']).default('put'))
-    .option('--concurrency <n>', 'number of concurrent requests', integer({ min: 1, max: limits.clientRequestsInFlightMax }), 64)
-    .addOption(new Option('--duration <duration>', 'stop after this time').argParser(duration({ maxMs: 3_600_000 })).default(10_000, '10s'))
+    .option(
+      '--concurrency <n>',
+      'number of concurrent requests',
+      integer({ min: 1, max: limits.clientRequestsInFlightMax }),
+      64,
+    )
+    .addOption(
+      new Option('--duration <duration>', 'stop after this time')
+        .argParser(duration({ maxMs: 3_600_000 }))
+        .default(10_000, '10s'),
+    )
     .option('--count <n>', 'stop after this many requests', integer({ min: 1 }))
     .option('--keys <n>', 'number of distinct keys', integer({ min: 1, max: 10_000_000 }), 10_000)
     .option('--value-size <size>', 'size of each value', size({ min: 1, max: limits.valueBytesMax }), 256)
@@ -41,8 +54,11 @@ async function runBench(context: Context, db: Holdfast, options: ClusterOptions 
   if (terminal.stderrIsTty) terminal.note(`measuring ${options.op} for up to ${formatDuration(options.duration)}\n`)
   const generator = new LoadGenerator(db, options)
   const cleanUp = () => {
-    if (stop.aborted) terminal.note(`deleting the keys under ${generator.keyPrefix}; press Ctrl-C again to leave them\n`)
-    return generator.cleanUp().catch((error: Error) => fail(`could not delete the keys under ${generator.keyPrefix}: ${error.message}`))
+    if (stop.aborted)
+      terminal.note(`deleting the keys under ${generator.keyPrefix}; press Ctrl-C again to leave them\n`)
+    return generator
+      .cleanUp()
+      .catch((error: Error) => fail(`could not delete the keys under ${generator.keyPrefix}: ${error.message}`))
   }
   // The keys are deleted before the result is printed, because writing to a closed pipe ends the process.
   const result = await generator.run(stop).finally(cleanUp)

@@ -1,10 +1,10 @@
 import { isIP } from 'node:net'
-import { type Command, Option, InvalidArgumentError } from 'commander'
+import { type Command, InvalidArgumentError, Option } from 'commander'
 import { expectAccessName } from '../../src/common/access/policy.js'
 import type { CertificateRequest } from '../../src/common/security/ca.js'
-import { localCommand, commandGroup } from '../command.js'
+import { commandGroup, localCommand } from '../command.js'
 import type { Context } from '../context.js'
-import { duration, commaList } from '../input/arguments.js'
+import { commaList, duration } from '../input/arguments.js'
 import { table } from '../output/tables.js'
 import { type OutputOptions, type Terminal, writeResult } from '../output/terminal.js'
 
@@ -31,8 +31,16 @@ export function certCommand({ terminal }: Context): Command {
     ],
   })
     .argument('<folder>', 'the folder that holds the CA and all certificates')
-    .option('--node <name=address,…>', 'a node, with the DNS names and IP addresses at which it is reached', subjectParser('node'))
-    .option('--host <name=address,…>', 'likewise for an app host or console; the name is also its user name', subjectParser('host'))
+    .option(
+      '--node <name=address,…>',
+      'a node, with the DNS names and IP addresses at which it is reached',
+      subjectParser('node'),
+    )
+    .option(
+      '--host <name=address,…>',
+      'likewise for an app host or console; the name is also its user name',
+      subjectParser('host'),
+    )
     .option('--user <name>', 'a user', subjectParser('user'))
     .option('--cluster <name>', 'the cluster name in the certificates of a new CA (default: holdfast)')
     .addOption(expiresInOption())
@@ -59,8 +67,18 @@ async function issueAndPrint(terminal: Terminal, folder: string, flags: CertFlag
   const { node = [], host = [], user = [], expiresIn, cluster, renew } = flags
   if (cluster !== undefined) expectAccessName('the cluster', cluster)
   const { issueCertificates } = await import('../admin/cert-folder.js')
-  const certificates = await issueCertificates(folder, { cluster, renew, days: expiresIn / DAY_MS, subjects: [...node, ...host, ...user] })
-  const rows = certificates.map((each) => [each.folder, each.hosts.join(',') || '-', each.until.toISOString().slice(0, 10), each.isNew ? 'now' : 'earlier'])
+  const certificates = await issueCertificates(folder, {
+    cluster,
+    renew,
+    days: expiresIn / DAY_MS,
+    subjects: [...node, ...host, ...user],
+  })
+  const rows = certificates.map((each) => [
+    each.folder,
+    each.hosts.join(',') || '-',
+    each.until.toISOString().slice(0, 10),
+    each.isNew ? 'now' : 'earlier',
+  ])
   await writeResult(terminal, flags, certificates, table(['FOLDER', 'ADDRESSES', 'VALID UNTIL', 'ISSUED'], rows))
 }
 
@@ -73,6 +91,8 @@ function subjectParser(kind: CertificateRequest['kind']) {
     const isHost = (host: string) => isIP(host) !== 0 || /^(\*\.(?=.*\.))?([\w-]+\.)*(?!\d+$)[\w-]+$/.test(host)
     if (previous.some((each) => each.name === name)) throw new InvalidArgumentError('Expected each name once.')
     if (kind === 'user' || (hosts.length > 0 && hosts.every(isHost))) return [...previous, { kind, name, hosts }]
-    throw new InvalidArgumentError('Expected a name and addresses without ports, as in a=10.0.0.1,a.example.org,*.example.org.')
+    throw new InvalidArgumentError(
+      'Expected a name and addresses without ports, as in a=10.0.0.1,a.example.org,*.example.org.',
+    )
   }
 }

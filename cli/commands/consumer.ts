@@ -1,6 +1,6 @@
 import { type Command, InvalidArgumentError } from 'commander'
 import { readConsumer } from '../../src/app/host/inspect/consumers.js'
-import { appOption, type AppCommandOptions, withAppOf, findTypes } from '../admin/apps.js'
+import { type AppCommandOptions, appOption, findTypes, withAppOf } from '../admin/apps.js'
 import { clusterCommand, commandGroup } from '../command.js'
 import { type Context, withCluster } from '../context.js'
 import { oneLine, table } from '../output/tables.js'
@@ -30,7 +30,11 @@ export function consumerCommand(context: Context): Command {
       await writeResult(context.terminal, options, {}, 'skipped')
     })
 
-  return commandGroup('consumer', { summary: 'show the lag of consumers, and handle their dead letters' }, [listCommand(context), retry, skip])
+  return commandGroup('consumer', { summary: 'show the lag of consumers, and handle their dead letters' }, [
+    listCommand(context),
+    retry,
+    skip,
+  ])
 }
 
 function listCommand(context: Context): Command {
@@ -46,13 +50,17 @@ the consumer may not have processed.`,
     .action(async (name: string | undefined, options: AppCommandOptions) => {
       const consumers = await withCluster(context, options, async (db) => {
         const types = await findTypes(db, options, 'consumer', name)
-        return Promise.all(types.map(async (each) => ({ app: each.app, name: each.type, ...(await readConsumer(db, each)) })))
+        return Promise.all(
+          types.map(async (each) => ({ app: each.app, name: each.type, ...(await readConsumer(db, each)) })),
+        )
       })
       const rows = consumers.map((each) => {
         const deadLetters = each.deadLetters.reduce((sum, { commits }) => sum + commits, 0)
         return [each.app, each.name, each.source, each.partitions, each.lag, deadLetters, each.gaps]
       })
-      const failures = consumers.flatMap((each) => each.deadLetters.map(({ id, revision, error }) => [each.name, `${id}#${revision}`, error].map(oneLine)))
+      const failures = consumers.flatMap((each) =>
+        each.deadLetters.map(({ id, revision, error }) => [each.name, `${id}#${revision}`, error].map(oneLine)),
+      )
       const tables = [table(['APP', 'CONSUMER', 'SOURCE', 'PARTITIONS', 'LAG', 'DEAD LETTERS', 'GAPS'], rows)]
       if (failures.length > 0) tables.push(table(['CONSUMER', 'COMMIT', 'ERROR'], failures))
       await writeResult(context.terminal, options, consumers, tables.join('\n'))

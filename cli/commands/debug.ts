@@ -1,13 +1,13 @@
-import { existsSync, createReadStream } from 'node:fs'
+import { createReadStream, existsSync } from 'node:fs'
 import type { Command } from 'commander'
 import { clusterCommand } from '../command.js'
 import { type Context, withCluster } from '../context.js'
-import { statusWithoutKeys, recoveriesWithoutKeys, fetchPage } from '../debug/cluster.js'
+import { fetchPage, recoveriesWithoutKeys, statusWithoutKeys } from '../debug/cluster.js'
 import { LOG_LINES_MAX, readLog } from '../debug/log-lines.js'
-import { machineReport, certificateReport, identityReport, filesReport } from '../debug/machine.js'
-import { type ClusterOptions, addressList, endpointsOf, credentialsOf, splitAddress } from '../input/arguments.js'
+import { certificateReport, filesReport, identityReport, machineReport } from '../debug/machine.js'
+import { addressList, type ClusterOptions, credentialsOf, endpointsOf, splitAddress } from '../input/arguments.js'
 import { CONFIG_FILE, HTTP_PORT_OFFSET, readStartSettings } from '../node/start-config.js'
-import { writeLine, inputOf } from '../output/terminal.js'
+import { inputOf, writeLine } from '../output/terminal.js'
 
 const TIMEOUT_MS = 5_000
 
@@ -29,14 +29,22 @@ cannot be collected is listed with the reason under "missing", and the exit code
 The report contains no keys, values, range bounds, audit records, passwords, hashes, tokens or
 private keys. It does contain addresses, paths, and the names of users and apps in error messages,
 so read it before you send it.`,
-    examples: ['holdfast debug > report.json', 'holdfast debug --data-dir /var/lib/holdfast --log node-1.log node-2.log > report.json', 'journalctl -u holdfast | holdfast debug --config /etc/holdfast/holdfast.yaml --log - > report.json'],
+    examples: [
+      'holdfast debug > report.json',
+      'holdfast debug --data-dir /var/lib/holdfast --log node-1.log node-2.log > report.json',
+      'journalctl -u holdfast | holdfast debug --config /etc/holdfast/holdfast.yaml --log - > report.json',
+    ],
     json: false,
     timeoutMs: TIMEOUT_MS,
   })
     .option('--log <file...>', `include the last ${LOG_LINES_MAX} lines of these node logs; - is standard input`)
     .option('--config <file>', `configuration file of a node on this machine (default: ${CONFIG_FILE}, if it exists)`)
     .option('--data-dir <folder>', "that node's data directory, which may be in use (default: from its settings)")
-    .option('--http <host:port,…>', `monitoring addresses (default: each node's client port + ${HTTP_PORT_OFFSET}, which is reachable only locally unless the node sets --http)`, addressList)
+    .option(
+      '--http <host:port,…>',
+      `monitoring addresses (default: each node's client port + ${HTTP_PORT_OFFSET}, which is reachable only locally unless the node sets --http)`,
+      addressList,
+    )
     .action(async (options: DebugOptions) => {
       await writeLine(context.terminal, JSON.stringify(await collect(context, options), null, 2))
     })
@@ -108,7 +116,8 @@ async function clusterReport(
     ),
   )
   const [status, placement, recoveries] = reports ?? []
-  const addresses = options.http ?? (status?.nodes.map(({ address }) => address) ?? options.endpoint).map(monitoringAddress)
+  const addresses =
+    options.http ?? (status?.nodes.map(({ address }) => address) ?? options.endpoint).map(monitoringAddress)
   const fetchOptions = { credentials: credentialsOf(options, context.terminal.env), timeoutMs: options.timeout }
   const monitoring = addresses.map(async (address) => {
     const page = (path: string) => attempt(address + path, () => fetchPage({ address, path }, fetchOptions))

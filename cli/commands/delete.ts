@@ -1,7 +1,7 @@
 import type { Command } from 'commander'
 import { clusterCommand } from '../command.js'
 import { type Context, withCluster } from '../context.js'
-import { integer, rawOption, type ClusterOptions } from '../input/arguments.js'
+import { type ClusterOptions, integer, rawOption } from '../input/arguments.js'
 import { parseKey } from '../input/keys.js'
 import { EXIT_NOT_FOUND } from '../output/failure.js'
 import { writeJson, writeLine } from '../output/terminal.js'

@@ -1,20 +1,20 @@
 import { basename } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import type { Command } from 'commander'
-import type { Holdfast, ClusterStatus } from '../../src/client/index.js'
+import type { ClusterStatus, Holdfast } from '../../src/client/index.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
 import { localCommand } from '../command.js'
 import { type Context, ignoreUnavailable } from '../context.js'
-import { DevDirectory, type DevState, type DevNode } from '../dev/directory.js'
+import { DevDirectory, type DevNode, type DevState } from '../dev/directory.js'
 import { followEvents } from '../dev/events.js'
 import { greeting } from '../dev/greeting.js'
 import { lockFolder } from '../dev/lock.js'
-import { choosePorts, checkPortsFree } from '../dev/ports.js'
+import { checkPortsFree, choosePorts } from '../dev/ports.js'
 import { isServing } from '../dev/status-changes.js'
 import { Supervisor } from '../dev/supervisor.js'
 import { integer } from '../input/arguments.js'
 import { interruptible } from '../interrupt.js'
 import { HTTP_PORT_OFFSET } from '../node/start-config.js'
-import { setTimeout as sleep } from 'node:timers/promises'
 
 const DEFAULT_NODES = 3
 const DEFAULT_PORT = 7400
@@ -44,12 +44,28 @@ higher, metrics ports 200 higher, and the console is 300 higher. A node that die
 
 The data and ports are kept for the next start. With a different --port the cluster keeps its data
 but gets a new identity, so a copy of the directory can run beside the original.`,
-    examples: ['holdfast dev', 'holdfast dev --nodes 5 --ranges 8 --reset', 'holdfast dev --port 0 --data-dir /tmp/cluster'],
+    examples: [
+      'holdfast dev',
+      'holdfast dev --nodes 5 --ranges 8 --reset',
+      'holdfast dev --port 0 --data-dir /tmp/cluster',
+    ],
     json: false,
   })
-    .option('--nodes <n>', `number of nodes, each in its own process (default: ${DEFAULT_NODES})`, integer({ min: 1, max: NODES_MAX }))
-    .option('--ranges <n>', 'split the data into this many ranges once there are enough keys', integer({ min: 1, max: RANGES_MAX }))
-    .option('--port <n>', `client port of node 1, or 0 for any free ports (default: ${DEFAULT_PORT})`, integer({ min: 0, max: 65_000 }))
+    .option(
+      '--nodes <n>',
+      `number of nodes, each in its own process (default: ${DEFAULT_NODES})`,
+      integer({ min: 1, max: NODES_MAX }),
+    )
+    .option(
+      '--ranges <n>',
+      'split the data into this many ranges once there are enough keys',
+      integer({ min: 1, max: RANGES_MAX }),
+    )
+    .option(
+      '--port <n>',
+      `client port of node 1, or 0 for any free ports (default: ${DEFAULT_PORT})`,
+      integer({ min: 0, max: 65_000 }),
+    )
     .option('--data-dir <folder>', 'directory of the cluster', '.holdfast')
     .option('--no-restart', 'do not restart a node that dies')
     .option('--reset', 'delete the existing data first')
@@ -143,8 +159,12 @@ async function serve({ state, directory, supervisor, log, context }: ServeDeps, 
     const [{ port, httpPort }] = state.nodes as [DevNode]
     // If the nodes use random ports, so does the console: a fixed offset could collide with another cluster.
     const consolePort = httpPort === port + HTTP_PORT_OFFSET ? port + CONSOLE_PORT_OFFSET : 0
-    const consoleServer = await serveConsole(db, `127.0.0.1:${consolePort}`).catch(() => serveConsole(db, '127.0.0.1:0'))
-    await context.terminal.write(greeting(status, state, { command: commandName(context), consoleUrl: consoleServer.url }))
+    const consoleServer = await serveConsole(db, `127.0.0.1:${consolePort}`).catch(() =>
+      serveConsole(db, '127.0.0.1:0'),
+    )
+    await context.terminal.write(
+      greeting(status, state, { command: commandName(context), consoleUrl: consoleServer.url }),
+    )
     await followEvents(status, { db, supervisor, ranges: state.ranges, log }, stop).finally(consoleServer.close)
   } finally {
     await db.close()

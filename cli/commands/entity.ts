@@ -1,20 +1,29 @@
 import type { Command } from 'commander'
-import { jsonOf, timeOf, causeOf, effectsOf } from '../../src/app/console/commit-text.js'
+import { causeOf, effectsOf, jsonOf, timeOf } from '../../src/app/console/commit-text.js'
 import { RESERVED_NAMES } from '../../src/app/entity/definition.js'
 import { type Commit, type EntityKey, shardNumber } from '../../src/app/entity/rows.js'
 import { decode } from '../../src/app/entity/values.js'
 import { entityIds } from '../../src/app/host/inspect/lists.js'
-import { rowsOldestFirst, readTail } from '../../src/app/host/log.js'
+import { readTail, rowsOldestFirst } from '../../src/app/host/log.js'
 import { valueToJson } from '../../src/client/data/value-json.js'
 import type { Holdfast } from '../../src/client/index.js'
 import { invalidArgument } from '../../src/common/base/arguments.js'
-import { type AppCommandOptions, appOption, findTypes, entityArgument, type EntityName, withApp, parseValue, withAppOf } from '../admin/apps.js'
+import {
+  type AppCommandOptions,
+  appOption,
+  type EntityName,
+  entityArgument,
+  findTypes,
+  parseValue,
+  withApp,
+  withAppOf,
+} from '../admin/apps.js'
 import { clusterCommand, commandGroup, JSON_LINES } from '../command.js'
 import { type Context, withCluster } from '../context.js'
 import { integer } from '../input/arguments.js'
 import { EXIT_NOT_FOUND } from '../output/failure.js'
 import { printable } from '../output/tables.js'
-import { writeLine, writeJson, writeResult, type Terminal } from '../output/terminal.js'
+import { type Terminal, writeJson, writeLine, writeResult } from '../output/terminal.js'
 
 interface RevisionOptions extends AppCommandOptions {
   readonly revision?: number
@@ -31,7 +40,12 @@ export function entityCommand(context: Context): Command {
     examples: [`holdfast entity query table/t-17 seat '"ann"'`],
   })
   return commandGroup('entity', { summary: 'list, inspect and call entities' }, [
-    listCommand(context), getCommand(context), historyCommand(context), withInvocation(context, 'command', call), withInvocation(context, 'view', query), resumeCommand(context),
+    listCommand(context),
+    getCommand(context),
+    historyCommand(context),
+    withInvocation(context, 'command', call),
+    withInvocation(context, 'view', query),
+    resumeCommand(context),
   ])
 }
 
@@ -74,7 +88,9 @@ function getCommand(context: Context): Command {
     .action((name: EntityName, options: RevisionOptions) =>
       withEntity(context, name, options, async ({ db, appName, suspendedFor }) => {
         warnIfSuspended(context.terminal, suspendedFor)
-        const state = await withApp(db, appName, options, (app) => app.entity(name.type, name.id).stateAt(options.revision))
+        const state = await withApp(db, appName, options, (app) =>
+          app.entity(name.type, name.id).stateAt(options.revision),
+        )
         await writeJson(context.terminal, valueToJson(state))
       }),
     )
@@ -97,7 +113,9 @@ function historyCommand(context: Context): Command {
         for await (const { rowType, revision, bytes } of rowsOldestFirst(db, key, bounds)) {
           if (rowType !== 'commit') continue
           const commit = decode<Commit>(bytes)
-          const lines = options.json ? [jsonOf({ revision, ...commit })] : [`${revision} ${timeOf(commit.timeMs)} ${causeOf(commit)}`, ...effectsOf(commit)]
+          const lines = options.json
+            ? [jsonOf({ revision, ...commit })]
+            : [`${revision} ${timeOf(commit.timeMs)} ${causeOf(commit)}`, ...effectsOf(commit)]
           await writeLine(context.terminal, lines.map(printable).join('\n    '))
         }
       }),
@@ -115,7 +133,12 @@ function resumeCommand(context: Context): Command {
       withEntity(context, name, options, async ({ db, appName, suspendedFor }) => {
         await withApp(db, appName, options, (app) => app.resumeEntity(name.type, name.id))
         const wasSuspended = suspendedFor !== undefined
-        await writeResult(context.terminal, options, { wasSuspended }, wasSuspended ? 'resumed' : 'the entity was not suspended')
+        await writeResult(
+          context.terminal,
+          options,
+          { wasSuspended },
+          wasSuspended ? 'resumed' : 'the entity was not suspended',
+        )
       }),
     )
 }
@@ -128,16 +151,19 @@ function withInvocation(context: Context, target: 'command' | 'view', command: C
     .argument('[arguments...]', 'its arguments, each as JSON')
     .option('--as <caller>', 'the caller that the entity sees')
     .addOption(appOption())
-    .action(async ({ type, id }: EntityName, name: string, texts: string[], options: AppCommandOptions & { as?: string }) => {
-      const args = texts.map((text, index) => parseValue(`argument ${index + 1}`, text))
-      if (target === 'command' && RESERVED_NAMES.includes(name)) throw invalidArgument('the name', name, `a command of ${type}`)
-      const reply = await withAppOf(context, options, ['entity', type], (app) => {
-        const anonymous = app.entity(type, id)
-        const handle = options.as === undefined ? anonymous : anonymous.as(options.as)
-        return target === 'view' ? handle.query(name, ...args) : handle[name]!(...args)
-      })
-      if (reply !== undefined || options.json) await writeJson(context.terminal, valueToJson(reply ?? null))
-    })
+    .action(
+      async ({ type, id }: EntityName, name: string, texts: string[], options: AppCommandOptions & { as?: string }) => {
+        const args = texts.map((text, index) => parseValue(`argument ${index + 1}`, text))
+        if (target === 'command' && RESERVED_NAMES.includes(name))
+          throw invalidArgument('the name', name, `a command of ${type}`)
+        const reply = await withAppOf(context, options, ['entity', type], (app) => {
+          const anonymous = app.entity(type, id)
+          const handle = options.as === undefined ? anonymous : anonymous.as(options.as)
+          return target === 'view' ? handle.query(name, ...args) : handle[name]!(...args)
+        })
+        if (reply !== undefined || options.json) await writeJson(context.terminal, valueToJson(reply ?? null))
+      },
+    )
 }
 
 interface LocatedEntity {
@@ -149,7 +175,12 @@ interface LocatedEntity {
 }
 
 /** Connects and runs `action` on an existing entity. If the entity does not exist, the command exits with 1. */
-function withEntity(context: Context, { type, id }: EntityName, options: AppCommandOptions, action: (entity: LocatedEntity) => Promise<void>): Promise<void> {
+function withEntity(
+  context: Context,
+  { type, id }: EntityName,
+  options: AppCommandOptions,
+  action: (entity: LocatedEntity) => Promise<void>,
+): Promise<void> {
   return withCluster(context, options, async (db) => {
     const { app: appName, shards } = (await findTypes(db, options, 'any', type))[0]!
     const key: EntityKey = { shard: [appName, type, shardNumber(id, shards)], id }

@@ -35,7 +35,9 @@ Different ranges are read at different times. For a consistent snapshot of the w
       const started = performance.now()
       const rows = await withCluster(context, options, (db) => {
         const write = (sink: Sink) => writeRows(db, options.keyType, sink)
-        return options.output === undefined ? write(context.terminal) : OutputFile.writeAtomically(options.output, write)
+        return options.output === undefined
+          ? write(context.terminal)
+          : OutputFile.writeAtomically(options.output, write)
       })
       const seconds = (performance.now() - started) / 1000
       context.terminal.note(`${rows} rows in ${seconds.toFixed(1)} s\n`)

@@ -1,7 +1,14 @@
 import { type Command, Option } from 'commander'
 import { clusterCommand } from '../command.js'
 import { type Context, withCluster } from '../context.js'
-import { type ClusterOptions, type ReadCommandOptions, consistencyOption, maxStalenessOption, rawOption, readOptionsOf } from '../input/arguments.js'
+import {
+  type ClusterOptions,
+  consistencyOption,
+  maxStalenessOption,
+  type ReadCommandOptions,
+  rawOption,
+  readOptionsOf,
+} from '../input/arguments.js'
 import { parseKey } from '../input/keys.js'
 import { entryToJson, showValue } from '../input/values.js'
 import { EXIT_NOT_FOUND } from '../output/failure.js'
@@ -24,13 +31,23 @@ Consistency levels:
   leaderLease   the same, unless a clock runs 20% fast or slow; saves a round trip between nodes
   follower      reads from any replica, and sees everything that this client has seen
   stale         reads from any replica, whose data is at most --max-staleness old`,
-    examples: ['holdfast get greeting', 'holdfast get greeting --consistency stale --max-staleness 1s', `holdfast get '["user",7]' --json`, 'holdfast get notes --output - | gunzip'],
+    examples: [
+      'holdfast get greeting',
+      'holdfast get greeting --consistency stale --max-staleness 1s',
+      `holdfast get '["user",7]' --json`,
+      'holdfast get notes --output - | gunzip',
+    ],
   })
     .argument('<key>', 'the key')
     .addOption(consistencyOption('see below'))
     .addOption(maxStalenessOption())
     .addOption(rawOption())
-    .addOption(new Option('-o, --output <file>', 'write exactly the stored bytes to a file, or with - to standard output').conflicts('json'))
+    .addOption(
+      new Option(
+        '-o, --output <file>',
+        'write exactly the stored bytes to a file, or with - to standard output',
+      ).conflicts('json'),
+    )
     .action(async (text: string, options: GetOptions) => {
       const key = parseKey(text, options)
       const read = { ...readOptionsOf(options), raw: true }

@@ -1,6 +1,6 @@
 import type { Command } from 'commander'
 import { readHosts } from '../../src/app/host/inspect/lists.js'
-import { appOption, type AppCommandOptions, selectApps } from '../admin/apps.js'
+import { type AppCommandOptions, appOption, selectApps } from '../admin/apps.js'
 import { clusterCommand, commandGroup } from '../command.js'
 import { type Context, withCluster } from '../context.js'
 import { table } from '../output/tables.js'
@@ -17,9 +17,13 @@ entities in its memory.`,
   })
     .addOption(appOption('only the hosts of this app'))
     .action(async (options: AppCommandOptions) => {
-      const hosts = await withCluster(context, options, async (db) => readHosts(db, await selectApps(db, options.app), Date.now()))
+      const hosts = await withCluster(context, options, async (db) =>
+        readHosts(db, await selectApps(db, options.app), Date.now()),
+      )
       const rows = hosts.map(({ app, host, address, up, seenMs, shards, entities, entityTypes, tasks }) => {
-        const types = entityTypes.map(({ type, schemaVersion }) => (schemaVersion === 1 ? type : `${type}@${schemaVersion}`))
+        const types = entityTypes.map(({ type, schemaVersion }) =>
+          schemaVersion === 1 ? type : `${type}@${schemaVersion}`,
+        )
         const serves = [...types, ...Object.keys(tasks)].join(',')
         return [app, host, address, up ? 'up' : 'down', `${Math.round(seenMs / 1_000)}s`, shards, entities, serves]
       })

@@ -12,7 +12,7 @@ import { type ClusterOptions, integer } from '../input/arguments.js'
 import { readLines } from '../input/lines.js'
 import { codecOption } from '../input/values.js'
 import { startProgress } from '../output/progress.js'
-import { writeJson, writeLine, inputOf } from '../output/terminal.js'
+import { inputOf, writeJson, writeLine } from '../output/terminal.js'
 
 const IMPORT_TIMEOUT_MS = 30_000
 const CONCURRENCY_DEFAULT = 512
@@ -37,13 +37,26 @@ that cannot be stored exactly is an error. If several rows have the same key, th
 command reports how many were replaced, among the first million keys. An import is safe to repeat.
 
 --presplit reads a file twice. From standard input it samples only the first 8 MiB.`,
-    examples: ['holdfast import users.jsonl', 'holdfast import users.jsonl --presplit 8', 'holdfast export -e 10.0.0.1:7400 | holdfast import'],
+    examples: [
+      'holdfast import users.jsonl',
+      'holdfast import users.jsonl --presplit 8',
+      'holdfast export -e 10.0.0.1:7400 | holdfast import',
+    ],
     timeoutMs: IMPORT_TIMEOUT_MS,
   })
     .argument('[file]', 'the file, or - for standard input', '-')
     .addOption(codecOption('msgpack'))
-    .option('--presplit <n>', 'first split the cluster into this many ranges, at keys sampled from the input', integer({ min: 2, max: PRESPLIT_MAX }))
-    .option('--concurrency <n>', 'number of concurrent puts', integer({ min: 1, max: CONCURRENCY_MAX }), CONCURRENCY_DEFAULT)
+    .option(
+      '--presplit <n>',
+      'first split the cluster into this many ranges, at keys sampled from the input',
+      integer({ min: 2, max: PRESPLIT_MAX }),
+    )
+    .option(
+      '--concurrency <n>',
+      'number of concurrent puts',
+      integer({ min: 1, max: CONCURRENCY_MAX }),
+      CONCURRENCY_DEFAULT,
+    )
     .action(async (file: string, options: ImportCommandOptions) => {
       const source = await openSource(file, context)
       const { rows, replaced, seconds, splits } = await withCluster(context, options, (db) =>

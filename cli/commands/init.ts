@@ -1,13 +1,13 @@
+import { setTimeout as sleep } from 'node:timers/promises'
 import type { Command } from 'commander'
 import type { Holdfast, InitResult } from '../../src/client/index.js'
 import { REPLICAS_MAX } from '../../src/common/base/placement.js'
 import { clusterCommand } from '../command.js'
 import { type Context, ignoreUnavailable, withCluster } from '../context.js'
 import { isServing } from '../dev/status-changes.js'
-import { type ClusterOptions, integer, endpointsOf, credentialsOf } from '../input/arguments.js'
-import { splitKeyList, parseKey } from '../input/keys.js'
+import { type ClusterOptions, credentialsOf, endpointsOf, integer } from '../input/arguments.js'
+import { parseKey, splitKeyList } from '../input/keys.js'
 import { writeJson, writeLine } from '../output/terminal.js'
-import { setTimeout as sleep } from 'node:timers/promises'
 
 const SERVING_MS_MAX = 5_000
 const POLL_MS = 100
@@ -24,11 +24,23 @@ export function initCommand(context: Context): Command {
     details: `
 Contacts the first reachable node, which finds the others through the peer addresses in its --join
 setting.`,
-    examples: ['holdfast init -e 127.0.0.1:7400', 'holdfast init -e 10.0.0.1:7400 --replicas 3 --split-at g,n,t', `holdfast init --split-at '["user",5000]' --split-at '["user",9000]'`],
+    examples: [
+      'holdfast init -e 127.0.0.1:7400',
+      'holdfast init -e 10.0.0.1:7400 --replicas 3 --split-at g,n,t',
+      `holdfast init --split-at '["user",5000]' --split-at '["user",9000]'`,
+    ],
     timeoutMs: INIT_TIMEOUT_MS,
   })
-    .option('--replicas <n>', 'replicas per range (default: 3, or the number of nodes if that is lower)', integer({ min: 1, max: REPLICAS_MAX }))
-    .option('--split-at <keys...>', 'create the initial ranges with these split keys', (text, previous: readonly string[] = []) => [...previous, ...splitKeyList(text)])
+    .option(
+      '--replicas <n>',
+      'replicas per range (default: 3, or the number of nodes if that is lower)',
+      integer({ min: 1, max: REPLICAS_MAX }),
+    )
+    .option(
+      '--split-at <keys...>',
+      'create the initial ranges with these split keys',
+      (text, previous: readonly string[] = []) => [...previous, ...splitKeyList(text)],
+    )
     .action(async (options: InitCommandOptions) => {
       const result = await context.initCluster(endpointsOf(options, context.terminal.env), {
         ...(options.replicas === undefined ? {} : { replicas: options.replicas }),
@@ -37,7 +49,10 @@ setting.`,
         ...credentialsOf(options, context.terminal.env),
       })
       const shortTimeout = { ...options, timeout: Math.min(options.timeout, SERVING_MS_MAX) }
-      if (result.created) await ignoreUnavailable(() => withCluster(context, shortTimeout, (db) => waitUntilServing(db, shortTimeout.timeout)))
+      if (result.created)
+        await ignoreUnavailable(() =>
+          withCluster(context, shortTimeout, (db) => waitUntilServing(db, shortTimeout.timeout)),
+        )
       if (options.json) await writeJson(context.terminal, result)
       else await writeLine(context.terminal, `cluster ${result.cluster} with ${result.nodes.length} nodes`)
       const note = warningFor(result, options)

@@ -1,26 +1,31 @@
 import { type Command, Option } from 'commander'
 import { HoldfastError } from '../../src/common/base/errors.js'
-import { withEvacuation, DRAIN, DECOMMISSION } from '../admin/evacuation.js'
-import { commandGroup, clusterCommand, localCommand } from '../command.js'
+import { DECOMMISSION, DRAIN, withEvacuation } from '../admin/evacuation.js'
+import { clusterCommand, commandGroup, localCommand } from '../command.js'
 import { type Context, withCluster } from '../context.js'
-import { type ClusterOptions, integer, address } from '../input/arguments.js'
+import { address, type ClusterOptions, integer } from '../input/arguments.js'
 import { tryPlacement } from '../output/placement-reports.js'
 import { nodesTable } from '../output/status-tables.js'
 import { writeJson, writeResult } from '../output/terminal.js'
 
 export function nodeCommand(context: Context): Command {
   return commandGroup('node', { summary: 'list, drain, decommission and repair nodes' }, [
-    listCommand(context), drainCommand(context), decommissionCommand(context), rejoinCommand(context), forkCommand(context),
+    listCommand(context),
+    drainCommand(context),
+    decommissionCommand(context),
+    rejoinCommand(context),
+    forkCommand(context),
   ])
 }
 
 function listCommand(context: Context): Command {
-  return clusterCommand('list', { summary: 'list the nodes', examples: ['holdfast node list'] }).action((options: ClusterOptions) =>
-    withCluster(context, options, async (db) => {
-      const status = await db.cluster.status()
-      if (options.json) await writeJson(context.terminal, status.nodes)
-      else await context.terminal.write(nodesTable(status, await tryPlacement(db, status)))
-    }),
+  return clusterCommand('list', { summary: 'list the nodes', examples: ['holdfast node list'] }).action(
+    (options: ClusterOptions) =>
+      withCluster(context, options, async (db) => {
+        const status = await db.cluster.status()
+        if (options.json) await writeJson(context.terminal, status.nodes)
+        else await context.terminal.write(nodesTable(status, await tryPlacement(db, status)))
+      }),
   )
 }
 
@@ -67,7 +72,10 @@ cluster is healthy.
 
 New replicas can only be created while each range has a majority. If a majority is permanently
 lost, do not run this on a surviving node: see "holdfast recovery --help".`,
-    examples: ['holdfast node rejoin --data-dir /var/lib/holdfast', 'holdfast node rejoin --data-dir /var/lib/holdfast --node 2 --join 10.0.0.1:7500'],
+    examples: [
+      'holdfast node rejoin --data-dir /var/lib/holdfast',
+      'holdfast node rejoin --data-dir /var/lib/holdfast --node 2 --join 10.0.0.1:7500',
+    ],
   })
     .requiredOption('--data-dir <folder>', "the node's data directory")
     .option('--node <id>', 'the node id, if the data directory no longer records it', integer({ min: 1 }))
@@ -75,8 +83,15 @@ lost, do not run this on a surviving node: see "holdfast recovery --help".`,
     .addOption(new Option('--certs <folder>', "the node's certificate folder").env('HOLDFAST_CERTS'))
     .action(async (flags: RejoinFlags) => {
       const { rejoinNode } = await import('../../src/server/index.js')
-      const { node, cluster, aside: backupDirectory } = await rejoinNode({ dataDirectory: flags.dataDir, certs: flags.certs, ...identitySource(flags) })
-      const oldData = backupDirectory === null ? 'it had no data' : `its old data was moved to ${backupDirectory} in the data directory`
+      const {
+        node,
+        cluster,
+        aside: backupDirectory,
+      } = await rejoinNode({ dataDirectory: flags.dataDir, certs: flags.certs, ...identitySource(flags) })
+      const oldData =
+        backupDirectory === null
+          ? 'it had no data'
+          : `its old data was moved to ${backupDirectory} in the data directory`
       const text = `node ${node} of cluster ${cluster} can be started again; ${oldData}`
       await writeResult(terminal, flags, { node, cluster, backupDirectory }, text)
     })
@@ -97,13 +112,21 @@ Use this to run a copy of a cluster beside the original, for example as a stagin
 data. Run it once on the copy of each node's directory, in any order, with the same --name. Use a
 different name for each further copy of the cluster. Then start the nodes with all of their new
 peer addresses in --join. They do not need "holdfast init".`,
-    examples: ['holdfast node fork --data-dir /copy/node-1 --name staging', 'holdfast node fork --data-dir /copy/node-2 --name staging'],
+    examples: [
+      'holdfast node fork --data-dir /copy/node-1 --name staging',
+      'holdfast node fork --data-dir /copy/node-2 --name staging',
+    ],
   })
     .requiredOption('--data-dir <folder>', "a copy of one node's data directory, which no node is using")
     .requiredOption('--name <name>', 'the name of the new cluster, the same for all of its nodes')
     .action(async (flags: { dataDir: string; name: string; json?: true }) => {
       const { forkNode } = await import('../../src/server/index.js')
       const fork = await forkNode({ dataDirectory: flags.dataDir, name: flags.name })
-      await writeResult(terminal, flags, fork, `node ${fork.node} of cluster ${fork.cluster}, a copy of cluster ${fork.from}`)
+      await writeResult(
+        terminal,
+        flags,
+        fork,
+        `node ${fork.node} of cluster ${fork.cluster}, a copy of cluster ${fork.from}`,
+      )
     })
 }

@@ -4,8 +4,8 @@ import { HoldfastError } from '../../src/common/base/errors.js'
 import { REPLICAS_MAX } from '../../src/common/base/placement.js'
 import { clusterCommand, commandGroup } from '../command.js'
 import { type Context, withCluster } from '../context.js'
-import { type ClusterOptions, integer, duration } from '../input/arguments.js'
-import { placementText, operationsTable } from '../output/placement-tables.js'
+import { type ClusterOptions, duration, integer } from '../input/arguments.js'
+import { operationsTable, placementText } from '../output/placement-tables.js'
 import { writeResult } from '../output/terminal.js'
 
 /** With fewer replicas, a range cannot survive the failure of a node. */
@@ -28,7 +28,13 @@ suspect node will not come back, "holdfast node decommission" replaces its repli
     summary: 'start placement operations again',
     examples: ['holdfast placement resume'],
   }).action((options: ClusterOptions) => configure(context, options, { paused: false }))
-  return commandGroup('placement', spec, [statusCommand(context), planCommand(context), configureCommand(context), pause, resume])
+  return commandGroup('placement', spec, [
+    statusCommand(context),
+    planCommand(context),
+    configureCommand(context),
+    pause,
+    resume,
+  ])
 }
 
 function statusCommand(context: Context): Command {
@@ -69,19 +75,30 @@ function configureCommand(context: Context): Command {
     examples: ['holdfast placement configure --replicas 5', 'holdfast placement configure --dead-after 30m'],
   })
     .option('--replicas <n>', 'voting replicas per range', integer({ min: 1, max: REPLICAS_MAX }))
-    .option('--dead-after <duration>', 'replace a node that has been unreachable this long (at least 5s; initially 5m)', duration())
+    .option(
+      '--dead-after <duration>',
+      'replace a node that has been unreachable this long (at least 5s; initially 5m)',
+      duration(),
+    )
     .action(async (options: ClusterOptions & { replicas?: number; deadAfter?: number }) => {
       const { replicas, deadAfter } = options
-      if (!replicas && !deadAfter) throw new HoldfastError('INVALID_ARGUMENT', 'nothing to change: pass --replicas or --dead-after')
+      if (!replicas && !deadAfter)
+        throw new HoldfastError('INVALID_ARGUMENT', 'nothing to change: pass --replicas or --dead-after')
       await configure(context, options, { ...(replicas && { replicas }), ...(deadAfter && { deadAfter }) })
       if (replicas === undefined || replicas >= FAULT_TOLERANT_REPLICAS) return
       const loss = replicas === 1 ? ', and losing one disk loses its data' : ''
-      context.terminal.note(`warning: with --replicas ${replicas}, a range is unavailable if one of its nodes is down${loss}\n`)
+      context.terminal.note(
+        `warning: with --replicas ${replicas}, a range is unavailable if one of its nodes is down${loss}\n`,
+      )
     })
 }
 
 /** Changes the placement settings, and prints the resulting placement status. */
-async function configure(context: Context, options: ClusterOptions, settings: Parameters<Holdfast['cluster']['configure']>[0]) {
+async function configure(
+  context: Context,
+  options: ClusterOptions,
+  settings: Parameters<Holdfast['cluster']['configure']>[0],
+) {
   const report = await withCluster(context, options, async ({ cluster }) => {
     await cluster.configure(settings)
     return cluster.placement()

@@ -5,9 +5,9 @@ import { limits } from '../../src/common/base/limits.js'
 import { clusterCommand } from '../command.js'
 import { type Context, withCluster } from '../context.js'
 import { type ClusterOptions, integer, rawOption } from '../input/arguments.js'
-import { parseKey, checkValidUtf8 } from '../input/keys.js'
-import { codecOption, bytesOfArgument, textFromBytes } from '../input/values.js'
-import { writeJson, writeLine, type Terminal, inputOf } from '../output/terminal.js'
+import { checkValidUtf8, parseKey } from '../input/keys.js'
+import { bytesOfArgument, codecOption, textFromBytes } from '../input/values.js'
+import { inputOf, type Terminal, writeJson, writeLine } from '../output/terminal.js'
 
 /** Enough for a value of the largest size, in base64 or with escapes. */
 const INPUT_BYTES_MAX = 8 * limits.valueBytesMax
@@ -25,7 +25,13 @@ export function putCommand(context: Context): Command {
     details: `
 Prints the version of the write, for use with --if-version. If a condition fails, nothing changes
 and the exit code is 1. Put -- before a key or value that begins with a dash.`,
-    examples: ['holdfast put greeting hello', `holdfast put '["user",7]' '{"name":"Ada"}' --codec json`, 'holdfast put greeting hi --if-absent', 'holdfast put java-options -- -Xmx2g', 'gzip -c notes.txt | holdfast put notes - --codec bytes'],
+    examples: [
+      'holdfast put greeting hello',
+      `holdfast put '["user",7]' '{"name":"Ada"}' --codec json`,
+      'holdfast put greeting hi --if-absent',
+      'holdfast put java-options -- -Xmx2g',
+      'gzip -c notes.txt | holdfast put notes - --codec bytes',
+    ],
   })
     .argument('<key>', 'the key')
     .argument('<value>', 'the value, or - to read it from standard input')

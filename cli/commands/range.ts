@@ -1,18 +1,22 @@
-import { type Command, Argument } from 'commander'
-import { commandGroup, clusterCommand } from '../command.js'
+import { Argument, type Command } from 'commander'
+import { clusterCommand, commandGroup } from '../command.js'
 import { type Context, withCluster } from '../context.js'
-import { integer, type ClusterOptions, rawOption } from '../input/arguments.js'
+import { type ClusterOptions, integer, rawOption } from '../input/arguments.js'
 import { parseKey } from '../input/keys.js'
 import { rangesTable } from '../output/status-tables.js'
 import { writeResult } from '../output/terminal.js'
 
 export function rangeCommand(context: Context): Command {
   return commandGroup('range', { summary: 'list and split ranges, and transfer their leadership' }, [
-    listCommand(context), splitCommand(context), transferLeaderCommand(context), explainCommand(context),
+    listCommand(context),
+    splitCommand(context),
+    transferLeaderCommand(context),
+    explainCommand(context),
   ])
 }
 
-const rangeArgument = () => new Argument('<range>', 'the range id, from `holdfast range list`').argParser(integer({ min: 1 }))
+const rangeArgument = () =>
+  new Argument('<range>', 'the range id, from `holdfast range list`').argParser(integer({ min: 1 }))
 
 function listCommand(context: Context): Command {
   return clusterCommand('list', {

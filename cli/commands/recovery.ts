@@ -1,12 +1,12 @@
 import type { Command } from 'commander'
-import type { RecoveryPlan, RecoveryReport, RecoverySpan, MissingWrites } from '../../src/client/index.js'
+import type { MissingWrites, RecoveryPlan, RecoveryReport, RecoverySpan } from '../../src/client/index.js'
 import type { Version } from '../../src/common/base/ids.js'
 import { versionMs } from '../../src/common/base/version.js'
 import { clusterCommand, commandGroup } from '../command.js'
 import { type Context, withCluster } from '../context.js'
 import { type ClusterOptions, commaList, integer } from '../input/arguments.js'
 import { showKey } from '../input/keys.js'
-import { table, oneLine } from '../output/tables.js'
+import { oneLine, table } from '../output/tables.js'
 import { writeResult } from '../output/terminal.js'
 
 const HEADINGS = ['START', 'END', 'MAY BE MISSING']
@@ -39,7 +39,12 @@ export function recoveryCommand(context: Context): Command {
     examples: ['holdfast recovery history --json'],
   }).action(async (options: ClusterOptions) => {
     const reports = await withCluster(context, options, (db) => db.cluster.recoveries())
-    await writeResult(terminal, options, reports, reports.map(formatReport).join('\n') || 'this cluster was never recovered')
+    await writeResult(
+      terminal,
+      options,
+      reports,
+      reports.map(formatReport).join('\n') || 'this cluster was never recovered',
+    )
   })
 
   const spec = {
@@ -80,8 +85,13 @@ function formatReport({ timestamp, lost, missing }: RecoveryReport): string {
 
 function spansTable(spans: readonly RecoverySpan[]): string {
   const sourceCell = ({ source }: RecoverySpan) =>
-    source === null ? 'nothing: no replica survives' : `range ${source.range} on node ${source.node}${source.isCorrupt ? ' (corrupt)' : ''}`
-  return table([...HEADINGS, 'CONTINUES FROM'], spans.map((span) => [...missingCells(span), sourceCell(span)]))
+    source === null
+      ? 'nothing: no replica survives'
+      : `range ${source.range} on node ${source.node}${source.isCorrupt ? ' (corrupt)' : ''}`
+  return table(
+    [...HEADINGS, 'CONTINUES FROM'],
+    spans.map((span) => [...missingCells(span), sourceCell(span)]),
+  )
 }
 
 function missingCells({ start, end, after }: MissingWrites): string[] {

@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import { finalizeUpgradeOption, type AuthChangeOptions, changeAuth, deleteUserOrRole } from '../admin/auth.js'
+import { type AuthChangeOptions, changeAuth, deleteUserOrRole, finalizeUpgradeOption } from '../admin/auth.js'
 import { clusterCommand, commandGroup } from '../command.js'
 import { type Context, withCluster } from '../context.js'
 import type { ClusterOptions } from '../input/arguments.js'
@@ -21,16 +21,22 @@ Permissions:
   admin                  everything`
 
 export function roleCommand(context: Context): Command {
-  const list = clusterCommand('list', { summary: 'list all roles', examples: ['holdfast role list'] }).action(async (options: ClusterOptions) => {
-    const { roles } = await withCluster(context, options, (db) => db.auth.list())
-    const rows = roles.map(({ name, permissions }) => [name, printable(permissions.join(' '))])
-    await writeResult(context.terminal, options, roles, table(['ROLE', 'PERMISSIONS'], rows))
-  })
+  const list = clusterCommand('list', { summary: 'list all roles', examples: ['holdfast role list'] }).action(
+    async (options: ClusterOptions) => {
+      const { roles } = await withCluster(context, options, (db) => db.auth.list())
+      const rows = roles.map(({ name, permissions }) => [name, printable(permissions.join(' '))])
+      await writeResult(context.terminal, options, roles, table(['ROLE', 'PERMISSIONS'], rows))
+    },
+  )
 
   const put = clusterCommand('put', {
     summary: 'create a role, or replace its permissions',
     details: PERMISSIONS,
-    examples: ["holdfast role put carts 'read:cart/*' 'write:cart/*'", 'holdfast role put players call:game/table view:game/table', 'holdfast role put monitoring monitor'],
+    examples: [
+      "holdfast role put carts 'read:cart/*' 'write:cart/*'",
+      'holdfast role put players call:game/table view:game/table',
+      'holdfast role put monitoring monitor',
+    ],
   })
     .argument('<name>', 'the role')
     .argument('<permissions...>', 'all of its permissions')
@@ -39,7 +45,10 @@ export function roleCommand(context: Context): Command {
       changeAuth(context, options, { message: `saved role ${name}` }, (auth) => auth.putRole(name, permissions)),
     )
 
-  const remove = clusterCommand('delete', { summary: 'delete a role that no user has', examples: ['holdfast role delete carts'] })
+  const remove = clusterCommand('delete', {
+    summary: 'delete a role that no user has',
+    examples: ['holdfast role delete carts'],
+  })
     .argument('<name>', 'the role')
     .action((name: string, options: ClusterOptions) => deleteUserOrRole(context, options, 'role', name))
 

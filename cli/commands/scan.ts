@@ -1,12 +1,22 @@
 import { type Command, Option } from 'commander'
 import { keyToJson } from '../../src/client/data/key-json.js'
-import type { ScanOptions, Entry } from '../../src/client/index.js'
+import type { Entry, ScanOptions } from '../../src/client/index.js'
 import { clusterCommand, JSON_LINES } from '../command.js'
 import { type Context, withCluster } from '../context.js'
-import { type ClusterOptions, type ReadCommandOptions, integer, keyTypeOption, includeInternalOption, consistencyOption, maxStalenessOption, rawOption, readOptionsOf } from '../input/arguments.js'
+import {
+  type ClusterOptions,
+  consistencyOption,
+  includeInternalOption,
+  integer,
+  keyTypeOption,
+  maxStalenessOption,
+  type ReadCommandOptions,
+  rawOption,
+  readOptionsOf,
+} from '../input/arguments.js'
 import { parseKey, showKey } from '../input/keys.js'
 import { entryToJson, showValue } from '../input/values.js'
-import { table, oneLine } from '../output/tables.js'
+import { oneLine, table } from '../output/tables.js'
 import { writeLine } from '../output/terminal.js'
 
 const LIMIT_DEFAULT = 100
@@ -35,7 +45,13 @@ Without bounds, the scan lists all string keys and then all tuple keys. With --p
 
 Each range is read at one point in time, but different ranges are read at different times. To copy
 data exactly, use "holdfast export".`,
-    examples: ['holdfast scan', 'holdfast scan --prefix user/', 'holdfast scan --start a --end m --limit 20', `holdfast scan --prefix '["user"]' --reverse --json`, 'holdfast scan --key-type tuple --keys-only'],
+    examples: [
+      'holdfast scan',
+      'holdfast scan --prefix user/',
+      'holdfast scan --start a --end m --limit 20',
+      `holdfast scan --prefix '["user"]' --reverse --json`,
+      'holdfast scan --key-type tuple --keys-only',
+    ],
     json: JSON_LINES,
   })
     .addOption(new Option('--prefix <key>', 'only keys with this prefix').conflicts(['start', 'end']))

@@ -1,17 +1,26 @@
-import { toLeveledLogger } from '../../src/common/base/logger.js'
 import { existsSync } from 'node:fs'
 import { isIP } from 'node:net'
 import { type Command, Option } from 'commander'
 import { errorCatalogue, HoldfastError } from '../../src/common/base/errors.js'
+import { toLeveledLogger } from '../../src/common/base/logger.js'
 import type { LogLevel } from '../../src/common/base/ports.js'
 import { endProcess } from '../../src/common/process/end-process.js'
 import type { RunningNode } from '../../src/server/index.js'
 import { localCommand } from '../command.js'
 import type { Context } from '../context.js'
-import { address, addressOrOff, addressList, integer, commaList, size, splitAddress } from '../input/arguments.js'
-import { processLogger, type ProcessLogger } from '../node/logging.js'
-import { logLevels, HTTP_PORT_OFFSET, SIZE_SETTING_MIN, CONFIG_FILE, settingNames, variableOf, readStartSettings, type StartSettings } from '../node/start-config.js'
-import { stopWithTimeout, STOP_MS_MAX } from '../node/stop.js'
+import { address, addressList, addressOrOff, commaList, integer, size, splitAddress } from '../input/arguments.js'
+import { type ProcessLogger, processLogger } from '../node/logging.js'
+import {
+  CONFIG_FILE,
+  HTTP_PORT_OFFSET,
+  logLevels,
+  readStartSettings,
+  SIZE_SETTING_MIN,
+  type StartSettings,
+  settingNames,
+  variableOf,
+} from '../node/start-config.js'
+import { STOP_MS_MAX, stopWithTimeout } from '../node/stop.js'
 import { notifyParent, watchParent } from '../node/supervised.js'
 
 const DEFAULTS = {
@@ -56,24 +65,58 @@ ${namesTable()}
 After starting the nodes of a new cluster, run "holdfast init" once. Nodes that start later join the
 cluster by themselves. The node logs JSON to standard output. SIGTERM or Ctrl-C stops it; if that
 takes more than 15 seconds, it exits with 3.`,
-    examples: ['holdfast start --data-dir /var/lib/holdfast', 'holdfast start --data-dir n2 --port 7401 --join 127.0.0.1:7500', 'holdfast start --config /etc/holdfast.yaml --log-level warn'],
+    examples: [
+      'holdfast start --data-dir /var/lib/holdfast',
+      'holdfast start --data-dir n2 --port 7401 --join 127.0.0.1:7500',
+      'holdfast start --config /etc/holdfast.yaml --log-level warn',
+    ],
     json: false,
   })
     .option('--data-dir <folder>', `data directory (default: ${DEFAULTS.dataDir})`)
     .option('--listen <host:port>', `address for clients (default: ${DEFAULTS.listen})`, address)
     .option('--peer-listen <host:port>', `address for other nodes (default: ${DEFAULTS.peerListen})`, address)
-    .option('--http <host:port>', `address for /livez, /readyz and /metrics, or "off" (default: loopback, client port + ${HTTP_PORT_OFFSET})`, addressOrOff)
+    .option(
+      '--http <host:port>',
+      `address for /livez, /readyz and /metrics, or "off" (default: loopback, client port + ${HTTP_PORT_OFFSET})`,
+      addressOrOff,
+    )
     .option('--advertise <host:port>', 'address that clients connect to (default: --listen)', address)
     .option('--peer-advertise <host:port>', 'address that other nodes connect to (default: --peer-listen)', address)
     .option('--join <host:port,…>', 'peer addresses of other nodes', addressList)
-    .addOption(new Option('--port <n>', `listen on loopback with this client port and a peer port ${PEER_PORT_OFFSET} higher; 0 picks free ports`).argParser(integer({ min: 0, max: PORT_MAX - HTTP_PORT_OFFSET })).conflicts(['listen', 'peerListen']))
+    .addOption(
+      new Option(
+        '--port <n>',
+        `listen on loopback with this client port and a peer port ${PEER_PORT_OFFSET} higher; 0 picks free ports`,
+      )
+        .argParser(integer({ min: 0, max: PORT_MAX - HTTP_PORT_OFFSET }))
+        .conflicts(['listen', 'peerListen']),
+    )
     .option('--moved', 'confirm that the node has moved here from another peer address, and no longer runs there')
-    .option('--certs <folder>', 'require TLS and enforce permissions, using a node certificate from `holdfast cert create`')
+    .option(
+      '--certs <folder>',
+      'require TLS and enforce permissions, using a node certificate from `holdfast cert create`',
+    )
     .option('--insecure', 'let anyone read and change everything without TLS, even outside loopback and with --certs')
-    .option('--locality <name=value,…>', 'failure domains of this node, widest first, as in region=eu,zone=a (default: the host)', commaList)
-    .option('--snapshot-rate <size>', 'bytes per second for moving ranges under client load; repairs get four times as much (default: 1MiB)', size({ min: SIZE_SETTING_MIN }))
-    .option('--range-max-size <size>', 'split a range once it takes this much disk space (default: 64MiB)', size({ min: SIZE_SETTING_MIN }))
-    .addOption(new Option('--log-level <level>', `minimum level of log messages (default: ${DEFAULTS.logLevel})`).choices(logLevels))
+    .option(
+      '--locality <name=value,…>',
+      'failure domains of this node, widest first, as in region=eu,zone=a (default: the host)',
+      commaList,
+    )
+    .option(
+      '--snapshot-rate <size>',
+      'bytes per second for moving ranges under client load; repairs get four times as much (default: 1MiB)',
+      size({ min: SIZE_SETTING_MIN }),
+    )
+    .option(
+      '--range-max-size <size>',
+      'split a range once it takes this much disk space (default: 64MiB)',
+      size({ min: SIZE_SETTING_MIN }),
+    )
+    .addOption(
+      new Option('--log-level <level>', `minimum level of log messages (default: ${DEFAULTS.logLevel})`).choices(
+        logLevels,
+      ),
+    )
     .option('--config <file>', `YAML configuration file (default: ${CONFIG_FILE}, if it exists)`)
     .action(async (flags: StartFlags) => {
       context.exitCode = await runNode(await settingsOf(flags, context))
@@ -243,7 +286,9 @@ function isListenError(error: unknown): error is ListenError {
 /** Logs any uncaught error and kills the process, whose state can no longer be trusted. */
 function exitOnUncaughtError(logger: ProcessLogger): void {
   const end = (kind: string) => (cause: unknown) => {
-    logger.log('error', `${kind}: this node is exiting`, { cause: cause instanceof Error ? cause.stack : String(cause) })
+    logger.log('error', `${kind}: this node is exiting`, {
+      cause: cause instanceof Error ? cause.stack : String(cause),
+    })
     endProcess()
   }
   process.on('uncaughtException', end('uncaught exception'))

@@ -3,10 +3,10 @@ import type { Holdfast, PlacementReport } from '../../src/client/index.js'
 import { clusterCommand } from '../command.js'
 import { type Context, withCluster } from '../context.js'
 import type { ClusterOptions } from '../input/arguments.js'
-import { tryPlacement, placementReports } from '../output/placement-reports.js'
+import { placementReports, tryPlacement } from '../output/placement-reports.js'
 import { placementText } from '../output/placement-tables.js'
-import { statusSummary, nodesTable, rangesTable } from '../output/status-tables.js'
-import { writeJson, type Terminal } from '../output/terminal.js'
+import { nodesTable, rangesTable, statusSummary } from '../output/status-tables.js'
+import { type Terminal, writeJson } from '../output/terminal.js'
 
 const CLEAR_SCREEN = '\x1b[H\x1b[J'
 

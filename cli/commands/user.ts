@@ -1,12 +1,12 @@
 import { text } from 'node:stream/consumers'
 import { type Command, Option } from 'commander'
 import { randomText } from '../../src/common/security/passwords.js'
-import { type AuthChangeOptions, deleteUserOrRole, finalizeUpgradeOption, changeAuth } from '../admin/auth.js'
+import { type AuthChangeOptions, changeAuth, deleteUserOrRole, finalizeUpgradeOption } from '../admin/auth.js'
 import { clusterCommand, commandGroup } from '../command.js'
 import { type Context, withCluster } from '../context.js'
 import { type ClusterOptions, commaList } from '../input/arguments.js'
 import { table } from '../output/tables.js'
-import { writeResult, inputOf } from '../output/terminal.js'
+import { inputOf, writeResult } from '../output/terminal.js'
 
 interface PutFlags extends AuthChangeOptions {
   readonly role?: string[] | false
@@ -14,13 +14,22 @@ interface PutFlags extends AuthChangeOptions {
 }
 
 export function userCommand(context: Context): Command {
-  const list = clusterCommand('list', { summary: 'list all users', examples: ['holdfast user list'] }).action(async (options: ClusterOptions) => {
-    const { users } = await withCluster(context, options, (db) => db.auth.list())
-    const rows = users.map(({ name, roles, hasPassword }) => [name, roles.join(',') || '-', hasPassword ? 'yes' : 'no'])
-    await writeResult(context.terminal, options, users, table(['USER', 'ROLES', 'PASSWORD'], rows))
-  })
+  const list = clusterCommand('list', { summary: 'list all users', examples: ['holdfast user list'] }).action(
+    async (options: ClusterOptions) => {
+      const { users } = await withCluster(context, options, (db) => db.auth.list())
+      const rows = users.map(({ name, roles, hasPassword }) => [
+        name,
+        roles.join(',') || '-',
+        hasPassword ? 'yes' : 'no',
+      ])
+      await writeResult(context.terminal, options, users, table(['USER', 'ROLES', 'PASSWORD'], rows))
+    },
+  )
 
-  const remove = clusterCommand('delete', { summary: 'delete a user, which revokes all of their access', examples: ['holdfast user delete ann'] })
+  const remove = clusterCommand('delete', {
+    summary: 'delete a user, which revokes all of their access',
+    examples: ['holdfast user delete ann'],
+  })
     .argument('<name>', 'the user')
     .action((name: string, options: ClusterOptions) => deleteUserOrRole(context, options, 'user', name))
 
@@ -36,18 +45,29 @@ is in force on all nodes when the command returns.`,
 function putCommand(context: Context): Command {
   return clusterCommand('put', {
     summary: 'create or update a user; settings that are not given stay unchanged',
-    examples: ['holdfast user put shop --role carts', 'holdfast user put ann --role carts,monitoring --password generate'],
+    examples: [
+      'holdfast user put shop --role carts',
+      'holdfast user put ann --role carts,monitoring --password generate',
+    ],
   })
     .argument('<name>', 'the user')
     .option('--role <name,…>', "replace the user's roles with these", commaList)
     .option('--no-role', "remove all of the user's roles")
-    .addOption(new Option('--password <source>', 'generate and print a password, read one from standard input, or remove it').choices(['generate', 'stdin', 'none']))
+    .addOption(
+      new Option(
+        '--password <source>',
+        'generate and print a password, read one from standard input, or remove it',
+      ).choices(['generate', 'stdin', 'none']),
+    )
     .addOption(finalizeUpgradeOption())
     .action(async (name: string, flags: PutFlags) => {
       const generated = flags.password === 'generate' ? randomText() : undefined
-      const fromInput = flags.password === 'stdin' ? (await text(inputOf(context.terminal))).replace(/\r?\n$/, '') : undefined
+      const fromInput =
+        flags.password === 'stdin' ? (await text(inputOf(context.terminal))).replace(/\r?\n$/, '') : undefined
       const roles = flags.role === false ? [] : flags.role
       const password = flags.password === 'none' ? null : (generated ?? fromInput)
-      await changeAuth(context, flags, { message: `saved user ${name}`, password: generated }, (auth) => auth.putUser(name, { roles, password }))
+      await changeAuth(context, flags, { message: `saved user ${name}`, password: generated }, (auth) =>
+        auth.putUser(name, { roles, password }),
+      )
     })
 }

@@ -3,7 +3,7 @@ import { keyToJson } from '../../src/client/data/key-json.js'
 import type { Change } from '../../src/client/index.js'
 import { clusterCommand } from '../command.js'
 import { type Context, withCluster } from '../context.js'
-import { type ClusterOptions, integer, includeInternalOption, rawOption } from '../input/arguments.js'
+import { type ClusterOptions, includeInternalOption, integer, rawOption } from '../input/arguments.js'
 import { parseKey, showKey } from '../input/keys.js'
 import { entryToJson, showValue } from '../input/values.js'
 import { oneLine } from '../output/tables.js'
@@ -24,13 +24,22 @@ export function watchCommand(context: Context): Command {
 Each line shows the version, "put" or "delete", the key, and the value. The command runs until
 Ctrl-C, even through node failures; --timeout applies only to connecting. A cursor stays valid for
 about ten minutes.`,
-    examples: ['holdfast watch user/', `holdfast watch '["user",42]' --snapshot`, 'holdfast watch jobs/ --limit 1', 'holdfast watch user/ --json --cursor "$CURSOR"'],
+    examples: [
+      'holdfast watch user/',
+      `holdfast watch '["user",42]' --snapshot`,
+      'holdfast watch jobs/ --limit 1',
+      'holdfast watch user/ --json --cursor "$CURSOR"',
+    ],
     json: 'print one JSON object per change, and a cursor after each batch',
   })
     .argument('[prefix]', 'only keys with this prefix (default: all string and tuple keys)')
     .addOption(new Option('--snapshot', 'print the existing entries first').conflicts('cursor'))
     .option('--cursor <cursor>', 'resume from a cursor that --json has printed')
-    .option('--limit <n>', 'stop after this many changes; an atomic batch is always printed in full', integer({ min: 1 }))
+    .option(
+      '--limit <n>',
+      'stop after this many changes; an atomic batch is always printed in full',
+      integer({ min: 1 }),
+    )
     .addOption(includeInternalOption())
     .addOption(rawOption())
     .action((prefix: string | undefined, options: WatchOptions) => watch(context, prefix, options))
@@ -44,10 +53,17 @@ async function watch(context: Context, prefix: string | undefined, options: Watc
   let remaining = options.limit ?? Number.POSITIVE_INFINITY
   let isAnnounced = !terminal.stderrIsTty
   await withCluster(context, options, async (db) => {
-    for await (const { changes, cursor, snapshot } of db.watch<Uint8Array>({ ...span, from, batch, includeInternal: options.includeInternal, raw: true })) {
+    for await (const { changes, cursor, snapshot } of db.watch<Uint8Array>({
+      ...span,
+      from,
+      batch,
+      includeInternal: options.includeInternal,
+      raw: true,
+    })) {
       if (!snapshot && !isAnnounced) terminal.note('waiting for changes; press Ctrl-C to stop\n')
       isAnnounced ||= !snapshot
-      for (const change of changes) await writeLine(terminal, options.json ? changeToJson(change) : formatChange(change))
+      for (const change of changes)
+        await writeLine(terminal, options.json ? changeToJson(change) : formatChange(change))
       if (options.json) await writeLine(terminal, JSON.stringify({ cursor }))
       remaining -= changes.length
       if (remaining <= 0) return

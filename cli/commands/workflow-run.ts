@@ -1,14 +1,36 @@
 import { type Command, Option } from 'commander'
-import { jsonOf, missingHostWarning, dueText, timeOf, describeAttempt, changesOf } from '../../src/app/console/commit-text.js'
+import {
+  changesOf,
+  describeAttempt,
+  dueText,
+  jsonOf,
+  missingHostWarning,
+  timeOf,
+} from '../../src/app/console/commit-text.js'
 import { readHosts } from '../../src/app/host/inspect/lists.js'
-import { type Run, toSvg, toMermaid, RejectedError, type App, type RunGraph, type HistoryEvent } from '../../src/app/index.js'
+import {
+  type App,
+  type HistoryEvent,
+  RejectedError,
+  type Run,
+  type RunGraph,
+  toMermaid,
+  toSvg,
+} from '../../src/app/index.js'
 import { valueToJson } from '../../src/client/data/value-json.js'
-import { type AppCommandOptions, entityArgument, appOption, type EntityName, withAppOf, parseValue } from '../admin/apps.js'
+import {
+  type AppCommandOptions,
+  appOption,
+  type EntityName,
+  entityArgument,
+  parseValue,
+  withAppOf,
+} from '../admin/apps.js'
 import { clusterCommand } from '../command.js'
 import type { Context } from '../context.js'
 import { pointInTime } from '../input/arguments.js'
 import { oneLine, table } from '../output/tables.js'
-import { writeLine, writeResult, writeJson } from '../output/terminal.js'
+import { writeJson, writeLine, writeResult } from '../output/terminal.js'
 
 interface ChangeOptions extends AppCommandOptions {
   readonly wait?: true
@@ -18,7 +40,9 @@ interface ChangeOptions extends AppCommandOptions {
 /** Creates a subcommand of `holdfast workflow` whose first argument is a run. */
 function runCommand(verb: string, summary: string, exampleArguments = ''): Command {
   const example = `holdfast workflow ${verb} verify-seller/s-1 ${exampleArguments}`.trimEnd()
-  return clusterCommand(verb, { summary, examples: [example] }).addArgument(entityArgument('<workflow/id>', 'the run')).addOption(appOption())
+  return clusterCommand(verb, { summary, examples: [example] })
+    .addArgument(entityArgument('<workflow/id>', 'the run'))
+    .addOption(appOption())
 }
 
 /** The subcommands of `holdfast workflow` that show one run. */
@@ -27,17 +51,33 @@ export function inspectRunCommands(context: Context): Command[] {
   const withRun = <T>({ type, id }: EntityName, options: AppCommandOptions, read: (run: Run) => Promise<T>) =>
     withAppOf(context, options, ['workflow', type], (app) => read(app.getRun(type, id)))
   return [
-    runCommand('describe', 'show the status of a run and of each of its steps').action((name: EntityName, options: AppCommandOptions) => showRun(context, name, options)),
-    runCommand('history', 'print the events of a run, oldest first').action(async (name: EntityName, options: AppCommandOptions) => {
-      const events = await withRun(name, options, (run) => run.history())
-      for (const event of events) await writeLine(terminal, options.json ? jsonOf(event) : formatEvent(event))
-    }),
-    runCommand('result', 'wait up to --timeout for the result of a run, and print it', '--timeout 5m').action((name: EntityName, options: AppCommandOptions) => showRun(context, name, { ...options, wait: true })),
+    runCommand('describe', 'show the status of a run and of each of its steps').action(
+      (name: EntityName, options: AppCommandOptions) => showRun(context, name, options),
+    ),
+    runCommand('history', 'print the events of a run, oldest first').action(
+      async (name: EntityName, options: AppCommandOptions) => {
+        const events = await withRun(name, options, (run) => run.history())
+        for (const event of events) await writeLine(terminal, options.json ? jsonOf(event) : formatEvent(event))
+      },
+    ),
+    runCommand('result', 'wait up to --timeout for the result of a run, and print it', '--timeout 5m').action(
+      (name: EntityName, options: AppCommandOptions) => showRun(context, name, { ...options, wait: true }),
+    ),
     runCommand('graph', 'draw the steps of a run', '--format svg > run.svg')
-      .addOption(new Option('--format <format>', 'the diagram format').choices(['mermaid', 'svg']).default('mermaid').conflicts('json'))
+      .addOption(
+        new Option('--format <format>', 'the diagram format')
+          .choices(['mermaid', 'svg'])
+          .default('mermaid')
+          .conflicts('json'),
+      )
       .action(async (name: EntityName, options: AppCommandOptions & { format: string }) => {
         const graph = await withRun(name, options, (run) => run.graph())
-        await writeResult(terminal, options, valueToJson(graph), options.format === 'svg' ? await toSvg(graph) : toMermaid(graph))
+        await writeResult(
+          terminal,
+          options,
+          valueToJson(graph),
+          options.format === 'svg' ? await toSvg(graph) : toMermaid(graph),
+        )
       }),
   ]
 }
@@ -45,7 +85,8 @@ export function inspectRunCommands(context: Context): Command[] {
 /** The subcommands of `holdfast workflow` that change one run. Each prints the run afterwards. */
 export function changeRunCommands(context: Context): Command[] {
   /** Creates the action of a command whose arguments are a run, the name of a step, and a JSON value. */
-  const withValue = (change: (run: Run, step: string, value: unknown, options: ChangeOptions) => Promise<unknown>) =>
+  const withValue =
+    (change: (run: Run, step: string, value: unknown, options: ChangeOptions) => Promise<unknown>) =>
     (name: EntityName, step: string, text: string | undefined, options: ChangeOptions) => {
       const value = parseValue('the value', text)
       return showRun(context, name, options, (run) => change(run, step, value, options))
@@ -60,7 +101,11 @@ export function changeRunCommands(context: Context): Command[] {
     runCommand('signal', 'send a signal to a run', `verdict '{"ok":true}' --wait`)
       .argument('<signal>', 'the name of the signal')
       .argument('[value]', 'its value, as JSON')
-      .option('--at <time>', 'deliver the signal later: 2027-01-31T12:00Z, or 2h for two hours from now', pointInTime('future'))
+      .option(
+        '--at <time>',
+        'deliver the signal later: 2027-01-31T12:00Z, or 2h for two hours from now',
+        pointInTime('future'),
+      )
       .action(withValue((run, signal, value, { at }) => run.signal(signal, value, { at }))),
     runCommand('retry', 'retry the failed tasks of a run')
       .argument('[task]', 'only this task')
@@ -69,11 +114,19 @@ export function changeRunCommands(context: Context): Command[] {
           if ((await run.retry(task)) === 0) throw new RejectedError('INVALID_STATE', `no task of ${run.id} has failed`)
         }),
       ),
-    runCommand('override', 'replace a signal value or task result, and retry the tasks that failed with it', `verdict '{"ok":false}'`)
+    runCommand(
+      'override',
+      'replace a signal value or task result, and retry the tasks that failed with it',
+      `verdict '{"ok":false}'`,
+    )
       .argument('<step>', 'the name of the signal or task')
       .argument('<value>', 'the new value, as JSON')
       .action(withValue((run, step, value) => run.override(step, value))),
-    runCommand('replay', 'run the task of a replay signal again, and everything that depends on it', `resubmit '"new.pdf"'`)
+    runCommand(
+      'replay',
+      'run the task of a replay signal again, and everything that depends on it',
+      `resubmit '"new.pdf"'`,
+    )
       .argument('<signal>', 'the name of the replay signal')
       .argument('<value>', 'its value, as JSON')
       .action(withValue((run, signal, value) => run.replay(signal, value))),
@@ -82,13 +135,21 @@ export function changeRunCommands(context: Context): Command[] {
       .argument('[result]', 'its result, as JSON')
       .action(withValue((run, task, result) => run.complete(task, result))),
   ]
-  for (const command of commands) command.option('--wait', "then wait up to --timeout for the run's result, and print only that")
-  const terminate = runCommand('terminate', 'end a run permanently and abort its tasks').action((name: EntityName, options: AppCommandOptions) => showRun(context, name, options, (run) => run.terminate()))
+  for (const command of commands)
+    command.option('--wait', "then wait up to --timeout for the run's result, and print only that")
+  const terminate = runCommand('terminate', 'end a run permanently and abort its tasks').action(
+    (name: EntityName, options: AppCommandOptions) => showRun(context, name, options, (run) => run.terminate()),
+  )
   return [...commands, terminate]
 }
 
 /** Applies `change` to a run, if given. Then prints the run's result (with --wait), or its status and advice on any problem. */
-function showRun(context: Context, { type, id }: EntityName, options: ChangeOptions, change?: (run: Run, app: App) => Promise<unknown>): Promise<void> {
+function showRun(
+  context: Context,
+  { type, id }: EntityName,
+  options: ChangeOptions,
+  change?: (run: Run, app: App) => Promise<unknown>,
+): Promise<void> {
   const { terminal } = context
   return withAppOf(context, options, ['workflow', type], async (app, { db, appName }) => {
     const run = app.getRun(type, id)
@@ -99,16 +160,30 @@ function showRun(context: Context, { type, id }: EntityName, options: ChangeOpti
     await terminal.write(formatRun(graph))
     const missingWorkers = missingHostWarning(graph, await readHosts(db, [appName], Date.now()))
     if (missingWorkers !== null) terminal.note(`\n${missingWorkers}\n`)
-    if (graph.status === 'stuck') terminal.note('\nRepair it with retry, override or complete: see `holdfast workflow --help`.\n')
+    if (graph.status === 'stuck')
+      terminal.note('\nRepair it with retry, override or complete: see `holdfast workflow --help`.\n')
   })
 }
 
 function formatRun({ workflow, id, status, updatedAt, input, result, nodes }: RunGraph): string {
   const rows = nodes.map((node) => {
-    const details = ['value' in node && jsonOf(node.value), node.error, node.dueAt && `${dueText(node)} ${timeOf(node.dueAt)}`]
-    return [node.name, node.task ?? node.type, node.status, node.execution, node.failures, oneLine(details.filter(Boolean).join('; '))]
+    const details = [
+      'value' in node && jsonOf(node.value),
+      node.error,
+      node.dueAt && `${dueText(node)} ${timeOf(node.dueAt)}`,
+    ]
+    return [
+      node.name,
+      node.task ?? node.type,
+      node.status,
+      node.execution,
+      node.failures,
+      oneLine(details.filter(Boolean).join('; ')),
+    ]
   })
-  const values = Object.entries({ input, result }).flatMap(([name, value]) => (value === undefined ? [] : `${name}: ${jsonOf(value)}`))
+  const values = Object.entries({ input, result }).flatMap(([name, value]) =>
+    value === undefined ? [] : `${name}: ${jsonOf(value)}`,
+  )
   const header = [`${workflow}/${id} is ${status} since ${timeOf(updatedAt)}`, ...values].map(oneLine).join('\n')
   return `${header}\n\n${table(['STEP', 'TYPE', 'STATUS', 'EXECUTION', 'FAILURES', 'VALUE OR ERROR'], rows)}`
 }
@@ -116,5 +191,7 @@ function formatRun({ workflow, id, status, updatedAt, input, result, nodes }: Ru
 function formatEvent(event: HistoryEvent): string {
   const { revision, timestamp, type, node = '', error = '' } = event
   const details = [describeAttempt(event), error, 'value' in event ? jsonOf(event.value) : '', changesOf(event)]
-  return [`${revision} ${timeOf(timestamp)} ${type} ${node}`.trim(), ...details.filter(Boolean)].map(oneLine).join('\n    ')
+  return [`${revision} ${timeOf(timestamp)} ${type} ${node}`.trim(), ...details.filter(Boolean)]
+    .map(oneLine)
+    .join('\n    ')
 }

@@ -1,16 +1,16 @@
 import { type Command, Option } from 'commander'
-import { type StoredEntityType, readHosts } from '../../src/app/host/inspect/lists.js'
-import { RUN_STATUSES, searchRuns, readStuckReason, countRuns } from '../../src/app/host/inspect/runs.js'
+import { readHosts, type StoredEntityType } from '../../src/app/host/inspect/lists.js'
+import { countRuns, RUN_STATUSES, readStuckReason, searchRuns } from '../../src/app/host/inspect/runs.js'
 import type { RunStatus } from '../../src/app/index.js'
 import type { Holdfast } from '../../src/client/index.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
 import { type AppCommandOptions, appOption, findTypes, withAppOf } from '../admin/apps.js'
-import { commandGroup, clusterCommand, JSON_LINES } from '../command.js'
+import { clusterCommand, commandGroup, JSON_LINES } from '../command.js'
 import { type Context, withCluster } from '../context.js'
-import { pointInTime, integer } from '../input/arguments.js'
+import { integer, pointInTime } from '../input/arguments.js'
 import { oneLine, printable, table } from '../output/tables.js'
 import { type Terminal, writeLine, writeResult } from '../output/terminal.js'
-import { inspectRunCommands, changeRunCommands } from './workflow-run.js'
+import { changeRunCommands, inspectRunCommands } from './workflow-run.js'
 
 interface FilterOptions extends AppCommandOptions {
   readonly status?: RunStatus
@@ -28,7 +28,12 @@ A run is named WORKFLOW/ID. Commands for one run exit with 1 if it does not exis
 rejects the request. "list", "count" and "tasks" work without a running host.`,
   }
   return commandGroup('workflow', spec, [
-    listCommand(context), countCommand(context), tasksCommand(context), ...inspectRunCommands(context), ...changeRunCommands(context), ...bulkCommands(context),
+    listCommand(context),
+    countCommand(context),
+    tasksCommand(context),
+    ...inspectRunCommands(context),
+    ...changeRunCommands(context),
+    ...bulkCommands(context),
   ])
 }
 
@@ -36,7 +41,11 @@ rejects the request. "list", "count" and "tasks" work without a running host.`,
 function withFilters(command: Command, defaultLimit: number): Command {
   return command
     .addOption(new Option('--status <status>', 'only runs with this status').choices(RUN_STATUSES))
-    .option('--since <time>', 'only runs that reached their status since then: 2027-01-31T12:00Z, or 2h for two hours ago', pointInTime('past'))
+    .option(
+      '--since <time>',
+      'only runs that reached their status since then: 2027-01-31T12:00Z, or 2h for two hours ago',
+      pointInTime('past'),
+    )
     .option('--until <time>', 'only runs that reached their status before then', pointInTime('past'))
     .option('--limit <n>', 'at most this many runs per workflow, or all with 0', integer({ min: 0 }), defaultLimit)
     .addOption(appOption())
@@ -52,7 +61,8 @@ function listCommand(context: Context): Command {
     .argument('[workflow]', 'only runs of this workflow')
     .action((name: string | undefined, options: FilterOptions) =>
       withCluster(context, options, async (db) => {
-        for (const workflow of await findTypes(db, options, 'workflow', name)) await printRuns(context.terminal, db, workflow, options)
+        for (const workflow of await findTypes(db, options, 'workflow', name))
+          await printRuns(context.terminal, db, workflow, options)
       }),
     )
 }
@@ -67,13 +77,21 @@ async function printRuns(terminal: Terminal, db: Holdfast, workflow: StoredEntit
       continue
     }
     const problem = oneLine(await readStuckReason(db, workflow, run))
-    const cells = [new Date(run.updatedAt).toISOString(), run.status.padEnd(10), `${workflow.type}/${printable(run.id)}`, problem]
+    const cells = [
+      new Date(run.updatedAt).toISOString(),
+      run.status.padEnd(10),
+      `${workflow.type}/${printable(run.id)}`,
+      problem,
+    ]
     await writeLine(terminal, cells.join('  ').trimEnd())
   }
 }
 
 function countCommand(context: Context): Command {
-  return clusterCommand('count', { summary: 'count the runs of each workflow by status', examples: ['holdfast workflow count'] })
+  return clusterCommand('count', {
+    summary: 'count the runs of each workflow by status',
+    examples: ['holdfast workflow count'],
+  })
     .argument('[workflow]', 'only this workflow')
     .addOption(appOption('only workflows of this app'))
     .action(async (name: string | undefined, options: AppCommandOptions) => {
@@ -98,7 +116,13 @@ function tasksCommand(context: Context): Command {
         for (const { app, workflow, requiredTasks } of await readCounts(db, options, name)) {
           const hosts = await readHosts(db, [app], Date.now())
           for (const [task, runs] of Object.entries(requiredTasks)) {
-            required.push({ app, workflow, task, runs, hosts: hosts.filter(({ up, tasks }) => up && task in tasks).length })
+            required.push({
+              app,
+              workflow,
+              task,
+              runs,
+              hosts: hosts.filter(({ up, tasks }) => up && task in tasks).length,
+            })
           }
         }
         const text = table(['APP', 'WORKFLOW', 'TASK', 'OPEN RUNS', 'HOSTS'], required.map(Object.values))
@@ -109,7 +133,9 @@ function tasksCommand(context: Context): Command {
 
 async function readCounts(db: Holdfast, options: AppCommandOptions, name: string | undefined) {
   const workflows = await findTypes(db, options, 'workflow', name)
-  return Promise.all(workflows.map(async (each) => ({ app: each.app, workflow: each.type, ...(await countRuns(db, each)) })))
+  return Promise.all(
+    workflows.map(async (each) => ({ app: each.app, workflow: each.type, ...(await countRuns(db, each)) })),
+  )
 }
 
 function bulkCommands(context: Context): Command[] {
@@ -131,7 +157,11 @@ function bulkCommands(context: Context): Command[] {
     summary: 'terminate all matching runs; requires --status',
     examples: ['holdfast workflow terminate-all verify-seller --status stuck --until 7d'],
   }).action(async (workflow: string, options: FilterOptions) => {
-    if (options.status === undefined) throw new HoldfastError('INVALID_ARGUMENT', 'terminating cannot be undone: pass --status running or --status stuck')
+    if (options.status === undefined)
+      throw new HoldfastError(
+        'INVALID_ARGUMENT',
+        'terminating cannot be undone: pass --status running or --status stuck',
+      )
     const terminated = await applyToRuns('terminate', workflow, options)
     await writeResult(context.terminal, options, { terminated }, `${terminated} terminated`)
   })

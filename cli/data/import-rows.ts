@@ -1,6 +1,6 @@
-import { HoldfastError } from '../../src/common/base/errors.js'
 import { encodeKey } from '../../src/client/data/keys.js'
 import type { Codec, Holdfast } from '../../src/client/index.js'
+import { HoldfastError } from '../../src/common/base/errors.js'
 import { type Line, readLines } from '../input/lines.js'
 import { parseRow, type StoredRow } from './rows.js'
 
@@ -93,7 +93,9 @@ function atLine(error: unknown, line: Line): unknown {
 
 function withProgress(error: unknown, rows: number): unknown {
   if (!(error instanceof HoldfastError)) return error
-  return new HoldfastError(error.code, `${error.message}. ${rows} rows were written before the import stopped`, { cause: error })
+  return new HoldfastError(error.code, `${error.message}. ${rows} rows were written before the import stopped`, {
+    cause: error,
+  })
 }
 
 /**

@@ -1,10 +1,18 @@
 import { Buffer } from 'node:buffer'
-import { HoldfastError } from '../../src/common/base/errors.js'
 import { membersOf, parseJson } from '../../src/client/data/json-text.js'
 import { keyFromJson, keyToJson } from '../../src/client/data/key-json.js'
 import type { Codec, Entry, KeyInput } from '../../src/client/index.js'
+import { HoldfastError } from '../../src/common/base/errors.js'
 import type { Line } from '../input/lines.js'
-import { base64, bytesFromBase64, bytesOfJson, isCodecError, isValueCodec, jsonOfBytes, valueCodecs } from '../input/values.js'
+import {
+  base64,
+  bytesFromBase64,
+  bytesOfJson,
+  isCodecError,
+  isValueCodec,
+  jsonOfBytes,
+  valueCodecs,
+} from '../input/values.js'
 
 /** A row with its value as stored: one line of `export` and `import`. */
 export type StoredRow = Pick<Entry<Uint8Array>, 'key' | 'value' | 'codec'>
@@ -42,7 +50,8 @@ function rowFromText(text: string, fallback: Codec): StoredRow {
   const members = membersOf(text)
   if (members === null) throw invalidRow('expected an object with key and value, as in {"key":"a","value":1}')
   const unknownName = [...members.keys()].find((name) => !MEMBERS.includes(name))
-  if (unknownName !== undefined) throw invalidRow(`unknown member ${JSON.stringify(unknownName)}: a row has key, value and codec`)
+  if (unknownName !== undefined)
+    throw invalidRow(`unknown member ${JSON.stringify(unknownName)}: a row has key, value and codec`)
   const codec = members.has('codec') ? JSON.parse(members.get('codec')!) : fallback
   if (!isValueCodec(codec)) {
     throw invalidRow(`unknown codec ${JSON.stringify(codec)}: expected ${valueCodecs.join(', ')}`)

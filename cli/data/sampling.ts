@@ -1,8 +1,8 @@
-import { splitPoint } from '../../src/common/base/key-group.js'
-import type { Key } from '../../src/common/base/ids.js'
-import { DATA_SPAN } from '../../src/common/base/keyspace.js'
 import { decodeKey, encodeKey } from '../../src/client/data/keys.js'
 import type { KeyInput } from '../../src/client/index.js'
+import type { Key } from '../../src/common/base/ids.js'
+import { splitPoint } from '../../src/common/base/key-group.js'
+import { DATA_SPAN } from '../../src/common/base/keyspace.js'
 
 const SAMPLE_MAX = 20_000
 

@@ -22,7 +22,11 @@ export function statusWithoutKeys({ cluster, nodes, ranges }: ClusterStatus) {
 }
 
 export function recoveriesWithoutKeys(recoveries: readonly RecoveryReport[]) {
-  return recoveries.map(({ timestamp, lost, missing }) => ({ atMs: timestamp, lost, missingAfter: missing.map(({ after }) => after) }))
+  return recoveries.map(({ timestamp, lost, missing }) => ({
+    atMs: timestamp,
+    lost,
+    missingAfter: missing.map(({ after }) => after),
+  }))
 }
 
 /**

@@ -11,7 +11,21 @@ const REDACTED = '…'
  * is added later is safe by default.
  */
 const SAFE_TEXT_FIELDS = new Set([
-  ...['level', 'time', 'msg', 'code', 'reason', 'why', 'what', 'problem', 'role', 'operation', 'replicas', 'cluster', 'until'],
+  ...[
+    'level',
+    'time',
+    'msg',
+    'code',
+    'reason',
+    'why',
+    'what',
+    'problem',
+    'role',
+    'operation',
+    'replicas',
+    'cluster',
+    'until',
+  ],
   ...['subject', 'from', 'peer', 'clientAddress', 'peerAddress', 'httpAddress', 'data', 'path', 'aside'],
 ])
 const ERROR_FIELDS = new Set(['cause', 'error'])
@@ -43,7 +57,8 @@ function redactLine(text: string): unknown {
   // V8 reports running out of memory in plain text.
   if (fields === null) return /FATAL ERROR: [\w -]*out of memory/.exec(text)?.[0] ?? null
   const { msg, node } = fields
-  if (typeof msg !== 'string' || msg === AUDIT || !(typeof node === 'number' || MESSAGES_WITHOUT_NODE_ID.test(msg))) return null
+  if (typeof msg !== 'string' || msg === AUDIT || !(typeof node === 'number' || MESSAGES_WITHOUT_NODE_ID.test(msg)))
+    return null
   return Object.fromEntries(Object.entries(fields).map(([name, value]) => [name, redactField(name, value)]))
 }
 
@@ -58,7 +73,8 @@ function parseObject(text: string): Record<string, unknown> | null {
 function redactField(name: string, value: unknown): unknown {
   if (value === null || typeof value === 'number' || typeof value === 'boolean') return value
   if (Array.isArray(value)) return value.map((each) => redactField(name, each))
-  if (ERROR_FIELDS.has(name)) return redactStack(typeof value === 'string' ? value : (value as { stack?: unknown }).stack)
+  if (ERROR_FIELDS.has(name))
+    return redactStack(typeof value === 'string' ? value : (value as { stack?: unknown }).stack)
   return typeof value === 'string' && SAFE_TEXT_FIELDS.has(name) ? redactText(value) : REDACTED
 }
 

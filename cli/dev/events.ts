@@ -2,8 +2,8 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { ClusterStatus, Holdfast } from '../../src/client/index.js'
 import { ignoreUnavailable } from '../context.js'
 import { splitByData } from './auto-split.js'
-import type { Supervisor } from './supervisor.js'
 import { rangeChanges, withLastKnownLeaders } from './status-changes.js'
+import type { Supervisor } from './supervisor.js'
 
 const POLL_MS = 500
 const SPLIT_POLLS = 4

@@ -1,7 +1,7 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { closeSync, openSync, renameSync, statSync } from 'node:fs'
 import { isChildMessage } from '../node/supervised.js'
-import type { DevNode, DevDirectory } from './directory.js'
+import type { DevDirectory, DevNode } from './directory.js'
 
 /**
  * Node.js settings that can only be given when a process starts: a larger young generation for less frequent garbage
@@ -60,7 +60,9 @@ export class NodeProcess {
       }
     })
     child.once('error', (error) => this.#onExit(error.message))
-    child.once('exit', (code, signal) => this.#onExit(this.#failure ?? (signal === null ? `exit code ${code}` : signal)))
+    child.once('exit', (code, signal) =>
+      this.#onExit(this.#failure ?? (signal === null ? `exit code ${code}` : signal)),
+    )
   }
 
   /** Stops the node; kills it if that takes too long. */

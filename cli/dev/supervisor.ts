@@ -1,5 +1,5 @@
 import { HoldfastError } from '../../src/common/base/errors.js'
-import type { DevNode, DevDirectory } from './directory.js'
+import type { DevDirectory, DevNode } from './directory.js'
 import { NodeProcess } from './node-process.js'
 
 const RESTART_MS = 2_000

@@ -1,6 +1,6 @@
 import { InvalidArgumentError, Option } from 'commander'
 import { consistencies } from '../../src/client/data/consistency.js'
-import type { CredentialOptions, Consistency, ConsistencyOptions } from '../../src/client/index.js'
+import type { Consistency, ConsistencyOptions, CredentialOptions } from '../../src/client/index.js'
 import { formatDuration, parseDuration } from '../../src/common/base/duration.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
 import type { OutputOptions } from '../output/terminal.js'
@@ -9,7 +9,13 @@ import { parseSize } from './size.js'
 export const DEFAULT_ENDPOINT = '127.0.0.1:7400'
 
 /** Returns a parser for integer arguments from `min` to `max`. */
-export function integer({ min, max = Number.MAX_SAFE_INTEGER }: { min: number; max?: number }): (text: string) => number {
+export function integer({
+  min,
+  max = Number.MAX_SAFE_INTEGER,
+}: {
+  min: number
+  max?: number
+}): (text: string) => number {
   return (text) => {
     const value = /^-?\d+$/.test(text) ? Number(text) : Number.NaN
     if (Number.isSafeInteger(value) && value >= min && value <= max) return value
@@ -23,7 +29,9 @@ export function duration({ minMs = 1, maxMs = 36_500 * 86_400_000 } = {}): (text
     const ms = durationFromText(text)
     if (ms >= minMs && ms <= maxMs) return ms
     const bounds = `from ${formatDuration(minMs)} to ${formatDuration(maxMs)}`
-    throw new InvalidArgumentError(`Expected a duration ${bounds}: milliseconds, or a number followed by ms, s, m, h or d.`)
+    throw new InvalidArgumentError(
+      `Expected a duration ${bounds}: milliseconds, or a number followed by ms, s, m, h or d.`,
+    )
   }
 }
 
@@ -38,7 +46,9 @@ export function pointInTime(direction: 'past' | 'future'): (text: string) => num
     const offsetMs = parseDuration(text) * (direction === 'past' ? -1 : 1)
     const timeMs = /^\d{4}-/.test(text) ? Date.parse(text) : Date.now() + offsetMs
     if (Number.isSafeInteger(timeMs)) return timeMs
-    throw new InvalidArgumentError('Expected a time such as 2027-01-31T12:00Z, or a duration such as 90s, 10m, 2h or 7d.')
+    throw new InvalidArgumentError(
+      'Expected a time such as 2027-01-31T12:00Z, or a duration such as 90s, 10m, 2h or 7d.',
+    )
   }
 }
 
@@ -121,7 +131,9 @@ export const consistencyOption = (helpHint = 'see `holdfast get --help`') =>
     .default('linearizable')
 
 export const maxStalenessOption = () =>
-  new Option('--max-staleness <duration>', 'with --consistency stale: the maximum age of the data').argParser(duration({ minMs: 0 }))
+  new Option('--max-staleness <duration>', 'with --consistency stale: the maximum age of the data').argParser(
+    duration({ minMs: 0 }),
+  )
 
 export interface ReadCommandOptions {
   readonly consistency: Consistency

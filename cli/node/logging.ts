@@ -13,7 +13,8 @@ export interface ProcessLogger extends Logger {
  * continues, and lines beyond a limit are dropped.
  */
 export function processLogger(level: LogLevel): ProcessLogger {
-  const reportDropped = ({ lines, reason }: DroppedLines) => logger.warn({ lines }, `${lines} lines of the log were dropped: ${reason}`)
+  const reportDropped = ({ lines, reason }: DroppedLines) =>
+    logger.warn({ lines }, `${lines} lines of the log were dropped: ${reason}`)
   const output = new LogOutput(reportDropped)
   const options: pino.LoggerOptions = {
     level,

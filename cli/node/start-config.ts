@@ -151,7 +151,8 @@ function check(value: unknown, source: string): StartSettings {
   const read = Object.entries(value).map(([name, input]) => {
     const kind: SettingType<unknown> = settings[name as keyof Settings]
     const found = kind.read(input)
-    if (found === undefined) throw configError(source, `${name}: expected ${kind.expected}, got ${JSON.stringify(input)}`)
+    if (found === undefined)
+      throw configError(source, `${name}: expected ${kind.expected}, got ${JSON.stringify(input)}`)
     return [name, found]
   })
   return Object.fromEntries(read) as StartSettings

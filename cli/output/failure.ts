@@ -1,7 +1,7 @@
 import { CommanderError } from 'commander'
-import { errorCatalogue, HoldfastError } from '../../src/common/base/errors.js'
-import { valueToJson } from '../../src/client/data/value-json.js'
 import { RejectedError } from '../../src/app/entity/outcome.js'
+import { valueToJson } from '../../src/client/data/value-json.js'
+import { errorCatalogue, HoldfastError } from '../../src/common/base/errors.js'
 import type { Terminal } from './terminal.js'
 
 export const EXIT_SUCCESS = 0

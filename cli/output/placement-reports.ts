@@ -1,7 +1,7 @@
 import { setTimeout } from 'node:timers/promises'
+import type { ClusterStatus, Holdfast, PlacementReport } from '../../src/client/index.js'
 import { errorCatalogue, HoldfastError } from '../../src/common/base/errors.js'
 import { META_RANGE } from '../../src/common/base/ids.js'
-import type { ClusterStatus, Holdfast, PlacementReport } from '../../src/client/index.js'
 import { ignoreUnavailable } from '../context.js'
 import { EXIT_UNAVAILABLE } from './failure.js'
 

@@ -1,5 +1,11 @@
-import { describeBusy, describeOperation, describePlacement, describeSize, formatMebibytes } from '../../src/common/base/placement.js'
 import type { PlacementOperation, PlacementReport } from '../../src/client/index.js'
+import {
+  describeBusy,
+  describeOperation,
+  describePlacement,
+  describeSize,
+  formatMebibytes,
+} from '../../src/common/base/placement.js'
 import { table } from './tables.js'
 
 const ROWS_MAX = 10
@@ -34,6 +40,12 @@ export function placementText(report: PlacementReport): string {
 }
 
 export function operationsTable(heading: string, operations: readonly PlacementOperation[]): string {
-  const rows = operations.map((operation) => [operation.range, describeOperation(operation), describeSize(operation), operation.rule, operation.reason])
+  const rows = operations.map((operation) => [
+    operation.range,
+    describeOperation(operation),
+    describeSize(operation),
+    operation.rule,
+    operation.reason,
+  ])
   return table(['RANGE', heading, 'SIZE', 'RULE', 'REASON'], rows)
 }

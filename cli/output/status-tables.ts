@@ -1,5 +1,5 @@
-import { describePlacement } from '../../src/common/base/placement.js'
 import type { ClusterStatus, PlacementReport } from '../../src/client/index.js'
+import { describePlacement } from '../../src/common/base/placement.js'
 import { showKey } from '../input/keys.js'
 import { oneLine, table } from './tables.js'
 

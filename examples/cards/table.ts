@@ -1,4 +1,4 @@
-import { entity, RejectedError, type Context } from 'holdfast/app'
+import { type Context, entity, RejectedError } from 'holdfast/app'
 import { kindOf, shuffled, strengthOf } from './cards.js'
 import { Lobby } from './lobby.js'
 import { Wallet } from './wallet.js'

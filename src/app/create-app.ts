@@ -1,25 +1,25 @@
-import { fromLeveledLogger, type LeveledLogger } from '../common/base/logger.js'
-import { type Duration, durationMs } from '../common/base/duration.js'
 import { randomInt } from 'node:crypto'
 import inspector from 'node:inspector'
-import { AUDIT } from '../common/access/audit.js'
-import { type ExpectedType, expectOptions, invalidArgument } from '../common/base/arguments.js'
-import { HoldfastError } from '../common/base/errors.js'
-import type { Logger, Random } from '../common/base/ports.js'
 import { connectionOf } from '../client/connections.js'
 import { realClock } from '../client/real-ports.js'
 import type { Holdfast } from '../client/types.js'
+import { AUDIT } from '../common/access/audit.js'
+import { type ExpectedType, expectOptions, invalidArgument } from '../common/base/arguments.js'
+import { type Duration, durationMs } from '../common/base/duration.js'
+import { HoldfastError } from '../common/base/errors.js'
+import { fromLeveledLogger, type LeveledLogger } from '../common/base/logger.js'
+import type { Logger, Random } from '../common/base/ports.js'
+import { formatAddress, isLoopback, isUnnamed, parseAddress, parseDialled } from '../common/process/addresses.js'
+import { NodeLogger } from '../common/process/node-logger.js'
 import { definitionsIn, listedDefinitions } from './entity/definition.js'
 import { appLimits } from './entity/limits.js'
-import { HttpGateway, gatewayAddress, type HttpOptions } from './http/gateway.js'
-import { GatewayGuard } from './http/guard.js'
-import { gatewayLimits } from './http/limits.js'
 import { APP_OPTION_TYPES, openApp } from './host/app.js'
 import { noWatchdog } from './host/ports.js'
 import type { App, AppOptions } from './host/types.js'
-import { formatAddress, isLoopback, isUnnamed, parseAddress, parseDialled } from '../common/process/addresses.js'
-import { NodeLogger } from '../common/process/node-logger.js'
 import { GrpcHostNetwork } from './host-network.js'
+import { gatewayAddress, HttpGateway, type HttpOptions } from './http/gateway.js'
+import { GatewayGuard } from './http/guard.js'
+import { gatewayLimits } from './http/limits.js'
 import { openSecurity } from './security.js'
 import { closeOnSigterm } from './sigterm.js'
 import { WatchdogThread } from './watchdog.js'
@@ -140,8 +140,10 @@ export async function createApp(db: Holdfast, options: CreateAppOptions): Promis
     await watchdog?.close()
     throw error
   })
-  const guard = security.tls && httpAddress && new GatewayGuard({ ...security, tls: security.tls }, options, httpAddress)
-  const gateway = httpAddress && new HttpGateway({ app, guard, clock: realClock, logger, limits: gatewayLimits }, options)
+  const guard =
+    security.tls && httpAddress && new GatewayGuard({ ...security, tls: security.tls }, options, httpAddress)
+  const gateway =
+    httpAddress && new HttpGateway({ app, guard, clock: realClock, logger, limits: gatewayLimits }, options)
   const closeApp = app.close.bind(app)
   const close = async () => {
     await gateway?.close()

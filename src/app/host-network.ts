@@ -1,16 +1,16 @@
 import type { Writable } from 'node:stream'
 import type grpc from '@grpc/grpc-js'
 import type { Logger } from '../common/base/ports.js'
-import type { HostConnection, HostConnectionEvents, HostListener, HostNetwork } from './host/ports.js'
+import { principalOf } from '../common/grpc/auth-interceptor.js'
+import type { Dialer } from '../common/grpc/dialer.js'
+import { listen } from '../common/grpc/listener.js'
+import { hostMethods } from '../common/grpc/methods.js'
+import { simplifyDetails } from '../common/grpc/statuses.js'
 import { Reader } from '../common/protocol/wire/reader.js'
 import { bytes, Writer } from '../common/protocol/wire/writer.js'
 import type { ListenerTls } from '../common/security/acceptor.js'
 import type { Authenticate } from '../common/security/credentials.js'
-import type { Dialer } from '../common/grpc/dialer.js'
-import { principalOf } from '../common/grpc/auth-interceptor.js'
-import { listen } from '../common/grpc/listener.js'
-import { hostMethods } from '../common/grpc/methods.js'
-import { simplifyDetails } from '../common/grpc/statuses.js'
+import type { HostConnection, HostConnectionEvents, HostListener, HostNetwork } from './host/ports.js'
 
 const ENVELOPES = bytes(1)
 /** A connection is aborted if its peer leaves this many bytes unread. Its requests are then retried. */

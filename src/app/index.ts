@@ -1,43 +1,58 @@
 /** `holdfast/app`: durable entities, workflows and consumers, which run in your own processes on top of the store. */
 
+export type { Duration } from '../common/base/duration.js'
 export type { LeveledLogger } from '../common/base/logger.js'
 export { toMermaid, toSvg } from './console/drawing.js'
 export { consumer } from './consumer/consumer.js'
-export type { ConsumedCommit, Consumer, ConsumerOptions, ConsumerStatus, ConsumerHandle, ConsumerContext } from './consumer/types.js'
-export type { Duration } from '../common/base/duration.js'
+export type {
+  ConsumedCommit,
+  Consumer,
+  ConsumerContext,
+  ConsumerHandle,
+  ConsumerOptions,
+  ConsumerStatus,
+} from './consumer/types.js'
+export { type CreateAppOptions, createApp, type RunningApp } from './create-app.js'
 export { entity } from './entity/definition.js'
 export { RejectedError } from './entity/outcome.js'
 export { applyPatch, type Patch, type PatchOperation } from './entity/patch.js'
 export type {
+  Context,
   Entity,
   EntityBehavior,
   EntityModel,
   EventOf,
   Immutable,
   Message,
-  Context,
 } from './entity/types.js'
-export { SkipBranch, NonRetryableError, task } from './workflow/task.js'
+export { type CheckedEntity, type CheckOptions, type CheckResult, check } from './host/inspect/check.js'
+export type { Run, RunCounts, RunFilter, RunList, RunSummary, StartOptions, WorkflowClient } from './host/run-types.js'
 export type {
-  HistoryEvent,
-  WorkflowBuilder,
-  SignalStatus,
+  App,
+  AppDefinitions,
+  AppOptions,
+  Handle,
+  HandleMethods,
+  HandleOptions,
+  WatchOptions,
+} from './host/types.js'
+export type { HttpOptions } from './http/gateway.js'
+export { NonRetryableError, SkipBranch, task } from './workflow/task.js'
+export type {
   GraphNode,
-  TaskInputs,
+  HistoryEvent,
   Ref,
   RunGraph,
   RunStatus,
+  SignalStatus,
   StepBuilder,
   Task,
   TaskContext,
+  TaskInputs,
   TaskOptions,
   TaskStatus,
   Workflow,
+  WorkflowBuilder,
   WorkflowOptions,
 } from './workflow/types.js'
 export { workflow } from './workflow/workflow.js'
-export type { HttpOptions } from './http/gateway.js'
-export { type CheckedEntity, type CheckOptions, type CheckResult, check } from './host/inspect/check.js'
-export type { RunSummary, Run, RunCounts, RunFilter, RunList, StartOptions, WorkflowClient } from './host/run-types.js'
-export type { App, AppDefinitions, AppOptions, Handle, HandleMethods, HandleOptions, WatchOptions } from './host/types.js'
-export { type RunningApp, type CreateAppOptions, createApp } from './create-app.js'

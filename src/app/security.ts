@@ -1,15 +1,15 @@
+import { connectionOf } from '../client/connections.js'
+import { realClock } from '../client/real-ports.js'
+import type { Holdfast } from '../client/types.js'
 import { AuditLog } from '../common/access/audit.js'
 import { Permissions } from '../common/access/permissions.js'
 import { HoldfastError } from '../common/base/errors.js'
 import type { Logger } from '../common/base/ports.js'
-import { connectionOf } from '../client/connections.js'
-import { realClock } from '../client/real-ports.js'
-import type { Holdfast } from '../client/types.js'
+import { Dialer } from '../common/grpc/dialer.js'
 import { CallerAuthenticator } from '../common/security/callers.js'
 import { Certificates } from '../common/security/certificates.js'
 import { authenticator, formatAuthorization } from '../common/security/credentials.js'
 import { LEASE_MS } from '../common/security/leased-cache.js'
-import { Dialer } from '../common/grpc/dialer.js'
 
 const SERVERS = ['host', 'node'] as const
 
@@ -36,7 +36,9 @@ export async function openSecurity(db: Holdfast, { app, hosts, insecure, logger 
   const audit = new AuditLog(logger, realClock)
   const callers = new CallerAuthenticator(realClock, (claim) => auth.call('identify', { app, ...claim }, LEASE_MS))
   // Callers never send their password to a host. They send a token that is valid only for this app's hosts.
-  const authorization = dialerOptions.authorization ? async () => formatAuthorization(await db.auth.login({ app })) : null
+  const authorization = dialerOptions.authorization
+    ? async () => formatAuthorization(await db.auth.login({ app }))
+    : null
   return {
     user,
     dialer: new Dialer({ ...dialerOptions, authorization, expectedHolders: SERVERS, allowPlaintext: insecure }),
@@ -58,6 +60,8 @@ async function requireAppPermission(db: Holdfast, app: string, isHost: boolean):
   const granted = new Permissions(permissions)
   if (granted.allowsApp('host', app, '*')) return undefined
   if (!isHost && granted.forApp(app).length > 0) return user
-  const missing = isHost ? `the permission host:${app}, which is required to host the app or serve HTTP` : `a permission such as call:${app}/*`
+  const missing = isHost
+    ? `the permission host:${app}, which is required to host the app or serve HTTP`
+    : `a permission such as call:${app}/*`
   throw new HoldfastError('PERMISSION_DENIED', `the user ${user} lacks ${missing}`)
 }

@@ -2,14 +2,17 @@ import { writeSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { workerData } from 'node:worker_threads'
 import type { Holdfast } from '../client/types.js'
-import type { EntityKey, Suspension } from './entity/rows.js'
 import { endProcess } from '../common/process/end-process.js'
+import type { EntityKey, Suspension } from './entity/rows.js'
 import type { WatchdogData } from './watchdog.js'
 
 const POLL_MS = 50
 const { app, entityTypes, cluster, limitMs, running } = workerData as WatchdogData
 const reason = `its code did not return within ${limitMs} ms, so its host was killed`
-const provisionalSuspension: Suspension = { reason: 'its code is blocking a host; this suspension expires by itself', ttlMs: limitMs + 10_000 }
+const provisionalSuspension: Suspension = {
+  reason: 'its code is blocking a host; this suspension expires by itself',
+  ttlMs: limitMs + 10_000,
+}
 
 for (;;) {
   const invocation = Atomics.load(running, 0)
@@ -22,7 +25,8 @@ for (;;) {
  * code is not blamed when the whole process was paused.
  */
 async function keepsRunning(invocation: number, ms: number): Promise<boolean> {
-  for (let remainingMs = ms; remainingMs > 0 && Atomics.load(running, 0) === invocation; remainingMs -= POLL_MS) await sleep(POLL_MS)
+  for (let remainingMs = ms; remainingMs > 0 && Atomics.load(running, 0) === invocation; remainingMs -= POLL_MS)
+    await sleep(POLL_MS)
   return Atomics.load(running, 0) === invocation
 }
 
@@ -54,7 +58,11 @@ async function handleSlowInvocation(invocation: number): Promise<void> {
 }
 
 /** Writes or deletes the entity's suspension, but leaves a permanent one unchanged. Returns false on failure. */
-async function writeSuspension(db: Holdfast | null, entity: EntityKey, suspension: Suspension | null): Promise<boolean> {
+async function writeSuspension(
+  db: Holdfast | null,
+  entity: EntityKey,
+  suspension: Suspension | null,
+): Promise<boolean> {
   if (db === null) return false
   const { keys, suspensionRows } = await import('./entity/rows.js')
   const { operationOf } = await import('./host/owner/fence.js')
@@ -62,7 +70,10 @@ async function writeSuspension(db: Holdfast | null, entity: EntityKey, suspensio
   try {
     const found = await db.getEntry<Suspension>(key)
     if (found !== undefined && found.value.ttlMs === undefined) return true
-    await db.batch([{ check: key, ifVersion: found?.version ?? 0 }, ...suspensionRows(entity, suspension).map(operationOf)])
+    await db.batch([
+      { check: key, ifVersion: found?.version ?? 0 },
+      ...suspensionRows(entity, suspension).map(operationOf),
+    ])
     return true
   } catch {
     return false

@@ -1,8 +1,8 @@
 import { createRequire } from 'node:module'
 import { dirname, join } from 'node:path'
 import { Worker } from 'node:worker_threads'
-import type { Logger } from '../common/base/ports.js'
 import type { ConnectOptions } from '../client/types.js'
+import type { Logger } from '../common/base/ports.js'
 import type { EntityKey } from './entity/rows.js'
 import type { Watchdog } from './host/ports.js'
 

@@ -1,9 +1,9 @@
 import type { Role } from '../common/access/policy.js'
 import { expectArgument, expectOptions, invalidArgument } from '../common/base/arguments.js'
 import { HoldfastError } from '../common/base/errors.js'
-import type { AuthRequest, AuthMethod, AuthResponse } from '../common/protocol/auth.js'
-import type { ClientCore } from './core.js'
 import type { AuthPort } from '../common/grpc/connector-port.js'
+import type { AuthMethod, AuthRequest, AuthResponse } from '../common/protocol/auth.js'
+import type { ClientCore } from './core.js'
 
 /** A change takes a second to reach every node, so these calls ignore a shorter default timeout. */
 const TIMEOUT_MS_MIN = 5_000

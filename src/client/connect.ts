@@ -1,15 +1,15 @@
-import { fromLeveledLogger } from '../common/base/logger.js'
-import { parseDuration } from '../common/base/duration.js'
 import { expectArgument } from '../common/base/arguments.js'
+import { parseDuration } from '../common/base/duration.js'
 import { HoldfastError } from '../common/base/errors.js'
 import { limits } from '../common/base/limits.js'
-import { AuthConnection } from './grpc/auth-connection.js'
-import { GrpcConnector } from './grpc/connector.js'
+import { fromLeveledLogger } from '../common/base/logger.js'
 import { Dialer } from '../common/grpc/dialer.js'
 import { connections } from './connections.js'
 import { ClientCore } from './core.js'
 import { credentialsFrom, dialerOptionsFor, withTlsHint } from './credentials.js'
 import { isCodec, unknownCodec } from './data/values.js'
+import { AuthConnection } from './grpc/auth-connection.js'
+import { GrpcConnector } from './grpc/connector.js'
 import { HoldfastClient } from './holdfast.js'
 import { checkOptions } from './options.js'
 import { newSessionId, realClock, realRandom } from './real-ports.js'
@@ -31,7 +31,10 @@ const DEFAULT_ENDPOINT = '127.0.0.1:7400'
  * await db.put('greeting', 'hello')
  * ```
  */
-export function connect(endpoints: string | readonly string[], options?: Omit<ConnectOptions, 'endpoints'>): Promise<Holdfast>
+export function connect(
+  endpoints: string | readonly string[],
+  options?: Omit<ConnectOptions, 'endpoints'>,
+): Promise<Holdfast>
 /**
  * Connects to the cluster named by `options.endpoints` or the environment variable `HOLDFAST_ENDPOINTS`, or else to the
  * local cluster of `holdfast dev`.
@@ -45,7 +48,10 @@ export function connect(endpoints: string | readonly string[], options?: Omit<Co
  * ```
  */
 export function connect(options?: ConnectOptions): Promise<Holdfast>
-export async function connect(first?: string | readonly string[] | ConnectOptions, second?: ConnectOptions): Promise<Holdfast> {
+export async function connect(
+  first?: string | readonly string[] | ConnectOptions,
+  second?: ConnectOptions,
+): Promise<Holdfast> {
   const options = mergeArguments(first, second)
   checkOptions('connect', options)
   expectArgument('logger', options.logger, 'an object with debug, info, warn and error methods or undefined')

@@ -1,8 +1,8 @@
 import { invalidArgument } from '../common/base/arguments.js'
+import type { AuthPort } from '../common/grpc/connector-port.js'
 import type { DialerOptions } from '../common/grpc/dialer.js'
 import type { ClientCore } from './core.js'
 import type { CredentialOptions } from './credentials.js'
-import type { AuthPort } from '../common/grpc/connector-port.js'
 import type { Holdfast } from './types.js'
 
 /** The internals of a connected client. Apps and the console reuse them to reach hosts and to authenticate callers. */

@@ -1,30 +1,30 @@
-import { parseDuration } from '../common/base/duration.js'
 import type { NodeInfo } from '../common/base/descriptor.js'
+import { parseDuration } from '../common/base/duration.js'
 import { HoldfastError } from '../common/base/errors.js'
 import type { Key, NodeId, RangeId, Version } from '../common/base/ids.js'
 import type { Limits } from '../common/base/limits.js'
 import type { Clock } from '../common/base/ports.js'
 import { keyToHex } from '../common/protocol/checks.js'
 import { type ConfigureBody, configure } from '../common/protocol/configure.js'
-import type { PlacementReplyBody, PlacementBody } from '../common/protocol/placement.js'
+import type { PlacementBody, PlacementReplyBody } from '../common/protocol/placement.js'
 import type { ServerHello } from '../common/protocol/requests.js'
 import type { Route } from '../common/protocol/routes.js'
 import type { Row } from '../common/protocol/rows.js'
 import type { ScanBody } from '../common/protocol/scan.js'
 import type { WriteBody } from '../common/protocol/write.js'
 import type { WriteResults } from '../common/protocol/writes.js'
-import type { CallResult, CallBody, CoreCallOptions, ChangesBody, Completion } from './calls/call.js'
+import type { CallBody, CallResult, ChangesBody, Completion, CoreCallOptions } from './calls/call.js'
 import { validateGet, validatePage, validateWrite } from './calls/checks.js'
 import { GetCollector } from './calls/get-collector.js'
 import { pageSpan } from './calls/requests.js'
 import { ChangeFeed } from './changes/feed.js'
-import type { FeedRequest, FeedDeps, StoredBatch } from './changes/ports.js'
+import type { FeedDeps, FeedRequest, StoredBatch } from './changes/ports.js'
 import type { ClientCoreOptions } from './core-options.js'
-import { unexpectedReply, rangeUnreachable, unknownRange } from './errors.js'
+import { rangeUnreachable, unexpectedReply, unknownRange } from './errors.js'
 import { RecoveryCoordinator } from './recovery/recovery.js'
 import { Dispatcher } from './routing/dispatcher.js'
 import { type Page, type PageRequest, pageOf } from './scans/pages.js'
-import { SpanScanner, type SpanScanRequest, type SpanScannerDeps } from './scans/span-scanner.js'
+import { SpanScanner, type SpanScannerDeps, type SpanScanRequest } from './scans/span-scanner.js'
 import { type ClusterStatus, locateRange, mergeStatus, type StatusAnswer } from './status.js'
 
 export type { CoreCallOptions } from './calls/call.js'
@@ -168,7 +168,10 @@ export class ClientCore {
    * Applies a batch to one range, atomically and at most once: if every condition holds, all writes are applied, else
    * none.
    */
-  write(write: Pick<WriteBody, 'conditions' | 'writes' | 'returnCurrent'>, call: CoreCallOptions = {}): Promise<CoreWriteResult> {
+  write(
+    write: Pick<WriteBody, 'conditions' | 'writes' | 'returnCurrent'>,
+    call: CoreCallOptions = {},
+  ): Promise<CoreWriteResult> {
     const rejection = validateWrite(write, this.#limits)
     if (rejection !== null) return Promise.reject(rejection)
     return this.#call({ kind: 'write', origin: null, ...write }, call, writeResult, 'written')
@@ -237,7 +240,10 @@ export class ClientCore {
   }
 
   /** Lists all routes page by page. `rotation` selects the node to ask. */
-  async #allRoutes(rotation: number, call: CoreCallOptions): Promise<{ routes: readonly Route[]; nodes: readonly NodeInfo[] }> {
+  async #allRoutes(
+    rotation: number,
+    call: CoreCallOptions,
+  ): Promise<{ routes: readonly Route[]; nodes: readonly NodeInfo[] }> {
     const routes: Route[] = []
     // A node returns at most this many per reply; fewer means that it knows no more.
     const limit = this.#limits.routesMax
@@ -287,7 +293,12 @@ export class ClientCore {
       clock: this.#clock,
       status: () => this.status(call),
       send: (node, command) =>
-        this.#call({ kind: 'recover', command, link: this.#dispatcher.links.forNode(node)! }, call, extract, 'recovering'),
+        this.#call(
+          { kind: 'recover', command, link: this.#dispatcher.links.forNode(node)! },
+          call,
+          extract,
+          'recovering',
+        ),
     })
   }
 
@@ -309,7 +320,12 @@ export class ClientCore {
     })
   }
 
-  #call<T>(body: CallBody, call: CoreCallOptions, extract: (answer: CallResult) => T | null, expected: string): Promise<T> {
+  #call<T>(
+    body: CallBody,
+    call: CoreCallOptions,
+    extract: (answer: CallResult) => T | null,
+    expected: string,
+  ): Promise<T> {
     return new Promise((resolve, reject) => {
       this.#dispatcher.start(body, call, new SingleReplyCompletion(extract, expected, resolve, reject))
     })

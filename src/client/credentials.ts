@@ -1,8 +1,8 @@
 import { expectOptions } from '../common/base/arguments.js'
 import { HoldfastError } from '../common/base/errors.js'
+import type { DialerOptions } from '../common/grpc/dialer.js'
 import { Certificates } from '../common/security/certificates.js'
 import { formatAuthorization } from '../common/security/credentials.js'
-import type { DialerOptions } from '../common/grpc/dialer.js'
 
 /**
  * How a client authenticates; see docs/guides/security.md. If none of `certs`, `user`, `password` and `token` is set,
@@ -56,7 +56,9 @@ export function credentialsFrom(options: CredentialOptions): CredentialOptions {
     (user === undefined) !== (password === undefined) &&
       'expected both a user and a password (HOLDFAST_USER, HOLDFAST_PASSWORD), or neither',
     user !== undefined && token !== undefined && 'expected a user or a token, not both',
-    token !== undefined && !/^[\w.-]+$/.test(token) && 'the token is malformed; expected what `holdfast auth login` prints',
+    token !== undefined &&
+      !/^[\w.-]+$/.test(token) &&
+      'the token is malformed; expected what `holdfast auth login` prints',
     (user ?? token) !== undefined &&
       certs === undefined &&
       'passwords and tokens are sent only over TLS; set certs (HOLDFAST_CERTS) to a directory with ca.crt',

@@ -1,15 +1,16 @@
-import { durationMs } from '../common/base/duration.js'
 import { expectArgument, expectOptions, invalidArgument } from '../common/base/arguments.js'
+import { durationMs } from '../common/base/duration.js'
 import { HoldfastError } from '../common/base/errors.js'
 import type { NodeId, RangeId } from '../common/base/ids.js'
 import { DEAD_AFTER_MS, type NodeMembership } from '../common/base/placement.js'
+import type { AuthPort } from '../common/grpc/connector-port.js'
 import type { Codec } from '../common/protocol/codecs.js'
 import type { Condition } from '../common/protocol/conditions.js'
 import type { PlacementReport } from '../common/protocol/placement.js'
 import type { Write } from '../common/protocol/writes.js'
 import { type AuthApi, AuthClient } from './auth.js'
 import { changeBatches } from './changes/watch.js'
-import type { CoreCallOptions, ClientCore, CoreWriteResult } from './core.js'
+import type { ClientCore, CoreCallOptions, CoreWriteResult } from './core.js'
 import { ConditionFailedError, conditionsOf } from './data/conditions.js'
 import { weakReadOf } from './data/consistency.js'
 import { entryOf, valueOfRow } from './data/entries.js'
@@ -17,26 +18,25 @@ import { encodeKey, type KeyInput } from './data/keys.js'
 import { encodeValue, isCodec, unknownCodec } from './data/values.js'
 import { RawConditionError } from './errors.js'
 import { checkOptions } from './options.js'
-import type { AuthPort } from '../common/grpc/connector-port.js'
 import type { RecoveryPlan, RecoveryReport } from './recovery/types.js'
 import { scanEntries } from './scans/scan.js'
 import { type ClusterStatus, type RangeInfo, rangeInfo } from './status.js'
 import type {
-  IncrementOptions,
   BatchOperation,
   BatchOptions,
   CallOptions,
   ChangeBatch,
-  WatchOptions,
   ClusterApi,
   ClusterSettings,
   DeleteOptions,
   Entry,
   Holdfast,
+  IncrementOptions,
   PlacementOptions,
   PutOptions,
   ReadOptions,
   ScanOptions,
+  WatchOptions,
 } from './types.js'
 
 class ClusterClient implements ClusterApi {
@@ -73,9 +73,14 @@ class ClusterClient implements ClusterApi {
   async configure(settings: ClusterSettings, options: CallOptions = {}): Promise<void> {
     checkOptions('call', options)
     const count = 'a positive integer or undefined'
-    expectOptions(settings, { replicas: count, deadAfter: 'a duration or undefined', paused: 'true or false or undefined' })
+    expectOptions(settings, {
+      replicas: count,
+      deadAfter: 'a duration or undefined',
+      paused: 'true or false or undefined',
+    })
     const { replicas = null, deadAfter, paused = null } = settings
-    const deadAfterMs = deadAfter === undefined ? null : durationMs('deadAfter', deadAfter, { minMs: DEAD_AFTER_MS.min })
+    const deadAfterMs =
+      deadAfter === undefined ? null : durationMs('deadAfter', deadAfter, { minMs: DEAD_AFTER_MS.min })
     await this.#core.configure({ replicas, deadAfterMs, paused }, options)
   }
 
@@ -213,7 +218,12 @@ export class HoldfastClient implements Holdfast {
       const codec = operation.codec ?? options.codec ?? this.#codec
       if ('put' in operation) {
         const key = encodeKey(operation.put)
-        writes.push({ kind: 'put', key, codec, value: encodeValue(operation.value, operation.raw === true ? 'bytes' : codec) })
+        writes.push({
+          kind: 'put',
+          key,
+          codec,
+          value: encodeValue(operation.value, operation.raw === true ? 'bytes' : codec),
+        })
         conditions.push(...conditionsOf(key, operation, codec))
       } else if ('delete' in operation) {
         const key = encodeKey(operation.delete)

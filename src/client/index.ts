@@ -3,12 +3,18 @@
  *
  * @packageDocumentation
  */
-export type { Duration } from '../common/base/duration.js'
-export type { LeveledLogger } from '../common/base/logger.js'
-export type { JsonKey } from './data/key-json.js'
+
 export type { Role } from '../common/access/policy.js'
+export type { Duration } from '../common/base/duration.js'
 export { type ErrorCode, errorCodes, HoldfastError } from '../common/base/errors.js'
-export type { NodeHealth, NodeMembership, PlacementOperationKind, PlacementRule, PlacementSettings } from '../common/base/placement.js'
+export type { LeveledLogger } from '../common/base/logger.js'
+export type {
+  NodeHealth,
+  NodeMembership,
+  PlacementOperationKind,
+  PlacementRule,
+  PlacementSettings,
+} from '../common/base/placement.js'
 export type { TupleElement } from '../common/base/tuple.js'
 export type { Codec } from '../common/protocol/codecs.js'
 export type { NodePlacement, PlacementOperation, PlacementReport } from '../common/protocol/placement.js'
@@ -18,28 +24,29 @@ export { connect } from './connect.js'
 export type { CredentialOptions } from './credentials.js'
 export { ConditionFailedError, type ConditionOptions, type FailedCheck } from './data/conditions.js'
 export type { Consistency, ConsistencyOptions } from './data/consistency.js'
+export type { JsonKey } from './data/key-json.js'
 export type { DecodedKey, KeyInput, KeyType, StoredKey } from './data/keys.js'
 export { type InitOptions, type InitResult, initCluster } from './init.js'
 export type { MissingWrites, RecoveryPlan, RecoveryReport, RecoverySpan } from './recovery/types.js'
 export type { SpanOptions } from './scans/spans.js'
 export type { ClusterStatus, MemberReport, NodeReport, RangeInfo, RangeReport, ReplicaReport } from './status.js'
 export type {
-  IncrementOptions,
   BatchOperation,
   BatchOptions,
   CallOptions,
   Change,
   ChangeBatch,
-  WatchOptions,
   ClusterApi,
   ClusterSettings,
   ConnectOptions,
   DeleteOptions,
   Entry,
   Holdfast,
+  IncrementOptions,
   PlacementOptions,
   PutOptions,
+  RawOptions,
   ReadOptions,
   ScanOptions,
-  RawOptions,
+  WatchOptions,
 } from './types.js'

@@ -1,10 +1,16 @@
-import { type Duration, timeoutMs } from '../common/base/duration.js'
 import { expectOptions } from '../common/base/arguments.js'
-import { init } from './grpc/connector.js'
+import { type Duration, timeoutMs } from '../common/base/duration.js'
 import { Dialer } from '../common/grpc/dialer.js'
 import { endpointsOf } from './connect.js'
-import { type CredentialOptions, credentialsFrom, dialerOptionsFor, expectedCredentials, withTlsHint } from './credentials.js'
+import {
+  type CredentialOptions,
+  credentialsFrom,
+  dialerOptionsFor,
+  expectedCredentials,
+  withTlsHint,
+} from './credentials.js'
 import { encodeKey, type KeyInput } from './data/keys.js'
+import { init } from './grpc/connector.js'
 
 /** Options of {@link initCluster}. */
 export interface InitOptions extends CredentialOptions {
@@ -63,10 +69,12 @@ export async function initCluster(address: string | readonly string[], options: 
   const { splitAt, timeout = '30s', ...rest } = options
   const deadlineMs = timeoutMs('timeout', timeout)
   const dialing = await dialerOptionsFor(credentialsFrom(options))
-  const { cluster, nodes, created } = await init(addresses, { ...rest, timeoutMs: deadlineMs, splitAt: splitAt?.map(encodeKey) ?? [] }, new Dialer(dialing)).catch(
-    (error: unknown) => {
-      throw dialing.certificates ? error : withTlsHint(error)
-    },
-  )
+  const { cluster, nodes, created } = await init(
+    addresses,
+    { ...rest, timeoutMs: deadlineMs, splitAt: splitAt?.map(encodeKey) ?? [] },
+    new Dialer(dialing),
+  ).catch((error: unknown) => {
+    throw dialing.certificates ? error : withTlsHint(error)
+  })
   return { cluster, nodes, created }
 }

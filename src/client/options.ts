@@ -1,20 +1,20 @@
-import { durationMs } from '../common/base/duration.js'
-import { limits } from '../common/base/limits.js'
 import { expectArgument, formatArgument } from '../common/base/arguments.js'
+import { durationMs } from '../common/base/duration.js'
 import { HoldfastError } from '../common/base/errors.js'
+import { limits } from '../common/base/limits.js'
 import type {
-  IncrementOptions,
   BatchOperation,
   BatchOptions,
   CallOptions,
   ConnectOptions,
-  WatchOptions,
-  StrictOptionName,
   DeleteOptions,
+  IncrementOptions,
   PlacementOptions,
   PutOptions,
   ReadOptions,
   ScanOptions,
+  StrictOptionName,
+  WatchOptions,
 } from './types.js'
 
 /** Whether an option may be given as undefined ('any'), or must be omitted instead ('strict'). */
@@ -60,8 +60,12 @@ const known = {
   delete: { ...writes, ifVersion: 'strict', ifValue: 'strict' } satisfies Names<DeleteOptions>,
   increment: { ...calls, codec: 'any' } satisfies Names<IncrementOptions>,
   batch: writes satisfies Names<BatchOptions>,
-  'put in a batch': { put: 'any', value: 'any', codec: 'any', raw: 'any', ...conditions } satisfies Names<Operation<'put'>>,
-  'delete in a batch': { delete: 'any', codec: 'any', ifVersion: 'strict', ifValue: 'strict' } satisfies Names<Operation<'delete'>>,
+  'put in a batch': { put: 'any', value: 'any', codec: 'any', raw: 'any', ...conditions } satisfies Names<
+    Operation<'put'>
+  >,
+  'delete in a batch': { delete: 'any', codec: 'any', ifVersion: 'strict', ifValue: 'strict' } satisfies Names<
+    Operation<'delete'>
+  >,
   'increment in a batch': { increment: 'any', by: 'any', codec: 'any' } satisfies Names<Operation<'increment'>>,
   'check in a batch': { check: 'any', codec: 'any', ...conditions } satisfies Names<Operation<'check'>>,
 } as const

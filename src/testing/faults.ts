@@ -1,6 +1,12 @@
 import { expectArgument, invalidArgument } from '../common/base/arguments.js'
 import { type Duration, durationMs } from '../common/base/duration.js'
-import { type Fault, type FaultAction, PARTITION_SHAPES, type PartitionShape, type FaultTarget } from './simulator/plans/fault-plan.js'
+import {
+  type Fault,
+  type FaultAction,
+  type FaultTarget,
+  PARTITION_SHAPES,
+  type PartitionShape,
+} from './simulator/plans/fault-plan.js'
 import { healthyLink } from './simulator/world/network.js'
 import { signedDurationMs } from './simulator/world/virtual-clock.js'
 
@@ -95,13 +101,21 @@ const SIMPLE_FAULTS = {
 const KINDS = [...Object.keys(SIMPLE_FAULTS), 'partition', 'clock skew', 'slow network']
 
 /** Validates a user's fault for a cluster of `nodes` nodes, and converts it to the simulator's representation. */
-export function toFaultAction(fault: InjectedFault, nodes: number): Exclude<FaultAction, { kind: 'split' | 'crash after' }> {
+export function toFaultAction(
+  fault: InjectedFault,
+  nodes: number,
+): Exclude<FaultAction, { kind: 'split' | 'crash after' }> {
   expectArgument('the fault', fault, 'an object')
   if (!KINDS.includes(fault.kind)) throw invalidArgument('kind', fault.kind, `one of ${KINDS.join(', ')}`)
   if (fault.kind === 'slow network') {
     const { delay, jitter = 0, loss = 0 } = fault
     if (!Number.isFinite(loss) || loss < 0 || loss > 1) throw invalidArgument('loss', loss, 'a number from 0 to 1')
-    const quality = { ...healthyLink, delayMs: durationMs('delay', delay), jitterMs: durationMs('jitter', jitter), loss }
+    const quality = {
+      ...healthyLink,
+      delayMs: durationMs('delay', delay),
+      jitterMs: durationMs('jitter', jitter),
+      loss,
+    }
     return { kind: 'links', quality }
   }
   const target = fault.target === 'leader' ? 'leader' : expectNodeId(fault.target, nodes)

@@ -18,26 +18,37 @@
 
 export type { Duration } from '../common/base/duration.js'
 export type { InjectedFault, ScheduledFault } from './faults.js'
+export { type LocalCluster, type LocalClusterOptions, startLocalCluster } from './local-cluster.js'
+export {
+  type SimulatedCluster,
+  type SimulatedRunOptions,
+  type SimulateOptions,
+  simulate,
+} from './simulate.js'
 export {
   checkHistory,
-  type HistoryRequirements,
   type HistoryRejectionReason,
+  type HistoryRequirements,
   type HistoryVerdict,
   validateHistory,
 } from './simulator/histories/check-history.js'
 export { formatOperation, HistoryFileError, parseHistory, parseOperation } from './simulator/histories/history-file.js'
-export { type LinearizabilityOptions, checkLinearizability, describeOperations, type LinearizabilityVerdict } from './simulator/histories/linearizability.js'
-export type { CasOperation, DeleteOperation, GetOperation, Operation, PutOperation } from './simulator/histories/operation.js'
+export {
+  checkLinearizability,
+  describeOperations,
+  type LinearizabilityOptions,
+  type LinearizabilityVerdict,
+} from './simulator/histories/linearizability.js'
+export type {
+  CasOperation,
+  DeleteOperation,
+  GetOperation,
+  Operation,
+  PutOperation,
+} from './simulator/histories/operation.js'
 export type { PartitionedFrom, SimulatedAppOptions, SimulatedHost } from './simulator/hosts/types.js'
-export type { PartitionShape, FaultTarget } from './simulator/plans/fault-plan.js'
+export type { FaultTarget, PartitionShape } from './simulator/plans/fault-plan.js'
 export { SeededRandom } from './simulator/world/random.js'
 export { RealTimeError } from './simulator/world/timer-guard.js'
 export type { VirtualClock } from './simulator/world/virtual-clock.js'
-export { type LocalCluster, type LocalClusterOptions, startLocalCluster } from './local-cluster.js'
-export {
-  type SimulatedRunOptions,
-  type SimulatedCluster,
-  type SimulateOptions,
-  simulate,
-} from './simulate.js'
 export { type TestCommands, type TestEntity, testEntity } from './test-entity.js'

@@ -1,20 +1,20 @@
-import { fromLeveledLogger, type LeveledLogger } from '../common/base/logger.js'
-import { type ExpectedType, expectArgument, expectOptions, invalidArgument } from '../common/base/arguments.js'
-import { type Duration, durationMs } from '../common/base/duration.js'
-import { type LimitValues, limits } from '../common/base/limits.js'
-import { assert } from '../common/base/assert.js'
+import type { App, AppDefinitions } from '../app/host/types.js'
 import { HoldfastClient } from '../client/holdfast.js'
 import type { Holdfast } from '../client/types.js'
-import type { App, AppDefinitions } from '../app/host/types.js'
+import { type ExpectedType, expectArgument, expectOptions, invalidArgument } from '../common/base/arguments.js'
+import { assert } from '../common/base/assert.js'
+import { type Duration, durationMs } from '../common/base/duration.js'
+import { type LimitValues, limits } from '../common/base/limits.js'
+import { fromLeveledLogger, type LeveledLogger } from '../common/base/logger.js'
+import { expectNodeId, type InjectedFault, type ScheduledFault, toFaultAction, toPlannedFault } from './faults.js'
 import { SimCluster } from './simulator/cluster.js'
 import { FaultInjector } from './simulator/faults/fault-injector.js'
 import type { SimHost } from './simulator/hosts/host.js'
-import { scheduleHostFaults, HOST_FAULTS } from './simulator/hosts/host-faults.js'
+import { HOST_FAULTS, scheduleHostFaults } from './simulator/hosts/host-faults.js'
 import { SimHosts } from './simulator/hosts/hosts.js'
 import type { SimulatedAppOptions, SimulatedHost } from './simulator/hosts/types.js'
+import type { FaultPlan, FaultTarget, PartitionShape } from './simulator/plans/fault-plan.js'
 import { randomFaultPlan } from './simulator/plans/random-plan.js'
-import type { FaultPlan, PartitionShape, FaultTarget } from './simulator/plans/fault-plan.js'
-import { expectNodeId, type InjectedFault, type ScheduledFault, toFaultAction, toPlannedFault } from './faults.js'
 import { AcknowledgedWrites } from './simulator/workload/acknowledged-writes.js'
 import { healthyLink } from './simulator/world/network.js'
 import { SeededRandom } from './simulator/world/random.js'
@@ -205,7 +205,17 @@ class SimulatedClusterImpl implements SimulatedCluster {
     const plan = planOf(options)
     const { seed, keepEvents = 200 } = options
     const { nodes, replicas, quality, syncMsMax, clockOffsetsMs } = plan
-    this.#cluster = new SimCluster({ seed, nodes, replicas, quality, syncMsMax, clockOffsetsMs, keepEvents, limits: USER_LIMITS, logger: fromLeveledLogger(options.logger) })
+    this.#cluster = new SimCluster({
+      seed,
+      nodes,
+      replicas,
+      quality,
+      syncMsMax,
+      clockOffsetsMs,
+      keepEvents,
+      limits: USER_LIMITS,
+      logger: fromLeveledLogger(options.logger),
+    })
     this.#acknowledged = new AcknowledgedWrites(this.#cluster.records, (violation) => this.#cluster.report(violation))
     const { core, process } = this.#clientCore()
     this.db = new HoldfastClient(core, 'msgpack')
@@ -305,14 +315,23 @@ class SimulatedClusterImpl implements SimulatedCluster {
 
   async #open(role: 'host' | 'caller', options: SimulatedAppOptions): Promise<SimHost> {
     expectArgument('the options', options, 'an object')
-    assert(this.#activeCall === 'run', 'cluster.host and cluster.app need virtual time to pass: call them inside cluster.run')
+    assert(
+      this.#activeCall === 'run',
+      'cluster.host and cluster.app need virtual time to pass: call them inside cluster.run',
+    )
     return this.#hosts.add(role, options)
   }
 
   async #check(timeoutMs: number): Promise<void> {
     const cluster = this.#cluster
-    const recovered = await this.#runWhile(() => (cluster.whyNotCaughtUp ?? cluster.whyNotRecovered) !== null, cluster.nowMs + timeoutMs)
-    if (!recovered) throw new Error(`the cluster has not recovered ${timeoutMs} ms after all faults ended: ${cluster.whyNotCaughtUp ?? cluster.whyNotRecovered}`)
+    const recovered = await this.#runWhile(
+      () => (cluster.whyNotCaughtUp ?? cluster.whyNotRecovered) !== null,
+      cluster.nowMs + timeoutMs,
+    )
+    if (!recovered)
+      throw new Error(
+        `the cluster has not recovered ${timeoutMs} ms after all faults ended: ${cluster.whyNotCaughtUp ?? cluster.whyNotRecovered}`,
+      )
     cluster.checkConverged()
     this.#acknowledged.checkReplicated(cluster.nodes)
     await cluster.checkStored()
@@ -404,7 +423,12 @@ function timeoutOf(options: SimulatedRunOptions, defaultTimeout: Duration): numb
 }
 
 /** Builds the fault plan for the user's options. The plan's workload, limits and rare paths are not used. */
-function planOf({ seed, nodes = 3, faults = 'none', faultDuration = '30s' }: SimulateOptions): FaultPlan & { replicas: number } {
+function planOf({
+  seed,
+  nodes = 3,
+  faults = 'none',
+  faultDuration = '30s',
+}: SimulateOptions): FaultPlan & { replicas: number } {
   const untilMs = Math.max(durationMs('faultDuration', faultDuration), FIRST_FAULT_MS)
   const plan = {
     ...randomFaultPlan(new SeededRandom(seed).fork('plan'), { nodes, ranges: 1, fromMs: FIRST_FAULT_MS, untilMs }),
@@ -412,7 +436,8 @@ function planOf({ seed, nodes = 3, faults = 'none', faultDuration = '30s' }: Sim
   }
   // A plan's splits name keys of the built-in workload, which does not run here.
   if (faults === 'random') return { ...plan, faults: plan.faults.filter(({ kind }) => kind !== 'split') }
-  if (faults !== 'none' && !Array.isArray(faults)) throw invalidArgument('faults', faults, "'none', 'random' or an array of faults")
+  if (faults !== 'none' && !Array.isArray(faults))
+    throw invalidArgument('faults', faults, "'none', 'random' or an array of faults")
   const scheduled = faults === 'none' ? [] : faults.map((fault) => toPlannedFault(fault, nodes))
   return { ...plan, faults: scheduled, healedMs: NEVER_MS, clockOffsetsMs: [], quality: healthyLink, syncMsMax: 1 }
 }

@@ -1,5 +1,4 @@
-import { type Duration, durationMs } from '../common/base/duration.js'
-import { type EntityDefinition, definitionOf, expectId } from '../app/entity/definition.js'
+import { definitionOf, type EntityDefinition, expectId } from '../app/entity/definition.js'
 import { appLimits } from '../app/entity/limits.js'
 import { EntityMachine, type Step } from '../app/entity/machine.js'
 import { type Outcome, RejectedError, rejectionOutcome, unwrapOutcome } from '../app/entity/outcome.js'
@@ -7,6 +6,7 @@ import { diff } from '../app/entity/patch.js'
 import type { Commit, EntityKey, Snapshot, StoredEvent } from '../app/entity/rows.js'
 import type { Arguments, Entity, EventOf, Message, Result } from '../app/entity/types.js'
 import { decode, encode, encodeChecked } from '../app/entity/values.js'
+import { type Duration, durationMs } from '../common/base/duration.js'
 import { EPOCH_MS } from './simulator/world/process.js'
 
 /** The commands of an entity as synchronous functions. */
@@ -104,7 +104,8 @@ class InMemoryEntity {
     for (let zeroDelayTimers = 0; this.#machine.pending.firstTimerMs <= endMs; zeroDelayTimers++) {
       const [name, dueMs] = [...this.#machine.pending.timers].sort(([, a], [, b]) => a - b)[0]!
       if (dueMs > this.#nowMs) zeroDelayTimers = 0
-      if (zeroDelayTimers > ZERO_DELAY_TIMERS_MAX) throw new Error(`the timer ${name} is set again and again without a delay`)
+      if (zeroDelayTimers > ZERO_DELAY_TIMERS_MAX)
+        throw new Error(`the timer ${name} is set again and again without a delay`)
       this.#nowMs = dueMs
       this.#applyAndReload(() => this.#machine.fireTimer(name, dueMs))
     }
@@ -114,7 +115,9 @@ class InMemoryEntity {
   rejectLastMessage(code: string, details?: unknown): void {
     const message = [...this.#machine.pending.messages.values()].at(-1)
     if (message === undefined) throw new Error('the entity has no pending message to reject')
-    this.#applyAndReload(() => this.#machine.settleMessage(message, rejectionOutcome(new RejectedError(code, details)), this.#nowMs))
+    this.#applyAndReload(() =>
+      this.#machine.settleMessage(message, rejectionOutcome(new RejectedError(code, details)), this.#nowMs),
+    )
   }
 
   #applyAndReload(takeStep: () => Step | null): void {
@@ -137,7 +140,14 @@ class InMemoryEntity {
 
   #load(commits: readonly Commit[]): EntityMachine {
     const { revision, timeMs } = this.#machine
-    const tail = { snapshot: decode<Snapshot>(this.#stored), commits, revision, timeMs, snapshotBytes: 0, commitBytes: 0 }
+    const tail = {
+      snapshot: decode<Snapshot>(this.#stored),
+      commits,
+      revision,
+      timeMs,
+      snapshotBytes: 0,
+      commitBytes: 0,
+    }
     return new EntityMachine(this.#definition, this.#key, tail, appLimits)
   }
 }

@@ -1,5 +1,5 @@
 // Runs a host in a child process, which exits with its parent. Arguments: endpoints, app name, watchdog timeout in ms.
-import { entity, createApp } from '../../src/app/index.js'
+import { createApp, entity } from '../../src/app/index.js'
 import { connect } from '../../src/client/index.js'
 import { List } from './host/fixtures.js'
 

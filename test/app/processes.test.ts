@@ -2,9 +2,9 @@ import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
+import { readAppRegistry } from '../../src/app/host/routing/directory.js'
 import { type App, createApp } from '../../src/app/index.js'
 import { connect, HoldfastError } from '../../src/client/index.js'
-import { readAppRegistry } from '../../src/app/host/routing/directory.js'
 import { type LocalCluster, startLocalCluster } from '../../src/testing/index.js'
 import { CliHarness } from '../cli/harness.js'
 import { errorOf, List, upTo } from './host/fixtures.js'
@@ -71,7 +71,12 @@ describe('a host process', () => {
 
   it('starts even if the nodes are briefly unavailable', async () => {
     vi.spyOn(cluster.db.cluster, 'status').mockRejectedValueOnce(new HoldfastError('UNAVAILABLE', 'no node answered'))
-    const app = await createApp(cluster.db, { name: 'patient', modules: [List], timeout: 120_000, watchdogTimeout: 120_000 })
+    const app = await createApp(cluster.db, {
+      name: 'patient',
+      modules: [List],
+      timeout: 120_000,
+      watchdogTimeout: 120_000,
+    })
     await app.close()
   })
 
@@ -99,7 +104,10 @@ describe('the command line', () => {
 
   it('explains invalid arguments', async () => {
     await Promise.all([openHere('one', [List]), openHere('two', [List])])
-    expect(await holdfast('entity get list/z --app one')).toMatchObject({ exit: 1, err: 'not found: list/z was never called\n' })
+    expect(await holdfast('entity get list/z --app one')).toMatchObject({
+      exit: 1,
+      err: 'not found: list/z was never called\n',
+    })
     expect((await holdfast('entity get list/a')).err).toMatch(/one.*two.*choose one with --app/)
     expect((await holdfast('entity list lost --app one')).err).toMatch(/the entity type is "lost"; expected list/)
     expect((await holdfast('entity call list/a add ann')).err).toMatch(/argument 1 is "ann"; expected JSON/)

@@ -4,14 +4,14 @@ import { existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
-import { fillDisk } from '../../jepsen-like-tests/faults/disk-full.js'
-import { LoopDisk } from '../../jepsen-like-tests/faults/loop-disk.js'
 import { freePorts } from '../../jepsen-like-tests/cluster/free-ports.js'
 import { NodeProcess, ProcessCluster } from '../../jepsen-like-tests/cluster/processes.js'
+import { fillDisk } from '../../jepsen-like-tests/faults/disk-full.js'
+import { LoopDisk } from '../../jepsen-like-tests/faults/loop-disk.js'
 import { connect, type Holdfast } from '../../src/client/index.js'
 import { eventually } from '../support/eventually.js'
 import { isFullVolume } from '../support/volume.js'
-import { runHoldfast, CliProcess } from './cli-process.js'
+import { CliProcess, runHoldfast } from './cli-process.js'
 
 async function startFixture(options: Parameters<typeof ProcessCluster.start>[0]) {
   const folder = mkdtempSync(join(tmpdir(), 'holdfast-backup-'))
@@ -48,7 +48,9 @@ it('restores a TLS cluster on other nodes to a point in time, with its users, an
   await db.put([['$app'], 'shop'], null)
   await db.put('a', 1)
   const env = { ...process.env, HOLDFAST_CERTS: ann.certs, HOLDFAST_USER: ann.user, HOLDFAST_PASSWORD: ann.password }
-  const follower = new CliProcess(['backup', 'create', location, '--interval', '1s', '-e', cluster.endpoints.join()], { env })
+  const follower = new CliProcess(['backup', 'create', location, '--interval', '1s', '-e', cluster.endpoints.join()], {
+    env,
+  })
   onTestFinished(async () => void (await follower.stop('SIGKILL')))
   await follower.until(/full backup of 3 rows/)
   await db.put('k', 2)
@@ -82,7 +84,9 @@ it('restores a TLS cluster on other nodes to a point in time, with its users, an
     ...['--peers', peers.join(), '--name', 'second', '--replicas', '2'],
   ]
   expect((await runHoldfast(...restore(0), '--at', '2020-01-01T00:00Z')).err).toContain('is not covered')
-  expect((await runHoldfast('start', '--data-dir', nodes[0]!.directory)).err).toContain('run `holdfast backup restore` again')
+  expect((await runHoldfast('start', '--data-dir', nodes[0]!.directory)).err).toContain(
+    'run `holdfast backup restore` again',
+  )
   await Promise.all(nodes.map((_, at) => succeeds(...restore(at))))
   expect(await runHoldfast(...restore(0))).toMatchObject({
     code: 2,

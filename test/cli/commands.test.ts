@@ -159,12 +159,15 @@ describe('get, put and delete', () => {
     expect(cli.connected.map((each) => each.endpoints)).toEqual([local, ['x:1', 'y:2'], ['z:3'], local])
   })
 
-  it.each(['x', 'x:1,,y:2', 'x:1,http://y:2'])('reject HOLDFAST_ENDPOINTS=%s and name the variable', async (endpoints) => {
-    cli.env = { HOLDFAST_ENDPOINTS: endpoints }
-    const { exit, err } = await cli.run(['get', 'a'])
-    expect([exit, err]).toEqual([2, expect.stringMatching(/HOLDFAST_ENDPOINTS.*Expected/)])
-    expect(cli.connected).toEqual([])
-  })
+  it.each(['x', 'x:1,,y:2', 'x:1,http://y:2'])(
+    'reject HOLDFAST_ENDPOINTS=%s and name the variable',
+    async (endpoints) => {
+      cli.env = { HOLDFAST_ENDPOINTS: endpoints }
+      const { exit, err } = await cli.run(['get', 'a'])
+      expect([exit, err]).toEqual([2, expect.stringMatching(/HOLDFAST_ENDPOINTS.*Expected/)])
+      expect(cli.connected).toEqual([])
+    },
+  )
 
   it('the connection is closed, also after an error', async () => {
     await cli.run(['get', 'a'])
@@ -200,7 +203,10 @@ describe('scan', () => {
 
   it.each([
     [[], ['a', 'b/1', 'b/2', 'c', ['t', 1]]],
-    [['--key-type', 'raw'], ['a', 'b/1', 'b/2', 'c']],
+    [
+      ['--key-type', 'raw'],
+      ['a', 'b/1', 'b/2', 'c'],
+    ],
     [
       ['--prefix', 'b/'],
       ['b/1', 'b/2'],
@@ -288,7 +294,8 @@ describe('cluster commands', () => {
       { range: 2, to: 1 },
     ])
     expect(await cli.run(['range', 'transfer-leader', '2', 'three'])).toMatchObject({ exit: 2 })
-    cli.cluster.transferLeader = () => Promise.reject(new HoldfastError('OUTCOME_UNKNOWN', 'node 3 has not taken the lead'))
+    cli.cluster.transferLeader = () =>
+      Promise.reject(new HoldfastError('OUTCOME_UNKNOWN', 'node 3 has not taken the lead'))
     const late = await cli.run(['range', 'transfer-leader', '2', '3'])
     expect(late).toMatchObject({ exit: 4, out: '', err: 'error: node 3 has not taken the lead (OUTCOME_UNKNOWN)\n' })
   })
@@ -358,12 +365,15 @@ describe('bench', () => {
     expect(new Set(put.mock.calls.map(([key]) => key)).size).toBe(20)
   })
 
-  it.each(['put', 'get'])('--op %s deletes its own keys, and leaves existing keys with its prefix alone', async (op) => {
-    for (const key of ['bench/0000000', 'bench/mine']) await cli.cluster.put(key, 'mine')
-    const before = new Map(cli.cluster.rows)
-    expect((await cli.run(['bench', '--op', op, '--count', '50', '--keys', '20'])).exit).toBe(0)
-    expect(cli.cluster.rows).toEqual(before)
-  })
+  it.each(['put', 'get'])(
+    '--op %s deletes its own keys, and leaves existing keys with its prefix alone',
+    async (op) => {
+      for (const key of ['bench/0000000', 'bench/mine']) await cli.cluster.put(key, 'mine')
+      const before = new Map(cli.cluster.rows)
+      expect((await cli.run(['bench', '--op', op, '--count', '50', '--keys', '20'])).exit).toBe(0)
+      expect(cli.cluster.rows).toEqual(before)
+    },
+  )
 
   it.each(['put', 'get'])('--op %s deletes its keys after Ctrl-C, including those still being written', async (op) => {
     const put = cli.cluster.put.bind(cli.cluster)

@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { choosePorts } from '../../cli/dev/ports.js'
 import type { ClusterStatus } from '../../src/client/index.js'
 import { eventually } from '../support/eventually.js'
-import { runHoldfast, isAlive, CliProcess } from './cli-process.js'
+import { CliProcess, isAlive, runHoldfast } from './cli-process.js'
 
 const STARTED = /Ctrl-C stops all nodes/
 

@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { DevDirectory } from '../../cli/dev/directory.js'
 import { lockFolder } from '../../cli/dev/lock.js'
-import { choosePorts, checkPortsFree } from '../../cli/dev/ports.js'
+import { checkPortsFree, choosePorts } from '../../cli/dev/ports.js'
 
 let layout = new DevDirectory('')
 beforeEach(() => {

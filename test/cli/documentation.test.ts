@@ -20,7 +20,10 @@ const readme = read('README.md')
 /** Finds the command lines in a text, with each quoted argument replaced by a placeholder. */
 function mentionsIn(text: string): string[] {
   return [...text.replaceAll(/\\+\n/g, ' ').matchAll(MENTION)].map(([, line]) =>
-    line!.replaceAll(/ '[^' ]*'(?= |$)| "[^" ]*"(?= |$)/g, ' VALUE').replace(/['"\\].*/, '').trim(),
+    line!
+      .replaceAll(/ '[^' ]*'(?= |$)| "[^" ]*"(?= |$)/g, ' VALUE')
+      .replace(/['"\\].*/, '')
+      .trim(),
   )
 }
 
@@ -44,7 +47,8 @@ describe('the documentation of the command line', () => {
   it('gives every command a description and an example', () => {
     for (const command of descendantsOf(program)) {
       expect(command.description()).not.toBe('')
-      if (command.commands.length === 0) expect(helpOf(command)).toMatch(new RegExp(`Examples:\n  .*${pathOf(command)}`))
+      if (command.commands.length === 0)
+        expect(helpOf(command)).toMatch(new RegExp(`Examples:\n  .*${pathOf(command)}`))
     }
   })
 
@@ -70,9 +74,12 @@ describe('the documentation of the command line', () => {
     expect(mentions.filter(({ line }) => !exists(line)).map(({ path, line }) => `${path}: ${line}`)).toEqual([])
   })
 
-  it.each(['run `holdfast nodes`', 'holdfast backup /mnt', `see "holdfast get '[1]' --fast"`])('would be wrong with: %s', (text) => {
-    expect(mentionsIn(text).map(exists)).toEqual([false])
-  })
+  it.each(['run `holdfast nodes`', 'holdfast backup /mnt', `see "holdfast get '[1]' --fast"`])(
+    'would be wrong with: %s',
+    (text) => {
+      expect(mentionsIn(text).map(exists)).toEqual([false])
+    },
+  )
 })
 
 it('the README shows what npm start prints', () => {

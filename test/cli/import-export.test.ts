@@ -3,8 +3,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { KeySample } from '../../cli/data/sampling.js'
-import { HoldfastError } from '../../src/common/base/errors.js'
 import type { Entry, ScanOptions } from '../../src/client/index.js'
+import { HoldfastError } from '../../src/common/base/errors.js'
 import { CliHarness } from './harness.js'
 
 let cli = new CliHarness()

@@ -1,5 +1,3 @@
-import { HoldfastError } from '../../src/common/base/errors.js'
-import type { Key, Version } from '../../src/common/base/ids.js'
 import { entryOf } from '../../src/client/data/entries.js'
 import { encodeKey } from '../../src/client/data/keys.js'
 import { encodeValue } from '../../src/client/data/values.js'
@@ -16,6 +14,8 @@ import type {
   ScanOptions,
 } from '../../src/client/index.js'
 import { storedSpan } from '../../src/client/scans/spans.js'
+import { HoldfastError } from '../../src/common/base/errors.js'
+import type { Key, Version } from '../../src/common/base/ids.js'
 import type { Row } from '../../src/common/protocol/rows.js'
 
 type Cluster = Pick<Holdfast, 'put' | 'get' | 'getEntry' | 'delete' | 'increment' | 'scan' | 'cluster' | 'close'> &

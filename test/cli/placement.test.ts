@@ -29,7 +29,9 @@ it('drains and decommissions a node of a real cluster, and explains why a second
     watched += text
   })
   await expect.poll(() => watched, { timeout: 60_000 }).toContain('draining')
-  expect((await holdfast('node decommission 3 --cancel')).err).toContain('node 3 is draining: `holdfast node drain 3 --cancel`')
+  expect((await holdfast('node decommission 3 --cancel')).err).toContain(
+    'node 3 is draining: `holdfast node drain 3 --cancel`',
+  )
   await holdfast('placement pause')
   await outOf('node decommission 3 --no-wait').toContain('node 3 is decommissioning')
   await outOf('placement plan').toMatch(/from node 3 to node 4/)
@@ -38,13 +40,18 @@ it('drains and decommissions a node of a real cluster, and explains why a second
   await expect.poll(() => watched, { timeout: 60_000 }).toMatch(/from node 3 to node 4/)
   expect(await holdfast('node decommission 1')).toMatchObject({
     exit: 5,
-    err: expect.stringContaining("cannot decommission node 1"),
+    err: expect.stringContaining('cannot decommission node 1'),
   })
   expect((await holdfast('range explain 2')).out).toMatch(/node 4 \(host=127.0.0.1.*\) (has a voter|is the leader)/)
-  expect(await holdfast('node drain 3 --cancel')).toMatchObject({ exit: 5, err: expect.stringContaining('node 3 is decommissioned') })
+  expect(await holdfast('node drain 3 --cancel')).toMatchObject({
+    exit: 5,
+    err: expect.stringContaining('node 3 is decommissioned'),
+  })
   expect((await holdfast('node decommission 3 --cancel --json')).json).toEqual([{ node: 3, membership: 'active' }])
   await holdfast('placement pause')
   await outOf('status').toMatch(/holdfast placement status`: .*paused/)
-  expect((await holdfast('placement configure --replicas 2')).err).toContain('a range is unavailable if one of its nodes is down')
+  expect((await holdfast('placement configure --replicas 2')).err).toContain(
+    'a range is unavailable if one of its nodes is down',
+  )
   expect((await holdfast('placement configure --replicas 1')).err).toContain('losing one disk loses its data')
 })

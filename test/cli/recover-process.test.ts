@@ -5,7 +5,7 @@ import { expect, it, onTestFinished } from 'vitest'
 import { connect, initCluster, type RangeReport } from '../../src/client/index.js'
 import { takeFreePorts } from '../../src/server/free-ports.js'
 import { eventually } from '../support/eventually.js'
-import { runHoldfast, CliProcess } from './cli-process.js'
+import { CliProcess, runHoldfast } from './cli-process.js'
 
 it('a cluster that lost two of three nodes is recovered, fences them out, and returns to three replicas', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'holdfast-recover-'))
@@ -19,7 +19,16 @@ it('a cluster that lost two of three nodes is recovered, fences them out, and re
   const client = (at: number) => `127.0.0.1:${ports[2 * at]}`
   const peer = (at: number) => `127.0.0.1:${ports[2 * at + 1]}`
   const start = (at: number) => {
-    const places = ['--data-dir', join(folder, `${at}`), '--listen', client(at), '--peer-listen', peer(at), '--http', 'off']
+    const places = [
+      '--data-dir',
+      join(folder, `${at}`),
+      '--listen',
+      client(at),
+      '--peer-listen',
+      peer(at),
+      '--http',
+      'off',
+    ]
     running.push(new CliProcess(['start', ...places, '--join', [0, 1, 2].map(peer).join(',')]))
     return running.at(-1)!
   }

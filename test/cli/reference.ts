@@ -30,13 +30,19 @@ export function helpOf(command: Command): string {
 export function renderReference(program: Command): string {
   const fenced = (text: string) => `\`\`\`text\n${text.trimEnd()}\n\`\`\``
   const link = (command: Command) => `[${command.name()}](#${pathOf(command).replaceAll(' ', '-')})`
-  const index = subcommandsOf(program).map((each) => `| ${link(each)} | ${each.description()} | ${each.commands.map(link).join(', ')} |`)
+  const index = subcommandsOf(program).map(
+    (each) => `| ${link(each)} | ${each.description()} | ${each.commands.map(link).join(', ')} |`,
+  )
   const connectionOptions = CONNECTION_SECTION.exec(helpOf(program.commands[0]!))![0]
   const sections = descendantsOf(program).flatMap((command) => [
     `${command.parent === program ? '##' : '###'} ${pathOf(command)}`,
     fenced(
       helpOf(command)
-        .replace(CONNECTION_SECTION, (section) => `${CONNECTION_OPTIONS} --endpoint, --certs, --timeout (default: ${/(\w+)\)\n$/.exec(section)![1]})\n`)
+        .replace(
+          CONNECTION_SECTION,
+          (section) =>
+            `${CONNECTION_OPTIONS} --endpoint, --certs, --timeout (default: ${/(\w+)\)\n$/.exec(section)![1]})\n`,
+        )
         .replace(/^ {2}(-h, --help|help) .*\n/gm, '')
         .replace('Options:\n\n', ''),
     ),

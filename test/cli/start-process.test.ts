@@ -17,7 +17,7 @@ import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { eventually } from '../support/eventually.js'
-import { holdfast, runHoldfast, CliProcess } from './cli-process.js'
+import { CliProcess, holdfast, runHoldfast } from './cli-process.js'
 
 let folder = ''
 const running: CliProcess[] = []
@@ -94,7 +94,9 @@ describe('one node', () => {
   })
 
   it('ends when the pipe to its parent closes', async () => {
-    const node = new CliProcess(['start', '--data-dir', data(), '--port', '0'], { stdio: ['ignore', 'pipe', 'pipe', 'ipc'] })
+    const node = new CliProcess(['start', '--data-dir', data(), '--port', '0'], {
+      stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
+    })
     running.push(node)
     await ready(node)
     node.child.disconnect()

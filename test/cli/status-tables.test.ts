@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { rangesTable, statusSummary } from '../../cli/output/status-tables.js'
-import { describePlacement } from '../../src/common/base/placement.js'
 import type { ClusterStatus } from '../../src/client/index.js'
+import { describePlacement } from '../../src/common/base/placement.js'
 
 test('the range table marks a replica that awaits a snapshot, and history that readers have pinned', () => {
   const state = { role: 'follower', term: 1, applied: 5, commit: 5, lastIndex: 5, digest: 1 } as const

@@ -1,7 +1,7 @@
 import { getEventListeners } from 'node:events'
 import { describe, expect, it } from 'vitest'
 import { type ErrorCode, errorCatalogue, errorCodes } from '../../src/common/base/errors.js'
-import { type ReceivedRequest, FakeCluster, outcomeOf, raw, route, flushMicrotasks } from './fake-cluster.js'
+import { FakeCluster, flushMicrotasks, outcomeOf, type ReceivedRequest, raw, route } from './fake-cluster.js'
 
 /** The error that a call is expected to end with. */
 interface ExpectedError {
@@ -115,7 +115,11 @@ describe('the outcome of a write', () => {
     expect(written.error).toMatchObject(expected)
   })
 
-  const sentPaths: readonly (readonly [string, ExpectedError, (cluster: FakeCluster, abort: AbortController) => void])[] = [
+  const sentPaths: readonly (readonly [
+    string,
+    ExpectedError,
+    (cluster: FakeCluster, abort: AbortController) => void,
+  ])[] = [
     ['sent, no answer until the deadline', unknown, (cluster) => cluster.clock.advance(6_000)],
     ['sent, aborted', unknown, (_, abort) => abort.abort()],
     ['sent, client closed', unknown, (cluster) => cluster.core.close()],
@@ -176,7 +180,9 @@ describe('the outcome of a write', () => {
       route({ range: 3, generation: 2, start: raw('m') }, 3),
     ]
     cluster.runDeferred()
-    cluster.nodes.flatMap<ReceivedRequest>((node) => node.arrived.splice(0))[0]!.reject('RANGE_MOVED', { routes: splitRoutes })
+    cluster.nodes
+      .flatMap<ReceivedRequest>((node) => node.arrived.splice(0))[0]!
+      .reject('RANGE_MOVED', { routes: splitRoutes })
     cluster.runDeferred()
     const repeat = cluster.node(2).takeOne('write')
     expect(repeat.request).toMatchObject({ range: 2, generation: 2, origin: { sequence: 1 } })

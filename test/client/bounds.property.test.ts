@@ -1,8 +1,8 @@
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
-import { limits } from '../../src/common/base/limits.js'
 import { Admission, type AdmissionItem } from '../../src/client/calls/admission.js'
 import { Sequences } from '../../src/client/calls/sequences.js'
+import { limits } from '../../src/common/base/limits.js'
 import { times } from '../support/property.js'
 
 interface TestCall extends AdmissionItem {

@@ -1,11 +1,11 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import type { HoldfastError } from '../../src/common/base/errors.js'
-import { limits } from '../../src/common/base/limits.js'
 import { Admission } from '../../src/client/calls/admission.js'
 import { Sequences } from '../../src/client/calls/sequences.js'
+import type { HoldfastError } from '../../src/common/base/errors.js'
+import { limits } from '../../src/common/base/limits.js'
 import { times } from '../support/property.js'
-import { FakeCluster, type Outcome, outcomeOf, raw, route, flushMicrotasks } from './fake-cluster.js'
+import { FakeCluster, flushMicrotasks, type Outcome, outcomeOf, raw, route } from './fake-cluster.js'
 
 describe('sequences', () => {
   it('lowest is the smallest open sequence, or the next sequence if none is open', () => {
@@ -80,9 +80,7 @@ describe('admission control', () => {
 
   it('skips calls that ended while queued', () => {
     const started: TestCall[] = []
-    const admission = new Admission<TestCall>({ ...bounds, clientRequestsInFlightMax: 1 }, (call) =>
-      started.push(call),
-    )
+    const admission = new Admission<TestCall>({ ...bounds, clientRequestsInFlightMax: 1 }, (call) => started.push(call))
     const [first, abandoned, third] = [1, 2, 3].map((bytes) => ({ bytes, isDone: false }))
     for (const call of [first!, abandoned!, third!]) admission.enter(call)
     abandoned!.isDone = true

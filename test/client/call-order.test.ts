@@ -4,7 +4,7 @@ import type { Version } from '../../src/common/base/ids.js'
 import { limits } from '../../src/common/base/limits.js'
 import { validateRequest } from '../../src/common/protocol/client-frames.js'
 import type { WriteRequest } from '../../src/common/protocol/requests.js'
-import { type ReceivedRequest, FakeCluster, outcomeOf, raw, route, flushMicrotasks } from './fake-cluster.js'
+import { FakeCluster, flushMicrotasks, outcomeOf, type ReceivedRequest, raw, route } from './fake-cluster.js'
 
 const writesAt = (cluster: FakeCluster, node: number): ReceivedRequest<WriteRequest>[] =>
   cluster.node(node).arrived.splice(0) as ReceivedRequest<WriteRequest>[]

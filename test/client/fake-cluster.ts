@@ -1,3 +1,4 @@
+import { ClientCore, type CoreCallOptions } from '../../src/client/core.js'
 import type { Descriptor, NodeInfo } from '../../src/common/base/descriptor.js'
 import type { ErrorCode } from '../../src/common/base/errors.js'
 import type {
@@ -14,13 +15,12 @@ import type {
 } from '../../src/common/base/ids.js'
 import { KEYSPACES, storedKey } from '../../src/common/base/keyspace.js'
 import { limits } from '../../src/common/base/limits.js'
-import { type CoreCallOptions, ClientCore } from '../../src/client/core.js'
 import type { ClientConnection, ConnectionEvents, Connector } from '../../src/common/grpc/connector-port.js'
 import type { Reply, ReplyError, Request, ServerHello } from '../../src/common/protocol/requests.js'
 import type { Route } from '../../src/common/protocol/routes.js'
 import type { NodeStatus, ReplicaStatus } from '../../src/common/protocol/status.js'
 import type { WriteResult } from '../../src/common/protocol/writes.js'
-import { FakeClock, constantRandom } from './fake-clock.js'
+import { constantRandom, FakeClock } from './fake-clock.js'
 
 export const CLUSTER = '0123456789abcdef0123456789abcdef' as ClusterId
 export const FIRST_VERSION = 1_000_000 as Version

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest'
-import { HoldfastError } from '../../src/common/base/errors.js'
 import { endpointsOf, withNextStep } from '../../src/client/connect.js'
 import { ConditionFailedError } from '../../src/client/data/conditions.js'
 import { HoldfastClient } from '../../src/client/holdfast.js'
 import type { BatchOperation, Entry, Holdfast, ScanOptions } from '../../src/client/types.js'
+import { HoldfastError } from '../../src/common/base/errors.js'
 import type { Codec } from '../../src/common/protocol/codecs.js'
 import { raw, route } from './fake-cluster.js'
 import { ModelCluster } from './model-cluster.js'
@@ -326,7 +326,9 @@ describe('ranges', () => {
       code: 'INVALID_ARGUMENT',
       message: 'there is no range 9',
     })
-    await expect(run(db.cluster.transferLeader({ range: 1.5, to: 1 }))).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
+    await expect(run(db.cluster.transferLeader({ range: 1.5, to: 1 }))).rejects.toMatchObject({
+      code: 'INVALID_ARGUMENT',
+    })
     expect(cluster.executed).toEqual([])
   })
 
@@ -375,10 +377,13 @@ describe('endpoints', () => {
     expect(endpointsOf(['db-1.local:7400'])).toEqual(['db-1.local:7400'])
   })
 
-  it.each(['', 'localhost', '7400', 'a:0', 'a:65536', 'http://a:7400', 'a:b'])('%j is rejected with a clear error', (endpoint) => {
-    expect(() => endpointsOf(endpoint)).toThrow(/is not an address; expected host:port/)
-    expect(() => endpointsOf([])).toThrow(/at least one/)
-  })
+  it.each(['', 'localhost', '7400', 'a:0', 'a:65536', 'http://a:7400', 'a:b'])(
+    '%j is rejected with a clear error',
+    (endpoint) => {
+      expect(() => endpointsOf(endpoint)).toThrow(/is not an address; expected host:port/)
+      expect(() => endpointsOf([])).toThrow(/at least one/)
+    },
+  )
 
   it('the error says how to start a cluster if nothing listens at the default endpoint', () => {
     const rejected = new HoldfastError('UNAVAILABLE', 'no endpoint answered: A (connect ECONNREFUSED A)')

@@ -1,13 +1,13 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import type { Key } from '../../src/common/base/ids.js'
-import { META_SPAN } from '../../src/common/base/keyspace.js'
-import type { TupleElement } from '../../src/common/base/tuple.js'
 import { boundToJson, keyFromJson, keyToJson, storedKeyToJson } from '../../src/client/data/key-json.js'
 import { decodeKey, encodeKey, type KeyInput } from '../../src/client/data/keys.js'
 import { valueFromJson, valueToJson } from '../../src/client/data/value-json.js'
 import { decodeValue, encodeValue } from '../../src/client/data/values.js'
 import { storedSpan } from '../../src/client/scans/spans.js'
+import type { Key } from '../../src/common/base/ids.js'
+import { META_SPAN } from '../../src/common/base/keyspace.js'
+import type { TupleElement } from '../../src/common/base/tuple.js'
 import type { Codec } from '../../src/common/protocol/codecs.js'
 
 const text = fc.string({ unit: 'grapheme' })

@@ -1,10 +1,10 @@
-import { silentLogger } from '../../src/common/base/ports.js'
 import { describe, expect, it } from 'vitest'
+import { type LinkOwner, NodeLink } from '../../src/client/routing/link.js'
 import { limits } from '../../src/common/base/limits.js'
+import { silentLogger } from '../../src/common/base/ports.js'
 import { TimerWheel } from '../../src/common/base/timer-wheel.js'
 import type { Connector } from '../../src/common/grpc/connector-port.js'
-import { type LinkOwner, NodeLink } from '../../src/client/routing/link.js'
-import { FakeClock, constantRandom } from './fake-clock.js'
+import { constantRandom, FakeClock } from './fake-clock.js'
 
 /** A link to a node that refuses all connections. */
 function refused() {
@@ -19,7 +19,11 @@ function refused() {
   }
   const owner = { onDown() {} } as unknown as LinkOwner
   const wheel = new TimerWheel(clock)
-  const link = new NodeLink('node-1:7400', { limits, connector, clock, logger: silentLogger, random: constantRandom, wheel }, owner)
+  const link = new NodeLink(
+    'node-1:7400',
+    { limits, connector, clock, logger: silentLogger, random: constantRandom, wheel },
+    owner,
+  )
   return { clock, link, tries: () => tries }
 }
 

@@ -1,12 +1,12 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
+import type { ClientCore } from '../../src/client/core.js'
+import type { ScannedPage } from '../../src/client/scans/span-scanner.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
 import type { Key, Version } from '../../src/common/base/ids.js'
 import { KEYSPACES, storedKey } from '../../src/common/base/keyspace.js'
-import type { ClientCore } from '../../src/client/core.js'
-import type { ScannedPage } from '../../src/client/scans/span-scanner.js'
 import { times } from '../support/property.js'
-import { FakeCluster, outcomeOf, type RangeShape, raw, route, flushMicrotasks } from './fake-cluster.js'
+import { FakeCluster, flushMicrotasks, outcomeOf, type RangeShape, raw, route } from './fake-cluster.js'
 import { ModelCluster } from './model-cluster.js'
 
 const letters = 'abcdefghij'.split('')

@@ -1,10 +1,18 @@
 import type { Key, NodeId, RangeId, Version } from '../../src/common/base/ids.js'
+import { compareEnds, contains } from '../../src/common/base/span.js'
 import type { Condition, FailedCondition } from '../../src/common/protocol/conditions.js'
 import type { RangeRequest, Reply, ReplyError, Request } from '../../src/common/protocol/requests.js'
 import type { Route } from '../../src/common/protocol/routes.js'
 import type { Row } from '../../src/common/protocol/rows.js'
-import { compareEnds, contains } from '../../src/common/base/span.js'
-import { type ReceivedRequest, asNode, FakeCluster, FIRST_VERSION, nodeStatus, replicaStatus, route } from './fake-cluster.js'
+import {
+  asNode,
+  FakeCluster,
+  FIRST_VERSION,
+  nodeStatus,
+  type ReceivedRequest,
+  replicaStatus,
+  route,
+} from './fake-cluster.js'
 
 /** A simple but correct cluster with one map of values. Only leaders answer, and only for their range. */
 export class ModelCluster extends FakeCluster {
@@ -63,7 +71,9 @@ export class ModelCluster extends FakeCluster {
 
   /** Makes node `to` the leader of the range. */
   setLeader(range: RangeId, to: NodeId): void {
-    this.actualRoutes = this.actualRoutes.map((each) => (each.descriptor.range === range ? { ...each, leader: to } : each))
+    this.actualRoutes = this.actualRoutes.map((each) =>
+      each.descriptor.range === range ? { ...each, leader: to } : each,
+    )
   }
 
   execute(incoming: ReceivedRequest): void {

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
+import { pageOf } from '../../src/client/scans/pages.js'
 import type { Span } from '../../src/common/base/descriptor.js'
 import type { Key, Version } from '../../src/common/base/ids.js'
-import { pageOf } from '../../src/client/scans/pages.js'
 
 const key = (text: string) => text as Key
 const range: Span = { start: key('c'), end: key('m') }

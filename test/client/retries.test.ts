@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
-import { limits } from '../../src/common/base/limits.js'
 import { silenceMsOf } from '../../src/client/routing/link.js'
-import { type ReceivedRequest, FakeCluster, outcomeOf, raw, route, flushMicrotasks } from './fake-cluster.js'
+import { limits } from '../../src/common/base/limits.js'
+import { FakeCluster, flushMicrotasks, outcomeOf, type ReceivedRequest, raw, route } from './fake-cluster.js'
 
 const SILENCE_MS_MAX = silenceMsOf(limits)
 const whole = { range: 2 }

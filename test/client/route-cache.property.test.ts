@@ -1,8 +1,8 @@
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
+import { type CachedRoute, RouteCache } from '../../src/client/routing/route-cache.js'
 import type { Key } from '../../src/common/base/ids.js'
 import { contains, overlaps } from '../../src/common/base/span.js'
-import { type CachedRoute, RouteCache } from '../../src/client/routing/route-cache.js'
 import type { Route } from '../../src/common/protocol/routes.js'
 import { times } from '../support/property.js'
 import { asNode, raw, route } from './fake-cluster.js'
@@ -90,7 +90,8 @@ class Learns implements Command {
       // For each of its keys, the cache has the last route, or a newer one. (If one part of a split replaces the former
       // range, there is a gap for the other part, not the old route.)
       if (contains(last.span, key)) expect(now?.descriptor.generation).toBeGreaterThanOrEqual(last.generation)
-      if (reported.length === 1 && now !== null) expect(now.descriptor.generation).toBeGreaterThanOrEqual(before.get(key)!)
+      if (reported.length === 1 && now !== null)
+        expect(now.descriptor.generation).toBeGreaterThanOrEqual(before.get(key)!)
     }
   }
   toString = () => `learn ${this.#places.join()} from ${this.#from}`

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
-import type { Key, RangeId, Version } from '../../src/common/base/ids.js'
 import { keyBelow, RouteCache } from '../../src/client/routing/route-cache.js'
-import { asNode, FakeCluster, FIRST_VERSION, outcomeOf, raw, route, flushMicrotasks } from './fake-cluster.js'
+import type { Key, RangeId, Version } from '../../src/common/base/ids.js'
+import { asNode, FakeCluster, FIRST_VERSION, flushMicrotasks, outcomeOf, raw, route } from './fake-cluster.js'
 
 const whole = { range: 2, generation: 1 }
 const left = { range: 2, generation: 2, end: raw('m') }
@@ -332,27 +332,24 @@ describe('routing', () => {
   it.each([
     ['has restarted', 'serve'],
     ['was down when the client began', 'refuse'],
-  ] as const)(
-    'a node whose advertised address is unreachable is reached at its endpoint: it %s',
-    async (_, mode) => {
-      const cluster = new FakeCluster({ isPublished: true })
-      const one = cluster.node(1)
-      one.mode = mode
-      void cluster.core.ready()
-      cluster.clock.advance(20)
-      one.drop()
-      one.mode = 'refuse'
-      cluster.clock.advance(2_000)
-      one.mode = 'serve'
-      const written = cluster.write()
-      for (let step = 0; step < 300 && one.arrived.length === 0; step++) {
-        cluster.clock.advance(10)
-        for (const other of [cluster.node(2), cluster.node(3)])
-          for (const incoming of other.arrived.splice(0)) incoming.reject('NOT_LEADER', { routes: [route(whole, 1)] })
-      }
-      one.takeOne('write').replyWritten(2_000_000)
-      await flushMicrotasks()
-      expect(written.value).toBeDefined()
-    },
-  )
+  ] as const)('a node whose advertised address is unreachable is reached at its endpoint: it %s', async (_, mode) => {
+    const cluster = new FakeCluster({ isPublished: true })
+    const one = cluster.node(1)
+    one.mode = mode
+    void cluster.core.ready()
+    cluster.clock.advance(20)
+    one.drop()
+    one.mode = 'refuse'
+    cluster.clock.advance(2_000)
+    one.mode = 'serve'
+    const written = cluster.write()
+    for (let step = 0; step < 300 && one.arrived.length === 0; step++) {
+      cluster.clock.advance(10)
+      for (const other of [cluster.node(2), cluster.node(3)])
+        for (const incoming of other.arrived.splice(0)) incoming.reject('NOT_LEADER', { routes: [route(whole, 1)] })
+    }
+    one.takeOne('write').replyWritten(2_000_000)
+    await flushMicrotasks()
+    expect(written.value).toBeDefined()
+  })
 })

@@ -4,7 +4,7 @@ import type { HoldfastError } from '../../src/common/base/errors.js'
 import { checkLinearizability, describeOperations } from '../../src/testing/simulator/histories/linearizability.js'
 import type { Operation } from '../../src/testing/simulator/histories/operation.js'
 import { times } from '../support/property.js'
-import { type ReceivedRequest, asNode, raw, route, flushMicrotasks } from './fake-cluster.js'
+import { asNode, flushMicrotasks, type ReceivedRequest, raw, route } from './fake-cluster.js'
 import { ModelCluster } from './model-cluster.js'
 
 /** The longest pause of a client between two attempts. */
@@ -114,7 +114,9 @@ it('calls of one client take effect in order, however they are executed and answ
         const abandoned = history
           .filter((call) => call.op === 'put' && call.status !== 'ok')
           .map((call) => 'value' in call && call.value)
-        expect(written).toEqual(requested[key]!.filter((value) => written.includes(value) || !abandoned.includes(value)))
+        expect(written).toEqual(
+          requested[key]!.filter((value) => written.includes(value) || !abandoned.includes(value)),
+        )
       }
     }),
     times(300, 64),

@@ -4,7 +4,11 @@ import { entity } from '../../src/app/index.js'
 import type { BatchOperation } from '../../src/client/index.js'
 import { simulate } from '../../src/testing/index.js'
 
-const Counter = entity('counter', { initialState: () => ({ n: 0 }), events: {} }, { commands: {}, views: { value: ({ n }) => n } })
+const Counter = entity(
+  'counter',
+  { initialState: () => ({ n: 0 }), events: {} },
+  { commands: {}, views: { value: ({ n }) => n } },
+)
 
 async function consume(items: AsyncIterable<unknown>): Promise<void> {
   for await (const item of items) void item
@@ -43,7 +47,9 @@ it('puts and deletes in a batch take conditions, and one that fails prevents eve
       { delete: 'a', ifValue: 1, codec: 'json' },
     ]
     for (const operation of failing) {
-      await expect(db.batch([{ put: 'c', value: 1 }, operation])).rejects.toMatchObject({ failed: [{ key: 'a', version }] })
+      await expect(db.batch([{ put: 'c', value: 1 }, operation])).rejects.toMatchObject({
+        failed: [{ key: 'a', version }],
+      })
     }
     await db.batch([
       { put: 'a', value: 3, ifVersion: version },

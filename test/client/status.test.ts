@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
-import type { Key, LogIndex, RangeId, Term } from '../../src/common/base/ids.js'
 import type { StatusAnswer } from '../../src/client/status.js'
 import { locateRange, mergeStatus } from '../../src/client/status.js'
+import type { Key, LogIndex, RangeId, Term } from '../../src/common/base/ids.js'
 import { type ReplicaStatus, status } from '../../src/common/protocol/status.js'
 import { Reader } from '../../src/common/protocol/wire/reader.js'
 import { Writer } from '../../src/common/protocol/wire/writer.js'
@@ -11,13 +11,13 @@ import {
   CLUSTER,
   descriptor,
   FakeCluster,
+  flushMicrotasks,
   nodeInfo,
   nodeStatus,
   outcomeOf,
   type RangeShape,
   raw,
   replicaStatus,
-  flushMicrotasks,
 } from './fake-cluster.js'
 
 function replica(shape: RangeShape, role: ReplicaStatus['role'], term: number): ReplicaStatus {

@@ -4,22 +4,19 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { Extractor, ExtractorConfig, ExtractorLogLevel, type IConfigFile } from '@microsoft/api-extractor'
 
-/**
- * The entry points of the package. The flag says whether the report includes types that are mentioned but not exported:
- * for the simulated cluster that would be most of the store.
- */
+/** The package's entry points. `includeUnexported` adds types that the API refers to but does not export. */
 const ENTRIES = [
-  { name: 'holdfast', folder: 'client', mentioned: true },
-  { name: 'holdfast-app', folder: 'app', mentioned: false },
-  { name: 'holdfast-server', folder: 'server', mentioned: true },
-  { name: 'holdfast-testing', folder: 'testing', mentioned: false },
+  { name: 'holdfast', folder: 'client', includeUnexported: true },
+  { name: 'holdfast-app', folder: 'app', includeUnexported: false },
+  { name: 'holdfast-server', folder: 'server', includeUnexported: true },
+  { name: 'holdfast-testing', folder: 'testing', includeUnexported: false },
 ]
 const root = fileURLToPath(new URL('../..', import.meta.url))
 const update = process.argv.includes('--update')
 const quiet = { default: { logLevel: ExtractorLogLevel.None } }
 
 let changed = false
-for (const { name, folder, mentioned } of ENTRIES) {
+for (const { name, folder, includeUnexported } of ENTRIES) {
   const configObject: IConfigFile = {
     projectFolder: root,
     mainEntryPointFilePath: join(root, 'dist', 'src', folder, 'index.d.ts'),
@@ -29,7 +26,7 @@ for (const { name, folder, mentioned } of ENTRIES) {
       reportFileName: `${name}.api.md`,
       reportFolder: join(root, 'docs/reference/api-reports'),
       reportTempFolder: join(root, 'dist', 'api'),
-      includeForgottenExports: mentioned,
+      includeForgottenExports: includeUnexported,
     },
     docModel: { enabled: false },
     dtsRollup: { enabled: false },
@@ -49,9 +46,9 @@ for (const { name, folder, mentioned } of ENTRIES) {
   })
   if (!apiReportChanged) continue
   changed = true
-  console.log(`docs/reference/api-reports/${name}.api.md ${update ? 'brought up to date' : `is not what dist/api/${name}.api.md says`}`)
+  console.log(`docs/reference/api-reports/${name}.api.md ${update ? 'was updated' : `differs from dist/api/${name}.api.md`}`)
 }
 if (changed && !update) {
-  console.log('If users are meant to see that change: npm run verify -- --update-api, and a line in CHANGELOG.md')
+  console.log('If the API change is intended, run "npm run verify -- --update-api" and describe it in CHANGELOG.md')
   process.exitCode = 1
 }

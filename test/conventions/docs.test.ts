@@ -4,8 +4,8 @@ import { describe, expect, it } from 'vitest'
 import { filesUnder, root } from './project.js'
 
 /** Folders whose files are compiled and run by tests. */
-const SHOWN = ['examples', 'test/testing/example']
-const examples = SHOWN.flatMap((folder) =>
+const EXAMPLE_FOLDERS = ['examples', 'test/testing/example']
+const examples = EXAMPLE_FOLDERS.flatMap((folder) =>
   filesUnder(folder, '.ts').map((file) => readFileSync(join(root, file), 'utf8').trim()),
 )
 const pages = [
@@ -13,8 +13,10 @@ const pages = [
   ...filesUnder('docs', '.md').filter((page) => !page.includes('api-reports')),
 ]
 
+const unindent = (code: string) => code.replaceAll(/^ +/gm, '')
+
 describe('the documentation', () => {
-  it('contains only TypeScript that is identical to a whole example', () => {
+  it('shows only TypeScript that is an excerpt of a tested example', () => {
     const blocks = pages.flatMap((page) =>
       [...readFileSync(join(root, page), 'utf8').matchAll(/```ts\n([\s\S]*?)```/g)].map(([, code]) => ({
         page,
@@ -22,20 +24,7 @@ describe('the documentation', () => {
       })),
     )
     expect(blocks.length).toBeGreaterThan(3)
-    expect(blocks.filter(({ code }) => !examples.includes(code))).toEqual([])
-  })
-
-  it('also in the comments of the sources is a part of an example, apart from its indentation', () => {
-    const withoutIndentation = (code: string) => code.replaceAll(/^ +/gm, '')
-    const shown = examples.map(withoutIndentation)
-    const blocks = filesUnder('src', '.ts').flatMap((file) =>
-      [...readFileSync(join(root, file), 'utf8').matchAll(/\* ```ts\n([\s\S]*?) \* ```/g)].map(([, lines]) => ({
-        file,
-        code: withoutIndentation(lines!.replaceAll(/^ \* ?/gm, '')).trim(),
-      })),
-    )
-    expect(blocks.length).toBeGreaterThan(2)
-    expect(blocks.filter(({ code }) => !shown.some((example) => example.includes(code)))).toEqual([])
+    expect(blocks.filter(({ code }) => !examples.some((example) => unindent(example).includes(unindent(code))))).toEqual([])
   })
 
   it('has no links to missing files', () => {

@@ -17,7 +17,7 @@ function documentedRows(): Map<string, string[]> {
 describe('docs/reference/errors.md', () => {
   const rows = documentedRows()
 
-  it.each(errorCodes)('%s is documented like in the error catalogue', (code) => {
+  it.each(errorCodes)('%s matches its entry in the error catalog', (code) => {
     const entry = errorCatalogue[code]
     const [applied, grpc, retry, exit, meaning, action] = rows.get(code) ?? []
     expect({ applied, grpc, retry, exit }).toEqual({

@@ -6,7 +6,7 @@ const PURE_MODULES = [
   'src/common/base',
   'src/common/access',
   'src/store/raft',
-  'src/store/kv',
+  'src/store/kv', 'src/store/placement',
   'src/common/range',
   'src/app/entity',
   'src/app/workflow',
@@ -78,7 +78,7 @@ function findBanned(source: SourceFile, banned: Readonly<Record<string, string>>
 
 function isFreeName(node: ts.Identifier): boolean {
   const { parent } = node
-  // A date as a value reads no clock.
+  // Testing for a Date, or naming its type, does not read the clock.
   const isTested = ts.isBinaryExpression(parent) && parent.operatorToken.kind === ts.SyntaxKind.InstanceOfKeyword
   if (node.text === 'Date' && (isTested || ts.isTypeReferenceNode(parent))) return false
   if (node.text === 'Promise' && ts.isTypeReferenceNode(parent)) return false
@@ -95,17 +95,18 @@ describe('pure folders', () => {
   })
 
   it.each(PURE_MODULES)('%s imports neither node: nor packages', (module) => {
-    const wrong = readSources(module).flatMap((source) =>
+    const violations = readSources(module).flatMap((source) =>
       source.imports
         .filter(({ specifier }) => !specifier.startsWith('.'))
         .map(({ specifier, line }) => `${source.path}:${line} imports ${specifier}: take it as a port`),
     )
-    expect(wrong).toEqual([])
+    expect(violations).toEqual([])
   })
 })
 
 describe('folders that run in the simulator', () => {
   const exceptions: readonly { readonly path: string; readonly name: RegExp; readonly why: string }[] = [
+    { path: 'src/client/grpc/auth-connection.ts', name: /./, why: 'real gRPC, which the simulator replaces' },
     { path: 'src/client/real-ports.ts', name: /./, why: "the SDK's real clock and random numbers" },
     {
       path: 'src/testing/simulator/world/scheduler.ts',

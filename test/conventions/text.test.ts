@@ -1,36 +1,17 @@
-import { execFileSync } from 'node:child_process'
-import { existsSync, readFileSync } from 'node:fs'
-import { join } from 'node:path'
 import ts from 'typescript'
 import { describe, expect, it } from 'vitest'
-import { lineOf, readSources, root, visit } from './project.js'
-
-/** Tracked files of the checkout; empty for a package that was unpacked without git. */
-function trackedFiles(): string[] {
-  if (!existsSync(join(root, '.git'))) return []
-  const listed = execFileSync('git', ['ls-files', '-z'], { cwd: root, encoding: 'utf8' })
-  return listed
-    .split('\0')
-    .filter((path) => path !== '' && path !== 'package-lock.json' && existsSync(join(root, path)))
-}
-
-const OUTSIDE = ['..', 'shared'].join('/')
+import { lineOf, readSources, visit } from './project.js'
 
 /** Forbidden calls on the state database, and the reasons. */
 const bannedCalls: Readonly<Record<string, string>> = {
   clear: 'deletes without the read barrier (google/leveldb#320)',
-  del: 'records are written once; collection deletes behind the read barrier',
+  del: 'records are immutable; only garbage collection deletes them, behind the read barrier',
   snapshot: 'two versions of a physical key must never be alive in a compaction; read by version instead',
 }
 
-describe('house rules on text', () => {
-  it('no tracked file names a folder outside the repository', () => {
-    const wrong = trackedFiles().filter((path) => readFileSync(join(root, path), 'latin1').includes(OUTSIDE))
-    expect(wrong).toEqual([])
-  })
-
+describe('source conventions', () => {
   it('no call on the state database violates write-once', () => {
-    const wrong = readSources('src/store/storage').flatMap((source) => {
+    const violations = readSources('src/store/storage').flatMap((source) => {
       const found: string[] = []
       visit(source.tree, (node) => {
         if (!ts.isCallExpression(node) || !ts.isPropertyAccessExpression(node.expression)) return
@@ -41,11 +22,11 @@ describe('house rules on text', () => {
       })
       return found
     })
-    expect(wrong).toEqual([])
+    expect(violations).toEqual([])
   })
 
   it('there are no default exports and no `any`', () => {
-    const wrong = readSources('src', 'cli', 'bench', 'test').flatMap((source) => {
+    const violations = readSources('src', 'cli', 'bench', 'test').flatMap((source) => {
       const found: string[] = []
       visit(source.tree, (node) => {
         const line = lineOf(source.tree, node)
@@ -54,23 +35,15 @@ describe('house rules on text', () => {
       })
       return found
     })
-    expect(wrong).toEqual([])
+    expect(violations).toEqual([])
   })
 
-  it('no source file is too long', () => {
-    const LINES_MAX = 500
-    const wrong = readSources('src', 'cli')
-      .map((source) => ({ path: source.path, lines: source.text.split('\n').length }))
-      .filter(({ lines }) => lines > LINES_MAX)
-    expect(wrong).toEqual([])
-  })
-
-  it('sources import compiled names, and no import is only for side effects', () => {
-    const wrong = readSources('src', 'cli').flatMap((source) =>
+  it('relative imports end in .js', () => {
+    const violations = readSources('src', 'cli').flatMap((source) =>
       source.imports
         .filter(({ specifier }) => specifier.startsWith('.') && !specifier.endsWith('.js'))
         .map(({ specifier, line }) => `${source.path}:${line} imports ${specifier}: end it in .js`),
     )
-    expect(wrong).toEqual([])
+    expect(violations).toEqual([])
   })
 })

@@ -90,7 +90,7 @@ describe('the count of tests', () => {
 })
 
 describe('a command started by the tools', () => {
-  it('gets the signals of this process, and its exit code is like in a shell', async () => {
+  it('receives forwarded signals, and reports its exit code as a shell would', async () => {
     const { run } = await load<ProcessesModule>('processes.mjs')
     const marker = join(folder, 'started')
     const program = `require('fs').writeFileSync(${JSON.stringify(marker)}, ''); setInterval(() => {}, 1000)`
@@ -103,13 +103,15 @@ describe('a command started by the tools', () => {
 })
 
 describe('tools', () => {
-  it('need only Node, so that they can install everything else', () => {
-    const wrong = filesUnder('tools', '.mjs').flatMap((path) =>
+  it('import no packages, because they run before the packages are installed', () => {
+    // The code generator is imported lazily, after the installation.
+const scripts = filesUnder('tools', '.mjs').filter((path) => path !== 'tools/lib/emit-codecs.mjs')
+const violations = scripts.flatMap((path) =>
       [...readFileSync(join(root, path), 'utf8').matchAll(/(?:from|import\()\s*'([^']+)'/g)]
         .map(([, specifier]) => specifier!)
         .filter((specifier) => !specifier.startsWith('node:') && !specifier.startsWith('.'))
         .map((specifier) => `${path} imports ${specifier}`),
     )
-    expect(wrong).toEqual([])
+    expect(violations).toEqual([])
   })
 })

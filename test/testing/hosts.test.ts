@@ -33,7 +33,7 @@ const faults: Record<string, (host: SimulatedHost) => Promise<() => unknown>> = 
     await host.close()
     return () => host.restart()
   },
-  'isolated': async (host) => host.partition(),
+  isolated: async (host) => host.partition(),
   'partitioned from nodes': async (host) => host.partition('nodes'),
   'partitioned from callers': async (host) => host.partition('callers'),
 }

@@ -2,16 +2,16 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest'
-import type { Version } from '../../src/common/base/ids.js'
-import { LIMIT_NAMES, limits } from '../../src/common/base/limits.js'
-import type { InjectedFault } from '../../src/testing/faults.js'
 import { ClientCore } from '../../src/client/core.js'
 import { HoldfastClient } from '../../src/client/holdfast.js'
 import type { Holdfast } from '../../src/client/types.js'
+import type { Version } from '../../src/common/base/ids.js'
+import { LIMIT_NAMES, limits } from '../../src/common/base/limits.js'
+import type { InjectedFault } from '../../src/testing/faults.js'
+import { simulate } from '../../src/testing/simulate.js'
 import { SimCluster } from '../../src/testing/simulator/cluster.js'
 import { AcknowledgedWrites } from '../../src/testing/simulator/workload/acknowledged-writes.js'
 import { RealTimeError } from '../../src/testing/simulator/world/timer-guard.js'
-import { simulate } from '../../src/testing/simulate.js'
 
 describe('a simulated cluster for users', () => {
   it('serves the SDK through a crash of the leader', async () => {
@@ -82,20 +82,32 @@ describe('a simulated cluster for users', () => {
     expect(await cluster.run(scanSlowly, { timeout: '10m' })).toBe('a'.repeat(keys.length))
   })
 
-  it.each(['none', 'random'] as const)('has three nodes and production limits for any seed, with faults: %s', async (faults) => {
-    const start = vi.spyOn(SimCluster.prototype, 'start').mockResolvedValue()
-    onTestFinished(() => start.mockRestore())
-    for (let seed = 0; seed < 30; seed++) {
-      await simulate({ seed, faults }).run(async () => {})
-      const cluster = start.mock.contexts[seed] as SimCluster
-      expect(cluster.nodes).toHaveLength(3)
-      expect(LIMIT_NAMES.filter((name) => cluster.limits[name] !== limits[name])).toEqual(['walSegmentBytes', 'walLookaheadBytes'])
-    }
-  })
+  it.each(['none', 'random'] as const)(
+    'has three nodes and production limits for any seed, with faults: %s',
+    async (faults) => {
+      const start = vi.spyOn(SimCluster.prototype, 'start').mockResolvedValue()
+      onTestFinished(() => start.mockRestore())
+      for (let seed = 0; seed < 30; seed++) {
+        await simulate({ seed, faults }).run(async () => {})
+        const cluster = start.mock.contexts[seed] as SimCluster
+        expect(cluster.nodes).toHaveLength(3)
+        expect(LIMIT_NAMES.filter((name) => cluster.limits[name] !== limits[name])).toEqual([
+          'walSegmentBytes',
+          'walLookaheadBytes',
+        ])
+      }
+    },
+  )
 
   it.each<InjectedFault>([
-    ...(['crash', 'power off', 'kill', 'pause', 'drain', 'connection reset'] as const).map((kind) => ({ kind, target: 1 })),
-    ...(['disk full', 'disk hang', 'fsync failure', 'disk wipe', 'disk corruption'] as const).map((kind) => ({ kind, target: 2 })),
+    ...(['crash', 'power off', 'kill', 'pause', 'drain', 'connection reset'] as const).map((kind) => ({
+      kind,
+      target: 1,
+    })),
+    ...(['disk full', 'disk hang', 'fsync failure', 'disk wipe', 'disk corruption'] as const).map((kind) => ({
+      kind,
+      target: 2,
+    })),
     { kind: 'clock skew', target: 'leader', offset: '-5s' },
     { kind: 'slow network', delay: '20ms', loss: 0.1 },
   ])('recovers from an injected $kind', async (fault) => {

@@ -48,7 +48,8 @@ export const SLOW = [
   'test/server/restart.test.ts',
   'test/server/two-programs.test.ts',
 
-  // These are exhaustive searches, or test the simulator itself.
+  // These run the compiler, search exhaustively, or test the simulator itself.
+  'test/conventions/docstring-examples.test.ts',
   'test/sim/sim.test.ts',
   'test/sim/state-guards.test.ts',
   'test/store/raft/quiescence/quiescence.test.ts',

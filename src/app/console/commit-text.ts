@@ -2,7 +2,7 @@
 import { valueToJson } from '../../client/data/value-json.js'
 import type { Commit, HostRow } from '../entity/rows.js'
 import { isFinished } from '../workflow/run.js'
-import type { HistoryEvent, GraphNode, RunGraph } from '../workflow/types.js'
+import type { GraphNode, HistoryEvent, RunGraph } from '../workflow/types.js'
 
 export function causeOf({ call, fired, settled }: Commit): string {
   if (call !== undefined) return `call ${call.name}${call.caller === null ? '' : ` by ${call.caller}`}`
@@ -30,7 +30,11 @@ export function timeOf(ms: number): string {
 
 /** Describes an event's execution number, attempt and host, as far as it has them. */
 export function describeAttempt({ host, durationMs, execution, attempt }: HistoryEvent): string {
-  const parts = [execution && `execution ${execution}`, attempt && `attempt ${attempt}`, host && `${durationMs} ms on ${host}`]
+  const parts = [
+    execution && `execution ${execution}`,
+    attempt && `attempt ${attempt}`,
+    host && `${durationMs} ms on ${host}`,
+  ]
   return parts.filter(Boolean).join(', ')
 }
 

@@ -3,19 +3,19 @@
 import { randomUUID } from 'node:crypto'
 import type { HttpBindings } from '@hono/node-server'
 import { type Context, Hono, type HonoRequest } from 'hono'
-import { HoldfastError } from '../../common/base/errors.js'
 import type { Holdfast } from '../../client/types.js'
-import { messageOf, RejectedError } from '../entity/outcome.js'
-import { gatewayLimits } from '../http/limits.js'
-import { HttpError, toErrorResponse } from '../http/errors.js'
-import { rejectCrossOrigin } from '../http/request.js'
-import { createHonoServer, listenOn } from '../http/server.js'
+import { HoldfastError } from '../../common/base/errors.js'
+import { isLoopback, parseAddress } from '../../common/process/addresses.js'
 import type { ListenerTls } from '../../common/security/acceptor.js'
 import type { Login } from '../../common/security/credentials.js'
 import { CHALLENGE, withTls } from '../../common/security/http.js'
-import { isLoopback, parseAddress } from '../../common/process/addresses.js'
+import { messageOf, RejectedError } from '../entity/outcome.js'
+import { HttpError, toErrorResponse } from '../http/errors.js'
+import { gatewayLimits } from '../http/limits.js'
+import { rejectCrossOrigin } from '../http/request.js'
+import { createHonoServer, listenOn } from '../http/server.js'
 import type { Html } from './html.js'
-import { renderDocument, note, PATHS, type Page, type Section } from './layout.js'
+import { note, PATHS, type Page, renderDocument, type Section } from './layout.js'
 import { clusterPage, hostsPage } from './pages/cluster.js'
 import { consumersPage, repairConsumer } from './pages/consumers.js'
 import { dataPage } from './pages/data.js'
@@ -137,14 +137,16 @@ class ConsoleHandler {
       return new Response(text, { status, headers })
     }
     try {
-      if (++this.#activeRequests > REQUESTS_MAX) throw new HoldfastError('OVERLOADED', 'too many pages are loading; try again')
+      if (++this.#activeRequests > REQUESTS_MAX)
+        throw new HoldfastError('OVERLOADED', 'too many pages are loading; try again')
       rejectCrossOrigin(env.incoming)
       if (route === undefined) throw new HttpError(404, 'INVALID_ARGUMENT', 'there is no such page')
       if (req.method === 'GET' || req.method === 'HEAD') return respond(200, await this.#asUser(req, route.get))
       if (req.method === 'POST' && route.post !== undefined) return await this.#submit(context, route.post)
       throw new HttpError(405, 'INVALID_ARGUMENT', 'expected GET')
     } catch (error) {
-      const status = error instanceof RejectedError ? 404 : error instanceof HoldfastError ? toErrorResponse(error).status : 500
+      const status =
+        error instanceof RejectedError ? 404 : error instanceof HoldfastError ? toErrorResponse(error).status : 500
       if (status === 401) headers.set(...CHALLENGE)
       return respond(status, { title: 'Cannot show this page', body: errorNote(error) })
     } finally {
@@ -154,7 +156,9 @@ class ConsoleHandler {
 
   /** Runs a form's action and redirects back to its page, so that reloading does not repeat the action. */
   async #submit(context: ConsoleContext, action: NonNullable<Route['post']>): Promise<Response> {
-    const notice = await this.#asUser(context.req, (request) => action(request).then((text) => note('good', text), errorNote))
+    const notice = await this.#asUser(context.req, (request) =>
+      action(request).then((text) => note('good', text), errorNote),
+    )
     const key = randomUUID()
     this.#notices.set(key, notice)
     if (this.#notices.size > REQUESTS_MAX) this.#notices.delete(this.#notices.keys().next().value!)
@@ -175,7 +179,8 @@ class ConsoleHandler {
 
 async function readForm(req: HonoRequest): Promise<Record<string, string>> {
   const { bodyBytesMax } = gatewayLimits
-  if (Number(req.header('content-length')) <= bodyBytesMax) return Object.fromEntries(new URLSearchParams(await req.text()))
+  if (Number(req.header('content-length')) <= bodyBytesMax)
+    return Object.fromEntries(new URLSearchParams(await req.text()))
   throw new HoldfastError('TOO_LARGE', `expected a form with a Content-Length of at most ${bodyBytesMax}`)
 }
 

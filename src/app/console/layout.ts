@@ -124,7 +124,9 @@ export function value(data: unknown, { isOpen = false } = {}): Content {
 /** Renders a GET form that opens `path` with the `fixed` parameters and the form's fields. */
 export function search(path: string, fixed: Params, fields: Content, label: string): Html {
   const [target, query] = urlOf(path, fixed).split('?')
-  const hidden = [...new URLSearchParams(query)].map(([name, each]) => html`<input type="hidden" name="${name}" value="${each}">`)
+  const hidden = [...new URLSearchParams(query)].map(
+    ([name, each]) => html`<input type="hidden" name="${name}" value="${each}">`,
+  )
   return html`<form action="${target}">${hidden}${fields}<button>${label}</button></form>`
 }
 

@@ -1,9 +1,9 @@
-import { invalidArgument } from '../../common/base/arguments.js'
 import { parseJson } from '../../client/data/json-text.js'
 import { valueFromJson } from '../../client/data/value-json.js'
 import type { Holdfast } from '../../client/types.js'
-import { expectId, type EntityCategory } from '../entity/definition.js'
-import { type EntityKey, shardNumber, type EntityTypeRow } from '../entity/rows.js'
+import { invalidArgument } from '../../common/base/arguments.js'
+import { type EntityCategory, expectId } from '../entity/definition.js'
+import { type EntityKey, type EntityTypeRow, shardNumber } from '../entity/rows.js'
 import { readApps, readEntityTypes, type StoredEntityType } from '../host/inspect/lists.js'
 import type { App } from '../host/types.js'
 

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
-import { HoldfastError } from '../../common/base/errors.js'
 import type { Holdfast } from '../../client/types.js'
+import { HoldfastError } from '../../common/base/errors.js'
 import { type Login, parseAuthorization, unauthenticated } from '../../common/security/credentials.js'
 
 const SESSIONS_MAX = 64
@@ -12,7 +12,10 @@ const IDLE_MS = 60_000
  */
 export class ConsoleSessions {
   readonly #connect: (login: Login) => Promise<Holdfast>
-  readonly #sessions = new Map<string, { readonly db: Promise<Holdfast>; readonly timer: NodeJS.Timeout; activeRequests: number }>()
+  readonly #sessions = new Map<
+    string,
+    { readonly db: Promise<Holdfast>; readonly timer: NodeJS.Timeout; activeRequests: number }
+  >()
 
   constructor(connect: (login: Login) => Promise<Holdfast>) {
     this.#connect = connect
@@ -44,7 +47,8 @@ export class ConsoleSessions {
   }
 
   #begin(name: string, login: Login): void {
-    if (this.#sessions.size >= SESSIONS_MAX) throw new HoldfastError('OVERLOADED', 'the console has too many sessions; try again later')
+    if (this.#sessions.size >= SESSIONS_MAX)
+      throw new HoldfastError('OVERLOADED', 'the console has too many sessions; try again later')
     const timer = setTimeout(() => session.activeRequests === 0 && this.#end(name), IDLE_MS).unref()
     const session = { db: this.#connect(login), timer, activeRequests: 0 }
     this.#sessions.set(name, session)

@@ -1,8 +1,8 @@
-import { durationMs, timeoutMs } from '../../common/base/duration.js'
 import { expectArgument, expectOptions, invalidArgument } from '../../common/base/arguments.js'
-import { type EntityDefinition, definitionOf, type Handler } from '../entity/definition.js'
+import { durationMs, timeoutMs } from '../../common/base/duration.js'
+import { definitionOf, type EntityDefinition, type Handler } from '../entity/definition.js'
 import { partitionDefinition } from './partition.js'
-import type { ConsumedCommit, Consumer, ConsumerOptions, ConsumerContext } from './types.js'
+import type { ConsumedCommit, Consumer, ConsumerContext, ConsumerOptions } from './types.js'
 
 const MiB = 1024 * 1024
 const PARTITIONS_DEFAULT = 4
@@ -57,10 +57,15 @@ export function consumer<E>(
   const partitionsMax = Math.min(PARTITIONS_MAX, source.shards)
   const partitionsMin = Math.ceil(source.shards / SHARDS_PER_PARTITION_MAX)
   const { partitions = Math.max(partitionsMin, Math.min(PARTITIONS_DEFAULT, partitionsMax)) } = options
-  if (source.category !== 'entity') throw invalidArgument('source', source.type, `an entity type, not a ${source.category}`)
+  if (source.category !== 'entity')
+    throw invalidArgument('source', source.type, `an entity type, not a ${source.category}`)
   if (from !== 'earliest' && from !== 'now') throw invalidArgument('from', from, "'earliest' or 'now'")
   if (partitions < partitionsMin || partitions > partitionsMax)
-    throw invalidArgument('partitions', partitions, `${partitionsMin} to ${partitionsMax}, given the number of shards of ${source.type}`)
+    throw invalidArgument(
+      'partitions',
+      partitions,
+      `${partitionsMin} to ${partitionsMax}, given the number of shards of ${source.type}`,
+    )
   if (maxBytes > 4 * MiB) throw invalidArgument('batch.maxBytes', maxBytes, `at most ${4 * MiB}`)
   const definition: ConsumerDefinition = {
     ...partitionDefinition(name, partitions),

@@ -59,7 +59,10 @@ export interface DeadLetterRow {
 
 const events = {
   /** A batch was consumed. `deadLetters` has one entity id for each commit that was dead-lettered. */
-  advanced(state: PartitionState, { watchCursor, positions, deadLetters, gaps }: ConsumerOffset & { deadLetters: string[]; gaps: number }) {
+  advanced(
+    state: PartitionState,
+    { watchCursor, positions, deadLetters, gaps }: ConsumerOffset & { deadLetters: string[]; gaps: number },
+  ) {
     state.offset = { watchCursor, positions: Object.assign(state.offset?.positions ?? {}, positions) }
     state.gaps += gaps
     for (const id of deadLetters) {
@@ -87,7 +90,8 @@ export function partitionDefinition(name: string, partitions: number): EntityDef
     retry() {},
     skip(ctx: PartitionContext, id: string, revision: number) {
       expectArgument('the revision', revision, 'a whole number')
-      if (!ctx.state.deadLetters.some((each) => each.id === id)) throw new RejectedError('NOT_FOUND', `entity ${id} has no dead letters`)
+      if (!ctx.state.deadLetters.some((each) => each.id === id))
+        throw new RejectedError('NOT_FOUND', `entity ${id} has no dead letters`)
       ctx.emit('skipped', { id, revision })
     },
   }
@@ -96,7 +100,8 @@ export function partitionDefinition(name: string, partitions: number): EntityDef
 
 /** Returns the entity id of a partition: the first candidate that hashes to the shard with the partition's number. */
 export function partitionId(partition: number, partitions: number): string {
-  for (let salt = 0; ; salt++) if (shardNumber(`${partition}.${salt}`, partitions) === partition) return `${partition}.${salt}`
+  for (let salt = 0; ; salt++)
+    if (shardNumber(`${partition}.${salt}`, partitions) === partition) return `${partition}.${salt}`
 }
 
 /**

@@ -1,6 +1,6 @@
 import type { Duration } from '../../common/base/duration.js'
 import type { TupleElement } from '../../common/base/tuple.js'
-import type { Entity, EventOf, Context } from '../entity/types.js'
+import type { Context, Entity, EventOf } from '../entity/types.js'
 
 /** The options of {@link consumer}. */
 export interface ConsumerOptions<E> {
@@ -121,7 +121,9 @@ export interface ConsumerHandle {
   /** Reads the consumer's lag and dead letters. */
   status(): Promise<ConsumerStatus>
   /** Iterates over the rows that the handler has written under `prefix`, one partition after another. */
-  rows<T = unknown>(prefix?: readonly TupleElement[]): AsyncIterable<{ partition: number; key: TupleElement[]; value: T }>
+  rows<T = unknown>(
+    prefix?: readonly TupleElement[],
+  ): AsyncIterable<{ partition: number; key: TupleElement[]; value: T }>
   /** Retries all dead letters now. They are also retried automatically, with delays that grow to a minute. */
   retry(): Promise<void>
   /**

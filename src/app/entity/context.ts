@@ -1,6 +1,6 @@
 import { type Duration, durationMs } from '../../common/base/duration.js'
 import { HoldfastError } from '../../common/base/errors.js'
-import { type EntityDefinition, definitionOf, expectId, handlerOf } from './definition.js'
+import { definitionOf, type EntityDefinition, expectId, handlerOf } from './definition.js'
 import type { AppLimits } from './limits.js'
 import { messageOf } from './outcome.js'
 import { type Commit, type EntityKey, entityName } from './rows.js'
@@ -57,7 +57,8 @@ export class HandlerContext {
     const { definition, limits, state } = this.#entity
     const reducer = handlerOf(definition, 'events', name)
     // Built-in types need no validation or copy: they emit only values that were decoded, and never mutate them.
-    const bytes = data === undefined || definition.category !== 'entity' ? null : encodeChecked('an event', data, limits)
+    const bytes =
+      data === undefined || definition.category !== 'entity' ? null : encodeChecked('an event', data, limits)
     const copy = () => (bytes === null ? data : decode(bytes))
     commit.events ??= []
     commit.events.push(data === undefined ? [name] : [name, copy()])
@@ -106,7 +107,10 @@ export class HandlerContext {
 
   #currentCommit(): Commit {
     if (!this.#hasReturned) return this.#commit
-    throw new HoldfastError('COMMAND_FAILED', 'the context was used after its handler returned; handlers must be synchronous')
+    throw new HoldfastError(
+      'COMMAND_FAILED',
+      'the context was used after its handler returned; handlers must be synchronous',
+    )
   }
 }
 

@@ -1,8 +1,8 @@
-import { parseDuration } from '../../common/base/duration.js'
 import { expectArgument, expectOptions, formatArgument, invalidArgument } from '../../common/base/arguments.js'
+import { parseDuration } from '../../common/base/duration.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { RejectedError } from './outcome.js'
-import type { Commands, Entity, EntityBehavior, EntityModel, Reducers, Context, Views } from './types.js'
+import type { Commands, Context, Entity, EntityBehavior, EntityModel, Reducers, Views } from './types.js'
 
 /** A user-supplied function (command, reducer, view, timer handler or migration) with its types erased. */
 export type Handler = (...args: unknown[]) => unknown
@@ -108,7 +108,8 @@ export function entity<S, E extends Reducers<S>, C extends Commands<S, E>, V ext
     throw invalidArgument(`a command of ${type}`, reserved, `a name other than ${RESERVED_NAMES.join(', ')}`)
   }
   const badMigration = Object.keys(migrations).find((old) => !/^[1-9]\d*$/.test(old) || Number(old) >= schemaVersion)
-  if (badMigration !== undefined) throw invalidArgument('a key of migrations', badMigration, `a version below ${schemaVersion}`)
+  if (badMigration !== undefined)
+    throw invalidArgument('a key of migrations', badMigration, `a version below ${schemaVersion}`)
   const definition: EntityDefinition = {
     category: 'entity',
     type,
@@ -180,7 +181,8 @@ export function listedDefinitions(
   const all = [...(options.modules ?? [])]
   for (const [option, category] of Object.entries(DEFINITION_LISTS)) {
     for (const [at, item] of (options[option as keyof typeof DEFINITION_LISTS] ?? []).entries()) {
-      const matches = category === 'task' ? TASK_BRAND in Object(item) : isDefinition(item) && item.category === category
+      const matches =
+        category === 'task' ? TASK_BRAND in Object(item) : isDefinition(item) && item.category === category
       if (!matches) throw invalidArgument(`${option}[${at}]`, item, `the result of ${category}()`)
       all.push(item)
     }
@@ -204,11 +206,18 @@ export function exportedBy<T>(
   for (const [at, item] of modules.entries()) {
     const all: unknown[] = isRunnable(item) ? [item] : Object.values(item ?? {}).filter(isRunnable)
     if (all.length === 0) {
-      throw invalidArgument(`modules[${at}]`, item, 'an entity, workflow, task or consumer, or a module that exports one')
+      throw invalidArgument(
+        `modules[${at}]`,
+        item,
+        'an entity, workflow, task or consumer, or a module that exports one',
+      )
     }
     for (const definition of all.filter(matches)) {
       if ((found.get(nameOf(definition)) ?? definition) !== definition) {
-        throw new HoldfastError('INVALID_ARGUMENT', `the app has two different definitions of ${nameOf(definition)}; rename or remove one`)
+        throw new HoldfastError(
+          'INVALID_ARGUMENT',
+          `the app has two different definitions of ${nameOf(definition)}; rename or remove one`,
+        )
       }
       found.set(nameOf(definition), definition)
     }
@@ -221,11 +230,19 @@ export function exportedBy<T>(
  *
  * @throws HoldfastError `INVALID_ARGUMENT` if there is none. The message lists the names that exist.
  */
-export function handlerOf(definition: EntityDefinition, section: 'events' | 'commands' | 'timers' | 'views', name: string): Handler {
+export function handlerOf(
+  definition: EntityDefinition,
+  section: 'events' | 'commands' | 'timers' | 'views',
+  name: string,
+): Handler {
   const handler = definition[section].get(name)
   if (handler !== undefined) return handler
-  const known = definition[section].size === 0 ? `it has no ${section}` : `expected ${[...definition[section].keys()].join(', ')}`
-  throw new HoldfastError('INVALID_ARGUMENT', `${definition.type} has no ${section.slice(0, -1)} ${formatArgument(name)}; ${known}`)
+  const known =
+    definition[section].size === 0 ? `it has no ${section}` : `expected ${[...definition[section].keys()].join(', ')}`
+  throw new HoldfastError(
+    'INVALID_ARGUMENT',
+    `${definition.type} has no ${section.slice(0, -1)} ${formatArgument(name)}; ${known}`,
+  )
 }
 
 /**

@@ -1,6 +1,7 @@
 import { formatArgument, invalidArgument } from '../../common/base/arguments.js'
 import { assert } from '../../common/base/assert.js'
 import { HoldfastError } from '../../common/base/errors.js'
+import { HandlerContext } from './context.js'
 import { type EntityDefinition, handlerOf, type Listing } from './definition.js'
 import type { AppLimits } from './limits.js'
 import { messageOf, type Outcome, RejectedError, rejectionOutcome } from './outcome.js'
@@ -8,15 +9,14 @@ import { PendingWork } from './pending-work.js'
 import {
   type Commit,
   type EntityKey,
+  entityName,
   keys,
   NO_VALUE,
-  entityName,
   type PendingMessage,
   type RowWrite,
   type Snapshot,
 } from './rows.js'
 import type { ListingChange } from './shard-summary.js'
-import { HandlerContext } from './context.js'
 import { decode, decodeArguments, encode, encodeChecked, encodeStrictly, expectSynchronous } from './values.js'
 
 const NO_REPLY = encode({}).slice()
@@ -204,7 +204,9 @@ export class EntityMachine {
         ? new RejectedError(outcome.rejected, outcome.details)
         : new RejectedError(outcome.failed, outcome.message)
     const { type, to, name, args } = decode<PendingMessage>(encode(message))
-    return this.#runHandler(commit, 'the onRejected handler', (ctx) => onRejected(ctx, { type, to, name, args }, rejection))
+    return this.#runHandler(commit, 'the onRejected handler', (ctx) =>
+      onRejected(ctx, { type, to, name, args }, rejection),
+    )
   }
 
   /**
@@ -265,7 +267,8 @@ export class EntityMachine {
 
   #replay({ snapshot, commits, revision, timeMs, snapshotBytes, commitBytes }: LogTail): void {
     const { definition } = this
-    if (snapshot.schemaVersion > definition.schemaVersion) throw invalidArgument('its stored version', snapshot.schemaVersion, `${definition.schemaVersion}`)
+    if (snapshot.schemaVersion > definition.schemaVersion)
+      throw invalidArgument('its stored version', snapshot.schemaVersion, `${definition.schemaVersion}`)
     this.#state = snapshot.state
     for (let schemaVersion = snapshot.schemaVersion; schemaVersion < definition.schemaVersion; schemaVersion++) {
       const migrate = definition.migrations.get(String(schemaVersion))
@@ -320,7 +323,9 @@ export class EntityMachine {
       }
     }
     const isKnown = this.definition[section].has(name)
-    const failure = isKnown ? this.#handlerError(`the ${section.slice(0, -1)} ${formatArgument(name)}`, error) : (error as HoldfastError)
+    const failure = isKnown
+      ? this.#handlerError(`the ${section.slice(0, -1)} ${formatArgument(name)}`, error)
+      : (error as HoldfastError)
     return { outcome: { failed: failure.code, message: failure.message.toWellFormed() }, failure }
   }
 
@@ -359,13 +364,24 @@ export class EntityMachine {
     this.revision = revision
     this.timeMs = commit.timeMs
     this.isStale = isStale
-    return { revision, commit, rows, hasSnapshot: snapshot !== null, listingChange: isStale ? null : this.#updateListing() }
+    return {
+      revision,
+      commit,
+      rows,
+      hasSnapshot: snapshot !== null,
+      listingChange: isStale ? null : this.#updateListing(),
+    }
   }
 
   #updateListing(): ListingChange | null {
     const before = this.listing
     const after = this.definition.listing?.(this.state, this.createdAt) ?? null
-    if (before?.status === after?.status && before?.updatedAt === after?.updatedAt && before?.busyKey === after?.busyKey) return null
+    if (
+      before?.status === after?.status &&
+      before?.updatedAt === after?.updatedAt &&
+      before?.busyKey === after?.busyKey
+    )
+      return null
     this.listing = after
     return { id: this.key.id, before, after }
   }
@@ -378,7 +394,8 @@ export class EntityMachine {
     if (isDone && pending.wakeAt !== this.#lastDeletedWakeAt) this.#lastDeletedWakeAt = pending.wakeAt
     else if (commit.timeMs < this.timerIndexUpdateAtMs) return
     const write = (ms: number | null, value: Uint8Array | null) => {
-      if (ms !== null) rows.push({ key: keys.index(key.shard, 'timers', ms, key.id), value, dedupKey: `${ms} ${key.id}` })
+      if (ms !== null)
+        rows.push({ key: keys.index(key.shard, 'timers', ms, key.id), value, dedupKey: `${ms} ${key.id}` })
     }
     write(pending.wakeAt, null)
     commit.wakeAt = pending.wakeAt = pending.requiredWakeAt(limits.timerIndexPeriodMs)
@@ -409,7 +426,14 @@ export class EntityMachine {
   snapshot(): Snapshot {
     const { definition, state, pending, createdAt } = this
     const messages = [...pending.messages.values()]
-    return { schemaVersion: definition.schemaVersion, state, timers: [...pending.timers], messages, wakeAt: pending.wakeAt, createdAt }
+    return {
+      schemaVersion: definition.schemaVersion,
+      state,
+      timers: [...pending.timers],
+      messages,
+      wakeAt: pending.wakeAt,
+      createdAt,
+    }
   }
 }
 

@@ -47,7 +47,9 @@ export interface EntityKey {
 }
 
 /** An entry in one of the two indexes of workflow runs: by status and time, or of runs with tasks to execute. */
-export type RunIndexEntry = readonly ['status', status: string, ms: number, id: string] | readonly ['busy', key: string, id: string]
+export type RunIndexEntry =
+  | readonly ['status', status: string, ms: number, id: string]
+  | readonly ['busy', key: string, id: string]
 
 /** The stored form of `ShardSummary`. Omitted fields are 0 or empty. */
 export interface StoredShardSummary {

@@ -1,6 +1,6 @@
 import type { Listing } from './definition.js'
 import type { AppLimits } from './limits.js'
-import { type ShardKey, type StoredShardSummary, keys, type RunIndexEntry, NO_VALUE, type RowWrite } from './rows.js'
+import { keys, NO_VALUE, type RowWrite, type RunIndexEntry, type ShardKey, type StoredShardSummary } from './rows.js'
 
 /** An index entry that has been buffered in the shard record for this many batches is written out as a row. */
 const BATCHES_MAX = 32
@@ -40,7 +40,10 @@ export class ShardSummary {
   /** The buffered index entries, oldest first. */
   readonly #buffered: Map<string, { readonly entry: RunIndexEntry; readonly batch: number }>
 
-  constructor(shard: ShardKey, { lastCommitAt = 0, changes = 0, erasedAt = 0, counts = {}, bufferedEntries = [] }: StoredShardSummary = {}) {
+  constructor(
+    shard: ShardKey,
+    { lastCommitAt = 0, changes = 0, erasedAt = 0, counts = {}, bufferedEntries = [] }: StoredShardSummary = {},
+  ) {
     this.lastCommitAt = lastCommitAt
     this.erasedAt = erasedAt
     this.#changes = changes
@@ -72,7 +75,8 @@ export class ShardSummary {
     const replace = (old: RunIndexEntry | null, entry: RunIndexEntry | null, isShortLived: boolean) => {
       const [oldEntryId, entryId] = [old && entryIdOf(old), entry && entryIdOf(entry)]
       if (oldEntryId === entryId) return
-      if (oldEntryId !== null && !this.#buffered.delete(oldEntryId) && !rows.delete(oldEntryId)) write(oldEntryId, old!, null)
+      if (oldEntryId !== null && !this.#buffered.delete(oldEntryId) && !rows.delete(oldEntryId))
+        write(oldEntryId, old!, null)
       if (entryId === null || rows.delete(entryId)) return
       if (isShortLived) this.#buffered.set(entryId, { entry: entry!, batch })
       else write(entryId, entry!, NO_VALUE)
@@ -85,7 +89,8 @@ export class ShardSummary {
       this.#count(after, 1)
     }
     for (const [entryId, buffered] of this.#buffered) {
-      const isDue = buffered.batch < batch - BATCHES_MAX || limits.exceeds('bufferedIndexEntriesMax', this.#buffered.size)
+      const isDue =
+        buffered.batch < batch - BATCHES_MAX || limits.exceeds('bufferedIndexEntriesMax', this.#buffered.size)
       if (!isDue || rows.size >= LISTING_CHANGE_ROWS_MAX * listingChanges.length) break
       this.#buffered.delete(entryId)
       write(entryId, buffered.entry, NO_VALUE)

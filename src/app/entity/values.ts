@@ -1,5 +1,5 @@
-import { HoldfastError } from '../../common/base/errors.js'
 import { decodeValue, encodeTrusted, encodeValue } from '../../client/data/values.js'
+import { HoldfastError } from '../../common/base/errors.js'
 import type { AppLimits } from './limits.js'
 
 /** Encodes a value as MessagePack without validation. Use it for data that has been validated already. */

@@ -1,20 +1,28 @@
 import { expectOptions } from '../../common/base/arguments.js'
 import { type Random, randomBelow } from '../../common/base/ports.js'
 import type { ConsumerHandle } from '../consumer/types.js'
-import { type EntityDefinition, definitionOf, DEFINITION_OPTION_TYPES, definitionsIn, listedDefinitions, expectId, expectName } from '../entity/definition.js'
+import {
+  DEFINITION_OPTION_TYPES,
+  definitionOf,
+  definitionsIn,
+  type EntityDefinition,
+  expectId,
+  expectName,
+  listedDefinitions,
+} from '../entity/definition.js'
 import { messageOf } from '../entity/outcome.js'
 import { keys } from '../entity/rows.js'
 import { type TaskDefinition, tasksIn } from '../workflow/task.js'
 import type { AppContext } from './caller/built-in.js'
 import { ConsumerClient } from './caller/consumer.js'
-import { EntityHandle, callTimeoutMs, type HandleSettings } from './caller/handle.js'
+import { callTimeoutMs, EntityHandle, type HandleSettings } from './caller/handle.js'
 import { RequestTracker } from './caller/requests.js'
 import { RunHandle, startRun } from './caller/run.js'
 import { RunQuery } from './caller/runs.js'
 import type { EntityAddress } from './messages.js'
 import { ShardOwner } from './owner/owner.js'
 import type { AppPorts, HostListener } from './ports.js'
-import { rejectIfRestored, registerEntityType } from './register.js'
+import { registerEntityType, rejectIfRestored } from './register.js'
 import { HEARTBEAT_MS } from './routing/directory.js'
 import { InboundConnections } from './routing/inbound.js'
 import { TICK_MS } from './routing/link.js'
@@ -101,7 +109,10 @@ class AppImpl implements App {
     return this.#hosting?.owner.name ?? null
   }
 
-  async open(definitions: ReadonlyMap<string, EntityDefinition>, tasks: ReadonlyMap<string, TaskDefinition>): Promise<void> {
+  async open(
+    definitions: ReadonlyMap<string, EntityDefinition>,
+    tasks: ReadonlyMap<string, TaskDefinition>,
+  ): Promise<void> {
     const ports = this.#ports
     const router = this.#router
     if (definitions.size + tasks.size > 0) {

@@ -1,18 +1,19 @@
 /** Reads and trims an entity's log. Log rows are immutable, so these functions do not require owning the shard. */
+
+import type { Holdfast } from '../../client/types.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Version } from '../../common/base/ids.js'
 import { versionMs } from '../../common/base/version.js'
-import type { Holdfast } from '../../client/types.js'
 import type { LogTail } from '../entity/machine.js'
 import {
   type Commit,
   type EntityKey,
-  keys,
-  entityName,
   emptySnapshotBefore,
-  type Suspension,
+  entityName,
+  keys,
   type RowKey,
   type Snapshot,
+  type Suspension,
 } from '../entity/rows.js'
 import { decode } from '../entity/values.js'
 import type { AppPorts } from './ports.js'
@@ -102,7 +103,13 @@ export async function readTail(db: Holdfast, entity: EntityKey, upTo?: number): 
     if (upTo === undefined && (await hasCommit(db, entity, { above: revision }))) return readTail(db, entity)
     throw trimmedError(entity, revision)
   }
-  const tail = { snapshot: emptySnapshotBefore(commits.at(-1)!), revision, timeMs: commits[0]!.timeMs, snapshotBytes: 0, commitBytes }
+  const tail = {
+    snapshot: emptySnapshotBefore(commits.at(-1)!),
+    revision,
+    timeMs: commits[0]!.timeMs,
+    snapshotBytes: 0,
+    commitBytes,
+  }
   return { tail: { ...tail, commits: commits.reverse() }, snapshotAt: 0, suspension }
 }
 

@@ -156,7 +156,10 @@ export function unavailable(message: string): Failure {
 }
 
 export function overloaded(type: string): Failure {
-  return failure({ code: 'OVERLOADED', message: `the host of this ${type} has too many waiting requests; retry later, or add hosts` })
+  return failure({
+    code: 'OVERLOADED',
+    message: `the host of this ${type} has too many waiting requests; retry later, or add hosts`,
+  })
 }
 
 /** The estimated size of an item's fixed fields, excluding names and payloads. */

@@ -1,7 +1,7 @@
-import type { Principal } from '../../common/access/principal.js'
-import type { Clock, Logger, Random } from '../../common/base/ports.js'
 import type { ClientCore } from '../../client/core.js'
 import type { Holdfast } from '../../client/types.js'
+import type { Principal } from '../../common/access/principal.js'
+import type { Clock, Logger, Random } from '../../common/base/ports.js'
 import type { AppLimits } from '../entity/limits.js'
 import type { EntityKey } from '../entity/rows.js'
 

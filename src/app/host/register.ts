@@ -14,7 +14,13 @@ export async function registerEntityType(ports: AppPorts, app: string, definitio
   const { category, type, shards, schemaVersion } = definition
   const source = isConsumer(definition) && { source: definition.source.type }
   const key = keys.entityTypes(app, type)
-  const current: EntityTypeRow = { category, ...source, shards, schemaVersion, members: category === 'entity' ? membersOf(definition) : [] }
+  const current: EntityTypeRow = {
+    category,
+    ...source,
+    shards,
+    schemaVersion,
+    members: category === 'entity' ? membersOf(definition) : [],
+  }
   const entry = await ports.db.getEntry<EntityTypeRow>(key)
   const stored = entry?.value ?? { ...current, schemaVersion: 0 }
   if (stored.category !== category || stored.source !== current.source) {
@@ -49,7 +55,10 @@ export async function rejectIfRestored({ db }: AppPorts, app: string): Promise<v
   if (restored === undefined) return
   const what = `the app ${app} was restored from cluster ${restored.cluster} as of ${new Date(restored.atMs).toISOString()}`
   const why = 'a host would run its timers, messages, tasks and consumers, which that cluster may run too'
-  throw new HoldfastError('PERMISSION_DENIED', `${what}, and ${why}. If you intend that, run \`holdfast app resume ${app}\``)
+  throw new HoldfastError(
+    'PERMISSION_DENIED',
+    `${what}, and ${why}. If you intend that, run \`holdfast app resume ${app}\``,
+  )
 }
 
 function membersOf({ initialState, events, timers }: EntityDefinition): string[] {

@@ -1,8 +1,8 @@
-import type { Task, Workflow } from '../workflow/types.js'
 import type { Duration } from '../../common/base/duration.js'
 import type { Consumer, ConsumerHandle } from '../consumer/types.js'
 import type { Patch } from '../entity/patch.js'
 import type { Arguments, Entity, EventOf, Result } from '../entity/types.js'
+import type { Task, Workflow } from '../workflow/types.js'
 import type { WorkflowClient } from './run-types.js'
 
 /** Lists the code of an app. Every list is empty by default. */

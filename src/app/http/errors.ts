@@ -1,5 +1,5 @@
-import { type ErrorCode, errorCatalogue, HoldfastError } from '../../common/base/errors.js'
 import { valueToJson } from '../../client/data/value-json.js'
+import { type ErrorCode, errorCatalogue, HoldfastError } from '../../common/base/errors.js'
 import { RejectedError } from '../entity/outcome.js'
 
 /** An error with an explicit HTTP status, for cases in which the code does not determine it. */

@@ -1,8 +1,8 @@
 import { valueToJson } from '../../client/data/value-json.js'
 import { boundedDiff } from '../entity/patch.js'
 import { every } from '../host/timing.js'
-import type { Exchange, GatewayState } from './exchange.js'
 import type { ErrorResponse } from './errors.js'
+import type { Exchange, GatewayState } from './exchange.js'
 
 /** How long an EventSource waits before it connects again. */
 const RETRY_MS = 500
@@ -16,7 +16,11 @@ export interface ViewStream {
  * Streams view updates as server-sent events. The next update is pulled only after the previous one is written, so a
  * slow client skips values instead of growing a buffer.
  */
-export async function sendStream({ clock, limits }: GatewayState, exchange: Exchange, stream: ViewStream): Promise<void> {
+export async function sendStream(
+  { clock, limits }: GatewayState,
+  exchange: Exchange,
+  stream: ViewStream,
+): Promise<void> {
   const { response } = exchange
   const dataOf = stream.mode === 'patches' ? createDiffer(exchange) : (json: unknown) => json
   await begin(exchange)

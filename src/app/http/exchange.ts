@@ -88,7 +88,8 @@ export class Exchange {
     return new Promise((resolve, reject) => {
       const check = () => {
         try {
-          if (bytes > bodyBytesMax) throw new HoldfastError('TOO_LARGE', `the request body exceeds the limit of ${bodyBytesMax} bytes`)
+          if (bytes > bodyBytesMax)
+            throw new HoldfastError('TOO_LARGE', `the request body exceeds the limit of ${bodyBytesMax} bytes`)
           this.admit()
         } catch (error) {
           this.request.off('data', onData)

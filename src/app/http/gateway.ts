@@ -1,24 +1,31 @@
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import { RESPONSE_ALREADY_SENT } from '@hono/node-server/utils/response'
 import { Hono } from 'hono'
+import { valueToJson } from '../../client/data/value-json.js'
 import { ANONYMOUS } from '../../common/access/policy.js'
 import { ANYBODY, type Principal } from '../../common/access/principal.js'
 import { formatArgument, invalidArgument } from '../../common/base/arguments.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Clock, Logger } from '../../common/base/ports.js'
-import { valueToJson } from '../../client/data/value-json.js'
+import { type HostPort, isLoopback, parseAddress } from '../../common/process/addresses.js'
+import type { TlsAcceptor } from '../../common/security/acceptor.js'
+import { CHALLENGE, withTls } from '../../common/security/http.js'
 import { expectCaller, RESERVED_NAMES } from '../entity/definition.js'
 import { messageOf, RejectedError } from '../entity/outcome.js'
 import type { App } from '../host/types.js'
-import type { TlsAcceptor } from '../../common/security/acceptor.js'
-import { CHALLENGE, withTls } from '../../common/security/http.js'
-import { type HostPort, isLoopback, parseAddress } from '../../common/process/addresses.js'
+import { HttpError, hasPrivateMessage, toErrorResponse } from './errors.js'
 import { failStream, sendStream } from './event-stream.js'
 import { Exchange, type GatewayState } from './exchange.js'
 import type { GatewayGuard } from './guard.js'
 import type { GatewayLimits } from './limits.js'
-import { HttpError, hasPrivateMessage, toErrorResponse } from './errors.js'
-import { parseArguments, lastEventId, type EntityRoute, rejectCrossOrigin, expectWellFormedUrl, wantsStream } from './request.js'
+import {
+  type EntityRoute,
+  expectWellFormedUrl,
+  lastEventId,
+  parseArguments,
+  rejectCrossOrigin,
+  wantsStream,
+} from './request.js'
 import { createHonoServer, listenOn } from './server.js'
 
 /** A last segment that contains a dot is taken for a file name, and left to `fallback`. */
@@ -188,11 +195,7 @@ export class HttpGateway {
     const principal = await guard?.admit(request, type)
     const mode = query.mode ?? 'values'
     if (mode !== 'values' && mode !== 'patches') throw invalidArgument('mode', mode, 'values or patches')
-    const view = [
-      name,
-      await this.#callerOf(exchange, principal),
-      ...parseArguments('args', query.args ?? ''),
-    ] as const
+    const view = [name, await this.#callerOf(exchange, principal), ...parseArguments('args', query.args ?? '')] as const
     const handle = this.#deps.app.entity(type, id)
     if (!wantsStream(request)) {
       const value = await handle.query(...view)

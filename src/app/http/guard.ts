@@ -2,12 +2,12 @@ import type { IncomingMessage } from 'node:http'
 import { ANONYMOUS } from '../../common/access/policy.js'
 import type { Principal } from '../../common/access/principal.js'
 import type { HoldfastError } from '../../common/base/errors.js'
-import { RejectedError } from '../entity/outcome.js'
-import { hash } from '../entity/rows.js'
+import { type HostPort, isLoopback } from '../../common/process/addresses.js'
 import type { ListenerTls } from '../../common/security/acceptor.js'
 import { type Authenticate, NO_CREDENTIALS, unauthenticated } from '../../common/security/credentials.js'
 import { credentialsOf } from '../../common/security/http.js'
-import { type HostPort, isLoopback } from '../../common/process/addresses.js'
+import { RejectedError } from '../entity/outcome.js'
+import { hash } from '../entity/rows.js'
 import type { EntityRoute } from './request.js'
 
 /** The permission that each HTTP method requires on the entity type in the path. */
@@ -52,7 +52,11 @@ export class GatewayGuard {
    * Makes a call and writes its audit record. The entity's host cannot do that, because it sees only the gateway's
    * identity.
    */
-  async audited<Reply>(principal: Principal, { type, id, name }: EntityRoute, call: () => Promise<Reply>): Promise<Reply> {
+  async audited<Reply>(
+    principal: Principal,
+    { type, id, name }: EntityRoute,
+    call: () => Promise<Reply>,
+  ): Promise<Reply> {
     if (!principal.isAudited) return call()
     const audit = (outcome: string) =>
       principal.logChange('call', outcome, { app: this.#app, type, idHash: hash(id), command: name })
@@ -75,7 +79,8 @@ export class GatewayGuard {
 
   #identify(request: IncomingMessage): Promise<Principal> {
     const credentials = { ...credentialsOf(request), ...(this.#hasOwnLogins && { authorization: null }) }
-    if (this.#isInsecure || credentials.subject !== null || credentials.authorization !== null) return this.#admit(credentials)
+    if (this.#isInsecure || credentials.subject !== null || credentials.authorization !== null)
+      return this.#admit(credentials)
     return this.#admit({ ...credentials, subject: { kind: 'user', name: ANONYMOUS } }).catch((error: HoldfastError) => {
       throw error.code === 'UNAUTHENTICATED' ? unauthenticated(NO_CREDENTIALS) : error
     })

@@ -1,11 +1,11 @@
 import { isUtf8 } from 'node:buffer'
 import type { IncomingMessage } from 'node:http'
-import { formatArgument, invalidArgument } from '../../common/base/arguments.js'
-import { HoldfastError } from '../../common/base/errors.js'
 import { parseJson } from '../../client/data/json-text.js'
 import { valueFromJson } from '../../client/data/value-json.js'
-import { messageOf } from '../entity/outcome.js'
+import { formatArgument, invalidArgument } from '../../common/base/arguments.js'
+import { HoldfastError } from '../../common/base/errors.js'
 import { isLoopback } from '../../common/process/addresses.js'
+import { messageOf } from '../entity/outcome.js'
 
 /** Arguments are spread into a function call, so too many would overflow the stack. */
 const ARGUMENTS_MAX = 256
@@ -26,10 +26,16 @@ export function rejectCrossOrigin({ headers: { host = '', origin }, socket }: In
   const scheme = 'encrypted' in socket ? 'https' : 'http'
   const name = host.replace(/:\d+$/, '').replace(/^\[(.*)\]$/, '$1')
   if (scheme === 'http' && !isLoopback(name.toLowerCase())) {
-    throw new HoldfastError('PERMISSION_DENIED', `the Host ${formatArgument(host)} is not allowed; use 127.0.0.1 or localhost`)
+    throw new HoldfastError(
+      'PERMISSION_DENIED',
+      `the Host ${formatArgument(host)} is not allowed; use 127.0.0.1 or localhost`,
+    )
   }
   if (origin !== undefined && origin !== `${scheme}://${host}`) {
-    throw new HoldfastError('PERMISSION_DENIED', `the Origin ${formatArgument(origin)} is not allowed; serve the page from ${host}`)
+    throw new HoldfastError(
+      'PERMISSION_DENIED',
+      `the Origin ${formatArgument(origin)} is not allowed; serve the page from ${host}`,
+    )
   }
 }
 

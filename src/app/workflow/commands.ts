@@ -14,15 +14,15 @@ import type { Context } from '../entity/types.js'
 import { encode, encodeChecked } from '../entity/values.js'
 import { checkGraph, type Graph } from './graph.js'
 import {
+  dependentTasks,
   hasFailed,
   isFinished,
   type NodeState,
+  type RunEntityState,
   type RunState,
   type reducers,
-  type RunEntityState,
-  dependentTasks,
-  VALUES_BYTES_MAX,
   type SizedValue,
+  VALUES_BYTES_MAX,
 } from './run.js'
 
 export type RunContext = Context<RunEntityState, typeof reducers>
@@ -55,7 +55,11 @@ export const commands = {
     const { run, node, baseEvent } = findNode(ctx, name, ['signal'])
     if (node.bytes > 0 && node.status !== 'skipped' && isEqual(node.value, value)) return
     expectOpen(ctx, run, `signal ${name} = ${formatArgument(value)} is too late`)
-    if (node.bytes > 0) throw rejection('ALREADY_SIGNALED', `signal ${name} was already sent with a different value; use override to change it`)
+    if (node.bytes > 0)
+      throw rejection(
+        'ALREADY_SIGNALED',
+        `signal ${name} was already sent with a different value; use override to change it`,
+      )
     const dueAt = atMs !== undefined && atMs > ctx.nowMs ? atMs : null
     if (node.status === 'skipped' || (dueAt !== null && dueAt > (node.dueAt ?? TIME_MS_MAX))) {
       throw rejection('EXPIRED', `signal ${name} = ${formatArgument(value)} would arrive after its timeout`)
@@ -73,10 +77,17 @@ export const commands = {
       )
     const dependents = dependentTasks(run, baseEvent.node)
     const running = dependents.find(({ status }) => status === 'running')
-    if (running !== undefined) throw rejection('INVALID_STATE', `${running.name} is running with the value of ${name}; wait until it finishes`)
+    if (running !== undefined)
+      throw rejection('INVALID_STATE', `${running.name} is running with the value of ${name}; wait until it finishes`)
     // A pending node that has a value is a scheduled signal, which nothing has used yet.
-    if (node.status !== 'pending' && !dependents.some((dependent) => dependent.status === 'pending' || hasFailed(dependent))) {
-      throw rejection('INVALID_STATE', `overriding ${name} would have no effect: no pending or failed task depends on it`)
+    if (
+      node.status !== 'pending' &&
+      !dependents.some((dependent) => dependent.status === 'pending' || hasFailed(dependent))
+    ) {
+      throw rejection(
+        'INVALID_STATE',
+        `overriding ${name} would have no effect: no pending or failed task depends on it`,
+      )
     }
     ctx.emit('overridden', { ...baseEvent, ...checkedValue(run, node, value) })
   },
@@ -86,9 +97,13 @@ export const commands = {
     if (run.status === 'terminated') expectOpen(ctx, run, "it can't be replayed")
     const task = dependentTasks(run, baseEvent.node)[0]!
     if (task.status !== 'completed' && !hasFailed(task)) {
-      throw rejection('INVALID_STATE', `${task.name} is ${task.status}; only a completed, retrying or sidelined task can be replayed`)
+      throw rejection(
+        'INVALID_STATE',
+        `${task.name} is ${task.status}; only a completed, retrying or sidelined task can be replayed`,
+      )
     }
-    if (node.count === REPLAYS_MAX) throw rejection('TOO_MANY_REPLAYS', `${name} has reached the limit of ${REPLAYS_MAX} replays; start a new run`)
+    if (node.count === REPLAYS_MAX)
+      throw rejection('TOO_MANY_REPLAYS', `${name} has reached the limit of ${REPLAYS_MAX} replays; start a new run`)
     ctx.emit('replayed', { ...baseEvent, ...checkedValue(run, node, value) })
   },
 
@@ -97,7 +112,8 @@ export const commands = {
     const { nodes } = requireRun(ctx)
     const failed = name === undefined ? nodes.filter(hasFailed) : [findNode(ctx, name, ['task']).node]
     for (const node of failed) {
-      if (!hasFailed(node)) throw rejection('INVALID_STATE', `${name} is ${node.status}; only a retrying or sidelined task can be retried`)
+      if (!hasFailed(node))
+        throw rejection('INVALID_STATE', `${name} is ${node.status}; only a retrying or sidelined task can be retried`)
       ctx.emit('retried', { at: ctx.nowMs, node: nodes.indexOf(node) })
     }
     return failed.length
@@ -106,7 +122,10 @@ export const commands = {
   complete(ctx: RunContext, name: string, value: unknown): void {
     const { run, node, baseEvent } = findNode(ctx, name, ['task'])
     if (!hasFailed(node) && !node.hasNoWorker) {
-      throw rejection('INVALID_STATE', `${name} is ${node.status}; only a task that has failed or has no worker can be completed manually`)
+      throw rejection(
+        'INVALID_STATE',
+        `${name} is ${node.status}; only a task that has failed or has no worker can be completed manually`,
+      )
     }
     ctx.emit('completed', { ...baseEvent, ...checkedValue(run, node, value) })
   },
@@ -124,13 +143,21 @@ export const commands = {
  */
 export function fireDueTimers(ctx: RunContext): void {
   const run = requireRun(ctx)
-  for (let dueMs = nextDueMs(ctx.state as RunEntityState); dueMs !== null && dueMs <= ctx.nowMs; dueMs = nextDueMs({ run })) {
+  for (
+    let dueMs = nextDueMs(ctx.state as RunEntityState);
+    dueMs !== null && dueMs <= ctx.nowMs;
+    dueMs = nextDueMs({ run })
+  ) {
     ctx.emit('timerFired', { at: ctx.nowMs, node: run.nodes.findIndex((node) => node.dueAt === dueMs) })
   }
 }
 
 /** Runs `step`, then moves the run's timer to the earliest `dueAt` of any node if that has changed. */
-export function withTimerUpdate<T>(ctx: RunContext, step: () => T, beforeMs = nextDueMs(ctx.state as RunEntityState)): T {
+export function withTimerUpdate<T>(
+  ctx: RunContext,
+  step: () => T,
+  beforeMs = nextDueMs(ctx.state as RunEntityState),
+): T {
   const result = step()
   const dueMs = nextDueMs(ctx.state as RunEntityState)
   if (dueMs === beforeMs) return result
@@ -176,7 +203,10 @@ export function sizeLimitError(run: RunState, node: NodeState, bytes: number): H
 
 function tooLarge(what: string, bytes: number, availableBytes: number): HoldfastError {
   const advice = 'keep large data in the store or elsewhere, and pass its key'
-  return new HoldfastError('TOO_LARGE', `${what} takes ${bytes} bytes, but only ${availableBytes} are available in this run; ${advice}`)
+  return new HoldfastError(
+    'TOO_LARGE',
+    `${what} takes ${bytes} bytes, but only ${availableBytes} are available in this run; ${advice}`,
+  )
 }
 
 function checkedValue(run: RunState, node: NodeState, value: unknown): SizedValue {
@@ -206,7 +236,10 @@ function findNode(ctx: RunContext, name: string, types: readonly NodeState['spec
   if (node !== undefined) return { run, node, baseEvent: { at: ctx.nowMs, node: run.nodes.indexOf(node) } }
   const names = candidates.slice(0, NAMES_SHOWN).map((each) => each.name)
   const what = types.join(' or ').replace('replay', 'replay input')
-  throw rejection('UNKNOWN_NAME', `${ctx.id} has no ${what} ${formatArgument(name)}; it has ${names.join(', ') || 'none'}`)
+  throw rejection(
+    'UNKNOWN_NAME',
+    `${ctx.id} has no ${what} ${formatArgument(name)}; it has ${names.join(', ') || 'none'}`,
+  )
 }
 
 function expectOpen(ctx: RunContext, { status }: RunState, consequence: string): void {

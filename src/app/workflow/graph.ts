@@ -1,6 +1,7 @@
 /** The stored form of a run's graph, the builder with which a workflow function creates it, and its validation. */
-import { type Duration, durationMs } from '../../common/base/duration.js'
+
 import { expectOptions, invalidArgument } from '../../common/base/arguments.js'
+import { type Duration, durationMs } from '../../common/base/duration.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { expectName, type Handler } from '../entity/definition.js'
 import { isTask } from './task.js'
@@ -72,9 +73,12 @@ export function buildGraph(build: Handler, version: number, input: unknown): Gra
     return new Ref(nodes, { node: nodes.push(node) - 1 })
   }
   const edgeOf = (ref: unknown): Edge => {
-    if (!(ref instanceof Ref)) throw invalidArgument('the argument', ref, 'a Ref, as returned by w.run or w.waitForSignal')
+    if (!(ref instanceof Ref))
+      throw invalidArgument('the argument', ref, 'a Ref, as returned by w.run or w.waitForSignal')
     if (ref.nodes === nodes) return ref.edge
-    throw invalid(`the input ${ref.nodes[ref.edge.node]!.target} is a Ref of another run; create it with this run's builder`)
+    throw invalid(
+      `the input ${ref.nodes[ref.edge.node]!.target} is a Ref of another run; create it with this run's builder`,
+    )
   }
   const inputOf = (value: unknown): NodeInput => (value instanceof Ref ? edgeOf(value) : { value: withoutRefs(value) })
   const steps = (after: readonly Edge[]) => ({
@@ -82,14 +86,20 @@ export function buildGraph(build: Handler, version: number, input: unknown): Gra
       if (!isTask(task)) throw invalidArgument('the first argument of w.run', task, 'a task defined with task()')
       return add({ type: 'task', target: task.id, inputs: [...inputs.map(inputOf), ...after] })
     },
-    sleep: (time: Duration) => add({ type: 'timer', target: 'sleep', inputs: after, ms: durationMs('the duration of w.sleep', time) }),
+    sleep: (time: Duration) =>
+      add({ type: 'timer', target: 'sleep', inputs: after, ms: durationMs('the duration of w.sleep', time) }),
   })
   const builder = {
     ...steps([]),
     waitForSignal(target: string, options: { timeout?: Duration } = {}) {
       expectOptions(options, { timeout: 'a duration or undefined' })
       const { timeout } = options
-      return add({ type: 'signal', target, inputs: [], ...(timeout !== undefined && { ms: durationMs('timeout', timeout) }) })
+      return add({
+        type: 'signal',
+        target,
+        inputs: [],
+        ...(timeout !== undefined && { ms: durationMs('timeout', timeout) }),
+      })
     },
     replay: (target: string) => add({ type: 'replay', target, inputs: [] }),
     optional: (ref: unknown) => new Ref(nodes, { ...edgeOf(ref), optional: true }),
@@ -98,7 +108,9 @@ export function buildGraph(build: Handler, version: number, input: unknown): Gra
   const returned = build(builder, input)
   if (typeof (returned as PromiseLike<unknown> | null)?.then === 'function') {
     void (returned as PromiseLike<unknown>).then(undefined, () => {})
-    throw invalid('the workflow function returned a promise; it must build the graph synchronously, so await inside tasks')
+    throw invalid(
+      'the workflow function returned a promise; it must build the graph synchronously, so await inside tasks',
+    )
   }
   return { version, nodes, result: inputOf(returned) }
 }
@@ -126,12 +138,14 @@ export function checkGraph({ nodes, result }: Graph): void {
     let ownReplayInput: number | undefined
     for (const edge of inputs.filter(isEdge)) {
       const source = sourceOf(name, edge)
-      if (edge.node >= index) throw invalid(`${name} needs ${names[edge.node]}, which does not precede it; a graph cannot have a cycle`)
+      if (edge.node >= index)
+        throw invalid(`${name} needs ${names[edge.node]}, which does not precede it; a graph cannot have a cycle`)
       if (source.type !== 'replay' || ownReplayInput === edge.node) continue
       const other = replayed.get(edge.node)
       if (type !== 'task') throw invalid(`the replay input ${source.target} belongs to a timer; expected a task`)
       if (other) throw invalid(`the replay input ${source.target} belongs to ${other} and ${name}; expected one task`)
-      if (ownReplayInput !== undefined) throw invalid(`${name} has the replay inputs ${names[ownReplayInput]} and ${source.target}; expected one`)
+      if (ownReplayInput !== undefined)
+        throw invalid(`${name} has the replay inputs ${names[ownReplayInput]} and ${source.target}; expected one`)
       ownReplayInput = edge.node
       replayed.set(ownReplayInput, name)
     }
@@ -172,9 +186,7 @@ export function isEdge(input: NodeInput): input is Edge {
 function withoutRefs(value: unknown): unknown {
   const parts = typeof value === 'object' && value !== null && !ArrayBuffer.isView(value) ? Object.values(value) : []
   if (!parts.some((part) => part instanceof Ref)) return value
-  throw invalid(
-    'a Ref cannot be nested in an array or object; pass each Ref to the task as a separate argument',
-  )
+  throw invalid('a Ref cannot be nested in an array or object; pass each Ref to the task as a separate argument')
 }
 
 function tooMany(): HoldfastError {

@@ -2,7 +2,7 @@
  * Turns the reports of workers into events of a run. A job is one attempt at a task. After a failover, several workers
  * may be running copies of the same job, and only one result is accepted.
  */
-import { sizeLimitError, type RunContext, requireRun, withTimerUpdate } from './commands.js'
+import { type RunContext, requireRun, sizeLimitError, withTimerUpdate } from './commands.js'
 import { inputValue, type NodeState, type RunState, type SizedValue } from './run.js'
 
 const RETRY_DELAY_MS = { first: 1_000, last: 60_000 }
@@ -36,7 +36,9 @@ export interface JobReport {
 
 /** Whether the run is still waiting for this job. */
 export function isCurrentJob(run: RunState | undefined, { startedAt, node, jobNumber }: JobId): boolean {
-  return run?.startedAt === startedAt && run.nodes[node]?.status === 'running' && run.nodes[node].jobNumber === jobNumber
+  return (
+    run?.startedAt === startedAt && run.nodes[node]?.status === 'running' && run.nodes[node].jobNumber === jobNumber
+  )
 }
 
 export function argumentsOf(run: RunState, { spec }: NodeState): unknown[] {
@@ -60,7 +62,8 @@ export function recordReport(ctx: RunContext, { jobId, host, durationMs, outcome
   const node = run.nodes[jobId.node]!
   const baseEvent = { at: ctx.nowMs, node: jobId.node, host, durationMs }
   withTimerUpdate(ctx, () => {
-    if (outcome.type === 'skipped') return ctx.emit('skipped', { ...baseEvent, ...(outcome.error && { error: outcome.error }) })
+    if (outcome.type === 'skipped')
+      return ctx.emit('skipped', { ...baseEvent, ...(outcome.error && { error: outcome.error }) })
     if (outcome.type === 'failed') {
       const delayMs = Math.min(RETRY_DELAY_MS.last, RETRY_DELAY_MS.first * 2 ** node.count)
       const dueAt = node.count + 1 < outcome.maxAttempts ? ctx.nowMs + delayMs : null
@@ -83,7 +86,8 @@ export function recordReport(ctx: RunContext, { jobId, host, durationMs, outcome
  */
 export function reassign(ctx: RunContext, node: number, reason: string): void {
   const baseEvent = { at: ctx.nowMs, node }
-  if (requireRun(ctx).nodes[node]!.reassignments < REASSIGNMENTS_MAX) return ctx.emit('reassigned', { ...baseEvent, error: reason })
+  if (requireRun(ctx).nodes[node]!.reassignments < REASSIGNMENTS_MAX)
+    return ctx.emit('reassigned', { ...baseEvent, error: reason })
   const error = `the task was lost with its host more than ${REASSIGNMENTS_MAX} times; check whether it crashes or blocks the process`
   ctx.emit('failed', { ...baseEvent, error, dueAt: null })
 }

@@ -2,11 +2,11 @@
 import type { Handler } from '../entity/definition.js'
 import { type Outcome, rejectionOutcome } from '../entity/outcome.js'
 import type { Commit } from '../entity/rows.js'
-import { runNotFound, rejection } from './commands.js'
+import { rejection, runNotFound } from './commands.js'
 import { isEdge } from './graph.js'
 import { noWorkerMessage } from './jobs.js'
-import { inputValue, type NodeState, type RunState, reducers, type RunEntityState } from './run.js'
-import type { HistoryEvent, GraphNode, RunGraph } from './types.js'
+import { inputValue, type NodeState, type RunEntityState, type RunState, reducers } from './run.js'
+import type { GraphNode, HistoryEvent, RunGraph } from './types.js'
 
 /** Returns the outcome of `run.result()`, or null if the caller must keep waiting. */
 export function runOutcome(id: string, { run }: RunEntityState): Outcome | null {
@@ -19,7 +19,8 @@ export function runOutcome(id: string, { run }: RunEntityState): Outcome | null 
     return node === undefined ? null : reject('STUCK', `${node.name} of ${id} is sidelined: ${node.error}`)
   }
   const source = isEdge(run.result) && !run.result.optional ? run.nodes[run.result.node]! : null
-  if (source?.status === 'skipped') return reject('SKIPPED', `run ${id} has no result because ${source.name} was skipped`)
+  if (source?.status === 'skipped')
+    return reject('SKIPPED', `run ${id} has no result because ${source.name} was skipped`)
   return { reply: inputValue(run, run.result) }
 }
 
@@ -27,7 +28,18 @@ export function graphOf(workflow: string, id: string, run: RunState): RunGraph {
   const { version, status, updatedAt, startedAt, input, fairnessKey } = run
   const result = status === 'completed' ? inputValue(run, run.result) : undefined
   const nodes = run.nodes.map((node) => nodeOf(run, node))
-  return { workflow, id, version, status, updatedAt, startedAt, input, fairnessKey, ...omitUndefined({ result }), nodes }
+  return {
+    workflow,
+    id,
+    version,
+    status,
+    updatedAt,
+    startedAt,
+    input,
+    fairnessKey,
+    ...omitUndefined({ result }),
+    nodes,
+  }
 }
 
 function nodeOf({ nodes }: RunState, node: NodeState): GraphNode {
@@ -52,7 +64,13 @@ function nodeOf({ nodes }: RunState, node: NodeState): GraphNode {
 export function* historyOf(state: RunEntityState, revision: number, commit: Commit): Generator<HistoryEvent> {
   const { timeMs: timestamp, events = [], call, outcome = {} } = commit
   if ('rejected' in outcome || 'failed' in outcome) {
-    yield { revision, timestamp, type: 'rejected', error: [call?.name, ...Object.values(outcome)].join(': '), changes: {} }
+    yield {
+      revision,
+      timestamp,
+      type: 'rejected',
+      error: [call?.name, ...Object.values(outcome)].join(': '),
+      changes: {},
+    }
   }
   for (const [name, data] of events) {
     const type = name as keyof typeof reducers
@@ -62,10 +80,18 @@ export function* historyOf(state: RunEntityState, revision: number, commit: Comm
     const node = event.node === undefined ? undefined : state.run!.nodes[event.node]
     const attempt = event.host === undefined || type === 'discarded' ? undefined : node!.count + 1
     ;(reducers[type] as Handler)(state, data)
-    const changed = state.run!.nodes.filter((each, at) => (before ? fingerprint(each) !== before[at] : each.status === 'running'))
+    const changed = state.run!.nodes.filter((each, at) =>
+      before ? fingerprint(each) !== before[at] : each.status === 'running',
+    )
     const { host, durationMs, value, error, execution = node?.execution } = event
     const optional = omitUndefined({ node: node?.name, execution, attempt, host, durationMs, value, error })
-    yield { revision, timestamp, type, ...optional, changes: Object.fromEntries(changed.map((each) => [each.name, each.status])) }
+    yield {
+      revision,
+      timestamp,
+      type,
+      ...optional,
+      changes: Object.fromEntries(changed.map((each) => [each.name, each.status])),
+    }
   }
 }
 

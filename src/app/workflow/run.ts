@@ -5,8 +5,8 @@
  * record a result and lose the tasks that this result unblocks.
  */
 import type { Listing } from '../entity/definition.js'
-import { type Graph, type NodeInput, isEdge, type NodeSpec, nodeNames } from './graph.js'
-import type { SignalStatus, RunStatus, TaskStatus } from './types.js'
+import { type Graph, isEdge, type NodeInput, type NodeSpec, nodeNames } from './graph.js'
+import type { RunStatus, SignalStatus, TaskStatus } from './types.js'
 
 /**
  * The limit on a run's input, graph and values together. With the next limit, which all nodes share for their error
@@ -79,7 +79,18 @@ export const reducers = {
     const names = nodeNames(graph.nodes)
     const nodes = graph.nodes.map((spec, position) => newNode(spec, names[position]!, at))
     const { version, result } = graph
-    state.run = { version, input, fairnessKey, startedAt: at, bytes, nodes, result, status: 'running', updatedAt: at, replays: 0 }
+    state.run = {
+      version,
+      input,
+      fairnessKey,
+      startedAt: at,
+      bytes,
+      nodes,
+      result,
+      status: 'running',
+      updatedAt: at,
+      replays: 0,
+    }
     advance(state.run, at)
   },
   /** A signal was sent. If `dueAt` is set, the signal stays pending until then. */
@@ -109,7 +120,10 @@ export const reducers = {
     node.hasNoWorker = true
   }),
   /** A result arrived too late. It appears in the history and changes nothing. */
-  discarded(_state: RunEntityState, _: NodeEvent & AttemptInfo & { execution: number; value: unknown; error: string }): void {},
+  discarded(
+    _state: RunEntityState,
+    _: NodeEvent & AttemptInfo & { execution: number; value: unknown; error: string },
+  ): void {},
   retried: reducer((node, { at }: NodeEvent) => reset(node, at)),
   overridden: reducer((node, e: NodeEvent & SizedValue, run) => {
     node.value = e.value
@@ -202,7 +216,12 @@ function newNode(spec: NodeSpec, name: string, updatedAt: number): NodeState {
   }
 }
 
-function setStatus(node: NodeState, status: NodeState['status'], at: number, { value, bytes }: SizedValue = node): void {
+function setStatus(
+  node: NodeState,
+  status: NodeState['status'],
+  at: number,
+  { value, bytes }: SizedValue = node,
+): void {
   node.status = status
   node.updatedAt = at
   node.value = value

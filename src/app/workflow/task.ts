@@ -1,5 +1,5 @@
-import { timeoutMs } from '../../common/base/duration.js'
 import { expectArgument, expectOptions } from '../../common/base/arguments.js'
+import { timeoutMs } from '../../common/base/duration.js'
 import { expectName, exportedBy, type Handler, TASK_BRAND } from '../entity/definition.js'
 import type { Task, TaskOptions } from './types.js'
 
@@ -56,7 +56,13 @@ export function task(name: string, ...rest: unknown[]): Task {
   })
   expectArgument(`the handler of ${name}`, handler, 'a function')
   const { version = 1, timeout = '10m', maxAttempts = 5, concurrency = 100 } = options
-  const definition: TaskDefinition = { id: `${name}@${version}`, timeoutMs: timeoutMs('timeout', timeout), maxAttempts, concurrency, handler }
+  const definition: TaskDefinition = {
+    id: `${name}@${version}`,
+    timeoutMs: timeoutMs('timeout', timeout),
+    maxAttempts,
+    concurrency,
+    handler,
+  }
   return Object.assign(definition, { name, version, [TASK_BRAND]: true })
 }
 

@@ -69,7 +69,10 @@ export interface StepBuilder {
    * Adds a task to the graph. It starts once all its inputs have values, and is skipped if a required input is skipped.
    * The step is named after the task; further uses of the same task are named `name#2`, `name#3` and so on.
    */
-  run<Args extends readonly unknown[], Result>(task: Task<Args, Result>, ...inputs: NoInfer<TaskInputs<Args>>): Ref<Result>
+  run<Args extends readonly unknown[], Result>(
+    task: Task<Args, Result>,
+    ...inputs: NoInfer<TaskInputs<Args>>
+  ): Ref<Result>
   /** Adds a durable timer. Use it with `w.after` to delay other steps. */
   sleep(duration: Duration): Ref<void>
 }

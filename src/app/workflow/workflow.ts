@@ -1,12 +1,12 @@
 import { expectArgument, expectOptions, invalidArgument } from '../../common/base/arguments.js'
-import { builtInEntity, type EntityDefinition, definitionOf, retentionMs } from '../entity/definition.js'
+import { builtInEntity, definitionOf, type EntityDefinition, retentionMs } from '../entity/definition.js'
 import { appLimits } from '../entity/limits.js'
 import { decode, encodeChecked } from '../entity/values.js'
 import { commands, fireDueTimers, type RunContext, start, withTimerUpdate } from './commands.js'
 import { buildGraph, type Graph } from './graph.js'
-import { listingOf, reducers, type RunEntityState } from './run.js'
+import { listingOf, type RunEntityState, reducers } from './run.js'
 import { optionsAndFunction } from './task.js'
-import type { WorkflowBuilder, Ref, Workflow, WorkflowOptions } from './types.js'
+import type { Ref, Workflow, WorkflowBuilder, WorkflowOptions } from './types.js'
 
 const SHARDS_DEFAULT = 16
 
@@ -62,7 +62,10 @@ export function workflow(name: string, ...rest: unknown[]): Workflow {
       'workflow',
       name,
       { shards, retention: 'forever', initialState: (): RunEntityState => ({}), events: reducers },
-      { commands: Object.fromEntries(timedCommands), timers: { due: (ctx) => withTimerUpdate(ctx, () => fireDueTimers(ctx), null) } },
+      {
+        commands: Object.fromEntries(timedCommands),
+        timers: { due: (ctx) => withTimerUpdate(ctx, () => fireDueTimers(ctx), null) },
+      },
     ),
     listing: listingOf as NonNullable<EntityDefinition['listing']>,
     retentionMs: retentionMs('retention', retention),

@@ -1,7 +1,7 @@
 import type { Key } from '../../common/base/ids.js'
-import type { WriteOrder } from '../../common/protocol/write.js'
 import { contains } from '../../common/base/span.js'
-import type { CallBody, Call, WritePosition } from './call.js'
+import type { WriteOrder } from '../../common/protocol/write.js'
+import type { Call, CallBody, WritePosition } from './call.js'
 
 const NO_CALLS: readonly Call[] = []
 const EMPTY_BODY: CallBody = { kind: 'write', origin: null, conditions: [], writes: [], returnCurrent: false }
@@ -118,7 +118,9 @@ export class CallOrder {
    * before it.
    */
   #unblockReads(call: Call, wasExecuted: boolean): readonly Call[] {
-    const before = wasExecuted ? NO_CALLS : distinct(call.positions.map((position) => latestOpenWrite(position.earlier)))
+    const before = wasExecuted
+      ? NO_CALLS
+      : distinct(call.positions.map((position) => latestOpenWrite(position.earlier)))
     const readers = [...call.blockedReads!]
     call.blockedReads = null
     for (const reader of readers) {
@@ -132,7 +134,8 @@ export class CallOrder {
   markSettled(call: Call, wasExecuted: boolean): void {
     if (wasExecuted && this.#abandoned.size > 0) {
       for (const { earlier } of call.positions) {
-        for (let position = earlier; position?.call.isDone === true; position = position.earlier) this.#remove(position.call)
+        for (let position = earlier; position?.call.isDone === true; position = position.earlier)
+          this.#remove(position.call)
       }
     }
     this.#remove(call)

@@ -4,17 +4,17 @@ import { HoldfastError } from '../../common/base/errors.js'
 import type { SessionId, Version } from '../../common/base/ids.js'
 import { NO_VERSION } from '../../common/base/ids.js'
 import type { Limits } from '../../common/base/limits.js'
+import { afterPendingInput } from '../../common/base/pending-input.js'
 import type { Clock } from '../../common/base/ports.js'
+import type { TimerWheel } from '../../common/base/timer-wheel.js'
 import { requestBytes } from '../../common/protocol/operations.js'
 import type { Reply } from '../../common/protocol/requests.js'
 import { cancelled, finalError, isDefinite } from '../errors.js'
 import { Admission } from './admission.js'
-import { type CallResult, type CallBody, Call, type CoreCallOptions, type CallOwner, type Completion } from './call.js'
+import { Call, type CallBody, type CallOwner, type CallResult, type Completion, type CoreCallOptions } from './call.js'
 import { CallOrder } from './call-order.js'
-import { afterPendingInput } from '../../common/base/pending-input.js'
 import type { SendContext } from './requests.js'
 import { Sequences } from './sequences.js'
-import type { TimerWheel } from '../../common/base/timer-wheel.js'
 
 export interface CallTrackerDeps extends CallOwner {
   readonly limits: Limits
@@ -168,7 +168,12 @@ export class CallTracker {
   }
 
   #create(body: CallBody, deadlineAtMs: number, completion: Completion): Call {
-    const call = new Call(this.#deps, body, { deadlineAtMs, bytes: body.kind === 'hello' ? 0 : requestBytes(body) }, completion)
+    const call = new Call(
+      this.#deps,
+      body,
+      { deadlineAtMs, bytes: body.kind === 'hello' ? 0 : requestBytes(body) },
+      completion,
+    )
     this.#open.add(call)
     return call
   }

@@ -2,12 +2,12 @@ import type { Duration } from '../../common/base/duration.js'
 import type { HoldfastError } from '../../common/base/errors.js'
 import type { Key, NodeId, Version } from '../../common/base/ids.js'
 import { NO_VERSION } from '../../common/base/ids.js'
-import { type RequestBodyOf, operationOf } from '../../common/protocol/operations.js'
-import type { RangeBody as WireRangeBody, Reply, ServerHello } from '../../common/protocol/requests.js'
+import { WheelTimer } from '../../common/base/timer-wheel.js'
+import { operationOf, type RequestBodyOf } from '../../common/protocol/operations.js'
+import type { Reply, ServerHello, RangeBody as WireRangeBody } from '../../common/protocol/requests.js'
 import type { Route } from '../../common/protocol/routes.js'
 import type { WeakRead } from '../../common/protocol/weak-read.js'
 import type { CachedRoute } from '../routing/route-cache.js'
-import { WheelTimer } from '../../common/base/timer-wheel.js'
 
 /** Options of a call of ClientCore. */
 export interface CoreCallOptions {
@@ -173,7 +173,12 @@ export class Call extends WheelTimer {
   /** All calls that one get was divided into, including this one; null: it was not divided. */
   parts: Call[] | null = null
 
-  constructor(owner: CallOwner, body: CallBody, limits: { deadlineAtMs: number; bytes: number }, completion: Completion) {
+  constructor(
+    owner: CallOwner,
+    body: CallBody,
+    limits: { deadlineAtMs: number; bytes: number },
+    completion: Completion,
+  ) {
     super()
     this.#owner = owner
     this.body = body

@@ -21,7 +21,11 @@ export function deadlineError(call: Call, nodes: string): HoldfastError {
   if (state === 'sent') {
     const { address } = call.current!.link
     const before = lastError === null ? '' : `; before that: ${lastError.message}`
-    return new HoldfastError('DEADLINE_EXCEEDED', `${address} did not answer before the deadline${before}`, causeOf(lastError))
+    return new HoldfastError(
+      'DEADLINE_EXCEEDED',
+      `${address} did not answer before the deadline${before}`,
+      causeOf(lastError),
+    )
   }
   if (state === 'blocked') {
     const before = lastError === null ? '' : `; before that: ${lastError.message}`
@@ -29,7 +33,11 @@ export function deadlineError(call: Call, nodes: string): HoldfastError {
     return new HoldfastError('DEADLINE_EXCEEDED', message, causeOf(lastError))
   }
   if (state === 'queued' && call.current!.link.state === 'open') {
-    return new HoldfastError('DEADLINE_EXCEEDED', 'the deadline passed before the call left this process', causeOf(lastError))
+    return new HoldfastError(
+      'DEADLINE_EXCEEDED',
+      'the deadline passed before the call left this process',
+      causeOf(lastError),
+    )
   }
   // `nodes` already includes the errors of connections, but not those that nodes returned.
   const isForOperator = call.body.kind === 'placement' || call.body.kind === 'configure'

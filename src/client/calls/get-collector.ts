@@ -39,7 +39,8 @@ export class GetCollector implements Completion {
       if (error instanceof HoldfastError) return error
       throw error
     }
-    for (const [index, row] of answer.rows.entries()) this.#rows[resultIndexes === null ? index : resultIndexes[index]!] = row
+    for (const [index, row] of answer.rows.entries())
+      this.#rows[resultIndexes === null ? index : resultIndexes[index]!] = row
     return null
   }
 

@@ -1,11 +1,11 @@
 import { assert, assertNever } from '../../common/base/assert.js'
 import type { Span } from '../../common/base/descriptor.js'
 import type { Key, SessionId, Version } from '../../common/base/ids.js'
+import { intersection } from '../../common/base/span.js'
 import type { Origin } from '../../common/protocol/origin.js'
-import { type RangeBody as WireRangeBody, type Request, rangeRequest } from '../../common/protocol/requests.js'
+import { type Request, rangeRequest, type RangeBody as WireRangeBody } from '../../common/protocol/requests.js'
 import type { ScanBody } from '../../common/protocol/scan.js'
 import type { WriteOrder } from '../../common/protocol/write.js'
-import { intersection } from '../../common/base/span.js'
 import type { Call, RangeBody } from './call.js'
 
 /** Fields of a request that are known only when it is sent. */
@@ -68,6 +68,11 @@ export function pageSpan(request: Pick<ScanBody, 'start' | 'end'>, range: Span):
 }
 
 function originOf(call: Call, context: SendContext): Origin {
-  assert(call.sequence >= context.lowest, 'a request must not be sent after its sequence has settled', call.sequence, context.lowest)
+  assert(
+    call.sequence >= context.lowest,
+    'a request must not be sent after its sequence has settled',
+    call.sequence,
+    context.lowest,
+  )
   return { session: context.session, sequence: call.sequence, firstSent: call.firstSent, lowestPending: context.lowest }
 }

@@ -3,9 +3,9 @@ import type { Key, Version } from '../../common/base/ids.js'
 import { maxVersion } from '../../common/base/version.js'
 import type { CoreCallOptions } from '../calls/call.js'
 import { PIN_RENEWALS } from '../scans/span-scanner.js'
-import type { FeedRequest, FeedDeps, StoredBatch } from './ports.js'
+import { decodeCursor, encodeCursor, type FrontierEntry, type WatchPosition } from './cursor.js'
 import { ChangePoller } from './poller.js'
-import { type FrontierEntry, type WatchPosition, decodeCursor, encodeCursor } from './cursor.js'
+import type { FeedDeps, FeedRequest, StoredBatch } from './ports.js'
 
 /**
  * The change feed behind one watch. It finds the starting position, reads the snapshot if requested, and then follows
@@ -94,7 +94,9 @@ export class ChangeFeed {
         await this.#pinRanges(at, this.#call).catch(rethrowWithHint)
         pinnedAtMs = clock.monotonicMs()
       }
-      const page = await scanPage({ start, end, at, reverse: false, keysOnly, ...size }, this.#call).catch(rethrowWithHint)
+      const page = await scanPage({ start, end, at, reverse: false, keysOnly, ...size }, this.#call).catch(
+        rethrowWithHint,
+      )
       start = page.resume
       if (page.rows.length === 0) continue
       yield { changes: page.rows, cursor: encodeCursor({ ...position, snapshotFrom: start }), snapshot: true }

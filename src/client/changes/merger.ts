@@ -1,6 +1,11 @@
 import type { Key, Version } from '../../common/base/ids.js'
 import { LAST_VERSION, maxVersion } from '../../common/base/version.js'
-import { bytesOfChange, bytesOfChanges, type ChangesReplyBody, type StoredChange } from '../../common/protocol/changes.js'
+import {
+  bytesOfChange,
+  bytesOfChanges,
+  type ChangesReplyBody,
+  type StoredChange,
+} from '../../common/protocol/changes.js'
 import type { FrontierEntry, WatchPosition } from './cursor.js'
 
 /** The part of a watched span that lies in one range, as far as the client knows. */
@@ -120,7 +125,8 @@ export class ChangeMerger {
     for (const [count, indexed] of ready.entries()) {
       if (count > 0 && !this.#isOneCommand(ready[count - 1]!, indexed)) completeCount = count
       bytes += bytesOfChange(indexed.change)
-      if (completeCount > 0 && (count >= changesMax || bytes > bytesMax)) return { batch: ready.slice(0, completeCount), isFull: true }
+      if (completeCount > 0 && (count >= changesMax || bytes > bytesMax))
+        return { batch: ready.slice(0, completeCount), isFull: true }
     }
     return { batch: ready, isFull: ready.length >= changesMax || bytes >= bytesMax }
   }

@@ -2,9 +2,9 @@ import { onAbort } from '../../common/base/abort.js'
 import type { StoredChange } from '../../common/protocol/changes.js'
 import type { CoreCallOptions } from '../calls/call.js'
 import { cancelled } from '../errors.js'
-import { type WatchSegment, ChangeMerger } from './merger.js'
-import type { FeedRequest, FeedDeps } from './ports.js'
 import type { FrontierEntry, WatchPosition } from './cursor.js'
+import { ChangeMerger, type WatchSegment } from './merger.js'
+import type { FeedDeps, FeedRequest } from './ports.js'
 
 /** The batch size is divided among the ranges of a span, but each range may return at least this much. */
 const PAGE_BYTES_MIN = 16 * 1024
@@ -76,7 +76,8 @@ export class ChangePoller {
     const { segments } = this.#merger
     const share = Math.max(PAGE_BYTES_MIN, Math.floor(this.#options.bytesMax / segments.length))
     // A single busy range must be able to fill the batch, or it would yield only its share for each wait.
-    const isFilling = this.#options.lingerMs > 0 && segments.reduce((sum, { bytes }) => sum + bytes, 0) < this.#options.bytesMax
+    const isFilling =
+      this.#options.lingerMs > 0 && segments.reduce((sum, { bytes }) => sum + bytes, 0) < this.#options.bytesMax
     for (const segment of segments) {
       const source = this.#sources.get(segment) ?? { abort: new AbortController(), rotation: null, isInFlight: false }
       this.#sources.set(segment, source)

@@ -3,7 +3,7 @@ import type { Limits } from '../../common/base/limits.js'
 import type { Clock } from '../../common/base/ports.js'
 import type { StoredChange } from '../../common/protocol/changes.js'
 import type { ServerHello } from '../../common/protocol/requests.js'
-import type { CoreCallOptions, ChangesBody } from '../calls/call.js'
+import type { ChangesBody, CoreCallOptions } from '../calls/call.js'
 import type { SpanScannerDeps } from '../scans/span-scanner.js'
 import type { BatchSize, SegmentPage } from './merger.js'
 

@@ -1,13 +1,13 @@
-import { durationMs } from '../../common/base/duration.js'
-import { contains } from '../../common/base/span.js'
 import { expectArgument, expectOptions, invalidArgument } from '../../common/base/arguments.js'
+import { durationMs } from '../../common/base/duration.js'
 import { limits } from '../../common/base/limits.js'
+import { contains } from '../../common/base/span.js'
 import type { StoredChange } from '../../common/protocol/changes.js'
 import type { ClientCore } from '../core.js'
 import { entryOf } from '../data/entries.js'
 import { decodeKey } from '../data/keys.js'
 import { checkOptions } from '../options.js'
-import { storedSpan, hiddenSpan } from '../scans/spans.js'
+import { hiddenSpan, storedSpan } from '../scans/spans.js'
 import type { Change, ChangeBatch, WatchOptions } from '../types.js'
 import type { FeedRequest } from './ports.js'
 
@@ -30,7 +30,11 @@ export async function* changeBatches<T>(
     // A batch of hidden rows is still delivered, empty, so that the caller's cursor does not expire.
     const visible = hidden ? batch.changes.filter(({ key }) => !contains(hidden, key)) : batch.changes
     const changes = coalesce ? lastOfEachKey(visible) : visible
-    yield { cursor: batch.cursor, snapshot: batch.snapshot, changes: changes.map((change) => changeOf<T>(change, options)) }
+    yield {
+      cursor: batch.cursor,
+      snapshot: batch.snapshot,
+      changes: changes.map((change) => changeOf<T>(change, options)),
+    }
   }
 }
 

@@ -4,7 +4,7 @@ import type { Key, Version } from '../../common/base/ids.js'
 import type { Codec } from '../../common/protocol/codecs.js'
 import type { Condition } from '../../common/protocol/conditions.js'
 import type { RawConditionError } from '../errors.js'
-import { type RawOptions, decodeOrBytes } from './entries.js'
+import { decodeOrBytes, type RawOptions } from './entries.js'
 import { type DecodedKey, decodeKey } from './keys.js'
 import { encodeValue } from './values.js'
 

@@ -1,5 +1,5 @@
-import { type Duration, durationMs } from '../../common/base/duration.js'
 import { invalidArgument } from '../../common/base/arguments.js'
+import { type Duration, durationMs } from '../../common/base/duration.js'
 import type { WeakRead } from '../../common/protocol/weak-read.js'
 
 const names = ['linearizable', 'leaderLease', 'follower', 'stale'] as const

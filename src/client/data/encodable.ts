@@ -93,7 +93,8 @@ class EncodableVisitor {
     if (Array.isArray(value)) return this.#array(value)
     if (isPlain(value)) return this.#plain(value)
     // The encoder does not recognise bytes and dates of another realm, so they are copied.
-    if (this.#capabilities.hasExtendedTypes && isBytes(value)) return value instanceof Uint8Array ? value : new Uint8Array(value)
+    if (this.#capabilities.hasExtendedTypes && isBytes(value))
+      return value instanceof Uint8Array ? value : new Uint8Array(value)
     if (this.#capabilities.hasExtendedTypes && isDate(value) && isBuiltInInstance(value))
       return value instanceof Date ? value : new Date(+value)
     return this.#reject(`an object of class ${classOf(value)}`)

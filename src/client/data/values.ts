@@ -4,7 +4,7 @@ import { invalidArgument } from '../../common/base/arguments.js'
 import { isBytes } from '../../common/base/bytes.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Codec } from '../../common/protocol/codecs.js'
-import { classOf, type CodecCapabilities, toEncodable, hasLoneSurrogate, isSimple } from './encodable.js'
+import { type CodecCapabilities, classOf, hasLoneSurrogate, isSimple, toEncodable } from './encodable.js'
 
 /**
  * No records and no shared structures: a value's bytes can be decoded by themselves. Objects use the shortest encoding,

@@ -1,11 +1,17 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type grpc from '@grpc/grpc-js'
 import { errorCatalogue, HoldfastError } from '../../common/base/errors.js'
-import type { AuthPort } from '../../common/grpc/connector-port.js'
-import { type AuthRequest, type AuthMethod, type AuthResponse, changesPolicy, authService } from '../../common/protocol/auth.js'
 import { callOn } from '../../common/grpc/calls.js'
+import type { AuthPort } from '../../common/grpc/connector-port.js'
 import type { Dialer } from '../../common/grpc/dialer.js'
 import { failureSource } from '../../common/grpc/statuses.js'
+import {
+  type AuthMethod,
+  type AuthRequest,
+  type AuthResponse,
+  authService,
+  changesPolicy,
+} from '../../common/protocol/auth.js'
 
 const PAUSE_MS = 50
 /**

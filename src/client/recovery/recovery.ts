@@ -1,10 +1,10 @@
 import { HoldfastError } from '../../common/base/errors.js'
 import type { NodeId } from '../../common/base/ids.js'
 import type { Clock } from '../../common/base/ports.js'
-import type { PossibleLoss, NodeInventory, RecoveryCommand, RecoveryRecord } from '../../common/base/recovery.js'
-import { knownLostNodes, INVENTORY_PAGE_CHARACTERS } from '../../common/base/recovery.js'
+import type { NodeInventory, PossibleLoss, RecoveryCommand, RecoveryRecord } from '../../common/base/recovery.js'
+import { INVENTORY_PAGE_CHARACTERS, knownLostNodes } from '../../common/base/recovery.js'
 import { coversLosses, mergeLosses } from '../../common/range/recovery/losses.js'
-import { type RecoveryPassPlan, planRecovery } from '../../common/range/recovery/plan.js'
+import { planRecovery, type RecoveryPassPlan } from '../../common/range/recovery/plan.js'
 import { createRecoveryRecord, recoveryRecordsIn } from '../../common/range/recovery/record.js'
 import { boundToJson } from '../data/key-json.js'
 import type { ClusterStatus } from '../status.js'
@@ -73,7 +73,8 @@ export class RecoveryCoordinator {
     let progress = { fingerprint: '', atMs: 0 }
     for (let now = first; now.plan.losses.length > 0; now = await this.#stableView(lost)) {
       const { inventories, unreachable, plan } = now
-      if (progress.fingerprint !== fingerprintOf(now)) progress = { fingerprint: fingerprintOf(now), atMs: clock.monotonicMs() }
+      if (progress.fingerprint !== fingerprintOf(now))
+        progress = { fingerprint: fingerprintOf(now), atMs: clock.monotonicMs() }
       if (clock.monotonicMs() - progress.atMs > STALLED_MS) throw stalledError(plan)
       // A source may lose its state meanwhile: then older writes are missing, too.
       worst = mergeLosses(worst, plan.losses)
@@ -118,13 +119,21 @@ export class RecoveryCoordinator {
     const { inventories, unreachable } = await this.#collectInventories()
     const isFenced = (node: NodeId) =>
       inventories.every(({ peers }) => peers.some((each) => each.node === node && each.isFenced))
-    return { inventories, unreachable, unfenced: unreachable.filter((node) => !isFenced(node)), plan: planRecovery(inventories) }
+    return {
+      inventories,
+      unreachable,
+      unfenced: unreachable.filter((node) => !isFenced(node)),
+      plan: planRecovery(inventories),
+    }
   }
 
   async #collectInventories(): Promise<Pick<RecoveryView, 'inventories' | 'unreachable'>> {
     const { nodes } = await this.#deps.status()
     const idsOf = (up: boolean) => nodes.filter((node) => node.up === up).map(({ id }) => id as NodeId)
-    return { inventories: await Promise.all(idsOf(true).map((node) => this.#fetchInventory(node))), unreachable: idsOf(false) }
+    return {
+      inventories: await Promise.all(idsOf(true).map((node) => this.#fetchInventory(node))),
+      unreachable: idsOf(false),
+    }
   }
 
   async #fetchInventory(node: NodeId): Promise<NodeInventory> {
@@ -137,7 +146,10 @@ export class RecoveryCoordinator {
   }
 }
 
-function checkLostNodes({ inventories, unreachable, unfenced }: RecoveryView, lost: readonly NodeId[]): HoldfastError | null {
+function checkLostNodes(
+  { inventories, unreachable, unfenced }: RecoveryView,
+  lost: readonly NodeId[],
+): HoldfastError | null {
   const answers = (node: NodeId) => inventories.some((inventory) => inventory.node === node)
   const rejection = (reason: string) => new HoldfastError('PERMISSION_DENIED', reason)
   for (const node of lost.filter((each) => !unreachable.includes(each))) {
@@ -155,7 +167,8 @@ function checkLostNodes({ inventories, unreachable, unfenced }: RecoveryView, lo
   }
   for (const inventory of inventories) {
     for (const { node, isReachable, isFenced } of inventory.peers) {
-      if (isReachable && !answers(node)) return rejection(`node ${node} is not lost: node ${inventory.node} has just received a message from it`)
+      if (isReachable && !answers(node))
+        return rejection(`node ${node} is not lost: node ${inventory.node} has just received a message from it`)
       if (isFenced && answers(node)) return rejection(`node ${node} was declared lost, but is running: stop it`)
     }
   }
@@ -171,7 +184,10 @@ function stalledError({ awaited, steps }: RecoveryPassPlan): HoldfastError {
     awaited.length > 0
       ? `range ${awaited[0]} has a majority, but no leader or a replica that lags: check that the nodes reach each other`
       : `check the log and the disk of node ${steps[0]?.node}`
-  return new HoldfastError('DEADLINE_EXCEEDED', `the recovery has made no progress for ${STALLED_MS} ms; ${reason}, then repeat it`)
+  return new HoldfastError(
+    'DEADLINE_EXCEEDED',
+    `the recovery has made no progress for ${STALLED_MS} ms; ${reason}, then repeat it`,
+  )
 }
 
 function publicPlan({ unreachable, plan }: RecoveryView): RecoveryPlan {

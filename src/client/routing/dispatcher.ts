@@ -3,22 +3,32 @@ import { HoldfastError } from '../../common/base/errors.js'
 import type { Version } from '../../common/base/ids.js'
 import type { Limits } from '../../common/base/limits.js'
 import { type Clock, type Random, silentLogger } from '../../common/base/ports.js'
+import { TimerWheel } from '../../common/base/timer-wheel.js'
 import type { Reply, ReplyError, Request, ServerHello } from '../../common/protocol/requests.js'
 import type { Route } from '../../common/protocol/routes.js'
-import type { CallResult, CallBody, Call, CoreCallOptions, CallLink, CallOwner, Completion, GetBody, Attempt } from '../calls/call.js'
+import type {
+  Attempt,
+  Call,
+  CallBody,
+  CallLink,
+  CallOwner,
+  CallResult,
+  Completion,
+  CoreCallOptions,
+  GetBody,
+} from '../calls/call.js'
 import { CallTracker } from '../calls/call-tracker.js'
 import { deadlineError } from '../calls/deadline-error.js'
-import { shouldAvoidNode, decideRetry } from '../calls/retry-policy.js'
 import { requestOf } from '../calls/requests.js'
-import { TimerWheel } from '../../common/base/timer-wheel.js'
+import { decideRetry, shouldAvoidNode } from '../calls/retry-policy.js'
 import type { ClientCoreOptions } from '../core-options.js'
 import { errorOf } from '../errors.js'
+import { type GetPart, restOf } from './get-parts.js'
 import type { LinkOwner, NodeLink } from './link.js'
 import { LinkPool } from './link-pool.js'
 import { NodeDiscovery } from './node-discovery.js'
-import { type GetPart, restOf } from './get-parts.js'
 import { pickLink, pickReplica } from './picker.js'
-import { type RoutingPlan, planOf } from './plan.js'
+import { planOf, type RoutingPlan } from './plan.js'
 import { type CachedRoute, RouteCache } from './route-cache.js'
 import { RouteFinder, type RouteFinderDeps } from './route-finder.js'
 
@@ -77,7 +87,8 @@ export class Dispatcher implements CallOwner, LinkOwner {
       unblock: (calls) => this.#unblock(calls),
       onCallDue: (call, nowMs) => this.onCallDue(call, nowMs),
     })
-    const requestRoutes: RouteFinderDeps['requestRoutes'] = (body, completion) => this.start(body, { timeout: this.#attemptTimeoutMs }, completion)
+    const requestRoutes: RouteFinderDeps['requestRoutes'] = (body, completion) =>
+      this.start(body, { timeout: this.#attemptTimeoutMs }, completion)
     this.#discovery = new NodeDiscovery(clock, requestRoutes)
     this.#finder = new RouteFinder({
       cache: this.#routes,

@@ -3,7 +3,7 @@ import { HoldfastError } from '../../common/base/errors.js'
 import type { ClusterId, NodeId } from '../../common/base/ids.js'
 import { randomBelow } from '../../common/base/ports.js'
 import type { ServerHello } from '../../common/protocol/requests.js'
-import { type LinkOwner, type NodeLinkDeps, NodeLink } from './link.js'
+import { type LinkOwner, NodeLink, type NodeLinkDeps } from './link.js'
 
 /** A client's connection pool: one link for each configured endpoint and each discovered node, all of one cluster. */
 export class LinkPool {

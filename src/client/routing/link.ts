@@ -2,10 +2,10 @@ import { HoldfastError } from '../../common/base/errors.js'
 import type { ClusterId, NodeId } from '../../common/base/ids.js'
 import type { Limits } from '../../common/base/limits.js'
 import type { Clock, Logger, Random } from '../../common/base/ports.js'
-import type { Reply, Request, ServerHello } from '../../common/protocol/requests.js'
-import type { Call, Attempt, CallLink } from '../calls/call.js'
-import { WheelTimer, type TimerWheel } from '../../common/base/timer-wheel.js'
+import { type TimerWheel, WheelTimer } from '../../common/base/timer-wheel.js'
 import type { ClientConnection, Connector } from '../../common/grpc/connector-port.js'
+import type { Reply, Request, ServerHello } from '../../common/protocol/requests.js'
+import type { Attempt, Call, CallLink } from '../calls/call.js'
 
 /** How long a node with outstanding requests may send nothing before the client avoids it: one election timeout. */
 export function silenceMsOf({ electionTicksMin, tickMs }: Pick<Limits, 'electionTicksMin' | 'tickMs'>): number {

@@ -1,8 +1,8 @@
 import type { Descriptor, Span } from '../../common/base/descriptor.js'
 import type { Key, NodeId } from '../../common/base/ids.js'
+import { compareEnds } from '../../common/base/span.js'
 import type { Route } from '../../common/protocol/routes.js'
 import { isNewer, RangeMap } from '../../common/range/range-map.js'
-import { compareEnds } from '../../common/base/span.js'
 
 /** A route in the client's cache. `leader` may be more recent than the descriptor. */
 export interface CachedRoute {

@@ -1,7 +1,7 @@
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Key } from '../../common/base/ids.js'
+import { type TimerWheel, WheelTimer } from '../../common/base/timer-wheel.js'
 import type { Call, Completion, RoutesBody } from '../calls/call.js'
-import { WheelTimer, type TimerWheel } from '../../common/base/timer-wheel.js'
 import type { RouteCache } from './route-cache.js'
 
 const ROUTES_PER_REQUEST = 256
@@ -67,6 +67,9 @@ export class RouteFinder extends WheelTimer implements Completion {
     if (first === undefined) return
     this.#state = 'requesting'
     this.#requestedKey = first.key
-    this.#deps.requestRoutes({ kind: 'routes', rotation: this.#rotation, from: first.key, limit: ROUTES_PER_REQUEST }, this)
+    this.#deps.requestRoutes(
+      { kind: 'routes', rotation: this.#rotation, from: first.key, limit: ROUTES_PER_REQUEST },
+      this,
+    )
   }
 }

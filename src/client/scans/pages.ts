@@ -1,9 +1,9 @@
 import type { Span } from '../../common/base/descriptor.js'
 import type { Key, Version } from '../../common/base/ids.js'
+import { compareEnds, isBefore } from '../../common/base/span.js'
 import type { Reply } from '../../common/protocol/requests.js'
 import type { Row } from '../../common/protocol/rows.js'
 import type { ScanBody } from '../../common/protocol/scan.js'
-import { compareEnds, isBefore } from '../../common/base/span.js'
 
 /**
  * A request for one page of a scan. `bytesMax` defaults to the size limit of a reply. `at` is the version of the
@@ -34,7 +34,12 @@ export function pageOf(request: ScanBody, answer: Extract<Reply, { kind: 'page' 
     const isWithin = request.start < next && isBefore(next, request.end)
     return isWithin ? { rows, version, range, resume: next } : null
   }
-  return { rows, version, range, resume: request.reverse ? nextBackwards(request, range) : nextForwards(request, range) }
+  return {
+    rows,
+    version,
+    range,
+    resume: request.reverse ? nextBackwards(request, range) : nextForwards(request, range),
+  }
 }
 
 function nextForwards(request: ScanBody, range: Span): Key | null {

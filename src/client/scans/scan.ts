@@ -6,7 +6,7 @@ import { entryOf } from '../data/entries.js'
 import { decodeKey } from '../data/keys.js'
 import { checkOptions } from '../options.js'
 import type { Entry, ScanOptions } from '../types.js'
-import { storedSpan, hiddenSpan } from './spans.js'
+import { hiddenSpan, storedSpan } from './spans.js'
 
 /** Scans a span page by page, range by range. Sends no request before the first entry is requested. */
 export async function* scanEntries<T>(
@@ -20,7 +20,10 @@ export async function* scanEntries<T>(
   }
   const weak = weakReadOf(options)
   const span = storedSpan(options)
-  const scanner = core.scanner({ ...span, hidden: hiddenSpan(span, options), reverse, keysOnly }, { timeout, signal, weak })
+  const scanner = core.scanner(
+    { ...span, hidden: hiddenSpan(span, options), reverse, keysOnly },
+    { timeout, signal, weak },
+  )
   try {
     for (let remaining = limit; remaining > 0; ) {
       const page = await scanner.next(Math.min(remaining, core.pageRowsMax))

@@ -1,11 +1,10 @@
-import { contains } from '../../common/base/span.js'
 import type { Span } from '../../common/base/descriptor.js'
 import type { Key, Version } from '../../common/base/ids.js'
 import type { Limits } from '../../common/base/limits.js'
 import type { Clock } from '../../common/base/ports.js'
+import { compareEnds, contains, isValid } from '../../common/base/span.js'
+import { type TimerWheel, WheelTimer } from '../../common/base/timer-wheel.js'
 import type { Row } from '../../common/protocol/rows.js'
-import { compareEnds, isValid } from '../../common/base/span.js'
-import { WheelTimer, type TimerWheel } from '../../common/base/timer-wheel.js'
 import type { CoreCallOptions } from '../calls/call.js'
 import type { Page, PageRequest } from './pages.js'
 

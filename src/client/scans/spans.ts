@@ -1,5 +1,5 @@
 import { APP_ROWS_SPAN } from '../../common/base/app-keys.js'
-import { formatArgument, invalidArgument, expectArgument } from '../../common/base/arguments.js'
+import { expectArgument, formatArgument, invalidArgument } from '../../common/base/arguments.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Key } from '../../common/base/ids.js'
 import { KEYSPACES, keyspaceSpan, storedKey } from '../../common/base/keyspace.js'

@@ -195,7 +195,8 @@ export class LogClock {
     const known = this.#cachedMedians
     if (known !== null && known.wallMs === own.wallMs && known.monotonicMs === own.monotonicMs) return known
     const { monotonicMs } = own
-    if (this.#peerOffsets === null || monotonicMs >= this.#peerOffsets.untilMs) this.#peerOffsets = this.#selectOffsets(own)
+    if (this.#peerOffsets === null || monotonicMs >= this.#peerOffsets.untilMs)
+      this.#peerOffsets = this.#selectOffsets(own)
     const { offsetsMs, isSuspect } = this.#peerOffsets
     let before = 0
     while (before < offsetsMs.length && offsetsMs[before]! + monotonicMs < own.wallMs) before++

@@ -62,7 +62,15 @@ export function isUnderReplicated({ live, voters }: { live: number; voters: numb
 }
 
 /** Describes a placement operation in a few words. */
-export function describeOperation({ kind, from, to }: { kind: PlacementOperationKind; from: number | null; to: number | null }): string {
+export function describeOperation({
+  kind,
+  from,
+  to,
+}: {
+  kind: PlacementOperationKind
+  from: number | null
+  to: number | null
+}): string {
   if (kind === 'split') return 'split by load'
   if (from === null) return to === null ? 'drop a learner' : `add a replica on node ${to}`
   if (to === null) return `remove the replica on node ${from}`
@@ -70,7 +78,15 @@ export function describeOperation({ kind, from, to }: { kind: PlacementOperation
 }
 
 /** Formats the amount of data that a placement operation copies. */
-export function describeSize({ kind, to, bytes }: { kind: PlacementOperationKind; to: number | null; bytes: number }): string {
+export function describeSize({
+  kind,
+  to,
+  bytes,
+}: {
+  kind: PlacementOperationKind
+  to: number | null
+  bytes: number
+}): string {
   return kind === 'move' && to !== null ? formatMebibytes(bytes) : '-'
 }
 
@@ -100,7 +116,11 @@ export function describePlacement(report: {
   const suspect = nodes.find(({ health, replicas }) => health === 'suspect' && replicas > 0)
   const stuck = suspect ? `waiting until node ${suspect.id} is back or counts as dead` : 'no move is possible now'
   const idle = !balanced ? 'not balanced yet' : problems.length > 0 ? stuck : 'balanced'
-  const state = settings.paused ? 'paused' : running.length > 0 ? `${pluralize(running.length, 'move')} under way` : idle
+  const state = settings.paused
+    ? 'paused'
+    : running.length > 0
+      ? `${pluralize(running.length, 'move')} under way`
+      : idle
   const ranges = `${pluralize(problems.length, 'range')}${problems.length < PROBLEMS_MAX ? '' : ' or more'}`
   const problemSummary = problems.length > 0 ? `${ranges} with problems, ` : ''
   return `${problemSummary}${state}; ${pluralize(settings.replicas, 'replica')} of each range, a node is dead after ${settings.deadAfterMs / 1_000} s`

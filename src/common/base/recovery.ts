@@ -1,5 +1,5 @@
 import type { Descriptor, Span } from './descriptor.js'
-import type { IncarnationId, Generation, LogIndex, NodeId, RangeId, ReplicaId, Term, Version } from './ids.js'
+import type { Generation, IncarnationId, LogIndex, NodeId, RangeId, ReplicaId, Term, Version } from './ids.js'
 
 /** The position of an entry in a Raft log. */
 

@@ -1,6 +1,6 @@
 import { assert } from './assert.js'
-import type { Clock } from './ports.js'
 import { afterPendingInput } from './pending-input.js'
+import type { Clock } from './ports.js'
 
 const SLOT_MS = 4
 const SLOTS = 1_024

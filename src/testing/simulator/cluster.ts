@@ -1,24 +1,24 @@
-import type { ClusterId, Key, NodeId, RangeId, Term } from '../../common/base/ids.js'
-import { checkLimits, type LimitName, type Limits, type LimitValues, limits } from '../../common/base/limits.js'
-import type { RarePath } from '../../common/base/ports.js'
 import type { ClientCore } from '../../client/core.js'
 import { HoldfastClient } from '../../client/holdfast.js'
 import type { Holdfast } from '../../client/types.js'
+import type { ClusterId, Key, NodeId, RangeId, Term } from '../../common/base/ids.js'
+import { checkLimits, type LimitName, type Limits, type LimitValues, limits } from '../../common/base/limits.js'
+import type { RarePath } from '../../common/base/ports.js'
 import { simBootstrapConfig } from './bootstrap.js'
 import { CallChecker } from './checkers/calls.js'
 import { ClusterCheckers } from './checkers/cluster.js'
 import { findExpiredDataOn } from './checkers/expired-data.js'
-import { findOrphanedData } from './checkers/orphaned-data.js'
-import { checkAllStored, checkInvariants, checkConvergedInvariants } from './checkers/invariants.js'
-import type { RecordsModel } from './checkers/records.js'
 import { findUncollectedGarbage, stateBytesOf } from './checkers/garbage.js'
+import { checkAllStored, checkConvergedInvariants, checkInvariants } from './checkers/invariants.js'
+import { findOrphanedData } from './checkers/orphaned-data.js'
+import type { RecordsModel } from './checkers/records.js'
 import type { SimClusterOptions } from './cluster-options.js'
 import { PhaseDetector } from './faults/phases.js'
+import { whyNotCaughtUp, whyNotRecovered } from './health.js'
 import { type RestoreReplicas, SimNode } from './node.js'
 import { createNodeObserver } from './observer.js'
 import { simulatedLimits } from './plans/random-limits.js'
 import { Trace } from './trace.js'
-import { whyNotRecovered, whyNotCaughtUp } from './health.js'
 import type { ClientCounters } from './workload/client-counters.js'
 import { SimClients } from './workload/clients.js'
 import type { SimListener } from './world/connector.js'
@@ -63,7 +63,8 @@ export class SimCluster {
    * Called when a node must not run because it or a peer found that its disk may have lost votes. By default this is a
    * violation.
    */
-  onRejected: (node: SimNode, reason: string) => void = (node, reason) => this.report(`${node.endpoint} was rejected by the cluster: ${reason}`)
+  onRejected: (node: SimNode, reason: string) => void = (node, reason) =>
+    this.report(`${node.endpoint} was rejected by the cluster: ${reason}`)
 
   constructor(options: SimClusterOptions) {
     this.#options = options

@@ -22,7 +22,10 @@ function isNewer(a: Descriptor, b: Descriptor): boolean {
  * Whether the replica's role exists only during a membership change. The meta range has permanent learners on the nodes
  * that have no voter of it.
  */
-export function hasTransitionalRole({ node, role }: Omit<ReplicaDescriptor, 'replica'>, descriptor: Descriptor): boolean {
+export function hasTransitionalRole(
+  { node, role }: Omit<ReplicaDescriptor, 'replica'>,
+  descriptor: Descriptor,
+): boolean {
   if (role !== 'learner') return role !== 'voter'
   return descriptor.range !== META_RANGE || voterNodes(descriptor).includes(node)
 }
@@ -63,7 +66,8 @@ export function whyNotCaughtUp(nodes: readonly SimNode[]): string | null {
       if (applied !== raft.lastIndex || applied !== known) {
         return `${endpoint} applied ${applied} of ${raft.lastIndex} of range ${range}, while another replica applied ${known}`
       }
-      if (raft.evictableBytes > 0) return `${endpoint} holds entries of range ${range} in memory that every replica has persisted`
+      if (raft.evictableBytes > 0)
+        return `${endpoint} holds entries of range ${range} in memory that every replica has persisted`
     }
   }
   return null

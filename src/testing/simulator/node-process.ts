@@ -7,18 +7,18 @@ import type { RecoveryRecord } from '../../common/base/recovery.js'
 import type { BootstrapConfig } from '../../store/replicas/factory.js'
 import { knownState } from '../../store/replicas/state/known-state.js'
 import { Store } from '../../store/replicas/store.js'
-import { PeerIncarnations } from '../../store/storage/peer-incarnations.js'
 import { replicaCodec } from '../../store/storage/codec/replica-codec.js'
 import type { Files } from '../../store/storage/files.js'
 import { incarnationHistoryOf, type NodeIdentity, readIdentity } from '../../store/storage/identity.js'
 import { openMemberWal } from '../../store/storage/member-wal.js'
+import { PeerIncarnations } from '../../store/storage/peer-incarnations.js'
 import { openStateStore } from '../../store/storage/state/state-store.js'
-import type { Wal, StateStore } from '../../store/storage/types.js'
+import type { StateStore, Wal } from '../../store/storage/types.js'
 import type { SimNodeOptions } from './node-options.js'
-import type { SimDisk } from './world/disk.js'
-import type { SimEndpoint } from './world/network.js'
 import { ObservedWal } from './observed-wal.js'
 import type { SimListener } from './world/connector.js'
+import type { SimDisk } from './world/disk.js'
+import type { SimEndpoint } from './world/network.js'
 import { PeerSessions } from './world/peer-sessions.js'
 import { describeBug, ProcessExitError, SimProcess } from './world/process.js'
 import type { SeededRandom } from './world/random.js'
@@ -142,7 +142,11 @@ export class SimNodeProcess<Node extends NodeMachine> {
     const files = this.#files
     const found = await readIdentity(files)
     assert(found !== null, 'the node has no identity file: format its disk before starting it', this.#node.id)
-    const peerIncarnations = await PeerIncarnations.open(files, { clock, logger, writeIntervalMs: INCARNATIONS_FLUSH_MS })
+    const peerIncarnations = await PeerIncarnations.open(files, {
+      clock,
+      logger,
+      writeIntervalMs: INCARNATIONS_FLUSH_MS,
+    })
     const { log: wal, identity } = await openMemberWal({
       dataDirectory: this.#node.endpoint,
       identity: found,
@@ -173,7 +177,14 @@ export class SimNodeProcess<Node extends NodeMachine> {
     const { cluster, info, wire } = this.#options
     const { rangeVersion } = this.#node
     return new PeerSessions({
-      identity: { cluster, node: info.node, incarnation: this.#incarnation, info, history: incarnationHistoryOf(identity), rangeVersion },
+      identity: {
+        cluster,
+        node: info.node,
+        incarnation: this.#incarnation,
+        info,
+        history: incarnationHistoryOf(identity),
+        rangeVersion,
+      },
       lastBatch: () => wal.lastBatch,
       peerIncarnations,
       process: this.process,

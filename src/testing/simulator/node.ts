@@ -1,5 +1,3 @@
-import type { SimNodeOptions } from './node-options.js'
-import type { RestoreTarget } from '../../server/backup/restore.js'
 import { assert } from '../../common/base/assert.js'
 import type { NodeInfo } from '../../common/base/descriptor.js'
 import type { NodeId } from '../../common/base/ids.js'
@@ -7,14 +5,22 @@ import { silentLogger } from '../../common/base/ports.js'
 import { RANGE_VERSION } from '../../common/base/range-version.js'
 import type { RecoveryRecord } from '../../common/base/recovery.js'
 import { versionMs } from '../../common/base/version.js'
+import type { RestoreTarget } from '../../server/backup/restore.js'
 import type { PeerMessage } from '../../store/replicas/ports.js'
 import { knownState } from '../../store/replicas/state/known-state.js'
 import type { Store } from '../../store/replicas/store.js'
-import { type NodeIdentity, newIdentity, readIdentity, withRejoin, writeIdentity } from '../../store/storage/identity.js'
-import { openWal } from '../../store/storage/wal/wal.js'
+import {
+  type NodeIdentity,
+  newIdentity,
+  readIdentity,
+  withRejoin,
+  writeIdentity,
+} from '../../store/storage/identity.js'
 import { rejoinMark } from '../../store/storage/rejoin-mark.js'
 import type { StateStore } from '../../store/storage/types.js'
+import { openWal } from '../../store/storage/wal/wal.js'
 import { simNodeInfo } from './bootstrap.js'
+import type { SimNodeOptions } from './node-options.js'
 import { SimNodeProcess } from './node-process.js'
 import { ObservedWal } from './observed-wal.js'
 import type { SimListener } from './world/connector.js'

@@ -1,6 +1,6 @@
 import type { LogIndex, RangeId, ReplicaId } from '../../common/base/ids.js'
 import type { LogReader } from '../../store/raft/types.js'
-import type { WalItem, Wal, NodeRecord, RecoveredRange } from '../../store/storage/types.js'
+import type { NodeRecord, RecoveredRange, Wal, WalItem } from '../../store/storage/types.js'
 
 /**
  * Wraps a WAL to observe its writes. `onAppend` receives the items, and returns a function that is called once they are

@@ -1,6 +1,6 @@
-import { planRestore, restoreReplicas } from '../../server/backup/restore.js'
 import type { Version } from '../../common/base/ids.js'
 import { DATA_SPAN } from '../../common/base/keyspace.js'
+import { planRestore, restoreReplicas } from '../../server/backup/restore.js'
 import { readRecord } from '../../store/storage/state/read-record.js'
 import { checkBackups, describeDifference } from './checkers/backups.js'
 import { SimCluster } from './cluster.js'
@@ -48,9 +48,15 @@ export async function startRestoredCluster(
  * Checks the backups of a run. Then restores a random point in time into a new cluster, which must contain what the
  * original contained at that time.
  */
-export async function checkRestores(original: SimCluster, backups: BackupWorkload, random: SeededRandom): Promise<void> {
+export async function checkRestores(
+  original: SimCluster,
+  backups: BackupWorkload,
+  random: SeededRandom,
+): Promise<void> {
   const report = (violation: string) => original.report(violation)
-  const version = random.pick(await checkBackups(backups.store.snapshotRepository(), original.records, { random, report }))
+  const version = random.pick(
+    await checkBackups(backups.store.snapshotRepository(), original.records, { random, report }),
+  )
   const restored = await startRestoredCluster(original, backups, { version, seed: random.id() })
   await restored.runWhile(() => !restored.isCaughtUp, 10_000)
   await restored.checkStored()

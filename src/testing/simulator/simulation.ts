@@ -5,15 +5,15 @@ import { checkPlacementConverges } from './checkers/placement.js'
 import { SimCluster, type SimClusterOptions } from './cluster.js'
 import type { CoverageTable } from './coverage.js'
 import { FaultInjector } from './faults/fault-injector.js'
+import { descriptorsOf } from './health.js'
 import { checkLinearizability, describeOperations } from './histories/linearizability.js'
 import { LogCounters } from './log-counters.js'
 import { describePlan, type FaultPlan } from './plans/fault-plan.js'
 import { randomPlanOfKind, runKindOf } from './plans/run-kinds.js'
 import { checkRestores } from './restore.js'
-import { descriptorsOf } from './health.js'
 import { BackupWorkload } from './workload/backups.js'
 import { WorkloadHistory } from './workload/history.js'
-import { type WorkloadKeys, workloadKeys, allKeyNames, REGISTERS, rawKey, registerAt } from './workload/registers.js'
+import { allKeyNames, REGISTERS, rawKey, registerAt, type WorkloadKeys, workloadKeys } from './workload/registers.js'
 import { Watcher } from './workload/watcher.js'
 import { WorkloadClient } from './workload/workload.js'
 import { SeededRandom } from './world/random.js'
@@ -207,7 +207,10 @@ class Simulation {
     const readers = Array.from({ length: readerCount }, (_, at) =>
       this.#createClients(FIRST_READER_ID + at, 1, { history: readerHistory }),
     ).flat()
-    const loops = Promise.all([...clients.map((client) => client.run()), ...readers.map((reader) => reader.runReadOnly())])
+    const loops = Promise.all([
+      ...clients.map((client) => client.run()),
+      ...readers.map((reader) => reader.runReadOnly()),
+    ])
     const watchers = Array.from({ length: this.#plan.watchers ?? 0 }, (_, at) => this.#startWatcher(at))
     const backups = this.#plan.backups ? new BackupWorkload(cluster, this.#random.fork('backups')) : null
     const backedUp = backups?.run().catch((error: Error) => cluster.report(`a backup failed: ${error.stack}`))
@@ -234,7 +237,9 @@ class Simulation {
     if (hasSpareNodes) await checkPlacementConverges(cluster, REBALANCE_MS * this.#timeScale + this.#snapshotTransferMs)
     await this.#awaitRecovery()
     if (this.#random.fork('stalls').chance(STALL_CHANCE)) {
-      await this.#writeDuringStalls(this.#createClients(clients.length + 3, STALLED_CALLERS, { pauseFactor: () => FAST_PAUSE_FACTOR }))
+      await this.#writeDuringStalls(
+        this.#createClients(clients.length + 3, STALLED_CALLERS, { pauseFactor: () => FAST_PAUSE_FACTOR }),
+      )
     }
     await this.#writeWithFullDisk(last!)
     await this.#checkGcUnderLoad(last!)
@@ -267,8 +272,12 @@ class Simulation {
   async #awaitRecovery(): Promise<void> {
     const cluster = this.#cluster
     const repairMs = REPAIR_MS * this.#timeScale + this.#snapshotTransferMs
-    const recovered = await cluster.runWhile(() => (cluster.whyNotCaughtUp ?? cluster.whyNotRecovered) !== null, repairMs)
-    if (!recovered) cluster.report(`${repairMs} ms after the last call, ${cluster.whyNotCaughtUp ?? cluster.whyNotRecovered}`)
+    const recovered = await cluster.runWhile(
+      () => (cluster.whyNotCaughtUp ?? cluster.whyNotRecovered) !== null,
+      repairMs,
+    )
+    if (!recovered)
+      cluster.report(`${repairMs} ms after the last call, ${cluster.whyNotCaughtUp ?? cluster.whyNotRecovered}`)
   }
 
   /**
@@ -349,7 +358,8 @@ class Simulation {
   get #snapshotTransferMs(): number {
     const { limits = {}, nodes, quality } = this.#plan
     const { snapshotBytesPerSecond = Number.POSITIVE_INFINITY, snapshotMsMax } = limits
-    const [restartMs, pauses] = snapshotMsMax === undefined ? [0, 1] : [SNAPSHOT_RESTART_MS, 1 + SNAPSHOT_PAUSE_MS / snapshotMsMax]
+    const [restartMs, pauses] =
+      snapshotMsMax === undefined ? [0, 1] : [SNAPSHOT_RESTART_MS, 1 + SNAPSHOT_PAUSE_MS / snapshotMsMax]
     const bytes = this.#cluster.stateBytes * (nodes - 1)
     const roundTripMs = 2 * (quality.delayMs + quality.jitterMs + quality.loss * RESEND_MS)
     const chunks = bytes / this.#cluster.limits.snapshotChunkBytes
@@ -366,7 +376,8 @@ class Simulation {
 
   #pauseFactor(callers: number): () => number {
     const targetPerMs = Math.min(TARGET_CALLS_PER_MS, TARGET_CALLS / this.#plan.healedMs)
-    return () => (this.#history.acknowledged > this.#cluster.nowMs * targetPerMs ? SLOW_PAUSE_FACTOR * callers : FAST_PAUSE_FACTOR)
+    return () =>
+      this.#history.acknowledged > this.#cluster.nowMs * targetPerMs ? SLOW_PAUSE_FACTOR * callers : FAST_PAUSE_FACTOR
   }
 
   /** Creates one client process with this many simultaneous callers. */

@@ -42,7 +42,8 @@ export class Trace {
       if (typeof field === 'number') this.#mixNumber(field)
       else this.#mixText(String(field))
     }
-    if (this.#keep > 0) this.#remember(`${atMs.toFixed(3).padStart(11)} ${endpoint.padEnd(9)} ${kind} ${fields.join(' ')}`)
+    if (this.#keep > 0)
+      this.#remember(`${atMs.toFixed(3).padStart(11)} ${endpoint.padEnd(9)} ${kind} ${fields.join(' ')}`)
   }
 
   #remember(line: string): void {

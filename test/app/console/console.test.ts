@@ -1,4 +1,3 @@
-import { toLeveledLogger } from '../../../src/common/base/logger.js'
 import { existsSync } from 'node:fs'
 import { delimiter, join } from 'node:path'
 import { type Browser, chromium, type Page } from 'playwright-core'
@@ -6,10 +5,11 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { Counter } from '../../../examples/entities/counter.js'
 import * as sellers from '../../../examples/workflows/sellers.js'
 import { totals } from '../../../examples/workflows/totals.js'
-import { type App, consumer, createApp } from '../../../src/app/index.js'
-import { silentLogger } from '../../../src/common/base/ports.js'
-import { connect } from '../../../src/client/index.js'
 import { type RunningConsole, startConsole } from '../../../src/app/console/console.js'
+import { type App, consumer, createApp } from '../../../src/app/index.js'
+import { connect } from '../../../src/client/index.js'
+import { toLeveledLogger } from '../../../src/common/base/logger.js'
+import { silentLogger } from '../../../src/common/base/ports.js'
 import { type LocalCluster, startLocalCluster } from '../../../src/testing/index.js'
 import { CliHarness } from '../../cli/harness.js'
 import { errorOf, upTo } from '../host/fixtures.js'
@@ -26,7 +26,10 @@ const picky = consumer('picky', { source: Counter, partitions: 1, maxAttempts: 1
 let cluster: LocalCluster
 let shop: App
 let running: RunningConsole
-const ports = () => ({ db: cluster.db, open: (name: string) => createApp(cluster.db, { name, timeout: LONG_WAIT.timeout }) })
+const ports = () => ({
+  db: cluster.db,
+  open: (name: string) => createApp(cluster.db, { name, timeout: LONG_WAIT.timeout }),
+})
 beforeAll(async () => {
   cluster = await startLocalCluster()
   const settings = { timeout: LONG_WAIT.timeout, watchdogTimeout: 0, logger: toLeveledLogger(silentLogger) }
@@ -124,7 +127,11 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
   })
 
   it('draws every step of a run with its status', async () => {
-    const run = await shop.start(orders.checkout, { customer: 'ann', items: ['kettle', 'teapot'] }, { id: 'order-1042' })
+    const run = await shop.start(
+      orders.checkout,
+      { customer: 'ann', items: ['kettle', 'teapot'] },
+      { id: 'order-1042' },
+    )
     await run.signal('approval', { by: 'bob' })
     await follow('workflows', 'checkout', run.id)
     await expect
@@ -183,7 +190,9 @@ it('the console accepts only loopback addresses and its own origin, and rejects 
   const status = async (path: string, init = {}) => (await fetch(running.url + path, init)).status
   const run = '/workflows/shop/verify-seller/run?id=nobody'
   expect(await errorOf(startConsole(ports(), '0.0.0.0:0'))).toMatch(/^PERMISSION_DENIED/)
-  expect(await status(`${run}&action=terminate`, { method: 'POST', headers: { origin: 'http://example.com' } })).toBe(403)
+  expect(await status(`${run}&action=terminate`, { method: 'POST', headers: { origin: 'http://example.com' } })).toBe(
+    403,
+  )
   const paths = [run, '/nowhere', '/workflows/shop/verify-seller/run', '/data?prefix=[', '/data?prefix=[]']
   expect(await Promise.all(paths.map((path) => status(path)))).toEqual([404, 404, 400, 400, 200])
 })
@@ -218,7 +227,9 @@ it('the command line does the same', async () => {
   )
   expect((await holdfast('workflow count')).out).toMatch(/shop +verify-seller +\d +1 /)
   expect((await holdfast('workflow tasks')).out).toContain('notify@1')
-  expect([(await holdfast('workflow terminate-all verify-seller')).exit, (await run('override verdict')).exit]).toEqual([2, 2])
+  expect([(await holdfast('workflow terminate-all verify-seller')).exit, (await run('override verdict')).exit]).toEqual(
+    [2, 2],
+  )
   expect((await run('complete notify 7 --wait')).json).toEqual([7])
   expect((await run('history')).out).toMatch(/skipped approve\n.*\n +notify → running/)
   expect((await run('graph --format svg')).out).toMatch(/^<svg /)

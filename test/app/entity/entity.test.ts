@@ -1,8 +1,8 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { applyPatch, entity } from '../../../src/app/index.js'
 import { boundedDiff, diff } from '../../../src/app/entity/patch.js'
 import { shardNumber } from '../../../src/app/entity/rows.js'
+import { applyPatch, entity } from '../../../src/app/index.js'
 import { testEntity } from '../../../src/testing/index.js'
 import { List } from '../host/fixtures.js'
 
@@ -13,7 +13,10 @@ describe('an entity definition', () => {
     [() => entity('a/b', model, { commands: {} }), /the entity type is "a\/b"; expected 1 to 64 letters/],
     [() => entity('a', model, { commands: { watch() {} } }), /a command of a is "watch"; expected a name other/],
     [() => entity('a', { ...model, shards: 70_000 }, { commands: {} }), /shards is 70000; expected at most 65536/],
-    [() => entity('a', { ...model, retention: '1w' as '1h' }, { commands: {} }), /retention is "1w"; expected 'forever'/],
+    [
+      () => entity('a', { ...model, retention: '1w' as '1h' }, { commands: {} }),
+      /retention is "1w"; expected 'forever'/,
+    ],
     [() => entity('a', { ...model, migrations: { 1: () => ({}) } }, { commands: {} }), /expected a version below 1/],
     [() => testEntity(entity('a', { initialState: () => 0, events: {} }, { commands: {} })), /expected an object/],
   ])('is rejected with an explanation if it is invalid (%#)', (define, expected) => expect(define).toThrow(expected))

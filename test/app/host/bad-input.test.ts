@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
+import { keys, shardNumber } from '../../../src/app/entity/rows.js'
 import { check, entity } from '../../../src/app/index.js'
-import { shardNumber, keys } from '../../../src/app/entity/rows.js'
 import { errorOf, List, listEntity, scenario, upTo } from './fixtures.js'
 
 describe('a command that has emitted an event', () => {
@@ -104,7 +104,9 @@ describe('a host', () => {
     scenario({}, async ({ cluster }) => {
       const model = { shards: 4, initialState: () => ({ items: [], size: 0 }), events: {} }
       const { logs } = await cluster.host({ name: 'test', modules: [entity('list', model, { commands: {} })] })
-      expect(logs).toEqual([expect.stringMatching(/^warn: list has a new field size, but is still version 1; set version: 2/)])
+      expect(logs).toEqual([
+        expect.stringMatching(/^warn: list has a new field size, but is still version 1; set version: 2/),
+      ])
     }))
 
   it.each([3_600_000, -3_600_000])('whose clock is off by %i ms follows cluster time and logs a warning', (skewMs) =>

@@ -1,11 +1,11 @@
-import { HoldfastError } from '../../../src/common/base/errors.js'
 import { describe, expect, it, vi } from 'vitest'
-import { entity, RejectedError } from '../../../src/app/index.js'
 import { appLimits } from '../../../src/app/entity/limits.js'
 import { encode } from '../../../src/app/entity/values.js'
 import { readTail } from '../../../src/app/host/log.js'
 import type { PollRequest } from '../../../src/app/host/messages.js'
 import { WatchFeed } from '../../../src/app/host/owner/feed.js'
+import { entity, RejectedError } from '../../../src/app/index.js'
+import { HoldfastError } from '../../../src/common/base/errors.js'
 import type { SimHost } from '../../../src/testing/simulator/hosts/host.js'
 import { errorOf, List, listEntity, scenario, take, upTo } from './fixtures.js'
 
@@ -24,7 +24,8 @@ function cellEntity(onRun = () => {}) {
           onRun()
           ctx.emit('set', value)
         },
-        tick: (ctx, delayMs: number | null) => (delayMs === null ? ctx.cancelTimer('tick') : ctx.setTimer('tick', delayMs)),
+        tick: (ctx, delayMs: number | null) =>
+          delayMs === null ? ctx.cancelTimer('tick') : ctx.setTimer('tick', delayMs),
         reject(_, code: string): void {
           throw new RejectedError(code)
         },
@@ -83,15 +84,18 @@ describe('while the store is unreachable', () => {
 
   it('query results do not pile up', () => {
     const onRun = vi.fn()
-    return scenario({ modules: [cellEntity(onRun)], limits: { hostBytesMax: 50_000 } }, async ({ app, cluster, hosts }) => {
-      await app.entity(Cell, 'a').set('x'.repeat(10_000))
-      const heal = hosts[0]!.partition('nodes')
-      const results = Promise.all(upTo(20).map(() => app.entity(Cell, 'a').query('value')))
-      await cluster.clock.sleep(300)
-      expect(onRun).toHaveBeenCalledTimes(1 + 5)
-      heal()
-      await results
-    })
+    return scenario(
+      { modules: [cellEntity(onRun)], limits: { hostBytesMax: 50_000 } },
+      async ({ app, cluster, hosts }) => {
+        await app.entity(Cell, 'a').set('x'.repeat(10_000))
+        const heal = hosts[0]!.partition('nodes')
+        const results = Promise.all(upTo(20).map(() => app.entity(Cell, 'a').query('value')))
+        await cluster.clock.sleep(300)
+        expect(onRun).toHaveBeenCalledTimes(1 + 5)
+        heal()
+        await results
+      },
+    )
   })
 })
 
@@ -114,11 +118,14 @@ describe('slow commands leave their host time for pings', () => {
 
 describe("an entity's log", () => {
   it('gets snapshots even if every command is rolled back', () =>
-    scenario({ modules: [listEntity({ shards: 1 })], limits: { snapshotAfterBytes: 500 } }, async ({ app, cluster }) => {
-      for (const _ of upTo(30)) await errorOf(app.entity(List, 'a').misbehave('rejects'))
-      const { tail } = await readTail(cluster.db, { shard: ['test', 'list', 0], id: 'a' })
-      expect(tail!.commits.length).toBeLessThan(10)
-    }))
+    scenario(
+      { modules: [listEntity({ shards: 1 })], limits: { snapshotAfterBytes: 500 } },
+      async ({ app, cluster }) => {
+        for (const _ of upTo(30)) await errorOf(app.entity(List, 'a').misbehave('rejects'))
+        const { tail } = await readTail(cluster.db, { shard: ['test', 'list', 0], id: 'a' })
+        expect(tail!.commits.length).toBeLessThan(10)
+      },
+    ))
 
   it('is read again if it is trimmed between two pages', () =>
     scenario({ modules: [listEntity({ shards: 1, retention: '1s' })] }, async ({ app, cluster }) => {

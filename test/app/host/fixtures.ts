@@ -33,7 +33,8 @@ export function listEntity(settings: Settings = {}) {
           return ctx.state.items.length
         },
         clear: (ctx) => ctx.emit('cleared'),
-        ring: (ctx, name: string, delayMs: number | null) => (delayMs === null ? ctx.cancelTimer(name) : ctx.setTimer(name, delayMs)),
+        ring: (ctx, name: string, delayMs: number | null) =>
+          delayMs === null ? ctx.cancelTimer(name) : ctx.setTimer(name, delayMs),
         tell(ctx, to: string, command: 'add' | 'reject', items: unknown[]): void {
           for (const item of items) ctx.send(List, to)[command](item)
         },

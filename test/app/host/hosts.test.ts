@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest'
+import { type Commit, type EntityKey, keys, shardNumber } from '../../../src/app/entity/rows.js'
+import type { AppPorts } from '../../../src/app/host/ports.js'
+import { Directory, readAppRegistry } from '../../../src/app/host/routing/directory.js'
 import { applyPatch, check, entity } from '../../../src/app/index.js'
 import { HoldfastError } from '../../../src/common/base/errors.js'
 import type { Version } from '../../../src/common/base/ids.js'
 import { versionMs } from '../../../src/common/base/version.js'
-import { type Commit, type EntityKey, shardNumber, keys } from '../../../src/app/entity/rows.js'
-import type { AppPorts } from '../../../src/app/host/ports.js'
-import { Directory, readAppRegistry } from '../../../src/app/host/routing/directory.js'
 import type { SimulatedHost } from '../../../src/testing/index.js'
 import { errorOf, List, listEntity, scenario, take, upTo } from './fixtures.js'
 
@@ -38,7 +38,8 @@ describe('shards move one at a time, and keep serving requests', () => {
     scenario({ hosts: change === 'joins' ? 1 : 2, modules }, async ({ app, cluster, hosts }) => {
       const many = upTo(320).map(String)
       const queryAll = () => Promise.all(many.map((id) => app.entity(List, id).query('items')))
-      const shardRecords = () => Promise.all(upTo(16).map((n) => cluster.db.getEntry(keys.shardRecord(['test', 'list', n - 1]))))
+      const shardRecords = () =>
+        Promise.all(upTo(16).map((n) => cluster.db.getEntry(keys.shardRecord(['test', 'list', n - 1]))))
       await cluster.clock.sleep(100)
       await queryAll()
       const beganMs = cluster.clock.now()
@@ -50,7 +51,9 @@ describe('shards move one at a time, and keep serving requests', () => {
         expect(cluster.clock.now() - queriedMs).toBeLessThan(100)
       }
       await changed
-      const claimsMs = (await shardRecords()).map((record) => versionMs(record!.version as Version)).filter((ms) => ms > beganMs)
+      const claimsMs = (await shardRecords())
+        .map((record) => versionMs(record!.version as Version))
+        .filter((ms) => ms > beganMs)
       expect(Math.max(...claimsMs) - Math.min(...claimsMs)).toBeGreaterThan(400)
     }),
   )
@@ -148,19 +151,23 @@ describe('history', () => {
     }))
 
   it('provides every revision until it is trimmed, and then fails instead of skipping or repeating', () =>
-    scenario({ modules: [listEntity({ retention: '5s' })], limits: { snapshotAfterBytes: 300 } }, async ({ app, cluster }) => {
-      const list = app.entity(List, 'a')
-      const first = list.withOptions({ idempotencyKey: app.idempotencyKey() })
-      await Promise.all(upTo(40).map((n) => (n === 1 ? first : list).add(n)))
-      for (const revision of [0, ...upTo(40)]) expect(await list.stateAt(revision)).toEqual({ revision, state: { items: upTo(revision) } })
-      await cluster.clock.sleep(8_000)
-      for (const n of upTo(10)) await list.add(40 + n)
-      await cluster.clock.sleep(100)
-      expect(await list.stateAt(40)).toEqual({ revision: 40, state: { items: upTo(40) } })
-      expect(await errorOf(list.stateAt(3))).toMatch(/^COMPACTED: commit 3 of list\/a/)
-      expect(await errorOf(take(1, list.watch({ mode: 'events', from: 0 })))).toMatch(/^COMPACTED: commit 1 /)
-      expect(await errorOf(first.add(1))).toMatch(/^OUTCOME_UNKNOWN: the call is older than the history/)
-    }))
+    scenario(
+      { modules: [listEntity({ retention: '5s' })], limits: { snapshotAfterBytes: 300 } },
+      async ({ app, cluster }) => {
+        const list = app.entity(List, 'a')
+        const first = list.withOptions({ idempotencyKey: app.idempotencyKey() })
+        await Promise.all(upTo(40).map((n) => (n === 1 ? first : list).add(n)))
+        for (const revision of [0, ...upTo(40)])
+          expect(await list.stateAt(revision)).toEqual({ revision, state: { items: upTo(revision) } })
+        await cluster.clock.sleep(8_000)
+        for (const n of upTo(10)) await list.add(40 + n)
+        await cluster.clock.sleep(100)
+        expect(await list.stateAt(40)).toEqual({ revision: 40, state: { items: upTo(40) } })
+        expect(await errorOf(list.stateAt(3))).toMatch(/^COMPACTED: commit 3 of list\/a/)
+        expect(await errorOf(take(1, list.watch({ mode: 'events', from: 0 })))).toMatch(/^COMPACTED: commit 1 /)
+        expect(await errorOf(first.add(1))).toMatch(/^OUTCOME_UNKNOWN: the call is older than the history/)
+      },
+    ))
 })
 
 describe('watchers', () => {
@@ -273,7 +280,10 @@ it('a stopping host deletes its row even if the store is full', () =>
   scenario({ modules }, async ({ cluster: { db }, hosts }) => {
     const name = hosts[0]!.host!
     hosts[0]!.pause()
-    const full = { batch: () => Promise.reject(new HoldfastError('DISK_FULL', 'the disk is full')), delete: db.delete.bind(db) }
+    const full = {
+      batch: () => Promise.reject(new HoldfastError('DISK_FULL', 'the disk is full')),
+      delete: db.delete.bind(db),
+    }
     expect(await db.get(keys.hosts('test', name))).toBeDefined()
     await new Directory({ db: full } as unknown as AppPorts, 'test', () => {}).withdraw(name, 1_000)
     expect(await db.get(keys.hosts('test', name))).toBeUndefined()

@@ -1,7 +1,7 @@
 import { describe, expect, it, vi } from 'vitest'
-import type { Holdfast } from '../../../src/client/index.js'
 import type { Commit } from '../../../src/app/entity/rows.js'
 import { readAppRegistry } from '../../../src/app/host/routing/directory.js'
+import type { Holdfast } from '../../../src/client/index.js'
 import { List, listEntity, scenario, upTo } from './fixtures.js'
 
 /** Returns the commits that deleted a timer index entry without writing a new one. */
@@ -15,13 +15,16 @@ async function timerIndexDeletions(db: Holdfast): Promise<Commit[]> {
 
 describe('timer index entries', () => {
   it('are not all updated at the same instant when a period ends', () =>
-    scenario({ modules: [listEntity({ shards: 16 })], limits: { timerIndexPeriodMs: 4_000 } }, async ({ app, cluster }) => {
-      await Promise.all(upTo(24).map((id) => app.entity(List, `${id}`).ring('bell', 0)))
-      await cluster.clock.sleep(8_500)
-      const times = (await timerIndexDeletions(cluster.db)).map(({ timeMs }) => timeMs)
-      expect(times).toHaveLength(24)
-      expect(Math.max(...times) - Math.min(...times)).toBeGreaterThan(2_000)
-    }))
+    scenario(
+      { modules: [listEntity({ shards: 16 })], limits: { timerIndexPeriodMs: 4_000 } },
+      async ({ app, cluster }) => {
+        await Promise.all(upTo(24).map((id) => app.entity(List, `${id}`).ring('bell', 0)))
+        await cluster.clock.sleep(8_500)
+        const times = (await timerIndexDeletions(cluster.db)).map(({ timeMs }) => timeMs)
+        expect(times).toHaveLength(24)
+        expect(Math.max(...times) - Math.min(...times)).toBeGreaterThan(2_000)
+      },
+    ))
 
   it('are deleted with the last message, but only once per period', () =>
     scenario({}, async ({ app, cluster }) => {

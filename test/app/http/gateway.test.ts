@@ -1,15 +1,15 @@
-import { toLeveledLogger } from '../../../src/common/base/logger.js'
 import { once } from 'node:events'
 import { type IncomingMessage, request } from 'node:http'
 import { text } from 'node:stream/consumers'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
-import { type App, applyPatch, entity, type RunningApp, createApp, RejectedError } from '../../../src/app/index.js'
-import { type ErrorCode, HoldfastError } from '../../../src/common/base/errors.js'
-import { silentLogger } from '../../../src/common/base/ports.js'
-import { realClock } from '../../../src/client/real-ports.js'
 import { RESERVED_NAMES } from '../../../src/app/entity/definition.js'
 import { HttpGateway } from '../../../src/app/http/gateway.js'
 import { type GatewayLimits, gatewayLimits } from '../../../src/app/http/limits.js'
+import { type App, applyPatch, createApp, entity, RejectedError, type RunningApp } from '../../../src/app/index.js'
+import { realClock } from '../../../src/client/real-ports.js'
+import { type ErrorCode, HoldfastError } from '../../../src/common/base/errors.js'
+import { toLeveledLogger } from '../../../src/common/base/logger.js'
+import { silentLogger } from '../../../src/common/base/ports.js'
 import { type LocalCluster, startLocalCluster } from '../../../src/testing/index.js'
 
 const Box = entity(
@@ -76,7 +76,10 @@ interface RequestOptions {
   readonly headers?: Record<string, string>
 }
 
-async function send(line: string, { url = app.url, body, headers = {} }: RequestOptions = {}): Promise<IncomingMessage> {
+async function send(
+  line: string,
+  { url = app.url, body, headers = {} }: RequestOptions = {},
+): Promise<IncomingMessage> {
   const [method, path] = line.split(' ')
   const options = { method, path, headers: { connection: 'keep-alive', ...headers }, agent: false }
   return (await once(request(url!, options).end(body), 'response'))[0]
@@ -120,7 +123,9 @@ describe('commands and views over HTTP', () => {
   it('runs a call once per idempotency key and caller', async () => {
     const key = `k@${(await fetchJson('GET /')).headers['holdfast-time']}`
     const set = async (from: string) => {
-      return (await fetchJson('POST /box/a%2Fb/set', { body: '[7]', headers: { from, 'idempotency-key': key } })).json.join()
+      return (
+        await fetchJson('POST /box/a%2Fb/set', { body: '[7]', headers: { from, 'idempotency-key': key } })
+      ).json.join()
     }
     expect([await set('ann'), await set('ann'), await set('bob')]).toEqual(['ann,1', 'ann,1', 'bob,2'])
     expect(await app.entity(Box, 'a/b').query('value')).toBe(7)
@@ -135,7 +140,10 @@ describe('commands and views over HTTP', () => {
     await fetchJson('POST /box/odd/set', { body: '[[9007199254740993, {"$bytes":"AQ=="}, {"$number":"NaN"}]]' })
     const { json } = await fetchJson('GET /box/odd/value')
     expect(json).toEqual([{ $bigint: '9007199254740993' }, { $bytes: 'AQ==' }, { $number: 'NaN' }])
-    expect((await fetchJson('POST /box/odd/reject')).json).toMatchObject({ code: 'NO', details: { max: { $bigint: '1' } } })
+    expect((await fetchJson('POST /box/odd/reject')).json).toMatchObject({
+      code: 'NO',
+      details: { max: { $bigint: '1' } },
+    })
   })
 
   it('hides exception messages from the client', async () => {

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
-import { type ConsumerOptions, consumer, type ConsumerContext } from '../../../src/app/index.js'
 import type { ConsumerDefinition } from '../../../src/app/consumer/consumer.js'
 import { writeOrigins } from '../../../src/app/host/consumers/source.js'
+import { type ConsumerContext, type ConsumerOptions, consumer } from '../../../src/app/index.js'
 import { simulate } from '../../../src/testing/index.js'
 import { errorOf, List, listEntity, scenario, take, upTo } from '../host/fixtures.js'
 
@@ -37,7 +37,13 @@ describe('a consumer', () => {
       await cluster.clock.sleep(1_000)
       host.crash()
       await Promise.all([list.add(3), errorOf(list.reject(0))])
-      expect(await app.consumer(notes).status()).toEqual({ source: 'list', partitions: 3, lag: 1, deadLetters: [], gaps: 0 })
+      expect(await app.consumer(notes).status()).toEqual({
+        source: 'list',
+        partitions: 3,
+        lag: 1,
+        deadLetters: [],
+        gaps: 0,
+      })
       await host.restart()
       await cluster.clock.sleep(1_000)
       expect([batches.flat(), (await app.consumer(notes).status()).lag]).toEqual([items, 0])
@@ -74,7 +80,9 @@ describe('a consumer', () => {
       expect(await errorOf(handle.skip('b', 1))).toMatch(/^NOT_FOUND/)
       expect(await errorOf(handle.skip('a', 1))).toMatch(/first dead letter of a is revision 2, not 1/)
       await handle.skip('a', 2)
-      expect(await deadLetters()).toEqual([{ id: 'a', revision: 3, commits: 2, error: 'the handler timed out after 100 ms' }])
+      expect(await deadLetters()).toEqual([
+        { id: 'a', revision: 3, commits: 2, error: 'the handler timed out after 100 ms' },
+      ])
       bad.clear()
       await cluster.clock.sleep(5_000)
       expect([await deadLetters(), batches.flat()]).toEqual([[], ['a3', 'a4']])
@@ -83,7 +91,9 @@ describe('a consumer', () => {
   })
 
   it('bisects a batch that writes more rows than fit into one commit', () => {
-    const { notes } = recordingConsumer({}, (count, ctx) => upTo(count as number).map((n) => ctx.put([count as number, n], n)))
+    const { notes } = recordingConsumer({}, (count, ctx) =>
+      upTo(count as number).map((n) => ctx.put([count as number, n], n)),
+    )
     return scenario({ modules: [List, notes] }, async ({ app, cluster }) => {
       await Promise.all([500, 501, 901].map((count) => app.entity(List, 'a').add(count)))
       await cluster.clock.sleep(2_000)
@@ -124,7 +134,10 @@ describe('a consumer', () => {
 
   it('resumes in the middle of a store batch after its watch cursor has expired', async () => {
     let isStuck = true
-    const { notes, batches } = recordingConsumer({ batch: { maxSize: 1 } }, (item) => isStuck && item === 3 && new Promise(() => {}))
+    const { notes, batches } = recordingConsumer(
+      { batch: { maxSize: 1 } },
+      (item) => isStuck && item === 3 && new Promise(() => {}),
+    )
     const cluster = simulate({ seed: 1, nodes: 1 })
     const run = async () => {
       const host = await cluster.host({ name: 'test', modules: [List, notes] })
@@ -157,7 +170,11 @@ describe('a consumer', () => {
       const addToAll = (item: string) => Promise.all(upTo(8).map((n) => app.entity(List, `${n}`).add(item)))
       const { notes, batches } = recordingConsumer({ from: 'now' })
       await addToAll('old')
-      await writeOrigins(cluster.db, 'test', recordingConsumer({ from: 'now', partitions: 4 }).notes as ConsumerDefinition)
+      await writeOrigins(
+        cluster.db,
+        'test',
+        recordingConsumer({ from: 'now', partitions: 4 }).notes as ConsumerDefinition,
+      )
       await cluster.host({ name: 'test', modules: [notes] })
       await Promise.all([addToAll('new'), cluster.clock.sleep(1_000)])
       expect(batches.flat()).toEqual(Array(8).fill('new'))
@@ -188,8 +205,8 @@ describe('a consumer', () => {
 
   it('rejects a change of its partition count', () =>
     scenario({ modules: [recordingConsumer().notes] }, async ({ cluster }) => {
-      expect(await errorOf(cluster.host({ name: 'test', modules: [recordingConsumer({ partitions: 2 }).notes] }))).toMatch(
-        /set partitions: 1/,
-      )
+      expect(
+        await errorOf(cluster.host({ name: 'test', modules: [recordingConsumer({ partitions: 2 }).notes] })),
+      ).toMatch(/set partitions: 1/)
     }))
 })

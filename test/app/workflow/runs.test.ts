@@ -1,14 +1,14 @@
 import { describe, expect, expectTypeOf, it } from 'vitest'
 import {
-  type WorkflowBuilder,
-  SkipBranch,
   entity,
   NonRetryableError,
   type Ref,
   type Run,
+  SkipBranch,
   task,
   toMermaid,
   toSvg,
+  type WorkflowBuilder,
   workflow,
 } from '../../../src/app/index.js'
 import { checkGraph, type NodeSpec } from '../../../src/app/workflow/graph.js'
@@ -106,7 +106,9 @@ describe('a run', () => {
       await hosts[0]!.restart()
       expect([await now.result(), await later.result()]).toEqual([1, 3])
       expect((await later.graph()).updatedAt).toBeGreaterThanOrEqual(at)
-      expect(await errorOf(never.result({ timeout: 100 }))).toMatch(/^DEADLINE_EXCEEDED.*holdfast workflow describe waits\//)
+      expect(await errorOf(never.result({ timeout: 100 }))).toMatch(
+        /^DEADLINE_EXCEEDED.*holdfast workflow describe waits\//,
+      )
       expect(await errorOf(never.result({ timeout: Number.POSITIVE_INFINITY }))).toMatch(/^SKIPPED/)
       expect(await errorOf(never.signal('n', 4))).toMatch(/^FINISHED.*n = 4 is too late/)
     }))
@@ -159,7 +161,9 @@ describe('a run', () => {
       await cluster.clock.sleep(3_000)
       expect(await short.result()).toBe(2)
       await cluster.clock.sleep(6_000)
-      expect(await all(cluster.db.scan({ prefix: [['$app', 'test', 'flow', 0]] }))).toMatchObject([{ value: { bufferedEntries: [] } }])
+      expect(await all(cluster.db.scan({ prefix: [['$app', 'test', 'flow', 0]] }))).toMatchObject([
+        { value: { bufferedEntries: [] } },
+      ])
       expect(await (await app.start(flow, 2, { id: 'long' })).result()).toBe(4)
     })
   })
@@ -237,13 +241,16 @@ describe('bad input', () => {
         [(w) => upTo(1_001).map(() => w.run(any)), /more than 1000 nodes/],
         [(w) => w.sleep('soon' as never), /w.sleep is "soon"/],
       ]
-      for (const [build, message] of cases)
-        expect(await errorOf(app.start(workflow('chain', build)))).toMatch(message)
+      for (const [build, message] of cases) expect(await errorOf(app.start(workflow('chain', build)))).toMatch(message)
       expect(await all(app.listRuns({ workflow: chain }))).toEqual([])
     }))
 
   it('rejects a hand-made graph with a cycle or a dangling input', () => {
-    const needing = (source: string, node: number): NodeSpec => ({ type: 'task', target: `${source}@1`, inputs: [{ node }] })
+    const needing = (source: string, node: number): NodeSpec => ({
+      type: 'task',
+      target: `${source}@1`,
+      inputs: [{ node }],
+    })
     const check =
       (...nodes: NodeSpec[]) =>
       () =>

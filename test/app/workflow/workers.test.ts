@@ -45,18 +45,20 @@ describe('a task', () => {
     ['crash', 100],
     ['pause', 1_300],
     ['close', 3_200],
-  ] as const)('restarts elsewhere after a %s of its worker within %i ms, with the same idempotency key', (fault, withinMs) =>
-    withWorkers({}, async ({ app, calls, cluster, worker }) => {
-      const first = await worker('first', { maxAttempts: 1 })
-      const run = await app.start(naps, { ms: 5_000 })
-      await worker('second', { maxAttempts: 1 })
-      const faultMs = cluster.clock.now()
-      await first[fault]()
-      expect(await run.result()).toBe('second')
-      expect(calls[1]!.atMs - faultMs).toBeLessThan(withinMs)
-      expect(calls[1]!.context.idempotencyKey).toBe(calls[0]!.context.idempotencyKey)
-      expect(await steps(run)).toBe('started reassigned completed')
-    }),
+  ] as const)(
+    'restarts elsewhere after a %s of its worker within %i ms, with the same idempotency key',
+    (fault, withinMs) =>
+      withWorkers({}, async ({ app, calls, cluster, worker }) => {
+        const first = await worker('first', { maxAttempts: 1 })
+        const run = await app.start(naps, { ms: 5_000 })
+        await worker('second', { maxAttempts: 1 })
+        const faultMs = cluster.clock.now()
+        await first[fault]()
+        expect(await run.result()).toBe('second')
+        expect(calls[1]!.atMs - faultMs).toBeLessThan(withinMs)
+        expect(calls[1]!.context.idempotencyKey).toBe(calls[0]!.context.idempotencyKey)
+        expect(await steps(run)).toBe('started reassigned completed')
+      }),
   )
 
   it('survives a restart of the owner of its run, and can be aborted by the new owner', () =>
@@ -70,7 +72,10 @@ describe('a task', () => {
       expect(await kept.result()).toBe('first')
       await cluster.clock.sleep(500)
       expect(calls.map(({ context }) => context.signal.aborted)).toEqual([false, true])
-      expect([await steps(kept), await steps(terminated)]).toEqual(['started completed', 'started terminated discarded'])
+      expect([await steps(kept), await steps(terminated)]).toEqual([
+        'started completed',
+        'started terminated discarded',
+      ])
     }))
 
   it('fails on timeout, and its late result appears in the history', () =>

@@ -2,7 +2,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { ShardRecord } from '../../../src/app/entity/rows.js'
 import { LogCheck } from '../../../src/app/host/inspect/check-log.js'
-import type { Ledger, Log, LedgerCommit } from './ledger.js'
+import type { Ledger, LedgerCommit, Log } from './ledger.js'
 import { type Account, OPENING_BALANCE } from './model.js'
 import type { EntityPlan } from './plan.js'
 
@@ -43,7 +43,8 @@ export function* auditMessages(ledger: Ledger): Generator<string> {
       const receiver = `${type}/${to}`
       const run = ledger.commitsOf(receiver).find(({ call }) => call?.id === id)
       if (ledger.deadLetters.has(id)) {
-        if (!isTrimmedSince(ledger.commitsOf(receiver), issuedAt)) yield `the message ${id} was dead-lettered although its outcome was known`
+        if (!isTrimmedSince(ledger.commitsOf(receiver), issuedAt))
+          yield `the message ${id} was dead-lettered although its outcome was known`
         if (run?.events === undefined) surplus += args[0] as number
       } else if (run === undefined) yield `the message ${id} never reached ${receiver}`
       if (run === undefined) continue
@@ -78,7 +79,8 @@ function auditLog({ key, commits, snapshots }: Log): string[] {
     if (snapshots.has(revision)) check.addSnapshot(revision, snapshots.get(revision)!)
     check.addCommit(revision, commit)
     const wasUnsuccessful = 'rejected' in outcome || 'failed' in outcome
-    if (wasUnsuccessful && (events ?? timers ?? sends) !== undefined) problems.push(`commit ${revision} was rejected or failed, but has an effect`)
+    if (wasUnsuccessful && (events ?? timers ?? sends) !== undefined)
+      problems.push(`commit ${revision} was rejected or failed, but has an effect`)
   }
   return problems
 }
@@ -90,7 +92,8 @@ function* auditTimes({ commits }: Log, plan: EntityPlan): Generator<string> {
   for (const { revision, fired, timers = [], writtenMs, trimmedMs } of commits) {
     const earlyMs = (due.get(fired) ?? 0) - writtenMs
     if (earlyMs > slackMs) yield `commit ${revision} fires ${fired} ${earlyMs} ms early`
-    if (trimmedMs - writtenMs < plan.retentionMs - slackMs) yield `commit ${revision} was kept for ${trimmedMs - writtenMs} ms`
+    if (trimmedMs - writtenMs < plan.retentionMs - slackMs)
+      yield `commit ${revision} was kept for ${trimmedMs - writtenMs} ms`
     for (const [name, dueMs] of timers) due.set(name, dueMs)
   }
 }

@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
-import { HoldfastError } from '../../../src/common/base/errors.js'
 import { type Outcome, RejectedError, rejectionOutcome } from '../../../src/app/entity/outcome.js'
 import type { EntityAddress } from '../../../src/app/host/messages.js'
+import { HoldfastError } from '../../../src/common/base/errors.js'
 import { checkLinearizability, describeOperations } from '../../../src/testing/simulator/histories/linearizability.js'
 import type { Operation } from '../../../src/testing/simulator/histories/operation.js'
 import type { SimHost } from '../../../src/testing/simulator/hosts/host.js'
@@ -33,7 +33,10 @@ const FAULT_CODES = ['UNAVAILABLE', 'DEADLINE_EXCEEDED', 'OVERLOADED', 'OUTCOME_
 /** Whether the faults and limits of a run explain an error. */
 export function isExpected(error: unknown): error is HoldfastError {
   if (!(error instanceof HoldfastError)) return false
-  return FAULT_CODES.includes(error.code) || /on purpose|is suspended|^commit \d+ of \S+ is no longer kept/.test(error.message)
+  return (
+    FAULT_CODES.includes(error.code) ||
+    /on purpose|is suspended|^commit \d+ of \S+ is no longer kept/.test(error.message)
+  )
 }
 
 /** Issues concurrent calls and queries from callers and hosts, and later compares their results with the logs. */
@@ -83,7 +86,8 @@ export class Callers {
     yield* this.#auditOrder(commits)
     yield* this.#auditQueries(ledger)
     const verdict = checkLinearizability([...this.#operations(commits)])
-    if (verdict.kind === 'illegal') yield `the register was not linearizable:\n${describeOperations(verdict.counterexample)}`
+    if (verdict.kind === 'illegal')
+      yield `the register was not linearizable:\n${describeOperations(verdict.counterexample)}`
     if (verdict.kind === 'undecided') yield 'the history of the register is undecided'
   }
 
@@ -138,7 +142,8 @@ export class Callers {
   #useRegister(): void {
     const app = this.#randomApp()
     const target = { type: 'register', id: '0' }
-    if (this.#random.chance(0.5)) return void this.#reads.push(this.#observe(app, this.#handle(app, target).query('value')))
+    if (this.#random.chance(0.5))
+      return void this.#reads.push(this.#observe(app, this.#handle(app, target).query('value')))
     const token = `<${++this.#tokens}>`
     this.#call(app, { ...target, token, name: this.#random.pick(['put', 'cas']), args: [this.#lastWritten] })
     this.#lastWritten = token
@@ -169,7 +174,12 @@ export class Callers {
   }
 
   #observe({ process }: SimHost, result: Promise<unknown>): ObservedCall {
-    const observed: ObservedCall = { process, invoke: ++this.#logicalTime, complete: Number.MAX_SAFE_INTEGER, outcome: null }
+    const observed: ObservedCall = {
+      process,
+      invoke: ++this.#logicalTime,
+      complete: Number.MAX_SAFE_INTEGER,
+      outcome: null,
+    }
     const end = (what: string, outcome: Outcome) => {
       Object.assign(observed, { outcome, complete: ++this.#logicalTime })
       this.#world.count(what)
@@ -210,7 +220,8 @@ export class Callers {
       if (revision === undefined || statusOf(observed) !== 'ok' || call.idempotencyKey !== undefined) continue
       const name = `${call.type}/${call.id}`
       const last = lastAt.get(observed.process) ?? new Map<string, number>()
-      if (revision < (last.get(name) ?? 0)) yield `the call ${call.token} to ${name} overtook an earlier one of its caller`
+      if (revision < (last.get(name) ?? 0))
+        yield `the call ${call.token} to ${name} overtook an earlier one of its caller`
       lastAt.set(observed.process, last.set(name, revision))
     }
   }

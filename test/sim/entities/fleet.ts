@@ -1,5 +1,5 @@
-import type { Holdfast } from '../../../src/client/types.js'
 import { type AppLimitName, type AppLimits, appLimits } from '../../../src/app/entity/limits.js'
+import type { Holdfast } from '../../../src/client/types.js'
 import { FaultInjector } from '../../../src/testing/simulator/faults/fault-injector.js'
 import type { SimHost } from '../../../src/testing/simulator/hosts/host.js'
 import { scheduleHostFaults } from '../../../src/testing/simulator/hosts/host-faults.js'
@@ -174,7 +174,12 @@ export class Fleet {
       this.#world.count(`fault: ${kind}`)
       return true
     }
-    scheduleHostFaults(hosts, host, { untilMs: this.#untilMs, kinds: plan.hostFaults, gapMs: plan.faultGapMs, mayInject })
+    scheduleHostFaults(hosts, host, {
+      untilMs: this.#untilMs,
+      kinds: plan.hostFaults,
+      gapMs: plan.faultGapMs,
+      mayInject,
+    })
   }
 
   #definitions(version: 1 | 2): readonly object[] {

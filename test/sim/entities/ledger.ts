@@ -1,10 +1,18 @@
+import type {
+  Commit,
+  DeadLetterMessage,
+  EntityKey,
+  RowKey,
+  ShardKey,
+  ShardRecord,
+  Snapshot,
+} from '../../../src/app/entity/rows.js'
+import { entityName } from '../../../src/app/entity/rows.js'
+import { decode } from '../../../src/app/entity/values.js'
+import { decodeKey } from '../../../src/client/data/keys.js'
 import type { Key } from '../../../src/common/base/ids.js'
 import { KEYSPACES, storedKey } from '../../../src/common/base/keyspace.js'
 import { versionMs } from '../../../src/common/base/version.js'
-import { decodeKey } from '../../../src/client/data/keys.js'
-import type { Commit, EntityKey, ShardKey, ShardRecord, RowKey, DeadLetterMessage, Snapshot } from '../../../src/app/entity/rows.js'
-import { entityName } from '../../../src/app/entity/rows.js'
-import { decode } from '../../../src/app/entity/values.js'
 import type { StateRecord } from '../../../src/store/kv/types.js'
 import type { SimCluster } from '../../../src/testing/simulator/cluster.js'
 import { type Account, newAccount, reducers } from './model.js'
@@ -61,7 +69,11 @@ export class Ledger {
   }
 
   #addRow(stored: Key): void {
-    const [[, ...shard], id, ...rest] = decodeKey(stored) as unknown as [['$app', ...ShardKey], (string | [string])?, ...RowKey]
+    const [[, ...shard], id, ...rest] = decodeKey(stored) as unknown as [
+      ['$app', ...ShardKey],
+      (string | [string])?,
+      ...RowKey,
+    ]
     if (shard[1] === undefined) return
     const records = this.#cluster.records.recordsOf(stored)
     const { value } = records.at(-1)!

@@ -3,7 +3,7 @@
  */
 import { entity } from '../../../src/app/entity/definition.js'
 import { RejectedError } from '../../../src/app/entity/outcome.js'
-import type { Entity, Context } from '../../../src/app/entity/types.js'
+import type { Context, Entity } from '../../../src/app/entity/types.js'
 import type { EntityPlan } from './plan.js'
 
 export const APP = 'bank'
@@ -72,7 +72,10 @@ export function definitionsOf(plan: EntityPlan, version: 1 | 2, fails: () => boo
   return [...accounts, Register]
 }
 
-function behaviorOf(move: (ctx: AccountContext, amount: number, token?: string) => void, payee: (type: string) => Payee) {
+function behaviorOf(
+  move: (ctx: AccountContext, amount: number, token?: string) => void,
+  payee: (type: string) => Payee,
+) {
   return {
     commands: {
       pay(ctx: AccountContext, token: string, to: { type: string; id: string }, amount: number) {

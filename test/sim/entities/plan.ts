@@ -1,8 +1,8 @@
 import type { AppLimitName } from '../../../src/app/entity/limits.js'
 import { HOST_FAULTS, type HostFault } from '../../../src/testing/simulator/hosts/host-faults.js'
-import { randomFaultPlan } from '../../../src/testing/simulator/plans/random-plan.js'
 import type { FaultPlan } from '../../../src/testing/simulator/plans/fault-plan.js'
 import { withPlacementFaults } from '../../../src/testing/simulator/plans/random-placement.js'
+import { randomFaultPlan } from '../../../src/testing/simulator/plans/random-plan.js'
 import { healthyLink } from '../../../src/testing/simulator/world/network.js'
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 
@@ -26,7 +26,12 @@ export interface EntityPlan {
 }
 
 /** The limits that only the simulation of workflows and consumers can hit. */
-export type WorkLimitName = 'bufferedIndexEntriesMax' | 'pendingTasksMax' | 'reportsMax' | 'noWorkerMs' | 'deadLetterEntitiesMax'
+export type WorkLimitName =
+  | 'bufferedIndexEntriesMax'
+  | 'pendingTasksMax'
+  | 'reportsMax'
+  | 'noWorkerMs'
+  | 'deadLetterEntitiesMax'
 
 export const smallLimits: Readonly<Record<Exclude<AppLimitName, WorkLimitName>, readonly number[]>> = {
   rowBytesMax: [1_500],

@@ -1,6 +1,6 @@
-import type { Holdfast } from '../../../src/client/types.js'
 import type { AppLimitName } from '../../../src/app/entity/limits.js'
 import { readAppRegistry } from '../../../src/app/host/routing/directory.js'
+import type { Holdfast } from '../../../src/client/types.js'
 import { SimCluster } from '../../../src/testing/simulator/cluster.js'
 import type { SimHost } from '../../../src/testing/simulator/hosts/host.js'
 import { SimHosts } from '../../../src/testing/simulator/hosts/hosts.js'
@@ -9,7 +9,7 @@ import { Callers } from './callers.js'
 import { Fleet, type SimulatedWorkload } from './fleet.js'
 import { Ledger } from './ledger.js'
 import { ACCOUNTS, APP, definitionsOf, ON_PURPOSE } from './model.js'
-import { randomEntityPlan, type EntityPlan } from './plan.js'
+import { type EntityPlan, randomEntityPlan } from './plan.js'
 import { Watcher } from './watcher.js'
 import { randomAccount, World } from './world.js'
 
@@ -130,7 +130,8 @@ class Run {
     world.report(outstanding.map((what) => `${SETTLE_MS} ms after the last fault ${what}`))
     world.report(auditMessages(ledger))
     world.count('messages dead-lettered', ledger.deadLetters.size)
-    for (const shardRecords of ledger.shardRecords) world.count('takeovers', new Set(shardRecords.map(({ claimId }) => claimId)).size - 1)
+    for (const shardRecords of ledger.shardRecords)
+      world.count('takeovers', new Set(shardRecords.map(({ claimId }) => claimId)).size - 1)
     for (const { fired, settled, trimmedMs } of [...ledger.logs.values()].flatMap(({ commits }) => commits)) {
       world.count('commits')
       if (fired !== undefined) world.count('timers')
@@ -143,7 +144,9 @@ class Run {
     const world = this.#world
     await world.sleep(DRAINED_MS)
     world.count('checks for leaks')
-    world.report(new Ledger(world.cluster).inTimerIndex.map((name) => `the idle entity ${name} still has a timer index entry`))
+    world.report(
+      new Ledger(world.cluster).inTimerIndex.map((name) => `the idle entity ${name} still has a timer index entry`),
+    )
     const { hosts } = await readAppRegistry(this.#db, APP)
     for (const { endpoint, host } of world.hosts.all.filter(({ state, host }) => state === 'up' && host !== null)) {
       const activations = hosts.get(host!)?.activations

@@ -60,7 +60,8 @@ export class Watcher {
     const commits = ledger.commitsOf(this.#name)
     const who = `the watcher of ${this.#mode} of ${this.#name}`
     for (const { after, revision, value } of this.#seen) {
-      const skips = this.#mode === 'events' && commits.slice(after, revision - 1).some(({ events }) => events !== undefined)
+      const skips =
+        this.#mode === 'events' && commits.slice(after, revision - 1).some(({ events }) => events !== undefined)
       if (revision <= after || skips) yield `${who} got commit ${revision} after ${after}`
       if (!isDeepStrictEqual(value, this.#valueAt(ledger, revision)))
         yield `${who} got ${JSON.stringify(value)} for commit ${revision}`

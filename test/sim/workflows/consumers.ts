@@ -30,11 +30,12 @@ export class ConsumerWorkload {
 
   constructor(world: World) {
     const random = world.cluster.random.fork('streams')
-    const { shards: shards } = world.plan
+    const { shards } = world.plan
     const [List, Copy] = [listType('list', shards), listType('copy', 1)]
     const note = task(
       'note',
-      ({ runId, idempotencyKey }) => void this.#keys.set(runId, (this.#keys.get(runId) ?? new Set<string>()).add(idempotencyKey)),
+      ({ runId, idempotencyKey }) =>
+        void this.#keys.set(runId, (this.#keys.get(runId) ?? new Set<string>()).add(idempotencyKey)),
     )
     const batch = {
       maxSize: random.pick([1, 3, 500]),
@@ -51,7 +52,12 @@ export class ConsumerWorkload {
     const poison = random.pick([5, 13, 1_000])
     this.#world = world
     this.#random = random
-    this.hosted = { List, Copy, note, shortLived: workflow('brief', { shards: 1, retention: '1s' }, (w) => w.run(note)) }
+    this.hosted = {
+      List,
+      Copy,
+      note,
+      shortLived: workflow('brief', { shards: 1, retention: '1s' }, (w) => w.run(note)),
+    }
     this.consumer = consumer('copier', options, async (commits, ctx) => {
       if (commits.length > batch.maxSize) world.report([`a batch has ${commits.length} commits`])
       for (const { id, events } of commits) {

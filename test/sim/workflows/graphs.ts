@@ -2,12 +2,12 @@ import { isDeepStrictEqual as isEqual } from 'node:util'
 import {
   type App,
   type HistoryEvent,
-  SkipBranch,
   NonRetryableError,
   type Ref,
   RejectedError,
   type Run,
   type RunGraph,
+  SkipBranch,
   type TaskContext,
   task,
   workflow,
@@ -16,7 +16,7 @@ import { HoldfastError } from '../../../src/common/base/errors.js'
 import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import { ON_PURPOSE } from '../entities/model.js'
 import type { World } from '../entities/world.js'
-import { SKIPPED, compute, randomGraph, oracle, type NodeModel } from './oracle.js'
+import { compute, type NodeModel, oracle, randomGraph, SKIPPED } from './oracle.js'
 
 const RUNS = 7
 const ACTIONS = 6
@@ -83,7 +83,8 @@ export class GraphWorkload {
     for (const status of ['stuck', 'running'] as const) {
       for await (const { id } of app.listRuns({ workflow: 'graph', status })) {
         const { nodes } = await app.getRun('graph', id).graph()
-        if (nodes.some((node) => node.status === 'sidelined')) await app.getRun('graph', id).retry().catch(ignoreExpectedError)
+        if (nodes.some((node) => node.status === 'sidelined'))
+          await app.getRun('graph', id).retry().catch(ignoreExpectedError)
         open.push(`${id} is ${status}: ${nodes.map((node) => `${node.name} ${node.status}`).join(', ')}`)
       }
     }
@@ -109,7 +110,11 @@ export class GraphWorkload {
     }
   }
 
-  *#compare({ id, status, input, nodes }: RunGraph, history: readonly HistoryEvent[], result: unknown): Generator<string> {
+  *#compare(
+    { id, status, input, nodes }: RunGraph,
+    history: readonly HistoryEvent[],
+    result: unknown,
+  ): Generator<string> {
     const graph = input as NodeModel[]
     const valuesOf = (...steps: HistoryEvent['type'][]) =>
       history
@@ -189,6 +194,7 @@ export class GraphWorkload {
 
 /** Throws unless the error is one that faults or bad timing explain. */
 export function ignoreExpectedError(error: unknown): void {
-  const codes = 'OUTCOME_UNKNOWN UNAVAILABLE DEADLINE_EXCEEDED OVERLOADED INVALID_STATE FINISHED EXPIRED ALREADY_SIGNALED TOO_MANY_REPLAYS'
+  const codes =
+    'OUTCOME_UNKNOWN UNAVAILABLE DEADLINE_EXCEEDED OVERLOADED INVALID_STATE FINISHED EXPIRED ALREADY_SIGNALED TOO_MANY_REPLAYS'
   if (!codes.split(' ').includes((error as RejectedError).code)) throw error
 }

@@ -31,10 +31,9 @@ export function oracle(
   for (const [at, { type, inputs }] of graph.entries()) {
     const needed = inputs.filter(({ from }) => graph[from]!.type !== 'replay')
     const skipped = needed.filter(({ from }) => ends[from]!.value === SKIPPED)
-    const runs = skipped.length === 0 || (skipped.every(({ isOptional }) => isOptional) && skipped.length < needed.length)
-    const args = runs
-      ? inputs.map(({ from }) => (ends[from]!.value === SKIPPED ? undefined : ends[from]!.value))
-      : null
+    const runs =
+      skipped.length === 0 || (skipped.every(({ isOptional }) => isOptional) && skipped.length < needed.length)
+    const args = runs ? inputs.map(({ from }) => (ends[from]!.value === SKIPPED ? undefined : ends[from]!.value)) : null
     const replay = replays.findLastIndex(([node]) => node === at)
     const others = { signal: signals.get(at) ?? SKIPPED, replay: replays[replay]?.[1], timer: undefined }
     const value = args === null ? SKIPPED : type === 'near' || type === 'far' ? compute(at, args) : others[type]

@@ -1,10 +1,10 @@
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import type { Fleet } from '../entities/fleet.js'
-import { randomEntityPlan, type EntityPlan, type WorkLimitName } from '../entities/plan.js'
+import { type EntityPlan, randomEntityPlan, type WorkLimitName } from '../entities/plan.js'
 import { type EntityJob, type EntityOutcome, simulateApp } from '../entities/simulation.js'
 import type { World } from '../entities/world.js'
-import { ignoreExpectedError, GraphWorkload } from './graphs.js'
 import { ConsumerWorkload } from './consumers.js'
+import { GraphWorkload, ignoreExpectedError } from './graphs.js'
 
 export const smallLimits: Readonly<Record<WorkLimitName, readonly number[]>> = {
   bufferedIndexEntriesMax: [0, 2],
@@ -63,7 +63,8 @@ async function run(world: World, fleet: Fleet, graphs: GraphWorkload, streams: C
     await world.sleep(pauseMs)
     const unfinishedWork = [...(await poll(graphs)), ...(await poll(streams))]
     if (unfinishedWork.length === 0) break
-    if (world.cluster.nowMs > untilMs) return world.report([`${SETTLE_TIMEOUT_MS} ms after the last fault ${unfinishedWork.join('; ')}`])
+    if (world.cluster.nowMs > untilMs)
+      return world.report([`${SETTLE_TIMEOUT_MS} ms after the last fault ${unfinishedWork.join('; ')}`])
   }
   await graphs.verify(app)
   await streams.verify(app)

@@ -30,7 +30,9 @@ describe('a history that proves too little is rejected with a reason', () => {
 
   it('too few successful operations', () => {
     expect(verdictOf(small, { minSuccessful: 2 })).toBe('legal')
-    expect(verdictOf([...small, put(3, 'b', [5, 6], 'info'), put(4, 'c', [5, 6], 'fail')], { minSuccessful: 3 })).toBe('TOO_FEW_OK')
+    expect(verdictOf([...small, put(3, 'b', [5, 6], 'info'), put(4, 'c', [5, 6], 'fail')], { minSuccessful: 3 })).toBe(
+      'TOO_FEW_OK',
+    )
   })
 
   it('too few keys with enough operations', () => {
@@ -66,9 +68,9 @@ describe('a history that proves too little is rejected with a reason', () => {
 
   it('but not one call with several keys', () => {
     expect(verdictOf([put(1, 'a', [1, 2]), get(1, 'a', [3, 5]), get(1, null, [3, 6], 'other')])).toBe('legal')
-    expect(verdictOf([put(1, 'a', [1, 2]), get(1, 'a', [3, 5]), get(1, null, [3, 6], 'other'), get(1, 'a', [5, 7])])).toBe(
-      'CLIENT_OVERLAPS',
-    )
+    expect(
+      verdictOf([put(1, 'a', [1, 2]), get(1, 'a', [3, 5]), get(1, null, [3, 6], 'other'), get(1, 'a', [5, 7])]),
+    ).toBe('CLIENT_OVERLAPS')
   })
 
   it('two writes of one value to one key', () => {

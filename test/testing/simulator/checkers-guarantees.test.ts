@@ -1,13 +1,13 @@
 import { describe, expect, it } from 'vitest'
 import type { Descriptor, ReplicaRole } from '../../../src/common/base/descriptor.js'
-import type { ChangeLogRecord, StateRecord } from '../../../src/store/kv/types.js'
 import type { AppliedEntry } from '../../../src/store/kv/state-machine.js'
+import type { ChangeLogRecord, StateRecord } from '../../../src/store/kv/types.js'
 import type { PeerMessage } from '../../../src/store/replicas/ports.js'
 import { CallChecker } from '../../../src/testing/simulator/checkers/calls.js'
 import { DurabilityChecker } from '../../../src/testing/simulator/checkers/durability.js'
-import { RetentionChecker } from '../../../src/testing/simulator/checkers/retention.js'
 import { QueueChecker } from '../../../src/testing/simulator/checkers/queues.js'
 import { RecordsModel } from '../../../src/testing/simulator/checkers/records.js'
+import { RetentionChecker } from '../../../src/testing/simulator/checkers/retention.js'
 import { SessionChecker } from '../../../src/testing/simulator/checkers/sessions.js'
 import { checkStored } from '../../../src/testing/simulator/checkers/stored.js'
 import { TermChecker } from '../../../src/testing/simulator/checkers/terms.js'
@@ -28,7 +28,10 @@ describe('votes and terms', () => {
     const violations = newViolations()
     const checker = new TermChecker(violations)
     checker.onSent([message('vote', 1, 2, 5), message('vote', 1, 3, 5)])
-    checker.onSent([message('voteReply', 2, 1, 5, { granted: true }), message('voteReply', 2, 3, 5, { granted: false })])
+    checker.onSent([
+      message('voteReply', 2, 1, 5, { granted: true }),
+      message('voteReply', 2, 3, 5, { granted: false }),
+    ])
     checker.onSent([message('voteReply', 2, 1, 5, { granted: true }), message('voteReply', 2, 3, 6, { granted: true })])
     expect(violations.messages).toEqual([])
   })
@@ -153,7 +156,9 @@ describe("a session's requests are executed once", () => {
     checker.onApplied({ range: 2, index: 2 } as never, journal('t', 1))
     expect(violations.messages).toEqual([])
     checker.onApplied({ range: 3, index: 2 } as never, journal('s', 2))
-    expect(violations.messages).toEqual(['request 2 of session s was executed by entry 1 of range 2 and by entry 2 of range 3'])
+    expect(violations.messages).toEqual([
+      'request 2 of session s was executed by entry 1 of range 2 and by entry 2 of range 3',
+    ])
   })
 
   it('reports a request that is executed, in any range, after it was rejected as overtaken', () => {
@@ -284,8 +289,12 @@ describe('the results of client calls compared to the written records', () => {
     const { violations, checker } = setUp(record('a', 1, 'x'))
     checker.onCallEnded([put('a', 'x', 5)], false)
     checker.onCallEnded([put('a', 'y', 1)], false)
-    expect(violations.messages[0]).toContain('was told that a = x is written at version 5; the stored value is undefined')
-    expect(violations.messages.some((text) => text.includes('a = y is written at version 1; the stored value is x'))).toBe(true)
+    expect(violations.messages[0]).toContain(
+      'was told that a = x is written at version 5; the stored value is undefined',
+    )
+    expect(
+      violations.messages.some((text) => text.includes('a = y is written at version 1; the stored value is x')),
+    ).toBe(true)
   })
 
   it('reports an acknowledged delete without a tombstone', () => {
@@ -333,12 +342,15 @@ describe('the results of client calls compared to the written records', () => {
     { seen: 2, version: 1, holds: false },
     { seen: 3, version: 0, holds: true },
     { seen: 3, version: 2, holds: false },
-  ])('requires a follower read to include what the client has seen: seen $seen, read at $version', ({ seen, version, holds }) => {
-    const { violations, checker } = setUp(record('a', 1, 'o'), record('a', 2, 'x'), record('a', 3, null))
-    const result = version === 0 ? null : version === 1 ? 'o' : 'x'
-    checker.onFollowerReads([{ client: 1, key: 'a', result, version: version as never }], seen as never)
-    expect(violations.messages).toHaveLength(holds ? 0 : 1)
-  })
+  ])(
+    'requires a follower read to include what the client has seen: seen $seen, read at $version',
+    ({ seen, version, holds }) => {
+      const { violations, checker } = setUp(record('a', 1, 'o'), record('a', 2, 'x'), record('a', 3, null))
+      const result = version === 0 ? null : version === 1 ? 'o' : 'x'
+      checker.onFollowerReads([{ client: 1, key: 'a', result, version: version as never }], seen as never)
+      expect(violations.messages).toHaveLength(holds ? 0 : 1)
+    },
+  )
 
   it.each([
     ['a write', (version: number) => [put('a', 'x', version)]],
@@ -411,7 +423,9 @@ describe('the results of client calls compared to the written records', () => {
     checker.onCallEnded([newer], false)
     checker.onCallEnded([old], false)
     checker.finish(['a'])
-    expect(violations.messages).toEqual(['client 1 issued a=old before a=new, but they were applied in the opposite order'])
+    expect(violations.messages).toEqual([
+      'client 1 issued a=old before a=new, but they were applied in the opposite order',
+    ])
   })
 
   it('at the end: reports a write that was reported as failed, and one that no client requested', () => {
@@ -481,9 +495,7 @@ describe('the stored records of a replica', () => {
   })
 
   it('are reported if they are older, changed, deleted, never written or missing', () => {
-    expect(check([record('a', 1, 'x'), record('b', 3, 'z')])[0]).toContain(
-      'holds "a" at version 1; expected version 2',
-    )
+    expect(check([record('a', 1, 'x'), record('b', 3, 'z')])[0]).toContain('holds "a" at version 1; expected version 2')
     expect(check([record('a', 2, '?'), record('b', 3, 'z')])).toHaveLength(1)
     expect(check([record('a', 2, 'y'), record('b', 3, 'z'), record('c', 4, 'z')])[0]).toContain('no row')
     expect(check([record('a', 2, 'y')])).toEqual(['range 2 on node 1 lacks "b" at version 3'])

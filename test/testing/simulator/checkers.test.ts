@@ -1,13 +1,13 @@
 import { describe, expect, it } from 'vitest'
 import type { Descriptor } from '../../../src/common/base/descriptor.js'
 import type { Entry, Heartbeat } from '../../../src/store/raft/types.js'
+import type { Wal, WalItem } from '../../../src/store/storage/types.js'
 import { AppliedChecker, type AppliedState } from '../../../src/testing/simulator/checkers/applied.js'
 import { ClusterCheckers } from '../../../src/testing/simulator/checkers/cluster.js'
 import { LeaderChecker } from '../../../src/testing/simulator/checkers/leaders.js'
 import { LogChecker } from '../../../src/testing/simulator/checkers/logs.js'
-import { findOverlap, findGapOrOverlap } from '../../../src/testing/simulator/checkers/spans.js'
+import { findGapOrOverlap, findOverlap } from '../../../src/testing/simulator/checkers/spans.js'
 import { Violations } from '../../../src/testing/simulator/checkers/violations.js'
-import type { WalItem, Wal } from '../../../src/store/storage/types.js'
 
 function newViolations() {
   return new Violations(() => {})

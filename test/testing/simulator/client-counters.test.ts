@@ -14,12 +14,17 @@ describe('the client counters', () => {
     expect(tally.counts).toEqual({})
     tally.countRequests([write('a', 2), write('b', 1)])
     tally.countRequests([write('a', 1), get])
-    expect(tally.counts).toEqual({ 'retried': 2 })
+    expect(tally.counts).toEqual({ retried: 2 })
   })
 
   it('count error replies by code', () => {
     const tally = new ClientCounters()
-    tally.countReplies([rejection('NOT_LEADER'), { kind: 'rows' } as Reply, rejection('NOT_LEADER'), rejection('SESSION_EXPIRED')])
+    tally.countReplies([
+      rejection('NOT_LEADER'),
+      { kind: 'rows' } as Reply,
+      rejection('NOT_LEADER'),
+      rejection('SESSION_EXPIRED'),
+    ])
     expect(tally.counts).toEqual({ 'rejected NOT_LEADER': 2, 'rejected SESSION_EXPIRED': 1 })
   })
 })

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
-import { randomFaultPlan } from '../../../src/testing/simulator/plans/random-plan.js'
 import { FAULT_NAMES } from '../../../src/testing/simulator/plans/fault-groups.js'
 import { describePlan, type FaultPlan, faultName } from '../../../src/testing/simulator/plans/fault-plan.js'
+import { randomFaultPlan } from '../../../src/testing/simulator/plans/random-plan.js'
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 
 const bounds = { nodes: 3, fromMs: 3_000, untilMs: 50_000 }

@@ -1,8 +1,8 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { checkLinearizability } from '../../../src/testing/simulator/histories/linearizability.js'
-import type { Operation } from '../../../src/testing/simulator/histories/operation.js'
 import { condenseClusters } from '../../../src/testing/simulator/histories/linearizability-clusters.js'
+import type { Operation } from '../../../src/testing/simulator/histories/operation.js'
 import { isFullVolume } from '../../support/volume.js'
 import { isExplainable } from './brute-force.js'
 import { corpus } from './corpus.js'
@@ -85,7 +85,9 @@ describe('histories generated from a sequential run', () => {
         const verdict = checkLinearizability(mutated)
         expect(verdict.kind).toBe('illegal')
         const counterexample = verdict.kind === 'illegal' ? verdict.counterexample : []
-        expect(counterexample.some((operation) => operation.op === 'get' && operation.result === 'never written')).toBe(true)
+        expect(counterexample.some((operation) => operation.op === 'get' && operation.result === 'never written')).toBe(
+          true,
+        )
       }),
       { numRuns: 300, seed: 23 },
     )

@@ -76,7 +76,12 @@ function connected(quality: Partial<LinkQuality> = {}) {
   const { scheduler, net } = network(quality)
   const log: string[] = []
   const makeProcess = () =>
-    new SimProcess({ scheduler, flushMicrotasks: true, onFatal: (reason) => log.push(reason), onBug: (e) => log.push(`${e}`) })
+    new SimProcess({
+      scheduler,
+      flushMicrotasks: true,
+      onFatal: (reason) => log.push(reason),
+      onBug: (e) => log.push(`${e}`),
+    })
   const listener: SimListener = {
     endpoint: 'node 1',
     process: makeProcess(),

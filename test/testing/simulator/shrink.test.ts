@@ -40,22 +40,19 @@ describe('shrinking a plan', () => {
     expect((await shrinkPlan({ plan, failedAtMs, fails, isOutOfTime: () => left-- <= 0 })).tries).toBe(5)
   })
 
-  it(
-    'finds the two faults that trigger a planted bug together',
-    async () => {
-      const failed = await firstFailure()
-      const run = (each: FaultPlan) => simulateSeed({ seed: failed.seed, plan: each, prepare: plantBug })
-      const kind = kindOfViolation(failed.violations[0]!)
-      const shrunk = await shrinkPlan({
-        plan: failed.plan,
-        failedAtMs: failed.virtualMs,
-        fails: async (each) => (await run(each)).violations.some((violation) => kindOfViolation(violation) === kind),
-      })
-      expect(shrunk.plan.faults.length).toBeLessThanOrEqual(3)
-      expect(shrunk.plan.faults.length).toBeLessThan(failed.plan.faults.length)
-      expect((await run(shrunk.plan)).violations).toHaveLength(1)
-    },
-  )
+  it('finds the two faults that trigger a planted bug together', async () => {
+    const failed = await firstFailure()
+    const run = (each: FaultPlan) => simulateSeed({ seed: failed.seed, plan: each, prepare: plantBug })
+    const kind = kindOfViolation(failed.violations[0]!)
+    const shrunk = await shrinkPlan({
+      plan: failed.plan,
+      failedAtMs: failed.virtualMs,
+      fails: async (each) => (await run(each)).violations.some((violation) => kindOfViolation(violation) === kind),
+    })
+    expect(shrunk.plan.faults.length).toBeLessThanOrEqual(3)
+    expect(shrunk.plan.faults.length).toBeLessThan(failed.plan.faults.length)
+    expect((await run(shrunk.plan)).violations).toHaveLength(1)
+  })
 
   it('distinguishes violations by their text without numbers', () => {
     expect(kindOfViolation('key 05 was not linearizable:\n...')).toBe(kindOfViolation('key 11/a was not linearizable:'))

@@ -1,7 +1,7 @@
 import { readApps, readHosts } from '../../host/inspect/lists.js'
 import { html } from '../html.js'
 import { badge, count, lines, link, type Page, table } from '../layout.js'
-import { PAGE_ROWS, type ConsoleRequest } from '../request.js'
+import { type ConsoleRequest, PAGE_ROWS } from '../request.js'
 import { rangeLink } from './placement.js'
 
 /** Shows the nodes, and one page of ranges with their leaders and replication lag. */
@@ -48,15 +48,37 @@ export async function hostsPage({ db }: ConsoleRequest): Promise<Page> {
         host.app,
         lines([host.host, html`<span class="dim">${host.address}</span>`]),
         [badge(host.up ? 'up' : 'down'), !host.up && ` for ${count(Math.round(host.seenMs / 1_000))} s`],
-        lines(host.entityTypes.map(({ type, schemaVersion }) => (schemaVersion === 1 ? type : `${type}, version ${schemaVersion}`))),
+        lines(
+          host.entityTypes.map(({ type, schemaVersion }) =>
+            schemaVersion === 1 ? type : `${type}, version ${schemaVersion}`,
+          ),
+        ),
         count(host.shards),
         count(host.entities),
         lines(
-          Object.entries(host.tasks).map(([task, { running, concurrency }]) => `${task}: ${running} of ${count(concurrency)}`),
+          Object.entries(host.tasks).map(
+            ([task, { running, concurrency }]) => `${task}: ${running} of ${count(concurrency)}`,
+          ),
         ),
         lines(Object.entries(host.queued).map(([task, queued]) => `${task}: ${count(queued)}`)),
       ].map((cell, column) => (host.up || column < 4) && cell),
     )
-  const headings = ['App', 'Host', 'State', 'Hosted types', 'Shards', 'Entities in memory', 'Tasks running', 'Tasks queued']
-  return { title: 'Hosts', body: table(headings, rows, 'No hosts. A process becomes a host by passing entities, workflows, tasks or consumers to createApp.') }
+  const headings = [
+    'App',
+    'Host',
+    'State',
+    'Hosted types',
+    'Shards',
+    'Entities in memory',
+    'Tasks running',
+    'Tasks queued',
+  ]
+  return {
+    title: 'Hosts',
+    body: table(
+      headings,
+      rows,
+      'No hosts. A process becomes a host by passing entities, workflows, tasks or consumers to createApp.',
+    ),
+  }
 }

@@ -9,14 +9,24 @@ export async function consumersPage(request: ConsoleRequest): Promise<Page> {
   const all = await Promise.all(consumers.map(async (type) => ({ ...type, ...(await readConsumer(request.db, type)) })))
   const rows = all.map(({ app, type, source, partitions, lag, deadLetters, gaps }) => {
     const failed = deadLetters.reduce((sum, { commits }) => sum + commits, 0)
-    return [app, type, link(PATHS.entities, { app, type: source }, source), partitions, count(lag), count(failed), count(gaps)]
+    return [
+      app,
+      type,
+      link(PATHS.entities, { app, type: source }, source),
+      partitions,
+      count(lag),
+      count(failed),
+      count(gaps),
+    ]
   })
   const deadLetterSections = all.map(({ app, type, source, deadLetters }) => {
     const failed = deadLetters.map(({ id, revision, commits, error }) => [
       link(PATHS.entity, { app, type: source, id, revision }, `${source}/${id}`),
       error,
       count(commits - 1),
-      action(urlOf('/consumers', { app, type, id, skip: revision }), `Skip revision ${revision}`, { isIrreversible: true }),
+      action(urlOf('/consumers', { app, type, id, skip: revision }), `Skip revision ${revision}`, {
+        isIrreversible: true,
+      }),
     ])
     const retry = action(urlOf('/consumers', { app, type }), 'Retry all now')
     return (

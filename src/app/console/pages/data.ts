@@ -1,12 +1,12 @@
-import type { Version } from '../../../common/base/ids.js'
-import { versionMs } from '../../../common/base/version.js'
 import { keyFromJson, keyToJson } from '../../../client/data/key-json.js'
 import { encodeBound } from '../../../client/data/keys.js'
 import type { Entry, Holdfast, KeyInput } from '../../../client/index.js'
 import { hiddenSpan, type SpanOptions, storedSpan } from '../../../client/scans/spans.js'
+import type { Version } from '../../../common/base/ids.js'
+import { versionMs } from '../../../common/base/version.js'
 import { html } from '../html.js'
 import { field, link, type Page, search, table, time, value } from '../layout.js'
-import { PAGE_ROWS, type ConsoleRequest } from '../request.js'
+import { type ConsoleRequest, PAGE_ROWS } from '../request.js'
 
 /** Lists the user's keys and values, optionally under a string or tuple prefix. */
 export async function dataPage(request: ConsoleRequest): Promise<Page> {

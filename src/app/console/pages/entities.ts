@@ -6,8 +6,22 @@ import { entityIds, readHosts } from '../../host/inspect/lists.js'
 import { readTail, rowsNewestFirst } from '../../host/log.js'
 import { causeOf, effectsOf } from '../commit-text.js'
 import { type Content, html } from '../html.js'
-import { action, count, field, lines, link, note, PATHS, type Page, search, table, time, urlOf, value } from '../layout.js'
-import { firstPage, type ConsoleRequest } from '../request.js'
+import {
+  action,
+  count,
+  field,
+  lines,
+  link,
+  note,
+  PATHS,
+  type Page,
+  search,
+  table,
+  time,
+  urlOf,
+  value,
+} from '../layout.js'
+import { type ConsoleRequest, firstPage } from '../request.js'
 
 const LINE_LENGTH_MAX = 300
 /** The number of effects shown per commit. A single commit can have a hundred thousand events. */
@@ -31,7 +45,9 @@ export async function entitiesPage(request: ConsoleRequest): Promise<Page> {
   const stored = await request.storedType('entity')
   const { app, type } = stored
   const only = request.optional('only')
-  const { rows, last } = await firstPage(entityIds(request.db, stored, only ? 'suspended' : 'all', request.optional('after')))
+  const { rows, last } = await firstPage(
+    entityIds(request.db, stored, only ? 'suspended' : 'all', request.optional('after')),
+  )
   const body = html`${search(PATHS.entity, { app, type }, field('ID', 'id', ''), 'Open')}
 ${table(
   ['ID'],
@@ -46,7 +62,8 @@ export async function entityPage(request: ConsoleRequest): Promise<Page> {
   const key = await request.entityKey('entity')
   const params = { app: key.shard[0], type: key.shard[1], id: key.id }
   const { tail, suspension } = await readTail(request.db, key)
-  if (tail === null && suspension === null) throw new RejectedError('NOT_FOUND', `${entityName(key)} does not exist: it has never been called`)
+  if (tail === null && suspension === null)
+    throw new RejectedError('NOT_FOUND', `${entityName(key)} does not exist: it has never been called`)
   const last = tail?.revision ?? 0
   const revision = Math.min(last, request.number('revision') ?? last)
   const revisionLink = (at: number, text: Content) => link(PATHS.entity, { ...params, revision: at }, text)
@@ -83,7 +100,11 @@ ${search(PATHS.entity, params, [revision > 0 && revisionLink(revision - 1, '← 
   return { title: entityName(key), body }
 }
 
-async function stateAt(request: ConsoleRequest, { app, type, id }: { app: string; type: string; id: string }, revision: number) {
+async function stateAt(
+  request: ConsoleRequest,
+  { app, type, id }: { app: string; type: string; id: string },
+  revision: number,
+) {
   const hosts = await readHosts(request.db, [app], Date.now())
   if (!hosts.some(({ entityTypes }) => entityTypes.some((each) => each.type === type))) {
     return note('bad', `Cannot compute the state: no running host has the code of ${type}.`)

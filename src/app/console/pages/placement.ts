@@ -1,8 +1,14 @@
-import { describeBusy, describeOperation, describePlacement, describeSize, formatMebibytes } from '../../../common/base/placement.js'
 import type { PlacementOperation } from '../../../client/index.js'
+import {
+  describeBusy,
+  describeOperation,
+  describePlacement,
+  describeSize,
+  formatMebibytes,
+} from '../../../common/base/placement.js'
 import { html } from '../html.js'
 import { badge, count, lines, link, PATHS, type Page, table } from '../layout.js'
-import { PAGE_ROWS, type ConsoleRequest } from '../request.js'
+import { type ConsoleRequest, PAGE_ROWS } from '../request.js'
 
 const RECENT_OPERATIONS = 15
 

@@ -1,15 +1,28 @@
-import { invalidArgument } from '../../../common/base/arguments.js'
 import { valueToJson } from '../../../client/data/value-json.js'
+import { invalidArgument } from '../../../common/base/arguments.js'
 import { entityName } from '../../entity/rows.js'
-import { isFinished } from '../../workflow/run.js'
-import type { HistoryEvent, GraphNode, RunGraph } from '../../workflow/types.js'
 import { readHosts } from '../../host/inspect/lists.js'
-import { readHistory, readGraph } from '../../host/inspect/runs.js'
+import { readGraph, readHistory } from '../../host/inspect/runs.js'
 import type { Run } from '../../host/run-types.js'
-import { missingHostWarning, changesOf, dueText, describeAttempt } from '../commit-text.js'
+import { isFinished } from '../../workflow/run.js'
+import type { GraphNode, HistoryEvent, RunGraph } from '../../workflow/types.js'
+import { changesOf, describeAttempt, dueText, missingHostWarning } from '../commit-text.js'
 import { toMermaid, toSvg } from '../drawing.js'
 import { type Content, Html, html } from '../html.js'
-import { action, badge, lines, link, note, PATHS, type Page, type Params, table, time, urlOf, value } from '../layout.js'
+import {
+  action,
+  badge,
+  lines,
+  link,
+  note,
+  PATHS,
+  type Page,
+  type Params,
+  table,
+  time,
+  urlOf,
+  value,
+} from '../layout.js'
 import type { ConsoleRequest } from '../request.js'
 
 const HISTORY_ROWS = 500
@@ -68,11 +81,16 @@ function* buttonsOf(graph: RunGraph, node: GraphNode, params: Params): Generator
   const hasFailed = (each: GraphNode) => each.status === 'retrying' || each.status === 'sidelined'
   const dependents = graph.nodes.filter((each) => each.type === 'task' && each.inputs.some(({ from }) => from === name))
   const failed = dependents.filter(hasFailed).map((each) => each.name)
-  if (type === 'replay' && graph.status !== 'terminated' && (failed.length > 0 || dependents[0]!.status === 'completed')) {
+  if (
+    type === 'replay' &&
+    graph.status !== 'terminated' &&
+    (failed.length > 0 || dependents[0]!.status === 'completed')
+  ) {
     yield button('replay', `Replay from ${dependents[0]!.name}`, 'Data')
   }
   if (isFinished(graph.status)) return
-  if (type === 'signal' && status === 'pending' && !node.isScheduled) yield button('signal', `Send signal ${name}`, 'Data')
+  if (type === 'signal' && status === 'pending' && !node.isScheduled)
+    yield button('signal', `Send signal ${name}`, 'Data')
   if (hasFailed(node)) yield button('retry', `Retry ${name}`)
   if (hasFailed(node) || node.hasNoWorker) yield button('complete', `Complete ${name} manually`, 'Result')
   if (type !== 'replay' && 'value' in node && failed.length > 0) {

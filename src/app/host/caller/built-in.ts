@@ -1,7 +1,8 @@
 /** Helpers shared by the handles of workflow runs and consumers, which are entities with built-in commands. */
-import { invalidArgument } from '../../../common/base/arguments.js'
+
 import type { Holdfast } from '../../../client/types.js'
-import { type EntityDefinition, expectName, type EntityCategory, INTERNAL_CALLER } from '../../entity/definition.js'
+import { invalidArgument } from '../../../common/base/arguments.js'
+import { type EntityCategory, type EntityDefinition, expectName, INTERNAL_CALLER } from '../../entity/definition.js'
 import type { EntityTypeRow } from '../../entity/rows.js'
 import { encodeChecked } from '../../entity/values.js'
 import type { StoredEntityType } from '../inspect/lists.js'
@@ -18,7 +19,8 @@ export interface AppContext extends HandleContext {
 /** Returns the type name of a workflow or consumer, given its definition or its name. */
 export function builtInTypeName(category: EntityCategory, definition: unknown): string {
   if ((definition as EntityDefinition | null)?.category === category) return (definition as EntityDefinition).type
-  if (typeof definition !== 'string') throw invalidArgument(`the ${category}`, definition, `the result of ${category}(), or its name`)
+  if (typeof definition !== 'string')
+    throw invalidArgument(`the ${category}`, definition, `the result of ${category}(), or its name`)
   expectName(`the name of the ${category}`, definition)
   return definition
 }

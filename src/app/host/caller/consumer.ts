@@ -1,13 +1,13 @@
 import { expectArgument } from '../../../common/base/arguments.js'
 import type { TupleElement } from '../../../common/base/tuple.js'
 import { partitionId, partitionOf } from '../../consumer/partition.js'
-import type { ConsumerStatus, ConsumerHandle } from '../../consumer/types.js'
+import type { ConsumerHandle, ConsumerStatus } from '../../consumer/types.js'
 import { expectId } from '../../entity/definition.js'
 import { RejectedError } from '../../entity/outcome.js'
-import { shardNumber, keys, type RowKey } from '../../entity/rows.js'
+import { keys, type RowKey, shardNumber } from '../../entity/rows.js'
 import { readConsumer } from '../inspect/consumers.js'
 import { shardsOf } from '../inspect/lists.js'
-import { type AppContext, callBuiltIn, builtInTypeName, requireEntityType } from './built-in.js'
+import { type AppContext, builtInTypeName, callBuiltIn, requireEntityType } from './built-in.js'
 
 /** Implements `app.consumer`. Reads go to the store, and repairs to the hosts that own the partitions. */
 export class ConsumerClient implements ConsumerHandle {
@@ -34,7 +34,9 @@ export class ConsumerClient implements ConsumerHandle {
 
   async retry(): Promise<void> {
     const stored = await this.#stored()
-    await Promise.all(shardsOf(stored).map(([, , partition]) => this.#call(partitionId(partition, stored.shards), 'retry')))
+    await Promise.all(
+      shardsOf(stored).map(([, , partition]) => this.#call(partitionId(partition, stored.shards), 'retry')),
+    )
   }
 
   async skip(id: string, revision: number): Promise<void> {
@@ -42,10 +44,18 @@ export class ConsumerClient implements ConsumerHandle {
     expectArgument('n', revision, 'a positive integer')
     const deadLetters = (await this.status()).deadLetters.find((each) => each.id === id)
     if (deadLetters !== undefined && deadLetters.revision > revision)
-      throw new RejectedError('NOT_FOUND', `the first dead letter of ${id} is revision ${deadLetters.revision}, not ${revision}`)
+      throw new RejectedError(
+        'NOT_FOUND',
+        `the first dead letter of ${id} is revision ${deadLetters.revision}, not ${revision}`,
+      )
     const { shards: partitions, source } = await this.#stored()
     const { shards } = await requireEntityType(this.#context, 'entity', source!)
-    await this.#call(partitionId(partitionOf(shardNumber(id, shards), { shards, partitions }), partitions), 'skip', id, revision)
+    await this.#call(
+      partitionId(partitionOf(shardNumber(id, shards), { shards, partitions }), partitions),
+      'skip',
+      id,
+      revision,
+    )
   }
 
   #call(id: string, command: string, ...args: unknown[]): Promise<unknown> {

@@ -1,9 +1,9 @@
-import { durationMs } from '../../../common/base/duration.js'
 import { expectArgument, expectOptions, invalidArgument } from '../../../common/base/arguments.js'
+import { durationMs } from '../../../common/base/duration.js'
 import { limits as storeLimits } from '../../../common/base/limits.js'
 import { expectCaller, expectId, RESERVED_NAMES } from '../../entity/definition.js'
 import { encode, encodeChecked } from '../../entity/values.js'
-import { IDEMPOTENT_CALL_PREFIX, type EntityAddress } from '../messages.js'
+import { type EntityAddress, IDEMPOTENT_CALL_PREFIX } from '../messages.js'
 import type { HandleOptions } from '../types.js'
 import { type AnyWatchOptions, type WatchContext, watch } from './watch.js'
 
@@ -68,7 +68,12 @@ export class EntityHandle {
     }
     const isStale = consistency === undefined ? before.isStale : consistency === 'stale'
     const key = idempotencyKey === undefined ? before.key : parseIdempotencyKey(idempotencyKey)
-    return new EntityHandle(this.#context, this.#target, { caller: before.caller, timeoutMs: callTimeoutMs(timeout), isStale, key })
+    return new EntityHandle(this.#context, this.#target, {
+      caller: before.caller,
+      timeoutMs: callTimeoutMs(timeout),
+      isStale,
+      key,
+    })
   }
 
   query(view: string, ...values: unknown[]): Promise<unknown> {
@@ -101,7 +106,11 @@ export class EntityHandle {
       const nowMs = context.nowMs()
       // The host would defer a call from the future, and so block all later calls from this app to the entity.
       if (key !== null && key.issuedAt > nowMs + context.limits.callTimeAheadMsMax) {
-        throw invalidArgument('the time of the idempotency key', key.issuedAt, `at most the current cluster time, ${nowMs}`)
+        throw invalidArgument(
+          'the time of the idempotency key',
+          key.issuedAt,
+          `at most the current cluster time, ${nowMs}`,
+        )
       }
       // The id includes the caller, so that one caller cannot obtain another's outcome by reusing its key.
       const id = key === null ? context.newCallId() : `${IDEMPOTENT_CALL_PREFIX}${caller ?? ''}/${name}/${key.text}`
@@ -125,6 +134,7 @@ export function callTimeoutMs(timeout: unknown): number {
 function parseIdempotencyKey(text: string): HandleSettings['key'] {
   const issuedAt = /^[!-~]{1,128}@(\d{1,15})$/.exec(text)?.[1]
   if (issuedAt !== undefined) return { text, issuedAt: Number(issuedAt) }
-  const expected = 'TEXT@TIME: up to 128 unique ASCII characters, and the cluster time in milliseconds before the first attempt'
+  const expected =
+    'TEXT@TIME: up to 128 unique ASCII characters, and the cluster time in milliseconds before the first attempt'
   throw invalidArgument('the idempotency key', text, expected)
 }

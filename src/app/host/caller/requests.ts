@@ -1,9 +1,17 @@
 import { errorCatalogue, HoldfastError } from '../../../common/base/errors.js'
-import { WheelTimer, TimerWheel } from '../../../common/base/timer-wheel.js'
+import { TimerWheel, WheelTimer } from '../../../common/base/timer-wheel.js'
 import type { Call } from '../../entity/machine.js'
 import { type Outcome, unwrapOutcome } from '../../entity/outcome.js'
 import { decode } from '../../entity/values.js'
-import { callBytes, type Failure, userScopedCallId, type HostReply, type HostRequest, requestBytes, type EntityAddress } from '../messages.js'
+import {
+  callBytes,
+  type EntityAddress,
+  type Failure,
+  type HostReply,
+  type HostRequest,
+  requestBytes,
+  userScopedCallId,
+} from '../messages.js'
 import type { AppPorts } from '../ports.js'
 import type { Router } from '../routing/router.js'
 import { backoffMs } from '../timing.js'
@@ -140,7 +148,8 @@ export class RequestTracker {
     if (this.#onDrained !== null) pending.fail({ code: 'CANCELLED', message: 'the app is closed' })
     // A request without a timeout is a follow-up poll of a watcher that has been admitted already.
     else if (timeoutMs === null) return pending
-    else if (isFull) pending.fail({ code: 'OVERLOADED', message: 'too many calls are in flight; await some before making more' })
+    else if (isFull)
+      pending.fail({ code: 'OVERLOADED', message: 'too many calls are in flight; await some before making more' })
     else this.#wheel.arm(pending, clock.monotonicMs() + timeoutMs)
     return pending
   }

@@ -1,5 +1,5 @@
-import { durationMs } from '../../../common/base/duration.js'
 import { expectOptions } from '../../../common/base/arguments.js'
+import { durationMs } from '../../../common/base/duration.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { expectId } from '../../entity/definition.js'
 import { type EntityKey, shardNumber } from '../../entity/rows.js'
@@ -7,9 +7,9 @@ import { encodeChecked } from '../../entity/values.js'
 import { checkGraph } from '../../workflow/graph.js'
 import type { HistoryEvent, RunGraph } from '../../workflow/types.js'
 import { workflowOf } from '../../workflow/workflow.js'
-import { readHistory, readGraph } from '../inspect/runs.js'
+import { readGraph, readHistory } from '../inspect/runs.js'
 import type { Run, StartOptions } from '../run-types.js'
-import { type AppContext, callBuiltIn, builtInTypeName, requireEntityType } from './built-in.js'
+import { type AppContext, builtInTypeName, callBuiltIn, requireEntityType } from './built-in.js'
 
 const RESULT_TIMEOUT_MS_MAX = 600_000
 
@@ -17,7 +17,12 @@ const RESULT_TIMEOUT_MS_MAX = 600_000
  * Implements `app.start`. Given a definition, it builds the graph in this process; given a name, it leaves that to the
  * host.
  */
-export async function startRun(context: AppContext, workflow: unknown, input: unknown, options: StartOptions = {}): Promise<Run> {
+export async function startRun(
+  context: AppContext,
+  workflow: unknown,
+  input: unknown,
+  options: StartOptions = {},
+): Promise<Run> {
   expectOptions(options, { id: 'a string or undefined', fairnessKey: 'a string or undefined' })
   const { id = context.newCallId(), fairnessKey = '' } = options
   if (fairnessKey !== '') expectId('fairnessKey', fairnessKey)
@@ -25,7 +30,12 @@ export async function startRun(context: AppContext, workflow: unknown, input: un
   const graph = typeof workflow === 'string' ? undefined : workflowOf(workflow).graphOf(input)
   if (graph !== undefined) checkGraph(graph)
   const args = encodeChecked('the graph and input', [input, fairnessKey, graph], context.limits)
-  await callBuiltIn(context, { category: 'workflow', type: run.workflow, id, createsEntity: id !== options.id }, 'start', args)
+  await callBuiltIn(
+    context,
+    { category: 'workflow', type: run.workflow, id, createsEntity: id !== options.id },
+    'start',
+    args,
+  )
   return run
 }
 
@@ -52,15 +62,19 @@ export class RunHandle implements Run {
     expectOptions(isEndless ? others : options, { timeout: 'a duration or undefined' })
     const waitMs = isEndless ? null : durationMs('timeout', timeout, { minMs: 1, maxMs: RESULT_TIMEOUT_MS_MAX })
     const pending = requests.query({ op: 'result', type: this.workflow, id: this.id }, waitMs)
-    const end = () => pending.fail({ code: 'CANCELLED', message: 'the app was closed while waiting for the result; the run continues' })
+    const end = () =>
+      pending.fail({ code: 'CANCELLED', message: 'the app was closed while waiting for the result; the run continues' })
     polls.add(end)
     try {
       return await pending.promise
     } catch (error) {
-      if (!(error instanceof HoldfastError) || (error.code !== 'DEADLINE_EXCEEDED' && error.code !== 'UNAVAILABLE')) throw error
+      if (!(error instanceof HoldfastError) || (error.code !== 'DEADLINE_EXCEEDED' && error.code !== 'UNAVAILABLE'))
+        throw error
       const name = `${this.workflow}/${this.id}`
       const advice = `the run continues: call result() again, or inspect it with holdfast workflow describe ${name}`
-      throw new HoldfastError('DEADLINE_EXCEEDED', `${name} has no result after ${waitMs} ms; ${advice}`, { cause: error })
+      throw new HoldfastError('DEADLINE_EXCEEDED', `${name} has no result after ${waitMs} ms; ${advice}`, {
+        cause: error,
+      })
     } finally {
       polls.delete(end)
     }

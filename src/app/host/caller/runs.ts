@@ -5,7 +5,7 @@ import { isFinished } from '../../workflow/run.js'
 import type { RunStatus } from '../../workflow/types.js'
 import type { StoredEntityType } from '../inspect/lists.js'
 import { countRuns, RUN_STATUSES, searchRuns } from '../inspect/runs.js'
-import type { RunSummary, Run, RunCounts, RunFilter, RunList } from '../run-types.js'
+import type { Run, RunCounts, RunFilter, RunList, RunSummary } from '../run-types.js'
 import { type AppContext, builtInTypeName, requireEntityType } from './built-in.js'
 import { RunHandle } from './run.js'
 
@@ -27,7 +27,8 @@ export class RunQuery implements RunList {
       limit: 'a whole number or undefined',
     })
     const { status, after } = filter
-    if (status !== undefined && !RUN_STATUSES.includes(status)) throw invalidArgument('status', status, RUN_STATUSES.join(', '))
+    if (status !== undefined && !RUN_STATUSES.includes(status))
+      throw invalidArgument('status', status, RUN_STATUSES.join(', '))
     if (after !== undefined) {
       expectId('after.id', after.id)
       expectArgument('after.updatedAt', after.updatedAt, 'a whole number')

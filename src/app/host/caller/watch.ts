@@ -4,7 +4,7 @@ import { expectId } from '../../entity/definition.js'
 import type { AppLimits } from '../../entity/limits.js'
 import { type Outcome, unwrapOutcome } from '../../entity/outcome.js'
 import { decode, encodeChecked } from '../../entity/values.js'
-import type { PollRequest, Success, EntityAddress, Update } from '../messages.js'
+import type { EntityAddress, PollRequest, Success, Update } from '../messages.js'
 import type { WatchOptions } from '../types.js'
 import type { PendingRequest, RequestTracker } from './requests.js'
 
@@ -44,7 +44,11 @@ export async function* watch(
 }
 
 /** Waits for the reply to a poll. Returns null if the signal aborts or the app closes first. */
-async function awaitPoll({ polls }: WatchContext, signal: AbortSignal | undefined, poll: PendingRequest): Promise<Success | null> {
+async function awaitPoll(
+  { polls }: WatchContext,
+  signal: AbortSignal | undefined,
+  poll: PendingRequest,
+): Promise<Success | null> {
   const end = () => poll.resolve(null)
   polls.add(end)
   const unlisten = onAbort(signal, end)

@@ -55,7 +55,8 @@ export class CommitBuffer {
     let [count, commits, bytes] = [0, 0, 0]
     for (const { commit } of this.#items) {
       if (commit !== undefined) {
-        if (commits === this.#limits.maxSize || (commits > 0 && bytes + commit.bytes.length > this.#limits.maxBytes)) break
+        if (commits === this.#limits.maxSize || (commits > 0 && bytes + commit.bytes.length > this.#limits.maxBytes))
+          break
         commits++
         bytes += commit.bytes.length
       }

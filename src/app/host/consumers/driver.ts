@@ -1,19 +1,25 @@
 import { HoldfastError } from '../../../common/base/errors.js'
 import type { ConsumerDefinition } from '../../consumer/consumer.js'
-import { type CommitId, type DeadLetterRow, type PartitionState, type PartitionContext, partitionId } from '../../consumer/partition.js'
+import {
+  type CommitId,
+  type DeadLetterRow,
+  type PartitionContext,
+  type PartitionState,
+  partitionId,
+} from '../../consumer/partition.js'
 import type { EntityMachine, Step } from '../../entity/machine.js'
 import { messageOf } from '../../entity/outcome.js'
 import { keys, type RowKey, type RowWrite } from '../../entity/rows.js'
 import { encode } from '../../entity/values.js'
 import { rethrowExpiredScan } from '../log.js'
+import type { Activation, ShardDriver } from '../owner/activation.js'
 import { FencedError } from '../owner/fence.js'
 import type { Shard } from '../owner/shard.js'
-import type { Activation, ShardDriver } from '../owner/activation.js'
 import type { AppPorts } from '../ports.js'
 import { backoffMs, retryTransient } from '../timing.js'
 import { CommitBuffer } from './commit-buffer.js'
 import { BatchEffects, runHandler } from './effects.js'
-import { type SourceItem, readOrigin, SourceReader, type StoredCommit, sourceShards } from './source.js'
+import { readOrigin, type SourceItem, SourceReader, type StoredCommit, sourceShards } from './source.js'
 
 const BATCH_BACKOFF = { initialMs: 200, maxMs: 10_000 }
 const DEAD_LETTER_BACKOFF = { initialMs: 1_000, maxMs: 60_000 }
@@ -83,7 +89,11 @@ export class PartitionDriver implements ShardDriver {
       const origin = await shard.fetch(() => readOrigin(this.#ports.db, key))
       await this.#commit(new BatchEffects(), [], (ctx) => ctx.emit('advanced', { ...origin, deadLetters: [], gaps: 0 }))
     }
-    const source = new SourceReader(this.#ports, sourceShards(this.#definition, shard.key), (await this.#state()).offset!)
+    const source = new SourceReader(
+      this.#ports,
+      sourceShards(this.#definition, shard.key),
+      (await this.#state()).offset!,
+    )
     const batches = new CommitBuffer(this.#ports, this.#definition, source.read(this.#stop.signal), () => this.#wake())
     for (;;) {
       await this.#maybeRetryDeadLetters()
@@ -114,7 +124,11 @@ export class PartitionDriver implements ShardDriver {
     }
     const [commit] = commits as [StoredCommit]
     if (this.#ports.limits.exceeds('deadLetterEntitiesMax', deadLetters.size + 1)) {
-      this.#warn(commit, `failed, and the partition is blocked because too many entities are dead-lettered: ${messageOf(result.error)}`, result.error)
+      this.#warn(
+        commit,
+        `failed, and the partition is blocked because too many entities are dead-lettered: ${messageOf(result.error)}`,
+        result.error,
+      )
       while (!(await this.#maybeRetryDeadLetters())) await this.#waitUntil(this.#retry.atMs)
       return this.#consume(items, 1)
     }
@@ -132,10 +146,15 @@ export class PartitionDriver implements ShardDriver {
     const positions = Object.fromEntries(items.flatMap(({ position }) => (position ? [position] : [])))
     const gaps = items.flatMap(({ gap }) => gap ?? [])
     await this.#commit(effects, rows, (ctx) => {
-      const { watchCursor = ctx.state.offset!.watchCursor } = items.findLast((item) => item.watchCursor !== undefined) ?? {}
+      const { watchCursor = ctx.state.offset!.watchCursor } =
+        items.findLast((item) => item.watchCursor !== undefined) ?? {}
       ctx.emit('advanced', { watchCursor, positions, deadLetters: deadLetters.map(({ id }) => id), gaps: gaps.length })
     })
-    for (const gap of gaps) this.#warn(gap, "is the oldest one retained, so earlier commits may have been missed; increase the entity's retention")
+    for (const gap of gaps)
+      this.#warn(
+        gap,
+        "is the oldest one retained, so earlier commits may have been missed; increase the entity's retention",
+      )
   }
 
   /**
@@ -166,8 +185,10 @@ export class PartitionDriver implements ShardDriver {
       const skippedFirst = (await this.#state()).deadLetters.toSorted((a, b) => b.skipUpTo - a.skipUpTo)
       retry.remaining = skippedFirst.map(({ id }) => id)
     }
-    while (retry.remaining.length > 0 && this.#nowMs() < startMs + DEAD_LETTER_TIME_SLICE_MS) await this.#redeliver(retry.remaining.shift()!)
-    const minPauseMs = retry.remaining.length > 0 ? 0 : backoffMs(this.#ports.random, retry.rounds++, DEAD_LETTER_BACKOFF)
+    while (retry.remaining.length > 0 && this.#nowMs() < startMs + DEAD_LETTER_TIME_SLICE_MS)
+      await this.#redeliver(retry.remaining.shift()!)
+    const minPauseMs =
+      retry.remaining.length > 0 ? 0 : backoffMs(this.#ports.random, retry.rounds++, DEAD_LETTER_BACKOFF)
     // Spend at most a fifth of the time on dead letters, even if they hang until their timeout.
     const pauseMs = Math.max(minPauseMs, 4 * (this.#nowMs() - startMs))
     retry.atMs = (await this.#state()).deadLetters.length === 0 ? Number.POSITIVE_INFINITY : this.#nowMs() + pauseMs
@@ -180,7 +201,10 @@ export class PartitionDriver implements ShardDriver {
       const deadLetters = (await this.#state()).deadLetters.find((each) => each.id === id)
       if (deadLetters === undefined) return
       const commits = await this.#readDeadLetters(id, size)
-      const rows = commits.map(({ revision }) => ({ key: keys.index(this.#shard.key, 'failedCommits', id, revision), value: null }))
+      const rows = commits.map(({ revision }) => ({
+        key: keys.index(this.#shard.key, 'failedCommits', id, revision),
+        value: null,
+      }))
       const result = await this.#attemptBatch(
         commits.filter(({ revision }) => revision > deadLetters.skipUpTo),
         rows,
@@ -224,8 +248,13 @@ export class PartitionDriver implements ShardDriver {
    * Commits the effects, `rows` and the event from `record` atomically. First waits while too many earlier messages are
    * undelivered.
    */
-  async #commit(effects: BatchEffects, rows: readonly RowWrite[], record: (ctx: PartitionContext) => void): Promise<void> {
-    const hasBacklog = ({ pending }: EntityMachine) => encode([...pending.messages.values()]).length > COMMIT_MAX.messageBytes
+  async #commit(
+    effects: BatchEffects,
+    rows: readonly RowWrite[],
+    record: (ctx: PartitionContext) => void,
+  ): Promise<void> {
+    const hasBacklog = ({ pending }: EntityMachine) =>
+      encode([...pending.messages.values()]).length > COMMIT_MAX.messageBytes
     while (effects.sends.length > 0 && hasBacklog((await this.#activation()).machine!))
       await this.#waitUntil(this.#nowMs() + 1_000)
     const step = (ctx: PartitionContext) => {
@@ -272,7 +301,10 @@ export class PartitionDriver implements ShardDriver {
   }
 }
 
-function commitLimitError({ rows, rowBytes, messageBytes }: BatchEffects, extraRows: readonly RowWrite[]): HoldfastError | null {
+function commitLimitError(
+  { rows, rowBytes, messageBytes }: BatchEffects,
+  extraRows: readonly RowWrite[],
+): HoldfastError | null {
   const sizes = [
     ['rows', rows.size + extraRows.length, COMMIT_MAX.rows],
     ['bytes of rows', extraRows.reduce((sum, { value }) => sum + (value?.length ?? 0), rowBytes), COMMIT_MAX.rowBytes],

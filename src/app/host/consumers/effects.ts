@@ -28,7 +28,11 @@ export class BatchEffects {
  *
  * @throws Whatever the handler throws, or HoldfastError `DEADLINE_EXCEEDED` or `CANCELLED`.
  */
-export async function runHandler(shard: Shard, commits: readonly StoredCommit[], stop: AbortSignal): Promise<BatchEffects> {
+export async function runHandler(
+  shard: Shard,
+  commits: readonly StoredCommit[],
+  stop: AbortSignal,
+): Promise<BatchEffects> {
   const { handler, timeoutMs } = shard.definition as ConsumerDefinition
   const effects = new BatchEffects()
   if (commits.length === 0) return effects
@@ -45,7 +49,10 @@ export async function runHandler(shard: Shard, commits: readonly StoredCommit[],
   let isFinished = false
   const activeEffects = () => {
     if (!isFinished) return effects
-    throw new HoldfastError('COMMAND_FAILED', 'this batch has finished; use the context only while the handler is running')
+    throw new HoldfastError(
+      'COMMAND_FAILED',
+      'this batch has finished; use the context only while the handler is running',
+    )
   }
   stop.addEventListener('abort', onStop)
   try {
@@ -66,7 +73,8 @@ function createContext(shard: Shard, activeEffects: () => BatchEffects, signal: 
   const locate = (userKey: RowKey) => {
     expectArgument('the key', userKey, 'an array')
     const encodedKey = encodeTuple(userKey)
-    if (encodedKey.length === 0 || encodedKey.length > KEY_BYTES_MAX) throw invalidArgument('the key', userKey, '1 byte to 1 KiB')
+    if (encodedKey.length === 0 || encodedKey.length > KEY_BYTES_MAX)
+      throw invalidArgument('the key', userKey, '1 byte to 1 KiB')
     return { slot: encodedKey, key: keys.index(shard.key, 'rows', ...decodeTuple(encodedKey)) }
   }
   const write = (userKey: RowKey, value: Uint8Array | null) => {

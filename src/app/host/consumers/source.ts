@@ -1,8 +1,15 @@
-import { HoldfastError } from '../../../common/base/errors.js'
 import type { Change, Holdfast } from '../../../client/types.js'
+import { HoldfastError } from '../../../common/base/errors.js'
 import type { ConsumerDefinition } from '../../consumer/consumer.js'
-import { type CommitId, type ShardPosition, compareCommits, isConsumed, type ConsumerOffset, partitionOf } from '../../consumer/partition.js'
-import { type Commit, type ShardKey, type ShardRecord, keys, type RowKey, shardOfRow } from '../../entity/rows.js'
+import {
+  type CommitId,
+  type ConsumerOffset,
+  compareCommits,
+  isConsumed,
+  partitionOf,
+  type ShardPosition,
+} from '../../consumer/partition.js'
+import { type Commit, keys, type RowKey, type ShardKey, type ShardRecord, shardOfRow } from '../../entity/rows.js'
 import { decode } from '../../entity/values.js'
 import { shardsOf } from '../inspect/lists.js'
 import type { AppPorts } from '../ports.js'
@@ -85,7 +92,8 @@ export class SourceReader {
     rows.sort((a, b) => a.version - b.version || compareCommits(a.name, b.name))
     for (const { shard, name, version, value } of rows) {
       if (isConsumed(this.#positionOf(shard), name, version)) continue
-      if (name.id === '') yield this.#advanceTo(shard, { after: version, changes: decode<ShardRecord>(value).changes ?? 0 })
+      if (name.id === '')
+        yield this.#advanceTo(shard, { after: version, changes: decode<ShardRecord>(value).changes ?? 0 })
       else yield this.#commitItem(shard, { ...name, bytes: value }, { after: version - 1, upTo: version })
     }
   }
@@ -107,7 +115,10 @@ export class SourceReader {
     const { db, limits } = this.#ports
     const { after, partial } = this.#positionOf(shard[2])
     let last: CommitId | undefined = partial
-    let end: RowKey = partial === undefined ? [...keys.shardRecord(shard), []] : keys.commit({ shard, id: partial.id }, partial.revision)
+    let end: RowKey =
+      partial === undefined
+        ? [...keys.shardRecord(shard), []]
+        : keys.commit({ shard, id: partial.id }, partial.revision)
     for (let hasMore = true; hasMore; ) {
       const items: SourceItem[] = []
       let [rows, bytes] = [0, 0]
@@ -147,7 +158,10 @@ export class SourceReader {
   }
 }
 
-export function sourceShards({ source, shards: partitions }: ConsumerDefinition, [app, , partition]: ShardKey): ShardKey[] {
+export function sourceShards(
+  { source, shards: partitions }: ConsumerDefinition,
+  [app, , partition]: ShardKey,
+): ShardKey[] {
   const { type, shards } = source
   return shardsOf({ app, type, shards }).filter((shard) => partitionOf(shard[2], { shards, partitions }) === partition)
 }
@@ -189,5 +203,7 @@ function spanOf(shards: readonly ShardKey[]): { start: RowKey; end: RowKey } {
 }
 
 function commitAt([, id, negatedRevision, ...rest]: RowKey): CommitId | null {
-  return typeof id === 'string' && typeof negatedRevision === 'number' && rest.length === 0 ? { id, revision: -negatedRevision } : null
+  return typeof id === 'string' && typeof negatedRevision === 'number' && rest.length === 0
+    ? { id, revision: -negatedRevision }
+    : null
 }

@@ -2,8 +2,8 @@ import type { EntityDefinition } from '../../entity/definition.js'
 import { appLimits } from '../../entity/limits.js'
 import { EntityMachine } from '../../entity/machine.js'
 import { messageOf } from '../../entity/outcome.js'
-import { PendingWork } from '../../entity/pending-work.js'
 import { diff } from '../../entity/patch.js'
+import { PendingWork } from '../../entity/pending-work.js'
 import { type Commit, type EntityKey, emptySnapshotBefore, type Snapshot } from '../../entity/rows.js'
 
 /**
@@ -51,7 +51,8 @@ export class LogCheck {
     if (this.pending !== null) {
       const dueMs = fired === undefined ? timeMs : this.pending.timers.get(fired)
       if (dueMs === undefined || timeMs < dueMs) report(`fires the timer ${fired}, which was not due`)
-      if (settled !== undefined && !this.pending.messages.has(settled)) report(`settles the message ${settled}, which was not pending`)
+      if (settled !== undefined && !this.pending.messages.has(settled))
+        report(`settles the message ${settled}, which was not pending`)
       this.pending.apply(commit)
       this.#commits.push(commit)
     }
@@ -77,7 +78,11 @@ export class LogCheck {
 
   #compare(snapshot: Snapshot): void {
     const pending = new PendingWork(snapshot)
-    const comparable = ({ timers, messages, wakeAt }: PendingWork) => [Object.fromEntries(timers), [...messages.values()], wakeAt]
+    const comparable = ({ timers, messages, wakeAt }: PendingWork) => [
+      Object.fromEntries(timers),
+      [...messages.values()],
+      wakeAt,
+    ]
     if (this.pending !== null && diff(comparable(this.pending), comparable(pending)).length > 0) {
       this.#report(`snapshot ${this.revision}: pending timers or messages differ from those found by replaying the log`)
     }
@@ -95,7 +100,13 @@ export class LogCheck {
   #replay(): EntityMachine | undefined {
     if (this.#definition === undefined || this.#snapshot === null) return undefined
     const sizes = { snapshotBytes: 0, commitBytes: 0 }
-    const tail = { snapshot: this.#snapshot, commits: this.#commits, revision: this.revision, timeMs: this.#timeMs, ...sizes }
+    const tail = {
+      snapshot: this.#snapshot,
+      commits: this.#commits,
+      revision: this.revision,
+      timeMs: this.#timeMs,
+      ...sizes,
+    }
     try {
       return new EntityMachine(this.#definition, this.key, tail, appLimits)
     } catch (error) {

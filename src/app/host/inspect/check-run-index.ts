@@ -12,14 +12,17 @@ export class RunIndexCheck {
   }
 
   expect(id: string, listing: Listing): void {
-    for (const entry of [statusIndexEntry(id, listing), busyIndexEntry(id, listing)]) if (entry !== null) this.found(entry, -1)
+    for (const entry of [statusIndexEntry(id, listing), busyIndexEntry(id, listing)])
+      if (entry !== null) this.found(entry, -1)
     for (const name of [listing.status, ...listing.tags()]) this.#add(`counter ${name}`, -1)
   }
 
   finish(record: ShardRecord | undefined): string[] {
     for (const entry of record?.bufferedEntries ?? []) this.found(entry)
     for (const [name, count] of Object.entries(record?.counts ?? {})) this.#add(`counter ${name}`, count)
-    return [...this.#excess].map(([what, delta]) => `has ${Math.abs(delta)} too ${delta > 0 ? 'many' : 'few'} of ${what}`)
+    return [...this.#excess].map(
+      ([what, delta]) => `has ${Math.abs(delta)} too ${delta > 0 ? 'many' : 'few'} of ${what}`,
+    )
   }
 
   #add(what: string, delta: number): void {

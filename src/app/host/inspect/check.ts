@@ -1,13 +1,32 @@
-import type { AppDefinitions } from '../types.js'
+import type { Entry, Holdfast } from '../../../client/types.js'
 import { APP_KEY_TAG } from '../../../common/base/app-keys.js'
 import { expectOptions, invalidArgument } from '../../../common/base/arguments.js'
-import type { Entry, Holdfast } from '../../../client/types.js'
-import { type EntityDefinition, DEFINITION_OPTION_TYPES, definitionsIn, listedDefinitions, expectName } from '../../entity/definition.js'
+import {
+  DEFINITION_OPTION_TYPES,
+  definitionsIn,
+  type EntityDefinition,
+  expectName,
+  listedDefinitions,
+} from '../../entity/definition.js'
 import { messageOf } from '../../entity/outcome.js'
-import { type Commit, type ShardKey, shardNumber, type ShardRecord, type ShardIndex, entityName, type PendingMessage, type Suspension, type RowKey, type DeadLetterMessage, type Snapshot, shardOfRow } from '../../entity/rows.js'
+import {
+  type Commit,
+  type DeadLetterMessage,
+  entityName,
+  type PendingMessage,
+  type RowKey,
+  type ShardIndex,
+  type ShardKey,
+  type ShardRecord,
+  type Snapshot,
+  type Suspension,
+  shardNumber,
+  shardOfRow,
+} from '../../entity/rows.js'
 import type { Message } from '../../entity/types.js'
 import { genericWorkflow } from '../../workflow/workflow.js'
 import { readAppRegistry } from '../routing/directory.js'
+import type { AppDefinitions } from '../types.js'
 import { LogCheck } from './check-log.js'
 import { RunIndexCheck } from './check-run-index.js'
 
@@ -80,7 +99,11 @@ export async function check(db: Holdfast, app: string, options: CheckOptions = {
   let shard = null as ShardCheck | null
   // A shard lies in one range, so the scan reads it at a single version. The end key has a number in the position of
   // the type name, because numbers sort after all strings.
-  for await (const row of db.scan({ start: [[APP_KEY_TAG, app, '']], end: [[APP_KEY_TAG, app, -Number.MAX_VALUE]], reverse: true })) {
+  for await (const row of db.scan({
+    start: [[APP_KEY_TAG, app, '']],
+    end: [[APP_KEY_TAG, app, -Number.MAX_VALUE]],
+    reverse: true,
+  })) {
     const key = shardOfRow(row.key as RowKey)
     const [, type, number] = key
     const stored = entityTypes.get(type)
@@ -138,8 +161,10 @@ class ShardCheck {
 
   finish(): void {
     this.#finishLog()
-    for (const id of new Set([...this.#listed, ...this.#timerIndex.keys()])) this.#report('problems', id, 'it has no log')
-    for (const problem of this.#runIndexes.finish(this.#record)) this.#report('problems', '*', `shard ${this.key[2]} ${problem}`)
+    for (const id of new Set([...this.#listed, ...this.#timerIndex.keys()]))
+      this.#report('problems', id, 'it has no log')
+    for (const problem of this.#runIndexes.finish(this.#record))
+      this.#report('problems', '*', `shard ${this.key[2]} ${problem}`)
     if (this.#newestVersion > this.#recordVersion) {
       this.#report('problems', '*', `shard ${this.key[2]} has rows that were written without updating the shard record`)
     }
@@ -184,14 +209,24 @@ class ShardCheck {
     if (listing?.status === 'stuck') this.#report('warnings', id, 'the run is stuck')
     if (listing !== null) this.#runIndexes.expect(id, listing)
     else if (!this.#listed.delete(id)) report('it is missing from the index')
-    if (firstMs !== null && (wakeAt === null || wakeAt > firstMs)) report('its timer index entry is missing, or later than its pending work')
-    else if (pending !== null && wakeAt !== pending.wakeAt) report(`its timer index entry is at ${wakeAt}, but its log says ${pending.wakeAt}`)
+    if (firstMs !== null && (wakeAt === null || wakeAt > firstMs))
+      report('its timer index entry is missing, or later than its pending work')
+    else if (pending !== null && wakeAt !== pending.wakeAt)
+      report(`its timer index entry is at ${wakeAt}, but its log says ${pending.wakeAt}`)
     const [oldest] = pending?.messages.values() ?? []
     if (oldest !== undefined && this.#context.nowMs - oldest.issuedAt > STUCK_MS) {
       this.#report('warnings', id, `${describe(oldest)} is not delivered yet; the log of its host says why`)
     }
     result.entities++
-    onEntity?.({ type: this.key[1], id, revision, state, calls, rejected, messages: [...(pending?.messages.values() ?? [])] })
+    onEntity?.({
+      type: this.key[1],
+      id,
+      revision,
+      state,
+      calls,
+      rejected,
+      messages: [...(pending?.messages.values() ?? [])],
+    })
   }
 
   #report(list: 'problems' | 'warnings', id: string, text: string): void {

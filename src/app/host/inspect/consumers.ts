@@ -3,16 +3,18 @@ import { type DeadLetterRow, type PartitionState, partitionDefinition, partition
 import type { ConsumerStatus } from '../../consumer/types.js'
 import { appLimits } from '../../entity/limits.js'
 import { EntityMachine } from '../../entity/machine.js'
-import { type ShardKey, type EntityTypeRow, keys, type RowKey } from '../../entity/rows.js'
+import { type EntityTypeRow, keys, type RowKey, type ShardKey } from '../../entity/rows.js'
 import { readOrigin } from '../consumers/source.js'
 import { readTail } from '../log.js'
-import { shardsOf, readShardRecords, type StoredEntityType } from './lists.js'
+import { readShardRecords, type StoredEntityType, shardsOf } from './lists.js'
 
 /** Reads a consumer's lag and dead letters directly from the store, so no host is needed. */
 export async function readConsumer(db: Holdfast, consumer: StoredEntityType & EntityTypeRow): Promise<ConsumerStatus> {
   const { app, source = '', shards: partitions } = consumer
   const { shards } = (await db.get<EntityTypeRow>(keys.entityTypes(app, source)))!
-  const states = await Promise.all(shardsOf(consumer).map((partition) => readPartition(db, partition, source, partitions)))
+  const states = await Promise.all(
+    shardsOf(consumer).map((partition) => readPartition(db, partition, source, partitions)),
+  )
   const records = await readShardRecords(db, { app, type: source, shards })
   const sum = (numbers: readonly number[]) => numbers.reduce((a, b) => a + b, 0)
   const lag = sum(records.map((record) => record?.changes ?? 0)) - sum(states.flatMap(({ consumed }) => consumed))
@@ -23,12 +25,25 @@ export async function readConsumer(db: Holdfast, consumer: StoredEntityType & En
 async function readPartition(db: Holdfast, shard: ShardKey, source: string, partitions: number) {
   const key = { shard, id: partitionId(shard[2], partitions) }
   const { tail } = await readTail(db, key)
-  const { offset, deadLetters, gaps } = new EntityMachine(partitionDefinition(shard[1], partitions), key, tail, appLimits).state as PartitionState
+  const { offset, deadLetters, gaps } = new EntityMachine(
+    partitionDefinition(shard[1], partitions),
+    key,
+    tail,
+    appLimits,
+  ).state as PartitionState
   const { positions } = offset ?? (await readOrigin(db, keys.origin(shard, source, partitions)))
   const failures = []
   for (const { id, commits } of deadLetters) {
-    for await (const { key: row, value } of db.scan<DeadLetterRow>({ prefix: keys.index(shard, 'failedCommits', id), limit: 1 })) {
-      failures.push({ id, revision: (row as RowKey)[3] as number, commits, error: value.error ?? 'waiting to be retried' })
+    for await (const { key: row, value } of db.scan<DeadLetterRow>({
+      prefix: keys.index(shard, 'failedCommits', id),
+      limit: 1,
+    })) {
+      failures.push({
+        id,
+        revision: (row as RowKey)[3] as number,
+        commits,
+        error: value.error ?? 'waiting to be retried',
+      })
     }
   }
   return { consumed: Object.values(positions).map(({ changes }) => changes), deadLetters: failures, gaps }

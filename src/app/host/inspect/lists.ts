@@ -1,5 +1,12 @@
 import type { Holdfast } from '../../../client/types.js'
-import { type ShardKey, shardNumber, type ShardRecord, type EntityTypeRow, keys, type RowKey } from '../../entity/rows.js'
+import {
+  type EntityTypeRow,
+  keys,
+  type RowKey,
+  type ShardKey,
+  type ShardRecord,
+  shardNumber,
+} from '../../entity/rows.js'
 import { HOST_EXPIRY_MS, readAppRegistry } from '../routing/directory.js'
 
 export interface StoredEntityType {
@@ -9,7 +16,10 @@ export interface StoredEntityType {
 }
 
 /** Lists the registered entity types, workflows and consumers of the given apps. */
-export async function readEntityTypes(db: Holdfast, apps: readonly string[]): Promise<(StoredEntityType & EntityTypeRow)[]> {
+export async function readEntityTypes(
+  db: Holdfast,
+  apps: readonly string[],
+): Promise<(StoredEntityType & EntityTypeRow)[]> {
   const ofApp = async (app: string) =>
     [...(await readAppRegistry(db, app)).entityTypes].map(([type, row]) => ({ app, type, ...row }))
   return (await Promise.all(apps.map(ofApp))).flat()

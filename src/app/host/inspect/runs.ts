@@ -6,21 +6,21 @@ import {
   type Commit,
   compareIds,
   type EntityKey,
-  type ShardKey,
-  shardNumber,
   keys,
   type RowKey,
+  type ShardKey,
   type Snapshot,
+  shardNumber,
 } from '../../entity/rows.js'
 import { decode } from '../../entity/values.js'
 import { runNotFound } from '../../workflow/commands.js'
 import type { RunEntityState } from '../../workflow/run.js'
-import { historyOf, graphOf } from '../../workflow/run-views.js'
+import { graphOf, historyOf } from '../../workflow/run-views.js'
 import type { HistoryEvent, RunGraph, RunStatus } from '../../workflow/types.js'
 import { genericWorkflow } from '../../workflow/workflow.js'
 import { readTail, rowsOldestFirst } from '../log.js'
-import type { RunSummary, RunCounts, RunFilter } from '../run-types.js'
-import { shardsOf, readShardRecords, type StoredEntityType } from './lists.js'
+import type { RunCounts, RunFilter, RunSummary } from '../run-types.js'
+import { readShardRecords, type StoredEntityType, shardsOf } from './lists.js'
 
 export const RUN_STATUSES: readonly RunStatus[] = ['running', 'stuck', 'completed', 'terminated']
 
@@ -44,7 +44,8 @@ export async function readHistory(db: Holdfast, key: EntityKey): Promise<History
   // If retention has already truncated the log, start from its snapshot.
   let folded = { n: 0, state: {} as RunEntityState }
   for await (const { rowType, revision, bytes } of rowsOldestFirst(db, key)) {
-    if (rowType === 'snapshot' && revision > folded.n + 1) folded = { n: revision, state: decode<Snapshot>(bytes).state as RunEntityState }
+    if (rowType === 'snapshot' && revision > folded.n + 1)
+      folded = { n: revision, state: decode<Snapshot>(bytes).state as RunEntityState }
     if (rowType === 'commit' && revision === folded.n + 1)
       entries.push(...historyOf(folded.state, ++folded.n, decode<Commit>(bytes)))
   }
@@ -69,7 +70,10 @@ export async function countRuns(db: Holdfast, workflow: StoredEntityType): Promi
   for (const record of await readShardRecords(db, workflow)) {
     for (const [name, count] of Object.entries(record?.counts ?? {})) sums.set(name, (sums.get(name) ?? 0) + count)
   }
-  const byStatus = Object.fromEntries(RUN_STATUSES.map((status) => [status, sums.get(status) ?? 0])) as Record<RunStatus, number>
+  const byStatus = Object.fromEntries(RUN_STATUSES.map((status) => [status, sums.get(status) ?? 0])) as Record<
+    RunStatus,
+    number
+  >
   return { ...byStatus, requiredTasks: Object.fromEntries([...sums].filter(([name]) => name.includes('@')).sort()) }
 }
 
@@ -81,7 +85,12 @@ export async function* searchRuns(
   db: Holdfast,
   workflow: StoredEntityType,
   statuses: readonly RunStatus[],
-  { since = 0, until = Number.MAX_SAFE_INTEGER, after, limit = Number.POSITIVE_INFINITY }: Omit<RunFilter, 'workflow' | 'status'>,
+  {
+    since = 0,
+    until = Number.MAX_SAFE_INTEGER,
+    after,
+    limit = Number.POSITIVE_INFINITY,
+  }: Omit<RunFilter, 'workflow' | 'status'>,
 ): AsyncGenerator<RunSummary> {
   const sinceMs = Math.ceil(Number(since))
   let last: Position = { updatedAt: Math.ceil(Number(until)), id: '' }
@@ -101,7 +110,11 @@ export async function* searchRuns(
   const candidates: { run: RunSummary; source: (typeof unread)[number] }[] = []
   const advance = async (source: (typeof unread)[number]) => {
     const { value: run, done } = await source.next()
-    if (!done) candidates.splice(candidates.findLastIndex((candidate) => compare(candidate.run, run) < 0) + 1, 0, { run, source })
+    if (!done)
+      candidates.splice(candidates.findLastIndex((candidate) => compare(candidate.run, run) < 0) + 1, 0, {
+        run,
+        source,
+      })
   }
   for (let remaining = limit; remaining > 0; ) {
     while (unread.length > 0) await Promise.all(unread.splice(-SCAN_CONCURRENCY).map(advance))

@@ -1,29 +1,36 @@
 import { invalidArgument } from '../../../common/base/arguments.js'
 import { assertNever } from '../../../common/base/assert.js'
 import { HoldfastError } from '../../../common/base/errors.js'
-import { type Call, EntityMachine, type Step, type LogTail } from '../../entity/machine.js'
+import { type Call, EntityMachine, type LogTail, type Step } from '../../entity/machine.js'
 import type { Outcome } from '../../entity/outcome.js'
 import { RecentCalls } from '../../entity/recent-calls.js'
-import { type EntityKey, entityName, type PendingMessage, type Suspension, suspensionRows, type RowWrite } from '../../entity/rows.js'
+import {
+  type EntityKey,
+  entityName,
+  type PendingMessage,
+  type RowWrite,
+  type Suspension,
+  suspensionRows,
+} from '../../entity/rows.js'
 import { encode, encodeChecked } from '../../entity/values.js'
 import { readTail, type StoredEntity, trimmedError } from '../log.js'
 import {
   type Failure,
   failure,
   failureOf,
-  type QueryRequest,
-  overloaded,
   type HostReply,
   type HostRequest,
+  overloaded,
+  type QueryRequest,
   type Respond,
   type RunRequest,
   unavailable,
 } from '../messages.js'
 import { backoffMs } from '../timing.js'
 import { FencedError } from './fence.js'
-import type { ActiveEntity, HostServices, ShardServices } from './services.js'
 import { EntityOutbox } from './outbox.js'
 import { type CallBatch, searchLog, tooOldOutcome } from './search.js'
+import type { ActiveEntity, HostServices, ShardServices } from './services.js'
 import { EntityWatchers } from './watchers.js'
 
 /** The backoff before retrying a failed timer handler, `onRejected` handler or driver step. */
@@ -244,7 +251,8 @@ export class Activation implements ActiveEntity {
     }
     if (this.#watchers?.sweep(nowMs, retained) === false) this.#watchers = null
     // Retry a failed load. This host is not notified when a provisional suspension expires or the store recovers.
-    if (this.#loadFailure !== null && this.#waiting === null && (wasUsed || this.#isProvisionallySuspended)) this.#load()
+    if (this.#loadFailure !== null && this.#waiting === null && (wasUsed || this.#isProvisionallySuspended))
+      this.#load()
   }
 
   pack(): void {
@@ -284,7 +292,11 @@ export class Activation implements ActiveEntity {
       done: (stored: StoredEntity) => finish(this.#install(stored)),
       failed: (error: unknown) => finish(failureOf(error)),
     }
-    this.shard.read(() => readTail(this.shard.host.ports.db, this.key), callbacks, isForWatcher ? this.key.id : undefined)
+    this.shard.read(
+      () => readTail(this.shard.host.ports.db, this.key),
+      callbacks,
+      isForWatcher ? this.key.id : undefined,
+    )
   }
 
   /** Builds the machine from the stored rows. Returns null on success, or the reason why the entity cannot run. */
@@ -417,7 +429,8 @@ export class Activation implements ActiveEntity {
     const { db, limits } = this.shard.host.ports
     let { tail } = await readTail(db, this.key)
     const last = tail?.revision ?? 0
-    if (revision !== null && revision > last) throw invalidArgument('revision', revision, `at most ${last}, the latest revision of ${entityName(this.key)}`)
+    if (revision !== null && revision > last)
+      throw invalidArgument('revision', revision, `at most ${last}, the latest revision of ${entityName(this.key)}`)
     if (revision !== null && revision < last) tail = (await readTail(db, this.key, revision)).tail
     if (tail === null && revision !== null && revision > 0) throw trimmedError(this.key, revision)
     const reply = { revision: revision ?? last, state: this.#replay(tail).state }
@@ -443,7 +456,10 @@ export class Activation implements ActiveEntity {
 
   #onFailure(machine: EntityMachine, error: HoldfastError, failures: number): void {
     if (machine.limits.exceeds('failuresMax', failures + 1)) {
-      this.shard.host.ports.logger.log('error', `${entityName(this.key)} is suspended after ${failures} failures in a row`)
+      this.shard.host.ports.logger.log(
+        'error',
+        `${entityName(this.key)} is suspended after ${failures} failures in a row`,
+      )
       this.#setSuspension({ reason: `${failures} failures in a row, the last: ${error.message}`.toWellFormed() })
     } else if (machine.isStale) this.#reload()
   }

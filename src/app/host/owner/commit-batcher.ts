@@ -1,6 +1,6 @@
 import type { Step } from '../../entity/machine.js'
 import type { RowWrite } from '../../entity/rows.js'
-import { LISTING_CHANGE_ROWS_MAX, type ListingChange, type BatchStats } from '../../entity/shard-summary.js'
+import { type BatchStats, LISTING_CHANGE_ROWS_MAX, type ListingChange } from '../../entity/shard-summary.js'
 import type { AppPorts } from '../ports.js'
 import type { Fence } from './fence.js'
 
@@ -97,7 +97,10 @@ export class CommitBatcher {
     if (last === undefined) {
       if (this.#inFlight === null) this.#sendSoon()
     } else if (
-      !limits.exceeds('commitRowsMax', last.rows.length + LISTING_CHANGE_ROWS_MAX * last.listingChanges.length + rows) &&
+      !limits.exceeds(
+        'commitRowsMax',
+        last.rows.length + LISTING_CHANGE_ROWS_MAX * last.listingChanges.length + rows,
+      ) &&
       !limits.exceeds('commitBytesMax', last.bytes + bytes)
     ) {
       return last

@@ -123,7 +123,9 @@ export class WatchFeed {
     const after = request.after ?? (this.view === null ? Math.min(revisionAtStart, this.#committed) : -1)
     const skips = after < this.from
     if (skips && newest.revision < revisionAtStart) return false
-    const updates = skips ? [{ revision: newest.revision, bytes: newest.bytes }] : this.#updates(after, request.baseFeed)
+    const updates = skips
+      ? [{ revision: newest.revision, bytes: newest.bytes }]
+      : this.#updates(after, request.baseFeed)
     if (updates.length === 0 && !evenIfEmpty) return false
     // Advance an event watcher past commits without events, so that its position does not fall into trimmed history.
     const upTo = updates.at(-1)?.revision ?? (this.view === null ? Math.max(after, this.#committed) : after)

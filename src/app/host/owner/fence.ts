@@ -1,6 +1,6 @@
-import { HoldfastError } from '../../../common/base/errors.js'
 import type { BatchOperation, Entry } from '../../../client/types.js'
-import { type ShardKey, type ShardRecord, keys, type RowWrite } from '../../entity/rows.js'
+import { HoldfastError } from '../../../common/base/errors.js'
+import { keys, type RowWrite, type ShardKey, type ShardRecord } from '../../entity/rows.js'
 import { ShardSummary } from '../../entity/shard-summary.js'
 import { encode } from '../../entity/values.js'
 import type { AppPorts } from '../ports.js'
@@ -41,7 +41,11 @@ export class Fence {
   #recordVersion = 0
 
   /** `claimId` must never be reused for another claim. */
-  constructor(ports: AppPorts, shard: ShardKey, { claimId, schemaVersion }: Pick<ShardRecord, 'claimId' | 'schemaVersion'>) {
+  constructor(
+    ports: AppPorts,
+    shard: ShardKey,
+    { claimId, schemaVersion }: Pick<ShardRecord, 'claimId' | 'schemaVersion'>,
+  ) {
     this.summary = new ShardSummary(shard)
     this.#ports = ports
     this.#shard = shard
@@ -87,7 +91,12 @@ export class Fence {
   /** Returns null on success. Otherwise returns the conflicting record, or undefined if the record is missing. */
   async #tryCommit(rows: readonly RowWrite[]): Promise<Entry<ShardRecord> | undefined | null> {
     const { db } = this.#ports
-    const record: ShardRecord = { claimId: this.claimId, sequence: ++this.#sequence, schemaVersion: this.#schemaVersion, ...this.summary.stored }
+    const record: ShardRecord = {
+      claimId: this.claimId,
+      sequence: ++this.#sequence,
+      schemaVersion: this.#schemaVersion,
+      ...this.summary.stored,
+    }
     const recordKey = keys.shardRecord(this.#shard)
     const operations: BatchOperation[] = [
       { check: recordKey, ifVersion: this.#recordVersion },

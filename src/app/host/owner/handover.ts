@@ -6,7 +6,7 @@
  * old host.
  */
 import type { Clock } from '../../../common/base/ports.js'
-import { type ShardKey, type ShardRecord, keys } from '../../entity/rows.js'
+import { keys, type ShardKey, type ShardRecord } from '../../entity/rows.js'
 import { type HostRequest, type Respond, unavailable } from '../messages.js'
 import type { HostLink } from '../routing/link.js'
 import type { Shard, ShardHost } from './shard.js'
@@ -93,7 +93,8 @@ export class IncomingHandover {
   constructor({ ports, router }: ShardHost, key: ShardKey, claim: () => Shard | null) {
     this.#claim = claim
     ports.db.get<ShardRecord>(keys.shardRecord(key), READ_OPTIONS).then((record) => {
-      this.#owner = record === undefined ? null : router.responsiveLink(record.claimId.slice(0, record.claimId.lastIndexOf('.')))
+      this.#owner =
+        record === undefined ? null : router.responsiveLink(record.claimId.slice(0, record.claimId.lastIndexOf('.')))
       if (this.#owner === null) return this.#finish()
       this.#owner.requestRelease(key, this.#finish)
       for (const [request, respond] of this.#waiting.splice(0)) this.serve(request, respond)

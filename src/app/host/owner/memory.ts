@@ -40,7 +40,8 @@ export class MemoryManager {
     this.activations += activations
     this.#bytes += bytes
     if (this.#isEvicting) return
-    this.#isEvicting = limits.exceeds('activationsMax', this.activations) || limits.exceeds('activationBytesMax', this.#bytes)
+    this.#isEvicting =
+      limits.exceeds('activationsMax', this.activations) || limits.exceeds('activationBytesMax', this.#bytes)
     if (this.#isEvicting) clock.setTimer(EVICT_AFTER_MS, () => this.#evictOldest())
   }
 
@@ -79,7 +80,8 @@ export class MemoryManager {
         isWatched ||= activation.isWatched
         // A run with no task to execute has finished or may wait for months, so it is evicted early.
         const isDormant = activation.usedMs < nowMs && activation.machine?.listing?.busyKey === null
-        if (activation.isIdle && (isDormant || limits.exceeds('idleMs', nowMs - activation.usedMs))) shard.evict(activation)
+        if (activation.isIdle && (isDormant || limits.exceeds('idleMs', nowMs - activation.usedMs)))
+          shard.evict(activation)
         else this.grow(1, activation.bytes)
       }
       // Detect a lost claim. Otherwise watchers would keep waiting here while another host owns the shard.
@@ -105,7 +107,10 @@ export class MemoryManager {
     this.activations = all.length
     this.#bytes = all.reduce((sum, { bytes }) => sum + bytes, 0)
     for (const activation of all.filter(({ isIdle }) => isIdle).sort((a, b) => a.usedMs - b.usedMs || 0)) {
-      if (this.activations <= EVICTION_TARGET_RATIO * limits.activationsMax && this.#bytes <= EVICTION_TARGET_RATIO * limits.activationBytesMax)
+      if (
+        this.activations <= EVICTION_TARGET_RATIO * limits.activationsMax &&
+        this.#bytes <= EVICTION_TARGET_RATIO * limits.activationBytesMax
+      )
         return
       activation.shard.evict(activation)
       this.activations--

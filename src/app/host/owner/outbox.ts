@@ -61,7 +61,9 @@ export class EntityOutbox {
     this.inFlight++
     const { type, to } = messages[0]!
     // Defer the send to avoid reentrancy, because the receiver may be the sender itself.
-    new Promise<HostReply>((resolve) => ports.clock.defer(() => router.send({ op: 'calls', type, id: to, calls }, resolve)))
+    new Promise<HostReply>((resolve) =>
+      ports.clock.defer(() => router.send({ op: 'calls', type, id: to, calls }, resolve)),
+    )
       .then((reply) => this.#sender.whenLoaded(() => this.#onReply(name, messages, reply, attempt)))
       .catch(this.#sender.shard.end)
   }

@@ -1,6 +1,6 @@
 import type { EntityDefinition } from '../../entity/definition.js'
 import { messageOf } from '../../entity/outcome.js'
-import { type EntityKey, type ShardKey, shardNumber, type ShardRecord, entityName } from '../../entity/rows.js'
+import { type EntityKey, entityName, type ShardKey, type ShardRecord, shardNumber } from '../../entity/rows.js'
 import { PartitionDriver } from '../consumers/driver.js'
 import { trimLog } from '../log.js'
 import { type HostRequest, type Respond, unavailable } from '../messages.js'
@@ -11,12 +11,12 @@ import { Dispatcher } from '../runs/dispatcher.js'
 import { RunsDriver } from '../runs/driver.js'
 import type { Worker } from '../runs/worker.js'
 import { backoffMs, coalesced, every } from '../timing.js'
-import { OwnershipChecker } from './ownership-checker.js'
 import type { ShardDriver } from './activation.js'
 import { FencedError } from './fence.js'
-import { Shard, type ShardHost, scanTimerIndex } from './shard.js'
 import { IncomingHandover, OutgoingHandovers } from './handover.js'
 import { MemoryManager } from './memory.js'
+import { OwnershipChecker } from './ownership-checker.js'
+import { Shard, type ShardHost, scanTimerIndex } from './shard.js'
 import { TimeSlice } from './time-slice.js'
 
 /** Backoff after a lost claim. It slows down hosts that disagree about a shard and keep taking it from each other. */
@@ -97,7 +97,16 @@ export class ShardOwner implements LocalHost, ShardHost {
     for (const [type, definition] of definitions) {
       const slots = Array.from({ length: definition.shards }, (_, index): ShardSlot => {
         const key = [router.directory.app, type, index] as const
-        return { definition, key, shard: null, incoming: null, losses: 0, lostMs: 0, claimableMs: 0, idleAtSequence: null }
+        return {
+          definition,
+          key,
+          shard: null,
+          incoming: null,
+          losses: 0,
+          lostMs: 0,
+          claimableMs: 0,
+          idleAtSequence: null,
+        }
       })
       this.#slots.set(type, slots)
     }

@@ -1,4 +1,4 @@
-import { type ShardKey, type ShardRecord, keys, type RowKey } from '../../entity/rows.js'
+import { keys, type RowKey, type ShardKey, type ShardRecord } from '../../entity/rows.js'
 import type { AppPorts } from '../ports.js'
 import { coalesced, growingTimeout, retryTransient } from '../timing.js'
 import { FencedError } from './fence.js'
@@ -30,7 +30,8 @@ export class OwnershipChecker {
 
   /** Rewrites the epoch row. Resolves after a write that started after this call. */
   readonly announceClaim = coalesced(async () => {
-    const put = (tries: number) => this.#ports.db.put(this.#epochKey, null, { codec: 'msgpack', ...growingTimeout(tries) })
+    const put = (tries: number) =>
+      this.#ports.db.put(this.#epochKey, null, { codec: 'msgpack', ...growingTimeout(tries) })
     await retryTransient(this.#ports, () => !this.isClosed, put)
   })
 

@@ -1,6 +1,7 @@
 /** What the code of a single entity may use of its host and its shard. These interfaces keep the imports acyclic. */
-import type { Outcome } from '../../entity/outcome.js'
+
 import type { EntityDefinition } from '../../entity/definition.js'
+import type { Outcome } from '../../entity/outcome.js'
 import type { EntityKey, PendingMessage, ShardKey } from '../../entity/rows.js'
 import type { AppPorts } from '../ports.js'
 import type { Router } from '../routing/router.js'

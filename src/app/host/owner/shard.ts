@@ -1,14 +1,14 @@
 import type { EntityDefinition } from '../../entity/definition.js'
 import { messageOf } from '../../entity/outcome.js'
-import { type ShardKey, keys, type RowKey } from '../../entity/rows.js'
+import { keys, type RowKey, type ShardKey } from '../../entity/rows.js'
 import { rethrowExpiredScan } from '../log.js'
-import { overloaded, type HostReply, type HostRequest, type Respond, requestBytes, unavailable } from '../messages.js'
+import { type HostReply, type HostRequest, overloaded, type Respond, requestBytes, unavailable } from '../messages.js'
 import { retryTransient } from '../timing.js'
+import { Activation, type LoadPriority, type ParentShard, type ShardDriver } from './activation.js'
 import { CommitBatcher } from './commit-batcher.js'
-import type { OwnershipChecker } from './ownership-checker.js'
 import { Fence } from './fence.js'
 import type { MemoryManager } from './memory.js'
-import { type LoadPriority, Activation, type ParentShard, type ShardDriver } from './activation.js'
+import type { OwnershipChecker } from './ownership-checker.js'
 import type { HostServices, ReadCallbacks } from './services.js'
 
 /** What a shard uses of its `ShardOwner`. */
@@ -149,11 +149,7 @@ export class Shard implements ParentShard {
    * Queues a read from the store, with retries and limited concurrency. Reads start only once the claim is committed,
    * because until then the previous owner can add commits. No callback is called once the shard is no longer owned.
    */
-  read<T>(
-    read: () => Promise<T>,
-    callbacks: ReadCallbacks<T>,
-    watcherLoadOf?: string,
-  ): void {
+  read<T>(read: () => Promise<T>, callbacks: ReadCallbacks<T>, watcherLoadOf?: string): void {
     const isOwned = () => this.phase === 'owned'
     const finish = (action: () => void) => {
       this.#readsInFlight--

@@ -3,7 +3,7 @@ import type { EntityMachine, Step } from '../../entity/machine.js'
 import { type Commit, entityName } from '../../entity/rows.js'
 import { decode, encode } from '../../entity/values.js'
 import { rowsOldestFirst, trimmedError } from '../log.js'
-import { failure, failureOf, type PollRequest, type HostReply, type Respond, type Update } from '../messages.js'
+import { failure, failureOf, type HostReply, type PollRequest, type Respond, type Update } from '../messages.js'
 import { WatchFeed } from './feed.js'
 import type { ActiveEntity } from './services.js'
 
@@ -45,7 +45,10 @@ export class EntityWatchers {
     if (commit.events === undefined) return
     for (const feed of this.#feeds.values()) {
       const { view, args } = feed
-      feed.record(revision, view === null ? encode(commit.events) : this.#activation.runUserCode(() => machine.view(view, args)))
+      feed.record(
+        revision,
+        view === null ? encode(commit.events) : this.#activation.runUserCode(() => machine.view(view, args)),
+      )
     }
   }
 
@@ -73,7 +76,12 @@ export class EntityWatchers {
       if (machine.limits.exceeds('hostBytesMax', shard.host.memory.feedBytes)) return null
       shard.host.memory.feedBytes += key.length
       const bytes = view === null ? encode([]) : this.#activation.runUserCode(() => machine.view(view, args))
-      feed = new WatchFeed(`${shard.fence.claimId}.${machine.revision}`, request, { revision: machine.revision, bytes }, machine.limits)
+      feed = new WatchFeed(
+        `${shard.fence.claimId}.${machine.revision}`,
+        request,
+        { revision: machine.revision, bytes },
+        machine.limits,
+      )
       this.#feeds.set(key, feed)
     }
     return feed

@@ -1,5 +1,5 @@
-import type { Principal } from '../../../common/access/principal.js'
 import type { AppVerb } from '../../../common/access/permissions.js'
+import type { Principal } from '../../../common/access/principal.js'
 import { assertNever } from '../../../common/base/assert.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { type EntityCategory, INTERNAL_CALLER } from '../../entity/definition.js'
@@ -8,7 +8,14 @@ import type { Call } from '../../entity/machine.js'
 import { messageOf, type Outcome } from '../../entity/outcome.js'
 import { hash } from '../../entity/rows.js'
 import { decode, decodeArguments, encode } from '../../entity/values.js'
-import { type Envelope, failureOf, userScopedCallId, type HostReply, type HostRequest, type Respond } from '../messages.js'
+import {
+  type Envelope,
+  failureOf,
+  type HostReply,
+  type HostRequest,
+  type Respond,
+  userScopedCallId,
+} from '../messages.js'
 import type { Directory } from './directory.js'
 import { TEXT_LENGTH_MAX } from './frame-validation.js'
 
@@ -74,7 +81,8 @@ export class CallerGuard {
   #requirePermissions(request: HostRequest): readonly AppVerb[] {
     const { app, entityTypes } = this.#directory
     const category = entityTypes.get(request.type)?.category
-    if (category === undefined) throw new HoldfastError('UNAVAILABLE', 'the host is starting, or does not host this type')
+    if (category === undefined)
+      throw new HoldfastError('UNAVAILABLE', 'the host is starting, or does not host this type')
     const verbs = verbsOf(request, category)
     for (const verb of verbs) this.#principal.requireApp(verb, app, request.type)
     return verbs
@@ -139,7 +147,9 @@ function verbsOf(request: HostRequest, category: EntityCategory): readonly AppVe
 function verbOf({ name, caller }: Call, category: EntityCategory): AppVerb {
   const isMessage = caller?.includes('/') && (category === 'entity' || caller !== INTERNAL_CALLER)
   if (isMessage) return 'host'
-  return category === 'entity' || (category === 'workflow' && (name === 'start' || name === 'signal')) ? 'call' : 'repair'
+  return category === 'entity' || (category === 'workflow' && (name === 'start' || name === 'signal'))
+    ? 'call'
+    : 'repair'
 }
 
 /**

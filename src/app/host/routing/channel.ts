@@ -1,5 +1,5 @@
-import { isSafeMsgpack } from '../../../common/base/msgpack.js'
 import { Packr } from 'msgpackr'
+import { isSafeMsgpack } from '../../../common/base/msgpack.js'
 import { messageOf } from '../../entity/outcome.js'
 import type { Envelope } from '../messages.js'
 import type { AppPorts, HostConnection, HostConnectionEvents } from '../ports.js'

@@ -1,8 +1,8 @@
+import type { Holdfast } from '../../../client/types.js'
 import type { HoldfastError } from '../../../common/base/errors.js'
 import type { Version } from '../../../common/base/ids.js'
 import { versionMs } from '../../../common/base/version.js'
-import type { Holdfast } from '../../../client/types.js'
-import { type HostRow, type EntityTypeRow, keys, type RowKey } from '../../entity/rows.js'
+import { type EntityTypeRow, type HostRow, keys, type RowKey } from '../../entity/rows.js'
 import type { AppPorts } from '../ports.js'
 import { coalesced } from '../timing.js'
 
@@ -27,7 +27,10 @@ export async function readAppRegistry(db: Holdfast, app: string): Promise<AppReg
   const hosts = new Map<string, HostRow & { writtenMs: number }>()
   const entityTypes = new Map<string, EntityTypeRow>()
   let leftAt = 0
-  for await (const { key, value, version } of db.scan({ start: keys.entityTypes(app), end: [...keys.hostsLeft(app), 0] })) {
+  for await (const { key, value, version } of db.scan({
+    start: keys.entityTypes(app),
+    end: [...keys.hostsLeft(app), 0],
+  })) {
     const [, table, name] = key as RowKey
     if (table === 'hosts')
       hosts.set(name as string, { ...(value as HostRow), writtenMs: versionMs(version as Version) })
@@ -115,8 +118,7 @@ export class Directory {
     const seconds = (of: number) => Math.round(Math.abs(of) / 1_000)
     this.#sampleTime(ms)
     if (ms - this.#publishedMs > HOST_EXPIRY_MS) {
-      const advice =
-        'no data is lost; if this is unexpected, check for a blocked process or an unreachable store'
+      const advice = 'no data is lost; if this is unexpected, check for a blocked process or an unreachable store'
       const what = `host ${name} sent no heartbeat for ${seconds(ms - this.#publishedMs)} s, so other hosts may have claimed its shards`
       logger.log('warn', `${what}: ${advice}`)
       this.#onChange()

@@ -2,11 +2,12 @@
  * Validates the untrusted frames that a host receives. Anything that passes can be decoded in linear time, encoded
  * again, and forwarded to another host.
  */
-import { isSafeMsgpack } from '../../../common/base/msgpack.js'
+
 import { anyOf, type Check, exactly, isCount, listOf, objectOf, tupleOf } from '../../../common/base/checks.js'
+import { isSafeMsgpack } from '../../../common/base/msgpack.js'
 import { isId } from '../../entity/definition.js'
 import { appLimits } from '../../entity/limits.js'
-import { type Envelope, type WorkerRequest, type HostRequest, requestBytes } from '../messages.js'
+import { type Envelope, type HostRequest, requestBytes, type WorkerRequest } from '../messages.js'
 
 export const TEXT_LENGTH_MAX = 1_024
 /** Senders stop adding calls once a request has reached the target size, so it can exceed the target by one call. */
@@ -22,7 +23,9 @@ const isArguments: Check = (value) => isValue(value) && (value[0]! >> 4 === 0x9 
 
 /** Builds a check for a union of objects that is discriminated by the field `op`. */
 function byOp(all: Readonly<Record<string, Record<string, Check>>>, common: Record<string, Check> = {}): Check {
-  const checks = new Map(Object.entries(all).map(([op, fields]) => [op, objectOf({ op: isText, ...common, ...fields })]))
+  const checks = new Map(
+    Object.entries(all).map(([op, fields]) => [op, objectOf({ op: isText, ...common, ...fields })]),
+  )
   return (value) => checks.get((value as { op: string } | null | undefined)?.op ?? '')?.(value) === true
 }
 

@@ -60,7 +60,8 @@ export class InboundConnections {
     guard?.check(envelope)
     if (envelope[0] === 'hello') {
       const [, protocol, to, from] = envelope
-      if (protocol !== HOST_PROTOCOL_VERSION) throw new Error(`the peer's protocol version is ${formatArgument(protocol)}; expected ${HOST_PROTOCOL_VERSION}`)
+      if (protocol !== HOST_PROTOCOL_VERSION)
+        throw new Error(`the peer's protocol version is ${formatArgument(protocol)}; expected ${HOST_PROTOCOL_VERSION}`)
       if (to !== this.#host.name || this.#isLeaving) return channel.close('the host is gone')
       this.#channels.set(channel, true)
       if (from !== null) this.#router.onHostSeen(from)

@@ -1,13 +1,13 @@
 import type { ShardKey } from '../../entity/rows.js'
 import {
   type Envelope,
-  type WorkerRequest,
-  workerRequestBytes,
   HOST_PROTOCOL_VERSION,
   type HostRequest,
   type Respond,
   requestBytes,
   unavailable,
+  type WorkerRequest,
+  workerRequestBytes,
 } from '../messages.js'
 import type { AppPorts } from '../ports.js'
 import { Channel } from './channel.js'
@@ -58,7 +58,8 @@ export class HostLink {
    * since the caller read `failures`.
    */
   sendToWorker(failures: number, request: WorkerRequest, respond: Respond): void {
-    if (failures === this.failures) this.#request(['worker', ++this.#lastRequestId, request], workerRequestBytes(request), respond)
+    if (failures === this.failures)
+      this.#request(['worker', ++this.#lastRequestId, request], workerRequestBytes(request), respond)
     else this.#ports.clock.defer(() => respond(unavailable(this.downReason)))
   }
 

@@ -1,7 +1,7 @@
 import { formatArgument } from '../../../common/base/arguments.js'
 import type { EntityDefinition } from '../../entity/definition.js'
 import { messageOf } from '../../entity/outcome.js'
-import { shardNumber, hash } from '../../entity/rows.js'
+import { hash, shardNumber } from '../../entity/rows.js'
 import { type Failure, failure, type HostRequest, type Respond, unavailable } from '../messages.js'
 import type { AppPorts } from '../ports.js'
 import type { Worker } from '../runs/worker.js'
@@ -66,7 +66,8 @@ export class Router {
     else if (!(host instanceof HostLink)) host.serve(request, shard, respond)
     else {
       host.send(request, this.#minVersionOf(type, shard), (reply) => {
-        if (reply.type === 'failure' && reply.schemaVersion !== undefined) this.raiseMinVersion(type, shard, reply.schemaVersion)
+        if (reply.type === 'failure' && reply.schemaVersion !== undefined)
+          this.raiseMinVersion(type, shard, reply.schemaVersion)
         respond(reply)
       })
     }
@@ -89,7 +90,8 @@ export class Router {
   hostOf(type: string, shard: number): HostLink | LocalHost | null {
     const hosts = this.#placementOf(type)?.hosts
     if (hosts === undefined) return null
-    hosts[shard] ??= this.ranking(type, shard).find((host) => !(host instanceof HostLink) || host.state !== 'down') ?? null
+    hosts[shard] ??=
+      this.ranking(type, shard).find((host) => !(host instanceof HostLink) || host.state !== 'down') ?? null
     return hosts[shard]
   }
 
@@ -97,7 +99,9 @@ export class Router {
   ranking(type: string, shard: number): (HostLink | LocalHost)[] {
     const needed = this.#minVersionOf(type, shard)
     const hosts: [string, HostLink | LocalHost][] = [...this.#links].filter(([name]) => {
-      return this.directory.hosts.get(name)?.entityTypes.some((hosted) => hosted.type === type && hosted.schemaVersion >= needed)
+      return this.directory.hosts
+        .get(name)
+        ?.entityTypes.some((hosted) => hosted.type === type && hosted.schemaVersion >= needed)
     })
     const local = this.#local
     if (local !== null && (local.definitions.get(type)?.schemaVersion ?? 0) >= needed) hosts.push([local.name, local])

@@ -2,8 +2,8 @@ import type { HostRow } from '../../entity/rows.js'
 import type { AppPorts } from '../ports.js'
 import type { HostLink } from '../routing/link.js'
 import type { Router } from '../routing/router.js'
+import type { QueuedTask, TaskSource, WorkerLink } from './queued-task.js'
 import { TaskQueue } from './task-queue.js'
-import type { TaskSource, QueuedTask, WorkerLink } from './queued-task.js'
 import type { Worker } from './worker.js'
 
 /**
@@ -69,7 +69,10 @@ export class Dispatcher {
   isFull(keyOf: () => string): boolean {
     const { limits } = this.#ports
     if (!limits.exceeds('pendingTasksMax', this.#outstanding)) return false
-    return this.#outstanding > 2 * limits.pendingTasksMax || (this.#outstandingByKey.get(keyOf()) ?? 0) > KEY_SHARE * limits.pendingTasksMax
+    return (
+      this.#outstanding > 2 * limits.pendingTasksMax ||
+      (this.#outstandingByKey.get(keyOf()) ?? 0) > KEY_SHARE * limits.pendingTasksMax
+    )
   }
 
   tick(): void {

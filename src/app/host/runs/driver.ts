@@ -2,16 +2,24 @@ import type { Call, Step } from '../../entity/machine.js'
 import { keys, type RowKey } from '../../entity/rows.js'
 import { decode, decodeArguments, encode } from '../../entity/values.js'
 import type { RunContext } from '../../workflow/commands.js'
-import { argumentsOf, shouldRecordReport, isCurrentJob, markNoWorker, type JobReport, reassign, recordReport } from '../../workflow/jobs.js'
-import type { RunState, RunEntityState } from '../../workflow/run.js'
-import { DONE, type Job, type HostRequest, type Respond, type RunRequest, unavailable } from '../messages.js'
-import type { Shard } from '../owner/shard.js'
+import {
+  argumentsOf,
+  isCurrentJob,
+  type JobReport,
+  markNoWorker,
+  reassign,
+  recordReport,
+  shouldRecordReport,
+} from '../../workflow/jobs.js'
+import type { RunEntityState, RunState } from '../../workflow/run.js'
+import { DONE, type HostRequest, type Job, type Respond, type RunRequest, unavailable } from '../messages.js'
 import type { Activation, ShardDriver } from '../owner/activation.js'
+import type { Shard } from '../owner/shard.js'
 import type { Dispatcher } from './dispatcher.js'
 import { FairQueue } from './fair-queue.js'
+import { isWaiting, type QueuedTask, type TaskSource, type WorkerLink } from './queued-task.js'
 import { ResultWaiters } from './results.js'
 import { startRetention } from './retention.js'
-import { type TaskSource, isWaiting, type QueuedTask, type WorkerLink } from './queued-task.js'
 
 /**
  * A host dispatches only if it confirmed its ownership of the shard this recently. After a process pause, a new owner
@@ -66,7 +74,8 @@ export class RunsDriver implements ShardDriver, TaskSource {
   stop(): void {
     this.#stopRetention()
     this.#dispatcher.sources.delete(this)
-    for (const queuedTasks of this.#tasksByRun.values()) for (const queued of queuedTasks) this.#dispatcher.close(queued)
+    for (const queuedTasks of this.#tasksByRun.values())
+      for (const queued of queuedTasks) this.#dispatcher.close(queued)
     this.#tasksByRun.clear()
   }
 
@@ -77,7 +86,8 @@ export class RunsDriver implements ShardDriver, TaskSource {
     const before = this.#tasksByRun.get(id) ?? NONE
     for (const queued of before) if (!isCurrentJob(run, queued.jobId)) this.#close(queued)
     const existing = before.filter(({ isOpen }) => isOpen)
-    const created = run === undefined ? NONE : this.#createTasks(id, run, existing, step === 'loaded' ? NEW_OWNER_REASON : null)
+    const created =
+      run === undefined ? NONE : this.#createTasks(id, run, existing, step === 'loaded' ? NEW_OWNER_REASON : null)
     if (existing.length + created.length === 0) this.#tasksByRun.delete(id)
     else this.#tasksByRun.set(id, [...existing, ...created])
     this.#results.onChange(activation)
@@ -94,13 +104,16 @@ export class RunsDriver implements ShardDriver, TaskSource {
     if (request.op === 'result') return this.#results.serve(activation, respond)
     const report = decode<JobReport>(request.args)
     const queued = this.#tasksByRun.get(request.id)?.find(({ jobId }) => jobId.node === report.jobId.node)
-    const isCurrent = queued !== undefined && isCurrentJob(runOf(activation), report.jobId) && report.outcome.type !== 'late'
+    const isCurrent =
+      queued !== undefined && isCurrentJob(runOf(activation), report.jobId) && report.outcome.type !== 'late'
     const others = isCurrent ? queued.workers.filter(({ name }) => name !== report.host) : NONE
     // A failure from a worker that was presumed lost must not fail the copy of the job that replaced it.
-    const isSuperseded = report.outcome.type === 'failed' && others.length > 0 && others.length === queued!.workers.length
+    const isSuperseded =
+      report.outcome.type === 'failed' && others.length > 0 && others.length === queued!.workers.length
     if (!isSuperseded && shouldRecordReport(runOf(activation), report)) {
       if (isCurrent) queued.workers = others
-      if (!activation.step((ctx: RunContext) => recordReport(ctx, report))) return respond(unavailable('the run cannot commit the report now'))
+      if (!activation.step((ctx: RunContext) => recordReport(ctx, report)))
+        return respond(unavailable('the run cannot commit the report now'))
     }
     this.#afterConfirmation(() => respond(DONE))
   }
@@ -118,14 +131,18 @@ export class RunsDriver implements ShardDriver, TaskSource {
   maybeJob(queued: QueuedTask): Job | null {
     const activation = this.#shard.activations.get(queued.id)
     const isConfirmed = this.#isOwnershipConfirmed(CONFIRMATION_AGE_MS_MAX)
-    return isConfirmed && queued.reassignReason === null && activation?.machine ? this.#jobOf(guardedRunOf(activation), queued) : null
+    return isConfirmed && queued.reassignReason === null && activation?.machine
+      ? this.#jobOf(guardedRunOf(activation), queued)
+      : null
   }
 
   prepare(queued: QueuedTask, done: (jobOf: () => Job | null) => void): void {
     this.#withRun(queued, (activation) => {
       const run = guardedRunOf(activation)
       if (isWaiting(queued)) this.#recordReassignment(activation, queued)
-      this.#afterConfirmation(() => done(() => (this.#isOwnershipConfirmed(PREPARED_CONFIRMATION_AGE_MS_MAX) ? this.#jobOf(run, queued) : null)))
+      this.#afterConfirmation(() =>
+        done(() => (this.#isOwnershipConfirmed(PREPARED_CONFIRMATION_AGE_MS_MAX) ? this.#jobOf(run, queued) : null)),
+      )
     })
   }
 
@@ -167,7 +184,12 @@ export class RunsDriver implements ShardDriver, TaskSource {
     queued.hasNoWorker = false
   }
 
-  #createTasks(id: string, { nodes, fairnessKey, startedAt }: RunState, existing: readonly QueuedTask[], reassignReason: string | null): QueuedTask[] {
+  #createTasks(
+    id: string,
+    { nodes, fairnessKey, startedAt }: RunState,
+    existing: readonly QueuedTask[],
+    reassignReason: string | null,
+  ): QueuedTask[] {
     const known = existing.length === 0 ? null : new Set(existing.map(({ jobId }) => jobId.node))
     const created: QueuedTask[] = []
     for (let node = 0; node < nodes.length; node++) {

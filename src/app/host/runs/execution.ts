@@ -3,7 +3,7 @@ import { messageOf } from '../../entity/outcome.js'
 import { decodeArguments } from '../../entity/values.js'
 import { sizeOfResult } from '../../workflow/commands.js'
 import type { JobOutcome } from '../../workflow/jobs.js'
-import { SkipBranch, NonRetryableError, type TaskDefinition } from '../../workflow/task.js'
+import { NonRetryableError, SkipBranch, type TaskDefinition } from '../../workflow/task.js'
 import type { TaskContext } from '../../workflow/types.js'
 import type { Job, Respond } from '../messages.js'
 import type { AppPorts } from '../ports.js'
@@ -109,7 +109,11 @@ export class JobExecution {
     const maxAttempts = error instanceof NonRetryableError ? 1 : this.#task.maxAttempts
     if (this.#phase === 'running') {
       const message = `${task} of ${type}/${id} failed, attempt ${attempt}${attempt < maxAttempts ? '' : ', the last'}: ${messageOf(error)}`
-      this.#host.ports.logger.log(attempt < maxAttempts ? 'info' : 'warn', message, error instanceof NonRetryableError ? {} : { error })
+      this.#host.ports.logger.log(
+        attempt < maxAttempts ? 'info' : 'warn',
+        message,
+        error instanceof NonRetryableError ? {} : { error },
+      )
     }
     return { type: 'failed', error: messageOf(error), maxAttempts }
   }

@@ -1,5 +1,5 @@
 import type { JobId } from '../../workflow/jobs.js'
-import type { Job, WorkerRequest, Respond } from '../messages.js'
+import type { Job, Respond, WorkerRequest } from '../messages.js'
 
 /** A shard owner's view of a worker, valid for the life of one connection. */
 export interface WorkerLink {

@@ -2,8 +2,8 @@ import { encode } from '../../entity/values.js'
 import type { RunEntityState } from '../../workflow/run.js'
 import { runOutcome } from '../../workflow/run-views.js'
 import { failure, type Respond } from '../messages.js'
-import type { Shard } from '../owner/shard.js'
 import type { Activation } from '../owner/activation.js'
+import type { Shard } from '../owner/shard.js'
 
 /** A waiting caller must repeat its request after this time, so callers that have gone away do not accumulate. */
 const WAIT_MS = 20_000
@@ -29,7 +29,8 @@ export class ResultWaiters {
 
   onChange(activation: Activation): void {
     const waiting = this.#waiting.get(activation.key.id)
-    if (waiting !== undefined && this.#maybeRespond(activation, waiting.callers)) this.#waiting.delete(activation.key.id)
+    if (waiting !== undefined && this.#maybeRespond(activation, waiting.callers))
+      this.#waiting.delete(activation.key.id)
   }
 
   /** Expires old long polls. Returns whether any remain. */

@@ -56,12 +56,17 @@ async function eraseAll(shard: Shard, status: string, { fromMs, beforeMs }: { fr
  */
 async function maybeErase(shard: Shard, id: string, beforeMs: number): Promise<boolean> {
   const { machine: found, key, isIdle } = await shard.load(id)
-  if (!isIdle || !found?.listing || !isFinished(found.listing.status) || found.listing.updatedAt >= beforeMs) return false
+  if (!isIdle || !found?.listing || !isFinished(found.listing.status) || found.listing.updatedAt >= beforeMs)
+    return false
   const { revision, pending } = found
   const rows =
     found.snapshotBytes === 0
       ? Array.from({ length: revision }, (_, at) => keys.commit(key, at + 1))
-      : await readKeys(shard, { start: keys.commit(key, revision), end: keys.commit(key, 0), limit: ERASED_ROWS_MAX + 1 })
+      : await readKeys(shard, {
+          start: keys.commit(key, revision),
+          end: keys.commit(key, 0),
+          limit: ERASED_ROWS_MAX + 1,
+        })
   // The run may have committed again or been evicted during the read.
   const activation = await shard.load(id)
   const { machine } = activation

@@ -50,7 +50,8 @@ export class TaskSlots {
   }
 
   tick(): void {
-    for (const [owner, reservation] of this.#reservations) if (++reservation.ticks > RESERVATION_TICKS) this.#reservations.delete(owner)
+    for (const [owner, reservation] of this.#reservations)
+      if (++reservation.ticks > RESERVATION_TICKS) this.#reservations.delete(owner)
     this.grantSoon()
   }
 

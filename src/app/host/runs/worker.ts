@@ -3,11 +3,19 @@ import type { HostRow } from '../../entity/rows.js'
 import { encode } from '../../entity/values.js'
 import type { JobOutcome, JobReport } from '../../workflow/jobs.js'
 import type { TaskDefinition } from '../../workflow/task.js'
-import { DONE, type Job, jobNameBytes, type WorkerRequest, overloaded, type Respond, type RunRequest } from '../messages.js'
+import {
+  DONE,
+  type Job,
+  jobNameBytes,
+  overloaded,
+  type Respond,
+  type RunRequest,
+  type WorkerRequest,
+} from '../messages.js'
 import { TimeSlice } from '../owner/time-slice.js'
 import type { AppPorts } from '../ports.js'
 import { backoffMs } from '../timing.js'
-import { JobExecution, type ExecutionHost } from './execution.js'
+import { type ExecutionHost, JobExecution } from './execution.js'
 import { TaskSlots } from './task-slots.js'
 
 /** The part of the host's `Router` with which a worker sends reports to the current owner of a run. */
@@ -55,7 +63,10 @@ export class Worker implements ExecutionHost {
   }
 
   get taskStats(): HostRow['tasks'] {
-    const taskStats = [...this.#tasks].map(([id, { concurrency }]) => [id, { concurrency, running: this.#slots.get(id)!.used }])
+    const taskStats = [...this.#tasks].map(([id, { concurrency }]) => [
+      id,
+      { concurrency, running: this.#slots.get(id)!.used },
+    ])
     return Object.fromEntries(taskStats)
   }
 

@@ -1,7 +1,7 @@
 import type { Span } from '../../../common/base/descriptor.js'
 import type { Key, Version } from '../../../common/base/ids.js'
-import { textOf } from '../workload/padding.js'
 import type { EndedCall, FollowerRead, HistoryObserver, ScannedPage, SnapshotRead } from '../workload/history.js'
+import { textOf } from '../workload/padding.js'
 import { ProgramOrderChecker } from './program-order.js'
 import type { RecordsModel } from './records.js'
 import { VersionChecker } from './versions.js'
@@ -183,7 +183,9 @@ export class CallChecker implements HistoryObserver {
 
   #isAtLeast({ key, version }: Pick<EndedCall, 'key' | 'version'>, minVersion: Version): boolean {
     if (version !== undefined && version > 0) return version >= minVersion
-    return this.#records.recordsOf(this.#keyOf(key)).some((record) => record.value === null && record.version >= minVersion)
+    return this.#records
+      .recordsOf(this.#keyOf(key))
+      .some((record) => record.value === null && record.version >= minVersion)
   }
 
   /**

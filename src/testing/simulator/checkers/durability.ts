@@ -52,7 +52,8 @@ export class DurabilityChecker {
     if (this.#newest.has(child.range)) return
     for (const { node, replica } of child.replicas) {
       const parentReplica = parent.replicas.find((each) => each.node === node)
-      if (parentReplica !== undefined && this.#isLost(parent.range, parentReplica)) this.#lostReplicas.add(replicaKey(child.range, replica))
+      if (parentReplica !== undefined && this.#isLost(parent.range, parentReplica))
+        this.#lostReplicas.add(replicaKey(child.range, replica))
     }
     this.#newest.set(child.range, { index: 0 as LogIndex, term: 0 as Term, descriptor: child })
   }
@@ -61,7 +62,8 @@ export class DurabilityChecker {
   onDataLost(node: NodeId, only?: RangeId): void {
     for (const [range, { descriptor }] of this.#newest) {
       if (only !== undefined && only !== range) continue
-      for (const each of descriptor.replicas) if (each.node === node) this.#lostReplicas.add(replicaKey(range, each.replica))
+      for (const each of descriptor.replicas)
+        if (each.node === node) this.#lostReplicas.add(replicaKey(range, each.replica))
     }
   }
 

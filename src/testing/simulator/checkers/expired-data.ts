@@ -1,15 +1,18 @@
 import type { RangeId, StorageId, Version } from '../../../common/base/ids.js'
 import { contains } from '../../../common/base/span.js'
 import { decodeRecordKey, rangeOfChangeLogKey, timestampOfChangeLogKey } from '../../../store/storage/state/keys.js'
-import { CHANGE_LOG_STORAGE, storageOf } from '../storage-ids.js'
 import type { SimNode } from '../node.js'
+import { CHANGE_LOG_STORAGE, storageOf } from '../storage-ids.js'
 
 /**
  * Looks for request outcomes and overwritten versions that a node still stores after their retention has expired. There
  * must be none, even under constant writes. `expiredUpTo` returns the version up to which a range's garbage should be
  * gone. Returns a description of the first such record, or null.
  */
-export function findExpiredDataOn({ disk, store, endpoint }: SimNode, expiredUpTo: (range: RangeId) => Version): string | null {
+export function findExpiredDataOn(
+  { disk, store, endpoint }: SimNode,
+  expiredUpTo: (range: RangeId) => Version,
+): string | null {
   const replicas = [...(store?.replicas ?? [])]
   let newer = null as { readonly storage: StorageId; readonly key: string; readonly version: Version } | null
   for (const physical of disk.db.keys()) {

@@ -25,7 +25,7 @@ const FAULTS: Readonly<Record<string, (cluster: SimCluster, id: number) => () =>
     cluster.pause(id)
     return () => cluster.resume(id)
   },
-  'isolated'(cluster, id) {
+  isolated(cluster, id) {
     const { endpoint } = cluster.node(id)
     const others = cluster.nodes.map((node) => node.endpoint).filter((other) => other !== endpoint)
     const links = others.flatMap((other) => [[endpoint, other] as const, [other, endpoint] as const])
@@ -60,7 +60,8 @@ export async function checkFailover(cluster: SimCluster, random: SeededRandom): 
   const end = begin(cluster, id)
   await cluster.runFor(FAULT_TICKS * tickMs)
   const others = cluster.nodes.filter((node) => node.id !== id)
-  const leaderlessRange = () => [...before.keys()].find((range) => !others.some(({ store }) => store?.replica(range)?.isLeader))
+  const leaderlessRange = () =>
+    [...before.keys()].find((range) => !others.some(({ store }) => store?.replica(range)?.isLeader))
   if (!(await cluster.runWhile(() => leaderlessRange() !== undefined, TIMEOUT_TICKS * tickMs)))
     cluster.report(`node ${id} was ${name}, and range ${leaderlessRange()} got no other leader`)
   end()

@@ -1,7 +1,7 @@
 import { decodeRecordKey } from '../../../store/storage/state/keys.js'
 import { readRecord } from '../../../store/storage/state/read-record.js'
-import { CHANGE_LOG_STORAGE, storageOf } from '../storage-ids.js'
 import type { SimNode } from '../node.js'
+import { CHANGE_LOG_STORAGE, storageOf } from '../storage-ids.js'
 
 /**
  * The most segments that an idle WAL may have: the current one, the spare one, and a few whose live entries have not
@@ -18,7 +18,10 @@ const RANGE_BYTES = 2 * 1024
  * Looks for anything that nodes should have released long after the last write: overwritten versions, tombstones,
  * change logs, request outcomes, WAL segments and queued work. Returns a description of the first finding, or null.
  */
-export function findUncollectedGarbage(nodes: readonly SimNode[], limits: { readonly walSegmentBytes: number }): string | null {
+export function findUncollectedGarbage(
+  nodes: readonly SimNode[],
+  limits: { readonly walSegmentBytes: number },
+): string | null {
   for (const node of nodes) {
     const garbage = garbageInState(node) ?? garbageInWal(node, limits) ?? garbageInMemory(node)
     if (garbage !== null) return `${node.endpoint} still has ${garbage}`

@@ -1,8 +1,8 @@
-import type { SimNode } from '../node.js'
 import { descriptorsOf } from '../health.js'
+import type { SimNode } from '../node.js'
 import type { ClusterCheckers } from './cluster.js'
-import { findPreambleDuplicate } from './wal-preamble.js'
 import { checkStored } from './stored.js'
+import { findPreambleDuplicate } from './wal-preamble.js'
 
 /** Checks the invariants that must hold at any time, even during faults. */
 export function checkInvariants(checkers: ClusterCheckers, nodes: readonly SimNode[]): void {

@@ -1,7 +1,7 @@
 import { crc32 } from 'node:zlib'
 import type { LogIndex, NodeId, RangeId, ReplicaId, Term } from '../../../common/base/ids.js'
 import type { Entry } from '../../../store/raft/types.js'
-import type { Checkpoint, WalItem, Wal, RecoveredRange } from '../../../store/storage/types.js'
+import type { Checkpoint, RecoveredRange, Wal, WalItem } from '../../../store/storage/types.js'
 import type { Violations } from './violations.js'
 
 /** A model of one node's Raft log for one range. */
@@ -98,7 +98,8 @@ export class LogChecker {
       written.push({ model, last: item.entries.at(-1)!.index })
     }
     return () => {
-      for (const { range, minReplicaId } of tombstones) rangesOfNode(this.#durableMinReplicaIds, node).set(range, minReplicaId)
+      for (const { range, minReplicaId } of tombstones)
+        rangesOfNode(this.#durableMinReplicaIds, node).set(range, minReplicaId)
       for (const { model, checkpoint } of checkpoints) {
         model.checkpoint = checkpoint
         model.base = checkpoint.truncated.index
@@ -172,7 +173,8 @@ export class LogChecker {
       const now = log.tombstones.get(range) ?? 0
       this.#violations.require(
         now >= lowest,
-        () => `node ${node} restarted with a minimum replica id of ${now} for range ${range}; it had made ${lowest} durable`,
+        () =>
+          `node ${node} restarted with a minimum replica id of ${now} for range ${range}; it had made ${lowest} durable`,
       )
     }
   }
@@ -236,7 +238,13 @@ export class LogChecker {
   }
 
   /** Writing an entry overwrites the log from its index on. Checks that no overwritten entry is committed. */
-  #checkOverwrite({ node, range, model, index, term }: { node: NodeId; range: RangeId; model: LogModel } & LogPosition): void {
+  #checkOverwrite({
+    node,
+    range,
+    model,
+    index,
+    term,
+  }: { node: NodeId; range: RangeId; model: LogModel } & LogPosition): void {
     const { terms } = model
     for (let at = index as number; at < terms.length; at++) {
       const dropped = terms[at]

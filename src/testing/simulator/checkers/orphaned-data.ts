@@ -1,8 +1,8 @@
 import type { StorageId } from '../../../common/base/ids.js'
 import { contains } from '../../../common/base/span.js'
 import { decodeRecordKey, rangeOfChangeLogKey } from '../../../store/storage/state/keys.js'
-import { CHANGE_LOG_STORAGE, storageOf } from '../storage-ids.js'
 import type { SimNode } from '../node.js'
+import { CHANGE_LOG_STORAGE, storageOf } from '../storage-ids.js'
 
 /**
  * Looks for a record in a node's state database that belongs neither to one of its replicas nor to a change log that
@@ -22,7 +22,8 @@ export function findOrphanedData({ disk, store, endpoint }: SimNode): string | n
     const isHeld = replicas.some(({ storages }) =>
       storages.some((each) => each.storage === storage && contains(each.span, key)),
     )
-    if (!isHeld) return `${endpoint} has ${JSON.stringify(key)} under storage id ${storage}, which belongs to no replica`
+    if (!isHeld)
+      return `${endpoint} has ${JSON.stringify(key)} under storage id ${storage}, which belongs to no replica`
   }
   return null
 }

@@ -26,20 +26,27 @@ export async function checkPlacementConverges(cluster: SimCluster, timeoutMs: nu
     const after = layout()
     if (after.join() === before.join()) break
     // A size-based split justifies further moves. So does a change of range sizes through garbage collection.
-    if (after.length > before.length || (cluster.nowMs < untilMs && bytesOf(await fetchReport()) !== bytesOf(report))) continue
+    if (after.length > before.length || (cluster.nowMs < untilMs && bytesOf(await fetchReport()) !== bytesOf(report)))
+      continue
     cluster.report(`a balanced cluster moved replicas: epochs ${before} became ${after}`)
   }
   await db.close()
 }
 
 function remainingWork({ balanced, running, nodes, problems }: PlacementReport): string | null {
-  if (!balanced) return `placement is still running: ${running.map((operation) => `range ${operation.range}: ${describeOperation(operation)}`)}`
-  const unreachable = nodes.find(({ health, membership }) => membership !== 'decommissioned' && (health === 'suspect' || health === 'dead'))
+  if (!balanced)
+    return `placement is still running: ${running.map((operation) => `range ${operation.range}: ${describeOperation(operation)}`)}`
+  const unreachable = nodes.find(
+    ({ health, membership }) => membership !== 'decommissioned' && (health === 'suspect' || health === 'dead'),
+  )
   if (unreachable !== undefined) return `node ${unreachable.id} is ${unreachable.health}`
   // A drain that could not be cancelled may leave the allocator without an eligible node, so its problems are expected.
   if (nodes.some(({ membership }) => membership === 'draining') && problems.length > 0) return null
   const decommissioning = nodes.find(({ membership }) => membership === 'decommissioning')
-  return problems[0]?.reason ?? (decommissioning === undefined ? null : `node ${decommissioning.id} is still decommissioning`)
+  return (
+    problems[0]?.reason ??
+    (decommissioning === undefined ? null : `node ${decommissioning.id} is still decommissioning`)
+  )
 }
 
 function bytesOf(report: PlacementReport | string): number {

@@ -1,6 +1,6 @@
 import type { Key, Version } from '../../../common/base/ids.js'
-import { textOf } from '../workload/padding.js'
 import type { EndedCall } from '../workload/history.js'
+import { textOf } from '../workload/padding.js'
 import type { RecordsModel } from './records.js'
 import type { Violations } from './violations.js'
 
@@ -57,10 +57,13 @@ export class ProgramOrderChecker {
     const seesOwnWrite =
       version >= minVersion ||
       (version === 0 &&
-        this.#records.recordsOf(this.#keyOf(key)).some((record) => record.value === null && record.version >= minVersion))
+        this.#records
+          .recordsOf(this.#keyOf(key))
+          .some((record) => record.value === null && record.version >= minVersion))
     this.#violations.require(
       seesOwnWrite,
-      () => `client ${client} read ${key} of version ${version}, older than its own earlier write at version ${minVersion}`,
+      () =>
+        `client ${client} read ${key} of version ${version}, older than its own earlier write at version ${minVersion}`,
     )
   }
 

@@ -1,8 +1,8 @@
 import type { Span } from '../../../common/base/descriptor.js'
 import type { Key, Version } from '../../../common/base/ids.js'
-import type { StateRecord } from '../../../store/kv/types.js'
 import type { GetRequest, Reply, ScanRequest } from '../../../common/protocol/requests.js'
 import type { Row } from '../../../common/protocol/rows.js'
+import type { StateRecord } from '../../../store/kv/types.js'
 import { isSameRecord, type RecordsModel } from './records.js'
 import type { Violations } from './violations.js'
 

@@ -1,8 +1,8 @@
 import { crc32 } from 'node:zlib'
 import type { Key, RangeId, Version } from '../../../common/base/ids.js'
-import type { StateRecord } from '../../../store/kv/types.js'
-import type { AppliedEntry } from '../../../store/kv/state-machine.js'
 import { codecs } from '../../../common/protocol/codecs.js'
+import type { AppliedEntry } from '../../../store/kv/state-machine.js'
+import type { StateRecord } from '../../../store/kv/types.js'
 import type { Violations } from './violations.js'
 
 const MODULUS = 2 ** 48

@@ -40,7 +40,10 @@ export class RetentionChecker {
   }
 
   /** Call this when an entry is applied for the first time by any replica. */
-  onApplied({ range, index, clock }: { range: RangeId; index: LogIndex; clock: Version }, thresholds: Thresholds): void {
+  onApplied(
+    { range, index, clock }: { range: RangeId; index: LogIndex; clock: Version },
+    thresholds: Thresholds,
+  ): void {
     const ms = this.#nowMs()
     const timeline = this.#ranges.get(range) ?? { thresholds, samples: [] }
     this.#ranges.set(range, timeline)

@@ -68,7 +68,9 @@ export class SessionTableChecker {
   check(node: NodeId, { range, applied, machine }: CheckedReplica): void {
     const { sessions } = machine
     const expected = this.#expected(range, applied, sessions.threshold)
-    const actual = new Map(sessions.dump().map(({ session, lowestPending, outcomes }) => [session, { lowestPending, outcomes }]))
+    const actual = new Map(
+      sessions.dump().map(({ session, lowestPending, outcomes }) => [session, { lowestPending, outcomes }]),
+    )
     for (const session of new Set([...expected.keys(), ...actual.keys()])) {
       const expectedText = describe(expected.get(session))
       const actualText = describe(actual.get(session))
@@ -80,7 +82,11 @@ export class SessionTableChecker {
     }
   }
 
-  #expected(range: RangeId, upTo: LogIndex, expiryThreshold: Version): Map<SessionId, { lowestPending: number; outcomes: ExecutedRequest[] }> {
+  #expected(
+    range: RangeId,
+    upTo: LogIndex,
+    expiryThreshold: Version,
+  ): Map<SessionId, { lowestPending: number; outcomes: ExecutedRequest[] }> {
     const expected = new Map<SessionId, { lowestPending: number; outcomes: ExecutedRequest[] }>()
     for (const executed of this.#executed.get(range) ?? []) {
       if (executed.index > upTo || executed.version < expiryThreshold) continue

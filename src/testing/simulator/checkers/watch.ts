@@ -1,8 +1,8 @@
+import { decodeCursor, type WatchPosition } from '../../../client/changes/cursor.js'
+import type { StoredBatch } from '../../../client/changes/ports.js'
 import type { Span } from '../../../common/base/descriptor.js'
 import type { Key, RangeId, Version } from '../../../common/base/ids.js'
 import { contains } from '../../../common/base/span.js'
-import type { StoredBatch } from '../../../client/changes/ports.js'
-import { type WatchPosition, decodeCursor } from '../../../client/changes/cursor.js'
 import type { StoredChange } from '../../../common/protocol/changes.js'
 import { isSameRecord, type RecordsModel } from './records.js'
 import type { Violations } from './violations.js'
@@ -101,7 +101,10 @@ export class WatchChecker {
   }
 
   #require(holds: boolean, what: string, change?: StoredChange): void {
-    this.#violations.require(holds, () => `a watcher ${what}${change === undefined ? '' : ` ${describeChange(change)}`}`)
+    this.#violations.require(
+      holds,
+      () => `a watcher ${what}${change === undefined ? '' : ` ${describeChange(change)}`}`,
+    )
   }
 }
 

@@ -1,13 +1,13 @@
-import type { PeerClaim } from '../../../store/storage/peer-incarnations.js'
 import { assertNever } from '../../../common/base/assert.js'
 import type { Key } from '../../../common/base/ids.js'
+import type { PeerClaim } from '../../../store/storage/peer-incarnations.js'
 import { keyAt } from '../../../store/storage/state/keys.js'
 import type { SimNode } from '../node.js'
-import type { Fault, FaultAction, DiskFaultMode, FaultTarget } from '../plans/fault-plan.js'
-import type { DiskCopy, DiskPart, SimDisk } from '../world/disk.js'
-import { walHasEntries, corruptWalEntry, corruptWal } from './wal-corruption.js'
+import type { DiskFaultMode, Fault, FaultAction, FaultTarget } from '../plans/fault-plan.js'
 import { CHANGE_LOG_STORAGE, storageIdsOf, storageOf } from '../storage-ids.js'
-import type { FaultContext, EndFault } from './context.js'
+import type { DiskCopy, DiskPart, SimDisk } from '../world/disk.js'
+import type { EndFault, FaultContext } from './context.js'
+import { corruptWal, corruptWalEntry, walHasEntries } from './wal-corruption.js'
 
 export type DiskFault = Fault & { kind: 'disk fault' | 'full' | 'hang' | 'fsync' | 'torn tail' | 'logs swapped' }
 
@@ -129,7 +129,8 @@ export class DiskFaults {
       restart(node.id)
     }
     return () => {
-      for (const node of pair) if (node.isServing) cluster.report(`${node.endpoint} is serving with the WAL of another node`)
+      for (const node of pair)
+        if (node.isServing) cluster.report(`${node.endpoint} is serving with the WAL of another node`)
       swap()
       this.#swapped.clear()
       for (const node of pair) restart(node.id)
@@ -178,7 +179,8 @@ export class DiskFaults {
   #hideEverywhere(): EndFault {
     const { cluster, restart, random, plan } = this.#context
     const { nodes } = cluster
-    const isRecovered = cluster.whyNotRecovered === null && this.#lostData.size + this.#rolledBack.size + this.#rejoining.size === 0
+    const isRecovered =
+      cluster.whyNotRecovered === null && this.#lostData.size + this.#rolledBack.size + this.#rejoining.size === 0
     if (!isRecovered || this.#swapped.size > 0 || (plan.replicas ?? plan.nodes) < 3) return null
     const keys = nodes
       .map(({ disk }) => userKeysOf(disk))
@@ -207,7 +209,8 @@ export class DiskFaults {
   /** Picks the node that loses data, preferring one that is starting up. */
   #pickVictim(target: FaultTarget): number | null {
     const { nodes } = this.#context.cluster
-    if (!this.#mayHitAnotherNode) return this.#lostData.size === 0 ? null : this.#context.random.pick([...this.#lostData])
+    if (!this.#mayHitAnotherNode)
+      return this.#lostData.size === 0 ? null : this.#context.random.pick([...this.#lostData])
     return nodes.find((node) => node.isUp && !node.isServing)?.id ?? this.#resolveOne(target)
   }
 
@@ -258,7 +261,8 @@ export class DiskFaults {
       case 'record hidden':
         return this.#whileDown(id, ({ db }) => db.hide(random))
       case 'snapshot corrupt':
-        return node.store !== null && corruptIncomingSnapshot(node, (storages) => node.disk.db.corrupt(random, storages))
+        return node.store !== null &&
+          corruptIncomingSnapshot(node, (storages) => node.disk.db.corrupt(random, storages))
           ? () => {}
           : null
       case 'rolled back':
@@ -359,7 +363,9 @@ function userKeysOf({ db }: SimDisk): readonly Key[] {
 }
 
 function incarnationsIn({ files }: DiskCopy): number[] {
-  const { incarnations } = readJson<{ incarnations: { id: number }[] }>(files.durable('node.json'), { incarnations: [] })
+  const { incarnations } = readJson<{ incarnations: { id: number }[] }>(files.durable('node.json'), {
+    incarnations: [],
+  })
   return incarnations.map(({ id }) => id)
 }
 

@@ -1,7 +1,7 @@
+import type { ClientCore } from '../../../client/core.js'
 import { assertNever } from '../../../common/base/assert.js'
 import { type ErrorCode, HoldfastError } from '../../../common/base/errors.js'
 import type { Key, NodeId, RangeId } from '../../../common/base/ids.js'
-import type { ClientCore } from '../../../client/core.js'
 import type { SimCluster } from '../cluster.js'
 import { Coverage, type CoverageTable } from '../coverage.js'
 import {
@@ -9,22 +9,27 @@ import {
   type Fault,
   type FaultAction,
   type FaultPlan,
-  faultName,
   type FaultTarget,
+  faultName,
 } from '../plans/fault-plan.js'
 import { rawKey } from '../workload/registers.js'
 import type { SeededRandom } from '../world/random.js'
+import type { EndFault } from './context.js'
 import { DiskFaults } from './disk-faults.js'
 import { NetworkFaults } from './network-faults.js'
 import type { Phase } from './phases.js'
 import { PlacementFaults } from './placement-faults.js'
 import { ProcessFaults } from './process-faults.js'
-import type { EndFault } from './context.js'
 import { WaitingFaults } from './waiting-faults.js'
 
 const WAIT_MS = 3_000
 const ADMIN_TIMEOUT_MS = 5_000
-const TRANSIENT_ERRORS: ReadonlySet<ErrorCode> = new Set(['UNAVAILABLE', 'DEADLINE_EXCEEDED', 'OVERLOADED', 'OUTCOME_UNKNOWN'])
+const TRANSIENT_ERRORS: ReadonlySet<ErrorCode> = new Set([
+  'UNAVAILABLE',
+  'DEADLINE_EXCEEDED',
+  'OVERLOADED',
+  'OUTCOME_UNKNOWN',
+])
 
 /**
  * Executes a fault plan on a cluster and counts the faults that took effect. A fault does not count if its node is

@@ -1,7 +1,7 @@
 import { assertNever } from '../../../common/base/assert.js'
-import type { Fault, FaultAction, PartitionShape, FaultTarget } from '../plans/fault-plan.js'
+import type { Fault, FaultAction, FaultTarget, PartitionShape } from '../plans/fault-plan.js'
 import type { SimEndpoint } from '../world/network.js'
-import type { FaultContext, EndFault } from './context.js'
+import type { EndFault, FaultContext } from './context.js'
 
 export type NetworkFault = Fault & { kind: 'partition' | 'links' | 'link' | 'clog' | 'connections' | 'slow reader' }
 

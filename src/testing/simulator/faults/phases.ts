@@ -1,8 +1,8 @@
 import type { Descriptor } from '../../../common/base/descriptor.js'
 import type { LogIndex, NodeId, RangeId, Term } from '../../../common/base/ids.js'
 import type { Replica } from '../../../store/replicas/replica.js'
-import type { SimNode } from '../node.js'
 import { descriptorsOf, hasTransitionalRole } from '../health.js'
+import type { SimNode } from '../node.js'
 
 /**
  * What a cluster can be doing while a fault occurs; several phases can apply simultaneously.

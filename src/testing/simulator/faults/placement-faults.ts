@@ -1,14 +1,20 @@
+import type { ClientCore } from '../../../client/core.js'
 import { assertNever } from '../../../common/base/assert.js'
 import { voterNodes } from '../../../common/base/descriptor.js'
 import { DEAD_AFTER_MS } from '../../../common/base/placement.js'
-import type { ClientCore } from '../../../client/core.js'
 import { votersAfterMove } from '../../../store/placement/projection.js'
-import type { FaultAction } from '../plans/fault-plan.js'
 import { descriptorsOf } from '../health.js'
-import type { FaultContext, EndFault } from './context.js'
+import type { FaultAction } from '../plans/fault-plan.js'
+import type { EndFault, FaultContext } from './context.js'
 
 const RETRY_MS = 500
-const EXPECTED_ERRORS: readonly string[] = ['PERMISSION_DENIED', 'UNAVAILABLE', 'DEADLINE_EXCEEDED', 'OVERLOADED', 'OUTCOME_UNKNOWN']
+const EXPECTED_ERRORS: readonly string[] = [
+  'PERMISSION_DENIED',
+  'UNAVAILABLE',
+  'DEADLINE_EXCEEDED',
+  'OVERLOADED',
+  'OUTCOME_UNKNOWN',
+]
 
 /**
  * Acts as an operator who adds, drains and decommissions nodes, and as a faulty allocator that sends arbitrary
@@ -87,7 +93,8 @@ export class PlacementFaults {
       const kind = now.includes(to) && random.chance(0.3) ? 'transfer' : 'move'
       const rule = random.pick(['decommissioning', 'decommissioning', 'bytes', 'dead'] as const)
       const sender = random.pick(cluster.nodes)
-      for (const node of now) sender.send(node, { type: 'placementOperation', range, epoch, generation, kind, to, voters, rule })
+      for (const node of now)
+        sender.send(node, { type: 'placementOperation', range, epoch, generation, kind, to, voters, rule })
     }
   }
 }

@@ -1,7 +1,7 @@
 import { assertNever } from '../../../common/base/assert.js'
 import type { SimNode } from '../node.js'
 import type { Fault, FaultAction, FaultTarget } from '../plans/fault-plan.js'
-import type { FaultContext, EndFault } from './context.js'
+import type { EndFault, FaultContext } from './context.js'
 
 export type ProcessFault = Fault & {
   kind: 'crash' | 'kill' | 'off' | 'pause' | 'slow' | 'clock' | 'drift' | 'transfer' | 'drain'

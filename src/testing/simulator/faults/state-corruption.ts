@@ -1,10 +1,10 @@
 import type { Version } from '../../../common/base/ids.js'
-import { corruptionFromGap, corruptionAfterRepair, mergeCorruption } from '../../../store/storage/corruption.js'
+import { corruptionAfterRepair, corruptionFromGap, mergeCorruption } from '../../../store/storage/corruption.js'
 import { rangeOfChangeLogKey, startOfStorage } from '../../../store/storage/state/keys.js'
-import type { StateExtent, DbRow, StateGap, CorruptionRepair, StateCorruption } from '../../../store/storage/types.js'
+import type { CorruptionRepair, DbRow, StateCorruption, StateExtent, StateGap } from '../../../store/storage/types.js'
+import { CHANGE_LOG_STORAGE, storageOf } from '../storage-ids.js'
 import type { SeededRandom } from '../world/random.js'
 import type { SortedRecords } from '../world/sorted-records.js'
-import { CHANGE_LOG_STORAGE, storageOf } from '../storage-ids.js'
 
 /** The probability that a corruption counts as a single flipped bit, which can be corrected locally. */
 const CORRECTABLE_CHANCE = 0.3
@@ -47,7 +47,11 @@ export class CorruptionTracker {
   corrupt(records: SortedRecords, original: DbRow, random: SeededRandom): string {
     const value = new Uint8Array(original.value)
     value[random.below(value.length)]! ^= 1 << random.below(8)
-    const corrupted: CorruptRecord = { key: original.key, value, original: random.chance(CORRECTABLE_CHANCE) ? original : null }
+    const corrupted: CorruptRecord = {
+      key: original.key,
+      value,
+      original: random.chance(CORRECTABLE_CHANCE) ? original : null,
+    }
     const key = stringOf(original.key)
     records.put(key, corrupted)
     this.keys.add(key)
@@ -88,7 +92,12 @@ export class CorruptionTracker {
     const last = records.range({ gte: '', lt: '\xff', reverse: true, limit: 1, bytesMax: 1 }).map(({ key }) => key)
     const highestStorage = Math.max(...[...last, ...lost.map(bytesOf)].map(storageOf))
     const corruption = lost
-      .map((key) => corruptionFromGap(gapAt(records, key, written.newestVersion), 'a block is corrupt', { ...written, highestStorage }))
+      .map((key) =>
+        corruptionFromGap(gapAt(records, key, written.newestVersion), 'a block is corrupt', {
+          ...written,
+          highestStorage,
+        }),
+      )
       .reduce(mergeCorruption)
     this.markCorrupt(corruption)
     return corruption

@@ -1,6 +1,6 @@
 import { type InspectedBatch, inspectBatch, type SegmentImage } from '../../../store/storage/wal/inspect.js'
 import { dataView, RECORD_HEADER_BYTES } from '../../../store/storage/wal/layout.js'
-import { WAL_DIRECTORY, segmentSequence } from '../../../store/storage/wal/segments.js'
+import { segmentSequence, WAL_DIRECTORY } from '../../../store/storage/wal/segments.js'
 import type { MemoryFiles } from '../world/files.js'
 import type { SeededRandom } from '../world/random.js'
 

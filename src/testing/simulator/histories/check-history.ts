@@ -1,5 +1,10 @@
 import { type ExpectedType, expectOptions } from '../../../common/base/arguments.js'
-import { type LinearizabilityOptions, checkLinearizability, expectOperations, type LinearizabilityVerdict } from './linearizability.js'
+import {
+  checkLinearizability,
+  expectOperations,
+  type LinearizabilityOptions,
+  type LinearizabilityVerdict,
+} from './linearizability.js'
 import type { Operation } from './operation.js'
 
 /** Minimum requirements for a history, so that the result "legal" is meaningful. */
@@ -84,7 +89,8 @@ export function validateHistory(
 ): (HistoryVerdict & { readonly kind: 'rejected' }) | null {
   expectOperations(operations)
   expectOptions(requirements, expected)
-  if (requirements.minBusyKeys !== undefined) expectOptions(requirements.minBusyKeys, { keys: 'a number', ok: 'a number' })
+  if (requirements.minBusyKeys !== undefined)
+    expectOptions(requirements.minBusyKeys, { keys: 'a number', ok: 'a number' })
   return checkWellFormed(operations) ?? checkRequirements(operations, requirements)
 }
 
@@ -120,11 +126,15 @@ function findClientOverlap(operations: readonly Operation[]): string | null {
   return null
 }
 
-function checkRequirements(operations: readonly Operation[], requirements: HistoryRequirements): ReturnType<typeof validateHistory> {
+function checkRequirements(
+  operations: readonly Operation[],
+  requirements: HistoryRequirements,
+): ReturnType<typeof validateHistory> {
   const { minSuccessful = 1, minBusyKeys = { keys: 1, ok: 1 } } = requirements
   const { minReadRatio = 0.1, minFoundRatio = 0.1, minUnknownRatio = 0 } = requirements
   const ok = operations.filter(({ status }) => status === 'ok')
-  if (ok.length < minSuccessful) return rejection('TOO_FEW_OK', `only ${ok.length} operations succeeded; expected at least ${minSuccessful}`)
+  if (ok.length < minSuccessful)
+    return rejection('TOO_FEW_OK', `only ${ok.length} operations succeeded; expected at least ${minSuccessful}`)
   const perKey = new Map<string, number>()
   for (const { key } of ok) perKey.set(key, (perKey.get(key) ?? 0) + 1)
   const busy = [...perKey.values()].filter((count) => count >= minBusyKeys.ok).length

@@ -32,7 +32,10 @@ export interface LinearizabilityOptions {
  * if (verdict.kind === 'illegal') console.log(describeOperations(verdict.counterexample))
  * ```
  */
-export function checkLinearizability(operations: readonly Operation[], options: LinearizabilityOptions = {}): LinearizabilityVerdict {
+export function checkLinearizability(
+  operations: readonly Operation[],
+  options: LinearizabilityOptions = {},
+): LinearizabilityVerdict {
   expectOperations(operations)
   expectArgument('the options', options, 'an object')
   expectArgument('maxSteps', options.maxSteps, 'a number or undefined')
@@ -60,7 +63,10 @@ const STATUSES: readonly Operation['status'][] = ['ok', 'fail', 'info']
 
 function isOperation(candidate: unknown): boolean {
   if (typeof candidate !== 'object' || candidate === null) return false
-  const { client, complete, expect, found, invoke, key, op, result, status, value } = candidate as Record<string, unknown>
+  const { client, complete, expect, found, invoke, key, op, result, status, value } = candidate as Record<
+    string,
+    unknown
+  >
   const isTimed = typeof invoke === 'number' && typeof complete === 'number'
   const isNamed = typeof key === 'string' && (typeof client === 'string' || typeof client === 'number')
   const isPlain = [value, expect, result, found].every(

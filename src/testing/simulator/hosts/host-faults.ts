@@ -22,7 +22,7 @@ const hostFaults = {
     host.process.pause({ suspended: true })
     return () => host.resume()
   },
-  'isolated': (host) => host.partition('everything'),
+  isolated: (host) => host.partition('everything'),
   'partitioned from nodes': (host) => host.partition('nodes'),
   'partitioned from hosts': (host) => host.partition('hosts'),
   'partitioned from callers': (host) => host.partition('callers'),

@@ -1,7 +1,7 @@
-import { invalidArgument } from '../../../common/base/arguments.js'
-import type { Holdfast } from '../../../client/types.js'
-import { type EntityDefinition, definitionsIn, listedDefinitions } from '../../../app/entity/definition.js'
+import { definitionsIn, type EntityDefinition, listedDefinitions } from '../../../app/entity/definition.js'
 import { check } from '../../../app/host/inspect/check.js'
+import type { Holdfast } from '../../../client/types.js'
+import { invalidArgument } from '../../../common/base/arguments.js'
 import type { SimCluster } from '../cluster.js'
 import type { OnAcknowledged } from '../workload/observed-core.js'
 import type { SimEndpoint } from '../world/network.js'
@@ -95,7 +95,8 @@ export class SimHosts {
     for (const { name, ...definitions } of this.all.map(({ options }) => options)) {
       const kinds = apps.get(name) ?? new Map<string, EntityDefinition>()
       for (const [kind, definition] of definitionsIn(listedDefinitions(definitions))) {
-        if (definition.schemaVersion >= (kinds.get(kind)?.schemaVersion ?? 0)) apps.set(name, kinds.set(kind, definition))
+        if (definition.schemaVersion >= (kinds.get(kind)?.schemaVersion ?? 0))
+          apps.set(name, kinds.set(kind, definition))
       }
     }
     for (const [app, kinds] of apps) {

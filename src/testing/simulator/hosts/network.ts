@@ -40,8 +40,16 @@ export class SimHostNetwork {
         return { address: endpoint, close: async () => void this.#listeners.delete(endpoint) }
       },
       connect: (address, events) => {
-        const near: ConnectionEnd = { events, process, out: this.#pipe(endpoint, address, () => this.#break(near, far)) }
-        const far: ConnectionEnd = { events: null, process: null, out: this.#pipe(address, endpoint, () => this.#break(near, far)) }
+        const near: ConnectionEnd = {
+          events,
+          process,
+          out: this.#pipe(endpoint, address, () => this.#break(near, far)),
+        }
+        const far: ConnectionEnd = {
+          events: null,
+          process: null,
+          out: this.#pipe(address, endpoint, () => this.#break(near, far)),
+        }
         near.out.send(() => this.#accept(address, far, near))
         return this.#open(near, far)
       },
@@ -62,7 +70,15 @@ export class SimHostNetwork {
 
   #pipe(from: SimEndpoint, to: SimEndpoint, onTimeout: () => void): Pipe {
     const { scheduler, network } = this.#cluster
-    return new Pipe({ scheduler, network, from, to, flushMicrotasks: true, keepaliveTimeoutMs: TCP_TIMEOUT_MS, onTimeout })
+    return new Pipe({
+      scheduler,
+      network,
+      from,
+      to,
+      flushMicrotasks: true,
+      keepaliveTimeoutMs: TCP_TIMEOUT_MS,
+      onTimeout,
+    })
   }
 
   #accept(address: SimEndpoint, end: ConnectionEnd, other: ConnectionEnd): void {

@@ -1,7 +1,7 @@
-import type { Duration } from '../../../common/base/duration.js'
-import type { Holdfast } from '../../../client/types.js'
 import type { AppLimits } from '../../../app/entity/limits.js'
 import type { App, AppDefinitions, AppOptions } from '../../../app/host/types.js'
+import type { Holdfast } from '../../../client/types.js'
+import type { Duration } from '../../../common/base/duration.js'
 
 /** The options of `cluster.host` and `cluster.app`, which are those of `createApp`. */
 export interface SimulatedAppOptions extends AppOptions {

@@ -1,8 +1,8 @@
 import { PHASES, type Phase } from '../faults/phases.js'
 import { healthyLink } from '../world/network.js'
 import { SeededRandom } from '../world/random.js'
-import { randomFaultAction, randomSplit, FAULT_NAMES } from './fault-groups.js'
-import type { Fault, FaultAction, FaultPlan, DiskFaultMode } from './fault-plan.js'
+import { FAULT_NAMES, randomFaultAction, randomSplit } from './fault-groups.js'
+import type { DiskFaultMode, Fault, FaultAction, FaultPlan } from './fault-plan.js'
 
 /** A cell of the coverage table: a fault, and the phase in which it should take effect. */
 export interface CoverageCell {
@@ -11,7 +11,9 @@ export interface CoverageCell {
 }
 
 /** Every fault in every phase. */
-export const COVERAGE_CELLS: readonly CoverageCell[] = FAULT_NAMES.flatMap((name) => PHASES.map((phase) => ({ name, phase })))
+export const COVERAGE_CELLS: readonly CoverageCell[] = FAULT_NAMES.flatMap((name) =>
+  PHASES.map((phase) => ({ name, phase })),
+)
 
 /**
  * How often the cells of each phase are chosen. Elections, snapshots, membership changes and recoveries are often
@@ -89,7 +91,10 @@ function weightOf({ name, phase }: CoverageCell): number {
  * Generates the faults for this plan's share of the coverage cells, each with a second fault that should trigger its
  * phase.
  */
-export function randomDirectedFaults(random: SeededRandom, { nodes, fromMs, untilMs, rotation }: DirectedFaultOptions): Fault[] {
+export function randomDirectedFaults(
+  random: SeededRandom,
+  { nodes, fromMs, untilMs, rotation }: DirectedFaultOptions,
+): Fault[] {
   const slotMs = (untilMs - fromMs - WAIT_MS) / CELLS_PER_PLAN
   return Array.from({ length: CELLS_PER_PLAN }, (_, at) => {
     const cell = WEIGHTED_CELLS[((rotation * CELLS_PER_PLAN + at) * STRIDE) % WEIGHTED_CELLS.length]!

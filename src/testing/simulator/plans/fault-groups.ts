@@ -1,7 +1,7 @@
 import { REGISTERS, registerAt } from '../workload/registers.js'
 import type { LinkQuality } from '../world/network.js'
 import type { SeededRandom } from '../world/random.js'
-import type { FaultAction, PartitionShape, FaultTarget } from './fault-plan.js'
+import type { FaultAction, FaultTarget, PartitionShape } from './fault-plan.js'
 
 /** The inputs for generating a fault's parameters. */
 export interface GeneratorInput {
@@ -35,7 +35,10 @@ export const FAULT_GROUPS: readonly FaultGroup[] = [
   {
     chance: RARE,
     faults: {
-      kill: (input) => ({ kind: 'kill', targets: input.random.chance(0.7) ? [randomTarget(input)] : randomMajority(input) }),
+      kill: (input) => ({
+        kind: 'kill',
+        targets: input.random.chance(0.7) ? [randomTarget(input)] : randomMajority(input),
+      }),
       off: (input) => ({ kind: 'off', target: randomTarget(input) }),
     },
   },
@@ -66,7 +69,11 @@ export const FAULT_GROUPS: readonly FaultGroup[] = [
       'partition mute': (input) => ({ kind: 'partition', shape: 'mute', targets: [randomTarget(input)] }),
       'partition clients': (input) => ({ kind: 'partition', shape: 'clients', targets: [randomTarget(input)] }),
       'partition halves': (input) => ({ kind: 'partition', shape: 'halves', targets: randomMinority(input) }),
-      'partition partial': (input) => ({ kind: 'partition', shape: randomPartialShape(input), targets: [randomTarget(input)] }),
+      'partition partial': (input) => ({
+        kind: 'partition',
+        shape: randomPartialShape(input),
+        targets: [randomTarget(input)],
+      }),
       'partition flapping': randomFlappingPartition,
       'partition pair': (input) => ({ kind: 'partition', shape: 'pair', targets: [randomTarget(input)] }),
     },
@@ -145,7 +152,11 @@ export const FAULT_GROUPS: readonly FaultGroup[] = [
     chance: RARE,
     faults: {
       clock: (input) => ({ kind: 'clock', target: randomTarget(input), byMs: randomClockJump(input.random) }),
-      drift: (input) => ({ kind: 'drift', target: randomTarget(input), rate: input.random.between(-RATE_MAX, RATE_MAX) }),
+      drift: (input) => ({
+        kind: 'drift',
+        target: randomTarget(input),
+        rate: input.random.between(-RATE_MAX, RATE_MAX),
+      }),
     },
   },
   { chance: RARE, faults: { split: randomSplit }, isMomentary: true },

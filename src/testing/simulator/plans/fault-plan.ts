@@ -46,7 +46,17 @@ export type DiskFaultMode =
  */
 export type PartitionShape = 'isolate' | 'peers' | 'clients' | 'deaf' | 'mute' | 'pair' | 'halves' | 'bridge' | 'ring'
 
-export const PARTITION_SHAPES: readonly PartitionShape[] = ['isolate', 'peers', 'clients', 'deaf', 'mute', 'pair', 'halves', 'bridge', 'ring']
+export const PARTITION_SHAPES: readonly PartitionShape[] = [
+  'isolate',
+  'peers',
+  'clients',
+  'deaf',
+  'mute',
+  'pair',
+  'halves',
+  'bridge',
+  'ring',
+]
 
 /** When a fault occurs. Times are in milliseconds of virtual time from the start of the run. */
 export interface FaultTiming {
@@ -122,7 +132,12 @@ export type FaultAction =
    */
   | { readonly kind: 'drift'; readonly target: FaultTarget; readonly rate: number }
   /** The link from the target to the node with the next id ('out'), or back ('in'), has this quality. */
-  | { readonly kind: 'link'; readonly target: FaultTarget; readonly direction: 'in' | 'out'; readonly quality: LinkQuality }
+  | {
+      readonly kind: 'link'
+      readonly target: FaultTarget
+      readonly direction: 'in' | 'out'
+      readonly quality: LinkQuality
+    }
   /** Everything that the target sends ('out') or receives ('in') is held back and delivered when the fault ends. */
   | { readonly kind: 'clog'; readonly target: FaultTarget; readonly direction: 'in' | 'out' }
   /**

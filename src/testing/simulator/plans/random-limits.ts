@@ -98,7 +98,10 @@ const watchChoices: { readonly [Name in LimitName]?: readonly number[] } = {
 const OVERRIDE_CHANCE = 0.3
 
 export function randomWatchLimits(random: SeededRandom): Partial<LimitValues> {
-  return { ...pickOverrides(watchChoices, random), ...pickOverrides({ recentChangesSearchedMax: [1, 8] }, random.fork('search')) }
+  return {
+    ...pickOverrides(watchChoices, random),
+    ...pickOverrides({ recentChangesSearchedMax: [1, 8] }, random.fork('search')),
+  }
 }
 
 /** Chooses small values for some of the limits, independently of each other. */

@@ -23,7 +23,8 @@ export function withPlacementFaults(plan: FaultPlan, random: SeededRandom): Faul
     )
     return { kind: 'placement', action, target: target(), atMs: atMs!, forMs: forMs! }
   }
-  const joins = nodes > replicas ? [] : [generate('join', 0, 0.03), ...(random.chance(0.4) ? [generate('join', 0.1, 0.5)] : [])]
+  const joins =
+    nodes > replicas ? [] : [generate('join', 0, 0.03), ...(random.chance(0.4) ? [generate('join', 0.1, 0.5)] : [])]
   const actions = Array.from({ length: 3 + random.below(4) }, () => generate(random.pick(ACTIONS), 0.1, 0.75))
   const mayDie = replicas >= 3 && healedMs > 2 * DEAD_MS && random.chance(0.4)
   const atMs = Math.round(random.between(0.1, 0.5) * healedMs)

@@ -1,9 +1,9 @@
 import type { LimitValues } from '../../../common/base/limits.js'
 import type { SeededRandom } from '../world/random.js'
 import { randomDirectedFaults } from './directed.js'
-import { randomSizeLimits, randomLimits } from './random-limits.js'
-import { randomFaultAction, randomLinkQuality, type FaultGroup, FAULT_GROUPS } from './fault-groups.js'
+import { FAULT_GROUPS, type FaultGroup, randomFaultAction, randomLinkQuality } from './fault-groups.js'
 import type { Fault, FaultPlan } from './fault-plan.js'
+import { randomLimits, randomSizeLimits } from './random-limits.js'
 import { randomRareChances } from './rare-paths.js'
 
 const KiB = 1024
@@ -70,7 +70,11 @@ export function randomFaultPlan(random: SeededRandom, options: RandomPlanOptions
     clockOffsetsMs: randomClockOffsets(random, { nodes, faults }),
     syncMsMax: random.pick([0.5, 1, 5, 20]),
     quality: randomLinkQuality(random, 0.3),
-    ...randomTuning(random.fork('tuning'), { nodes, ranges, allowSmallSizeLimits: options.allowSmallSizeLimits ?? false }),
+    ...randomTuning(random.fork('tuning'), {
+      nodes,
+      ranges,
+      allowSmallSizeLimits: options.allowSmallSizeLimits ?? false,
+    }),
   }
 }
 
@@ -94,7 +98,10 @@ function randomClockOffsets(
  * Distributes the concurrent callers over clients. Sometimes several callers share one client and therefore one
  * session.
  */
-function randomClients(random: SeededRandom, { clients = 5 }: RandomPlanOptions): Pick<FaultPlan, 'clients' | 'callers'> {
+function randomClients(
+  random: SeededRandom,
+  { clients = 5 }: RandomPlanOptions,
+): Pick<FaultPlan, 'clients' | 'callers'> {
   const callers = random.pick([1, 1, 2, 4])
   return callers === 1 ? { clients } : { clients: Math.max(1, Math.round(clients / callers)), callers }
 }

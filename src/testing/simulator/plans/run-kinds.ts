@@ -1,9 +1,9 @@
 import { registerAt } from '../workload/registers.js'
 import { SeededRandom } from '../world/random.js'
-import { randomWatchLimits } from './random-limits.js'
-import { randomFaultPlan, type RandomPlanOptions } from './random-plan.js'
 import { type Fault, type FaultPlan, faultName } from './fault-plan.js'
+import { randomWatchLimits } from './random-limits.js'
 import { withPlacementFaults } from './random-placement.js'
+import { type RandomPlanOptions, randomFaultPlan } from './random-plan.js'
 
 /**
  * The kinds of runs, which depend on the seed.
@@ -144,7 +144,9 @@ function largeStatePlan(plan: FaultPlan, random: SeededRandom): FaultPlan {
 function singleReplicaPlan(plan: FaultPlan, random: SeededRandom): FaultPlan {
   const isSurvivable = (fault: Fault): boolean => {
     if (fault.kind === 'partition') return fault.shape === 'clients' && fault.flapMs === undefined
-    return !['disk fault', 'logs swapped', 'transfer', 'link'].includes(fault.kind) && faultName(fault) !== 'crash of many'
+    return (
+      !['disk fault', 'logs swapped', 'transfer', 'link'].includes(fault.kind) && faultName(fault) !== 'crash of many'
+    )
   }
   const others = random.chance(0.5) ? { nodes: 3, replicas: 1 } : {}
   return { ...plan, ...others, faults: plan.faults.filter(isSurvivable) }

@@ -1,6 +1,6 @@
+import { ClientCore } from '../../../client/core.js'
 import type { SessionId } from '../../../common/base/ids.js'
 import type { Limits, LimitValues } from '../../../common/base/limits.js'
-import { ClientCore } from '../../../client/core.js'
 import type { SimNode } from '../node.js'
 import { type ConnectorOptions, SimConnector, type SimListener } from '../world/connector.js'
 import type { SimEndpoint, SimNetwork } from '../world/network.js'

@@ -1,18 +1,18 @@
+import type { ClientCore, CoreCallOptions } from '../../../client/core.js'
+import { RawConditionError } from '../../../client/errors.js'
 import type { Span } from '../../../common/base/descriptor.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import type { Version } from '../../../common/base/ids.js'
 import { splitStoredKey } from '../../../common/base/keyspace.js'
 import { contains } from '../../../common/base/span.js'
-import type { CoreCallOptions, ClientCore } from '../../../client/core.js'
-import { RawConditionError } from '../../../client/errors.js'
 import type { Condition } from '../../../common/protocol/conditions.js'
 import type { Row } from '../../../common/protocol/rows.js'
 import type { WeakRead } from '../../../common/protocol/weak-read.js'
-import type { WriteResult, Write } from '../../../common/protocol/writes.js'
+import type { Write, WriteResult } from '../../../common/protocol/writes.js'
 import type { ClientCounters } from './client-counters.js'
-import { textOf } from './padding.js'
 import type { KeyEffect, WorkloadHistory } from './history.js'
-import { type WorkloadKeys, allKeyNames, rawKey } from './registers.js'
+import { textOf } from './padding.js'
+import { allKeyNames, rawKey, type WorkloadKeys } from './registers.js'
 
 export interface RecordingClientOptions {
   readonly client: number
@@ -139,7 +139,9 @@ export class RecordingClient {
     const found = new Map(rows.map((row) => [splitStoredKey(row.key).bytes, row]))
     for (const name of found.keys()) {
       if (!names.includes(name)) {
-        this.#options.report(`client ${this.#options.client} received ${name}, which is not a workload key in the scanned span`)
+        this.#options.report(
+          `client ${this.#options.client} received ${name}, which is not a workload key in the scanned span`,
+        )
       }
     }
     return names.map((name) => {
@@ -153,7 +155,8 @@ export class RecordingClient {
     const { client, report, writtenAt } = this.#options
     if (value.length > 0) report(`client ${client} requested only keys but received the value of ${key}`)
     const result = writtenAt(key, version)
-    if (typeof result !== 'string') report(`client ${client} found ${key} at version ${version}, but no such record was written`)
+    if (typeof result !== 'string')
+      report(`client ${client} found ${key} at version ${version}, but no such record was written`)
     return { op: 'get', key, result: result ?? null, version }
   }
 

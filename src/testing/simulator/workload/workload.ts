@@ -1,17 +1,23 @@
+import type { ClientCore, CoreCallOptions } from '../../../client/core.js'
+import { encodeKey } from '../../../client/data/keys.js'
 import type { HoldfastError } from '../../../common/base/errors.js'
 import type { Key, Version } from '../../../common/base/ids.js'
-import type { CoreCallOptions, ClientCore } from '../../../client/core.js'
-import { encodeKey } from '../../../client/data/keys.js'
 import type { Condition } from '../../../common/protocol/conditions.js'
 import type { Row } from '../../../common/protocol/rows.js'
 import type { Write } from '../../../common/protocol/writes.js'
 import type { SimProcess } from '../world/process.js'
 import type { SeededRandom } from '../world/random.js'
 import type { ClientCounters } from './client-counters.js'
-import { paddedValue } from './padding.js'
 import type { KeyEffect, WorkloadHistory } from './history.js'
-import { type AnyReplicaRead, type ActualValue, RecordingClient, rowText, type BatchResult } from './recording-client.js'
-import { keysOfPair, type WorkloadKeys, allKeyNames, rawKey } from './registers.js'
+import { paddedValue } from './padding.js'
+import {
+  type ActualValue,
+  type AnyReplicaRead,
+  type BatchResult,
+  RecordingClient,
+  rowText,
+} from './recording-client.js'
+import { allKeyNames, keysOfPair, rawKey, type WorkloadKeys } from './registers.js'
 
 /** The longest pause of a slow reader between two pages of a scan. */
 const LONG_PAUSE_MS_MAX = 800
@@ -102,7 +108,11 @@ export class WorkloadClient {
   constructor(options: WorkloadClientOptions) {
     this.#options = options
     this.#random = options.random
-    this.#calls = new RecordingClient({ ...options, client: options.id, onRead: (name, row) => this.#onRead(name, row) })
+    this.#calls = new RecordingClient({
+      ...options,
+      client: options.id,
+      onRead: (name, row) => this.#onRead(name, row),
+    })
   }
 
   /** Stops the client after its current call, and interrupts a pause. */
@@ -125,7 +135,10 @@ export class WorkloadClient {
   async runReadOnly(): Promise<void> {
     while (!this.#stopping) {
       const call = { timeout: READER_TIMEOUT_MS }
-      await this.#calls.getFromAnyReplica(this.#options.keys.registers, call, { kind: 'stale', maxStaleMs: READER_TIMEOUT_MS })
+      await this.#calls.getFromAnyReplica(this.#options.keys.registers, call, {
+        kind: 'stale',
+        maxStaleMs: READER_TIMEOUT_MS,
+      })
       await this.#pauseUnlessStopped(this.#random.between(0, READER_PAUSE_MS_MAX))
     }
   }
@@ -267,7 +280,10 @@ export class WorkloadClient {
     const by = COUNTER_BASE ** (this.#options.id % CLIENTS_PER_COUNTER)
     const write: Write = { kind: 'increment', key: this.#counter, by, codec: 'utf8' }
     try {
-      const { results } = await this.#options.core.write({ conditions: [], writes: [write], returnCurrent: false }, call)
+      const { results } = await this.#options.core.write(
+        { conditions: [], writes: [write], returnCurrent: false },
+        call,
+      )
       increments.done += 1
       this.#checkSum(Number(results[0]))
     } catch (error) {
@@ -286,7 +302,9 @@ export class WorkloadClient {
     const { done, unknown } = this.#increments
     const counted = Math.floor(sum / COUNTER_BASE ** (id % CLIENTS_PER_COUNTER)) % COUNTER_BASE
     if (counted >= done && counted <= done + unknown) return
-    report(`client ${id} made ${done} acknowledged increments and ${unknown} of unknown outcome, but the counter ${sum} shows ${counted}`)
+    report(
+      `client ${id} made ${done} acknowledged increments and ${unknown} of unknown outcome, but the counter ${sum} shows ${counted}`,
+    )
   }
 
   async #delete(names: readonly string[], call: CoreCallOptions): Promise<void> {
@@ -298,7 +316,8 @@ export class WorkloadClient {
         ...(result === null ? {} : { result: result.results[at] === true }),
       })),
     )
-    for (const name of names) this.#remember(name, written === null ? undefined : { value: null, version: 0 as Version })
+    for (const name of names)
+      this.#remember(name, written === null ? undefined : { value: null, version: 0 as Version })
   }
 
   async #conditionalPut(name: string, call: CoreCallOptions): Promise<void> {
@@ -306,9 +325,14 @@ export class WorkloadClient {
     const value = this.#newValue()
     const cas = { op: 'cas', key: name, expect: known.value, value } as const
     const conditions = [this.#conditionOn(name, known)]
-    const written = await this.#calls.write([this.#putOf(name, value)], conditions, call, (result, found): KeyEffect[] => [
-      { ...cas, result: result !== null, ...(found === null ? {} : { found: found.value }) },
-    ])
+    const written = await this.#calls.write(
+      [this.#putOf(name, value)],
+      conditions,
+      call,
+      (result, found): KeyEffect[] => [
+        { ...cas, result: result !== null, ...(found === null ? {} : { found: found.value }) },
+      ],
+    )
     this.#remember(name, written === null ? undefined : { value, version: written.version })
   }
 

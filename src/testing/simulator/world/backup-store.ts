@@ -1,7 +1,7 @@
-import { Repository } from '../../../server/backup/repository.js'
-import type { BackupStore, Folder } from '../../../server/backup/store.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import type { Clock } from '../../../common/base/ports.js'
+import { Repository } from '../../../server/backup/repository.js'
+import type { BackupStore, Folder } from '../../../server/backup/store.js'
 import type { SeededRandom } from './random.js'
 
 const LATENCY_MS_MAX = 5

@@ -1,6 +1,13 @@
 import { NO_VERSION } from '../../../common/base/ids.js'
 import type { ClientConnection, ConnectionEvents, Connector } from '../../../common/grpc/connector-port.js'
-import type { GetRequest, Reply, ReplySink, Request, ScanRequest, ServerHello } from '../../../common/protocol/requests.js'
+import type {
+  GetRequest,
+  Reply,
+  ReplySink,
+  Request,
+  ScanRequest,
+  ServerHello,
+} from '../../../common/protocol/requests.js'
 import { deepFreeze } from '../freeze.js'
 import type { ClientCounters } from '../workload/client-counters.js'
 import type { SimEndpoint, SimNetwork } from './network.js'
@@ -91,7 +98,11 @@ class SimConnection implements ClientConnection, ReplySink {
     this.#options = options
     this.#events = events
     this.#onClosed = onClosed
-    options.scheduler.schedule(options.network.randomDelayMs(options.endpoint, address), () => this.#dial(address), true)
+    options.scheduler.schedule(
+      options.network.randomDelayMs(options.endpoint, address),
+      () => this.#dial(address),
+      true,
+    )
   }
 
   send(requests: readonly Request[]): void {
@@ -110,7 +121,13 @@ class SimConnection implements ClientConnection, ReplySink {
   cancel(ids: readonly number[]): void {
     if (this.#closed) return
     this.#toServer!.send(() => {
-      const error = { code: 'CANCELLED', message: 'the client cancelled the request', retryAfterMs: null, routes: [], failed: [] } as const
+      const error = {
+        code: 'CANCELLED',
+        message: 'the client cancelled the request',
+        retryAfterMs: null,
+        routes: [],
+        failed: [],
+      } as const
       const awaited = ids.filter((id) => this.#awaited.has(id))
       this.replies(awaited.map((id) => ({ kind: 'error', id, version: NO_VERSION, error })))
     })

@@ -229,7 +229,11 @@ export class SimNetwork {
   }
 
   #arriveLater(from: SimEndpoint, to: SimEndpoint, deliver: () => void, flushMicrotasks: boolean): void {
-    this.#scheduler.schedule(this.randomDelayMs(from, to), () => this.#arrive({ from, to, deliver, flushMicrotasks }), flushMicrotasks)
+    this.#scheduler.schedule(
+      this.randomDelayMs(from, to),
+      () => this.#arrive({ from, to, deliver, flushMicrotasks }),
+      flushMicrotasks,
+    )
   }
 
   #arrive(frame: { from: SimEndpoint; to: SimEndpoint; deliver: () => void; flushMicrotasks: boolean }): void {

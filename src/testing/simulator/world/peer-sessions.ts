@@ -2,12 +2,12 @@ import type { NodeInfo } from '../../../common/base/descriptor.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import type { IncarnationId, NodeId } from '../../../common/base/ids.js'
 import type { Random } from '../../../common/base/ports.js'
+import type { Hello } from '../../../common/protocol/generated/peer.js'
+import { admissionErrorFor, checkHello, createHello } from '../../../server/peers/handshake-check.js'
+import type { PeerIdentity } from '../../../server/peers/peer-types.js'
 import type { PeerFrame, PeerMessage } from '../../../store/replicas/ports.js'
 import type { PeerIncarnations } from '../../../store/storage/peer-incarnations.js'
-import { createHello, checkHello, admissionErrorFor } from '../../../server/peers/handshake-check.js'
-import type { PeerIdentity } from '../../../server/peers/peer-types.js'
 import type { SimProcess } from './process.js'
-import type { Hello } from '../../../common/protocol/generated/peer.js'
 
 /** A message between two nodes. Each session has a unique number, assigned by the node that opens it. */
 export type Packet =
@@ -229,7 +229,11 @@ export class PeerSessions {
       () => done(() => this.#accept(session, hello)),
       (error: unknown) =>
         done(() =>
-          this.#reject(from, session, error instanceof HoldfastError ? admissionErrorFor(error, hello, identity) : error),
+          this.#reject(
+            from,
+            session,
+            error instanceof HoldfastError ? admissionErrorFor(error, hello, identity) : error,
+          ),
         ),
     )
   }

@@ -136,7 +136,8 @@ export class SimProcess {
     return {
       wallMs: () => EPOCH_MS + Math.floor(scheduler.nowMs + this.#gainMs + this.wallOffsetMs),
       monotonicMs: () => scheduler.nowMs + this.#gainMs - this.#suspendedMs,
-      setTimer: (delayMs, action) => this.#cancellable(Math.max(0, delayMs) / (1 + this.#rate), action, flushMicrotasks),
+      setTimer: (delayMs, action) =>
+        this.#cancellable(Math.max(0, delayMs) / (1 + this.#rate), action, flushMicrotasks),
       defer: (action) => {
         scheduler.schedule(this.#deferMs * this.slowness, () => this.enter(action), flushMicrotasks)
       },

@@ -1,9 +1,18 @@
 import { assert } from '../../../common/base/assert.js'
 import { bytesEqual } from '../../../common/base/bytes.js'
 import type { Random } from '../../../common/base/ports.js'
-import type { StateExtent, DbRow, StateGap, CorruptionRepair, ScrubStatus, StateCorruption, StateDb, StateDbHealth } from '../../../store/storage/types.js'
+import type {
+  CorruptionRepair,
+  DbRow,
+  ScrubStatus,
+  StateCorruption,
+  StateDb,
+  StateDbHealth,
+  StateExtent,
+  StateGap,
+} from '../../../store/storage/types.js'
+import { CorruptionTracker, isCorruptRecord } from '../faults/state-corruption.js'
 import { isInStorage } from '../storage-ids.js'
-import { isCorruptRecord, CorruptionTracker } from '../faults/state-corruption.js'
 import type { SeededRandom } from './random.js'
 import { SortedRecords } from './sorted-records.js'
 
@@ -131,7 +140,15 @@ export class MemoryStateDb implements StateDb {
   }
 
   /** Checks, like `openStateDb`, that the database belongs to this node's WAL and is complete. */
-  open({ disk, marker, written }: { disk: string; marker: number; written: Omit<StateExtent, 'highestStorage'> }): StateDbHealth {
+  open({
+    disk,
+    marker,
+    written,
+  }: {
+    disk: string
+    marker: number
+    written: Omit<StateExtent, 'highestStorage'>
+  }): StateDbHealth {
     const reason =
       this.#disk !== null && this.#disk !== disk
         ? `it belongs to disk ${this.#disk}, not to ${disk}`
@@ -217,7 +234,10 @@ export class MemoryStateDb implements StateDb {
 
   remove(keys: readonly Uint8Array[], done: (error: Error | null) => void): void {
     if (this.#reads > 0) {
-      assert(this.#isDisabled('read barrier'), 'a delete ran concurrently with a read: LevelDB may lose other keys (google/leveldb#320)')
+      assert(
+        this.#isDisabled('read barrier'),
+        'a delete ran concurrently with a read: LevelDB may lose other keys (google/leveldb#320)',
+      )
       this.#loseNeighbour(keys.at(-1)!)
     }
     assert(!this.#removing, 'two deletes ran concurrently')
@@ -269,7 +289,10 @@ export class MemoryStateDb implements StateDb {
     })
   }
 
-  reopen(written: Omit<StateExtent, 'highestStorage'>, done: (error: Error | null, corruption: StateCorruption | null) => void): void {
+  reopen(
+    written: Omit<StateExtent, 'highestStorage'>,
+    done: (error: Error | null, corruption: StateCorruption | null) => void,
+  ): void {
     this.#after(this.#latencyMs, () =>
       this.isFull ? done(diskFull(), null) : done(null, this.#corruption.repair(this.#records, written)),
     )

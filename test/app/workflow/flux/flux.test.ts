@@ -2,10 +2,10 @@ import { describe, expect, it } from 'vitest'
 import { defineBenchmark, expectedValues } from '../../../../bench/lib/flux.js'
 import type { App, Run, TaskStatus, Workflow } from '../../../../src/app/index.js'
 import { type SimulatedCluster, simulate } from '../../../../src/testing/index.js'
-import { errorOf, upTo } from '../../host/fixtures.js'
 import { isFullVolume } from '../../../support/volume.js'
+import { errorOf, upTo } from '../../host/fixtures.js'
 import * as graphs from './graphs.js'
-import { withAndWithoutCrashes, finalNodes } from './harness.js'
+import { finalNodes, withAndWithoutCrashes } from './harness.js'
 
 const start = (app: App, id = 'x') => app.start('flow', id, { id })
 const valuesOf = async (run: Run) => Object.fromEntries((await finalNodes(run)).map(({ name, value }) => [name, value]))
@@ -81,7 +81,8 @@ describe("Flux's example workflows, with and without host and leader crashes", (
       const log = (await run.history()).filter(({ node }) => node === 't3')
       expect(log.filter(({ type }) => type === 'completed')).toMatchObject([{ execution: 1, value: 44 }])
       // With crashes, the late result may be lost with its host.
-      if (isFaultFree) expect(log.filter(({ type }) => type === 'discarded')).toMatchObject([{ execution: 0, value: 12 }])
+      if (isFaultFree)
+        expect(log.filter(({ type }) => type === 'discarded')).toMatchObject([{ execution: 0, value: 12 }])
       return [run]
     }))
 

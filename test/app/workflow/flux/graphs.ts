@@ -1,5 +1,5 @@
 // The graphs of the examples and end-to-end tests of Flux (github.com/flipkart-incubator/flux), as tables.
-import { SkipBranch, type Ref, type TaskOptions, task, workflow } from '../../../../src/app/index.js'
+import { type Ref, SkipBranch, type TaskOptions, task, workflow } from '../../../../src/app/index.js'
 import type { Define } from './harness.js'
 
 /**

@@ -2,8 +2,8 @@ import { deepStrictEqual, ok } from 'node:assert'
 import type { Work } from '../../../../bench/lib/flux.js'
 import type { App, Run } from '../../../../src/app/index.js'
 import { type SimulatedCluster, type SimulatedHost, simulate } from '../../../../src/testing/index.js'
-import { upTo } from '../../host/fixtures.js'
 import { isFullVolume } from '../../../support/volume.js'
+import { upTo } from '../../host/fixtures.js'
 
 const TASK_MS = 20
 /** Delays from the start of a task to the crash, chosen to hit while it runs or while its result is being stored. */
@@ -30,7 +30,11 @@ export async function withAndWithoutCrashes(define: Define, script: Script): Pro
  * Runs the script once. With faults, each new task attempt crashes its host and the leader node, provided that the
  * previous victims have restarted.
  */
-async function runScript(define: Define, script: Script, { seed, isFaultFree }: { seed: number; isFaultFree: boolean }) {
+async function runScript(
+  define: Define,
+  script: Script,
+  { seed, isFaultFree }: { seed: number; isFaultFree: boolean },
+) {
   const cluster = simulate({ seed, nodes: 3 })
   const hosts: SimulatedHost[] = []
   const begun = new Set<string>()
@@ -71,5 +75,11 @@ async function runScript(define: Define, script: Script, { seed, isFaultFree }: 
 /** Waits until the run is completed, and returns its nodes without their times. */
 export async function finalNodes(run: Run) {
   await run.result()
-  return (await run.graph()).nodes.map(({ name, type, status, value, execution }) => ({ name, type, status, value, execution }))
+  return (await run.graph()).nodes.map(({ name, type, status, value, execution }) => ({
+    name,
+    type,
+    status,
+    value,
+    execution,
+  }))
 }

@@ -1,0 +1,48 @@
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import ts from 'typescript'
+import { expect, it } from 'vitest'
+import { filesUnder, root } from './project.js'
+
+/** The names that an `@example` may use without declaring them. */
+const PRELUDE = `
+import { expect } from 'vitest'
+import { connect, initCluster } from 'holdfast'
+import { check, consumer, createApp, entity, RejectedError, task, workflow } from 'holdfast/app'
+import { forkNode, rejoinNode, restoreNode, startNode } from 'holdfast/server'
+import { checkHistory, checkLinearizability, describeOperations, SeededRandom } from 'holdfast/testing'
+import { simulate, startLocalCluster, testEntity } from 'holdfast/testing'
+import { Wallet } from './examples/cards/wallet.js'
+import { Counter } from './examples/entities/counter.js'
+import { verifySeller } from './examples/workflows/sellers.js'
+const db = await connect()
+const app = await createApp(db, { name: 'example' })
+const cluster = simulate({ seed: 1 })
+const counter = app.entity(Counter, 'visits')
+const price = task('price', (_, item: string) => item.length)
+const total = task('total', (_, ...prices: number[]) => prices.length)
+const quote = workflow('quote', (w, items: string[]) => w.run(total, items.length))
+declare const ctx: import('holdfast/app').Context<{ balance: number }, {}>
+declare const operations: Parameters<typeof checkLinearizability>[0]
+declare const amount: number, seed: number, password: string
+declare const catalog: { priceOf(item: string): number }, bank: { charge(cents: number, key: string): void }
+`
+
+it('every example in a docstring compiles against the public API', () => {
+  const examples = filesUnder('src', '.ts').flatMap((file) =>
+    [...readFileSync(join(root, file), 'utf8').matchAll(/\* ```ts\n([\s\S]*?) \* ```/g)].map(
+      ([, lines]) => `{ // ${file}\n${lines!.replaceAll(/^ *\* ?/gm, '')}}`,
+    ),
+  )
+  expect(examples.length).toBeGreaterThan(20)
+
+  const path = join(root, 'docstring-examples.ts')
+  const { config } = ts.readConfigFile(join(root, 'tsconfig.json'), ts.sys.readFile)
+  const { options } = ts.parseJsonConfigFileContent(config, ts.sys, root)
+  const host = ts.createCompilerHost(options)
+  host.readFile = (file) => (file === path ? PRELUDE + examples.join('\n') : ts.sys.readFile(file))
+  const program = ts.createProgram([path], { ...options, noUnusedLocals: false, noUnusedParameters: false }, host)
+  const source = program.getSourceFile(path)
+  const errors = [...program.getSyntacticDiagnostics(source), ...program.getSemanticDiagnostics(source)]
+  expect(ts.formatDiagnosticsWithColorAndContext(errors, host)).toBe('')
+})
