@@ -1,4 +1,5 @@
 import { type Command, InvalidArgumentError } from 'commander'
+import { describeRetentionHold } from '../../src/app/console/commit-text.js'
 import { readConsumer } from '../../src/app/host/inspect/consumers.js'
 import { type AppCommandOptions, appOption, findTypes, withAppOf } from '../admin/apps.js'
 import { clusterCommand, commandGroup } from '../command.js'
@@ -30,10 +31,23 @@ export function consumerCommand(context: Context): Command {
       await writeResult(context.terminal, options, {}, 'skipped')
     })
 
+  const acknowledge = clusterCommand('acknowledge', {
+    summary: 'accept the loss of the commits that a consumer has missed',
+    details: 'They then no longer count as MISSED or LAG in `holdfast consumer list`.',
+    examples: ['holdfast consumer acknowledge leaders'],
+  })
+    .argument('<name>', 'the consumer')
+    .addOption(appOption())
+    .action(async (name: string, options: AppCommandOptions) => {
+      await withAppOf(context, options, ['consumer', name], (app) => app.consumer(name).acknowledgeMissed())
+      await writeResult(context.terminal, options, {}, 'acknowledged')
+    })
+
   return commandGroup('consumer', { summary: 'show the lag of consumers, and handle their dead letters' }, [
     listCommand(context),
     retry,
     skip,
+    acknowledge,
   ])
 }
 
@@ -41,8 +55,8 @@ function listCommand(context: Context): Command {
   return clusterCommand('list', {
     summary: 'list consumers with their lag and dead letters',
     details: `
-LAG and DEAD LETTERS count commits. GAPS counts how often an entity's retention deleted commits that
-the consumer may not have processed.`,
+LAG, DEAD LETTERS and MISSED count commits. HOLD is how long the source keeps unread commits beyond
+its retention. Commits that were deleted unread are MISSED, and stay in LAG until acknowledged.`,
     examples: ['holdfast consumer list'],
   })
     .argument('[name]', 'only this consumer')
@@ -56,12 +70,21 @@ the consumer may not have processed.`,
       })
       const rows = consumers.map((each) => {
         const deadLetters = each.deadLetters.reduce((sum, { commits }) => sum + commits, 0)
-        return [each.app, each.name, each.source, each.partitions, each.lag, deadLetters, each.gaps]
+        return [
+          each.app,
+          each.name,
+          each.source,
+          each.partitions,
+          each.lag,
+          deadLetters,
+          each.missed,
+          describeRetentionHold(each.retentionHoldMs),
+        ]
       })
       const failures = consumers.flatMap((each) =>
         each.deadLetters.map(({ id, revision, error }) => [each.name, `${id}#${revision}`, error].map(oneLine)),
       )
-      const tables = [table(['APP', 'CONSUMER', 'SOURCE', 'PARTITIONS', 'LAG', 'DEAD LETTERS', 'GAPS'], rows)]
+      const tables = [table(['APP', 'CONSUMER', 'SOURCE', 'PARTITIONS', 'LAG', 'DEAD LETTERS', 'MISSED', 'HOLD'], rows)]
       if (failures.length > 0) tables.push(table(['CONSUMER', 'COMMIT', 'ERROR'], failures))
       await writeResult(context.terminal, options, consumers, tables.join('\n'))
     })

@@ -4,7 +4,7 @@ import { RESERVED_NAMES } from '../../src/app/entity/definition.js'
 import { type Commit, type EntityKey, shardNumber } from '../../src/app/entity/rows.js'
 import { decode } from '../../src/app/entity/values.js'
 import { entityIds } from '../../src/app/host/inspect/lists.js'
-import { readTail, rowsOldestFirst } from '../../src/app/host/log.js'
+import { entityExists, readTail, rowsOldestFirst } from '../../src/app/host/log.js'
 import { valueToJson } from '../../src/client/data/value-json.js'
 import type { Holdfast } from '../../src/client/index.js'
 import { invalidArgument } from '../../src/common/base/arguments.js'
@@ -39,13 +39,14 @@ export function entityCommand(context: Context): Command {
     summary: 'query a view of an entity',
     examples: [`holdfast entity query table/t-17 seat '"ann"'`],
   })
-  return commandGroup('entity', { summary: 'list, inspect and call entities' }, [
+  return commandGroup('entity', { summary: 'list, inspect, call and delete entities' }, [
     listCommand(context),
     getCommand(context),
     historyCommand(context),
     withInvocation(context, 'command', call),
     withInvocation(context, 'view', query),
     resumeCommand(context),
+    deleteCommand(context),
   ])
 }
 
@@ -86,7 +87,8 @@ function getCommand(context: Context): Command {
     .option('--revision <n>', 'print the state as of this revision', integer({ min: 0 }))
     .addOption(appOption())
     .action((name: EntityName, options: RevisionOptions) =>
-      withEntity(context, name, options, async ({ db, appName, suspendedFor }) => {
+      withEntity(context, name, options, async ({ db, appName, exists, suspendedFor }) => {
+        if (!exists && options.revision === undefined) return reportNotFound(context, name)
         warnIfSuspended(context.terminal, suspendedFor)
         const state = await withApp(db, appName, options, (app) =>
           app.entity(name.type, name.id).stateAt(options.revision),
@@ -143,6 +145,24 @@ function resumeCommand(context: Context): Command {
     )
 }
 
+function deleteCommand(context: Context): Command {
+  return clusterCommand('delete', {
+    summary: 'permanently delete an entity',
+    details: `
+Deletes the state and the timers at once, and the history after the type's retention. A host must be
+running. Exits with 1 if the entity does not exist.`,
+    examples: ['holdfast entity delete table/t-17'],
+  })
+    .addArgument(entityArgument())
+    .addOption(appOption())
+    .action(async (name: EntityName, options: AppCommandOptions) => {
+      const { type, id } = name
+      const existed = await withAppOf(context, options, ['entity', type], (app) => app.deleteEntity(type, id))
+      if (existed) await writeResult(context.terminal, options, {}, 'deleted')
+      else reportNotFound(context, name)
+    })
+}
+
 /** Adds the arguments, options and action that `entity call` and `entity query` share to `command`. */
 function withInvocation(context: Context, target: 'command' | 'view', command: Command): Command {
   return command
@@ -170,11 +190,13 @@ interface LocatedEntity {
   readonly db: Holdfast
   readonly appName: string
   readonly key: EntityKey
+  /** False if only the entity's log remains. */
+  readonly exists: boolean
   /** The reason why the entity is suspended, if it is. */
   readonly suspendedFor: string | undefined
 }
 
-/** Connects and runs `action` on an existing entity. If the entity does not exist, the command exits with 1. */
+/** Connects and runs `action` on an entity. If nothing is stored about the entity, the command exits with 1. */
 function withEntity(
   context: Context,
   { type, id }: EntityName,
@@ -185,10 +207,15 @@ function withEntity(
     const { app: appName, shards } = (await findTypes(db, options, 'any', type))[0]!
     const key: EntityKey = { shard: [appName, type, shardNumber(id, shards)], id }
     const { tail, suspension } = await readTail(db, key)
-    if (tail !== null || suspension !== null) return action({ db, appName, key, suspendedFor: suspension?.reason })
-    context.exitCode = EXIT_NOT_FOUND
-    context.terminal.note(`not found: ${type}/${id} was never called\n`)
+    if (tail === null && suspension === null) return reportNotFound(context, { type, id })
+    const exists = entityExists(tail) || suspension !== null
+    return action({ db, appName, key, exists, suspendedFor: suspension?.reason })
   })
+}
+
+function reportNotFound(context: Context, { type, id }: EntityName): void {
+  context.exitCode = EXIT_NOT_FOUND
+  context.terminal.note(`not found: ${type}/${id} does not exist\n`)
 }
 
 function warnIfSuspended(terminal: Terminal, reason: string | undefined): void {

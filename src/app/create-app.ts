@@ -136,10 +136,12 @@ export async function createApp(db: Holdfast, options: CreateAppOptions): Promis
     logger,
     limits: appLimits,
   }
-  const app = await openApp(ports, { name: options.name, modules, timeout }).catch(async (error) => {
-    await watchdog?.close()
-    throw error
-  })
+  const app = await openApp(ports, { name: options.name, modules, timeout, memory: options.memory }).catch(
+    async (error) => {
+      await watchdog?.close()
+      throw error
+    },
+  )
   const guard =
     security.tls && httpAddress && new GatewayGuard({ ...security, tls: security.tls }, options, httpAddress)
   const gateway =

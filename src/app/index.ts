@@ -34,6 +34,8 @@ export type {
   Handle,
   HandleMethods,
   HandleOptions,
+  ListEntitiesOptions,
+  MemoryOptions,
   WatchOptions,
 } from './host/types.js'
 export type { HttpOptions } from './http/gateway.js'

@@ -20,6 +20,8 @@ export interface TestEntity<S, E, C, V> {
   as(caller: string): TestCommands<C>
   /** Evaluates one of the entity's views on the current state. */
   query<Name extends keyof V & string>(view: Name, ...args: Arguments<V[Name]>): Result<V[Name]>
+  /** Whether a command has created the entity, and it has not been deleted or expired since. */
+  readonly exists: boolean
   /** A copy of the current state. */
   readonly state: S
   /** All events that the entity has emitted, oldest first. */
@@ -68,6 +70,10 @@ class InMemoryEntity {
     this.#key = { shard: ['test', definition.type, 0], id }
     this.#machine = new EntityMachine(definition, this.#key, null, appLimits)
     this.#stored = encode(this.#machine.snapshot())
+  }
+
+  get exists(): boolean {
+    return this.#machine.exists
   }
 
   get state(): unknown {
@@ -123,7 +129,10 @@ class InMemoryEntity {
   #applyAndReload(takeStep: () => Step | null): void {
     try {
       const step = takeStep()
-      const loaded = this.#load(step === null ? [] : [decode<Commit>(encode(step.commit))])
+      const commits = step === null ? [] : [decode<Commit>(encode(step.commit))]
+      // A host never replays a deletion or a creation, because it finds them in their snapshots.
+      const loaded = step?.commit.deleted ? this.#machine : this.#load(commits)
+      if (!this.#machine.isStale) loaded.createdRevision = this.#machine.createdRevision
       const stored = encodeChecked('the state', loaded.snapshot(), appLimits)
       const [difference] = this.#machine.isStale ? [] : diff(loaded.state, this.#machine.state)
       if (difference !== undefined) {

@@ -100,13 +100,16 @@ describe('the command line', () => {
     expect((await inApp('entity list list')).out).toBe('list/a\n')
     expect((await inApp('host list')).out).toMatch(new RegExp(`\\ncli +${host} +127.0.0.1:.* list\\n$`))
     expect((await holdfast('app check cli')).out).toBe('entities: 1, commits: 2, problems: 0, warnings: 0\n')
+    expect((await inApp('entity delete list/a')).out).toBe('deleted\n')
+    for (const command of ['get', 'delete']) expect((await inApp(`entity ${command} list/a`)).exit).toBe(1)
+    expect((await inApp('entity history list/a')).out).toMatch(/\n3 \S+Z operator\n +entity deleted\n$/)
   })
 
   it('explains invalid arguments', async () => {
     await Promise.all([openHere('one', [List]), openHere('two', [List])])
     expect(await holdfast('entity get list/z --app one')).toMatchObject({
       exit: 1,
-      err: 'not found: list/z was never called\n',
+      err: 'not found: list/z does not exist\n',
     })
     expect((await holdfast('entity get list/a')).err).toMatch(/one.*two.*choose one with --app/)
     expect((await holdfast('entity list lost --app one')).err).toMatch(/the entity type is "lost"; expected list/)

@@ -1,19 +1,22 @@
 /** Formats entity commits and run history as text, for the console and the CLI. */
 import { valueToJson } from '../../client/data/value-json.js'
+import { formatDuration } from '../../common/base/duration.js'
 import type { Commit, HostRow } from '../entity/rows.js'
 import { isFinished } from '../workflow/run.js'
 import type { GraphNode, HistoryEvent, RunGraph } from '../workflow/types.js'
 
-export function causeOf({ call, fired, settled }: Commit): string {
+export function causeOf({ call, fired, settled, deleted }: Commit): string {
   if (call !== undefined) return `call ${call.name}${call.caller === null ? '' : ` by ${call.caller}`}`
   if (fired !== undefined) return `timer ${fired}`
+  if (deleted && settled === undefined) return 'operator'
   return settled === undefined ? 'maintenance' : `reply to ${settled}`
 }
 
-export function* effectsOf({ events = [], timers = [], sends = [], outcome = {} }: Commit): Generator<string> {
+export function* effectsOf({ events = [], timers = [], sends = [], outcome = {}, deleted }: Commit): Generator<string> {
   for (const [name, ...data] of events) yield ['event', name, ...data.map(jsonOf)].join(' ')
   for (const [name, dueMs] of timers) yield `timer ${name} ${dueMs === null ? 'cancelled' : `at ${timeOf(dueMs)}`}`
   for (const { type, to, name, args } of sends) yield `send ${name} ${jsonOf(args)} to ${type}/${to}`
+  if (deleted) yield 'entity deleted'
   if ('reply' in outcome) yield `reply ${jsonOf(outcome.reply)}`
   if ('rejected' in outcome)
     yield `rejected ${outcome.rejected}${'details' in outcome ? ` ${jsonOf(outcome.details)}` : ''}`
@@ -26,6 +29,10 @@ export function jsonOf(value: unknown): string {
 
 export function timeOf(ms: number): string {
   return new Date(ms).toISOString()
+}
+
+export function describeRetentionHold(ms: number | null): string {
+  return ms === null ? 'forever' : formatDuration(ms)
 }
 
 /** Describes an event's execution number, attempt and host, as far as it has them. */

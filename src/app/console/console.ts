@@ -19,7 +19,7 @@ import { note, PATHS, type Page, renderDocument, type Section } from './layout.j
 import { clusterPage, hostsPage } from './pages/cluster.js'
 import { consumersPage, repairConsumer } from './pages/consumers.js'
 import { dataPage } from './pages/data.js'
-import { entitiesPage, entityPage, entityTypesPage, resumeEntity } from './pages/entities.js'
+import { entitiesPage, entityPage, entityTypesPage, repairEntity } from './pages/entities.js'
 import { placementPage, rangePage } from './pages/placement.js'
 import { graphFile, repairRun, runPage } from './pages/run.js'
 import { retryRuns, runsPage, workflowsPage } from './pages/runs.js'
@@ -49,7 +49,7 @@ export const routes = new Map<string, Route>([
   [PATHS.graph, { section: 'workflows', get: graphFile }],
   ['/entities', { section: 'entities', get: entityTypesPage }],
   [PATHS.entities, { section: 'entities', get: entitiesPage }],
-  [PATHS.entity, { section: 'entities', get: entityPage, post: resumeEntity }],
+  [PATHS.entity, { section: 'entities', get: entityPage, post: repairEntity }],
   ['/consumers', { section: 'consumers', get: consumersPage, post: repairConsumer }],
   ['/data', { section: 'data', get: dataPage }],
 ])

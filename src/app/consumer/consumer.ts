@@ -1,6 +1,6 @@
 import { expectArgument, expectOptions, invalidArgument } from '../../common/base/arguments.js'
 import { durationMs, timeoutMs } from '../../common/base/duration.js'
-import { definitionOf, type EntityDefinition, type Handler } from '../entity/definition.js'
+import { definitionOf, type EntityDefinition, type Handler, retentionMs } from '../entity/definition.js'
 import { partitionDefinition } from './partition.js'
 import type { ConsumedCommit, Consumer, ConsumerContext, ConsumerOptions } from './types.js'
 
@@ -18,6 +18,8 @@ export interface ConsumerDefinition extends EntityDefinition {
   readonly batch: { readonly maxSize: number; readonly maxBytes: number; readonly lingerMs: number }
   readonly maxAttempts: number
   readonly timeoutMs: number
+  /** Null for `'forever'`. */
+  readonly retentionHoldMs: number | null
   readonly handler: Handler
 }
 
@@ -48,11 +50,12 @@ export function consumer<E>(
     batch: 'an object or undefined',
     maxAttempts: count,
     timeout: duration,
+    retentionHold: 'a string or a number or undefined',
   })
   expectOptions(options.batch ?? {}, { maxSize: count, maxBytes: count, linger: duration })
   expectArgument("the consumer's handler", handler, 'a function')
   const source = definitionOf(options.source, 'source')
-  const { from = 'earliest', maxAttempts = 3, timeout = '1m' } = options
+  const { from = 'earliest', maxAttempts = 3, timeout = '1m', retentionHold = '7d' } = options
   const { maxSize = 500, maxBytes = MiB, linger = 0 } = options.batch ?? {}
   const partitionsMax = Math.min(PARTITIONS_MAX, source.shards)
   const partitionsMin = Math.ceil(source.shards / SHARDS_PER_PARTITION_MAX)
@@ -75,6 +78,7 @@ export function consumer<E>(
     batch: { maxSize, maxBytes, lingerMs: durationMs('batch.linger', linger, { maxMs: 60_000 }) },
     maxAttempts,
     timeoutMs: timeoutMs('timeout', timeout),
+    retentionHoldMs: retentionHold === 'forever' ? null : retentionMs('retentionHold', retentionHold),
     handler: handler as Handler,
   }
   return definition

@@ -7,7 +7,7 @@
 import { expectArgument } from '../../common/base/arguments.js'
 import { builtInEntity, type EntityDefinition } from '../entity/definition.js'
 import { RejectedError } from '../entity/outcome.js'
-import { compareIds, shardNumber } from '../entity/rows.js'
+import { compareIds, type RowKey, shardNumber } from '../entity/rows.js'
 import type { Context } from '../entity/types.js'
 
 export interface CommitId {
@@ -24,9 +24,9 @@ export interface ShardPosition {
   readonly after: number
   /**
    * Progress among the commits with versions in (`after`, `upTo`]: those up to and including this one, in
-   * `compareCommits` order, are consumed too.
+   * `compareCommits` order, are consumed too. `changesUpTo` is the shard record's count at `upTo`, if it is known.
    */
-  readonly partial?: CommitId & { readonly upTo: number }
+  readonly partial?: CommitId & { readonly upTo: number; readonly changesUpTo?: number }
   /** The number of consumed commits that had events. The lag is the shard record's count minus this one. */
   readonly changes: number
 }
@@ -46,7 +46,8 @@ export interface PartitionState {
   offset: ConsumerOffset | null
   /** The source entities that have dead-lettered commits, each of which is stored in a `DeadLetterRow`. */
   deadLetters: { readonly id: string; commits: number; skipUpTo: number }[]
-  gaps: number
+  /** The number of missed commits that no operator has acknowledged. */
+  missed: number
 }
 
 /**
@@ -61,15 +62,18 @@ const events = {
   /** A batch was consumed. `deadLetters` has one entity id for each commit that was dead-lettered. */
   advanced(
     state: PartitionState,
-    { watchCursor, positions, deadLetters, gaps }: ConsumerOffset & { deadLetters: string[]; gaps: number },
+    { watchCursor, positions, deadLetters, missed }: ConsumerOffset & { deadLetters: string[]; missed: number },
   ) {
     state.offset = { watchCursor, positions: Object.assign(state.offset?.positions ?? {}, positions) }
-    state.gaps += gaps
+    state.missed += missed
     for (const id of deadLetters) {
       const known = state.deadLetters.find((each) => each.id === id)
       if (known === undefined) state.deadLetters.push({ id, commits: 1, skipUpTo: 0 })
       else known.commits++
     }
+  },
+  missedAcknowledged(state: PartitionState) {
+    state.missed = 0
   },
   released(state: PartitionState, { id, commits }: { id: string; commits: number }) {
     state.deadLetters.find((each) => each.id === id)!.commits -= commits
@@ -84,10 +88,11 @@ const events = {
 export type PartitionContext = Context<PartitionState, typeof events>
 
 export function partitionDefinition(name: string, partitions: number): EntityDefinition {
-  const initialState = (): PartitionState => ({ offset: null, deadLetters: [], gaps: 0 })
+  const initialState = (): PartitionState => ({ offset: null, deadLetters: [], missed: 0 })
   const commands = {
     /** Needs no code, because `PartitionDriver` retries the dead letters after any call. */
     retry() {},
+    acknowledgeMissed: (ctx: PartitionContext) => ctx.emit('missedAcknowledged'),
     skip(ctx: PartitionContext, id: string, revision: number) {
       expectArgument('the revision', revision, 'a whole number')
       if (!ctx.state.deadLetters.some((each) => each.id === id))
@@ -118,4 +123,11 @@ export function compareCommits(a: CommitId, b: CommitId): number {
 
 export function isConsumed({ after, partial }: ShardPosition, commit: CommitId, version: number): boolean {
   return version <= after || (partial !== undefined && version <= partial.upTo && compareCommits(commit, partial) <= 0)
+}
+
+/** Returns the commit that is stored under a key, or null for any other row. */
+export function commitAt([, id, negatedRevision, ...rest]: RowKey): CommitId | null {
+  return typeof id === 'string' && typeof negatedRevision === 'number' && rest.length === 0
+    ? { id, revision: -negatedRevision }
+    : null
 }

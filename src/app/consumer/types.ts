@@ -45,9 +45,15 @@ export interface ConsumerOptions<E> {
    * @defaultValue `'1m'`
    */
   readonly timeout?: Duration
+  /**
+   * How long the source keeps commits beyond its `retention` while this consumer has not read them, at least one
+   * second. A consumer that falls further behind misses commits; see {@link ConsumerStatus.missed}.
+   * @defaultValue `'7d'`
+   */
+  readonly retentionHold?: Duration | 'forever'
 }
 
-/** One commit of a source entity. Commits without events are not delivered. */
+/** One commit of a source entity. Commits without events are not delivered, unless they delete the entity. */
 export interface ConsumedCommit<E> {
   /** The id of the entity. */
   readonly id: string
@@ -60,6 +66,8 @@ export interface ConsumedCommit<E> {
   readonly timestamp: number
   /** The commit's events in order, each as `[name, data]`. */
   readonly events: readonly EventOf<E>[]
+  /** Set if the entity was deleted after these events. If it is created again, its revisions continue to increase. */
+  readonly deleted?: true
 }
 
 /**
@@ -96,7 +104,7 @@ export interface ConsumerStatus {
   readonly source: string
   /** The number of partitions. */
   readonly partitions: number
-  /** The number of commits that have not been delivered yet. */
+  /** The number of commits that have not been delivered, including the `missed` ones. */
   readonly lag: number
   /** One entry per entity with a failed commit. That entity's later commits wait behind it. */
   readonly deadLetters: readonly {
@@ -110,10 +118,12 @@ export interface ConsumerStatus {
     readonly error: string
   }[]
   /**
-   * How often the source's retention deleted commits that may not have been consumed. The host's log names the
-   * entities.
+   * The number of commits that were deleted before the consumer read them, because it exceeded its `retentionHold`.
+   * They are counted when the consumer reaches the gap, and until {@link ConsumerHandle.acknowledgeMissed} is called.
    */
-  readonly gaps: number
+  readonly missed: number
+  /** The `retentionHold` in effect, in milliseconds, or null for `'forever'`. */
+  readonly retentionHoldMs: number | null
 }
 
 /** Inspects and repairs a consumer from any process. `status` and `rows` work even if no host is running. */
@@ -126,6 +136,8 @@ export interface ConsumerHandle {
   ): AsyncIterable<{ partition: number; key: TupleElement[]; value: T }>
   /** Retries all dead letters now. They are also retried automatically, with delays that grow to a minute. */
   retry(): Promise<void>
+  /** Accepts the loss of the `missed` commits, which then no longer count in the status. */
+  acknowledgeMissed(): Promise<void>
   /**
    * Permanently drops an entity's dead-lettered commits up to and including `revision`.
    *

@@ -1,18 +1,19 @@
 import { type Duration, durationMs } from '../../common/base/duration.js'
 import { HoldfastError } from '../../common/base/errors.js'
-import { definitionOf, type EntityDefinition, expectId, handlerOf } from './definition.js'
+import { definitionOf, type EntityDefinition, expectId, handlerOf, timerHandlerOf } from './definition.js'
 import type { AppLimits } from './limits.js'
 import { messageOf } from './outcome.js'
 import { type Commit, type EntityKey, entityName } from './rows.js'
 import { decode, encodeChecked, expectSynchronous } from './values.js'
 
-/** The entity that a handler runs on. `revision` is that of the commit before the current step. */
+/** The entity that a handler runs on. `nextRevision` is that of the current step's commit. */
 interface ContextEntity {
   readonly definition: EntityDefinition
   readonly limits: AppLimits
   readonly key: EntityKey
   readonly state: unknown
-  readonly revision: number
+  readonly exists: boolean
+  readonly nextRevision: number
 }
 
 const RETURNED_NEW_STATE = 'it returned a new state, which would be dropped; change the state in place'
@@ -21,6 +22,7 @@ const RETURNED_NEW_STATE = 'it returned a new state, which would be dropped; cha
 export class HandlerContext {
   readonly id: string
   readonly state: unknown
+  readonly exists: boolean
   readonly caller: string | null
   readonly nowMs: number
   readonly #entity: ContextEntity
@@ -46,6 +48,7 @@ export class HandlerContext {
   private constructor(entity: ContextEntity, commit: Commit) {
     this.id = entity.key.id
     this.state = entity.state
+    this.exists = entity.exists
     this.caller = commit.call?.caller ?? null
     this.nowMs = commit.timeMs
     this.#entity = entity
@@ -75,7 +78,7 @@ export class HandlerContext {
 
   readonly setTimer = (name: string, delay: Duration): void => {
     const commit = this.#currentCommit()
-    handlerOf(this.#entity.definition, 'timers', name)
+    timerHandlerOf(this.#entity.definition, name)
     // A delay computed from a time that has already passed is negative. The timer is then due immediately.
     const clamped = typeof delay === 'number' ? Math.max(0, delay) : delay
     const dueMs = commit.timeMs + durationMs(`the delay of the timer ${name}`, clamped)
@@ -85,8 +88,13 @@ export class HandlerContext {
 
   readonly cancelTimer = (name: string): void => {
     const commit = this.#currentCommit()
+    expectId('the name of the timer', name)
     commit.timers ??= []
     commit.timers.push([name, null])
+  }
+
+  readonly delete = (): void => {
+    this.#currentCommit().deleted = true
   }
 
   readonly send = (receiver: unknown, to: string): Record<string, (...args: unknown[]) => void> => {
@@ -95,11 +103,11 @@ export class HandlerContext {
     const sender = (name: string) => {
       return (...values: unknown[]) => {
         const commit = this.#currentCommit()
-        const { key, limits, revision } = this.#entity
+        const { key, limits, nextRevision } = this.#entity
         const args = decode<unknown[]>(encodeChecked('a message', values, limits))
         commit.sends ??= []
-        const id = `${entityName(key)}#${revision + 1}.${commit.sends.length}`
-        commit.sends.push({ id, revision: revision + 1, issuedAt: commit.timeMs, type, to, name, args })
+        const id = `${entityName(key)}#${nextRevision}.${commit.sends.length}`
+        commit.sends.push({ id, revision: nextRevision, issuedAt: commit.timeMs, type, to, name, args })
       }
     }
     return Object.fromEntries([...commands.keys()].map((name) => [name, sender(name)]))

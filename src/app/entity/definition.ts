@@ -1,5 +1,5 @@
 import { expectArgument, expectOptions, formatArgument, invalidArgument } from '../../common/base/arguments.js'
-import { parseDuration } from '../../common/base/duration.js'
+import { durationMs, parseDuration } from '../../common/base/duration.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { RejectedError } from './outcome.js'
 import type { Commands, Context, Entity, EntityBehavior, EntityModel, Reducers, Views } from './types.js'
@@ -28,6 +28,8 @@ export interface EntityDefinition {
   readonly schemaVersion: number
   readonly shards: number
   readonly retentionMs: number
+  /** Infinity if idle entities never expire. */
+  readonly expireAfterMs: number
   readonly initialState: Handler
   readonly migrations: ReadonlyMap<string, Handler>
   readonly events: ReadonlyMap<string, Handler>
@@ -93,6 +95,7 @@ export function entity<S, E extends Reducers<S>, C extends Commands<S, E>, V ext
     version: 'a positive integer or undefined',
     migrations: 'an object or undefined',
     retention: 'a string or a number or undefined',
+    expireAfter: 'a duration or undefined',
     shards: 'a positive integer or undefined',
   })
   expectOptions(behavior, {
@@ -110,12 +113,19 @@ export function entity<S, E extends Reducers<S>, C extends Commands<S, E>, V ext
   const badMigration = Object.keys(migrations).find((old) => !/^[1-9]\d*$/.test(old) || Number(old) >= schemaVersion)
   if (badMigration !== undefined)
     throw invalidArgument('a key of migrations', badMigration, `a version below ${schemaVersion}`)
+  const badTimer = Object.keys(behavior.timers ?? {}).find((name) => name === '' || name.includes(':'))
+  if (badTimer !== undefined)
+    throw invalidArgument(`a timer of ${type}`, badTimer, 'a name without ":", which separates the name from a key')
   const definition: EntityDefinition = {
     category: 'entity',
     type,
     schemaVersion,
     shards,
     retentionMs: retentionMs('retention', retention),
+    expireAfterMs:
+      model.expireAfter === undefined
+        ? Number.POSITIVE_INFINITY
+        : durationMs('expireAfter', model.expireAfter, { minMs: 1_000 }),
     initialState: model.initialState as Handler,
     migrations: handlerMap('migrations', migrations),
     events: handlerMap('events', model.events),
@@ -243,6 +253,17 @@ export function handlerOf(
     'INVALID_ARGUMENT',
     `${definition.type} has no ${section.slice(0, -1)} ${formatArgument(name)}; ${known}`,
   )
+}
+
+/**
+ * Looks up the handler of a timer named `handler` or `handler:key`.
+ *
+ * @throws HoldfastError `INVALID_ARGUMENT` if the name is malformed, or there is no such handler.
+ */
+export function timerHandlerOf(definition: EntityDefinition, name: string): { handler: Handler; key: string } {
+  expectId('the name of the timer', name)
+  const [handlerName = ''] = name.split(':', 1)
+  return { handler: handlerOf(definition, 'timers', handlerName), key: name.slice(handlerName.length + 1) }
 }
 
 /**

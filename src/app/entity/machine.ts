@@ -2,10 +2,11 @@ import { formatArgument, invalidArgument } from '../../common/base/arguments.js'
 import { assert } from '../../common/base/assert.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { HandlerContext } from './context.js'
-import { type EntityDefinition, handlerOf, type Listing } from './definition.js'
+import { type EntityDefinition, handlerOf, type Listing, timerHandlerOf } from './definition.js'
 import type { AppLimits } from './limits.js'
 import { messageOf, type Outcome, RejectedError, rejectionOutcome } from './outcome.js'
 import { PendingWork } from './pending-work.js'
+import { retentionIndexRow, retentionIndexTime } from './retention.js'
 import {
   type Commit,
   type EntityKey,
@@ -20,6 +21,8 @@ import type { ListingChange } from './shard-summary.js'
 import { decode, decodeArguments, encode, encodeChecked, encodeStrictly, expectSynchronous } from './values.js'
 
 const NO_REPLY = encode({}).slice()
+/** The built-in timer behind `expireAfter`. A user's timer cannot start with a colon. */
+const EXPIRY_TIMER = ':expiry'
 
 /** One invocation of a command, by a caller or by a message. Retries have the same `id`. */
 export interface Call {
@@ -53,7 +56,6 @@ export interface Step {
   readonly revision: number
   readonly commit: Commit
   readonly rows: RowWrite[]
-  readonly hasSnapshot: boolean
   readonly listingChange: ListingChange | null
 }
 
@@ -80,6 +82,10 @@ export class EntityMachine {
   revision = 0
   timeMs = 0
   createdAt = 0
+  /** See `Snapshot.createdRevision`. */
+  createdRevision: number | null = null
+  /** The log has no revision below this one. See `startLogAfter`. */
+  firstRevision = 1
   /**
    * Set when a step was aborted after changing the state. Memory no longer matches the log, so a reload is required.
    */
@@ -95,6 +101,8 @@ export class EntityMachine {
   #commitBytes = Number.POSITIVE_INFINITY
   /** The time of the last timer index entry that was deleted early because its message had been delivered. */
   #lastDeletedWakeAt: number | null = null
+  /** See `Snapshot.activeAt`. */
+  #activeAt = 0
 
   /**
    * Rebuilds the entity by replaying `tail`, whose objects it keeps and mutates. A null tail creates a new entity.
@@ -120,6 +128,24 @@ export class EntityMachine {
   get state(): unknown {
     this.#state ??= decode(this.#packed!)
     return this.#state
+  }
+
+  /** False before the first successful command, and after a deletion. The entity may have a log nevertheless. */
+  get exists(): boolean {
+    return this.createdRevision !== null
+  }
+
+  get nextRevision(): number {
+    return Math.max(this.revision + 1, this.firstRevision)
+  }
+
+  /**
+   * Makes a new log start after all logs that its shard has purged, one of which may have had the same id. So the
+   * revisions and message ids of an entity id are never used twice.
+   */
+  startLogAfter({ purgedRevision, erasedAt }: { readonly purgedRevision: number; readonly erasedAt: number }): void {
+    this.firstRevision = purgedRevision + 1
+    this.timeMs = erasedAt + 1
   }
 
   /** An estimate of the state's encoded size. */
@@ -153,7 +179,7 @@ export class EntityMachine {
       const reply = HandlerContext.run(this, commit, (ctx) => command(ctx, ...decodeArguments(args)))
       commit.outcome = reply === undefined ? {} : { reply }
       const outcome = reply === undefined ? NO_REPLY : encodeChecked('the reply', commit.outcome, this.limits)
-      return { step: this.#buildStep(commit), outcome, failure: null }
+      return { step: this.#buildHandlerStep(commit), outcome, failure: null }
     } catch (error) {
       this.#abortStep(commit)
       const { outcome, failure } = this.#outcomeOf(error, 'commands', name)
@@ -168,12 +194,14 @@ export class EntityMachine {
    */
   fireTimer(name: string, nowMs: number): Step {
     return this.#runHandler({ timeMs: this.#nextCommitTime(nowMs), fired: name }, `the timer ${name}`, (ctx) => {
-      return handlerOf(this.definition, 'timers', name)(ctx)
+      if (name === EXPIRY_TIMER) return this.#deleteIfExpired(ctx)
+      const { handler, key } = timerHandlerOf(this.definition, name)
+      return handler(ctx, key)
     })
   }
 
   /**
-   * Runs a step that a workflow or consumer driver initiates, rather than a call or a timer.
+   * Runs a step that a driver or an operator initiates, rather than a call or a timer.
    *
    * @throws HoldfastError if the handler fails.
    */
@@ -183,7 +211,8 @@ export class EntityMachine {
 
   /**
    * Removes a message from the outbox once its receiver has responded. A message that was rejected or failed is passed
-   * to `onRejected`. It is dead-lettered instead if there is no such handler or the outcome is unknown.
+   * to `onRejected`. It is dead-lettered instead if there is no such handler, the outcome is unknown, or the sender has
+   * been deleted since.
    *
    * @throws HoldfastError if `onRejected` fails. The message then remains pending.
    */
@@ -191,7 +220,8 @@ export class EntityMachine {
     const commit: Commit = { timeMs: this.#nextCommitTime(nowMs), settled: message.id }
     if (!('rejected' in outcome || 'failed' in outcome)) return this.#buildStep(commit)
     const { onRejected } = this.definition
-    if (onRejected === undefined || ('failed' in outcome && outcome.failed === 'OUTCOME_UNKNOWN')) {
+    const isSenderDeleted = this.createdRevision === null || message.revision < this.createdRevision
+    if (onRejected === undefined || isSenderDeleted || ('failed' in outcome && outcome.failed === 'OUTCOME_UNKNOWN')) {
       const step = this.#buildStep(commit)
       // Drop the details and truncate the code, because together with the message they might not fit into one row.
       const brief = 'rejected' in outcome ? { rejected: messageOf(outcome.rejected) } : outcome
@@ -235,6 +265,13 @@ export class EntityMachine {
     this.#commitBytes = Math.max(this.#commitBytes, this.limits.rowBytesMax)
   }
 
+  /** Returns a snapshot row for the last commit, which must not have one yet. Null if the state cannot be stored. */
+  snapshotRow(): RowWrite | null {
+    this.requireSnapshot()
+    const value = this.#maybeSnapshot(false)
+    return value && { key: keys.snapshot(this.key, this.revision), value }
+  }
+
   /** Evaluates a view and returns its encoded `Outcome`, which shares nothing with the state. */
   view(name: string, args: Uint8Array): Uint8Array {
     try {
@@ -252,12 +289,18 @@ export class EntityMachine {
     this.isStale = false
     if (this.definition.listing !== undefined) {
       this.#state = {}
+      this.createdRevision = 0
       this.#commitBytes = 0
       return
     }
-    this.#state = this.#copyOfState('initial', this.definition.initialState(this.key.id))
-    // The first commit must write a snapshot even if its command fails, so check now that the snapshot can be stored.
+    this.#state = this.#initialState()
+    this.createdRevision = null
+    // Fail the load, since no command could succeed.
     encodeChecked('the initial state', { ...this.snapshot(), createdAt: Number.MAX_SAFE_INTEGER }, this.limits)
+  }
+
+  #initialState(): unknown {
+    return this.#copyOfState('initial', this.definition.initialState(this.key.id))
   }
 
   #copyOfState(source: string, state: unknown): unknown {
@@ -269,10 +312,13 @@ export class EntityMachine {
     const { definition } = this
     if (snapshot.schemaVersion > definition.schemaVersion)
       throw invalidArgument('its stored version', snapshot.schemaVersion, `${definition.schemaVersion}`)
-    this.#state = snapshot.state
+    this.#state = snapshot.state ?? this.#initialState()
+    this.createdRevision = snapshot.createdRevision
+    this.#activeAt = commits.findLast(isActivity)?.timeMs ?? snapshot.activeAt ?? timeMs
     for (let schemaVersion = snapshot.schemaVersion; schemaVersion < definition.schemaVersion; schemaVersion++) {
       const migrate = definition.migrations.get(String(schemaVersion))
-      if (migrate !== undefined) this.#state = this.#copyOfState(`from[${schemaVersion}]`, migrate(this.state))
+      if (migrate !== undefined && snapshot.state !== null)
+        this.#state = this.#copyOfState(`from[${schemaVersion}]`, migrate(this.state))
     }
     for (const commit of commits) {
       for (const [name, data] of commit.events ?? []) {
@@ -296,7 +342,7 @@ export class EntityMachine {
   #runHandler(commit: Commit, what: string, handler: (ctx: HandlerContext) => unknown): Step {
     try {
       HandlerContext.run(this, commit, handler)
-      return this.#buildStep(commit)
+      return this.#buildHandlerStep(commit)
     } catch (error) {
       this.#abortStep(commit)
       throw this.#handlerError(what, error)
@@ -336,13 +382,55 @@ export class EntityMachine {
     return new HoldfastError(code, message, { cause: error })
   }
 
+  /** Builds the step of a handler that has succeeded. Only such a step can create or delete the entity. */
+  #buildHandlerStep(commit: Commit): Step {
+    const existed = this.exists
+    if (commit.deleted) this.#applyDeletion(commit)
+    else {
+      this.createdRevision ??= this.nextRevision
+      this.#maybeSetExpiryTimer(commit)
+    }
+    if (existed === this.exists) return this.#buildStep(commit, commit.deleted)
+    const step = this.#buildStep(commit, true)
+    const { shard, id } = this.key
+    step.rows.push({ key: keys.index(shard, 'all', id), value: this.exists ? NO_VALUE : null, dedupKey: `all ${id}` })
+    return step
+  }
+
+  #applyDeletion(commit: Commit): void {
+    delete commit.timers
+    if (!this.exists && commit.events === undefined) return void delete commit.deleted
+    // Watchers and consumers receive the commits that have `events`.
+    commit.events ??= []
+    this.#state = this.#initialState()
+    this.createdRevision = null
+  }
+
+  /** Activity does not postpone the expiry timer, which would enlarge every commit. It is set again when it fires. */
+  #maybeSetExpiryTimer(commit: Commit): void {
+    const { expireAfterMs } = this.definition
+    if (!Number.isFinite(expireAfterMs)) return
+    const hasFired = commit.fired === EXPIRY_TIMER
+    const isEarly = hasFired && this.#activeAt + expireAfterMs > commit.timeMs
+    const dueMs = (isEarly ? this.#activeAt : commit.timeMs) + expireAfterMs
+    if (!hasFired && (this.pending.timers.get(EXPIRY_TIMER) ?? Number.POSITIVE_INFINITY) <= dueMs) return
+    commit.timers ??= []
+    commit.timers.push([EXPIRY_TIMER, dueMs])
+  }
+
+  #deleteIfExpired(ctx: HandlerContext): void {
+    const hasOtherWork = this.pending.timers.size > 1 || this.pending.messages.size > 0
+    if (!hasOtherWork && this.#activeAt + this.definition.expireAfterMs <= ctx.nowMs) ctx.delete()
+  }
+
   /**
    * Encodes the rows of a commit and advances the revision. Only a commit with events, messages or timers can be too
    * large and throw, so the commit that records a failure always succeeds.
    */
-  #buildStep(commit: Commit): Step {
+  #buildStep(commit: Commit, needsSnapshot = false): Step {
     const { key, limits, isStale } = this
-    const revision = this.revision + 1
+    const revision = this.nextRevision
+    const isFirst = this.revision === 0
     const rows: RowWrite[] = []
     const hasEffects = commit.events !== undefined || commit.sends !== undefined || commit.timers !== undefined
     if (commit.events !== undefined) this.#packed = null
@@ -351,15 +439,18 @@ export class EntityMachine {
       this.pending.apply(commit)
       this.#maybeMoveTimerIndexEntry(commit, rows)
     }
-    if (revision === 1) {
+    if (isActivity(commit)) this.#activeAt = commit.timeMs
+    if (needsSnapshot) this.requireSnapshot()
+    this.#maybeAddRetentionIndexEntry(commit, rows)
+    if (isFirst) {
       this.createdAt = commit.timeMs
       if (this.definition.listing !== undefined) commit.isOrigin = true
-      else rows.push({ key: keys.index(key.shard, 'all', key.id), value: NO_VALUE })
+      else if (revision > 1) commit.isFirst = true
     }
     const value = hasEffects ? encodeChecked('the step', commit, limits, encode) : encode(commit)
     rows.push({ key: keys.commit(key, revision), value })
     this.#commitBytes += value.length
-    const snapshot = isStale ? null : this.#maybeSnapshot(hasEffects || revision === 1)
+    const snapshot = isStale ? null : this.#maybeSnapshot(hasEffects || isFirst || needsSnapshot)
     if (snapshot !== null) rows.push({ key: keys.snapshot(key, revision), value: snapshot })
     this.revision = revision
     this.timeMs = commit.timeMs
@@ -368,9 +459,18 @@ export class EntityMachine {
       revision,
       commit,
       rows,
-      hasSnapshot: snapshot !== null,
       listingChange: isStale ? null : this.#updateListing(),
     }
+  }
+
+  #maybeAddRetentionIndexEntry({ timeMs, deleted }: Commit, rows: RowWrite[]): void {
+    const { definition, key } = this
+    if (definition.category === 'workflow' || (this.exists && !Number.isFinite(definition.retentionMs))) return
+    const indexMs = retentionIndexTime(definition, key.id, timeMs)
+    // A deletion gets an exact entry, so that the log is purged as soon as the retention has passed.
+    if (deleted) rows.push(retentionIndexRow(key, timeMs))
+    else if (this.revision === 0 || indexMs !== retentionIndexTime(definition, key.id, this.timeMs))
+      rows.push(retentionIndexRow(key, indexMs))
   }
 
   #updateListing(): ListingChange | null {
@@ -392,7 +492,7 @@ export class EntityMachine {
     // with the last message, but only once per period: an entity that keeps sending is better off keeping its entry.
     const isDone = commit.settled !== undefined && pending.messages.size === 0 && pending.timers.size === 0
     if (isDone && pending.wakeAt !== this.#lastDeletedWakeAt) this.#lastDeletedWakeAt = pending.wakeAt
-    else if (commit.timeMs < this.timerIndexUpdateAtMs) return
+    else if (!commit.deleted && commit.timeMs < this.timerIndexUpdateAtMs) return
     const write = (ms: number | null, value: Uint8Array | null) => {
       if (ms !== null)
         rows.push({ key: keys.index(key.shard, 'timers', ms, key.id), value, dedupKey: `${ms} ${key.id}` })
@@ -411,7 +511,8 @@ export class EntityMachine {
     const dueBytes = Math.min(Math.max(snapshotBytes, limits.snapshotAfterBytes), limits.rowBytesMax - snapshotBytes)
     if (this.#commitBytes < dueBytes) return null
     try {
-      const bytes = encodeChecked('the state, including undelivered messages,', this.snapshot(), limits)
+      const snapshot = this.exists ? this.snapshot() : { ...this.snapshot(), state: null }
+      const bytes = encodeChecked('the state, including undelivered messages,', snapshot, limits)
       if (this.revision > 0) limits.onHit('snapshotAfterBytes')
       this.snapshotBytes = bytes.length
       this.#commitBytes = 0
@@ -433,8 +534,21 @@ export class EntityMachine {
       messages,
       wakeAt: pending.wakeAt,
       createdAt,
+      createdRevision: this.createdRevision,
+      ...(Number.isFinite(definition.expireAfterMs) && { activeAt: this.#activeAt }),
     }
   }
+}
+
+/** Returns whether a commit postpones the entity's expiry. */
+function isActivity({ call, fired, settled }: Commit): boolean {
+  return call !== undefined || settled !== undefined || (fired !== undefined && fired !== EXPIRY_TIMER)
+}
+
+/** Strips the state and the events from a tail, so that an entity can be deleted even if its reducers fail. */
+export function withoutState(tail: LogTail): LogTail {
+  const commits = tail.commits.map((commit) => ({ ...commit, events: [] }))
+  return { ...tail, snapshot: { ...tail.snapshot, state: null }, commits }
 }
 
 /** Copies a listing, because its `tags` closure would keep the decoded state from being garbage collected. */

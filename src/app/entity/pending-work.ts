@@ -13,6 +13,8 @@ export class PendingWork {
   // The maps are created lazily: most entities have no pending work, and an empty Map takes 200 bytes.
   #timers: Map<string, number> | null = null
   #messages: Map<string, PendingMessage> | null = null
+  /** Caches `firstTimerMs`, because an entity can have thousands of timers. Null if it must be computed again. */
+  #firstTimerMs: number | null = null
 
   constructor(snapshot?: Snapshot) {
     if (snapshot === undefined) return
@@ -31,7 +33,12 @@ export class PendingWork {
 
   /** The earliest due time, or Infinity if no timer is set. */
   get firstTimerMs(): number {
-    return this.#timers === null ? Number.POSITIVE_INFINITY : Math.min(...this.#timers.values())
+    if (this.#timers === null) return Number.POSITIVE_INFINITY
+    if (this.#firstTimerMs !== null) return this.#firstTimerMs
+    let firstMs = Number.POSITIVE_INFINITY
+    for (const dueMs of this.#timers.values()) if (dueMs < firstMs) firstMs = dueMs
+    this.#firstTimerMs = firstMs
+    return firstMs
   }
 
   /**
@@ -56,18 +63,23 @@ export class PendingWork {
   }
 
   /** Applies the changes that a commit records. */
-  apply({ fired, settled, timers = [], sends = [], wakeAt }: Partial<Commit>): void {
-    if (fired !== undefined) this.#timers?.delete(fired)
+  apply({ fired, settled, timers = [], sends = [], wakeAt, deleted }: Partial<Commit>): void {
+    if (fired !== undefined) this.#setTimer(fired, null)
     if (settled !== undefined) this.#messages?.delete(settled)
-    for (const [name, dueMs] of timers) {
-      this.#timers ??= new Map()
-      if (dueMs === null) this.#timers.delete(name)
-      else this.#timers.set(name, dueMs)
-    }
+    for (const [name, dueMs] of timers) this.#setTimer(name, dueMs)
+    if (deleted) this.#timers = this.#firstTimerMs = null
     for (const message of sends) {
       this.#messages ??= new Map()
       this.#messages.set(message.id, message)
     }
     if (wakeAt !== undefined) this.wakeAt = wakeAt
+  }
+
+  #setTimer(name: string, dueMs: number | null): void {
+    this.#timers ??= new Map()
+    if (this.#timers.get(name) === this.#firstTimerMs) this.#firstTimerMs = null
+    if (dueMs === null) return void this.#timers.delete(name)
+    this.#timers.set(name, dueMs)
+    if (this.#firstTimerMs !== null) this.#firstTimerMs = Math.min(this.#firstTimerMs, dueMs)
   }
 }

@@ -10,7 +10,8 @@
  * | `[S, id]` | `Suspension`, while the entity is suspended |
  * | `[S, id, -revision]` | `Commit`; negated, so that a scan returns the newest first |
  * | `[S, id, -revision, 'state']` | `Snapshot`, after the first commit and then periodically |
- * | `[S, ['all'], id]` | null: index of all entities except workflow runs |
+ * | `[S, ['all'], id]` | null: index of all existing entities except workflow runs |
+ * | `[S, ['retention'], ms, id]` | null: retention index; the log has commits before this time that will expire |
  * | `[S, ['suspended'], id]` | null: index of suspended entities |
  * | `[S, ['deadLetters'], id, messageId]` | `DeadLetterMessage` |
  * | `[S, ['timers'], ms, id]` | null: timer index; a timer or message may be due from this time on |
@@ -57,6 +58,10 @@ export interface StoredShardSummary {
   readonly lastCommitAt?: number
   /** The latest timestamp of any commit of an entity that has since been erased. */
   readonly erasedAt?: number
+  /** The highest revision of any entity whose log has been purged. New logs start above it. */
+  readonly purgedRevision?: number
+  /** The consumers that have ever exceeded their `retentionHold`, so that unread commits were deleted. */
+  readonly overrunConsumers?: readonly string[]
   /** The total number of commits with events that the shard has ever had. */
   readonly changes?: number
   /** The number of runs with each status and each tag. */
@@ -104,22 +109,39 @@ export interface Commit {
   wakeAt?: number | null
   /** Marks a first commit that has no snapshot because the state before it is `{}`. */
   isOrigin?: true
+  /** Marks the first commit of a log that does not start at revision 1. See `purgedRevision`. */
+  isFirst?: true
+  /** The commit deletes the entity's state and timers. It always has a snapshot, and `events`, which may be empty. */
+  deleted?: true
+}
+
+/** Returns whether a commit is the first that its log ever had. */
+export function startsLog(revision: number, { isFirst }: Commit): boolean {
+  return revision === 1 || isFirst === true
 }
 
 /** The state and pending work of an entity as of one commit. */
 export interface Snapshot {
   readonly schemaVersion: number
+  /** Stored as null while the entity does not exist. */
   readonly state: unknown
   readonly timers: readonly (readonly [name: string, dueMs: number])[]
   readonly messages: readonly PendingMessage[]
   readonly wakeAt: number | null
-  /** The timestamp of the entity's first commit. */
+  /** The timestamp of the log's first commit. */
   readonly createdAt: number
+  /**
+   * The revision that created the entity, or null if it is deleted or no command has succeeded yet. Every commit that
+   * changes this has a snapshot. It is 0 for workflow runs.
+   */
+  readonly createdRevision: number | null
+  /** The timestamp of the last activity that postpones expiry. Only types with `expireAfter` store it. */
+  readonly activeAt?: number
 }
 
 /** Returns the implicit snapshot that precedes a commit with `isOrigin`. */
 export function emptySnapshotBefore({ timeMs }: Commit): Snapshot {
-  return { schemaVersion: 1, state: {}, timers: [], messages: [], wakeAt: null, createdAt: timeMs }
+  return { schemaVersion: 1, state: {}, timers: [], messages: [], wakeAt: null, createdAt: timeMs, createdRevision: 0 }
 }
 
 /** Marks an entity as suspended. It runs no calls, timers or messages until it is resumed. */
@@ -153,6 +175,8 @@ export interface EntityTypeRow {
   readonly category: EntityCategory
   /** For a consumer, the entity type that it reads. */
   readonly source?: string
+  /** For a consumer, its `retentionHold`, or null for `'forever'`. The host that started last has set it. */
+  readonly retentionHoldMs?: number | null
   readonly shards: number
   /** The highest version that any host has run. `members` names the state fields, events and timers of that version. */
   readonly schemaVersion: number
@@ -174,7 +198,15 @@ export interface RowWrite {
   readonly dedupKey?: string
 }
 
-export type ShardIndex = 'all' | 'deadLetters' | 'suspended' | 'timers' | RunIndexEntry[0] | 'failedCommits' | 'rows'
+export type ShardIndex =
+  | 'all'
+  | 'deadLetters'
+  | 'suspended'
+  | 'timers'
+  | 'retention'
+  | RunIndexEntry[0]
+  | 'failedCommits'
+  | 'rows'
 
 /** Builds the keys that are listed at the top of this file. */
 export const keys = {

@@ -20,6 +20,7 @@ export interface BatchStats {
   lastCommitAt: number
   changes: number
   erasedAt: number
+  purgedRevision: number
   readonly listingChanges: ListingChange[]
 }
 
@@ -33,6 +34,8 @@ export interface BatchStats {
 export class ShardSummary {
   lastCommitAt: number
   erasedAt: number
+  purgedRevision: number
+  readonly overrunConsumers: Set<string>
   #changes: number
   #batches = 0
   readonly #shard: ShardKey
@@ -42,10 +45,20 @@ export class ShardSummary {
 
   constructor(
     shard: ShardKey,
-    { lastCommitAt = 0, changes = 0, erasedAt = 0, counts = {}, bufferedEntries = [] }: StoredShardSummary = {},
+    {
+      lastCommitAt = 0,
+      changes = 0,
+      erasedAt = 0,
+      purgedRevision = 0,
+      overrunConsumers = [],
+      counts = {},
+      bufferedEntries = [],
+    }: StoredShardSummary = {},
   ) {
     this.lastCommitAt = lastCommitAt
     this.erasedAt = erasedAt
+    this.purgedRevision = purgedRevision
+    this.overrunConsumers = new Set(overrunConsumers)
     this.#changes = changes
     this.#shard = shard
     this.#counts = new Map(Object.entries(counts))
@@ -53,17 +66,26 @@ export class ShardSummary {
   }
 
   get stored(): StoredShardSummary {
-    const { lastCommitAt, erasedAt } = this
-    const changes = this.#changes
-    if (this.#counts.size === 0 && erasedAt === 0) return { lastCommitAt, changes }
+    const { lastCommitAt, erasedAt, purgedRevision, overrunConsumers } = this
+    const common = {
+      lastCommitAt,
+      changes: this.#changes,
+      ...(erasedAt > 0 && { erasedAt, purgedRevision }),
+      ...(overrunConsumers.size > 0 && { overrunConsumers: [...overrunConsumers] }),
+    }
+    if (this.#counts.size + this.#buffered.size === 0) return common
     const bufferedEntries = [...this.#buffered.values()].map(({ entry }) => entry)
-    return { lastCommitAt, changes, erasedAt, counts: Object.fromEntries(this.#counts), bufferedEntries }
+    return { ...common, counts: Object.fromEntries(this.#counts), bufferedEntries }
   }
 
   /** Updates the summary for the next batch. Returns the index rows to write with that batch, at most one per key. */
-  applyBatch({ lastCommitAt, changes, erasedAt, listingChanges }: BatchStats, limits: AppLimits): RowWrite[] {
+  applyBatch(
+    { lastCommitAt, changes, erasedAt, purgedRevision, listingChanges }: BatchStats,
+    limits: AppLimits,
+  ): RowWrite[] {
     this.lastCommitAt = Math.max(this.lastCommitAt, lastCommitAt)
     this.erasedAt = Math.max(this.erasedAt, erasedAt)
+    this.purgedRevision = Math.max(this.purgedRevision, purgedRevision)
     this.#changes += changes
     if (listingChanges.length === 0) return []
     const batch = ++this.#batches

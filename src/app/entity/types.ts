@@ -32,6 +32,11 @@ export interface Context<S, E> {
   readonly id: string
   /** The current state, including the effects of the events emitted so far. Only reducers may change it. */
   readonly state: Immutable<S>
+  /**
+   * Whether the entity existed before this handler started. If not, `state` is the initial state, and the command
+   * creates the entity unless it throws.
+   */
+  readonly exists: boolean
   /** The name that the caller passed to `as()`, or the sender's `type/id` for a message. Otherwise null. */
   readonly caller: string | null
   /** The cluster's time in milliseconds since the Unix epoch. Never decreases for one entity. */
@@ -41,10 +46,32 @@ export interface Context<S, E> {
   /**
    * Sets the durable timer with this name, replacing any earlier due time. After `delay`, the handler of the same name
    * in `timers` runs exactly once, and never early. A negative number counts as 0.
+   *
+   * A name of the form `handler:key` lets many timers share one handler, which receives the key. A name has at most 256
+   * characters, and timers count toward the size of the state.
+   *
+   * @example
+   * ```ts
+   * ctx.setTimer(`hold:${seat}`, '10m') // Runs timers.hold(ctx, seat).
+   * ```
    */
   setTimer(name: string, delay: Duration): void
   /** Cancels the timer with this name. Does nothing if the timer is not set. */
   cancelTimer(name: string): void
+  /**
+   * Deletes the entity when the handler returns: its state and timers at once, and its log after the retention. The
+   * handler's reply and events are committed, and all messages that the entity has sent are still delivered. A later
+   * command starts from the initial state.
+   *
+   * @example
+   * ```ts
+   * checkOut(ctx) {
+   *   ctx.send(Order, ctx.id).place(ctx.state.items)
+   *   ctx.delete()
+   * }
+   * ```
+   */
+  delete(): void
   /**
    * Sends a message, which calls a command of another entity after this handler's changes are committed. Messages are
    * delivered exactly once, and in order per receiver. The reply is discarded. A rejection or failure is passed to the
@@ -93,11 +120,19 @@ export interface EntityModel<S, E> {
   readonly migrations?: Readonly<Record<number, (old: never) => unknown>>
   /**
    * The minimum time for which commits are kept, at least one second. `stateAt`, event watchers and the deduplication
-   * of retries depend on this history. The current state is kept forever.
+   * of retries depend on this history. The current state is kept until the entity is deleted. With `'forever'`, the
+   * log of a deleted entity is kept for one day.
    *
    * @defaultValue `'1h'`
    */
   readonly retention?: Duration | 'forever'
+  /**
+   * Deletes an entity that has had no call, message or timer for this long, at least one second. Queries and watchers
+   * do not count as activity. An entity does not expire while it has timers or undelivered messages.
+   *
+   * @defaultValue Entities never expire.
+   */
+  readonly expireAfter?: Duration
   /**
    * The number of shards, from 1 to 65,536. It cannot be changed once the type has been hosted. A shard lives on one
    * host and in one range, and its entities share write batches.
@@ -114,8 +149,8 @@ export interface EntityBehavior<S, E, C, V> {
    * the entity is loaded, so they may use randomness.
    */
   readonly commands: C
-  /** A handler for each timer name that is passed to {@link Context.setTimer}. */
-  readonly timers?: Readonly<Record<string, (ctx: Context<S, E>) => void>>
+  /** The handlers for {@link Context.setTimer}. `key` is the part of the timer's name after the first colon, or `''`. */
+  readonly timers?: Readonly<Record<string, (ctx: Context<S, E>, key: string) => void>>
   /**
    * Read-only functions of the state, for `query` and `watch`. Over HTTP, the argument after the state is the caller.
    */

@@ -15,11 +15,13 @@ import { keys } from '../entity/rows.js'
 import { type TaskDefinition, tasksIn } from '../workflow/task.js'
 import type { AppContext } from './caller/built-in.js'
 import { ConsumerClient } from './caller/consumer.js'
+import { deleteEntity, listEntities } from './caller/entities.js'
 import { callTimeoutMs, EntityHandle, type HandleSettings } from './caller/handle.js'
 import { RequestTracker } from './caller/requests.js'
 import { RunHandle, startRun } from './caller/run.js'
 import { RunQuery } from './caller/runs.js'
 import type { EntityAddress } from './messages.js'
+import { withMemoryOptions } from './owner/memory.js'
 import { ShardOwner } from './owner/owner.js'
 import type { AppPorts, HostListener } from './ports.js'
 import { registerEntityType, rejectIfRestored } from './register.js'
@@ -30,7 +32,7 @@ import { Router } from './routing/router.js'
 import type { RunFilter, RunList, StartOptions } from './run-types.js'
 import { Worker } from './runs/worker.js'
 import { coalesced, every } from './timing.js'
-import type { App, AppOptions } from './types.js'
+import type { App, AppOptions, ListEntitiesOptions } from './types.js'
 
 export const DEFAULT_TIMEOUT_MS = 10_000
 /** How long a stopping host waits for the store: once for its last batches, and once more to delete its host row. */
@@ -43,6 +45,7 @@ export const APP_OPTION_TYPES = {
   name: 'a string',
   ...DEFINITION_OPTION_TYPES,
   timeout: 'a duration or undefined',
+  memory: 'an object or undefined',
 } as const
 
 /**
@@ -58,7 +61,11 @@ export async function openApp(ports: AppPorts, options: AppOptions): Promise<App
   const modules = listedDefinitions(options)
   const definitions = definitionsIn(modules)
   const tasks = tasksIn(modules)
-  const app = new AppImpl(ports, name, callTimeoutMs(timeout))
+  const app = new AppImpl(
+    { ...ports, limits: withMemoryOptions(ports.limits, options.memory) },
+    name,
+    callTimeoutMs(timeout),
+  )
   try {
     await app.open(definitions, tasks)
   } catch (error) {
@@ -169,6 +176,14 @@ class AppImpl implements App {
     return new ConsumerClient(this.#context, of)
   }
 
+  listEntities(definition: unknown, options: ListEntitiesOptions = {}): AsyncIterable<string> {
+    return listEntities(this.#context, typeNameOf(definition), options)
+  }
+
+  async deleteEntity(definition: unknown, id: string): Promise<boolean> {
+    return deleteEntity(this.#context, targetOf(definition, id))
+  }
+
   async resumeEntity(definition: unknown, id: string): Promise<void> {
     await this.#context.requests.query({ op: 'resume', ...targetOf(definition, id) }, this.#settings.timeoutMs).promise
   }
@@ -248,9 +263,14 @@ class AppImpl implements App {
 }
 
 function targetOf(definition: unknown, id: string): EntityAddress {
-  if (typeof definition === 'string') expectName('the entity type', definition)
   expectId('the id', id)
-  return { type: typeof definition === 'string' ? definition : definitionOf(definition).type, id }
+  return { type: typeNameOf(definition), id }
+}
+
+function typeNameOf(definition: unknown): string {
+  if (typeof definition !== 'string') return definitionOf(definition).type
+  expectName('the entity type', definition)
+  return definition
 }
 
 /** Returns a random base-32 string, with five bits per character. */

@@ -1,4 +1,4 @@
-/** Reads and trims an entity's log. Log rows are immutable, so these functions do not require owning the shard. */
+/** Reads an entity's log. Log rows are immutable, so these functions do not require owning the shard. */
 
 import type { Holdfast } from '../../client/types.js'
 import { HoldfastError } from '../../common/base/errors.js'
@@ -16,7 +16,6 @@ import {
   type Suspension,
 } from '../entity/rows.js'
 import { decode } from '../entity/values.js'
-import type { AppPorts } from './ports.js'
 
 /** An encoded row of an entity: a commit, a snapshot, or its suspension. */
 export interface LogRow {
@@ -29,6 +28,7 @@ export interface LogRow {
 /** Most readers need only the newest rows, so pages start small. */
 const FIRST_PAGE_ROWS = 24
 const PAGE_ROWS_MAX = 1_000
+const TAIL_ATTEMPTS_MAX = 10
 
 /**
  * Yields rows from revision `upTo` backward, each snapshot after its commit. Without `upTo`, it starts with the
@@ -51,10 +51,10 @@ export async function* rowsNewestFirst(db: Holdfast, entity: EntityKey, upTo?: n
 export async function* rowsOldestFirst(
   db: Holdfast,
   entity: EntityKey,
-  { after = 0, upTo = Number.MAX_SAFE_INTEGER } = {},
+  { after = 0, upTo = Number.MAX_SAFE_INTEGER, limit = Number.POSITIVE_INFINITY } = {},
 ): AsyncGenerator<LogRow> {
   const span = { start: keys.commit(entity, upTo), end: keys.commit(entity, after) }
-  for await (const { key, value, version } of db.scan<Uint8Array>({ ...span, reverse: true, raw: true })) {
+  for await (const { key, value, version } of db.scan<Uint8Array>({ ...span, limit, reverse: true, raw: true })) {
     yield rowOf(key as RowKey, value, version)
   }
 }
@@ -73,6 +73,22 @@ export interface StoredEntity {
  * @throws HoldfastError `COMPACTED` if the required snapshot was trimmed, or `DATA_LOSS` if a commit is missing.
  */
 export async function readTail(db: Holdfast, entity: EntityKey, upTo?: number): Promise<StoredEntity> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await scanTail(db, entity, upTo)
+    } catch (error) {
+      // Between two pages, a newer snapshot may have been written and the older rows trimmed.
+      if (!(error instanceof LogTrimmedError) || upTo !== undefined || attempt === TAIL_ATTEMPTS_MAX) throw error
+    }
+  }
+}
+
+/** Returns whether a log belongs to an entity that has been created and not deleted. */
+export function entityExists(tail: LogTail | null): boolean {
+  return tail !== null && tail.snapshot.createdRevision !== null
+}
+
+async function scanTail(db: Holdfast, entity: EntityKey, upTo?: number): Promise<StoredEntity> {
   const commits: Commit[] = []
   let suspension: StoredEntity['suspension'] = null
   let revision = 0
@@ -98,11 +114,7 @@ export async function readTail(db: Holdfast, entity: EntityKey, upTo?: number): 
     commitBytes += row.bytes.length
   }
   if (revision === 0) return { tail: null, snapshotAt: 0, suspension }
-  if (commits.at(-1)!.isOrigin !== true) {
-    // Between two pages, a newer snapshot may have been written and the older rows trimmed. If so, start again.
-    if (upTo === undefined && (await hasCommit(db, entity, { above: revision }))) return readTail(db, entity)
-    throw trimmedError(entity, revision)
-  }
+  if (commits.at(-1)!.isOrigin !== true) throw trimmedError(entity, revision)
   const tail = {
     snapshot: emptySnapshotBefore(commits.at(-1)!),
     revision,
@@ -111,11 +123,6 @@ export async function readTail(db: Holdfast, entity: EntityKey, upTo?: number): 
     commitBytes,
   }
   return { tail: { ...tail, commits: commits.reverse() }, snapshotAt: 0, suspension }
-}
-
-async function hasCommit(db: Holdfast, entity: EntityKey, { above }: { above: number }): Promise<boolean> {
-  for await (const row of rowsNewestFirst(db, entity)) if (row.rowType === 'commit') return row.revision > above
-  return false
 }
 
 /** A `COMPACTED` error for trimmed entity history. Unlike the store's own `COMPACTED`, it persists on retry. */
@@ -135,33 +142,11 @@ export function trimmedError(entity: EntityKey, revision: number): HoldfastError
   return new LogTrimmedError('COMPACTED', `commit ${revision} of ${entityName(entity)} is no longer kept; ${advice}`)
 }
 
-/**
- * Deletes all rows older than the last snapshot written before `beforeMs`. The oldest rows are deleted first, so the
- * log never has a gap.
- */
-export async function trimLog({ db, limits }: AppPorts, entity: EntityKey, beforeMs: number): Promise<void> {
-  const span = { start: keys.commit(entity, Number.MAX_SAFE_INTEGER), end: keys.commit(entity, 0) }
-  const older: RowKey[] = []
-  let obsolete = 0
-  const deleteBatch = async () => {
-    const batch = older.splice(0, Math.min(obsolete, limits.commitRowsMax))
-    obsolete -= batch.length
-    await db.batch(batch.map((key) => ({ delete: key })))
-  }
-  for await (const { key, version } of db.scan({ ...span, reverse: true, keysOnly: true })) {
-    if (versionMs(version as Version) >= beforeMs) break
-    if (rowTypeOf(key as RowKey) === 'snapshot') obsolete = older.length
-    older.push(key as RowKey)
-    while (obsolete >= limits.commitRowsMax) await deleteBatch()
-  }
-  if (obsolete > 0) await deleteBatch()
-}
-
 function rowOf(key: RowKey, bytes: Uint8Array, version: number): LogRow {
   return { rowType: rowTypeOf(key), revision: -(key[2] as number), bytes, version }
 }
 
-function rowTypeOf({ length }: RowKey): LogRow['rowType'] {
+export function rowTypeOf({ length }: RowKey): LogRow['rowType'] {
   if (length === 2) return 'suspension'
   return length === 3 ? 'commit' : 'snapshot'
 }

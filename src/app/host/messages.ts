@@ -87,6 +87,8 @@ export type HostRequest =
   | PollRequest
   | (EntityAddress & { readonly op: 'state'; readonly revision: number | null })
   | (EntityAddress & { readonly op: 'resume' })
+  /** Deletes the entity that existed at `revision`. A late retry therefore cannot delete a re-created entity. */
+  | (EntityAddress & { readonly op: 'delete'; readonly revision: number })
 
 /**
  * One update for a watcher. `bytes` encodes a commit's events, a view's `Outcome`, or a patch to the previous value.

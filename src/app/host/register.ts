@@ -6,13 +6,21 @@ import { writeOrigins } from './consumers/source.js'
 import type { AppPorts } from './ports.js'
 
 /**
- * Checks a definition against the stored `EntityTypeRow`, and updates the row if the definition's version is new.
+ * Checks a definition against the stored `EntityTypeRow`, and updates the row if the definition's version or
+ * `retentionHold` is new.
  *
  * @throws HoldfastError `INVALID_ARGUMENT` if the type is stored with a different category, source or shard count.
  */
-export async function registerEntityType(ports: AppPorts, app: string, definition: EntityDefinition): Promise<void> {
+export async function registerEntityType(
+  ports: Pick<AppPorts, 'db' | 'logger'>,
+  app: string,
+  definition: EntityDefinition,
+): Promise<void> {
   const { category, type, shards, schemaVersion } = definition
-  const source = isConsumer(definition) && { source: definition.source.type }
+  const source = isConsumer(definition) && {
+    source: definition.source.type,
+    retentionHoldMs: definition.retentionHoldMs,
+  }
   const key = keys.entityTypes(app, type)
   const current: EntityTypeRow = {
     category,
@@ -39,8 +47,9 @@ export async function registerEntityType(ports: AppPorts, app: string, definitio
     ports.logger.log('warn', `${type} has a new ${added.join(', ')}, but is still version ${schemaVersion}; ${advice}`)
   }
   if (isConsumer(definition)) await registerEntityType(ports, app, definition.source)
-  if (stored.schemaVersion >= schemaVersion) return
-  if (isConsumer(definition) && definition.isFromNow) await writeOrigins(ports.db, app, definition)
+  if (stored.schemaVersion >= schemaVersion && stored.retentionHoldMs === current.retentionHoldMs) return
+  if (entry === undefined && isConsumer(definition) && definition.isFromNow)
+    await writeOrigins(ports.db, app, definition)
   try {
     await ports.db.put(key, current, { ifVersion: entry?.version ?? 0, codec: 'msgpack' })
   } catch (error) {

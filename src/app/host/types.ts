@@ -32,6 +32,52 @@ export interface AppOptions extends AppDefinitions {
    * @defaultValue `'10s'`
    */
   readonly timeout?: Duration | undefined
+  /** Limits on the entities and runs that a host keeps in memory. */
+  readonly memory?: MemoryOptions | undefined
+}
+
+/**
+ * A host's memory limits. Above a limit, the least recently used entities are evicted, and their next use loads them
+ * again. An entity that is being watched or has a call in progress is not evicted.
+ */
+export interface MemoryOptions {
+  /**
+   * The maximum number of entities in memory.
+   *
+   * @defaultValue 100,000
+   */
+  readonly maxEntities?: number | undefined
+  /**
+   * The maximum total size of their states, in encoded bytes.
+   *
+   * @defaultValue 256 MiB
+   */
+  readonly maxBytes?: number | undefined
+  /**
+   * How many of those bytes are kept as objects, which take about three times the space. Beyond this, rarely used
+   * states are decoded for each call.
+   *
+   * @defaultValue 16 MiB
+   */
+  readonly maxDecodedBytes?: number | undefined
+  /**
+   * An entity that has not been used for this long is evicted.
+   *
+   * @defaultValue `'1m'`
+   */
+  readonly idleTimeout?: Duration | undefined
+}
+
+/** The options of {@link App.listEntities}. */
+export interface ListEntitiesOptions {
+  /**
+   * Lists only suspended entities.
+   *
+   * @defaultValue false
+   */
+  readonly suspended?: boolean | undefined
+  /** Continues an earlier listing after this id, which need not exist any more. */
+  readonly after?: string | undefined
 }
 
 /** The options of {@link HandleMethods.withOptions}. */
@@ -75,7 +121,7 @@ export interface WatchOptions {
 export type ViewCall<V, Name extends keyof V> = readonly [Name, ...Arguments<V[Name]>]
 
 /**
- * The methods that every entity handle has. A revision is the number of a commit in the entity's log, starting at 1.
+ * The methods that every entity handle has. A revision is the number of a commit in the entity's log.
  */
 export interface HandleMethods<S, E, C, V> {
   /** Returns a handle whose commands see this name as `ctx.caller`. The name cannot contain `/`. */
@@ -119,11 +165,14 @@ export interface HandleMethods<S, E, C, V> {
     options: WatchOptions & { readonly view: ViewCall<V, Name>; readonly mode: 'patches' },
   ): AsyncIterable<{ revision: number; patch: Patch }>
   /**
-   * Yields the events of every commit that has any, in order and without gaps.
+   * Yields the events of every commit that has any, in order and without gaps. A commit that deletes the entity is
+   * yielded with `deleted: true`, even if it has no events.
    *
    * @throws HoldfastError `COMPACTED` if the next commit is no longer retained.
    */
-  watch(options: WatchOptions & { readonly mode: 'events' }): AsyncIterable<{ revision: number; events: EventOf<E>[] }>
+  watch(
+    options: WatchOptions & { readonly mode: 'events' },
+  ): AsyncIterable<{ revision: number; events: EventOf<E>[]; deleted?: true }>
 }
 
 /**
@@ -145,7 +194,7 @@ export interface App extends WorkflowClient {
   /** This process's generated host name, or null if it hosts nothing. */
   readonly host: string | null
   /**
-   * Returns a handle to an entity, without any I/O. The entity is created by its first call.
+   * Returns a handle to an entity, without any I/O. The entity is created by its first successful command.
    *
    * @throws HoldfastError `INVALID_ARGUMENT` unless `id` has 1 to 256 characters.
    * @example
@@ -158,6 +207,28 @@ export interface App extends WorkflowClient {
   entity(type: string, id: string): Handle<unknown, Untyped, Untyped, Untyped>
   /** Returns a handle to a consumer, given its definition or its name. This does no I/O. */
   consumer(definition: Consumer | string): ConsumerHandle
+  /**
+   * Iterates over the ids of the existing entities of a type, in an arbitrary but stable order. It needs no running
+   * host. Entities that are created or deleted meanwhile may or may not be included.
+   *
+   * @throws HoldfastError `INVALID_ARGUMENT` if the type has never been hosted.
+   * @example
+   * ```ts
+   * for await (const id of app.listEntities(Cart)) console.log(id)
+   * ```
+   */
+  listEntities(definition: Entity | string, options?: ListEntitiesOptions): AsyncIterable<string>
+  /**
+   * Deletes an entity as `ctx.delete()` does, even if it is suspended. Resolves with false if there was no such entity.
+   * It does not wait for calls that are still in flight, which can create the entity again.
+   *
+   * @throws HoldfastError `OUTCOME_UNKNOWN` if no host confirms the deletion within the timeout.
+   * @example
+   * ```ts
+   * await app.deleteEntity(Cart, 'ann')
+   * ```
+   */
+  deleteEntity(definition: Entity | string, id: string): Promise<boolean>
   /** Resumes a suspended entity. Does nothing if the entity is not suspended. */
   resumeEntity(definition: Entity | string, id: string): Promise<void>
   /** Returns this process's estimate of the cluster's time, in milliseconds since the Unix epoch. */

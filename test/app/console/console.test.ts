@@ -164,6 +164,15 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
     await expect.poll(() => shop.entity(Counter, 'all').query('count'), LONG_WAIT).toBe(35)
   })
 
+  it('deletes an entity', async () => {
+    await shop.entity(Counter, 'obsolete').add(2)
+    await follow('entities', 'counter', 'obsolete')
+    await page.getByLabel("This can't be undone").check()
+    await click('button', 'Delete entity')
+    expect(await text()).toMatch(/This entity was deleted.*operator\s+entity deleted/s)
+    expect(await shop.entity(Counter, 'obsolete').query('count')).toBe(0)
+  })
+
   it('skips a dead letter', async () => {
     await shop.entity(Counter, 'odd').add(1)
     await expect.poll(deadLetters, LONG_WAIT).toBe(1)

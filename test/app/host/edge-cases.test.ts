@@ -128,21 +128,24 @@ describe("an entity's log", () => {
     ))
 
   it('is read again if it is trimmed between two pages', () =>
-    scenario({ modules: [listEntity({ shards: 1, retention: '1s' })] }, async ({ app, cluster }) => {
-      const list = app.entity(List, 'a')
-      for (const _ of upTo(40)) await list.add('x')
-      const scan = cluster.db.scan.bind(cluster.db)
-      let pages = 0
-      async function* slowScan(options: Parameters<typeof scan>[0]) {
-        for (const _ of upTo(++pages === 2 ? 3 : 0)) {
-          await list.add('x'.repeat(50_000))
-          await cluster.clock.sleep(2_000)
+    scenario(
+      { modules: [listEntity({ shards: 1, retention: '1s' })], limits: { timerIndexPeriodMs: 500 } },
+      async ({ app, cluster }) => {
+        const list = app.entity(List, 'a')
+        for (const _ of upTo(40)) await list.add('x')
+        const scan = cluster.db.scan.bind(cluster.db)
+        let pages = 0
+        async function* slowScan(options: Parameters<typeof scan>[0]) {
+          for (const _ of upTo(++pages === 2 ? 3 : 0)) {
+            await list.add('x'.repeat(50_000))
+            await cluster.clock.sleep(2_000)
+          }
+          yield* scan(options)
         }
-        yield* scan(options)
-      }
-      const { tail } = await readTail({ scan: slowScan } as never, { shard: ['test', 'list', 0], id: 'a' })
-      expect(tail!.revision).toBeGreaterThan(40)
-    }))
+        const { tail } = await readTail({ scan: slowScan } as never, { shard: ['test', 'list', 0], id: 'a' })
+        expect(tail!.revision).toBeGreaterThan(40)
+      },
+    ))
 
   it('is read again if its scan falls below the GC threshold', () =>
     scenario({ modules: [listEntity({ shards: 1 })] }, async ({ app, hosts }) => {
@@ -160,26 +163,32 @@ describe("an entity's log", () => {
     }))
 
   it('is trimmed in batches as large as those that wrote it', () =>
-    scenario({ modules: [listEntity({ retention: '1s' })] }, async ({ app, cluster, hosts }) => {
-      await Promise.all(upTo(400).map(() => app.entity(List, 'a').clear()))
-      await cluster.clock.sleep(2_000)
-      const batch = vi.spyOn((hosts[0] as SimHost).db, 'batch')
-      await app.entity(List, 'a').add('x'.repeat(5_000))
-      await cluster.clock.sleep(500)
-      expect(batch.mock.calls.filter(([[first]]) => 'delete' in first!)).toHaveLength(1)
-    }))
+    scenario(
+      { modules: [listEntity({ retention: '1s' })], limits: { timerIndexPeriodMs: 500 } },
+      async ({ app, cluster, hosts }) => {
+        await Promise.all(upTo(400).map(() => app.entity(List, 'a').clear()))
+        await app.entity(List, 'a').add('x'.repeat(5_000))
+        const batch = vi.spyOn((hosts[0] as SimHost).db, 'batch')
+        await cluster.clock.sleep(2_500)
+        const deletes = batch.mock.calls.map(([operations]) => operations.filter((each) => 'delete' in each).length)
+        expect(Math.max(...deletes)).toBeGreaterThan(400)
+      },
+    ))
 })
 
 describe('a caller knows the cluster time', () => {
   it('if it starts before the hosts', () =>
-    scenario({ modules: [listEntity({ retention: '1s' })], limits: { snapshotAfterBytes: 1 } }, async (fixture) => {
-      const { app, cluster, hosts } = fixture
-      for (const n of upTo(6)) await Promise.all([app.entity(List, 'a').add(n), cluster.clock.sleep(1_000)])
-      await hosts[0]!.close()
-      const early = await cluster.app({ name: 'test' })
-      const [length] = await Promise.all([early.entity(List, 'a').add(7), hosts[0]!.restart()])
-      expect(length).toBe(7)
-    }))
+    scenario(
+      { modules: [listEntity({ retention: '1s' })], limits: { snapshotAfterBytes: 1, timerIndexPeriodMs: 500 } },
+      async (fixture) => {
+        const { app, cluster, hosts } = fixture
+        for (const n of upTo(6)) await Promise.all([app.entity(List, 'a').add(n), cluster.clock.sleep(1_000)])
+        await hosts[0]!.close()
+        const early = await cluster.app({ name: 'test' })
+        const [length] = await Promise.all([early.entity(List, 'a').add(7), hosts[0]!.restart()])
+        expect(length).toBe(7)
+      },
+    ))
 })
 
 describe('a message to an entity type without a host', () => {

@@ -152,7 +152,7 @@ describe('history', () => {
 
   it('provides every revision until it is trimmed, and then fails instead of skipping or repeating', () =>
     scenario(
-      { modules: [listEntity({ retention: '5s' })], limits: { snapshotAfterBytes: 300 } },
+      { modules: [listEntity({ retention: '5s' })], limits: { snapshotAfterBytes: 300, timerIndexPeriodMs: 1_000 } },
       async ({ app, cluster }) => {
         const list = app.entity(List, 'a')
         const first = list.withOptions({ idempotencyKey: app.idempotencyKey() })

@@ -42,7 +42,8 @@ describe('a consumer', () => {
         partitions: 3,
         lag: 1,
         deadLetters: [],
-        gaps: 0,
+        missed: 0,
+        retentionHoldMs: 7 * 86_400_000,
       })
       await host.restart()
       await cluster.clock.sleep(1_000)
@@ -104,18 +105,6 @@ describe('a consumer', () => {
     })
   })
 
-  it('reports a gap where retention has deleted commits', () => {
-    const Short = listEntity({ retention: '1s' })
-    const { notes, batches } = recordingConsumer({ source: Short })
-    return scenario({ modules: [Short], limits: { snapshotAfterBytes: 1 } }, async ({ app, cluster }) => {
-      for (const n of upTo(12)) await Promise.all([app.entity(Short, 'a').add(n), cluster.clock.sleep(400)])
-      const host = await cluster.host({ name: 'test', modules: [notes] })
-      await cluster.clock.sleep(1_000)
-      expect(await app.consumer(notes).status()).toMatchObject({ lag: 0, gaps: 1 })
-      expect(host.logs.join()).toContain(`commit ${batches[0]![0]} of list/a is the oldest one retained`)
-    })
-  })
-
   it('keeps consuming while retries of dead letters hang', () => {
     let mustHang = false
     const { notes, batches } = recordingConsumer({ maxAttempts: 1, timeout: '2s' }, (item) => {
@@ -154,7 +143,7 @@ describe('a consumer', () => {
       app = await cluster.app({ name: 'test' })
       await Promise.all([add(6), cluster.clock.sleep(3_000)])
       expect(batches.flat()).toEqual(upTo(6))
-      expect(await app.consumer(notes).status()).toMatchObject({ lag: 0, gaps: 0 })
+      expect(await app.consumer(notes).status()).toMatchObject({ lag: 0, missed: 0 })
     }
     await cluster.run(run, { timeout: 1_000_000 })
   })

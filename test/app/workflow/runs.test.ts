@@ -162,7 +162,7 @@ describe('a run', () => {
       expect(await short.result()).toBe(2)
       await cluster.clock.sleep(6_000)
       expect(await all(cluster.db.scan({ prefix: [['$app', 'test', 'flow', 0]] }))).toMatchObject([
-        { value: { bufferedEntries: [] } },
+        { value: expect.not.objectContaining({ bufferedEntries: expect.anything() }) },
       ])
       expect(await (await app.start(flow, 2, { id: 'long' })).result()).toBe(4)
     })

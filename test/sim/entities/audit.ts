@@ -1,9 +1,9 @@
 /** Invariant checks over the complete history of the store. Each generator yields the violations that it finds. */
 import { isDeepStrictEqual } from 'node:util'
-import type { ShardRecord } from '../../../src/app/entity/rows.js'
+import { type ShardRecord, startsLog } from '../../../src/app/entity/rows.js'
 import { LogCheck } from '../../../src/app/host/inspect/check-log.js'
 import type { Ledger, LedgerCommit, Log } from './ledger.js'
-import { type Account, OPENING_BALANCE } from './model.js'
+import { type Account, newAccount, OPENING_BALANCE } from './model.js'
 import type { EntityPlan } from './plan.js'
 
 /** Yields a line for each timer and message that is still pending. */
@@ -26,7 +26,10 @@ export function* auditLogs(ledger: Ledger, plan: EntityPlan): Generator<string> 
     for (const problem of [...auditLog(log), ...auditTimes(log, plan)]) yield `${name}: ${problem}`
     if (log.key.shard[1] === 'register') continue
     for (const [revision, { state }] of log.snapshots) {
-      const matchesReplay = isDeepStrictEqual((state as Account).shown, ledger.shownBy(name)[revision])
+      const matchesReplay = isDeepStrictEqual(
+        ((state as Account | null) ?? newAccount()).shown,
+        ledger.shownBy(name)[revision],
+      )
       if (!matchesReplay) yield `${name}: snapshot ${revision} differs from a replay of the log`
     }
   }
@@ -43,7 +46,7 @@ export function* auditMessages(ledger: Ledger): Generator<string> {
       const receiver = `${type}/${to}`
       const run = ledger.commitsOf(receiver).find(({ call }) => call?.id === id)
       if (ledger.deadLetters.has(id)) {
-        if (!isTrimmedSince(ledger.commitsOf(receiver), issuedAt))
+        if (!isTrimmedSince(ledger.commitsOf(receiver), issuedAt) && !isAnyPurgedSince(ledger, type, issuedAt))
           yield `the message ${id} was dead-lettered although its outcome was known`
         if (run?.events === undefined) surplus += args[0] as number
       } else if (run === undefined) yield `the message ${id} never reached ${receiver}`
@@ -62,6 +65,13 @@ function isTrimmedSince(commits: readonly LedgerCommit[], sinceMs: number): bool
   return oldest !== undefined && oldest.revision > 1 && oldest.timeMs >= sinceMs
 }
 
+/** Whether a log with a commit from this time on was purged. Its shard no longer knows which entity it belonged to. */
+function isAnyPurgedSince({ logs }: Ledger, type: string, sinceMs: number): boolean {
+  const endsPurgedLog = ({ timeMs, trimmedMs }: LedgerCommit, at: number, commits: readonly LedgerCommit[]) =>
+    timeMs >= sinceMs && Number.isFinite(trimmedMs) && (at === commits.length - 1 || commits[at + 1]!.isFirst)
+  return [...logs.values()].some(({ key, commits }) => key.shard[1] === type && commits.some(endsPurgedLog))
+}
+
 function* auditShardRecords(shardRecords: readonly ShardRecord[]): Generator<string> {
   for (const [at, record] of shardRecords.slice(1).entries()) {
     const before = shardRecords[at]!
@@ -72,10 +82,14 @@ function* auditShardRecords(shardRecords: readonly ShardRecord[]): Generator<str
 }
 
 function auditLog({ key, commits, snapshots }: Log): string[] {
-  const problems = commits[0]?.revision === 1 ? [] : ['it never had commit 1']
+  const problems = commits[0] && startsLog(commits[0].revision, commits[0]) ? [] : ['it never had a first commit']
   const check = new LogCheck(key, undefined, (problem) => problems.push(problem))
   for (const commit of commits) {
     const { revision, outcome = {}, events, timers, sends } = commit
+    if (commit.isFirst && check.revision > 0) {
+      if (check.exists) problems.push(`its log was purged before commit ${revision}, although it existed`)
+      check.revision = revision - 1
+    }
     if (snapshots.has(revision)) check.addSnapshot(revision, snapshots.get(revision)!)
     check.addCommit(revision, commit)
     const wasUnsuccessful = 'rejected' in outcome || 'failed' in outcome

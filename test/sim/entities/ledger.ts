@@ -60,9 +60,9 @@ export class Ledger {
     if (known !== undefined) return known
     const state = newAccount()
     const states = [copyOf(state.shown)]
-    for (const { events = [] } of this.commitsOf(name)) {
+    for (const { revision, events = [] } of this.commitsOf(name)) {
       for (const [event, data] of copyOf(events)) reducers[event as keyof typeof reducers](state, data as never)
-      states.push(copyOf(state.shown))
+      states[revision] = copyOf(state.shown)
     }
     this.#states.set(name, states)
     return states

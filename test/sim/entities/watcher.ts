@@ -61,24 +61,31 @@ export class Watcher {
     const who = `the watcher of ${this.#mode} of ${this.#name}`
     for (const { after, revision, value } of this.#seen) {
       const skips =
-        this.#mode === 'events' && commits.slice(after, revision - 1).some(({ events }) => events !== undefined)
-      if (revision <= after || skips) yield `${who} got commit ${revision} after ${after}`
+        this.#mode === 'events' &&
+        commits.some((each) => each.revision > after && each.revision < revision && each.events !== undefined)
+      // A view watcher returns to revision 0 if the log was purged, because no command had succeeded.
+      const isReset = revision === 0 && Number.isFinite(commits.find((each) => each.revision === after)?.trimmedMs)
+      if ((revision <= after && !isReset) || skips) yield `${who} got commit ${revision} after ${after}`
       if (!isDeepStrictEqual(value, this.#valueAt(ledger, revision)))
         yield `${who} got ${JSON.stringify(value)} for commit ${revision}`
     }
     for (const after of this.#compactedAfter) {
-      if (!Number.isFinite(commits[after]?.trimmedMs)) yield `${who} was denied commit ${after + 1}, which is kept`
+      const next = commits.find(({ revision }) => revision > after)
+      const endsLog = after > 0 && (next === undefined || next.isFirst)
+      const needed = endsLog ? commits.find(({ revision }) => revision === after) : next
+      if (!Number.isFinite(needed?.trimmedMs)) yield `${who} was denied commit ${after + 1}, which is kept`
     }
   }
 
   /** Yields a line if the watcher has not caught up yet. */
   *lag(ledger: Ledger): Generator<string> {
     const commits = ledger.commitsOf(this.#name)
+    const last = commits.at(-1)?.revision ?? 0
     const isBehind =
       this.#mode === 'events'
-        ? commits.slice(this.#from).some(({ events }) => events !== undefined)
-        : !isDeepStrictEqual(this.#seen.at(-1)?.value, this.#valueAt(ledger, commits.length))
-    if (isBehind) yield `the watcher of ${this.#mode} of ${this.#name} is at commit ${this.#from} of ${commits.length}`
+        ? commits.some(({ revision, events }) => revision > this.#from! && events !== undefined)
+        : !isDeepStrictEqual(this.#seen.at(-1)?.value, this.#valueAt(ledger, last))
+    if (isBehind) yield `the watcher of ${this.#mode} of ${this.#name} is at commit ${this.#from} of ${last}`
   }
 
   async #read(updates: AsyncIterable<Update>): Promise<void> {
@@ -94,7 +101,7 @@ export class Watcher {
   }
 
   #valueAt(ledger: Ledger, revision: number): unknown {
-    if (this.#mode === 'events') return ledger.commitsOf(this.#name)[revision - 1]?.events
+    if (this.#mode === 'events') return ledger.commitsOf(this.#name).find((each) => each.revision === revision)?.events
     const shown = ledger.shownBy(this.#name)[revision]
     return shown && views[this.#view]({ shown }, OPENING_BALANCE)
   }

@@ -87,10 +87,11 @@ export class ConsumerWorkload {
   async unfinishedWork(app: App): Promise<string[]> {
     const { List, Copy, shortLived } = this.hosted
     const copier = app.consumer(this.consumer)
-    const { lag, deadLetters, gaps } = await copier.status()
+    const { lag, deadLetters, missed } = await copier.status()
     const { running, completed } = await app.listRuns({ workflow: shortLived }).counts()
     if (deadLetters.length > 0) await copier.retry().catch(ignoreExpectedError)
-    if (lag + deadLetters.length + gaps > 0) return [`the consumer has ${JSON.stringify({ lag, deadLetters, gaps })}`]
+    if (lag + deadLetters.length + missed > 0)
+      return [`the consumer has ${JSON.stringify({ lag, deadLetters, missed })}`]
     if (running > 0 || (completed > 0 && 'timerIndexPeriodMs' in this.#world.plan.limits))
       return ['a short-lived run is not erased']
     const rows = new Map<unknown, unknown>()

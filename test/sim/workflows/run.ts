@@ -13,6 +13,7 @@ await runSuite({
   requiredEvents: [
     ...HOST_FAULTS.map((type) => `fault: ${type}`),
     'replicas on nodes that joined',
+    'entities deleted',
     ...['faults of nodes', 'splits', 'joins', 'leaves', 'deploys', 'erased', 'consumed', 'dead-lettered'],
     ...HISTORY_EVENT_TYPES.split(' '),
   ],

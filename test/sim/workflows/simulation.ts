@@ -5,6 +5,7 @@ import { type EntityJob, type EntityOutcome, simulateApp } from '../entities/sim
 import type { World } from '../entities/world.js'
 import { ConsumerWorkload } from './consumers.js'
 import { GraphWorkload, ignoreExpectedError } from './graphs.js'
+import { LifecycleWorkload } from './lifecycle.js'
 
 export const smallLimits: Readonly<Record<WorkLimitName, readonly number[]>> = {
   bufferedIndexEntriesMax: [0, 2],
@@ -34,26 +35,34 @@ export function randomWorkflowPlan(seed: number): EntityPlan {
 export function simulateWorkflows(job: EntityJob): Promise<EntityOutcome> {
   return simulateApp(job, randomWorkflowPlan(job.seed), (world) => {
     const [graphs, streams] = [new GraphWorkload(world), new ConsumerWorkload(world)]
-    // With odd seeds only the worker that joins later hosts the consumer, which then has to catch up by scanning.
-    const consumers = job.seed % 2 === 0 ? [streams.consumer] : []
+    const lifecycle = new LifecycleWorkload(world)
+    // With odd seeds only the worker that joins later hosts the consumers, which then have to catch up by scanning.
+    const consumers = job.seed % 2 === 0 ? [streams.consumer, lifecycle.consumer] : []
     return {
-      definitions: () => [graphs.workflow, graphs.tasks.near, streams.hosted, ...consumers],
+      definitions: () => [graphs.workflow, graphs.tasks.near, streams.hosted, lifecycle.entity, ...consumers],
       randomEntity: (random) => ({ type: random.pick(['graph', 'list']), id: 'a' }),
-      run: (fleet) => run(world, fleet, graphs, streams),
+      run: (fleet) => run(world, fleet, graphs, streams, lifecycle),
     }
   })
 }
 
-async function run(world: World, fleet: Fleet, graphs: GraphWorkload, streams: ConsumerWorkload): Promise<void> {
+async function run(
+  world: World,
+  fleet: Fleet,
+  graphs: GraphWorkload,
+  streams: ConsumerWorkload,
+  lifecycle: LifecycleWorkload,
+): Promise<void> {
   const db = world.cluster.client()
   const app = await fleet.start()
+  await lifecycle.registerConsumer()
   const addWorker = async () => {
     await world.sleep(world.cluster.random.fork('worker').between(0, world.plan.store.healedMs / 2))
-    await fleet.addExtraHost([graphs.tasks, streams.consumer])
+    await fleet.addExtraHost([graphs.tasks, streams.consumer, lifecycle.consumer])
   }
-  await Promise.all([fleet.run(db), addWorker(), graphs.drive(app), streams.drive(app)])
+  await Promise.all([fleet.run(db), addWorker(), graphs.drive(app), streams.drive(app), lifecycle.drive(app)])
   await fleet.stopSomeHosts()
-  const poll = (workload: GraphWorkload | ConsumerWorkload) =>
+  const poll = (workload: Pick<GraphWorkload, 'unfinishedWork'>) =>
     workload.unfinishedWork(app).catch((error) => {
       ignoreExpectedError(error)
       return [String(error)]
@@ -61,12 +70,13 @@ async function run(world: World, fleet: Fleet, graphs: GraphWorkload, streams: C
   const untilMs = world.cluster.nowMs + SETTLE_TIMEOUT_MS
   for (let pauseMs = 1_000; ; pauseMs += 250) {
     await world.sleep(pauseMs)
-    const unfinishedWork = [...(await poll(graphs)), ...(await poll(streams))]
+    const unfinishedWork = [...(await poll(graphs)), ...(await poll(streams)), ...(await poll(lifecycle))]
     if (unfinishedWork.length === 0) break
     if (world.cluster.nowMs > untilMs)
       return world.report([`${SETTLE_TIMEOUT_MS} ms after the last fault ${unfinishedWork.join('; ')}`])
   }
   await graphs.verify(app)
   await streams.verify(app)
+  await lifecycle.verify(app)
   await fleet.finish(db, EXPECTED_LINES)
 }

@@ -1,4 +1,5 @@
 import { readConsumer } from '../../host/inspect/consumers.js'
+import { describeRetentionHold } from '../commit-text.js'
 import { html } from '../html.js'
 import { action, count, link, PATHS, type Page, table, urlOf } from '../layout.js'
 import type { ConsoleRequest } from '../request.js'
@@ -7,7 +8,7 @@ import type { ConsoleRequest } from '../request.js'
 export async function consumersPage(request: ConsoleRequest): Promise<Page> {
   const consumers = await request.storedTypes('consumer')
   const all = await Promise.all(consumers.map(async (type) => ({ ...type, ...(await readConsumer(request.db, type)) })))
-  const rows = all.map(({ app, type, source, partitions, lag, deadLetters, gaps }) => {
+  const rows = all.map(({ app, type, source, partitions, lag, deadLetters, missed, retentionHoldMs }) => {
     const failed = deadLetters.reduce((sum, { commits }) => sum + commits, 0)
     return [
       app,
@@ -16,7 +17,12 @@ export async function consumersPage(request: ConsoleRequest): Promise<Page> {
       partitions,
       count(lag),
       count(failed),
-      count(gaps),
+      [
+        count(missed),
+        missed > 0 &&
+          action(urlOf('/consumers', { app, type, action: 'acknowledge' }), 'Acknowledge', { isIrreversible: true }),
+      ],
+      describeRetentionHold(retentionHoldMs),
     ]
   })
   const deadLetterSections = all.map(({ app, type, source, deadLetters }) => {
@@ -34,13 +40,26 @@ export async function consumersPage(request: ConsoleRequest): Promise<Page> {
       html`<h2>Dead letters of ${type}</h2>${retry}${table(['Entity', 'Error', 'Later commits waiting', ''], failed)}`
     )
   })
-  const headings = ['App', 'Consumer', 'Source', 'Partitions', 'Lag (commits)', 'Dead letters', 'Retention gaps']
+  const headings = [
+    'App',
+    'Consumer',
+    'Source',
+    'Partitions',
+    'Lag (commits)',
+    'Dead letters',
+    'Missed commits',
+    'Retention hold',
+  ]
   return { title: 'Consumers', body: [table(headings, rows, 'No consumers are registered yet.'), deadLetterSections] }
 }
 
-/** Skips the dead letter named by the `id` and `skip` parameters, or otherwise retries all of them. */
+/** Acknowledges missed commits, skips the dead letter named by `id` and `skip`, or retries all dead letters. */
 export async function repairConsumer(request: ConsoleRequest): Promise<string> {
   const { type } = await request.storedType('consumer')
+  if (request.optional('action') === 'acknowledge') {
+    await request.withApp((app) => app.consumer(type).acknowledgeMissed())
+    return `The missed commits of ${type} are acknowledged.`
+  }
   const revision = request.number('skip')
   await request.withApp((app) =>
     revision === undefined ? app.consumer(type).retry() : app.consumer(type).skip(request.text('id'), revision),

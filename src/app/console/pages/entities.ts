@@ -3,7 +3,7 @@ import { PendingWork } from '../../entity/pending-work.js'
 import { type Commit, entityName } from '../../entity/rows.js'
 import { decode } from '../../entity/values.js'
 import { entityIds, readHosts } from '../../host/inspect/lists.js'
-import { readTail, rowsNewestFirst } from '../../host/log.js'
+import { entityExists, readTail, rowsNewestFirst } from '../../host/log.js'
 import { causeOf, effectsOf } from '../commit-text.js'
 import { type Content, html } from '../html.js'
 import {
@@ -62,8 +62,7 @@ export async function entityPage(request: ConsoleRequest): Promise<Page> {
   const key = await request.entityKey('entity')
   const params = { app: key.shard[0], type: key.shard[1], id: key.id }
   const { tail, suspension } = await readTail(request.db, key)
-  if (tail === null && suspension === null)
-    throw new RejectedError('NOT_FOUND', `${entityName(key)} does not exist: it has never been called`)
+  if (tail === null && suspension === null) throw new RejectedError('NOT_FOUND', `${entityName(key)} does not exist`)
   const last = tail?.revision ?? 0
   const revision = Math.min(last, request.number('revision') ?? last)
   const revisionLink = (at: number, text: Content) => link(PATHS.entity, { ...params, revision: at }, text)
@@ -90,7 +89,12 @@ export async function entityPage(request: ConsoleRequest): Promise<Page> {
       }
       return [revisionLink(row.revision, row.revision), time(commit.timeMs), causeOf(commit), lines(effects)]
     })
+  const deletion =
+    entityExists(tail) || suspension !== null
+      ? action(urlOf(PATHS.entity, { ...params, action: 'delete' }), 'Delete entity', { isIrreversible: true })
+      : html`<p>This entity was deleted or never created. Its history is kept until the retention has passed.</p>`
   const body = html`${suspension && [note('bad', `Suspended: ${suspension.reason}`), action(urlOf(PATHS.entity, params), 'Resume entity')]}
+${deletion}
 <h2>State at revision ${count(revision)} of ${count(last)}</h2>
 ${search(PATHS.entity, params, [revision > 0 && revisionLink(revision - 1, '← Previous'), revision < last && revisionLink(revision + 1, 'Next →'), field('Revision', 'revision', revision, 'number')], 'Show')}
 <div id="state">${await stateAt(request, params, revision)}</div>
@@ -117,8 +121,13 @@ async function stateAt(
     )
 }
 
-export async function resumeEntity(request: ConsoleRequest): Promise<string> {
+/** Deletes the entity if the `action` parameter says so, and otherwise resumes it. */
+export async function repairEntity(request: ConsoleRequest): Promise<string> {
   const { shard, id } = await request.entityKey('entity')
+  if (request.optional('action') === 'delete')
+    return (await request.withApp((app) => app.deleteEntity(shard[1], id)))
+      ? 'Entity deleted.'
+      : 'The entity does not exist.'
   await request.withApp((app) => app.resumeEntity(shard[1], id))
   return 'Entity resumed.'
 }

@@ -32,11 +32,12 @@ export class ConsumerClient implements ConsumerHandle {
     }
   }
 
-  async retry(): Promise<void> {
-    const stored = await this.#stored()
-    await Promise.all(
-      shardsOf(stored).map(([, , partition]) => this.#call(partitionId(partition, stored.shards), 'retry')),
-    )
+  retry(): Promise<void> {
+    return this.#callAllPartitions('retry')
+  }
+
+  acknowledgeMissed(): Promise<void> {
+    return this.#callAllPartitions('acknowledgeMissed')
   }
 
   async skip(id: string, revision: number): Promise<void> {
@@ -55,6 +56,13 @@ export class ConsumerClient implements ConsumerHandle {
       'skip',
       id,
       revision,
+    )
+  }
+
+  async #callAllPartitions(command: string): Promise<void> {
+    const stored = await this.#stored()
+    await Promise.all(
+      shardsOf(stored).map(([, , partition]) => this.#call(partitionId(partition, stored.shards), command)),
     )
   }
 

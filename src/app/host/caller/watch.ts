@@ -61,7 +61,7 @@ async function awaitPoll(
 }
 
 function decodeUpdate(mode: AnyWatchOptions['mode'], { revision, bytes, isPatch }: Update): object {
-  if (mode === 'events') return { revision, events: decode(bytes) }
+  if (mode === 'events') return { revision, ...decode<object>(bytes) }
   if (isPatch === true) return { revision, patch: decode(bytes) }
   const value = unwrapOutcome(decode<Outcome>(bytes))
   return mode === 'patches' ? { revision, patch: [{ op: 'replace', path: '', value }] } : { revision, value }

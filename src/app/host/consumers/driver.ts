@@ -87,10 +87,13 @@ export class PartitionDriver implements ShardDriver {
     if ((await this.#state()).offset === null) {
       const key = keys.origin(shard.key, this.#definition.source.type, this.#definition.shards)
       const origin = await shard.fetch(() => readOrigin(this.#ports.db, key))
-      await this.#commit(new BatchEffects(), [], (ctx) => ctx.emit('advanced', { ...origin, deadLetters: [], gaps: 0 }))
+      await this.#commit(new BatchEffects(), [], (ctx) =>
+        ctx.emit('advanced', { ...origin, deadLetters: [], missed: 0 }),
+      )
     }
     const source = new SourceReader(
       this.#ports,
+      this.#definition.type,
       sourceShards(this.#definition, shard.key),
       (await this.#state()).offset!,
     )
@@ -144,17 +147,17 @@ export class PartitionDriver implements ShardDriver {
     deadLetters: readonly CommitId[],
   ): Promise<void> {
     const positions = Object.fromEntries(items.flatMap(({ position }) => (position ? [position] : [])))
-    const gaps = items.flatMap(({ gap }) => gap ?? [])
+    const missed = items.reduce((sum, item) => sum + (item.missed ?? 0), 0)
     await this.#commit(effects, rows, (ctx) => {
       const { watchCursor = ctx.state.offset!.watchCursor } =
         items.findLast((item) => item.watchCursor !== undefined) ?? {}
-      ctx.emit('advanced', { watchCursor, positions, deadLetters: deadLetters.map(({ id }) => id), gaps: gaps.length })
+      ctx.emit('advanced', { watchCursor, positions, deadLetters: deadLetters.map(({ id }) => id), missed })
     })
-    for (const gap of gaps)
-      this.#warn(
-        gap,
-        "is the oldest one retained, so earlier commits may have been missed; increase the entity's retention",
-      )
+    if (missed === 0) return
+    const { type, source } = this.#definition
+    const what = `consumer ${type} missed ${missed} commits of ${source.type}, which were deleted after its retentionHold`
+    const advice = `Repair its output, then run: holdfast consumer acknowledge ${type} --app ${this.#shard.key[0]}`
+    this.#ports.logger.log('error', `${what}. ${advice}`)
   }
 
   /**

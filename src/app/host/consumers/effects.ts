@@ -37,8 +37,8 @@ export async function runHandler(
   const effects = new BatchEffects()
   if (commits.length === 0) return effects
   const batch = commits.map(({ id, revision, bytes }) => {
-    const { timeMs, events } = decode<Commit>(bytes)
-    return { id, revision, timestamp: timeMs, events }
+    const { timeMs, events, deleted } = decode<Commit>(bytes)
+    return { id, revision, timestamp: timeMs, events, ...(deleted && { deleted }) }
   })
   const controller = new AbortController()
   const { signal } = controller

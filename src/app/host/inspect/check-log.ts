@@ -33,6 +33,11 @@ export class LogCheck {
     this.#report = report
   }
 
+  /** Whether the entity exists according to the rows added so far. */
+  get exists(): boolean {
+    return this.#snapshot?.createdRevision !== null
+  }
+
   /** Adds a snapshot. It must be added just before the commit with the same revision. */
   addSnapshot(revision: number, snapshot: Snapshot): void {
     this.#expectNoSnapshot()
@@ -86,7 +91,10 @@ export class LogCheck {
     if (this.pending !== null && diff(comparable(this.pending), comparable(pending)).length > 0) {
       this.#report(`snapshot ${this.revision}: pending timers or messages differ from those found by replaying the log`)
     }
-    const state = snapshot.schemaVersion === this.#definition?.schemaVersion ? this.#replay()?.state : undefined
+    // A creation or deletion cannot be replayed, because `initialState` need not be deterministic.
+    const isReplayable = this.exists && snapshot.createdRevision !== null
+    const state =
+      isReplayable && snapshot.schemaVersion === this.#definition?.schemaVersion ? this.#replay()?.state : undefined
     const [difference] = state === undefined ? [] : diff(state, snapshot.state)
     if (difference !== undefined) {
       const causes = 'a command or view changes the state, or a reducer was changed or is not deterministic'

@@ -46,6 +46,8 @@ export interface CheckedEntity {
   readonly type: string
   /** The entity's id. */
   readonly id: string
+  /** False if only a log remains, because the entity was deleted or none of its commands has succeeded. */
+  readonly exists: boolean
   /** The revision of the entity's last commit. */
   readonly revision: number
   /** The current state, or undefined if the entity's definition was not passed to `check`. */
@@ -134,6 +136,7 @@ class ShardCheck {
   readonly key: ShardKey
   readonly #context: CheckContext
   readonly #listed = new Set<string>()
+  readonly #inRetentionIndex = new Set<string>()
   readonly #timerIndex = new Map<string, number>()
   readonly #runIndexes = new RunIndexCheck()
   #record: ShardRecord | undefined
@@ -173,6 +176,7 @@ class ShardCheck {
   #addIndexRow(index: ShardIndex, rest: RowKey, value: unknown): void {
     const id = rest[index === 'timers' ? 1 : 0] as string
     if (index === 'all') this.#listed.add(id)
+    else if (index === 'retention') this.#inRetentionIndex.add(rest[1] as string)
     else if (index === 'status' || index === 'busy') this.#runIndexes.found([index, ...rest])
     else if (index === 'failedCommits') this.#report('warnings', '*', `commit ${rest[1]} of ${id} is dead-lettered`)
     else if (index === 'timers') {
@@ -208,7 +212,9 @@ class ShardCheck {
     if (shardNumber(id, shards) !== this.key[2]) report(`it does not belong in shard ${this.key[2]}`)
     if (listing?.status === 'stuck') this.#report('warnings', id, 'the run is stuck')
     if (listing !== null) this.#runIndexes.expect(id, listing)
-    else if (!this.#listed.delete(id)) report('it is missing from the index')
+    else if (this.#listed.delete(id) !== log.exists)
+      report(log.exists ? 'it is missing from the index' : 'it does not exist, but is in the index')
+    if (!log.exists && !this.#inRetentionIndex.has(id)) report('it does not exist, but its log will never be purged')
     if (firstMs !== null && (wakeAt === null || wakeAt > firstMs))
       report('its timer index entry is missing, or later than its pending work')
     else if (pending !== null && wakeAt !== pending.wakeAt)
@@ -217,10 +223,11 @@ class ShardCheck {
     if (oldest !== undefined && this.#context.nowMs - oldest.issuedAt > STUCK_MS) {
       this.#report('warnings', id, `${describe(oldest)} is not delivered yet; the log of its host says why`)
     }
-    result.entities++
+    if (log.exists) result.entities++
     onEntity?.({
       type: this.key[1],
       id,
+      exists: log.exists,
       revision,
       state,
       calls,

@@ -10,7 +10,7 @@ import { readShardRecords, type StoredEntityType, shardsOf } from './lists.js'
 
 /** Reads a consumer's lag and dead letters directly from the store, so no host is needed. */
 export async function readConsumer(db: Holdfast, consumer: StoredEntityType & EntityTypeRow): Promise<ConsumerStatus> {
-  const { app, source = '', shards: partitions } = consumer
+  const { app, source = '', shards: partitions, retentionHoldMs = null } = consumer
   const { shards } = (await db.get<EntityTypeRow>(keys.entityTypes(app, source)))!
   const states = await Promise.all(
     shardsOf(consumer).map((partition) => readPartition(db, partition, source, partitions)),
@@ -19,19 +19,21 @@ export async function readConsumer(db: Holdfast, consumer: StoredEntityType & En
   const sum = (numbers: readonly number[]) => numbers.reduce((a, b) => a + b, 0)
   const lag = sum(records.map((record) => record?.changes ?? 0)) - sum(states.flatMap(({ consumed }) => consumed))
   const deadLetters = states.flatMap((state) => state.deadLetters)
-  return { source, partitions, lag: Math.max(0, lag), deadLetters, gaps: sum(states.map(({ gaps }) => gaps)) }
+  const missed = sum(states.map((state) => state.missed))
+  return { source, partitions, lag: Math.max(0, lag) + missed, deadLetters, missed, retentionHoldMs }
+}
+
+/** Reads the committed state of a partition. One that has not started yet gets the offset at which it will start. */
+export async function readPartitionState(db: Holdfast, shard: ShardKey, source: string, partitions: number) {
+  const key = { shard, id: partitionId(shard[2], partitions) }
+  const { tail } = await readTail(db, key)
+  const state = new EntityMachine(partitionDefinition(shard[1], partitions), key, tail, appLimits)
+    .state as PartitionState
+  return { ...state, offset: state.offset ?? (await readOrigin(db, keys.origin(shard, source, partitions))) }
 }
 
 async function readPartition(db: Holdfast, shard: ShardKey, source: string, partitions: number) {
-  const key = { shard, id: partitionId(shard[2], partitions) }
-  const { tail } = await readTail(db, key)
-  const { offset, deadLetters, gaps } = new EntityMachine(
-    partitionDefinition(shard[1], partitions),
-    key,
-    tail,
-    appLimits,
-  ).state as PartitionState
-  const { positions } = offset ?? (await readOrigin(db, keys.origin(shard, source, partitions)))
+  const { offset, deadLetters, missed } = await readPartitionState(db, shard, source, partitions)
   const failures = []
   for (const { id, commits } of deadLetters) {
     for await (const { key: row, value } of db.scan<DeadLetterRow>({
@@ -46,5 +48,5 @@ async function readPartition(db: Holdfast, shard: ShardKey, source: string, part
       })
     }
   }
-  return { consumed: Object.values(positions).map(({ changes }) => changes), deadLetters: failures, gaps }
+  return { consumed: Object.values(offset.positions).map(({ changes }) => changes), deadLetters: failures, missed }
 }

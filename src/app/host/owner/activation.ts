@@ -1,7 +1,7 @@
 import { invalidArgument } from '../../../common/base/arguments.js'
 import { assertNever } from '../../../common/base/assert.js'
 import { HoldfastError } from '../../../common/base/errors.js'
-import { type Call, EntityMachine, type LogTail, type Step } from '../../entity/machine.js'
+import { type Call, EntityMachine, type LogTail, type Step, withoutState } from '../../entity/machine.js'
 import type { Outcome } from '../../entity/outcome.js'
 import { RecentCalls } from '../../entity/recent-calls.js'
 import {
@@ -36,6 +36,8 @@ import { EntityWatchers } from './watchers.js'
 /** The backoff before retrying a failed timer handler, `onRejected` handler or driver step. */
 const HANDLER_BACKOFF = { initialMs: 1_000, maxMs: 30_000 }
 const SEARCH_SWEEPS = 15
+/** An entity fires at most this many timers before it waits for their commit, so that other entities get a turn. */
+const TIMERS_PER_BATCH_MAX = 256
 const NEW_ENTITY: StoredEntity = { tail: null, snapshotAt: 0, suspension: null }
 
 /**
@@ -106,7 +108,6 @@ export class Activation implements ActiveEntity {
   #callFailures = 0
   #handlerFailures = 0
   #pausedUntilMs = 0
-  #trimmedMs = 0
   #sweepsInSearch = 0
   #lastTimerRevision = 0
 
@@ -152,7 +153,8 @@ export class Activation implements ActiveEntity {
         return this.#watchers.poll(machine, request, respond)
       case 'state':
         return this.shard.read(() => this.#stateAt(request.revision), {
-          done: respond,
+          done: (reply) =>
+            reply.type === 'failure' ? this.shard.confirmOwnership(() => respond(reply)) : respond(reply),
           failed: (error) => this.shard.confirmOwnership(() => respond(failureOf(error))),
         })
       case 'report':
@@ -163,6 +165,8 @@ export class Activation implements ActiveEntity {
       case 'resume':
         this.#setSuspension(null)
         return this.shard.commits.afterCommit(() => respond({ type: 'outcomes', outcomes: [encode({})] }))
+      case 'delete':
+        return this.#delete(request.revision, respond)
       default:
         return assertNever(request)
     }
@@ -189,8 +193,8 @@ export class Activation implements ActiveEntity {
     if (nowMs < this.#pausedUntilMs) return shard.setAlarm(this.key.id, this.#pausedUntilMs)
     // Wait until the previous timers are committed. Otherwise a timer that sets itself again would outrun the store.
     const mustWait = pending.firstTimerMs > nowMs || this.#lastTimerRevision > this.committed
-    const timers = mustWait ? [] : [...pending.timers].sort(([, a], [, b]) => a - b)
-    for (const [name] of timers) {
+    const timers = mustWait ? [] : [...pending.timers].filter(([, dueMs]) => dueMs <= nowMs)
+    for (const [name] of timers.sort(([, a], [, b]) => a - b).slice(0, TIMERS_PER_BATCH_MAX)) {
       const isDue = (pending.timers.get(name) ?? Number.POSITIVE_INFINITY) <= nowMs
       if (isDue && !this.#tryStep(machine, () => machine.fireTimer(name, nowMs))) return
       this.#lastTimerRevision = machine.revision
@@ -226,12 +230,14 @@ export class Activation implements ActiveEntity {
   }
 
   /**
-   * Deletes an idle entity. `rows` must delete all its rows except the run index entries. Calls that arrive meanwhile
+   * Erases an idle entity. `rows` must delete all its rows except the run index entries. Calls that arrive meanwhile
    * wait, and then see a new entity.
    */
   erase(rows: readonly RowWrite[]): void {
-    const { timeMs, listing } = this.#machine!
-    const stats = this.shard.commits.add(rows, { id: this.key.id, before: listing, after: null })
+    const { timeMs, listing, revision } = this.#machine!
+    const stats = this.shard.commits.add(rows, listing && { id: this.key.id, before: listing, after: null })
+    // The log of a run always starts at revision 1, because runs have no consumers and send no messages.
+    if (listing === null) stats.purgedRevision = Math.max(stats.purgedRevision, revision)
     stats.erasedAt = Math.max(stats.erasedAt, timeMs)
     this.#machine = null
     this.#recent = null
@@ -274,7 +280,7 @@ export class Activation implements ActiveEntity {
   /** Drops the machine, and loads it again once its rows are committed. */
   #reload(): void {
     this.#machine = null
-    this.#waiting = []
+    this.#waiting ??= []
     this.shard.commits.afterCommit(() => this.#load())
   }
 
@@ -317,6 +323,7 @@ export class Activation implements ActiveEntity {
     }
     // If a reload finds commits that this host did not write, the host has lost the shard.
     if (this.#recent !== null && this.#machine.revision !== this.committed) throw new FencedError(undefined)
+    if (tail === null) this.#machine.startLogAfter(this.shard.fence.summary)
     this.committed = this.#machine.revision
     this.shard.host.memory.grow(0, this.bytes)
     if (this.#recent === null) {
@@ -333,6 +340,41 @@ export class Activation implements ActiveEntity {
   #replay(tail: LogTail | null): EntityMachine {
     const { definition, host } = this.shard
     return this.runUserCode(() => new EntityMachine(definition, this.key, tail, host.ports.limits))
+  }
+
+  /**
+   * Deletes the entity for an operator, unless it was created after `revision`. This works from the stored log and
+   * replays no events, because the entity may be suspended or impossible to load.
+   */
+  #delete(revision: number, respond: Respond): void {
+    const { shard } = this
+    const { category, type } = shard.definition
+    if (category !== 'entity') return respond(failure(invalidArgument('the type', type, 'an entity type')))
+    this.#machine = null
+    this.#waiting = []
+    const failed = (error: unknown) => {
+      this.#reload()
+      shard.confirmOwnership(() => respond(failureOf(error)))
+    }
+    const done = ({ tail }: StoredEntity) => {
+      const createdRevision = tail?.snapshot.createdRevision ?? null
+      const isRecreated = createdRevision !== null && createdRevision > revision
+      try {
+        if (createdRevision !== null && !isRecreated) {
+          const machine = this.#replay(withoutState(tail!))
+          this.#record(
+            machine,
+            this.runUserCode(() => machine.step((ctx) => ctx.delete(), shard.nowMs())),
+          )
+        }
+      } catch (error) {
+        return failed(error)
+      }
+      if (isRecreated) this.#reload()
+      else this.#setSuspension(null)
+      shard.commits.afterCommit(() => respond({ type: 'outcomes', outcomes: [encode({})] }))
+    }
+    shard.commits.afterCommit(() => shard.read(() => readTail(shard.host.ports.db, this.key), { done, failed }))
   }
 
   #respondWithLoadFailure(respond: Respond): void {
@@ -433,8 +475,13 @@ export class Activation implements ActiveEntity {
       throw invalidArgument('revision', revision, `at most ${last}, the latest revision of ${entityName(this.key)}`)
     if (revision !== null && revision < last) tail = (await readTail(db, this.key, revision)).tail
     if (tail === null && revision !== null && revision > 0) throw trimmedError(this.key, revision)
-    const reply = { revision: revision ?? last, state: this.#replay(tail).state }
-    return { type: 'outcomes', outcomes: [encodeChecked('the state', { reply }, limits)] }
+    try {
+      const reply = { revision: revision ?? last, state: this.#replay(tail).state }
+      return { type: 'outcomes', outcomes: [encodeChecked('the state', { reply }, limits)] }
+    } catch (error) {
+      // A thrown SUSPENDED would be retried like a failed read.
+      return failureOf(error)
+    }
   }
 
   /** Takes a step for a timer, a message outcome or the driver. If the handler fails, backs off and returns false. */
@@ -483,14 +530,6 @@ export class Activation implements ActiveEntity {
     })
     this.#watchers?.record(machine, step)
     if (!machine.isStale) shard.driver?.onChange(this, step)
-    if (step.hasSnapshot) this.#maybeTrim(machine)
-  }
-
-  #maybeTrim({ createdAt, definition }: EntityMachine): void {
-    const beforeMs = this.shard.nowMs() - definition.retentionMs
-    if (beforeMs < Math.max(createdAt, this.#trimmedMs) + definition.retentionMs / 4) return
-    this.#trimmedMs = beforeMs
-    this.shard.host.trimSoon(this.key, beforeMs)
   }
 
   #logError(error: HoldfastError): void {

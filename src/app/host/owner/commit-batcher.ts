@@ -113,6 +113,7 @@ export class CommitBatcher {
       lastCommitAt: 0,
       changes: 0,
       erasedAt: 0,
+      purgedRevision: 0,
       listingChanges: [],
     }
     this.#queued.push(batch)

@@ -1,4 +1,8 @@
+import { expectOptions } from '../../../common/base/arguments.js'
+import { durationMs } from '../../../common/base/duration.js'
+import type { AppLimits } from '../../entity/limits.js'
 import type { AppPorts } from '../ports.js'
+import type { MemoryOptions } from '../types.js'
 import type { Activation, ParentShard } from './activation.js'
 
 /** Eviction sorts all entities. To make it rare, it runs after a short delay and evicts to below the limit. */
@@ -10,6 +14,24 @@ const USES_MAX = 4
  * A sweep packs idle states to free budget for others. Packing takes time, so it frees only this share of the budget.
  */
 const PACK_PER_SWEEP_RATIO = 1 / 16
+
+/** Validates an app's `memory` option, and returns the limits with it applied. */
+export function withMemoryOptions(limits: AppLimits, options: MemoryOptions = {}): AppLimits {
+  const count = 'a positive integer or undefined'
+  expectOptions(options, {
+    maxEntities: count,
+    maxBytes: count,
+    maxDecodedBytes: count,
+    idleTimeout: 'a duration or undefined',
+  })
+  return {
+    ...limits,
+    activationsMax: options.maxEntities ?? limits.activationsMax,
+    activationBytesMax: options.maxBytes ?? limits.activationBytesMax,
+    unpackedBytesMax: options.maxDecodedBytes ?? limits.unpackedBytesMax,
+    idleMs: durationMs('memory.idleTimeout', options.idleTimeout ?? limits.idleMs),
+  }
+}
 
 /**
  * Bounds the memory that a host's entities use. It packs (encodes) the states of rarely used entities, and evicts idle

@@ -1,8 +1,7 @@
 import type { EntityDefinition } from '../../entity/definition.js'
 import { messageOf } from '../../entity/outcome.js'
-import { type EntityKey, entityName, type ShardKey, type ShardRecord, shardNumber } from '../../entity/rows.js'
+import { type ShardKey, type ShardRecord, shardNumber } from '../../entity/rows.js'
 import { PartitionDriver } from '../consumers/driver.js'
-import { trimLog } from '../log.js'
 import { type HostRequest, type Respond, unavailable } from '../messages.js'
 import type { AppPorts } from '../ports.js'
 import { HostLink } from '../routing/link.js'
@@ -14,6 +13,7 @@ import { backoffMs, coalesced, every } from '../timing.js'
 import type { ShardDriver } from './activation.js'
 import { FencedError } from './fence.js'
 import { IncomingHandover, OutgoingHandovers } from './handover.js'
+import { hasExpiredCommits } from './log-cleaner.js'
 import { MemoryManager } from './memory.js'
 import { OwnershipChecker } from './ownership-checker.js'
 import { Shard, type ShardHost, scanTimerIndex } from './shard.js'
@@ -24,7 +24,6 @@ const CLAIM_BACKOFF = { initialMs: 100, maxMs: 3_000 }
 const LOSS_REMEMBERED_MS = 10_000
 const CHECK_RETRY_MS = 500
 const CHECK_READS_MAX = 256
-const TRIMS_MAX = 4
 
 /** This host's bookkeeping for one shard of a hosted type, whether or not it owns the shard. */
 interface ShardSlot {
@@ -66,8 +65,6 @@ export class ShardOwner implements LocalHost, ShardHost {
   readonly #timerCancels: (() => void)[]
   /** The shards whose records `#checkShards` has yet to read. */
   readonly #unchecked = new Set<ShardSlot>()
-  readonly #trims = new Map<string, () => Promise<void>>()
-  #trimsInFlight = 0
   #claims = 0
   #isClosed = false
   #onEmpty = () => {}
@@ -142,13 +139,6 @@ export class ShardOwner implements LocalHost, ShardHost {
     return category === 'workflow' ? new RunsDriver(shard, this.dispatcher) : new PartitionDriver(shard)
   }
 
-  trimSoon(entity: EntityKey, beforeMs: number): void {
-    // Trimming is best effort. A skipped or failed trim is repeated after a later snapshot.
-    if (this.#trims.size >= this.ports.limits.activationsMax) return
-    this.#trims.set(entityName(entity), () => trimLog(this.ports, entity, beforeMs))
-    if (this.#trimsInFlight < TRIMS_MAX) void this.#trim()
-  }
-
   onEnded(shard: Shard, error: unknown): void {
     const { clock, logger, random } = this.ports
     const [, type, index] = shard.key
@@ -178,7 +168,6 @@ export class ShardOwner implements LocalHost, ShardHost {
     this.#isClosed = true
     this.ownership.isClosed = true
     for (const stop of this.#timerCancels) stop()
-    this.#trims.clear()
     for (const shard of this.shards) shard.release()
     if (this.shards.size === 0) return
     const cancel = this.ports.clock.setTimer(timeoutMs, () => {
@@ -250,15 +239,7 @@ export class ShardOwner implements LocalHost, ShardHost {
     }
     if (!isMine() || slot.incoming !== null || slot.idleAtSequence === record.sequence) return
     for await (const _ of scanTimerIndex(this, slot.key, 1)) return void (isMine() && this.#ensureClaimed(slot))
+    if (await hasExpiredCommits(this, slot.definition, slot.key)) return void (isMine() && this.#ensureClaimed(slot))
     slot.idleAtSequence = record.sequence
-  }
-
-  async #trim(): Promise<void> {
-    this.#trimsInFlight++
-    for (const [name, trim] of this.#trims) {
-      this.#trims.delete(name)
-      await trim().catch((error) => this.ports.logger.log('debug', `${name} was not trimmed: ${messageOf(error)}`))
-    }
-    this.#trimsInFlight--
   }
 }

@@ -36,8 +36,9 @@ export async function searchLog(
   let oldest = { revision: upTo + 1, timeMs: Number.POSITIVE_INFINITY }
   for await (const { rowType: type, revision, bytes } of rowsNewestFirst(db, entity, upTo)) {
     if (type !== 'commit') continue
-    const { timeMs, call, outcome } = decode<Commit>(bytes)
-    oldest = { revision, timeMs }
+    const { timeMs, call, outcome, isFirst } = decode<Commit>(bytes)
+    // The first commit of a log covers all lower revisions.
+    oldest = { revision: isFirst ? 1 : revision, timeMs }
     if (call !== undefined && wanted.delete(call.id)) outcomes.set(call.id, encode(outcome))
     if (wanted.size === 0 || timeMs < issuedAtMin || revision <= searchedMin + 1) break
     if (timeMs < trustedIssuedAtMin && limits.exceeds('keySearchCommitsMax', upTo - revision + 2)) break

@@ -17,8 +17,6 @@ export interface HostServices {
   readonly load: { bytes: number; watchers: number; viewBytes: number; reads: number }
   readonly slice: TimeSlice
   readonly memory: { feedBytes: number; grow(activations: number, bytes: number): void }
-  /** Schedules the deletion of an entity's history from before the given time. */
-  trimSoon(entity: EntityKey, beforeMs: number): void
 }
 
 /** The services of a claimed shard. `Shard` implements and documents them. */

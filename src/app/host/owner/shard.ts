@@ -7,6 +7,7 @@ import { retryTransient } from '../timing.js'
 import { Activation, type LoadPriority, type ParentShard, type ShardDriver } from './activation.js'
 import { CommitBatcher } from './commit-batcher.js'
 import { Fence } from './fence.js'
+import { startLogCleaner } from './log-cleaner.js'
 import type { MemoryManager } from './memory.js'
 import type { OwnershipChecker } from './ownership-checker.js'
 import type { HostServices, ReadCallbacks } from './services.js'
@@ -59,6 +60,7 @@ export class Shard implements ParentShard {
   #calls = 0
   #viewBytes = 0
   #cancelClaim = () => {}
+  #stopLogCleaner = () => {}
 
   constructor(host: ShardHost, definition: EntityDefinition, key: ShardKey, claimId: string) {
     this.host = host
@@ -85,6 +87,7 @@ export class Shard implements ParentShard {
       this.#unloadedCreatedByMs = this.fence.summary.lastCommitAt
       this.#startReads()
       this.scheduleFromTimerIndex()
+      if (this.definition.category !== 'workflow') this.#stopLogCleaner = startLogCleaner(this)
       this.driver?.start()
     }
     this.#cancelClaim = this.host.ports.clock.setTimer(delayMs, () => void claim().catch(this.end))
@@ -246,6 +249,7 @@ export class Shard implements ParentShard {
     this.phase = 'ended'
     this.fence.hasEnded = true
     this.#cancelClaim()
+    this.#stopLogCleaner()
     this.commits.discard()
     this.driver?.stop()
     this.trackViewBytes(-this.#viewBytes)

@@ -1,13 +1,13 @@
 import { invalidArgument } from '../../../common/base/arguments.js'
 import type { EntityMachine, Step } from '../../entity/machine.js'
-import { type Commit, entityName } from '../../entity/rows.js'
+import { type Commit, entityName, startsLog } from '../../entity/rows.js'
 import { decode, encode } from '../../entity/values.js'
 import { rowsOldestFirst, trimmedError } from '../log.js'
 import { failure, failureOf, type HostReply, type PollRequest, type Respond, type Update } from '../messages.js'
 import { WatchFeed } from './feed.js'
 import type { ActiveEntity } from './services.js'
 
-const PAST_COMMITS_MAX = 1_000
+const PAST_ROWS_MAX = 1_000
 
 /** Serves the watchers of one entity. It keeps their feeds up to date, and reads older events from the log. */
 export class EntityWatchers {
@@ -21,6 +21,11 @@ export class EntityWatchers {
   poll(machine: EntityMachine, request: PollRequest, respond: Respond): void {
     const { shard, key, committed } = this.#activation
     const { after, view, isFirst } = request
+    if (after !== null && after > 0 && after < machine.firstRevision) {
+      // The watcher's revision is from a log that has been purged.
+      if (view !== null) return this.poll(machine, { ...request, after: null, isFirst: true }, respond)
+      return shard.confirmOwnership(() => respond(failure(trimmedError(key, after))))
+    }
     if (after !== null && after > machine.revision) {
       // Confirm ownership before rejecting, because another host may have claimed the shard and added revisions.
       const expected = `at most ${machine.revision}, the latest revision of ${entityName(key)}`
@@ -33,7 +38,7 @@ export class EntityWatchers {
     }
     feed.publish(committed)
     if (view === null && after !== null && after < feed.from) {
-      const upTo = Math.min(machine.revision, after + PAST_COMMITS_MAX)
+      const upTo = machine.revision
       const callbacks = { done: respond, failed: (error: unknown) => respond(failureOf(error)) }
       return shard.commits.afterCommit(() => shard.read(() => this.#readEvents(after, upTo), callbacks))
     }
@@ -47,7 +52,7 @@ export class EntityWatchers {
       const { view, args } = feed
       feed.record(
         revision,
-        view === null ? encode(commit.events) : this.#activation.runUserCode(() => machine.view(view, args)),
+        view === null ? encodeEvents(commit) : this.#activation.runUserCode(() => machine.view(view, args)),
       )
     }
   }
@@ -93,15 +98,24 @@ export class EntityWatchers {
     const updates: Update[] = []
     let upTo = after
     let size = 0
-    for await (const { rowType: type, revision, bytes } of rowsOldestFirst(db, key, { after, upTo: last })) {
+    for await (const { rowType: type, revision, bytes } of rowsOldestFirst(db, key, {
+      after,
+      upTo: last,
+      limit: PAST_ROWS_MAX,
+    })) {
       if (type !== 'commit') continue
-      if (revision !== upTo + 1 || limits.exceeds('messageBytesTarget', size)) break
-      const { events } = decode<Commit>(bytes)
-      if (events !== undefined) updates.push({ revision, bytes: encode(events) })
+      const commit = decode<Commit>(bytes)
+      const isNext = upTo === 0 ? startsLog(revision, commit) : revision === upTo + 1
+      if (!isNext || limits.exceeds('messageBytesTarget', size)) break
+      if (commit.events !== undefined) updates.push({ revision, bytes: encodeEvents(commit) })
       upTo = revision
       size += bytes.length
     }
     if (upTo === after) throw trimmedError(key, after + 1)
     return { type: 'updates', feed: '', updates, upTo }
   }
+}
+
+function encodeEvents({ events, deleted }: Commit): Uint8Array {
+  return encode(deleted ? { events, deleted } : { events })
 }

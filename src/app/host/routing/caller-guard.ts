@@ -136,6 +136,7 @@ function verbsOf(request: HostRequest, category: EntityCategory): readonly AppVe
     case 'state':
       return ['inspect']
     case 'resume':
+    case 'delete':
       return ['repair']
     case 'report':
       return ['host']

@@ -53,6 +53,7 @@ const hasFieldsOfRequest = byOp(
     report: { args: isValue },
     result: {},
     resume: {},
+    delete: { revision: isCount },
   } satisfies Record<HostRequest['op'], object>,
   { type: isText, id: isId },
 )

@@ -66,6 +66,8 @@ export class SimHost implements SimulatedHost {
   readonly getRun: App['getRun'] = (of: unknown, id: string) => this.#app.getRun(of as string, id) as never
   readonly listRuns: App['listRuns'] = (filter) => this.#app.listRuns(filter)
   readonly consumer: App['consumer'] = (of) => this.#app.consumer(of)
+  readonly listEntities: App['listEntities'] = (of, options) => this.#app.listEntities(of, options)
+  readonly deleteEntity: App['deleteEntity'] = (of, id) => this.#app.deleteEntity(of, id)
 
   resumeEntity(of: Entity | string, id: string): Promise<void> {
     return this.#app.resumeEntity(of, id)

@@ -1,0 +1,36 @@
+import { expectOptions } from '../../../common/base/arguments.js'
+import { errorCatalogue, HoldfastError } from '../../../common/base/errors.js'
+import { expectId } from '../../entity/definition.js'
+import { shardNumber } from '../../entity/rows.js'
+import { entityIds } from '../inspect/lists.js'
+import { entityExists, readTail } from '../log.js'
+import type { EntityAddress } from '../messages.js'
+import type { ListEntitiesOptions } from '../types.js'
+import { type AppContext, requireEntityType } from './built-in.js'
+
+/** Implements `App.listEntities`. */
+export async function* listEntities(
+  context: AppContext,
+  type: string,
+  options: ListEntitiesOptions,
+): AsyncGenerator<string> {
+  expectOptions(options, { suspended: 'true or false or undefined', after: 'a string or undefined' })
+  if (options.after !== undefined) expectId('after', options.after)
+  const stored = await requireEntityType(context, 'entity', type)
+  yield* entityIds(context.db, stored, options.suspended ? 'suspended' : 'all', options.after)
+}
+
+/** Implements `App.deleteEntity`. */
+export async function deleteEntity(context: AppContext, { type, id }: EntityAddress): Promise<boolean> {
+  const { app, shards } = await requireEntityType(context, 'entity', type)
+  const { tail, suspension } = await readTail(context.db, { shard: [app, type, shardNumber(id, shards)], id })
+  if (!entityExists(tail) && suspension === null) return false
+  try {
+    await context.requests.query({ op: 'delete', type, id, revision: tail?.revision ?? 0 }, context.timeoutMs).promise
+    return true
+  } catch (error) {
+    const { code, message } = error as HoldfastError
+    if (code !== 'DEADLINE_EXCEEDED' && errorCatalogue[code].retry !== 'sdk') throw error
+    throw new HoldfastError('OUTCOME_UNKNOWN', `${type}/${id} may have been deleted: ${message}`, { cause: error })
+  }
+}
