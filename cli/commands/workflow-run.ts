@@ -17,6 +17,7 @@ import {
   toMermaid,
   toSvg,
 } from '../../src/app/index.js'
+import { failureLines } from '../../src/app/workflow/failure.js'
 import { valueToJson } from '../../src/client/data/value-json.js'
 import {
   type AppCommandOptions,
@@ -29,7 +30,7 @@ import {
 import { clusterCommand } from '../command.js'
 import type { Context } from '../context.js'
 import { pointInTime } from '../input/arguments.js'
-import { oneLine, table } from '../output/tables.js'
+import { oneLine, printable, table } from '../output/tables.js'
 import { writeJson, writeLine, writeResult } from '../output/terminal.js'
 
 interface ChangeOptions extends AppCommandOptions {
@@ -185,13 +186,17 @@ function formatRun({ workflow, id, status, updatedAt, input, result, nodes }: Ru
     value === undefined ? [] : `${name}: ${jsonOf(value)}`,
   )
   const header = [`${workflow}/${id} is ${status} since ${timeOf(updatedAt)}`, ...values].map(oneLine).join('\n')
-  return `${header}\n\n${table(['STEP', 'TYPE', 'STATUS', 'EXECUTION', 'FAILURES', 'VALUE OR ERROR'], rows)}`
+  const traces = nodes.map(({ name, failure }) =>
+    failure ? `\n${failureLines(failure, `${name} threw `).map(printable).join('\n')}\n` : '',
+  )
+  return `${header}\n\n${table(['STEP', 'TYPE', 'STATUS', 'EXECUTION', 'FAILURES', 'VALUE OR ERROR'], rows)}${traces.join('')}`
 }
 
 function formatEvent(event: HistoryEvent): string {
-  const { revision, timestamp, type, node = '', error = '' } = event
+  const { revision, timestamp, type, node = '', error = '', failure } = event
   const details = [describeAttempt(event), error, 'value' in event ? jsonOf(event.value) : '', changesOf(event)]
   return [`${revision} ${timeOf(timestamp)} ${type} ${node}`.trim(), ...details.filter(Boolean)]
     .map(oneLine)
+    .concat(failure ? failureLines(failure).map(printable) : [])
     .join('\n    ')
 }

@@ -1,5 +1,4 @@
 import { randomInt } from 'node:crypto'
-import inspector from 'node:inspector'
 import { connectionOf } from '../client/connections.js'
 import { realClock } from '../client/real-ports.js'
 import type { Holdfast } from '../client/types.js'
@@ -11,10 +10,10 @@ import { fromLeveledLogger, type LeveledLogger } from '../common/base/logger.js'
 import type { Logger, Random } from '../common/base/ports.js'
 import { formatAddress, isLoopback, isUnnamed, parseAddress, parseDialled } from '../common/process/addresses.js'
 import { NodeLogger } from '../common/process/node-logger.js'
+import { inCleanContext } from './async-context.js'
 import { definitionsIn, listedDefinitions } from './entity/definition.js'
 import { appLimits } from './entity/limits.js'
-import { APP_OPTION_TYPES, openApp } from './host/app.js'
-import { noWatchdog } from './host/ports.js'
+import { APP_OPTION_TYPES, openApp, workerTimeouts } from './host/app.js'
 import type { App, AppOptions } from './host/types.js'
 import { GrpcHostNetwork } from './host-network.js'
 import { gatewayAddress, HttpGateway, type HttpOptions } from './http/gateway.js'
@@ -22,7 +21,8 @@ import { GatewayGuard } from './http/guard.js'
 import { gatewayLimits } from './http/limits.js'
 import { openSecurity } from './security.js'
 import { closeOnSigterm } from './sigterm.js'
-import { WatchdogThread } from './watchdog.js'
+import { ProcessUserCodeRunner } from './user-code.js'
+import type { WatchdogOptions } from './watchdog.js'
 
 /** The options of {@link createApp}. */
 export interface CreateAppOptions extends AppOptions, HttpOptions {
@@ -46,10 +46,11 @@ export interface CreateAppOptions extends AppOptions, HttpOptions {
    */
   readonly insecure?: boolean | undefined
   /**
-   * If a command, reducer or view runs for this long, its entity is suspended and the process is killed. 0 disables the
-   * watchdog.
+   * If a command, reducer or view runs for this long, its entity is suspended and the process is killed. A task or
+   * consumer may block the event loop for at least as long; see `taskLivenessTimeout`. 0 disables the watchdog. It also
+   * does nothing while the Node.js inspector is open, so breakpoints are safe.
    *
-   * @defaultValue `'2s'`, or 0 if the Node.js inspector is active
+   * @defaultValue `'2s'`
    */
   readonly watchdogTimeout?: Duration | undefined
   /** Gets the failures of commands, with `error` among the fields. Default: warnings, errors and the audit go to the console. */
@@ -106,11 +107,16 @@ const consoleLogger: Logger = {
  * await app.entity(Counter, 'visits').add(1)
  * ```
  */
-export async function createApp(db: Holdfast, options: CreateAppOptions): Promise<RunningApp> {
+export function createApp(db: Holdfast, options: CreateAppOptions): Promise<RunningApp> {
+  // Listeners and timers inherit the context in which they are created, and would pass it on to HTTP handlers.
+  return inCleanContext(() => startApp(db, options))
+}
+
+async function startApp(db: Holdfast, options: CreateAppOptions): Promise<RunningApp> {
   const hasTls = connectionOf(db).credentials.certs !== undefined
   expectOptions(options, OPTION_TYPES)
   const modules = listedDefinitions(options)
-  const { timeout } = options
+  const { timeout, taskLivenessTimeout, shutdownGracePeriod } = options
   const logger = options.logger === undefined ? consoleLogger : fromLeveledLogger(options.logger)
   const { advertisedHost, ...listening } = resolveListenAddress(options, hasTls)
   const httpAddress = gatewayAddress(options, hasTls)
@@ -124,7 +130,7 @@ export async function createApp(db: Holdfast, options: CreateAppOptions): Promis
     logger: throttledLogger,
   })
   const network = new GrpcHostNetwork({ ...listening, ...security, logger: throttledLogger })
-  const watchdog = startWatchdog(db, options, logger)
+  const userCode = new ProcessUserCodeRunner(watchdogOptions(db, options), logger)
   const ports = {
     db,
     versions: connectionOf(db).core,
@@ -132,16 +138,21 @@ export async function createApp(db: Holdfast, options: CreateAppOptions): Promis
     clock: realClock,
     random,
     network,
-    watchdog: watchdog ?? noWatchdog,
+    userCode,
     logger,
     limits: appLimits,
   }
-  const app = await openApp(ports, { name: options.name, modules, timeout, memory: options.memory }).catch(
-    async (error) => {
-      await watchdog?.close()
-      throw error
-    },
-  )
+  const app = await openApp(ports, {
+    name: options.name,
+    modules,
+    timeout,
+    taskLivenessTimeout,
+    shutdownGracePeriod,
+    memory: options.memory,
+  }).catch(async (error) => {
+    await userCode.close()
+    throw error
+  })
   const guard =
     security.tls && httpAddress && new GatewayGuard({ ...security, tls: security.tls }, options, httpAddress)
   const gateway =
@@ -150,7 +161,7 @@ export async function createApp(db: Holdfast, options: CreateAppOptions): Promis
   const close = async () => {
     await gateway?.close()
     await closeApp()
-    await watchdog?.close()
+    await userCode.close()
     removeSigtermHandler?.()
   }
   const removeSigtermHandler = app.host === null && gateway === null ? null : closeOnSigterm(close)
@@ -178,14 +189,14 @@ function resolveListenAddress({ listen = '127.0.0.1:0', advertise, insecure }: C
   return { host, port, addressOf, advertisedHost }
 }
 
-function startWatchdog(db: Holdfast, options: CreateAppOptions, logger: Logger): WatchdogThread | null {
-  const { name, watchdogTimeout = inspector.url() === undefined ? WATCHDOG_MS : 0 } = options
+function watchdogOptions(db: Holdfast, options: CreateAppOptions): WatchdogOptions | null {
+  const { name, watchdogTimeout = WATCHDOG_MS } = options
   const limitMs = durationMs('watchdogTimeout', watchdogTimeout)
-  const entityTypes = [...definitionsIn(listedDefinitions(options)).keys()]
-  if (entityTypes.length === 0 || limitMs === 0) return null
+  const modules = listedDefinitions(options)
+  const entityTypes = [...definitionsIn(modules).keys()]
+  if (modules.length === 0 || limitMs === 0) return null
   const { credentials, addresses } = connectionOf(db)
-  return new WatchdogThread(
-    { app: name, entityTypes, cluster: { ...credentials, endpoints: addresses() }, limitMs },
-    logger,
-  )
+  // Leave time to record the failure before other hosts give up on this one, and run the same task themselves.
+  const handlerLimitMs = Math.ceil((workerTimeouts(options).livenessMs * 2) / 3)
+  return { app: name, entityTypes, cluster: { ...credentials, endpoints: addresses() }, limitMs, handlerLimitMs }
 }

@@ -50,6 +50,7 @@ export type {
   StepBuilder,
   Task,
   TaskContext,
+  TaskFailure,
   TaskInputs,
   TaskOptions,
   TaskStatus,

@@ -1,23 +1,106 @@
 import { writeSync } from 'node:fs'
+import { Session } from 'node:inspector'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { workerData } from 'node:worker_threads'
 import type { Holdfast } from '../client/types.js'
 import { endProcess } from '../common/process/end-process.js'
 import type { EntityKey, Suspension } from './entity/rows.js'
-import type { WatchdogData } from './watchdog.js'
+import type { ProbeResult, WatchdogData } from './watchdog.js'
 
 const POLL_MS = 50
-const { app, entityTypes, cluster, limitMs, running } = workerData as WatchdogData
+const PROBE_INTERVAL_MS = 250
+const PROBE_TIMEOUT_MS = 250
+const { app, entityTypes, cluster, limitMs, handlerLimitMs, running, pulse, probeKey } = workerData as WatchdogData
 const reason = `its code did not return within ${limitMs} ms, so its host was killed`
 const provisionalSuspension: Suspension = {
   reason: 'its code is blocking a host; this suspension expires by itself',
   ttlMs: limitMs + 10_000,
 }
 
-for (;;) {
-  const invocation = Atomics.load(running, 0)
-  await sleep(POLL_MS)
-  if (invocation % 2 !== 0 && (await keepsRunning(invocation, limitMs / 20))) await handleSlowInvocation(invocation)
+/** A blocking system call such as `execSync` cannot be interrupted, so its caller remains unknown. */
+const UNKNOWN_HANDLER: ProbeResult['handler'] = {
+  description: 'a synchronous system call, probably of a task or consumer,',
+  timeoutMs: handlerLimitMs,
+}
+
+let pendingProbe: Promise<ProbeResult | null> | null = null
+
+await Promise.all([watchEntities(), watchHandlers()])
+
+async function watchEntities(): Promise<never> {
+  for (;;) {
+    const invocation = Atomics.load(running, 0)
+    await sleep(POLL_MS)
+    if (invocation % 2 === 0 || !(await keepsRunning(invocation, limitMs / 20))) continue
+    if (await isDebugged()) await keepsRunning(invocation, Number.POSITIVE_INFINITY)
+    else await handleSlowInvocation(invocation)
+  }
+}
+
+/** Kills the process if the event loop is blocked, and one task or consumer has used its whole limit since then. */
+async function watchHandlers(): Promise<never> {
+  const blockedMs = new Map<string, number>()
+  for (;;) {
+    const before = Atomics.load(pulse, 0)
+    await sleep(PROBE_INTERVAL_MS)
+    const result = Atomics.load(pulse, 0) === before ? await probe() : null
+    const handler = result === null && Atomics.load(pulse, 1) > 0 ? UNKNOWN_HANDLER : result?.handler
+    if (Atomics.load(pulse, 0) !== before || result?.isDebugged) blockedMs.clear()
+    else if (handler) {
+      const { description, timeoutMs, job } = handler
+      const key = job?.name ?? description
+      const maxMs = Math.max(limitMs, Math.min(timeoutMs, handlerLimitMs))
+      if ((blockedMs.get(key) ?? 0) >= maxMs) await killBlockedHost(handler, maxMs)
+      blockedMs.set(key, (blockedMs.get(key) ?? 0) + PROBE_INTERVAL_MS + (result === null ? PROBE_TIMEOUT_MS : 0))
+    }
+  }
+}
+
+/**
+ * Interrupts the main thread through the inspector, which works in an endless loop and at a breakpoint, and opens no
+ * port. Returns null if there is no prompt answer, as during a blocking system call.
+ */
+function probe(): Promise<ProbeResult | null> {
+  pendingProbe ??= new Promise((resolve) => {
+    const session = new Session()
+    const expression = `globalThis[Symbol.for('${probeKey}')]()`
+    session.connectToMainThread()
+    session.post('Runtime.evaluate', { expression, returnByValue: true }, (error, reply) => {
+      session.disconnect()
+      pendingProbe = null
+      resolve(error === null ? (reply.result.value ?? null) : null)
+    })
+  })
+  return Promise.race([pendingProbe, sleep(PROBE_TIMEOUT_MS, null)])
+}
+
+async function isDebugged(): Promise<boolean> {
+  return (await probe())?.isDebugged === true
+}
+
+async function killBlockedHost(
+  { description, job }: NonNullable<ProbeResult['handler']>,
+  durationMs: number,
+): Promise<never> {
+  const advice = 'look for an endless loop, or move the computation to a worker thread'
+  const error = `blocked the event loop for ${durationMs} ms, so its host was killed; ${advice}`
+  try {
+    writeSync(2, `holdfast: ${description} ${error}\n`)
+    const db = job && (await connectToStore())
+    if (job && db) {
+      const { recordBlockedJob } = await import('./host/runs/blocked-jobs.js')
+      await recordBlockedJob(db, app, { ...job, durationMs, error: `the task ${error}` })
+    }
+  } catch {
+    // Without the record, the job is treated like any other that was lost with its host.
+  }
+  return endProcess()
+}
+
+function connectToStore(): Promise<Holdfast | null> {
+  return import('../client/connect.js')
+    .then(({ connect }) => connect({ ...cluster, timeout: 15_000 }))
+    .catch(() => null)
 }
 
 /**
@@ -40,12 +123,10 @@ async function keepsRunning(invocation: number, ms: number): Promise<boolean> {
 async function handleSlowInvocation(invocation: number): Promise<void> {
   const id = String.fromCharCode(...running.subarray(4, 4 + running[3]!))
   const entity: EntityKey = { shard: [app, entityTypes[running[1]!]!, running[2]!], id }
-  const connected = import('../client/connect.js')
-    .then(({ connect }) => connect({ ...cluster, timeout: 15_000 }))
-    .catch(() => null)
+  const connected = connectToStore()
   if (await keepsRunning(invocation, limitMs / 5)) {
     const provisionalWrite = connected.then((db) => writeSuspension(db, entity, provisionalSuspension))
-    const isStuck = await keepsRunning(invocation, (limitMs * 3) / 4)
+    const isStuck = (await keepsRunning(invocation, (limitMs * 3) / 4)) && !(await isDebugged())
     await provisionalWrite
     const isWritten = await writeSuspension(await connected, entity, isStuck ? { reason } : null)
     if (isStuck) {

@@ -1,18 +1,35 @@
+import { randomUUID } from 'node:crypto'
+import inspector from 'node:inspector'
 import { createRequire } from 'node:module'
 import { dirname, join } from 'node:path'
 import { Worker } from 'node:worker_threads'
 import type { ConnectOptions } from '../client/types.js'
 import type { Logger } from '../common/base/ports.js'
 import type { EntityKey } from './entity/rows.js'
-import type { Watchdog } from './host/ports.js'
+import type { HandlerScope } from './host/ports.js'
 
-/** The configuration passed to the watchdog's worker thread. */
-export interface WatchdogData {
+export interface WatchdogOptions {
   readonly app: string
   readonly entityTypes: readonly string[]
   readonly cluster: ConnectOptions
-  /** The process is killed when one handler has run for this long. */
+  /** The process is killed when an entity's code has run for this long. No handler is blamed sooner. */
   readonly limitMs: number
+  /** How long a task or consumer may block the event loop, unless its own timeout is shorter. */
+  readonly handlerLimitMs: number
+}
+
+/** What the main thread reports when the watchdog interrupts it. */
+export interface ProbeResult {
+  readonly isDebugged: boolean
+  readonly handler: Omit<HandlerScope, 'onUnhandledRejection'> | null
+}
+
+/** The configuration passed to the watchdog's worker thread. */
+export interface WatchdogData extends WatchdogOptions {
+  /** The `Symbol.for` key of a global function on the main thread that returns a `ProbeResult`. */
+  readonly probeKey: string
+  /** Shared memory: `[0]` increases while the main thread's event loop runs, and `[1]` counts unfinished handlers. */
+  readonly pulse: Int32Array
   /**
    * Shared memory that describes the running handler:
    * - `[0]` counts entries into and exits from user code, so it is odd while user code runs.
@@ -23,24 +40,32 @@ export interface WatchdogData {
 }
 
 const RUNNING_LENGTH = 2_048
+const PULSE_MS = 100
 
 /**
  * Protects an app from a handler that never returns, which would block its host, then the host that takes over, and so
- * on. A worker thread (watchdog-worker.ts) detects the handler, suspends its entity and kills the process.
+ * on. A worker thread (watchdog-worker.ts) detects the handler, suspends its entity or fails its task, and kills the
+ * process.
  */
-export class WatchdogThread implements Watchdog {
+export class WatchdogThread {
   readonly #running = new Int32Array(new SharedArrayBuffer(RUNNING_LENGTH * Int32Array.BYTES_PER_ELEMENT))
+  readonly #pulse = new Int32Array(new SharedArrayBuffer(2 * Int32Array.BYTES_PER_ELEMENT))
   readonly #entityTypes: readonly string[]
   readonly #worker: Worker
+  readonly #probeKey = `holdfast.watchdog.${randomUUID()}`
+  readonly #pulseTimer: NodeJS.Timeout
 
-  constructor(data: Omit<WatchdogData, 'running'>, logger: Logger) {
+  constructor(data: WatchdogOptions, logger: Logger, currentScope: () => HandlerScope | undefined) {
     // Locate the worker through the package name, because this module may have been bundled.
     const root = dirname(createRequire(import.meta.url).resolve('holdfast/package.json'))
-    const workerData: WatchdogData = { ...data, running: this.#running }
+    const workerData: WatchdogData = { ...data, running: this.#running, pulse: this.#pulse, probeKey: this.#probeKey }
     this.#entityTypes = data.entityTypes
     this.#worker = new Worker(join(root, 'dist/src/app/watchdog-worker.js'), { workerData, execArgv: [] })
     this.#worker.on('error', (error) => logger.log('error', `the watchdog has failed: ${error.message}`, { error }))
     this.#worker.unref()
+    this.#pulseTimer = setInterval(() => Atomics.add(this.#pulse, 0, 1), PULSE_MS).unref()
+    const probe = (): ProbeResult => ({ isDebugged: inspector.url() !== undefined, handler: currentScope() ?? null })
+    Object.defineProperty(globalThis, Symbol.for(this.#probeKey), { value: probe, configurable: true })
   }
 
   enter({ shard, id }: EntityKey): void {
@@ -56,7 +81,22 @@ export class WatchdogThread implements Watchdog {
     Atomics.add(this.#running, 0, 1)
   }
 
+  /** Counts a task or consumer as running until `action` has returned, and any promise from it has settled. */
+  trackHandler<T>(action: () => T): T {
+    const done = () => Atomics.sub(this.#pulse, 1, 1)
+    let result: T | undefined
+    Atomics.add(this.#pulse, 1, 1)
+    try {
+      result = action()
+      return result
+    } finally {
+      Promise.resolve(result).then(done, done)
+    }
+  }
+
   async close(): Promise<void> {
     await this.#worker.terminate()
+    clearInterval(this.#pulseTimer)
+    Reflect.deleteProperty(globalThis, Symbol.for(this.#probeKey))
   }
 }

@@ -9,18 +9,28 @@ import { type LocalCluster, startLocalCluster } from '../../src/testing/index.js
 import { CliHarness } from '../cli/harness.js'
 import { errorOf, List, upTo } from './host/fixtures.js'
 
+const LONG_WAIT = { timeout: 120_000 }
+
 let cluster: LocalCluster
 beforeAll(async () => {
   cluster = await startLocalCluster()
 })
 afterAll(() => cluster.stop())
 
-async function startHost(app: string, watchdogTimeout = 0): Promise<ChildProcess> {
-  const args = [cluster.endpoints.join(), app, String(watchdogTimeout)]
+async function startHost(
+  app: string,
+  watchdogTimeout = 0,
+  livenessTimeout = 120_000,
+): Promise<ChildProcess & { log: () => string }> {
+  const args = [cluster.endpoints.join(), app, String(watchdogTimeout), String(livenessTimeout)]
   const child = fork(fileURLToPath(new URL('./host-program.js', import.meta.url)), args, { execArgv: [], silent: true })
   onTestFinished(() => void child.kill('SIGKILL'))
+  let log = ''
+  child.stderr!.on('data', (text) => {
+    log += text
+  })
   await once(child, 'message')
-  return child
+  return Object.assign(child, { log: () => log })
 }
 
 async function openHere(name: string, modules: readonly object[] = []): Promise<App> {
@@ -58,6 +68,56 @@ describe('a host process', () => {
     expect((await holdfast('entity list --suspended')).out).toBe('spinner/a\n')
     expect((await holdfast('entity resume spinner/a --app hang')).out).toBe('resumed\n')
     expect(await app.entity('spinner', 'a').ping!()).toBe('pong')
+  })
+
+  it('is not killed while it is stopped, if the inspector was opened after its start', async () => {
+    const host = await startHost('debug', 1_000)
+    host.send('inspect')
+    await once(host, 'message')
+    expect(await (await openHere('debug')).entity('spinner', 'a').pause!()).toBe('timed-out')
+    expect(host.signalCode).toBeNull()
+  })
+
+  it('is the only one killed by a task that loops forever, and names the task', async () => {
+    const hosts = await Promise.all(upTo(3).map(() => startHost('loop', 2_000)))
+    const run = await (await openHere('loop')).start('bad', 'loop', { id: 'r' })
+    expect(await errorOf(run.result())).toMatch(/^STUCK.*blocked the event loop for 2000 ms/)
+    const killed = () => hosts.filter(({ signalCode }) => signalCode !== null).map(({ log }) => log())
+    await expect
+      .poll(killed, LONG_WAIT)
+      .toEqual([expect.stringContaining('task brief@1 of bad/r blocked the event loop')])
+  })
+
+  it('runs a task once although it computes for 4 s', async () => {
+    const hosts = await Promise.all(upTo(2).map(() => startHost('compute', 2_000)))
+    await (await (await openHere('compute')).start('bad', 'compute')).result()
+    expect(hosts.flatMap(({ log }) => log().match(/computing/g) ?? [])).toHaveLength(1)
+  })
+
+  it.each([
+    ['exit', 'task long@1 of bad/r ended the process with exit code 3'],
+    ['exec', 'a synchronous system call, probably of a task or consumer, blocked the event loop'],
+  ])('explains why it ends when a task calls %s', async (how, line) => {
+    const host = await startHost(how, 2_000, 3_000)
+    const closed = once(host, 'close')
+    host.send(how)
+    await closed
+    expect(host.log()).toContain(line)
+  })
+
+  it('survives the unhandled rejections of consumers and tasks, but not those of other code', async () => {
+    const host = await startHost('careless')
+    const app = await openHere('careless')
+    await app.entity(List, 'a').add(1)
+    await expect.poll(host.log, LONG_WAIT).toMatch(/consumer careless .*list\/a.* did not await a promise.*stray/)
+    expect(await errorOf((await app.start('bad', 'reject', { id: 'r' })).result())).toMatch(/^STUCK.*stray/)
+    for (const command of ['describe', 'history'])
+      expect((await holdfast(`workflow ${command} bad/r --app careless`)).out).toMatch(
+        /Error: stray\n +at .*host-program/,
+      )
+    host.send('reject')
+    expect(await once(host, 'close')).toEqual([1, null])
+    expect(host.log()).toContain('not from a handler')
   })
 
   it('leaves the app when its `await using` scope ends', async () => {

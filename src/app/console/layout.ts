@@ -52,7 +52,18 @@ button, summary { cursor: pointer } button.bad { border-color: #cf222e }
 const TONES = {
   good: ['up', 'completed', 'triggered'],
   busy: ['running', 'joining'],
-  warn: ['retrying', 'failed', 'discarded', 'rejected', 'reassigned', 'suspect', 'draining', 'decommissioning'],
+  warn: [
+    'retrying',
+    'failed',
+    'discarded',
+    'rejected',
+    'reassigned',
+    'interrupted',
+    'suspected',
+    'suspect',
+    'draining',
+    'decommissioning',
+  ],
   bad: ['stuck', 'sidelined', 'noWorker', 'down', 'unreachable', 'no leader', 'dead'],
 }
 

@@ -48,6 +48,11 @@ export interface PartitionState {
   deadLetters: { readonly id: string; commits: number; skipUpTo: number }[]
   /** The number of missed commits that no operator has acknowledged. */
   missed: number
+  /**
+   * Calls of the handler that never returned, with the hosts that made them and the time of the last. `id` is the source
+   * entity of a single commit, or null for a larger batch. See `CrashGuard`.
+   */
+  unfinished: { readonly id: string | null; readonly hosts: readonly string[]; readonly at: number }[]
 }
 
 /**
@@ -78,6 +83,13 @@ const events = {
   released(state: PartitionState, { id, commits }: { id: string; commits: number }) {
     state.deadLetters.find((each) => each.id === id)!.commits -= commits
     state.deadLetters = state.deadLetters.filter((each) => each.commits > 0)
+    state.unfinished = state.unfinished.filter((each) => each.id !== id)
+  },
+  callStarted(state: PartitionState, call: PartitionState['unfinished'][number]) {
+    state.unfinished = [...state.unfinished.filter(({ id }) => id !== call.id), call]
+  },
+  callsCleared(state: PartitionState, ids: (string | null)[]) {
+    state.unfinished = state.unfinished.filter(({ id }) => !ids.includes(id))
   },
   skipped(state: PartitionState, { id, revision }: CommitId) {
     const deadLetters = state.deadLetters.find((each) => each.id === id)!
@@ -88,10 +100,16 @@ const events = {
 export type PartitionContext = Context<PartitionState, typeof events>
 
 export function partitionDefinition(name: string, partitions: number): EntityDefinition {
-  const initialState = (): PartitionState => ({ offset: null, deadLetters: [], missed: 0 })
+  const initialState = (): PartitionState => ({ offset: null, deadLetters: [], missed: 0, unfinished: [] })
   const commands = {
-    /** Needs no code, because `PartitionDriver` retries the dead letters after any call. */
-    retry() {},
+    /** Only lifts quarantines, because `PartitionDriver` retries the dead letters after any call. */
+    retry(ctx: PartitionContext) {
+      if (ctx.state.unfinished.length > 0)
+        ctx.emit(
+          'callsCleared',
+          ctx.state.unfinished.map(({ id }) => id),
+        )
+    },
     acknowledgeMissed: (ctx: PartitionContext) => ctx.emit('missedAcknowledged'),
     skip(ctx: PartitionContext, id: string, revision: number) {
       expectArgument('the revision', revision, 'a whole number')

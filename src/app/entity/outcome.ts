@@ -1,3 +1,4 @@
+import { brandClass } from '../../common/base/brand.js'
 import { type ErrorCode, HoldfastError } from '../../common/base/errors.js'
 
 /**
@@ -23,6 +24,7 @@ export class RejectedError extends Error {
     this.details = details
   }
 }
+brandClass(RejectedError, 'RejectedError')
 
 /** The result of a command or view: a reply, a rejection by the user's code, or a failure. */
 export type Outcome =

@@ -19,6 +19,7 @@
  * | `[S, ['busy'], fairnessKey, id]` | null: index of runs that have tasks to execute |
  * | `[S, ['failedCommits'], id, revision]` | a commit that a consumer has dead-lettered |
  * | `[S, ['rows'], ...key]` | a row written by a consumer's handler |
+ * | `[A, 'blockedJobs']` | the most recent `BlockedJob`s |
  * | `[A, 'epoch']` | null: rewritten whenever a shard is claimed |
  * | `[A, 'hostedTypes', type]` | `EntityTypeRow` |
  * | `[A, 'hosts', name]` | `HostRow` |
@@ -168,6 +169,18 @@ export interface HostRow {
   readonly tasks: Readonly<Record<string, { readonly concurrency: number; readonly running: number }>>
   /** For each task id: the number of attempts in the host's shards that are waiting for a worker slot. */
   readonly queued: Readonly<Record<string, number>>
+  /** How long the host may be silent before its tasks are restarted elsewhere. 0 if it runs no tasks. */
+  readonly livenessTimeoutMs: number
+}
+
+/** A task attempt that blocked the event loop until the watchdog killed its host. */
+export interface BlockedJob {
+  /** The name of the job, which is unique within the app. */
+  readonly name: string
+  readonly host: string
+  readonly maxAttempts: number
+  readonly durationMs: number
+  readonly error: string
 }
 
 /** The registration of an entity type, workflow or consumer. */
@@ -217,6 +230,7 @@ export const keys = {
   snapshot: ({ shard, id }: EntityKey, revision: number): RowKey => [[APP_KEY_TAG, ...shard], id, -revision, 'state'],
   index: (shard: ShardKey, index: ShardIndex, ...rest: RowKey): RowKey => [[APP_KEY_TAG, ...shard], [index], ...rest],
   apps: (...app: [string] | []): RowKey => [[APP_KEY_TAG], ...app],
+  blockedJobs: (app: string): RowKey => [[APP_KEY_TAG, app], 'blockedJobs'],
   epoch: (app: string): RowKey => [[APP_KEY_TAG, app], 'epoch'],
   restored: (app: string): RowKey => [[APP_KEY_TAG, app], 'restored'],
   hosts: (app: string, ...name: [string] | []): RowKey => [[APP_KEY_TAG, app], 'hosts', ...name],

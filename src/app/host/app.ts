@@ -1,4 +1,5 @@
 import { expectOptions } from '../../common/base/arguments.js'
+import { durationMs } from '../../common/base/duration.js'
 import { type Random, randomBelow } from '../../common/base/ports.js'
 import type { ConsumerHandle } from '../consumer/types.js'
 import {
@@ -37,8 +38,6 @@ import type { App, AppOptions, ListEntitiesOptions } from './types.js'
 export const DEFAULT_TIMEOUT_MS = 10_000
 /** How long a stopping host waits for the store: once for its last batches, and once more to delete its host row. */
 const LEAVE_MS = 3_000
-/** How long a stopping host waits for its running tasks. */
-const DRAIN_MS = 3_000
 
 /** The expected types of {@link AppOptions}, for `expectOptions`. */
 export const APP_OPTION_TYPES = {
@@ -46,7 +45,25 @@ export const APP_OPTION_TYPES = {
   ...DEFINITION_OPTION_TYPES,
   timeout: 'a duration or undefined',
   memory: 'an object or undefined',
+  taskLivenessTimeout: 'a duration or undefined',
+  shutdownGracePeriod: 'a duration or undefined',
 } as const
+
+interface WorkerTimeouts {
+  readonly livenessMs: number
+  readonly graceMs: number
+}
+
+/** Validates the options that concern running tasks, and applies their defaults. */
+export function workerTimeouts({
+  taskLivenessTimeout = '30s',
+  shutdownGracePeriod = '8s',
+}: AppOptions): WorkerTimeouts {
+  return {
+    livenessMs: durationMs('taskLivenessTimeout', taskLivenessTimeout, { minMs: 1_000, maxMs: 3_600_000 }),
+    graceMs: durationMs('shutdownGracePeriod', shutdownGracePeriod, { maxMs: 86_400_000 }),
+  }
+}
 
 /**
  * Opens an app on the given ports, which are real in `createApp` and virtual in the simulator. The process also becomes
@@ -65,6 +82,7 @@ export async function openApp(ports: AppPorts, options: AppOptions): Promise<App
     { ...ports, limits: withMemoryOptions(ports.limits, options.memory) },
     name,
     callTimeoutMs(timeout),
+    workerTimeouts(options),
   )
   try {
     await app.open(definitions, tasks)
@@ -87,16 +105,18 @@ class AppImpl implements App {
   readonly #router: Router
   readonly #context: AppContext
   readonly #settings: HandleSettings
+  readonly #workerTimeouts: WorkerTimeouts
   readonly #timerCancels: (() => void)[] = []
   #hosting: Hosting | null = null
   #hasLeft = false
   #isStoreUnreachable = false
   #closed: Promise<void> | null = null
 
-  constructor(ports: AppPorts, name: string, timeoutMs: number) {
+  constructor(ports: AppPorts, name: string, timeoutMs: number, timeouts: WorkerTimeouts) {
     const prefix = randomName(ports.random, 16)
     let calls = 0
     this.#ports = ports
+    this.#workerTimeouts = timeouts
     this.#router = new Router(ports, name)
     this.#settings = { caller: null, timeoutMs, isStale: false, key: null }
     this.#context = {
@@ -208,7 +228,7 @@ class AppImpl implements App {
   async #close(): Promise<void> {
     const context = this.#context
     // Drain the worker first, because running tasks may still call entities and start runs.
-    if (this.#hosting !== null) await this.#hosting.owner.worker.close(DRAIN_MS)
+    if (this.#hosting !== null) await this.#drain(this.#hosting)
     context.isClosed = true
     for (const end of context.polls) end()
     // Finish outstanding calls before releasing the shards, because no other host may be able to serve them.
@@ -219,6 +239,15 @@ class AppImpl implements App {
     this.#router.close()
     this.#hosting?.inbound.close()
     await this.#hosting?.listener.close()
+  }
+
+  /** Waits for running tasks. Shards move to other hosts meanwhile, but this host still serves those that none can take. */
+  async #drain({ owner, inbound }: Hosting): Promise<void> {
+    if (!owner.worker.isIdle) {
+      inbound.announce('draining')
+      this.#router.drain()
+    }
+    await owner.worker.close(this.#workerTimeouts.graceMs)
   }
 
   async #leave({ owner, inbound }: Hosting): Promise<void> {
@@ -236,7 +265,9 @@ class AppImpl implements App {
     const { owner, listener } = this.#hosting
     const entityTypes = [...owner.definitions.values()].map(({ type, schemaVersion }) => ({ type, schemaVersion }))
     const sizes = { shards: owner.shards.size, activations: owner.memory.activations }
-    const work = { tasks: owner.worker.taskStats, queued: owner.dispatcher.queued }
+    const tasks = owner.worker.taskStats
+    const livenessTimeoutMs = Object.keys(tasks).length === 0 ? 0 : this.#workerTimeouts.livenessMs
+    const work = { tasks, queued: owner.dispatcher.queued, livenessTimeoutMs }
     await this.#router.directory.publish(owner.name, { address: listener.address, entityTypes, ...sizes, ...work })
   }
 

@@ -66,6 +66,8 @@ export interface Job extends EntityAddress {
   readonly task: string
   readonly jobId: JobId
   readonly attempt: number
+  /** The job was lost repeatedly, and may be what crashes its hosts. A worker runs one suspect at a time. */
+  readonly isSuspect: boolean
   readonly args: Uint8Array
 }
 
@@ -137,8 +139,11 @@ export type Envelope =
   | readonly ['reply', requestId: number, reply: HostReply]
   /** The highest store version that the sending host has seen. See `Channel.sendCausally`. */
   | readonly ['seen', version: Version]
-  /** `released` announces that the host has given up shards, and `leaving` that it will claim no more. */
-  | readonly ['ping' | 'pong' | 'released' | 'leaving']
+  /**
+   * `released` announces that the host has given up shards, `draining` that it wants only those that no other host can
+   * serve, and `leaving` that it will claim no more.
+   */
+  | readonly ['ping' | 'pong' | 'released' | 'draining' | 'leaving']
 
 export function failure({ code, message }: { code: ErrorCode; message: string }): Failure {
   return { type: 'failure', code, message }

@@ -3,7 +3,7 @@ import type { Holdfast } from '../../client/types.js'
 import type { Principal } from '../../common/access/principal.js'
 import type { Clock, Logger, Random } from '../../common/base/ports.js'
 import type { AppLimits } from '../entity/limits.js'
-import type { EntityKey } from '../entity/rows.js'
+import type { BlockedJob, EntityKey } from '../entity/rows.js'
 
 /** One end of a stream of frames. Frames arrive complete and in order until the connection breaks. */
 export interface HostConnection {
@@ -33,13 +33,26 @@ export interface HostNetwork {
   connect(address: string, events: HostConnectionEvents): HostConnection
 }
 
-/** Tracks which entity's code is running, in order to suspend an entity whose code never returns. Calls do not nest. */
-export interface Watchdog {
-  enter(entity: EntityKey): void
-  leave(): void
+/** One call of a task's or consumer's handler, including all the asynchronous work that it starts. */
+export interface HandlerScope {
+  /** Names the handler and its input in logs. */
+  readonly description: string
+  readonly timeoutMs: number
+  /** For a task, what the watchdog needs to record a failed attempt. */
+  readonly job?: Pick<BlockedJob, 'name' | 'host' | 'maxAttempts'>
+  /** Receives the reason of a promise that was rejected without a handler, possibly after the call has ended. */
+  onUnhandledRejection(error: unknown): void
 }
 
-export const noWatchdog: Watchdog = { enter() {}, leave() {} }
+/**
+ * Runs user code in a clean async context. Requests are batched, so the code would otherwise see the
+ * `AsyncLocalStorage` values of an unrelated caller. It also tells the watchdog whose code is running.
+ */
+export interface UserCodeRunner {
+  /** Runs the synchronous code of an entity. Calls do not nest. */
+  runEntity<T>(entity: EntityKey, action: () => T): T
+  runHandler<T>(scope: HandlerScope, action: () => T): T
+}
 
 /**
  * Everything that a host or caller needs from its environment, injected so that the simulator can replace it. No
@@ -55,7 +68,7 @@ export interface AppPorts {
   /** Also generates host names and call ids, so no two processes may get the same sequence. */
   readonly random: Random
   readonly network: HostNetwork
-  readonly watchdog: Watchdog
+  readonly userCode: UserCodeRunner
   readonly logger: Logger
   readonly limits: AppLimits
 }

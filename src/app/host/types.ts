@@ -32,6 +32,24 @@ export interface AppOptions extends AppDefinitions {
    * @defaultValue `'10s'`
    */
   readonly timeout?: Duration | undefined
+  /**
+   * How long this host may be unresponsive before its running tasks are restarted elsewhere, from `'1s'` to `'1h'`. The
+   * tasks of a process that exits are restarted immediately.
+   *
+   * Raise it if tasks compute for a long time without yielding. The watchdog kills a host whose task or consumer blocks
+   * the event loop for two thirds of this time, or for its own `timeout` if that is shorter.
+   *
+   * @defaultValue `'30s'`
+   */
+  readonly taskLivenessTimeout?: Duration | undefined
+  /**
+   * How long running tasks get to finish after `close()` or SIGTERM, at most `'1d'`. The remaining ones are aborted and
+   * restart elsewhere, without using an attempt. Keep it a few seconds below the time after which your supervisor kills
+   * the process: by default 10 s for Docker, and 30 s for Kubernetes.
+   *
+   * @defaultValue `'8s'`
+   */
+  readonly shutdownGracePeriod?: Duration | undefined
   /** Limits on the entities and runs that a host keeps in memory. */
   readonly memory?: MemoryOptions | undefined
 }
@@ -236,8 +254,8 @@ export interface App extends WorkflowClient {
   /** Generates a new key for `withOptions({ idempotencyKey })`. */
   idempotencyKey(): string
   /**
-   * Shuts down gracefully: gives running tasks three seconds to finish, ends watchers, waits for outstanding calls, and
-   * hands all shards over to other hosts. Does not close `db`.
+   * Shuts down gracefully: gives running tasks `shutdownGracePeriod` to finish, ends watchers, waits for outstanding
+   * calls, and hands all shards over to other hosts. Does not close `db`.
    */
   close(): Promise<void>
   /** Calls {@link App.close}, so that `await using app = await createApp(…)` works. */

@@ -2,15 +2,20 @@
  * Turns the reports of workers into events of a run. A job is one attempt at a task. After a failover, several workers
  * may be running copies of the same job, and only one result is accepted.
  */
+
 import { type RunContext, requireRun, sizeLimitError, withTimerUpdate } from './commands.js'
-import { inputValue, type NodeState, type RunState, type SizedValue } from './run.js'
+import {
+  type AttemptFailure,
+  inputValue,
+  LOSSES_UNTIL_SUSPECT,
+  type NodeState,
+  type RunState,
+  type SizedValue,
+} from './run.js'
 
 const RETRY_DELAY_MS = { first: 1_000, last: 60_000 }
-/**
- * How often a job is reassigned before its task is sidelined. Otherwise a task that crashes its process would kill
- * hosts forever.
- */
-const REASSIGNMENTS_MAX = 10
+/** A task is sidelined once this many hosts were lost while it was their only running suspect. */
+const CRASHES_MAX = 3
 
 /** Identifies a job within a run. `startedAt` distinguishes the run from deleted earlier runs with the same id. */
 export interface JobId {
@@ -24,7 +29,10 @@ export type JobOutcome =
   | ({ readonly type: 'completed' } & SizedValue)
   /** The handler returned after it had timed out or been aborted. */
   | ({ readonly type: 'late'; readonly error: string } & SizedValue)
-  | { readonly type: 'failed'; readonly error: string; readonly maxAttempts: number }
+  | ({ readonly type: 'failed'; readonly maxAttempts: number } & AttemptFailure)
+  /** Notices that leave the job open: it is about to start as a suspect, or was aborted by a shutdown. */
+  | { readonly type: 'suspected' }
+  | { readonly type: 'interrupted' }
   | { readonly type: 'skipped'; readonly error: string }
 
 export interface JobReport {
@@ -41,6 +49,10 @@ export function isCurrentJob(run: RunState | undefined, { startedAt, node, jobNu
   )
 }
 
+export function isSuspect({ losses }: NodeState): boolean {
+  return losses >= LOSSES_UNTIL_SUSPECT
+}
+
 export function argumentsOf(run: RunState, { spec }: NodeState): unknown[] {
   return spec.inputs.filter((input) => !('after' in input)).map((input) => inputValue(run, input))
 }
@@ -51,7 +63,7 @@ export function argumentsOf(run: RunState, { spec }: NodeState): unknown[] {
  */
 export function shouldRecordReport(run: RunState | undefined, { jobId, outcome }: JobReport): boolean {
   const node = run?.startedAt === jobId.startedAt ? run.nodes[jobId.node] : undefined
-  if (node === undefined) return false
+  if (node === undefined || node.notice === outcome.type) return false
   if (outcome.type === 'late' || isCurrentJob(run, jobId)) return true
   return outcome.type === 'completed' && (node.jobNumber !== jobId.jobNumber || node.status !== 'completed')
 }
@@ -62,12 +74,20 @@ export function recordReport(ctx: RunContext, { jobId, host, durationMs, outcome
   const node = run.nodes[jobId.node]!
   const baseEvent = { at: ctx.nowMs, node: jobId.node, host, durationMs }
   withTimerUpdate(ctx, () => {
+    if (outcome.type === 'suspected' || outcome.type === 'interrupted') return ctx.emit(outcome.type, baseEvent)
     if (outcome.type === 'skipped')
       return ctx.emit('skipped', { ...baseEvent, ...(outcome.error && { error: outcome.error }) })
     if (outcome.type === 'failed') {
       const delayMs = Math.min(RETRY_DELAY_MS.last, RETRY_DELAY_MS.first * 2 ** node.count)
       const dueAt = node.count + 1 < outcome.maxAttempts ? ctx.nowMs + delayMs : null
-      return ctx.emit('failed', { ...baseEvent, error: outcome.error, dueAt })
+      const { error, failure, killedHost } = outcome
+      return ctx.emit('failed', {
+        ...baseEvent,
+        error,
+        ...(failure && { failure }),
+        ...(killedHost && { killedHost }),
+        dueAt,
+      })
     }
     const { value, bytes } = outcome
     if (outcome.type === 'late' || !isCurrentJob(run, jobId)) {
@@ -81,14 +101,15 @@ export function recordReport(ctx: RunContext, { jobId, host, durationMs, outcome
 }
 
 /**
- * Records that a job which may already have started is being dispatched again, or sidelines its task if that has
- * happened too often.
+ * Records that a job which may already have started is being dispatched again, or sidelines its task if it keeps
+ * crashing its hosts.
  */
-export function reassign(ctx: RunContext, node: number, reason: string): void {
+export function reassign(ctx: RunContext, node: number, reason: string, wasLost: boolean): void {
   const baseEvent = { at: ctx.nowMs, node }
-  if (requireRun(ctx).nodes[node]!.reassignments < REASSIGNMENTS_MAX)
-    return ctx.emit('reassigned', { ...baseEvent, error: reason })
-  const error = `the task was lost with its host more than ${REASSIGNMENTS_MAX} times; check whether it crashes or blocks the process`
+  const { notice, crashes } = requireRun(ctx).nodes[node]!
+  if (!wasLost || notice !== 'suspected' || crashes + 1 < CRASHES_MAX)
+    return ctx.emit('reassigned', { ...baseEvent, error: reason, wasLost })
+  const error = `the task was lost with its host ${CRASHES_MAX} times while it was the only suspect; check whether it crashes or blocks the process`
   ctx.emit('failed', { ...baseEvent, error, dueAt: null })
 }
 

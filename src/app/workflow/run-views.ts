@@ -53,6 +53,7 @@ function nodeOf({ nodes }: RunState, node: NodeState): GraphNode {
     task: type === 'task' ? spec.target : undefined,
     value,
     error,
+    failure: node.failure,
     isScheduled: (status === 'pending' && node.bytes > 0) || undefined,
     hasNoWorker: node.hasNoWorker || undefined,
     dueAt: node.dueAt ?? undefined,
@@ -83,8 +84,8 @@ export function* historyOf(state: RunEntityState, revision: number, commit: Comm
     const changed = state.run!.nodes.filter((each, at) =>
       before ? fingerprint(each) !== before[at] : each.status === 'running',
     )
-    const { host, durationMs, value, error, execution = node?.execution } = event
-    const optional = omitUndefined({ node: node?.name, execution, attempt, host, durationMs, value, error })
+    const { host, durationMs, value, error, failure, execution = node?.execution } = event
+    const optional = omitUndefined({ node: node?.name, execution, attempt, host, durationMs, value, error, failure })
     yield {
       revision,
       timestamp,

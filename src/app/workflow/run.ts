@@ -4,16 +4,21 @@
  * No task queue is stored. The tasks to dispatch are exactly the nodes whose status is 'running', so a commit cannot
  * record a result and lose the tasks that this result unblocks.
  */
+
 import type { Listing } from '../entity/definition.js'
+import { encode } from '../entity/values.js'
 import { type Graph, isEdge, type NodeInput, type NodeSpec, nodeNames } from './graph.js'
-import type { RunStatus, SignalStatus, TaskStatus } from './types.js'
+import type { RunStatus, SignalStatus, TaskFailure, TaskStatus } from './types.js'
 
 /**
- * The limit on a run's input, graph and values together. With the next limit, which all nodes share for their error
- * messages, it keeps the largest state within one row.
+ * The limit on a run's input, graph and values together. With the next limits, which all nodes share for their
+ * errors, it keeps the largest state within one row.
  */
 export const VALUES_BYTES_MAX = 512 * 1024
 const ERRORS_LENGTH_MAX = 30_000
+const FAILURES_BYTES_MAX = 32 * 1024
+/** A job that was lost this often may be crashing its hosts, or may only have been running beside one that does. */
+export const LOSSES_UNTIL_SUSPECT = 2
 
 export interface NodeState {
   readonly spec: NodeSpec
@@ -28,8 +33,11 @@ export interface NodeState {
   jobNumber: number
   /** For a task, the number of failed attempts. For a replay input, the number of replays. */
   count: number
-  /** How often the current job has been reassigned. */
-  reassignments: number
+  /** How often the current job was lost with a host. `crashes` counts only the times that it was running as a suspect. */
+  losses: number
+  crashes: number
+  /** What a worker has reported about the job since it was last dispatched. */
+  notice?: 'suspected' | 'interrupted'
   /** The task is ready, but no host has its code. */
   hasNoWorker: boolean
   dueAt: number | null
@@ -37,6 +45,7 @@ export interface NodeState {
   /** The encoded size of `value`, or 0 if the node has no value. */
   bytes: number
   error: string | null
+  failure?: TaskFailure
 }
 
 export interface RunState {
@@ -66,6 +75,13 @@ interface NodeEvent {
 export interface SizedValue {
   readonly value: unknown
   readonly bytes: number
+}
+
+export interface AttemptFailure {
+  readonly error: string
+  readonly failure?: TaskFailure
+  /** The watchdog killed the host because of this attempt. */
+  readonly killedHost?: true
 }
 
 interface AttemptInfo {
@@ -104,17 +120,32 @@ export const reducers = {
   }),
   completed: reducer((node, e: NodeEvent & SizedValue & AttemptInfo) => setStatus(node, 'completed', e.at, e)),
   /** An attempt failed. The task is retried at `dueAt`, or sidelined if that is null. */
-  failed: reducer((node, e: NodeEvent & AttemptInfo & { error: string; dueAt: number | null }, { nodes }) => {
+  failed: reducer((node, e: NodeEvent & AttemptInfo & AttemptFailure & { dueAt: number | null }, { nodes }) => {
     setStatus(node, e.dueAt === null ? 'sidelined' : 'retrying', e.at)
     node.count++
+    // Retry as a suspect. Otherwise the next kills would be blamed on whichever suspect runs beside the task.
+    node.losses = e.killedHost ? LOSSES_UNTIL_SUSPECT : 0
     node.dueAt = e.dueAt
     node.error = e.error.slice(0, ERRORS_LENGTH_MAX / nodes.length).toWellFormed()
+    if (e.failure === undefined) return
+    const failures = [e.failure, ...nodes.flatMap(({ failure }) => failure ?? [])]
+    if (encode(failures).length <= FAILURES_BYTES_MAX) node.failure = e.failure
   }),
   /** The task threw `SkipBranch`. */
   skipped: reducer((node, { at }: NodeEvent & AttemptInfo & { error?: string }) => setStatus(node, 'skipped', at)),
-  reassigned: reducer((node, _: NodeEvent & { error: string }) => {
-    node.reassignments++
+  reassigned: reducer((node, { wasLost }: NodeEvent & { error: string; wasLost: boolean }) => {
+    if (wasLost && node.notice !== 'interrupted') node.losses++
+    if (wasLost && node.notice === 'suspected') node.crashes++
+    delete node.notice
     node.hasNoWorker = false
+  }),
+  /** A worker is about to start the job as its only suspect. */
+  suspected: reducer((node, _: NodeEvent & AttemptInfo) => {
+    node.notice = 'suspected'
+  }),
+  /** A worker has aborted the job in order to shut down. */
+  interrupted: reducer((node, _: NodeEvent & AttemptInfo) => {
+    node.notice = 'interrupted'
   }),
   noWorker: reducer((node, _: NodeEvent & { error: string }) => {
     node.hasNoWorker = true
@@ -207,7 +238,8 @@ function newNode(spec: NodeSpec, name: string, updatedAt: number): NodeState {
     execution: 0,
     jobNumber: 0,
     count: 0,
-    reassignments: 0,
+    losses: 0,
+    crashes: 0,
     hasNoWorker: false,
     dueAt: spec.type === 'signal' && spec.ms !== undefined ? updatedAt + spec.ms : null,
     value: undefined,
@@ -228,18 +260,22 @@ function setStatus(
   node.bytes = bytes
   node.dueAt = null
   node.hasNoWorker = false
-  if (status !== 'running') node.error = null
+  delete node.notice
+  if (status === 'running') return
+  node.error = null
+  delete node.failure
 }
 
 function startJob(node: NodeState, at: number): void {
   setStatus(node, 'running', at)
   node.jobNumber++
-  node.reassignments = 0
+  node.crashes = 0
 }
 
 function reset(node: NodeState, at: number): void {
   setStatus(node, 'pending', at, { value: undefined, bytes: 0 })
   node.count = 0
+  node.losses = 0
 }
 
 export function isSettled({ status }: NodeState): boolean {

@@ -1,4 +1,5 @@
 import { expectArgument, expectOptions } from '../../common/base/arguments.js'
+import { brandClass } from '../../common/base/brand.js'
 import { timeoutMs } from '../../common/base/duration.js'
 import { expectName, exportedBy, type Handler, TASK_BRAND } from '../entity/definition.js'
 import type { Task, TaskOptions } from './types.js'
@@ -7,11 +8,13 @@ import type { Task, TaskOptions } from './types.js'
 export class NonRetryableError extends Error {
   override readonly name = 'NonRetryableError'
 }
+brandClass(NonRetryableError, 'NonRetryableError')
 
 /** Throw this from a task to skip it, along with every step that requires its result. */
 export class SkipBranch extends Error {
   override readonly name = 'SkipBranch'
 }
+brandClass(SkipBranch, 'SkipBranch')
 
 /** The internal form of a `Task`, validated and with defaults applied. */
 export interface TaskDefinition {

@@ -151,6 +151,20 @@ export type TaskStatus = 'pending' | 'running' | 'completed' | 'skipped' | 'retr
 /** The status of a signal, timer or replay input. A signal that times out is `skipped`. */
 export type SignalStatus = 'pending' | 'triggered' | 'skipped'
 
+/** The error that a task threw. */
+export interface TaskFailure {
+  /** The name of the error, such as `'TypeError'`. */
+  readonly name: string
+  /** The first 1,000 characters of the message. */
+  readonly message: string
+  /** The error's `code` property, such as `'ECONNREFUSED'`. */
+  readonly code?: string | number
+  /** The frames of the stack trace, one per line, up to 2,000 characters. */
+  readonly stack?: string
+  /** The error's `cause`, up to three levels deep. */
+  readonly cause?: TaskFailure
+}
+
 /** One step of a run. Times are cluster time, in milliseconds since the Unix epoch. */
 export interface GraphNode {
   /** The step's name, unique within the run, such as `price` or `price#2`. */
@@ -173,6 +187,11 @@ export interface GraphNode {
   readonly value?: unknown
   /** Why the last attempt failed, or why the task cannot start. */
   readonly error?: string
+  /**
+   * What the last attempt threw. A run holds 32 KiB of these, so if many of its steps fail at once, the later failures
+   * appear only in its history.
+   */
+  readonly failure?: TaskFailure
   /** Set if the task is ready, but no host has its code. */
   readonly hasNoWorker?: true
   /** Set if the signal has been sent for a future time, and is pending until `dueAt`. */
@@ -214,7 +233,8 @@ export interface HistoryEvent {
   /**
    * What happened. `completed`, `failed` and `skipped` are outcomes of a task. `timerFired` ends a sleep, a retry delay
    * or the wait for a signal. `reassigned` means that an attempt was dispatched again, `discarded` that a result came
-   * too late, and `rejected` that a call to the run failed.
+   * too late, and `rejected` that a call to the run failed. `interrupted` means that a host aborted the attempt to shut
+   * down, and `suspected` that a repeatedly lost attempt was started apart from other such attempts.
    */
   readonly type:
     | 'started'
@@ -224,6 +244,8 @@ export interface HistoryEvent {
     | 'failed'
     | 'skipped'
     | 'reassigned'
+    | 'interrupted'
+    | 'suspected'
     | 'noWorker'
     | 'discarded'
     | 'retried'
@@ -245,6 +267,8 @@ export interface HistoryEvent {
   readonly value?: unknown
   /** The error message, or the reason for the event. */
   readonly error?: string
+  /** What the task threw, for a `failed` event. */
+  readonly failure?: TaskFailure
   /** The new status of each step that this event changed or reran, by step name. */
   readonly changes: Readonly<Record<string, TaskStatus | SignalStatus>>
 }

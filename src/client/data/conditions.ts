@@ -1,4 +1,5 @@
 import { expectArgument, invalidArgument } from '../../common/base/arguments.js'
+import { brandClass } from '../../common/base/brand.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Key, Version } from '../../common/base/ids.js'
 import type { Codec } from '../../common/protocol/codecs.js'
@@ -55,6 +56,7 @@ export class ConditionFailedError extends HoldfastError {
     this.current = value === undefined ? { version } : { version, value }
   }
 }
+brandClass(ConditionFailedError, 'ConditionFailedError')
 
 /** Converts the condition options of one key to their protocol form. */
 export function conditionsOf(key: Key, options: ConditionOptions & RawOptions, codec: Codec): readonly Condition[] {

@@ -1,3 +1,5 @@
+import { brandClass } from './brand.js'
+
 /**
  * Describes every error code. Each error from a node or the SDK is a {@link HoldfastError} with one of these codes.
  *
@@ -204,3 +206,4 @@ export class HoldfastError extends Error {
     this.retryAfterMs = details.retryAfterMs
   }
 }
+brandClass(HoldfastError, 'HoldfastError')

@@ -42,22 +42,22 @@ const steps = async (run: Run) => (await run.history()).map(({ type }) => type).
 
 describe('a task', () => {
   it.each([
-    ['crash', 100],
-    ['pause', 1_300],
-    ['close', 3_200],
+    ['crash', 100, 'started reassigned completed'],
+    ['pause', 30_500, 'started reassigned completed'],
+    ['close', 8_200, 'started interrupted reassigned completed'],
   ] as const)(
     'restarts elsewhere after a %s of its worker within %i ms, with the same idempotency key',
-    (fault, withinMs) =>
+    (fault, withinMs, history) =>
       withWorkers({}, async ({ app, calls, cluster, worker }) => {
         const first = await worker('first', { maxAttempts: 1 })
-        const run = await app.start(naps, { ms: 5_000 })
+        const run = await app.start(naps, { ms: 10_000 })
         await worker('second', { maxAttempts: 1 })
         const faultMs = cluster.clock.now()
         await first[fault]()
-        expect(await run.result()).toBe('second')
+        expect(await run.result({ timeout: '1m' })).toBe('second')
         expect(calls[1]!.atMs - faultMs).toBeLessThan(withinMs)
         expect(calls[1]!.context.idempotencyKey).toBe(calls[0]!.context.idempotencyKey)
-        expect(await steps(run)).toBe('started reassigned completed')
+        expect(await steps(run)).toBe(history)
       }),
   )
 
@@ -102,19 +102,6 @@ describe('a task', () => {
       await worker('old')
       expect(await old.result()).toBe('old')
     }))
-
-  it('is eventually sidelined if it crashes every host', () => {
-    let kill = () => {}
-    const poison = task('nap', () => kill())
-    return scenario({ modules: [naps, poison] }, async ({ app, cluster, hosts }) => {
-      kill = () => {
-        hosts[0]!.crash()
-        cluster.clock.setTimer(10, () => void hosts[0]!.restart())
-      }
-      const run = await app.start(naps, { ms: 0 })
-      expect(await errorOf(run.result({ timeout: 60_000 }))).toMatch(/^STUCK.*lost with its host more than 10 times/)
-    })
-  })
 
   it('is not dispatched by an owner that was paused while the run was terminated', () =>
     withWorkers({}, async ({ app, calls, cluster, hosts, worker }) => {

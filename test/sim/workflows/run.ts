@@ -15,6 +15,7 @@ await runSuite({
     'replicas on nodes that joined',
     'entities deleted',
     ...['faults of nodes', 'splits', 'joins', 'leaves', 'deploys', 'erased', 'consumed', 'dead-lettered'],
+    ...['task: crash', 'task: block', 'task: restart'],
     ...HISTORY_EVENT_TYPES.split(' '),
   ],
 })

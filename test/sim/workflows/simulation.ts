@@ -3,6 +3,7 @@ import type { Fleet } from '../entities/fleet.js'
 import { type EntityPlan, randomEntityPlan, type WorkLimitName } from '../entities/plan.js'
 import { type EntityJob, type EntityOutcome, simulateApp } from '../entities/simulation.js'
 import type { World } from '../entities/world.js'
+import { BadTaskWorkload } from './bad-tasks.js'
 import { ConsumerWorkload } from './consumers.js'
 import { GraphWorkload, ignoreExpectedError } from './graphs.js'
 import { LifecycleWorkload } from './lifecycle.js'
@@ -36,12 +37,20 @@ export function simulateWorkflows(job: EntityJob): Promise<EntityOutcome> {
   return simulateApp(job, randomWorkflowPlan(job.seed), (world) => {
     const [graphs, streams] = [new GraphWorkload(world), new ConsumerWorkload(world)]
     const lifecycle = new LifecycleWorkload(world)
+    const badTasks = new BadTaskWorkload(world)
     // With odd seeds only the worker that joins later hosts the consumers, which then have to catch up by scanning.
     const consumers = job.seed % 2 === 0 ? [streams.consumer, lifecycle.consumer] : []
     return {
-      definitions: () => [graphs.workflow, graphs.tasks.near, streams.hosted, lifecycle.entity, ...consumers],
+      definitions: () => [
+        graphs.workflow,
+        graphs.tasks.near,
+        streams.hosted,
+        badTasks.workflow,
+        lifecycle.entity,
+        ...consumers,
+      ],
       randomEntity: (random) => ({ type: random.pick(['graph', 'list']), id: 'a' }),
-      run: (fleet) => run(world, fleet, graphs, streams, lifecycle),
+      run: (fleet) => run(world, fleet, graphs, streams, lifecycle, badTasks),
     }
   })
 }
@@ -52,6 +61,7 @@ async function run(
   graphs: GraphWorkload,
   streams: ConsumerWorkload,
   lifecycle: LifecycleWorkload,
+  badTasks: BadTaskWorkload,
 ): Promise<void> {
   const db = world.cluster.client()
   const app = await fleet.start()
@@ -60,7 +70,14 @@ async function run(
     await world.sleep(world.cluster.random.fork('worker').between(0, world.plan.store.healedMs / 2))
     await fleet.addExtraHost([graphs.tasks, streams.consumer, lifecycle.consumer])
   }
-  await Promise.all([fleet.run(db), addWorker(), graphs.drive(app), streams.drive(app), lifecycle.drive(app)])
+  await Promise.all([
+    fleet.run(db),
+    addWorker(),
+    graphs.drive(app),
+    streams.drive(app),
+    badTasks.drive(app),
+    lifecycle.drive(app),
+  ])
   await fleet.stopSomeHosts()
   const poll = (workload: Pick<GraphWorkload, 'unfinishedWork'>) =>
     workload.unfinishedWork(app).catch((error) => {
@@ -70,7 +87,12 @@ async function run(
   const untilMs = world.cluster.nowMs + SETTLE_TIMEOUT_MS
   for (let pauseMs = 1_000; ; pauseMs += 250) {
     await world.sleep(pauseMs)
-    const unfinishedWork = [...(await poll(graphs)), ...(await poll(streams)), ...(await poll(lifecycle))]
+    const unfinishedWork = [
+      ...(await poll(graphs)),
+      ...(await poll(streams)),
+      ...(await poll(badTasks)),
+      ...(await poll(lifecycle)),
+    ]
     if (unfinishedWork.length === 0) break
     if (world.cluster.nowMs > untilMs)
       return world.report([`${SETTLE_TIMEOUT_MS} ms after the last fault ${unfinishedWork.join('; ')}`])

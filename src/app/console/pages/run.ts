@@ -4,6 +4,7 @@ import { entityName } from '../../entity/rows.js'
 import { readHosts } from '../../host/inspect/lists.js'
 import { readGraph, readHistory } from '../../host/inspect/runs.js'
 import type { Run } from '../../host/run-types.js'
+import { failureLines } from '../../workflow/failure.js'
 import { isFinished } from '../../workflow/run.js'
 import type { GraphNode, HistoryEvent, RunGraph } from '../../workflow/types.js'
 import { changesOf, describeAttempt, dueText, missingHostWarning } from '../commit-text.js'
@@ -48,7 +49,12 @@ export async function runPage(request: ConsoleRequest): Promise<Page> {
     node.name,
     node.task ?? node.type,
     badge(node.status),
-    lines([value(node.value), node.error, node.dueAt !== undefined && [`${dueText(node)} `, time(node.dueAt)]]),
+    lines([
+      value(node.value),
+      node.error,
+      stackTrace(node),
+      node.dueAt !== undefined && [`${dueText(node)} `, time(node.dueAt)],
+    ]),
   ])
   const terminate = action(urlOf(PATHS.run, { ...params, action: 'terminate' }), 'Terminate run', {
     isIrreversible: true,
@@ -98,9 +104,15 @@ function* buttonsOf(graph: RunGraph, node: GraphNode, params: Params): Generator
   }
 }
 
+function stackTrace({ failure }: GraphNode | HistoryEvent): Content {
+  return (
+    failure && html`<details><summary>Stack trace</summary><pre>${failureLines(failure).join('\n')}</pre></details>`
+  )
+}
+
 function historyRow(entry: HistoryEvent): Content[] {
   const aside = [describeAttempt(entry), changesOf(entry)].filter(Boolean).join('; ')
-  const details = lines([entry.error, value(entry.value), html`<span class="dim">${aside}</span>`])
+  const details = lines([entry.error, stackTrace(entry), value(entry.value), html`<span class="dim">${aside}</span>`])
   return [entry.revision, time(entry.timestamp), badge(entry.type), entry.node, details]
 }
 

@@ -18,6 +18,7 @@ import type { Shard } from '../owner/shard.js'
 import type { AppPorts } from '../ports.js'
 import { backoffMs, retryTransient } from '../timing.js'
 import { CommitBuffer } from './commit-buffer.js'
+import { CrashGuard } from './crash-guard.js'
 import { BatchEffects, runHandler } from './effects.js'
 import { readOrigin, type SourceItem, SourceReader, type StoredCommit, sourceShards } from './source.js'
 
@@ -40,6 +41,7 @@ export class PartitionDriver implements ShardDriver {
   readonly #ports: AppPorts
   readonly #definition: ConsumerDefinition
   readonly #id: string
+  readonly #crashGuard: CrashGuard
   readonly #stop = new AbortController()
   /**
    * The dead-letter retry schedule: the monotonic time of the next retry, the rounds so far, and the entities remaining
@@ -55,6 +57,10 @@ export class PartitionDriver implements ShardDriver {
     this.#ports = shard.host.ports
     this.#definition = shard.definition as ConsumerDefinition
     this.#id = partitionId(shard.key[2], shard.definition.shards)
+    this.#crashGuard = new CrashGuard(shard, {
+      state: () => this.#state(),
+      commit: (record) => this.#commit(new BatchEffects(), [], record),
+    })
   }
 
   start(): void {
@@ -100,8 +106,10 @@ export class PartitionDriver implements ShardDriver {
     const batches = new CommitBuffer(this.#ports, this.#definition, source.read(this.#stop.signal), () => this.#wake())
     for (;;) {
       await this.#maybeRetryDeadLetters()
-      if (batches.dueMs <= this.#nowMs()) await this.#consume(batches.take(), this.#definition.maxAttempts)
-      else await this.#waitUntil(Math.min(batches.dueMs, this.#retry.atMs))
+      if (batches.dueMs <= this.#nowMs()) {
+        await this.#consume(batches.take(), this.#definition.maxAttempts)
+        await this.#crashGuard.onBatchConsumed()
+      } else await this.#waitUntil(Math.min(batches.dueMs, this.#retry.atMs))
     }
   }
 
@@ -122,8 +130,8 @@ export class PartitionDriver implements ShardDriver {
     if (result instanceof BatchEffects) return this.#advance(items, result, rows, blocked)
     if (commits.length > 1) {
       const middle = items.findIndex(({ commit }) => commit === commits[commits.length >> 1])
-      await this.#consume(items.slice(0, middle), result.isTooLarge ? maxAttempts : 1)
-      return this.#consume(items.slice(middle), result.isTooLarge ? maxAttempts : 1)
+      await this.#consume(items.slice(0, middle), result.keepsAttempts ? maxAttempts : 1)
+      return this.#consume(items.slice(middle), result.keepsAttempts ? maxAttempts : 1)
     }
     const [commit] = commits as [StoredCommit]
     if (this.#ports.limits.exceeds('deadLetterEntitiesMax', deadLetters.size + 1)) {
@@ -165,15 +173,20 @@ export class PartitionDriver implements ShardDriver {
    * the effects.
    */
   async #attemptBatch(commits: readonly StoredCommit[], rows: readonly RowWrite[], maxAttempts: number) {
+    const result = await this.#crashGuard.run(commits, () => this.#callWithRetries(commits, rows, maxAttempts))
+    return result instanceof HoldfastError ? { error: result, keepsAttempts: true } : result
+  }
+
+  async #callWithRetries(commits: readonly StoredCommit[], rows: readonly RowWrite[], maxAttempts: number) {
     for (let attempt = 1; ; attempt++) {
       this.#stop.signal.throwIfAborted()
       try {
         const effects = await runHandler(this.#shard, commits, this.#stop.signal)
         const error = commitLimitError(effects, rows)
-        return error === null ? effects : { error, isTooLarge: true }
+        return error === null ? effects : { error, keepsAttempts: true }
       } catch (error) {
         this.#stop.signal.throwIfAborted()
-        if (attempt >= maxAttempts) return { error, isTooLarge: false }
+        if (attempt >= maxAttempts) return { error, keepsAttempts: false }
         const untilMs = this.#nowMs() + backoffMs(this.#ports.random, attempt - 1, BATCH_BACKOFF)
         while (this.#nowMs() < untilMs) await this.#waitUntil(untilMs)
       }

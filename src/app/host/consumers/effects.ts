@@ -5,9 +5,11 @@ import type { ConsumerDefinition } from '../../consumer/consumer.js'
 import type { PartitionContext } from '../../consumer/partition.js'
 import type { ConsumerContext } from '../../consumer/types.js'
 import { definitionOf, expectId, type Handler } from '../../entity/definition.js'
+import { messageOf } from '../../entity/outcome.js'
 import { type Commit, keys, type RowKey, type RowWrite } from '../../entity/rows.js'
 import { decode, encodeChecked } from '../../entity/values.js'
 import type { Shard } from '../owner/shard.js'
+import type { HandlerScope } from '../ports.js'
 import type { StoredCommit } from './source.js'
 
 const KEY_BYTES_MAX = 1_024
@@ -33,7 +35,8 @@ export async function runHandler(
   commits: readonly StoredCommit[],
   stop: AbortSignal,
 ): Promise<BatchEffects> {
-  const { handler, timeoutMs } = shard.definition as ConsumerDefinition
+  const { handler, timeoutMs, type, source } = shard.definition as ConsumerDefinition
+  const { clock, logger, userCode } = shard.host.ports
   const effects = new BatchEffects()
   if (commits.length === 0) return effects
   const batch = commits.map(({ id, revision, bytes }) => {
@@ -42,11 +45,22 @@ export async function runHandler(
   })
   const controller = new AbortController()
   const { signal } = controller
-  const onStop = () => controller.abort(stop.reason)
-  const cancel = shard.host.ports.clock.setTimer(timeoutMs, () => {
-    controller.abort(new HoldfastError('DEADLINE_EXCEEDED', `the handler timed out after ${timeoutMs} ms`))
-  })
   let isFinished = false
+  const scope: HandlerScope = {
+    description: `consumer ${type} (batch from commit ${commits[0]!.revision} of ${source.type}/${commits[0]!.id})`,
+    timeoutMs,
+    onUnhandledRejection(error) {
+      logger.log('error', `${scope.description} did not await a promise that was rejected: ${messageOf(error)}`, {
+        error,
+      })
+      if (!isFinished) abort(error)
+    },
+  }
+  const abort = (reason: unknown): void => userCode.runHandler(scope, () => controller.abort(reason))
+  const onStop = () => abort(stop.reason)
+  const cancel = clock.setTimer(timeoutMs, () => {
+    abort(new HoldfastError('DEADLINE_EXCEEDED', `the handler timed out after ${timeoutMs} ms`))
+  })
   const activeEffects = () => {
     if (!isFinished) return effects
     throw new HoldfastError(
@@ -58,7 +72,8 @@ export async function runHandler(
   try {
     await new Promise((resolve, reject) => {
       signal.addEventListener('abort', () => reject(signal.reason))
-      Promise.resolve(handler(batch, createContext(shard, activeEffects, signal))).then(resolve, reject)
+      const context = createContext(shard, activeEffects, signal)
+      userCode.runHandler(scope, () => Promise.resolve(handler(batch, context))).then(resolve, reject)
     })
     return effects
   } finally {

@@ -265,16 +265,10 @@ export class Activation implements ActiveEntity {
     this.#machine?.pack()
   }
 
-  /** Runs user code under the watchdog. */
+  /** Runs user code in a clean async context, under the watchdog. */
   runUserCode<T>(action: () => T): T {
-    const { watchdog } = this.shard.host.ports
     if (!this.staysUnpacked) this.shard.host.memory.onUnpacked(this)
-    watchdog.enter(this.key)
-    try {
-      return action()
-    } finally {
-      watchdog.leave()
-    }
+    return this.shard.host.ports.userCode.runEntity(this.key, action)
   }
 
   /** Drops the machine, and loads it again once its rows are committed. */

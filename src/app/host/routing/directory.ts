@@ -50,6 +50,8 @@ export class Directory {
   self: string | null = null
   /** The hosts that are alive. */
   hosts: AppRegistry['hosts'] = new Map()
+  /** The hosts that run tasks. Each stays listed for its liveness timeout after it has dropped out of `hosts`. */
+  workers: AppRegistry['hosts'] = new Map()
   entityTypes: AppRegistry['entityTypes'] = new Map()
   /** Reloads the registry. Resolves after a read that started after this call. */
   readonly refresh = coalesced(async () => this.#applyRegistry(await readAppRegistry(this.#ports.db, this.app)))
@@ -145,14 +147,20 @@ export class Directory {
     const hasPaused = newestMs - this.#newestMs > HOST_EXPIRY_MS - HEARTBEAT_MS
     if (hasPaused) this.#resumedMs = newestMs
     this.#newestMs = newestMs
-    const alive = [...hosts].filter(([name, { writtenMs }]) => {
-      if (writtenMs < newestMs - DELETED_AFTER_MS) this.#hostToDelete = name
+    const alive = [...hosts].filter(([name, { writtenMs, livenessTimeoutMs }]) => {
+      if (writtenMs + livenessTimeoutMs < newestMs - DELETED_AFTER_MS) this.#hostToDelete = name
       return Math.max(writtenMs, before.has(name) ? this.#resumedMs : 0) >= newestMs - HOST_EXPIRY_MS
     })
     if (hasPaused) this.#hostToDelete = undefined
     this.hosts = new Map(alive)
+    const workersBefore = this.workers
+    const workers = [...hosts].filter(([name, { writtenMs, livenessTimeoutMs }]) => {
+      const isRecent = this.hosts.has(name) || writtenMs + livenessTimeoutMs >= newestMs - HOST_EXPIRY_MS
+      return livenessTimeoutMs > 0 && isRecent
+    })
+    this.workers = new Map(workers)
     this.entityTypes = entityTypes
-    const haveChanged = leftAt !== this.#leftAt || alive.length !== before.size
+    const haveChanged = leftAt !== this.#leftAt || alive.length !== before.size || workers.length !== workersBefore.size
     this.#leftAt = leftAt
     if (hasPaused || haveChanged || alive.some(([name]) => !before.has(name))) this.#onChange()
   }

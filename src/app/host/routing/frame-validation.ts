@@ -61,6 +61,7 @@ const isRequest: Check = (value) => hasFieldsOfRequest(value) && requestBytes(va
 
 const isJob = objectOf({
   ...{ type: isText, id: isId, name: isText, shard: isCount, task: isText, attempt: isCount, args: isBytes },
+  isSuspect: isFlag,
   jobId: objectOf({ startedAt: isCount, node: isCount, jobNumber: isCount, execution: isCount }),
 })
 
@@ -79,7 +80,7 @@ const envelopes = {
   ping: [],
   release: [isCount, isText, isCount],
   hello: [isCount, isText, orNull(isText)],
-} satisfies Record<Exclude<Envelope[0], 'reply' | 'pong' | 'released' | 'leaving'>, Check[]>
+} satisfies Record<Exclude<Envelope[0], 'reply' | 'pong' | 'released' | 'draining' | 'leaving'>, Check[]>
 
 /** Returns whether a decoded value is a valid envelope of a type that hosts accept. */
 export const isEnvelopeForHost = anyOf(

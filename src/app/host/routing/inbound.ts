@@ -16,6 +16,7 @@ export class InboundConnections {
   readonly #router: Router
   /** Maps each channel to whether it has completed the `hello` handshake. */
   readonly #channels = new Map<Channel, boolean>()
+  #isDraining = false
   #isLeaving = false
 
   constructor(ports: AppPorts, host: LocalHost, router: Router) {
@@ -38,7 +39,8 @@ export class InboundConnections {
     return channel
   }
 
-  announce(notice: 'released' | 'leaving'): void {
+  announce(notice: 'released' | 'draining' | 'leaving'): void {
+    this.#isDraining ||= notice === 'draining'
     this.#isLeaving ||= notice === 'leaving'
     for (const [channel, isGreeted] of this.#channels) if (isGreeted) channel.send([notice])
   }
@@ -65,6 +67,7 @@ export class InboundConnections {
       if (to !== this.#host.name || this.#isLeaving) return channel.close('the host is gone')
       this.#channels.set(channel, true)
       if (from !== null) this.#router.onHostSeen(from)
+      if (this.#isDraining) channel.send(['draining'])
       channel.send(['pong'])
     } else if (this.#channels.get(channel) !== true) throw new Error('the connection did not begin with hello')
     else if (envelope[0] === 'ping') channel.send(['pong'])

@@ -18,6 +18,7 @@ export const TICK_MS = 200
 const SILENT_TICKS_MAX = 5
 /** A silent connection is replaced only after a longer wait, because connecting takes longer than a ping. */
 const RECONNECT_AFTER_TICKS = 15
+const NO_ANSWER = 'it does not answer'
 
 /** A persistent outbound connection to one host. It matches replies to requests, and detects failures with pings. */
 export class HostLink {
@@ -26,6 +27,8 @@ export class HostLink {
   downReason = ''
   /** The number of times that the link has failed, abandoning its requests in flight. */
   failures = 0
+  /** The host is waiting for its last tasks before it stops. */
+  isDraining = false
   readonly #ports: AppPorts
   readonly #endpoints: { readonly address: string; readonly to: string; readonly from: string | null }
   readonly #onChange: () => void
@@ -34,6 +37,8 @@ export class HostLink {
   #channel: Channel | null = null
   #lastRequestId = 0
   #isLeaving = false
+  /** Ticks since the last pong, across connections. Null if the host has since closed or refused a connection. */
+  #unansweredTicks: number | null = 0
 
   /** `onChange` is called when the state changes, or when the host may have released shards. */
   constructor(ports: AppPorts, endpoints: { address: string; to: string; from: string | null }, onChange: () => void) {
@@ -47,6 +52,14 @@ export class HostLink {
   get isResponsive(): boolean {
     if (this.state !== 'down') return true
     return this.#isLeaving && this.#channel !== null && this.#channel.silentTicks < SILENT_TICKS_MAX
+  }
+
+  /**
+   * Whether the host may be busy rather than dead: it has been silent for less than `timeoutMs`, and has neither closed
+   * nor refused a connection.
+   */
+  mayBeAlive(timeoutMs: number): boolean {
+    return this.#unansweredTicks !== null && this.#unansweredTicks * TICK_MS < timeoutMs
   }
 
   send(request: HostRequest, minVersion: number | 'owned', respond: Respond): void {
@@ -69,11 +82,12 @@ export class HostLink {
   }
 
   tick(): void {
+    if (this.#unansweredTicks !== null) this.#unansweredTicks++
     const channel = this.#channel
     if (channel === null) return this.#dial()
     channel.send(['ping'])
-    if (++channel.silentTicks >= RECONNECT_AFTER_TICKS) channel.close('it does not answer')
-    else if (channel.silentTicks >= SILENT_TICKS_MAX) this.#fail('it does not answer')
+    if (++channel.silentTicks >= RECONNECT_AFTER_TICKS) channel.close(NO_ANSWER)
+    else if (channel.silentTicks >= SILENT_TICKS_MAX) this.#fail(NO_ANSWER)
   }
 
   close(): void {
@@ -97,6 +111,7 @@ export class HostLink {
       onEnvelope: (envelope) => this.#onEnvelope(envelope),
       onClose: (reason) => {
         this.#channel = null
+        if (reason !== NO_ANSWER) this.#unansweredTicks = null
         this.#isLeaving = false
         this.#fail(reason)
       },
@@ -105,6 +120,7 @@ export class HostLink {
   }
 
   #onEnvelope(envelope: Envelope): void {
+    if (envelope[0] === 'pong') this.#unansweredTicks = 0
     if (envelope[0] === 'reply') {
       const respond = this.#inFlight.get(envelope[1])
       this.#inFlight.delete(envelope[1])
@@ -112,6 +128,9 @@ export class HostLink {
     } else if (envelope[0] === 'pong' && this.state !== 'up' && !this.#isLeaving) {
       this.state = 'up'
       for (const send of this.#unsent.splice(0)) send()
+      this.#onChange()
+    } else if (envelope[0] === 'draining') {
+      this.isDraining = true
       this.#onChange()
     } else if (envelope[0] === 'leaving') {
       // The host still replies to the requests in flight.

@@ -43,6 +43,7 @@ export class Router {
   readonly #links = new Map<string, HostLink>()
   readonly #placements = new Map<string, Placement>()
   #local: LocalHost | null = null
+  #isDraining = false
   #isClosed = false
 
   constructor(ports: AppPorts, app: string) {
@@ -53,6 +54,12 @@ export class Router {
   /** Sets the host in this process. Pass null if there is none, or if it is stopping. */
   setLocal(local: LocalHost | null): void {
     this.#local = local
+    this.#invalidatePlacement()
+  }
+
+  /** Ranks the local host below all hosts that are not draining, so that its shards move to them. */
+  drain(): void {
+    this.#isDraining = true
     this.#invalidatePlacement()
   }
 
@@ -106,13 +113,20 @@ export class Router {
     const local = this.#local
     if (local !== null && (local.definitions.get(type)?.schemaVersion ?? 0) >= needed) hosts.push([local.name, local])
     const weight = (name: string) => hash(`${name}/${type}/${shard}`)
-    return hosts.sort(([a], [b]) => weight(b) - weight(a) || (a < b ? -1 : 1)).map(([, host]) => host)
+    const tier = (host: HostLink | LocalHost) => Number(host instanceof HostLink ? host.isDraining : this.#isDraining)
+    hosts.sort(([a, hostA], [b, hostB]) => tier(hostA) - tier(hostB) || weight(b) - weight(a) || (a < b ? -1 : 1))
+    return hosts.map(([, host]) => host)
   }
 
   /** Returns the link to the named host, or null if that host is not accepting requests. */
   responsiveLink(name: string): HostLink | null {
     const link = this.#links.get(name)
     return link?.isResponsive ? link : null
+  }
+
+  /** Whether the named remote worker may still be running its tasks, even if it is not responding. */
+  mayBeWorking(name: string): boolean {
+    return this.#links.get(name)?.mayBeAlive(this.directory.workers.get(name)?.livenessTimeoutMs ?? 0) ?? false
   }
 
   raiseMinVersion(type: string, shard: number, schemaVersion: number): void {
@@ -152,7 +166,8 @@ export class Router {
   }
 
   #updateLinks(): void {
-    const { hosts, self } = this.directory
+    const { self, workers } = this.directory
+    const hosts = new Map([...this.directory.hosts, ...(self === null ? [] : workers)])
     for (const [name, link] of this.#links) {
       if (hosts.has(name) && !this.#isClosed) continue
       this.#links.delete(name)

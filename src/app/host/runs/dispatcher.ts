@@ -2,6 +2,7 @@ import type { HostRow } from '../../entity/rows.js'
 import type { AppPorts } from '../ports.js'
 import type { HostLink } from '../routing/link.js'
 import type { Router } from '../routing/router.js'
+import { LostTasks } from './lost-tasks.js'
 import type { QueuedTask, TaskSource, WorkerLink } from './queued-task.js'
 import { TaskQueue } from './task-queue.js'
 import type { Worker } from './worker.js'
@@ -21,6 +22,9 @@ export class Dispatcher {
   readonly #ports: AppPorts
   readonly #router: Router
   readonly #workers = new Map<string, WorkerLink & { readonly isDisconnected: () => boolean }>()
+  /** The workers that have listed their jobs on their current connection. */
+  readonly #reconciled = new WeakSet<WorkerLink>()
+  readonly #lost: LostTasks
   readonly #queues = new Map<string, TaskQueue>()
   readonly #outstandingByKey = new Map<string, number>()
   #outstanding = 0
@@ -28,6 +32,11 @@ export class Dispatcher {
   constructor(ports: AppPorts, router: Router, local: Worker) {
     this.#ports = ports
     this.#router = router
+    this.#lost = new LostTasks(ports, {
+      app: router.directory.app,
+      isUnaccountedFor: (worker) => this.#isUnaccountedFor(worker),
+      requeue: (queued) => this.queueOf(queued).push(queued),
+    })
     const { name, taskStats } = local
     const send = local.serve.bind(local, this)
     this.#workers.set(name, { name, tasks: new Set(Object.keys(taskStats)), send, isDisconnected: () => false })
@@ -43,16 +52,26 @@ export class Dispatcher {
    */
   findWorkers(): WorkerLink[] {
     for (const [name, { isDisconnected }] of this.#workers) if (isDisconnected()) this.#workers.delete(name)
-    for (const [name, { tasks }] of this.#router.directory.hosts) {
+    for (const [name, { tasks }] of this.#router.directory.workers) {
       const link = this.#workers.has(name) ? null : this.#router.responsiveLink(name)
-      if (link !== null && Object.keys(tasks).length > 0) this.#add(name, link, new Set(Object.keys(tasks)))
+      if (link !== null) this.#add(name, link, new Set(Object.keys(tasks)))
     }
     return [...this.#workers.values()]
   }
 
   queueOf({ task }: QueuedTask): TaskQueue {
-    if (!this.#queues.has(task)) this.#queues.set(task, new TaskQueue(this.#ports, task, this.#workers))
+    if (!this.#queues.has(task)) this.#queues.set(task, new TaskQueue(this.#ports, task, this.#workers, this.#lost))
     return this.#queues.get(task)!
+  }
+
+  /** Enqueues a task that a previous owner may have dispatched to any worker. */
+  recover(queued: QueuedTask): void {
+    const workers = [...this.#router.directory.workers].filter(([, { tasks }]) => queued.task in tasks)
+    queued.isQueued = false
+    this.#lost.add(
+      queued,
+      workers.map(([name]) => name),
+    )
   }
 
   onOpened({ fairnessKey }: QueuedTask): void {
@@ -77,6 +96,7 @@ export class Dispatcher {
 
   tick(): void {
     this.findWorkers()
+    this.#lost.tick()
     for (const queue of this.#queues.values()) queue.tick()
   }
 
@@ -85,7 +105,15 @@ export class Dispatcher {
     const isDisconnected = () => link.failures !== failures
     const worker = { name, tasks, isDisconnected, send: link.sendToWorker.bind(link, failures) }
     this.#workers.set(name, worker)
-    for (const source of this.sources) void source.reconcile(worker)
+    void Promise.all([...this.sources].map((source) => source.reconcile(worker))).then(() =>
+      this.#reconciled.add(worker),
+    )
+  }
+
+  #isUnaccountedFor(name: string): boolean {
+    const worker = this.#workers.get(name)
+    const isListed = worker !== undefined && !worker.isDisconnected() && this.#reconciled.has(worker)
+    return !isListed && this.#router.mayBeWorking(name)
   }
 
   #count(key: string, delta: number): void {

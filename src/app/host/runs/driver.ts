@@ -1,10 +1,11 @@
 import type { Call, Step } from '../../entity/machine.js'
-import { keys, type RowKey } from '../../entity/rows.js'
+import { type BlockedJob, keys, type RowKey } from '../../entity/rows.js'
 import { decode, decodeArguments, encode } from '../../entity/values.js'
 import type { RunContext } from '../../workflow/commands.js'
 import {
   argumentsOf,
   isCurrentJob,
+  isSuspect,
   type JobReport,
   markNoWorker,
   reassign,
@@ -92,11 +93,15 @@ export class RunsDriver implements ShardDriver, TaskSource {
     else this.#tasksByRun.set(id, [...existing, ...created])
     this.#results.onChange(activation)
     if (created.length === 0) return
-    const queue = () => {
-      for (const queued of created) this.#dispatcher.queueOf(queued).push(queued)
+    if (step === 'loaded') {
+      void this.#reconciled.then(() => {
+        for (const queued of created) this.#dispatcher.recover(queued)
+      })
+    } else {
+      this.#afterConfirmation(() => {
+        for (const queued of created) this.#dispatcher.queueOf(queued).push(queued)
+      })
     }
-    if (step === 'loaded') void this.#reconciled.then(queue)
-    else this.#afterConfirmation(queue)
   }
 
   /** Handles a caller's wait for a result, or a worker's report. */
@@ -107,11 +112,12 @@ export class RunsDriver implements ShardDriver, TaskSource {
     const isCurrent =
       queued !== undefined && isCurrentJob(runOf(activation), report.jobId) && report.outcome.type !== 'late'
     const others = isCurrent ? queued.workers.filter(({ name }) => name !== report.host) : NONE
-    // A failure from a worker that was presumed lost must not fail the copy of the job that replaced it.
+    const isNotice = report.outcome.type === 'suspected' || report.outcome.type === 'interrupted'
+    // A failure or notice from a worker that was presumed lost must not affect the copy of the job that replaced it.
     const isSuperseded =
-      report.outcome.type === 'failed' && others.length > 0 && others.length === queued!.workers.length
+      (isNotice || report.outcome.type === 'failed') && others.length > 0 && others.length === queued!.workers.length
     if (!isSuperseded && shouldRecordReport(runOf(activation), report)) {
-      if (isCurrent) queued.workers = others
+      if (isCurrent && !isNotice) queued.workers = others
       if (!activation.step((ctx: RunContext) => recordReport(ctx, report)))
         return respond(unavailable('the run cannot commit the report now'))
     }
@@ -138,8 +144,9 @@ export class RunsDriver implements ShardDriver, TaskSource {
 
   prepare(queued: QueuedTask, done: (jobOf: () => Job | null) => void): void {
     this.#withRun(queued, (activation) => {
-      const run = guardedRunOf(activation)
+      const before = guardedRunOf(activation)
       if (isWaiting(queued)) this.#recordReassignment(activation, queued)
+      const run = activation.machine === null ? before : guardedRunOf(activation)
       this.#afterConfirmation(() =>
         done(() => (this.#isOwnershipConfirmed(PREPARED_CONFIRMATION_AGE_MS_MAX) ? this.#jobOf(run, queued) : null)),
       )
@@ -153,6 +160,23 @@ export class RunsDriver implements ShardDriver, TaskSource {
       queued.hasNoWorker = activation.step((ctx: RunContext) => markNoWorker(ctx, queued.jobId.node))
       queued.reassignReason = 'a worker for the task is available again'
     })
+  }
+
+  failIfBlocked(queued: QueuedTask, blocked: readonly BlockedJob[]): boolean {
+    const job = blocked.find(({ name }) => name === this.#nameOf(queued))
+    if (job === undefined) return false
+    const { host, durationMs, error, maxAttempts } = job
+    const report: JobReport = {
+      jobId: queued.jobId,
+      host,
+      durationMs,
+      outcome: { type: 'failed', error, maxAttempts, killedHost: true },
+    }
+    this.#withRun(queued, (activation) => {
+      if (!activation.step((ctx: RunContext) => recordReport(ctx, report)))
+        this.#dispatcher.queueOf(queued).push(queued)
+    })
+    return true
   }
 
   reconcile(worker: WorkerLink): Promise<void> {
@@ -173,14 +197,17 @@ export class RunsDriver implements ShardDriver, TaskSource {
     // Abort an unknown job only after confirming ownership, because a newer owner may have dispatched it.
     if (queued === undefined) return this.#afterConfirmation(() => worker.send({ op: 'abort', name }, () => {}))
     if (queued.workers.includes(worker)) return
+    queued.wasLost = false
     this.#dispatcher.queueOf(queued).assign(worker, queued, { op: 'follow', name })
     if (queued.hasNoWorker) this.#withRun(queued, (activation) => this.#recordReassignment(activation, queued))
   }
 
   #recordReassignment(activation: Activation, queued: QueuedTask): void {
-    const { reassignReason, jobId } = queued
-    if (reassignReason !== null) activation.step((ctx: RunContext) => reassign(ctx, jobId.node, reassignReason))
+    const { reassignReason, wasLost, jobId } = queued
+    if (reassignReason !== null)
+      activation.step((ctx: RunContext) => reassign(ctx, jobId.node, reassignReason, wasLost))
     queued.reassignReason = null
+    queued.wasLost = false
     queued.hasNoWorker = false
   }
 
@@ -206,6 +233,8 @@ export class RunsDriver implements ShardDriver, TaskSource {
         isQueued: true,
         hasNoWorker,
         reassignReason,
+        wasLost: reassignReason !== null,
+        holds: 0,
         workers: NONE,
       })
       this.#dispatcher.onOpened(created.at(-1)!)
@@ -244,7 +273,17 @@ export class RunsDriver implements ShardDriver, TaskSource {
     const [, type, shard] = this.#shard.key
     const node = run.nodes[jobId.node]!
     const args = encode(argumentsOf(run, node))
-    return { type, id, name: this.#nameOf(queued), shard, task, jobId, attempt: node.count + 1, args }
+    return {
+      type,
+      id,
+      name: this.#nameOf(queued),
+      shard,
+      task,
+      jobId,
+      attempt: node.count + 1,
+      isSuspect: isSuspect(node),
+      args,
+    }
   }
 
   #nameOf({ id, jobId }: QueuedTask): string {

@@ -2,18 +2,21 @@ import { HoldfastError } from '../../../common/base/errors.js'
 import { messageOf } from '../../entity/outcome.js'
 import { decodeArguments } from '../../entity/values.js'
 import { sizeOfResult } from '../../workflow/commands.js'
+import { describeFailure } from '../../workflow/failure.js'
 import type { JobOutcome } from '../../workflow/jobs.js'
 import { NonRetryableError, SkipBranch, type TaskDefinition } from '../../workflow/task.js'
 import type { TaskContext } from '../../workflow/types.js'
 import type { Job, Respond } from '../messages.js'
-import type { AppPorts } from '../ports.js'
+import type { AppPorts, HandlerScope } from '../ports.js'
 
 /** A handler that ignores its abort signal keeps its slot for this long. */
 const ABANDONED_AFTER_MS = 60_000
+const LATE_CAUSES = { 'timed out': 'the timeout', rejected: 'an unhandled rejection', aborted: 'the task was aborted' }
 
 export interface ExecutionHost {
   readonly ports: AppPorts
   readonly app: string
+  readonly name: string
   report(execution: JobExecution, outcome: JobOutcome, durationMs: number): void
   /** Called exactly once, when the handler has finished, has been abandoned, or will never be called. */
   onStopped(execution: JobExecution): void
@@ -27,7 +30,8 @@ export class JobExecution {
   isStopped = false
   readonly #host: ExecutionHost
   readonly #task: TaskDefinition
-  #phase: 'waiting' | 'running' | 'timed out' | 'aborted' | 'ended' = 'waiting'
+  readonly #scope: HandlerScope
+  #phase: 'waiting' | 'running' | 'timed out' | 'rejected' | 'aborted' | 'ended' = 'waiting'
   #controller: AbortController | null = null
   #startedMs = 0
 
@@ -37,6 +41,12 @@ export class JobExecution {
     this.job = job
     this.#host = host
     this.#task = task
+    this.#scope = {
+      description: `task ${job.task} of ${job.type}/${job.id}`,
+      timeoutMs: task.timeoutMs,
+      job: { name: job.name, host: host.name, maxAttempts: task.maxAttempts },
+      onUnhandledRejection: (error) => this.#onUnhandledRejection(error),
+    }
   }
 
   /** Created lazily, because constructing an AbortController takes longer than many tasks do. */
@@ -47,18 +57,30 @@ export class JobExecution {
 
   async run(): Promise<void> {
     if (this.#phase !== 'waiting') return
-    const { clock } = this.#host.ports
+    const { clock, userCode } = this.#host.ports
     const { handler, timeoutMs } = this.#task
     this.#phase = 'running'
     this.#startedMs = clock.monotonicMs()
     this.#cancelTimer = clock.setTimer(timeoutMs, () => this.#timeOut())
     let value: unknown
     try {
-      value = await handler(new Context(this.#host.app, this), ...decodeArguments(this.job.args))
+      const context = new Context(this.#host.app, this)
+      // Resolve inside the scope, because a lazy thenable such as a query builder starts its work in `then`.
+      value = await userCode.runHandler(this.#scope, () =>
+        Promise.resolve(handler(context, ...decodeArguments(this.job.args))),
+      )
     } catch (error) {
       return this.#end(() => this.#outcomeOfError(error))
     }
     this.#end(() => resultOf(value))
+  }
+
+  /** Aborts the job for a shutdown, and reports that, so that it does not count as lost in a crash. */
+  interrupt(): void {
+    if (this.#phase !== 'waiting' && this.#phase !== 'running') return
+    const durationMs = this.#phase === 'running' ? this.#elapsedMs() : 0
+    this.abort('the host is shutting down')
+    this.#host.report(this, { type: 'interrupted' }, durationMs)
   }
 
   abort(reason: string): void {
@@ -83,11 +105,19 @@ export class JobExecution {
     // An aborted handler may return a partial result, so that is reported as 'late' and only appears in the history.
     if (this.#phase === 'running') this.#host.report(this, outcome, this.#elapsedMs())
     else if (outcome.type === 'completed') {
-      const cause = this.#phase === 'aborted' ? 'the task was aborted' : 'the timeout'
+      const cause = LATE_CAUSES[this.#phase as keyof typeof LATE_CAUSES]
       this.#host.report(this, { ...outcome, type: 'late', error: `the result came after ${cause}` }, this.#elapsedMs())
     }
     this.#phase = 'ended'
     this.stop()
+  }
+
+  #onUnhandledRejection(error: unknown): void {
+    const message = `${this.#scope.description} did not await a promise that was rejected: ${messageOf(error)}`
+    this.#host.ports.logger.log('error', message, { error })
+    if (this.#phase !== 'running') return
+    this.#host.report(this, this.#outcomeOfError(error), this.#elapsedMs())
+    this.#signal('rejected', error)
   }
 
   #timeOut(): void {
@@ -96,11 +126,11 @@ export class JobExecution {
     this.#signal('timed out', error)
   }
 
-  #signal(phase: 'timed out' | 'aborted', reason: Error): void {
+  #signal(phase: keyof typeof LATE_CAUSES, reason: unknown): void {
     this.#phase = phase
     this.#cancelTimer()
     this.#cancelTimer = this.#host.ports.clock.setTimer(ABANDONED_AFTER_MS, () => this.stop())
-    this.controller.abort(reason)
+    this.#host.ports.userCode.runHandler(this.#scope, () => this.controller.abort(reason))
   }
 
   #outcomeOfError(error: unknown): JobOutcome {
@@ -115,7 +145,7 @@ export class JobExecution {
         error instanceof NonRetryableError ? {} : { error },
       )
     }
-    return { type: 'failed', error: messageOf(error), maxAttempts }
+    return { type: 'failed', error: messageOf(error), failure: describeFailure(error), maxAttempts }
   }
 
   #elapsedMs(): number {

@@ -1,3 +1,4 @@
+import type { BlockedJob } from '../../entity/rows.js'
 import type { JobId } from '../../workflow/jobs.js'
 import type { Job, Respond, WorkerRequest } from '../messages.js'
 
@@ -23,9 +24,13 @@ export interface QueuedTask {
   isOpen: boolean
   /** Whether the task is in its queue, about to be enqueued, or being prepared. */
   isQueued: boolean
+  /** The number of times that `LostTasks` is currently holding the task back. */
+  holds: number
   hasNoWorker: boolean
   /** If set, the run must record a 'reassigned' event with this reason before the task is dispatched. */
   reassignReason: string | null
+  /** Whether the reassignment may be due to a crash. */
+  wasLost: boolean
   /** The workers that currently have the job. */
   workers: readonly WorkerLink[]
 }
@@ -37,10 +42,12 @@ export interface TaskSource {
   /** Loads the run, records any reassignment and confirms ownership. Calls `done` only if all that succeeds. */
   prepare(queued: QueuedTask, done: (jobOf: () => Job | null) => void): void
   markNoWorker(queued: QueuedTask): void
+  /** Records a failed attempt if the task's job is among those that a watchdog has killed. Returns whether it is. */
+  failIfBlocked(queued: QueuedTask, blocked: readonly BlockedJob[]): boolean
   /** Asks a worker for its jobs of this shard, adopts those that are still needed, and aborts the rest. */
   reconcile(worker: WorkerLink): Promise<void>
 }
 
-export function isWaiting({ isOpen, workers }: QueuedTask): boolean {
-  return isOpen && workers.length === 0
+export function isWaiting({ isOpen, holds, workers }: QueuedTask): boolean {
+  return isOpen && holds === 0 && workers.length === 0
 }

@@ -1,6 +1,7 @@
 import type { Job, WorkerRequest } from '../messages.js'
 import type { AppPorts } from '../ports.js'
 import { FairQueue } from './fair-queue.js'
+import type { LostTasks } from './lost-tasks.js'
 import { isWaiting, type QueuedTask, type WorkerLink } from './queued-task.js'
 
 /**
@@ -9,11 +10,13 @@ import { isWaiting, type QueuedTask, type WorkerLink } from './queued-task.js'
  */
 const PREPARE_MS = 100
 const NO_WORKER_MARKS_PER_TICK = 200
+/** A worker that has granted no slot for this long is considered full, and the others take over its share. */
+const GRANT_MS = 100
 
 /**
  * The queue of one task definition, across all shards that this host owns. It requests slots from the workers that have
- * the task, and fills the granted slots round-robin by fairness key. If there is no such worker for too long, it marks
- * the waiting runs as stuck.
+ * the task, and fills the granted slots round-robin by fairness key, so that all workers get about the same number of
+ * jobs. If there is no such worker for too long, it marks the waiting runs as stuck.
  */
 export class TaskQueue {
   readonly #ports: AppPorts
@@ -29,13 +32,18 @@ export class TaskQueue {
   readonly #prepared: (readonly [QueuedTask, () => Job | null])[] = []
   #preparing = 0
   readonly #awaitingSlotsFrom = new WeakSet<WorkerLink>()
+  readonly #full = new WeakSet<WorkerLink>()
+  /** How many of this queue's jobs each worker has. */
+  readonly #assigned = new WeakMap<WorkerLink, number>()
+  readonly #lost: LostTasks
   #isRequestScheduled = false
   #isYielding = false
   #workerSeenMs: number
   /** Tasks that have yet to be marked as having no worker. Null while there is a worker. */
   #unmarked: QueuedTask[] | null = null
 
-  constructor(ports: AppPorts, task: string, workers: ReadonlyMap<unknown, WorkerLink>) {
+  constructor(ports: AppPorts, task: string, workers: ReadonlyMap<unknown, WorkerLink>, lost: LostTasks) {
+    this.#lost = lost
     this.#ports = ports
     this.#task = task
     this.#workers = workers
@@ -64,11 +72,17 @@ export class TaskQueue {
    */
   assign(worker: WorkerLink, queued: QueuedTask, request: WorkerRequest): void {
     queued.workers = [...queued.workers, worker]
+    this.#assigned.set(worker, this.#jobsAt(worker) + 1)
     worker.send(request, (reply) => {
+      this.#assigned.set(worker, this.#jobsAt(worker) - 1)
       queued.workers = queued.workers.filter((holder) => holder !== worker)
       if (!queued.isOpen) return
       if (reply.type !== 'failure') queued.reassignReason = `host ${worker.name} dropped the task`
-      else if (reply.code !== 'OVERLOADED') queued.reassignReason = `the task was lost: ${reply.message}`
+      else if (reply.code !== 'OVERLOADED') {
+        queued.reassignReason = `the task was lost: ${reply.message}`
+        queued.wasLost = true
+        this.#lost.add(queued, [worker.name])
+      }
       if (!queued.isQueued) this.push(queued)
     })
   }
@@ -101,23 +115,44 @@ export class TaskQueue {
     return [...this.#workers.values()].filter(({ tasks }) => tasks.has(this.#task))
   }
 
+  #jobsAt(worker: WorkerLink): number {
+    return this.#assigned.get(worker) ?? 0
+  }
+
+  /** Returns how many jobs each worker should have, if all jobs are spread evenly over the workers that are not full. */
+  #evenShare(): number {
+    const workers = this.#eligibleWorkers().filter((worker) => !this.#full.has(worker))
+    const jobs = workers.reduce((sum, worker) => sum + this.#jobsAt(worker), this.size + this.#preparing)
+    return workers.length === 0 ? Number.POSITIVE_INFINITY : Math.ceil(jobs / workers.length)
+  }
+
+  #markFull(worker: WorkerLink): void {
+    if (this.#full.has(worker)) return
+    this.#full.add(worker)
+    this.#requestSlotsSoon()
+  }
+
   /** Requests slots in a microtask, so that one request covers all tasks of a committed batch. */
   #requestSlotsSoon(): void {
     if (this.#isRequestScheduled) return
     this.#isRequestScheduled = true
     void Promise.resolve().then(() => {
       this.#isRequestScheduled = false
-      for (const worker of this.#eligibleWorkers()) this.#requestSlots(worker)
+      const share = this.#evenShare()
+      for (const worker of this.#eligibleWorkers()) this.#requestSlots(worker, share)
     })
   }
 
-  #requestSlots(worker: WorkerLink): void {
-    const count = this.#preparing > 0 ? this.#prepared.length : this.size
-    if (count === 0 || this.#isYielding || this.#awaitingSlotsFrom.has(worker)) return
+  #requestSlots(worker: WorkerLink, share: number): void {
+    const count = Math.min(this.#preparing > 0 ? this.#prepared.length : this.size, share - this.#jobsAt(worker))
+    if (count <= 0 || this.#isYielding || this.#awaitingSlotsFrom.has(worker)) return
     this.#awaitingSlotsFrom.add(worker)
+    const cancel = this.#workers.size > 1 ? this.#ports.clock.setTimer(GRANT_MS, () => this.#markFull(worker)) : null
     worker.send({ op: 'slots', task: this.#task, count }, (reply) => {
       this.#awaitingSlotsFrom.delete(worker)
-      if (reply.type !== 'slots') return
+      cancel?.()
+      if (reply.type !== 'slots') return this.#markFull(worker)
+      this.#full.delete(worker)
       if (this.#fill(worker, reply.count) > 0) worker.send({ op: 'slots', task: this.#task, count: 0 }, () => {})
       if (this.size > 0) this.#requestSlotsSoon()
     })

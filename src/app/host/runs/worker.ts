@@ -30,6 +30,8 @@ const BACKOFF = { initialMs: 10, maxMs: 1_000 }
  * without an owner could fill the worker.
  */
 const REPORT_RETRIES_MAX = 800
+/** How long a stopping worker waits for its last reports to be committed. */
+const LAST_REPORTS_MS = 1_000
 
 /**
  * Runs the jobs that shard owners send to this host. The worker keeps a job until its result is committed by whichever
@@ -45,6 +47,8 @@ export class Worker implements ExecutionHost {
   readonly #jobs = new Map<string, JobExecution>()
   /** Executions whose handler is still running although their job has been dropped. */
   readonly #orphans = new Set<JobExecution>()
+  /** The suspect jobs, oldest first. Only the first one runs, so that a crash incriminates no other. */
+  readonly #suspects = new Set<JobExecution>()
   readonly #slice: TimeSlice
   readonly #reports = { count: 0, bytes: 0 }
   #unstarted: JobExecution[] = []
@@ -60,6 +64,10 @@ export class Worker implements ExecutionHost {
     this.#slice = new TimeSlice(ports.clock)
     for (const [id, { concurrency }] of tasks)
       this.#slots.set(id, new TaskSlots(ports.clock, () => (this.#isFull() ? 0 : concurrency)))
+  }
+
+  get isIdle(): boolean {
+    return this.#jobs.size === 0
   }
 
   get taskStats(): HostRow['tasks'] {
@@ -108,13 +116,10 @@ export class Worker implements ExecutionHost {
    */
   async close(graceMs: number): Promise<void> {
     this.#phase = 'draining'
-    if (this.#jobs.size > 0) {
-      const cancel = this.ports.clock.setTimer(graceMs, () => this.#onIdle())
-      await new Promise<void>((resolve) => {
-        this.#onIdle = resolve
-      })
-      cancel()
-    }
+    for (const execution of [...this.#suspects].slice(1)) execution.interrupt()
+    await this.#waitUntilIdle(graceMs)
+    for (const execution of this.#jobs.values()) execution.interrupt()
+    await this.#waitUntilIdle(LAST_REPORTS_MS)
     this.#phase = 'closed'
     for (const execution of this.#jobs.values()) this.#abort(execution, 'the host is shutting down')
     for (const execution of this.#orphans) execution.stop()
@@ -133,7 +138,8 @@ export class Worker implements ExecutionHost {
         if (this.#isFull()) for (const slots of this.#slots.values()) slots.grantSoon()
         this.#reports.count--
         this.#reports.bytes -= args.length
-        if (outcome.type !== 'late') this.#drop(execution)
+        if (outcome.type === 'suspected') this.#startSoon(execution)
+        else if (outcome.type !== 'late') this.#drop(execution)
       })
     }
     this.#reports.count++
@@ -144,6 +150,15 @@ export class Worker implements ExecutionHost {
   onStopped(execution: JobExecution): void {
     this.#orphans.delete(execution)
     this.#slots.get(execution.job.task)!.release()
+  }
+
+  async #waitUntilIdle(timeoutMs: number): Promise<void> {
+    if (this.isIdle) return
+    const cancel = this.ports.clock.setTimer(timeoutMs, () => this.#onIdle())
+    await new Promise<void>((resolve) => {
+      this.#onIdle = resolve
+    })
+    cancel()
   }
 
   /** Backpressure: no slots are granted during shutdown, or while too many reports are unacknowledged. */
@@ -157,8 +172,22 @@ export class Worker implements ExecutionHost {
     if (this.#phase !== 'open' || !this.#slots.get(job.task)!.maybeTake(owner)) return false
     const execution = new JobExecution(this, this.#tasks.get(job.task)!, job)
     this.#jobs.set(job.name, execution)
-    if (this.#unstarted.push(execution) === 1) void Promise.resolve().then(() => this.#startSome())
+    if (!job.isSuspect) this.#startSoon(execution)
+    else if (this.#suspects.add(execution).size === 1) this.#announceSuspect()
     return true
+  }
+
+  /** A suspect starts only after its run has recorded that, because the run's owner may die in the same crash. */
+  #announceSuspect(): void {
+    const [next] = this.#suspects
+    if (next === undefined) return
+    this.ports.clock.defer(() => {
+      if (!next.isStopped) this.report(next, { type: 'suspected' }, 0)
+    })
+  }
+
+  #startSoon(execution: JobExecution): void {
+    if (this.#unstarted.push(execution) === 1) void Promise.resolve().then(() => this.#startSome())
   }
 
   /**
@@ -190,6 +219,8 @@ export class Worker implements ExecutionHost {
     if (this.#jobs.get(execution.job.name) !== execution) return
     this.#jobs.delete(execution.job.name)
     if (!execution.isStopped) this.#orphans.add(execution)
+    const [runningSuspect] = this.#suspects
+    if (this.#suspects.delete(execution) && execution === runningSuspect) this.#announceSuspect()
     for (const respond of execution.followers.values()) respond(DONE)
     if (this.#jobs.size === 0) this.#onIdle()
   }

@@ -1,8 +1,9 @@
+import { inCleanContext } from '../../../app/async-context.js'
 import { DEFINITION_OPTION_TYPES } from '../../../app/entity/definition.js'
 import { appLimits } from '../../../app/entity/limits.js'
 import type { Entity } from '../../../app/entity/types.js'
 import { openApp } from '../../../app/host/app.js'
-import { type AppPorts, noWatchdog } from '../../../app/host/ports.js'
+import type { AppPorts } from '../../../app/host/ports.js'
 import { retryTransient } from '../../../app/host/timing.js'
 import type { App, AppDefinitions } from '../../../app/host/types.js'
 import { HoldfastClient } from '../../../client/holdfast.js'
@@ -14,6 +15,7 @@ import type { SimCluster } from '../cluster.js'
 import type { OnAcknowledged } from '../workload/observed-core.js'
 import type { SimEndpoint } from '../world/network.js'
 import type { SimProcess } from '../world/process.js'
+import { inVirtualTime } from '../world/timer-guard.js'
 import { signedDurationMs } from '../world/virtual-clock.js'
 import type { SimHostNetwork } from './network.js'
 import type { PartitionedFrom, SimulatedAppOptions, SimulatedHost } from './types.js'
@@ -153,7 +155,7 @@ export class SimHost implements SimulatedHost {
       clock: process.clock,
       random: cluster.random.fork(`${this.endpoint} ${++this.#starts}`),
       network: network.forProcess(this.endpoint, process),
-      watchdog: noWatchdog,
+      userCode: { runEntity: runUserCode, runHandler: runUserCode },
       logger: { log: (level, message) => this.#log(level, message) },
       limits: { ...appLimits, ...this.options.limits },
     }
@@ -181,4 +183,9 @@ export class SimHost implements SimulatedHost {
     const { trace, nowMs } = this.#deps.cluster
     trace.event(nowMs, this.endpoint, what)
   }
+}
+
+/** Uses a clean context as in production. Unhandled rejections are left to the test runner, which reports them. */
+function runUserCode<T>(_: unknown, action: () => T): T {
+  return inCleanContext(() => inVirtualTime(action))
 }

@@ -1,0 +1,79 @@
+import { HoldfastError } from '../../../common/base/errors.js'
+import type { CommitId, PartitionContext, PartitionState } from '../../consumer/partition.js'
+import type { Shard } from '../owner/shard.js'
+
+/** After this many crashes, batches are split into single commits, and a single commit is quarantined. */
+const CRASHES_MAX = { batch: 1, commit: 3 }
+/** A quarantine expires, because the code may have been fixed, or other code may have caused the crashes. */
+const QUARANTINE = { initialMs: 15_000, factor: 8, maxMs: 86_400_000 }
+const HOSTS_KEPT = 10
+
+interface GuardedPartition {
+  state(): Promise<PartitionState>
+  commit(record: (ctx: PartitionContext) => void): Promise<void>
+}
+
+/**
+ * Keeps a commit that kills its process from doing so forever. Such a commit is among the first that the next owner
+ * handles. So a new owner records each call of the handler before making it, until it has consumed one batch. A record
+ * that was left by a host that is gone counts as a crash.
+ */
+export class CrashGuard {
+  readonly #shard: Shard
+  readonly #partition: GuardedPartition
+  #isOnProbation = true
+  #hasHandledNewCommit = false
+  /** For each dead-lettered entity, the last revision that this process has survived. Its retries are not recorded. */
+  readonly #survived = new Map<string | null, number>()
+
+  constructor(shard: Shard, partition: GuardedPartition) {
+    this.#shard = shard
+    this.#partition = partition
+  }
+
+  /** Calls `handle`, or returns an error instead if the commits must be split up or dead-lettered. */
+  async run<T>(commits: readonly CommitId[], handle: () => Promise<T>): Promise<T | HoldfastError> {
+    const [first] = commits
+    if (first === undefined) return handle()
+    const id = commits.length === 1 ? first.id : null
+    const { unfinished, deadLetters } = await this.#partition.state()
+    const isDeadLetter = deadLetters.some((each) => each.id === id)
+    if (isDeadLetter ? this.#survived.get(id) === first.revision : !this.#isOnProbation) return handle()
+    const { router, ports } = this.#shard.host
+    const self = router.directory.self!
+    const { hosts = [], at = 0 } = unfinished.find((each) => each.id === id) ?? {}
+    const others = hosts.filter((host) => host !== self)
+    const crashes = others.filter((host) => router.responsiveLink(host) === null).length
+    // However long the restart took, the commit is dead-lettered first, so that the partition can continue.
+    const elapsedMs = isDeadLetter ? this.#shard.nowMs() - at : 0
+    if (id === null ? crashes >= CRASHES_MAX.batch : isQuarantined(crashes, elapsedMs)) {
+      const advice = 'check whether the handler crashes or blocks the process'
+      return new HoldfastError('COMMAND_FAILED', `${crashes} hosts were lost while handling this commit; ${advice}`)
+    }
+    await this.#partition.commit((ctx) =>
+      ctx.emit('callStarted', { id, hosts: [...others, self].slice(-HOSTS_KEPT), at: ctx.nowMs }),
+    )
+    const result = await handle()
+    await this.#partition.commit((ctx) => ctx.emit('callsCleared', [id]))
+    if (this.#survived.size > ports.limits.deadLetterEntitiesMax) this.#survived.clear()
+    if (isDeadLetter) this.#survived.set(id, first.revision)
+    this.#hasHandledNewCommit ||= !deadLetters.some((each) => each.id === first.id)
+    return result
+  }
+
+  /** Ends the probation, and forgets all unfinished calls except those of dead letters. */
+  async onBatchConsumed(): Promise<void> {
+    if (!this.#isOnProbation || !this.#hasHandledNewCommit) return
+    this.#isOnProbation = false
+    const { unfinished, deadLetters } = await this.#partition.state()
+    const ids = unfinished.map(({ id }) => id).filter((id) => !deadLetters.some((each) => each.id === id))
+    if (ids.length > 0) await this.#partition.commit((ctx) => ctx.emit('callsCleared', ids))
+  }
+}
+
+function isQuarantined(crashes: number, elapsedMs: number): boolean {
+  const { initialMs, factor, maxMs } = QUARANTINE
+  return (
+    crashes >= CRASHES_MAX.commit && elapsedMs < Math.min(maxMs, initialMs * factor ** (crashes - CRASHES_MAX.commit))
+  )
+}

@@ -1,0 +1,61 @@
+import type { AppPorts } from '../ports.js'
+import { coalesced } from '../timing.js'
+import { readBlockedJobs } from './blocked-jobs.js'
+import { isWaiting, type QueuedTask } from './queued-task.js'
+
+interface LostTasksOwner {
+  readonly app: string
+  /** Whether the named worker may be running jobs that it has not listed to this host. */
+  isUnaccountedFor(worker: string): boolean
+  requeue(queued: QueuedTask): void
+}
+
+/**
+ * Holds back tasks that a silent worker may still be running. Entities leave such a host after a second, but repeating a
+ * task costs much more. So a task is requeued only when the worker has listed its jobs, has closed its connection, or
+ * has exceeded its liveness timeout.
+ */
+export class LostTasks {
+  readonly #ports: AppPorts
+  readonly #owner: LostTasksOwner
+  /** For each worker, the tasks that wait for it, each with all the workers that may have it. */
+  readonly #held = new Map<string, [QueuedTask, readonly string[]][]>()
+  readonly #released: QueuedTask[] = []
+
+  constructor(ports: AppPorts, owner: LostTasksOwner) {
+    this.#ports = ports
+    this.#owner = owner
+  }
+
+  /** Requeues the task once none of `workers` can be running it unnoticed. */
+  add(queued: QueuedTask, workers: readonly string[]): void {
+    const silent = queued.isOpen ? workers.find((name) => this.#owner.isUnaccountedFor(name)) : undefined
+    queued.holds++
+    if (silent === undefined) {
+      if (this.#released.push(queued) === 1) void this.#requeue()
+    } else if (this.#held.has(silent)) this.#held.get(silent)!.push([queued, workers])
+    else this.#held.set(silent, [[queued, workers]])
+  }
+
+  tick(): void {
+    for (const [name, tasks] of this.#held) {
+      if (this.#owner.isUnaccountedFor(name)) continue
+      this.#held.delete(name)
+      for (const [queued, workers] of tasks) {
+        queued.holds--
+        this.add(queued, workers)
+      }
+    }
+  }
+
+  readonly #requeue = coalesced(async () => {
+    const tasks = this.#released.splice(0)
+    // If the read fails, a job that blocks its host runs once more, and is found after that.
+    const blocked = await readBlockedJobs(this.#ports.db, this.#owner.app).catch(() => [])
+    for (const queued of tasks) {
+      queued.holds--
+      if (isWaiting(queued) && !queued.source.failIfBlocked(queued, blocked) && !queued.isQueued)
+        this.#owner.requeue(queued)
+    }
+  })
+}

@@ -1,0 +1,14 @@
+/**
+ * Makes `instanceof` recognize instances that were created by another copy of this package, as happens in monorepos and
+ * bundles. Subclasses keep the normal behavior, unless they are branded too.
+ */
+export function brandClass(type: abstract new (...args: never[]) => object, name: string): void {
+  const brand = Symbol.for(`holdfast.${name}`)
+  Object.defineProperty(type.prototype, brand, { value: true })
+  Object.defineProperty(type, Symbol.hasInstance, {
+    value(this: unknown, value: unknown): boolean {
+      if (this !== type) return Function.prototype[Symbol.hasInstance].call(this, value)
+      return typeof value === 'object' && value !== null && brand in value
+    },
+  })
+}

@@ -1,0 +1,26 @@
+import { expect, it } from 'vitest'
+import { NonRetryableError, RejectedError, SkipBranch } from '../../src/app/index.js'
+import { HoldfastError } from '../../src/client/index.js'
+
+const CLASSES = [
+  { type: RejectedError, path: 'app/entity/outcome' },
+  { type: NonRetryableError, path: 'app/workflow/task' },
+  { type: SkipBranch, path: 'app/workflow/task' },
+  { type: HoldfastError, path: 'common/base/errors' },
+]
+
+it.each(CLASSES)('instanceof recognizes a $type.name from another copy of the package', async ({ type, path }) => {
+  const { [type.name]: Copy } = await import(new URL(`../../src/${path}.js?copy`, import.meta.url).href)
+  const error = new Copy('INTERNAL')
+  expect(Copy).not.toBe(type)
+  expect(CLASSES.filter((each) => error instanceof each.type)).toEqual([{ type, path }])
+})
+
+it('instanceof still tells a subclass from its parent', () => {
+  class Declined extends RejectedError {}
+  expect([new Declined('A'), new RejectedError('A'), null].map((each) => each instanceof Declined)).toEqual([
+    true,
+    false,
+    false,
+  ])
+})
