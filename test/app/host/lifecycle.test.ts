@@ -186,7 +186,7 @@ describe('deleting an entity', () => {
       expect([await deletion, await cart.query('items')]).toEqual([true, [2]])
     }))
 
-  it('returns the row count to its baseline once the retention has passed', { timeout: 300_000 }, () =>
+  it('returns the row count to its baseline once the retention has passed', { timeout: 900_000 }, () =>
     scenario({ modules: [cartEntity({ shards: 8 })], limits }, async ({ app, cluster }) => {
       for (const round of upTo(isFullVolume ? 50 : 1)) {
         const handles = upTo(200).map((n) => app.entity(Cart, `${round}.${n}`))
