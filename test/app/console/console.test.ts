@@ -115,6 +115,9 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
     await screenshot('run')
     expect(await page.locator('[data-node=notify] rect').getAttribute('stroke')).toBe('#cf222e')
     expect(await text('[role=alert]')).toMatch(/^notify: .*invalid email address/)
+    expect(await page.locator('details', { hasText: 'Stack trace' }).first().textContent()).toMatch(
+      /invalid email address.*\n +at /,
+    )
     await submit('New value of fetch-seller', '{oops', 'Override fetch-seller and retry notify')
     expect(await text()).toMatch(/data is "{oops"; expected JSON/)
     await submit('New value of fetch-seller', '{"name":"v","email":"v@x"}', 'Override fetch-seller')
