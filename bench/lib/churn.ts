@@ -2,7 +2,7 @@ import type { Key, RangeId, StorageId, Version } from '../../src/common/base/ids
 import { limits } from '../../src/common/base/limits.js'
 import { silentLogger } from '../../src/common/base/ports.js'
 import type { StoredValue } from '../../src/store/kv/types.js'
-import { realClock } from '../../src/server/real-ports.js'
+import { realClock } from '../../src/server/node/real-ports.js'
 import { openStateDb } from '../../src/store/storage/leveldb/open.js'
 import { openStateStore } from '../../src/store/storage/state/state-store.js'
 import type { StateStore } from '../../src/store/storage/types.js'

@@ -1,7 +1,7 @@
 import { dirname, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Scope } from '../../jepsen-like-tests/runner/command.js'
-import { freePorts } from '../../jepsen-like-tests/cluster/free-ports.js'
+import { freePorts } from '../../src/common/process/free-ports.js'
 import { NodeProcess, type ProcessCluster } from '../../jepsen-like-tests/cluster/processes.js'
 import { STUCK_AFTER_MS } from '../../jepsen-like-tests/cluster/health.js'
 import type { Holdfast } from '../../src/client/index.js'

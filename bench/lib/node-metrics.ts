@@ -37,7 +37,6 @@ export class Page {
 
   /** Memory not backed by files, or all memory if the system does not provide that. */
   get memoryBytes(): number {
-    const anonymous = this.value('holdfast_memory_bytes{kind="anonymous"}')
-    return Number.isNaN(anonymous) ? this.value('holdfast_memory_bytes{kind="rss"}') : anonymous
+    return this.value('holdfast_anonymous_memory_bytes')
   }
 }

@@ -1,7 +1,7 @@
 import type { StorageId } from '../../src/common/base/ids.js'
 import { limits } from '../../src/common/base/limits.js'
 import { silentLogger } from '../../src/common/base/ports.js'
-import { realClock } from '../../src/server/real-ports.js'
+import { realClock } from '../../src/server/node/real-ports.js'
 import { openStateDb } from '../../src/store/storage/leveldb/open.js'
 import { openStateStore } from '../../src/store/storage/state/state-store.js'
 

@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import type { LogIndex, RangeId, Term, Version } from '../../src/common/base/ids.js'
 import { limits } from '../../src/common/base/limits.js'
 import { silentLogger } from '../../src/common/base/ports.js'
-import { realClock } from '../../src/server/real-ports.js'
+import { realClock } from '../../src/server/node/real-ports.js'
 import { openNodeFiles } from '../../src/store/storage/files-node.js'
 import { openWal } from '../../src/store/storage/wal/wal.js'
 

@@ -116,7 +116,7 @@ class Overload {
     const streams = this.#streams(node, connections)
     for (const stream of streams) stream.read()
     await Promise.all(streams.map((stream, caller) => stream.send(puts(caller))))
-    const isAnswered = async () => (await Page.of(node.httpAddress)).value('holdfast_client_requests') === 0
+    const isAnswered = async () => (await Page.of(node.httpAddress)).value('holdfast_client_requests_in_flight') === 0
     while (!(await isAnswered())) await pause(100)
     for (const stream of streams) stream.close()
   }

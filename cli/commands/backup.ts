@@ -5,10 +5,10 @@ import { realClock, realRandom } from '../../src/client/real-ports.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
 import { limits } from '../../src/common/base/limits.js'
 import { pluralize, REPLICAS_MAX } from '../../src/common/base/placement.js'
-import { Backup, type Written } from '../../src/server/backup/backup.js'
-import { timeOf } from '../../src/server/backup/layers.js'
-import { addTo, emptyTally } from '../../src/server/backup/parts.js'
-import type { Source } from '../../src/server/backup/source.js'
+import { BackupJob, type BackupResult } from '../../src/server/backup/backup-job.js'
+import { formatVersionTime } from '../../src/server/backup/catalog.js'
+import { addToSummary, emptySummary } from '../../src/server/backup/chunks.js'
+import type { BackupSource } from '../../src/server/backup/source.js'
 import { withRepository } from '../../src/server/backup/stores/open.js'
 import { clusterCommand, commandGroup, localCommand } from '../command.js'
 import { type Context, withCluster } from '../context.js'
@@ -77,44 +77,44 @@ or is killed does not affect the others. With TLS, the command needs the "backup
 
 function createBackup(context: Context, location: string, flags: CreateFlags): Promise<void> {
   const { terminal } = context
-  const print = (result: Written) =>
+  const print = (result: BackupResult) =>
     writeLine(terminal, flags.json ? JSON.stringify(summarize(result)) : formatBackup(result))
   const note = (text: string) => terminal.note(`${new Date().toISOString()} ${text}\n`)
   return withRepository(location, (repository) =>
     withCluster(context, flags, (db) =>
       interruptible(async (signal) => {
-        const backup = new Backup({
+        const backup = new BackupJob({
           source: backupSource(db, flags.timeout, signal),
           repository,
           random: realRandom,
           note,
         })
         if (flags.follow) await backup.follow(flags.interval ?? DEFAULT_INTERVAL_MS, (result) => void print(result))
-        else await print(await backup.picture({ isFull: flags.full ?? false }))
+        else await print(await backup.snapshot({ isFull: flags.full ?? false }))
       }),
     ),
   )
 }
 
-function backupSource(db: Holdfast, timeout: number, signal: AbortSignal): Source {
+function backupSource(db: Holdfast, timeout: number, signal: AbortSignal): BackupSource {
   const { core, auth } = connectionOf(db)
   const policy = async () => (await auth.call('dump', {}, timeout)).json
   return { core, call: { timeout, signal }, clock: realClock, limits, policy }
 }
 
-function summarize({ layer, manifest: { parts, ranges } }: Written) {
-  const { rows, digest } = ranges.reduce(addTo, emptyTally())
+function summarize({ backup, manifest: { chunks, ranges } }: BackupResult) {
+  const { rows, digest } = ranges.reduce(addToSummary, emptySummary())
   return {
-    kind: layer.kind,
-    version: layer.to,
-    time: timeOf(layer.to),
-    records: parts.reduce((sum, chunk) => sum + chunk.records, 0),
-    bytes: parts.reduce((sum, chunk) => sum + chunk.bytes, 0),
-    ...(layer.kind !== 'changes' && { rows, digest }),
+    kind: backup.kind,
+    version: backup.to,
+    time: formatVersionTime(backup.to),
+    records: chunks.reduce((sum, chunk) => sum + chunk.records, 0),
+    bytes: chunks.reduce((sum, chunk) => sum + chunk.bytes, 0),
+    ...(backup.kind !== 'changes' && { rows, digest }),
   }
 }
 
-function formatBackup(result: Written): string {
+function formatBackup(result: BackupResult): string {
   const { kind, version, time, records, bytes, rows } = summarize(result)
   const descriptions = {
     full: `full backup of ${pluralize(records, 'row')}`,
@@ -131,11 +131,11 @@ function listCommand({ terminal }: Context): Command {
   })
     .addArgument(locationArgument())
     .action(async (location: string, flags: OutputOptions) => {
-      const catalog = await withRepository(location, (repository) => repository.filledCatalog())
-      const { cluster } = catalog.layers[0]!
-      const restorable = catalog.covered.map(({ from, to }) => {
-        const backups = catalog.layers.filter((backup) => from <= backup.to && backup.to <= to)
-        return { from: timeOf(from), to: timeOf(to), version: to, kinds: [...new Set(backups.map(({ kind }) => kind))] }
+      const catalog = await withRepository(location, (repository) => repository.nonEmptyCatalog())
+      const { cluster } = catalog.backups[0]!
+      const restorable = catalog.restorable.map(({ from, to }) => {
+        const backups = catalog.backups.filter((backup) => from <= backup.to && backup.to <= to)
+        return { from: formatVersionTime(from), to: formatVersionTime(to), version: to, kinds: [...new Set(backups.map(({ kind }) => kind))] }
       })
       const rows = restorable.map(({ from, to, version, kinds }) => [
         from,
@@ -156,14 +156,14 @@ function verifyCommand({ terminal }: Context): Command {
     .addArgument(locationArgument())
     .action((location: string, flags: OutputOptions) =>
       withRepository(location, async (repository) => {
-        const { problems, layers: backups, bytes } = await repository.verify()
+        const { problems, backups, bytes } = await repository.verify()
         if (problems.length > 0) {
           const advice =
             'Run `holdfast backup create --full` now. docs/guides/backup.md says how to restore despite a corrupt backup'
           throw new HoldfastError('DATA_LOSS', [...problems, advice].join('\n'))
         }
         // This throws for a location without backups, which must not pass as verified.
-        await repository.filledCatalog()
+        await repository.nonEmptyCatalog()
         await writeResult(
           terminal,
           flags,
@@ -194,7 +194,7 @@ create a full backup regularly. The oldest backup that remains is verified befor
         withRepository(location, async (repository) => {
           const deleted = (await repository.prune(flags.retention)).length
           // This throws for a location without backups, which is probably misspelled.
-          await repository.filledCatalog()
+          await repository.nonEmptyCatalog()
           await writeResult(terminal, flags, { deleted }, `deleted ${pluralize(deleted, 'backup')}`)
         }),
       )
@@ -239,10 +239,10 @@ Restored apps are paused until you run "holdfast app resume".`,
       if (peers.length > 1 && (flags.name === undefined || flags.node === undefined))
         throw new HoldfastError('INVALID_ARGUMENT', '--name and --node are required when --peers lists several nodes')
       const { restoreNode } = await import('../../src/server/index.js')
-      const restored = await restoreNode({ ...flags, location, dataDirectory: dataDir, peers })
-      const { node, cluster, from, version, atMs, rows, bytes } = restored
+      const restored = await restoreNode({ ...flags, location, dataDir, peers })
+      const { node, cluster, from, version, timestamp, rows, bytes } = restored
       const lines = [
-        `restored and verified ${pluralize(rows, 'row')}, ${formatSize(bytes)}, as of ${new Date(atMs).toISOString()}`,
+        `restored and verified ${pluralize(rows, 'row')}, ${formatSize(bytes)}, as of ${new Date(timestamp).toISOString()}`,
         `node ${node} of cluster ${cluster}, a copy of cluster ${from}`,
         `Start it with --data-dir ${dataDir} and the peer address ${peers[node - 1]}. Apps are paused until \`holdfast app resume\`.`,
       ]

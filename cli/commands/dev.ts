@@ -130,7 +130,7 @@ async function prepareState(options: DevOptions, directory: DevDirectory): Promi
 async function forkAll(directory: DevDirectory, nodes: readonly DevNode[]): Promise<void> {
   const { forkNode } = await import('../../src/server/index.js')
   for (const { number } of nodes) {
-    await forkNode({ dataDirectory: directory.dataFolder(number), name: `at port ${nodes[0]!.port}` })
+    await forkNode({ dataDir: directory.dataFolder(number), name: `at port ${nodes[0]!.port}` })
   }
 }
 

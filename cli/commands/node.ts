@@ -83,15 +83,8 @@ lost, do not run this on a surviving node: see "holdfast recovery --help".`,
     .addOption(new Option('--certs <folder>', "the node's certificate folder").env('HOLDFAST_CERTS'))
     .action(async (flags: RejoinFlags) => {
       const { rejoinNode } = await import('../../src/server/index.js')
-      const {
-        node,
-        cluster,
-        aside: backupDirectory,
-      } = await rejoinNode({ dataDirectory: flags.dataDir, certs: flags.certs, ...identitySource(flags) })
-      const oldData =
-        backupDirectory === null
-          ? 'it had no data'
-          : `its old data was moved to ${backupDirectory} in the data directory`
+      const { node, cluster, backupDirectory } = await rejoinNode({ dataDir: flags.dataDir, certs: flags.certs, ...identitySource(flags) })
+      const oldData = backupDirectory === null ? 'it had no data' : `its old data was moved to ${backupDirectory} in the data directory`
       const text = `node ${node} of cluster ${cluster} can be started again; ${oldData}`
       await writeResult(terminal, flags, { node, cluster, backupDirectory }, text)
     })
@@ -121,7 +114,7 @@ peer addresses in --join. They do not need "holdfast init".`,
     .requiredOption('--name <name>', 'the name of the new cluster, the same for all of its nodes')
     .action(async (flags: { dataDir: string; name: string; json?: true }) => {
       const { forkNode } = await import('../../src/server/index.js')
-      const fork = await forkNode({ dataDirectory: flags.dataDir, name: flags.name })
+      const fork = await forkNode({ dataDir: flags.dataDir, name: flags.name })
       await writeResult(
         terminal,
         flags,

@@ -4,7 +4,7 @@ import { type Command, Option } from 'commander'
 import { errorCatalogue, HoldfastError } from '../../src/common/base/errors.js'
 import { toLeveledLogger } from '../../src/common/base/logger.js'
 import type { LogLevel } from '../../src/common/base/ports.js'
-import { endProcess } from '../../src/common/process/end-process.js'
+import { killProcess } from '../../src/common/process/kill-process.js'
 import type { RunningNode } from '../../src/server/index.js'
 import { localCommand } from '../command.js'
 import type { Context } from '../context.js'
@@ -140,7 +140,7 @@ interface NodeSettings {
   readonly moved: boolean
   readonly certs: string | undefined
   readonly insecure: boolean
-  readonly domains: readonly string[] | undefined
+  readonly locality: readonly string[] | undefined
   readonly snapshotBytesPerSecond: number | undefined
   readonly rangeMaxBytes: number | undefined
   readonly logLevel: LogLevel
@@ -162,7 +162,7 @@ async function settingsOf(flags: StartFlags, context: Context): Promise<NodeSett
     moved: settings.moved ?? false,
     certs: settings.certs,
     insecure: settings.insecure ?? false,
-    domains: settings.locality,
+    locality: settings.locality,
     snapshotBytesPerSecond: settings['snapshot-rate'],
     rangeMaxBytes: settings['range-max-size'],
     logLevel: settings['log-level'] ?? DEFAULTS.logLevel,
@@ -207,7 +207,7 @@ async function runNode(settings: NodeSettings): Promise<number> {
     const { clientAddress, peerAddress, httpAddress } = node
     logger.log('info', 'ready', { clientAddress, peerAddress, httpAddress, node: node.node, data: settings.dataDir })
     notifyParent({ kind: 'ready', clientAddress, peerAddress, node: node.node })
-    const ended = await Promise.race([stopRequested, node.ended])
+    const ended = await Promise.race([stopRequested, node.closed])
     await stop(node, logger)
     return ended === undefined ? 0 : errorCatalogue[ended.code].exit
   } catch (error) {
@@ -233,7 +233,7 @@ async function openNode(settings: NodeSettings, logger: ProcessLogger): Promise<
     const { dataDir, http, advertise, peerAdvertise, logLevel: _, ...options } = settings
     return await startNode({
       ...options,
-      dataDirectory: dataDir,
+      dataDir,
       ...(http === null ? {} : { http }),
       ...(advertise === undefined ? {} : { advertise }),
       ...(peerAdvertise === undefined ? {} : { peerAdvertise }),
@@ -289,7 +289,7 @@ function exitOnUncaughtError(logger: ProcessLogger): void {
     logger.log('error', `${kind}: this node is exiting`, {
       cause: cause instanceof Error ? cause.stack : String(cause),
     })
-    endProcess()
+    killProcess()
   }
   process.on('uncaughtException', end('uncaught exception'))
   process.on('unhandledRejection', end('unhandled rejection'))

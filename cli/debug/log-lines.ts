@@ -35,7 +35,7 @@ const ERROR_FIELDS = new Set(['cause', 'error'])
  * app host and name entities.
  */
 const MESSAGES_WITHOUT_NODE_ID =
-  /^(ready$|stopping$|stopped$|refused$|did not start: |join |session from |making a cluster: |fatal: |uncaught exception: this node|unhandled rejection: this node|the node did not stop|\d+ lines of the log)/
+  /^(ready$|stopping$|stopped$|access denied$|did not start: |join |session from |bootstrapping the cluster: |fatal: |uncaught exception: this node|unhandled rejection: this node|the node did not stop|\d+ lines of the log)/
 
 /**
  * Returns the last lines of a node's log, with everything redacted that could be user data. Lines may have a prefix,

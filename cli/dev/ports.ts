@@ -1,15 +1,11 @@
-import { randomInt } from 'node:crypto'
 import { createServer } from 'node:net'
 import { HoldfastError } from '../../src/common/base/errors.js'
+import { freePorts } from '../../src/common/process/free-ports.js'
 import { HTTP_PORT_OFFSET } from '../node/start-config.js'
 import type { DevNode } from './directory.js'
 
 const PEER_PORT_OFFSET = 100
 const HOST = '127.0.0.1'
-const FREE_FROM = 12_000
-const ROW = 50
-const ROWS = 400
-const TRIES_MAX = 100
 
 /**
  * Assigns ports to the nodes. Node 1 gets `port`, node 2 the next one, and so on. Peer ports are 100 higher and HTTP
@@ -50,19 +46,4 @@ function tryListen(port: number): Promise<string | null> {
     server.once('error', (error: NodeJS.ErrnoException) => resolve(error.code ?? error.message))
     server.listen({ host: HOST, port }, () => server.close(() => resolve(null)))
   })
-}
-
-/**
- * Chooses ports below the range that the system uses for outgoing connections, so that they are still free after a
- * restart. They are consecutive and start at a random place: if another process searches for ports at the same time,
- * the two hardly ever collide.
- */
-async function freePorts(count: number): Promise<number[]> {
-  for (let tries = 0; tries < TRIES_MAX; tries++) {
-    const first = FREE_FROM + ROW * randomInt(ROWS)
-    const ports = Array.from({ length: count }, (_, at) => first + at)
-    const problems = await Promise.all(ports.map(tryListen))
-    if (problems.every((problem) => problem === null)) return ports
-  }
-  throw new HoldfastError('UNAVAILABLE', `found no ${count} consecutive free ports from ${FREE_FROM} on; try --port N`)
 }

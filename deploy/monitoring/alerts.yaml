@@ -58,20 +58,20 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: The certificate or its authority expires within 3 days; then the node is cut off.
-      - alert: HoldfastRefusals
+      - alert: HoldfastAccessDenied
         expr: rate(holdfast_requests_rejected_total[5m]) > 0
         for: 10m
         labels: { severity: warning }
         annotations:
           summary: Connections or calls keep being refused. See the lines `refused` in the log.
-      - alert: HoldfastSlowLogSync
-        expr: histogram_quantile(0.99, rate(holdfast_log_sync_seconds_bucket[5m])) > 0.05
+      - alert: HoldfastSlowWalFsync
+        expr: histogram_quantile(0.99, rate(holdfast_wal_fsync_seconds_bucket[5m])) > 0.05
         for: 10m
         labels: { severity: warning }
         annotations:
           summary: The p99 of fsync is above 50 ms, and every write waits for it.
-      - alert: HoldfastSlowTurns
-        expr: histogram_quantile(0.99, rate(holdfast_turn_seconds_bucket[5m])) > 0.1
+      - alert: HoldfastSlowMainLoop
+        expr: histogram_quantile(0.99, rate(holdfast_loop_iteration_seconds_bucket[5m])) > 0.1
         for: 10m
         labels: { severity: warning }
         annotations:
@@ -83,19 +83,19 @@ groups:
         annotations:
           summary: Timers are over 250 ms late, so elections become likely.
       - alert: HoldfastLongGcPauses
-        expr: histogram_quantile(0.99, rate(holdfast_gc_pause_seconds_bucket{kind="major"}[5m])) > 0.1
+        expr: histogram_quantile(0.99, rate(nodejs_gc_duration_seconds_bucket{kind="major"}[5m])) > 0.1
         for: 10m
         labels: { severity: warning }
         annotations:
           summary: Full garbage collections take over 100 ms.
-      - alert: HoldfastProcessorBusy
-        expr: rate(holdfast_cpu_seconds[5m]) > 0.9
+      - alert: HoldfastHighCpu
+        expr: rate(process_cpu_seconds_total[5m]) > 0.9
         for: 10m
         labels: { severity: warning }
         annotations:
           summary: The node uses a whole core, which is all that its main loop can use. Add nodes.
-      - alert: HoldfastClockOff
-        expr: abs(holdfast_clock_ahead_seconds) > 1
+      - alert: HoldfastClockOffset
+        expr: abs(holdfast_clock_offset_seconds) > 1
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -109,25 +109,25 @@ groups:
         annotations:
           summary: The node lacks connections to other nodes that are ready. See the lines `session to node` in its log.
       - alert: HoldfastEntriesUncommitted
-        expr: holdfast_uncommitted_entries{over_ranges="max"} > 1000
+        expr: holdfast_raft_uncommitted_entries_max > 1000
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: A range does not commit its entries; its followers are slow or gone.
       - alert: HoldfastEntriesUnapplied
-        expr: holdfast_unapplied_entries{over_ranges="max"} > 1000
+        expr: holdfast_raft_unapplied_entries_max > 1000
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: A replica stays behind with applying its entries.
       - alert: HoldfastStateStoreSlow
-        expr: holdfast_overlay_bytes > 48 * 2^20
+        expr: holdfast_write_buffer_bytes > 48 * 2^20
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: LevelDB does not keep up. At 64 MiB writes are refused.
-      - alert: HoldfastHistoryHeld
-        expr: holdfast_history_held_seconds > 6 * 3600
+      - alert: HoldfastHistoryPinned
+        expr: holdfast_history_pinned_seconds > 6 * 3600
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -139,7 +139,7 @@ groups:
         annotations:
           summary: Snapshots end early more often than large ones do by design.
       - alert: HoldfastSnapshotStuck
-        expr: holdfast_snapshots_open > 0 unless rate(holdfast_snapshot_bytes_total[5m]) > 0
+        expr: holdfast_snapshots_in_progress > 0 unless rate(holdfast_snapshot_bytes_total[5m]) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -150,7 +150,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The node is near its limit of 4,096 client connections.
-      - alert: HoldfastRequestsPileUp
+      - alert: HoldfastRequestBacklog
         expr: holdfast_client_request_bytes > 0.75 * 128 * 2^20
         for: 5m
         labels: { severity: warning }

@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { type ConnectOptions, connect, type Holdfast } from '../../src/client/index.js'
 import { type Build, THIS_BUILD } from './builds.js'
 import { type ExitStatus, type UnexpectedExit, unexpectedExit } from './exits.js'
-import { freePorts } from './free-ports.js'
+import { freePorts } from '../../src/common/process/free-ports.js'
 
 /** How long a new cluster may take to start serving, even on a slow machine. */
 const START_TIMEOUT_MS = 120_000

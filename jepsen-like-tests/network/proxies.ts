@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net'
 import type { Scope } from '../runner/command.js'
-import { freePorts } from '../cluster/free-ports.js'
+import { freePorts } from '../../src/common/process/free-ports.js'
 import type { NodeAddresses, NodeProcess } from '../cluster/processes.js'
 import { connectionOwner } from './connection-owner.js'
 import { HoldingProxy, type LinkState } from './holding-proxy.js'

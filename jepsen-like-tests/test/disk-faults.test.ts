@@ -102,23 +102,23 @@ describe.skipIf(noDisks !== null)(`a loop disk${skipNote(noDisks)}`, () => {
   })
 
   it('keeps a node from starting while it is full, with a clear message, and has all data afterwards', async () => {
-    const dataDirectory = join(disk.mountPoint, 'data')
+    const dataDir = join(disk.mountPoint, 'data')
     const start = async () => {
-      const options = { dataDirectory, listen: '127.0.0.1:0', peerListen: '127.0.0.1:0', join: [] }
+      const options = { dataDir, listen: '127.0.0.1:0', peerListen: '127.0.0.1:0', join: [] }
       const node = await startNode({ ...options, walSegmentBytes: 4 * MiB, logger: { debug() {}, info() {}, warn() {}, error() {} } })
       scope.defer('node', () => node.stop())
       return node
     }
     await (await start()).stop()
-    const before = await readFile(join(dataDirectory, 'node.json'))
+    const before = await readFile(join(dataDir, 'node.json'))
     const freeSpace = await fillDisk(disk.mountPoint)
     await expect(start()).rejects.toMatchObject({
       code: 'DISK_FULL',
-      message: expect.stringContaining(`no space is left on the device of the data directory ${dataDirectory}`),
+      message: expect.stringContaining(`no space is left on the device of the data directory ${dataDir}`),
     })
     await freeSpace()
     await start()
-    expect(await readFile(join(dataDirectory, 'node.json'))).toEqual(before)
+    expect(await readFile(join(dataDir, 'node.json'))).toEqual(before)
   })
 
   it('blocks all writes while it hangs', async () => {

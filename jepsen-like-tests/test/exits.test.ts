@@ -116,7 +116,7 @@ describe('fatal errors match only the faults that can cause them', () => {
       'did not start: the data directory x cannot be used: the file FORMAT is corrupt: found "h" (INVALID_ARGUMENT)',
       [corruption],
     ],
-    ['refused by the cluster: node 2 was seen here. `holdfast node rejoin --data-dir x` lets it rejoin', [corruption]],
+    ['rejected by the cluster: node 2 was seen here. `holdfast node rejoin --data-dir x` lets it rejoin', [corruption]],
     ['fatal: the WAL is corrupt: wal/0000000002.seg at offset 4096 (entry 3 of range 2)', [corruption]],
     ['fatal: writing to the state database failed: Corruption: block checksum mismatch', [corruption]],
     ['SIGBUS', [corruption]],

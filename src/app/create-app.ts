@@ -9,7 +9,7 @@ import { type Duration, durationMs } from '../common/base/duration.js'
 import { HoldfastError } from '../common/base/errors.js'
 import { fromLeveledLogger, type LeveledLogger } from '../common/base/logger.js'
 import type { Logger, Random } from '../common/base/ports.js'
-import { formatAddress, isLoopback, isUnnamed, parseAddress, parseDialled } from '../common/process/addresses.js'
+import { formatAddress, isLoopback, isWildcard, parseAddress, parseDialAddress } from '../common/process/addresses.js'
 import { NodeLogger } from '../common/process/node-logger.js'
 import { definitionsIn, listedDefinitions } from './entity/definition.js'
 import { appLimits } from './entity/limits.js'
@@ -168,8 +168,8 @@ function resolveListenAddress({ listen = '127.0.0.1:0', advertise, insecure }: C
       `${problem}; connect with certs, or set insecure: true if you trust the network`,
     )
   }
-  const advertisedHost = advertise === undefined ? host : parseDialled('advertise', advertise).host
-  if (isUnnamed(advertisedHost)) {
+  const advertisedHost = advertise === undefined ? host : parseDialAddress('advertise', advertise).host
+  if (isWildcard(advertisedHost)) {
     throw invalidArgument('advertise', advertise, `the host:port at which other processes can reach ${listen}`)
   }
   const addressOf = (bound: number) => advertise ?? formatAddress({ host, port: bound })

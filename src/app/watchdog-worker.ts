@@ -2,7 +2,7 @@ import { writeSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { workerData } from 'node:worker_threads'
 import type { Holdfast } from '../client/types.js'
-import { endProcess } from '../common/process/end-process.js'
+import { killProcess } from '../common/process/kill-process.js'
 import type { EntityKey, Suspension } from './entity/rows.js'
 import type { WatchdogData } from './watchdog.js'
 
@@ -51,7 +51,7 @@ async function handleSlowInvocation(invocation: number): Promise<void> {
     if (isStuck) {
       // Write directly, because a worker's console output goes through the main thread, which is blocked.
       writeSync(2, `holdfast: ${entity.shard[1]}/${id}${isWritten ? ' is suspended' : ''}: ${reason}\n`)
-      endProcess()
+      killProcess()
     }
   }
   await (await connected)?.close()

@@ -8,13 +8,18 @@ import type { Holdfast } from '../client/types.js'
 import { openDataDirectory } from '../store/storage/data-directory.js'
 import { newIdentity, writeIdentity } from '../store/storage/identity.js'
 import { makeTemporaryDirectory } from '../store/storage/temporary-directory.js'
-import { drawBirth } from './birth.js'
-import { takeFreePorts } from './free-ports.js'
-import { newClusterId, newToken } from './real-ports.js'
-import { type NodeOptions, type RunningNode, startNode } from './start.js'
+import { createBootstrapConfig } from './membership/bootstrap-config.js'
+import { reservePorts } from '../common/process/free-ports.js'
+import { newClusterId, newToken } from './node/real-ports.js'
+import { type NodeOptions, type RunningNode, startNode } from './node/start.js'
 
+/** Options of `startLocalCluster`. */
 export interface LocalClusterOptions {
-  /** Number of nodes, 1 to 7. Default 3. */
+  /**
+   * Number of nodes, from 1 to 7.
+   *
+   * @defaultValue 3
+   */
   readonly nodes?: number
   /**
    * Receives the log of all nodes.
@@ -26,9 +31,9 @@ export interface LocalClusterOptions {
 
 /** A real cluster in this process. */
 export interface LocalCluster {
-  /** Connected to all nodes; closed by `stop`. */
+  /** A client connected to all nodes. `stop` closes it. */
   readonly db: Holdfast
-  /** Client addresses of the nodes, for further clients. */
+  /** The nodes' client addresses as host:port, for connecting more clients. */
   readonly endpoints: readonly string[]
   /**
    * Closes the client, stops all nodes and deletes their data. Rejects if a node had failed. A second call waits for
@@ -41,17 +46,16 @@ export interface LocalCluster {
 
 const NODES_MAX = 7
 const READY_MS_MAX = 30_000
-/** Small, because test clusters have little data, and log files are filled with zeros before use. */
+/** WAL segments are zero-filled before use, so small ones speed up the start. Test clusters hold little data. */
 const SEGMENT_BYTES = 4 * 1024 * 1024
 /** A free port may be taken by another process before the node listens on it. */
 const ATTEMPTS_MAX = 5
 
-type Place = Pick<NodeOptions, 'dataDirectory' | 'listen' | 'peerListen'>
+type NodeLocation = Pick<NodeOptions, 'dataDir' | 'listen' | 'peerListen'>
 
 /**
- * Starts a real cluster in this process, on free ports of the loopback interface, with data in a temporary directory,
- * and resolves once it serves. Disks, sockets and elections are real. `stop` removes everything: files, ports and
- * timers.
+ * Starts a real cluster in this process, on free loopback ports and with its data in a temporary directory. Resolves
+ * once the cluster serves requests. Nothing is simulated. `stop` releases all files, ports and timers.
  */
 export async function startLocalCluster(options: LocalClusterOptions = {}): Promise<LocalCluster> {
   expectOptions(options, { nodes: 'a number or undefined', logger: 'an object with debug, info, warn and error methods or undefined' })
@@ -70,26 +74,26 @@ export async function startLocalCluster(options: LocalClusterOptions = {}): Prom
 
 async function startOnce(count: number, logger: LeveledLogger): Promise<LocalCluster> {
   const directory = await makeTemporaryDirectory('holdfast-local-')
-  const ends: (() => Promise<unknown>)[] = [() => directory.remove()]
+  const cleanups: (() => Promise<unknown>)[] = [() => directory.remove()]
   const failures: string[] = []
   let stopped: Promise<void> | null = null
   const stop = (): Promise<void> => {
-    stopped ??= closeAll(ends, failures)
+    stopped ??= closeAll(cleanups, failures)
     return stopped
   }
   try {
-    const { ports, release } = await takeFreePorts(2 * count)
-    ends.push(release)
-    const places = await giveBirth(directory.path, count, ports)
+    const { ports, release } = await reservePorts(2 * count)
+    cleanups.push(release)
+    const locations = await createDataDirectories(directory.path, count, ports)
     const nodes: RunningNode[] = []
-    ends.push(() => Promise.all(nodes.map((node) => node.stop({ handOver: false }))))
-    const results = await Promise.allSettled(places.map((place) => start(place, logger, failures)))
+    cleanups.push(() => Promise.all(nodes.map((node) => node.stop({ drain: false }))))
+    const results = await Promise.allSettled(locations.map((location) => start(location, logger, failures)))
     for (const result of results) if (result.status === 'fulfilled') nodes.push(result.value)
     for (const result of results) if (result.status === 'rejected') throw result.reason
     const endpoints = nodes.map(({ clientAddress }) => clientAddress)
     const db = await connect({ endpoints })
-    ends.push(() => db.close())
-    // Succeeds once a leader serves.
+    cleanups.push(() => db.close())
+    // This read waits until a leader has been elected.
     await db.get('ready', { timeout: READY_MS_MAX })
     return { db, endpoints, stop, [Symbol.asyncDispose]: stop }
   } catch (error) {
@@ -99,49 +103,48 @@ async function startOnce(count: number, logger: LeveledLogger): Promise<LocalClu
 }
 
 /**
- * Writes the cluster's initial configuration into every data directory, so that the nodes can start without `init` and
- * without waiting for each other.
+ * Writes the bootstrap config into every data directory, so that the nodes can start without `init` and without waiting
+ * for each other.
  */
-async function giveBirth(path: string, count: number, ports: readonly number[]): Promise<Place[]> {
-  const members = Array.from({ length: count }, (_, at) => ({
+async function createDataDirectories(path: string, count: number, ports: readonly number[]): Promise<NodeLocation[]> {
+  const members = Array.from({ length: count }, (_, index) => ({
     token: newToken(),
     pid: process.pid,
-    clientAddress: `127.0.0.1:${ports[2 * at]}`,
-    peerAddress: `127.0.0.1:${ports[2 * at + 1]}`,
+    clientAddress: `127.0.0.1:${ports[2 * index]}`,
+    peerAddress: `127.0.0.1:${ports[2 * index + 1]}`,
   }))
-  const { cluster, nodes, ranges, tokens } = drawBirth(newClusterId(), members, { replicas: null, splitAt: [] })
+  const { cluster, nodes, ranges, tokens } = createBootstrapConfig(newClusterId(), members, { replicas: null, splitAt: [] })
   const bootstrap = { nodes: [...nodes], ranges: [...ranges], tokens: [...tokens] }
   return Promise.all(
-    nodes.map(async ({ node, clientAddress, peerAddress }, at) => {
-      const dataDirectory = join(path, `node-${node}`)
-      const { files, release } = await openDataDirectory(dataDirectory)
+    nodes.map(async ({ node, clientAddress, peerAddress }, index) => {
+      const dataDir = join(path, `node-${node}`)
+      const { files, release } = await openDataDirectory(dataDir)
       try {
-        await writeIdentity(files, { ...newIdentity(members[at]!.token), cluster, node, bootstrap })
+        await writeIdentity(files, { ...newIdentity(members[index]!.token), cluster, node, bootstrap })
       } finally {
         await release()
       }
-      return { dataDirectory, listen: clientAddress, peerListen: peerAddress }
+      return { dataDir, listen: clientAddress, peerListen: peerAddress }
     }),
   )
 }
 
-function start(place: Place, logger: LeveledLogger, failures: string[]): Promise<RunningNode> {
+function start(location: NodeLocation, logger: LeveledLogger, failures: string[]): Promise<RunningNode> {
   return startNode({
-    ...place,
-    join: [],
+    ...location,
     logger,
     walSegmentBytes: SEGMENT_BYTES,
     fatal: (reason, cause) => {
-      failures.push(`${place.listen}: ${reason}`)
+      failures.push(`${location.listen}: ${reason}`)
       throw new Error(reason, { cause })
     },
   })
 }
 
-/** Closes everything in reverse order, even if some of it fails. */
-async function closeAll(ends: (() => Promise<unknown>)[], failures: string[]): Promise<void> {
-  for (const end of ends.splice(0).reverse()) {
-    await end().catch((error: unknown) => failures.push(error instanceof Error ? error.message : String(error)))
+/** Runs all cleanups in reverse order, even if some fail. Then throws if a cleanup or a node has failed. */
+async function closeAll(cleanups: (() => Promise<unknown>)[], failures: string[]): Promise<void> {
+  for (const cleanup of cleanups.splice(0).reverse()) {
+    await cleanup().catch((error: unknown) => failures.push(error instanceof Error ? error.message : String(error)))
   }
   if (failures.length > 0) throw new Error(`the local cluster failed: ${failures.join('; ')}`)
 }

@@ -12,8 +12,8 @@ import type { NodeStatus } from '../common/protocol/status.js'
 import type { Write } from '../common/protocol/writes.js'
 import { GrpcConnector } from '../client/grpc/connector.js'
 import type { Dialer } from '../common/grpc/dialer.js'
-import { refuseUnreadable } from './readable.js'
-import { realClock, realRandom } from './real-ports.js'
+import { checkDecodable } from './api/unary/decodable.js'
+import { realClock, realRandom } from './node/real-ports.js'
 import type * as proto from '../common/protocol/generated/holdfast.js'
 import { audited, type CallContext, type UnaryHandler } from './api/unary/handlers.js'
 import { toProtoChange } from '../common/protocol/changes.js'
@@ -147,7 +147,7 @@ export class UnaryService implements UnaryHandler {
   async #write(conditions: readonly Condition[], writes: readonly Write[], call: CallContext) {
     const { principal } = call
     principal.requireBatch({ conditions, writes })
-    refuseUnreadable(writes)
+    checkDecodable(writes)
     const { isAudited } = principal
     const written = this.client.write({ conditions, writes, returnCurrent: false }, call)
     return isAudited ? audited(written, (outcome) => principal.logWrites(writes.length, outcome)) : written

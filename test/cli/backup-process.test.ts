@@ -4,7 +4,7 @@ import { existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
-import { freePorts } from '../../jepsen-like-tests/cluster/free-ports.js'
+import { freePorts } from '../../src/common/process/free-ports.js'
 import { NodeProcess, ProcessCluster } from '../../jepsen-like-tests/cluster/processes.js'
 import { fillDisk } from '../../jepsen-like-tests/faults/disk-full.js'
 import { LoopDisk } from '../../jepsen-like-tests/faults/loop-disk.js'
@@ -125,7 +125,7 @@ if (isFullVolume) {
     const [location, data] = [join(disk.mountPoint, 'backups'), join(disk.mountPoint, 'data')]
     const backup = ['backup', 'create', location, '--full', '-e', cluster.endpoints.join()]
     const restore = ['backup', 'restore', location, '--data-dir', data]
-    const parts = () => readdirSync(join(location, 'parts')).length
+    const parts = () => readdirSync(join(location, 'chunks')).length
     const cutPower = async (argv: string[], isDue: () => boolean) => {
       await disk.writeCanaries()
       const process = new CliProcess(argv)

@@ -3,14 +3,14 @@ import { join } from 'node:path'
 import { afterEach, expect, it, onTestFinished } from 'vitest'
 import { connect } from '../../src/client/index.js'
 import { root } from '../conventions/project.js'
-import { Bench } from '../server/support.js'
+import { ServerFixture } from '../server/support.js'
 import { CliHarness } from './harness.js'
 
-const bench = new Bench()
-afterEach(() => bench.clear())
+const fixture = new ServerFixture()
+afterEach(() => fixture.clear())
 
 it('drains and decommissions a node of a real cluster, and explains why a second node cannot leave', async () => {
-  const db = await bench.connect(await bench.cluster(4))
+  const db = await fixture.connect(await fixture.cluster(4))
   const endpoints = (await db.cluster.status()).nodes.map(({ address }) => address)
   const cli = new CliHarness((options) => connect({ ...options, endpoints }))
   const holdfast = (line: string) => cli.run([...line.split(' '), '--timeout', '60000'])

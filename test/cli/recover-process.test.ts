@@ -3,13 +3,13 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
 import { connect, initCluster, type RangeReport } from '../../src/client/index.js'
-import { takeFreePorts } from '../../src/server/free-ports.js'
+import { reservePorts } from '../../src/common/process/free-ports.js'
 import { eventually } from '../support/eventually.js'
 import { CliProcess, runHoldfast } from './cli-process.js'
 
 it('a cluster that lost two of three nodes is recovered, fences them out, and returns to three replicas', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'holdfast-recover-'))
-  const { ports, release } = await takeFreePorts(10)
+  const { ports, release } = await reservePorts(10)
   const running: CliProcess[] = []
   onTestFinished(async () => {
     await Promise.all(running.map((each) => each.stop('SIGKILL')))

@@ -83,29 +83,29 @@ tests:
       - { series: 'holdfast_requests_rejected_total{instance="bad"}', values: 0+1x30 }
       - { series: 'holdfast_requests_rejected_total{instance="good"}', values: 0x16 5x13 }
     promql_expr_test:
-      - expr: count by (instance) (ALERTS{alertname="HoldfastRefusals",alertstate="firing"})
+      - expr: count by (instance) (ALERTS{alertname="HoldfastAccessDenied",alertstate="firing"})
         eval_time: 20m
         exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
   - interval: 1m
     input_series:
-      - { series: 'holdfast_log_sync_seconds_bucket{instance="bad",le="0.0256"}', values: 0+50x30 }
-      - { series: 'holdfast_log_sync_seconds_bucket{instance="bad",le="0.1024"}', values: 0+99x30 }
-      - { series: 'holdfast_log_sync_seconds_bucket{instance="bad",le="+Inf"}', values: 0+99x30 }
-      - { series: 'holdfast_log_sync_seconds_bucket{instance="good",le="0.0256"}', values: 0+99x30 }
-      - { series: 'holdfast_log_sync_seconds_bucket{instance="good",le="+Inf"}', values: 0+99x30 }
+      - { series: 'holdfast_wal_fsync_seconds_bucket{instance="bad",le="0.0256"}', values: 0+50x30 }
+      - { series: 'holdfast_wal_fsync_seconds_bucket{instance="bad",le="0.1024"}', values: 0+99x30 }
+      - { series: 'holdfast_wal_fsync_seconds_bucket{instance="bad",le="+Inf"}', values: 0+99x30 }
+      - { series: 'holdfast_wal_fsync_seconds_bucket{instance="good",le="0.0256"}', values: 0+99x30 }
+      - { series: 'holdfast_wal_fsync_seconds_bucket{instance="good",le="+Inf"}', values: 0+99x30 }
     promql_expr_test:
-      - expr: count by (instance) (ALERTS{alertname="HoldfastSlowLogSync",alertstate="firing"})
+      - expr: count by (instance) (ALERTS{alertname="HoldfastSlowWalFsync",alertstate="firing"})
         eval_time: 20m
         exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
   - interval: 1m
     input_series:
-      - { series: 'holdfast_turn_seconds_bucket{instance="bad",le="0.0512"}', values: 0+50x30 }
-      - { series: 'holdfast_turn_seconds_bucket{instance="bad",le="0.2048"}', values: 0+99x30 }
-      - { series: 'holdfast_turn_seconds_bucket{instance="bad",le="+Inf"}', values: 0+99x30 }
-      - { series: 'holdfast_turn_seconds_bucket{instance="good",le="0.0512"}', values: 0+99x30 }
-      - { series: 'holdfast_turn_seconds_bucket{instance="good",le="+Inf"}', values: 0+99x30 }
+      - { series: 'holdfast_loop_iteration_seconds_bucket{instance="bad",le="0.0512"}', values: 0+50x30 }
+      - { series: 'holdfast_loop_iteration_seconds_bucket{instance="bad",le="0.2048"}', values: 0+99x30 }
+      - { series: 'holdfast_loop_iteration_seconds_bucket{instance="bad",le="+Inf"}', values: 0+99x30 }
+      - { series: 'holdfast_loop_iteration_seconds_bucket{instance="good",le="0.0512"}', values: 0+99x30 }
+      - { series: 'holdfast_loop_iteration_seconds_bucket{instance="good",le="+Inf"}', values: 0+99x30 }
     promql_expr_test:
-      - expr: count by (instance) (ALERTS{alertname="HoldfastSlowTurns",alertstate="firing"})
+      - expr: count by (instance) (ALERTS{alertname="HoldfastSlowMainLoop",alertstate="firing"})
         eval_time: 20m
         exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
   - interval: 1m
@@ -121,29 +121,29 @@ tests:
         exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
   - interval: 1m
     input_series:
-      - { series: 'holdfast_gc_pause_seconds_bucket{instance="bad",kind="major",le="0.0512"}', values: 0+50x30 }
-      - { series: 'holdfast_gc_pause_seconds_bucket{instance="bad",kind="major",le="0.2048"}', values: 0+99x30 }
-      - { series: 'holdfast_gc_pause_seconds_bucket{instance="bad",kind="major",le="+Inf"}', values: 0+99x30 }
-      - { series: 'holdfast_gc_pause_seconds_bucket{instance="good",kind="major",le="0.0512"}', values: 0+99x30 }
-      - { series: 'holdfast_gc_pause_seconds_bucket{instance="good",kind="major",le="+Inf"}', values: 0+99x30 }
+      - { series: 'nodejs_gc_duration_seconds_bucket{instance="bad",kind="major",le="0.0512"}', values: 0+50x30 }
+      - { series: 'nodejs_gc_duration_seconds_bucket{instance="bad",kind="major",le="0.2048"}', values: 0+99x30 }
+      - { series: 'nodejs_gc_duration_seconds_bucket{instance="bad",kind="major",le="+Inf"}', values: 0+99x30 }
+      - { series: 'nodejs_gc_duration_seconds_bucket{instance="good",kind="major",le="0.0512"}', values: 0+99x30 }
+      - { series: 'nodejs_gc_duration_seconds_bucket{instance="good",kind="major",le="+Inf"}', values: 0+99x30 }
     promql_expr_test:
       - expr: count by (instance) (ALERTS{alertname="HoldfastLongGcPauses",alertstate="firing"})
         eval_time: 20m
         exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
   - interval: 1m
     input_series:
-      - { series: 'holdfast_cpu_seconds{instance="bad"}', values: 0+58x30 }
-      - { series: 'holdfast_cpu_seconds{instance="good"}', values: 0+40x30 }
+      - { series: 'process_cpu_seconds_total{instance="bad"}', values: 0+58x30 }
+      - { series: 'process_cpu_seconds_total{instance="good"}', values: 0+40x30 }
     promql_expr_test:
-      - expr: count by (instance) (ALERTS{alertname="HoldfastProcessorBusy",alertstate="firing"})
+      - expr: count by (instance) (ALERTS{alertname="HoldfastHighCpu",alertstate="firing"})
         eval_time: 20m
         exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
   - interval: 1m
     input_series:
-      - { series: 'holdfast_clock_ahead_seconds{instance="bad"}', values: -2x30 }
-      - { series: 'holdfast_clock_ahead_seconds{instance="good"}', values: 0.5x30 }
+      - { series: 'holdfast_clock_offset_seconds{instance="bad"}', values: -2x30 }
+      - { series: 'holdfast_clock_offset_seconds{instance="good"}', values: 0.5x30 }
     promql_expr_test:
-      - expr: count by (instance) (ALERTS{alertname="HoldfastClockOff",alertstate="firing"})
+      - expr: count by (instance) (ALERTS{alertname="HoldfastClockOffset",alertstate="firing"})
         eval_time: 20m
         exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
   - interval: 1m
@@ -159,36 +159,36 @@ tests:
         exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
   - interval: 1m
     input_series:
-      - { series: 'holdfast_uncommitted_entries{instance="bad",over_ranges="max"}', values: 2000x30 }
-      - { series: 'holdfast_uncommitted_entries{instance="good",over_ranges="max"}', values: 10x30 }
-      - { series: 'holdfast_uncommitted_entries{instance="bad",over_ranges="sum"}', values: 2000x30 }
-      - { series: 'holdfast_uncommitted_entries{instance="good",over_ranges="sum"}', values: 2000x30 }
+      - { series: 'holdfast_raft_uncommitted_entries_max{instance="bad"}', values: 2000x30 }
+      - { series: 'holdfast_raft_uncommitted_entries_max{instance="good"}', values: 10x30 }
+      - { series: 'holdfast_raft_uncommitted_entries{instance="bad"}', values: 2000x30 }
+      - { series: 'holdfast_raft_uncommitted_entries{instance="good"}', values: 2000x30 }
     promql_expr_test:
       - expr: count by (instance) (ALERTS{alertname="HoldfastEntriesUncommitted",alertstate="firing"})
         eval_time: 20m
         exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
   - interval: 1m
     input_series:
-      - { series: 'holdfast_unapplied_entries{instance="bad",over_ranges="max"}', values: 2000x30 }
-      - { series: 'holdfast_unapplied_entries{instance="good",over_ranges="max"}', values: 10x30 }
+      - { series: 'holdfast_raft_unapplied_entries_max{instance="bad"}', values: 2000x30 }
+      - { series: 'holdfast_raft_unapplied_entries_max{instance="good"}', values: 10x30 }
     promql_expr_test:
       - expr: count by (instance) (ALERTS{alertname="HoldfastEntriesUnapplied",alertstate="firing"})
         eval_time: 20m
         exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
   - interval: 1m
     input_series:
-      - { series: 'holdfast_overlay_bytes{instance="bad"}', values: 60000000x30 }
-      - { series: 'holdfast_overlay_bytes{instance="good"}', values: 40000000x30 }
+      - { series: 'holdfast_write_buffer_bytes{instance="bad"}', values: 60000000x30 }
+      - { series: 'holdfast_write_buffer_bytes{instance="good"}', values: 40000000x30 }
     promql_expr_test:
       - expr: count by (instance) (ALERTS{alertname="HoldfastStateStoreSlow",alertstate="firing"})
         eval_time: 20m
         exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
   - interval: 1m
     input_series:
-      - { series: 'holdfast_history_held_seconds{instance="bad"}', values: 22000x30 }
-      - { series: 'holdfast_history_held_seconds{instance="good"}', values: 3600x30 }
+      - { series: 'holdfast_history_pinned_seconds{instance="bad"}', values: 22000x30 }
+      - { series: 'holdfast_history_pinned_seconds{instance="good"}', values: 3600x30 }
     promql_expr_test:
-      - expr: count by (instance) (ALERTS{alertname="HoldfastHistoryHeld",alertstate="firing"})
+      - expr: count by (instance) (ALERTS{alertname="HoldfastHistoryPinned",alertstate="firing"})
         eval_time: 20m
         exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
   - interval: 1m
@@ -201,8 +201,8 @@ tests:
         exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
   - interval: 1m
     input_series:
-      - { series: 'holdfast_snapshots_open{instance="bad",direction="in"}', values: 1x30 }
-      - { series: 'holdfast_snapshots_open{instance="good",direction="in"}', values: 1x30 }
+      - { series: 'holdfast_snapshots_in_progress{instance="bad",direction="in"}', values: 1x30 }
+      - { series: 'holdfast_snapshots_in_progress{instance="good",direction="in"}', values: 1x30 }
       - { series: 'holdfast_snapshot_bytes_total{instance="bad",direction="in"}', values: 9x30 }
       - { series: 'holdfast_snapshot_bytes_total{instance="good",direction="in"}', values: 0+9x30 }
     promql_expr_test:
@@ -222,6 +222,6 @@ tests:
       - { series: 'holdfast_client_request_bytes{instance="bad"}', values: 110000000x30 }
       - { series: 'holdfast_client_request_bytes{instance="good"}', values: 90000000x30 }
     promql_expr_test:
-      - expr: count by (instance) (ALERTS{alertname="HoldfastRequestsPileUp",alertstate="firing"})
+      - expr: count by (instance) (ALERTS{alertname="HoldfastRequestBacklog",alertstate="firing"})
         eval_time: 20m
         exp_samples: [{ labels: '{instance="bad"}', value: 1 }]

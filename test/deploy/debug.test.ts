@@ -12,43 +12,46 @@ import { TlsFixture } from '../common/security/fixture.js'
 
 const PLANTED = 'planted-by-a-user'
 
-/** Base64 differs with the offset, and at its ends with the neighbours. */
-function spellings(secret: string): string[] {
+/**
+ * The encodings in which a secret could leak. Base64 depends on the alignment, and its last characters on the bytes
+ * that follow.
+ */
+function encodingsOf(secret: string): string[] {
   const base64 = [0, 1, 2].map((offset) => Buffer.from(secret.slice(offset)).toString('base64').slice(0, -4))
   return [secret, Buffer.from(secret).toString('hex'), ...base64]
 }
 
 describe('holdfast debug', () => {
-  const stage = new TlsFixture()
+  const fixture = new TlsFixture()
   const password = `${PLANTED} as a secret`
   const secrets = [PLANTED, 'PRIVATE KEY']
   let log = ''
   let http = ''
 
   beforeAll(async () => {
-    await stage.start(3, { watcher: ['monitor'], reader: ['read:*'] })
-    const { root, nodes } = stage
+    await fixture.start(3, { watcher: ['monitor'], reader: ['read:*'] })
+    const { root, nodes } = fixture
     await root.put(`${PLANTED} as a key`, `${PLANTED} as a value`)
     await root.cluster.split(`${PLANTED} as a bound`)
     await root.auth.putUser('watcher', { password })
-    const { token } = await (await stage.as('client', { user: 'watcher', password })).auth.login()
+    const { token } = await (await fixture.as('client', { user: 'watcher', password })).auth.login()
     const { users } = JSON.parse(Buffer.from(await root.auth.dump()).toString()) as { users: { hash: string }[] }
     const identity = JSON.parse(await readFile(join(nodes[0]!.directory, 'node.json'), 'utf8')) as { token: string }
-    const keys = ['node-all', 'user-root'].map((holder) => String(stage.files(holder).key).split('\n')[1]!)
+    const keys = ['node-all', 'user-root'].map((holder) => String(fixture.files(holder).key).split('\n')[1]!)
     secrets.push(token, identity.token, ...keys, ...users.flatMap(({ hash }) => hash ?? []))
-    log = nodes[0]!.lines.whole
+    log = nodes[0]!.lines.records
       .map(({ level, message, fields }) => JSON.stringify({ level, ...(fields as object), msg: message }))
       .join('\n')
     http = nodes.map((node) => node.http).join()
   })
-  afterAll(() => stage.clear())
+  afterAll(() => fixture.clear())
 
   async function debug(holder: string, { env = {}, deadline = '60000', more = [] as string[] } = {}) {
     const harness = new CliHarness(connect)
     harness.env = {
-      HOLDFAST_ENDPOINTS: stage.endpoints.join(),
-      HOLDFAST_CERTS: stage.certs(holder),
-      HOLDFAST_DATA_DIR: stage.nodes[0]!.directory,
+      HOLDFAST_ENDPOINTS: fixture.endpoints.join(),
+      HOLDFAST_CERTS: fixture.certs(holder),
+      HOLDFAST_DATA_DIR: fixture.nodes[0]!.directory,
       NODE_OPTIONS: `--max-semi-space-size=32 --title=${PLANTED}`,
       AWS_SECRET_ACCESS_KEY: PLANTED,
       ...env,
@@ -58,20 +61,20 @@ describe('holdfast debug', () => {
       log,
     )
     expect(exit, err).toBe(0)
-    expect(secrets.flatMap(spellings).filter((each) => (out + err).includes(each))).toEqual([])
+    expect(secrets.flatMap(encodingsOf).filter((each) => (out + err).includes(each))).toEqual([])
     return JSON.parse(out)
   }
 
   it.each([
     ['root', 'user-root', {}, []],
-    ['a monitor with a secret', 'client', { HOLDFAST_USER: 'watcher', HOLDFAST_PASSWORD: password }, ['recoveries']],
-  ])('tells %s what it may know, without the secrets', async (_, holder, env, refused) => {
+    ['a monitoring user with a password', 'client', { HOLDFAST_USER: 'watcher', HOLDFAST_PASSWORD: password }, ['recoveries']],
+  ])('reports what %s is permitted to see, without secrets', async (_, holder, env, denied) => {
     const report = await eventually(async () => {
-      const made = await debug(holder, { env })
-      // On a slow machine the rights may not be read in time.
-      return /status 503/.test(JSON.stringify(made.missing)) ? null : made
+      const attempt = await debug(holder, { env })
+      // On a slow machine, loading the permissions may time out.
+      return /status 503/.test(JSON.stringify(attempt.missing)) ? null : attempt
     })
-    expect(Object.keys(report.missing)).toEqual(refused)
+    expect(Object.keys(report.missing)).toEqual(denied)
     expect(report.status.ranges).toHaveLength(3)
     expect(report.placement.nodes).toHaveLength(3)
     expect(report.monitoring[2].metrics).toContain('holdfast_disk_full 0')
@@ -81,14 +84,14 @@ describe('holdfast debug', () => {
     expect(report.logs['-'].lines).toContainEqual(expect.objectContaining({ msg: 'serving' }))
   })
 
-  it('tells a user without the right monitor nothing of the cluster', async () => {
+  it('reports nothing about the cluster to a user without the monitor permission', async () => {
     const { status, placement, recoveries, monitoring, missing } = await debug('user-reader')
     expect([status, placement, recoveries, monitoring[0].metrics]).toEqual([undefined, undefined, undefined, undefined])
     expect(missing.status).toMatch(/lacks the permission monitor/)
   })
 
   it('does not quote a file that is given by mistake', async () => {
-    const folder = await stage.folder()
+    const folder = await fixture.folder()
     await writeFile(join(folder, 'node.json'), `${PLANTED}: [`)
     const file = join(folder, 'node.json')
     const { missing, logs } = await debug('user-root', { more: ['--config', file, '--data-dir', folder, '--log', file] })
@@ -96,15 +99,15 @@ describe('holdfast debug', () => {
     expect(logs[file]).toEqual({ omitted: 1, lines: [] })
   })
 
-  it('reports what is left without a majority, and without any node', async () => {
-    await Promise.all(stage.nodes.slice(1).map((node) => node.stop({ handOver: false })))
+  it('writes a partial report without a majority, and with all nodes down', async () => {
+    await Promise.all(fixture.nodes.slice(1).map((node) => node.stop({ drain: false })))
     const partial = await eventually(async () => {
-      const made = await debug('user-root', { deadline: '1000' })
-      return made.status && made.monitoring[0].metrics ? made : null
+      const attempt = await debug('user-root', { deadline: '1000' })
+      return attempt.status && attempt.monitoring[0].metrics ? attempt : null
     })
     expect(partial.status.nodes.filter(({ up }: { up: boolean }) => up)).toHaveLength(1)
 
-    await stage.nodes[0]!.stop({ handOver: false })
+    await fixture.nodes[0]!.stop({ drain: false })
     const local = await debug('user-root', { deadline: '200' })
     expect(local.status).toBeUndefined()
     expect(local.missing).toHaveProperty([`${http.split(',')[0]}/metrics`])
@@ -112,7 +115,7 @@ describe('holdfast debug', () => {
   })
 })
 
-it('recoveries lose their bounds', () => {
+it('the report omits the key bounds of recoveries', () => {
   const missing = [{ start: PLANTED, end: PLANTED, after: 7 }]
   expect(recoveriesWithoutKeys([{ timestamp: 1, lost: [2], missing }])).toEqual([{ atMs: 1, lost: [2], missingAfter: [7] }])
 })
@@ -135,12 +138,12 @@ describe('a log in a report', () => {
       { node: 1, msg: `the state database is corrupt: ${Buffer.from(PLANTED).toString('hex')} is no key` },
     ],
     ['unknown fields', { node: 1, msg: 'new', key: PLANTED, keys: [PLANTED], what: { key: PLANTED } }],
-    ['the audit', { node: 1, msg: 'audit', from: PLANTED }],
+    ['audit records', { node: 1, msg: 'audit', from: PLANTED }],
     ['a line of a host', { msg: `cart/${PLANTED} is parked` }],
     ['other output', `Error: ${PLANTED}`],
-  ])('does not have %s', async (_, line) => {
+  ])('omits %s', async (_, line) => {
     const kept = JSON.stringify(await read([line]))
-    expect(spellings(PLANTED).filter((each) => kept.includes(each))).toEqual([])
+    expect(encodingsOf(PLANTED).filter((each) => kept.includes(each))).toEqual([])
   })
 
   it('keeps messages, numbers, ids of clusters and stacks, also behind a prefix', async () => {
@@ -155,7 +158,7 @@ describe('a log in a report', () => {
     const frame = '    at turn (file:///opt/holdfast/start.js:1:2)'
     const { lines } = await read([
       `Jan 31 12:00:00 db-0 holdfast[7]: ${JSON.stringify(line)}`,
-      { msg: 'uncaught exception: this node ends', cause: `AssertionError: a term: 3, 4\n${frame}` },
+      { msg: 'uncaught exception: this node is exiting', cause: `AssertionError: a term: 3, 4\n${frame}` },
       'FATAL ERROR: Reached heap limit Allocation failed - JavaScript heap out of memory',
     ])
     expect(lines).toMatchObject([
@@ -165,7 +168,7 @@ describe('a log in a report', () => {
     ])
   })
 
-  it('is the end of a long one', async () => {
+  it('is truncated to its last lines', async () => {
     const { lines, omitted } = await read(
       Array.from({ length: LOG_LINES_MAX + 3 }, (_, range) => ({ node: 1, msg: 'split', range })),
     )

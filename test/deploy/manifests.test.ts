@@ -6,21 +6,21 @@ import { readStartSettings } from '../../cli/node/start-config.js'
 import { STOP_MS_MAX } from '../../cli/node/stop.js'
 import { CliProcess } from '../cli/cli-process.js'
 import { root } from '../conventions/project.js'
-import { Bench, eventually, freePort } from '../server/support.js'
+import { ServerFixture, eventually, freePort } from '../server/support.js'
 import {
   container,
   imageEnvironment,
   pod,
   podEnvironment,
   services,
-  shipped,
+  readDeployFile,
   specOf,
   unit,
   unitEnvironment,
 } from './manifests.js'
 
-const bench = new Bench()
-afterEach(() => bench.clear())
+const fixture = new ServerFixture()
+afterEach(() => fixture.clear())
 
 const deployments = [
   { name: 'Kubernetes', file: null, env: podEnvironment('holdfast-1'), grace: pod.terminationGracePeriodSeconds },
@@ -39,7 +39,7 @@ const deployments = [
 ]
 
 describe.each(deployments)('$name', ({ file, env, grace }) => {
-  it('has valid settings, with TLS, and a name that the others join', async () => {
+  it('has valid settings with TLS, and advertises an address in the join list', async () => {
     const settings = await readStartSettings({ file, env, flags: {} })
     expect(settings.certs).toBe('/etc/holdfast/certs')
     expect(settings.insecure).toBeUndefined()
@@ -50,10 +50,10 @@ describe.each(deployments)('$name', ({ file, env, grace }) => {
   it('has the settings of Node that the documentation recommends', () => {
     const { UV_THREADPOOL_SIZE: threads, NODE_OPTIONS: options } = env as Record<string, string>
     const line = `UV_THREADPOOL_SIZE=${threads} NODE_OPTIONS=${options} holdfast start`
-    expect(shipped('../docs/guides/operations.md')).toContain(line)
+    expect(readDeployFile('../docs/guides/operations.md')).toContain(line)
   })
 
-  it('waits well beyond the time after which a node gives up stopping', () => {
+  it('has a grace period well above the shutdown timeout of a node', () => {
     expect(grace * 1_000).toBeGreaterThanOrEqual(STOP_MS_MAX + 5_000)
   })
 })
@@ -64,7 +64,7 @@ it('no pod waits for the readiness of another, which needs a majority', () => {
 })
 
 it('three pods, moved to loopback, are live before init, ready after it, and end on SIGTERM', async () => {
-  const folder = await bench.folder()
+  const folder = await fixture.folder()
   const subjects = [{ kind: 'node', name: 'all', hosts: ['localhost'] }] as const
   await issueCertificates(join(folder, 'certs'), { subjects, days: 1 })
   const ports = new Map<string, number>()
@@ -82,7 +82,7 @@ it('three pods, moved to loopback, are live before init, ready after it, and end
       .replace('/etc/holdfast/certs', join(folder, 'certs/node-all'))
     const env = JSON.parse(moved) as Record<string, string>
     const node = new CliProcess(container.args, { env })
-    bench.atEnd(() => node.stop('SIGKILL'))
+    fixture.onCleanup(() => node.stop('SIGKILL'))
     const probe = async (kind: 'startupProbe' | 'livenessProbe' | 'readinessProbe') => {
       const { scheme, port, path } = container[kind].httpGet
       const { containerPort } = container.ports.find(({ name }) => name === port)!

@@ -15,7 +15,7 @@ interface Container extends Record<'startupProbe' | 'livenessProbe' | 'readiness
   readonly ports: { name: string; containerPort: number }[]
 }
 
-/** The fields that tests read, of all kinds. */
+/** The `spec` fields that the tests read, merged across all kinds of Kubernetes resource. */
 interface Spec {
   readonly publishNotReadyAddresses: boolean
   readonly podManagementPolicy: string
@@ -27,7 +27,7 @@ interface Service {
   readonly stop_grace_period: string
 }
 
-export const shipped = (path: string) => readFileSync(join(root, 'deploy', path), 'utf8')
+export const readDeployFile = (path: string) => readFileSync(join(root, 'deploy', path), 'utf8')
 
 function assignments(text: string, prefix: string): Environment {
   return Object.fromEntries(
@@ -36,18 +36,18 @@ function assignments(text: string, prefix: string): Environment {
 }
 
 export function specOf(kind: string): Spec {
-  const all = parseAllDocuments(shipped('kubernetes/holdfast.yaml'))
+  const all = parseAllDocuments(readDeployFile('kubernetes/holdfast.yaml'))
   return all.find((document) => document.get('kind') === kind)!.toJS().spec
 }
 
 export const pod = specOf('StatefulSet').template.spec
 export const container = pod.containers[0]!
-export const services: Record<string, Service> = parse(shipped('compose.yaml'), { merge: true }).services
-export const unit = assignments(shipped('systemd/holdfast.service'), '')
-export const unitEnvironment = assignments(shipped('systemd/holdfast.service'), 'Environment=')
-export const imageEnvironment = assignments(shipped('Dockerfile'), 'ENV ')
+export const services: Record<string, Service> = parse(readDeployFile('compose.yaml'), { merge: true }).services
+export const unit = assignments(readDeployFile('systemd/holdfast.service'), '')
+export const unitEnvironment = assignments(readDeployFile('systemd/holdfast.service'), 'Environment=')
+export const imageEnvironment = assignments(readDeployFile('Dockerfile'), 'ENV ')
 
-/** As the kubelet makes it: `$(NAME)` is replaced only if that variable comes earlier. */
+/** Computes a pod's environment like the kubelet, which expands `$(NAME)` only if that variable is defined earlier. */
 export function podEnvironment(name: string): Environment {
   const fields: Environment = { 'metadata.name': name, 'metadata.namespace': 'holdfast' }
   const env: Environment = {}

@@ -4,23 +4,23 @@ import { join } from 'node:path'
 import { afterEach, describe, expect, it } from 'vitest'
 import { parse } from 'yaml'
 import { root } from '../conventions/project.js'
-import { Bench } from '../server/support.js'
-import { shipped } from './manifests.js'
+import { ServerFixture } from '../server/support.js'
+import { readDeployFile } from './manifests.js'
 
-const bench = new Bench()
-afterEach(() => bench.clear())
+const fixture = new ServerFixture()
+afterEach(() => fixture.clear())
 
-const alerts: { alert: string; expr: string }[] = parse(shipped('monitoring/alerts.yaml')).groups[0].rules
-const panels: { targets: { expr: string }[] }[] = JSON.parse(shipped('monitoring/dashboard.json')).panels
+const alerts: { alert: string; expr: string }[] = parse(readDeployFile('monitoring/alerts.yaml')).groups[0].rules
+const panels: { targets: { expr: string }[] }[] = JSON.parse(readDeployFile('monitoring/dashboard.json')).panels
 const queries = panels.flatMap(({ targets }) => targets.map(({ expr }) => expr))
 
 it('a node has every metric that the alerts and the dashboard name, and gauges have their labels', async () => {
-  const node = await (await bench.node()).start({ http: '127.0.0.1:0' })
-  await bench.init(node)
+  const node = await (await fixture.node()).start({ http: '127.0.0.1:0' })
+  await fixture.init(node)
   const page = await (await fetch(`http://${node.http}/metrics`)).text()
   const types = new Map([...page.matchAll(/^# TYPE (\w+) (\w+)$/gm)].map(([, name, type]) => [name!, type!]))
   const named = [...alerts.map(({ expr }) => expr), ...queries].flatMap((expr) => [
-    ...expr.matchAll(/(holdfast_\w+?)(_bucket)?\b(\{[^}]*\})?/g),
+    ...expr.matchAll(/((?:holdfast|process|nodejs)_\w+?)(_bucket)?\b(\{[^}]*\})?/g),
   ])
   expect(named.length).toBeGreaterThan(50)
   for (const [selector, name, bucket, labels = ''] of named) {
@@ -30,14 +30,14 @@ it('a node has every metric that the alerts and the dashboard name, and gauges h
   }
 })
 
-it('every alert has a case', () => {
-  const cases = [...shipped('../test/deploy/alerts.yaml').matchAll(/alertname="(\w+)"/g)].map(([, name]) => name)
+it('every alert has a test case', () => {
+  const cases = [...readDeployFile('../test/deploy/alerts.yaml').matchAll(/alertname="(\w+)"/g)].map(([, name]) => name)
   expect(cases).toEqual(alerts.map(({ alert }) => alert))
 })
 
 function promtool(...args: string[]) {
   const { status, stdout, stderr } = spawnSync('promtool', args, { cwd: root, encoding: 'utf8' })
-  return { status, said: `${stdout}${stderr}` }
+  return { status, output: `${stdout}${stderr}` }
 }
 
 describe.skipIf(promtool('--version').status !== 0)('Prometheus (needs promtool)', () => {
@@ -55,7 +55,7 @@ describe.skipIf(promtool('--version').status !== 0)('Prometheus (needs promtool)
       record: `query_${at}`,
       expr: expr.replaceAll('$__rate_interval', '1m'),
     }))
-    const file = join(await bench.folder(), 'queries.json')
+    const file = join(await fixture.folder(), 'queries.json')
     await writeFile(file, JSON.stringify({ groups: [{ name: 'dashboard', rules }] }))
     expect(promtool('check', 'rules', file)).toMatchObject({ status: 0 })
   })

@@ -1,20 +1,20 @@
 import { afterEach, describe, expect, test } from 'vitest'
 import { HoldfastError } from '../../src/client/index.js'
 import { protoClient } from './proto-client.js'
-import { Bench, serving } from './support.js'
+import { ServerFixture, waitUntilServing } from './support.js'
 
-const bench = new Bench()
-afterEach(() => bench.clear())
+const fixture = new ServerFixture()
+afterEach(() => fixture.clear())
 
-type End = 'done' | 'definite' | 'unknown'
+type Outcome = 'done' | 'definite' | 'unknown'
 
 /** How each call ended. Errors other than HoldfastError fail the test. */
-async function ends(calls: readonly Promise<unknown>[]): Promise<End[]> {
+async function outcomesOf(calls: readonly Promise<unknown>[]): Promise<Outcome[]> {
   return Promise.all(
     calls.map((call) =>
       call.then(
-        (): End => 'done',
-        (error: unknown): End => {
+        (): Outcome => 'done',
+        (error: unknown): Outcome => {
           if (!(error instanceof HoldfastError)) throw error
           expect(error.mayHaveBeenApplied).toBe(error.code === 'OUTCOME_UNKNOWN')
           return error.mayHaveBeenApplied ? 'unknown' : 'definite'
@@ -25,61 +25,61 @@ async function ends(calls: readonly Promise<unknown>[]): Promise<End[]> {
 }
 
 describe('a node that is stopped during calls', () => {
-  test('in a cluster of one: every call ends, and the data of successful ones exists after a restart', async () => {
-    const [node] = await bench.cluster(1)
-    const db = await bench.connect([node!])
+  test('settles every call in a single-node cluster, and keeps the acknowledged writes', async () => {
+    const [node] = await fixture.cluster(1)
+    const db = await fixture.connect([node!])
     const keys = Array.from({ length: 400 }, (_, i) => `k${i}`)
     const writes = keys.map((key) => db.put(key, key, { timeout: 2_000 }))
-    // Started here, so that a rejection before it is checked counts as handled.
-    const readsEnd = ends(keys.map((key) => db.get(key, { timeout: 2_000 })))
-    const writesEnd = ends(writes)
+    // Attach the handlers now, to avoid unhandled rejections.
+    const readOutcomes = outcomesOf(keys.map((key) => db.get(key, { timeout: 2_000 })))
+    const writeOutcomes = outcomesOf(writes)
     await Promise.race(writes.map((write) => write.catch(() => {})))
-    const moreEnd = ends(keys.map((key) => db.put(`more-${key}`, key, { timeout: 2_000 })))
+    const lateOutcomes = outcomesOf(keys.map((key) => db.put(`more-${key}`, key, { timeout: 2_000 })))
     const stopped = node!.stop()
-    const ended = await writesEnd
-    const endedMore = await moreEnd
-    expect(await readsEnd).not.toContain('unknown')
+    const ended = await writeOutcomes
+    const endedMore = await lateOutcomes
+    expect(await readOutcomes).not.toContain('unknown')
     await stopped
     await node!.start()
     const written = await db.getMany(keys)
     const writtenMore = await db.getMany(keys.map((key) => `more-${key}`))
-    for (const [how, found] of [
+    for (const [outcomes, found] of [
       [ended, written],
       [endedMore, writtenMore],
     ] as const) {
-      for (const [i, end] of how.entries()) {
-        if (end === 'done') expect(found[i]).toBe(keys[i])
-        if (end === 'definite') expect(found[i]).toBeUndefined()
+      for (const [i, outcome] of outcomes.entries()) {
+        if (outcome === 'done') expect(found[i]).toBe(keys[i])
+        if (outcome === 'definite') expect(found[i]).toBeUndefined()
       }
     }
   })
 
-  test('in a cluster of three: the SDK completes every call through the others', async () => {
-    const nodes = await bench.cluster(3, ['m'])
-    const db = await bench.connect(nodes)
-    const { nodes: shown } = await db.cluster.status()
-    const busiest = shown.toSorted((a, b) => b.leaders - a.leaders)[0]!
+  test('fails no call in a three-node cluster, because the SDK retries on the other nodes', async () => {
+    const nodes = await fixture.cluster(3, ['m'])
+    const db = await fixture.connect(nodes)
+    const { nodes: listed } = await db.cluster.status()
+    const busiest = listed.toSorted((a, b) => b.leaders - a.leaders)[0]!
     const node = nodes.find(({ client }) => client === busiest.address)!
     const writes = Array.from({ length: 200 }, (_, i) => db.put(`${i % 2 === 0 ? 'a' : 'z'}${i}`, i))
     await Promise.race(writes)
     await node.stop()
-    expect(new Set(await ends(writes))).toEqual(new Set(['done']))
+    expect(new Set(await outcomesOf(writes))).toEqual(new Set(['done']))
     await node.start()
-    await serving(db, { nodes: 3, ranges: 3 })
+    await waitUntilServing(db, { nodes: 3, ranges: 3 })
   })
 
-  test('twice, or just after it became a member, stops once and releases its directory', async () => {
-    const [member] = await bench.cluster(1)
-    const joiner = await bench.node([member!.peer])
+  test('stops once and releases its directory, even if stopped twice while joining', async () => {
+    const [member] = await fixture.cluster(1)
+    const joiner = await fixture.node([member!.peer])
     await joiner.start()
     await Promise.all([joiner.stop(), joiner.stop()])
     await joiner.start()
     await joiner.joined()
   })
 
-  test('ends unary calls with an error code, or their connection', async () => {
-    const [node] = await bench.cluster(1)
-    const call = protoClient(node!.client, bench)
+  test('fails unary calls with an error code, or closes their connection', async () => {
+    const [node] = await fixture.cluster(1)
+    const call = protoClient(node!.client, fixture)
     const key = Buffer.from('k')
     const first = await call('KeyValue', 'Put', { key, value: key })
     expect(first.error).toBeNull()

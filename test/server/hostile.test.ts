@@ -15,29 +15,29 @@ import {
   streamMethods,
 } from '../../src/common/grpc/methods.js'
 import { get, key, rawStream, unaryCall } from './grpc/support.js'
-import { Bench, refusal, type TestNode } from './support.js'
+import { ServerFixture, rejectionOf, type TestNode } from './support.js'
 
-const bench = new Bench()
+const fixture = new ServerFixture()
 let nodes: TestNode[] = []
 let db: Holdfast
-const kept = Array.from({ length: 100 }, (_, i) => `kept-${i}`)
+const seededKeys = Array.from({ length: 100 }, (_, i) => `kept-${i}`)
 
 beforeAll(async () => {
-  nodes = await bench.cluster(3, ['kept-5'])
-  db = await bench.connect(nodes)
-  await Promise.all(kept.map((each) => db.put(each, each)))
+  nodes = await fixture.cluster(3, ['kept-5'])
+  db = await fixture.connect(nodes)
+  await Promise.all(seededKeys.map((each) => db.put(each, each)))
 })
-afterAll(() => bench.clear())
+afterAll(() => fixture.clear())
 
 /** After each test every node must be running, the cluster must serve, and the data must be there. */
 afterEach(async () => {
   for (const node of nodes) {
-    expect(node.deaths).toEqual([])
-    const through = await bench.connect([node])
-    await through.put('serves', node.client)
+    expect(node.fatalErrors).toEqual([])
+    const client = await fixture.connect([node])
+    await client.put('serves', node.client)
     expect(await db.get('serves')).toBe(node.client)
   }
-  expect(await db.getMany(kept)).toEqual(kept)
+  expect(await db.getMany(seededKeys)).toEqual(seededKeys)
 })
 
 /** The same bytes in every run. */
@@ -64,14 +64,14 @@ async function dial(address: string): Promise<net.Socket> {
   return socket
 }
 
-/** Resolves when the node closes the connection, or sends a GOAWAY frame (type 7), which refuses further requests. */
-function goneOrRefused(socket: net.Socket): Promise<void> {
+/** Resolves when the node closes the connection, or sends a GOAWAY frame (type 7). */
+function closedOrGoAway(socket: net.Socket): Promise<void> {
   return new Promise((resolve) => {
-    let heard = Buffer.alloc(0)
+    let received = Buffer.alloc(0)
     socket.once('close', () => resolve())
     socket.on('data', (bytes: Buffer) => {
-      heard = Buffer.concat([heard, bytes])
-      for (let at = 0; at + 9 <= heard.length; at += 9 + heard.readUIntBE(at, 3)) if (heard[at + 3] === 7) resolve()
+      received = Buffer.concat([received, bytes])
+      for (let at = 0; at + 9 <= received.length; at += 9 + received.readUIntBE(at, 3)) if (received[at + 3] === 7) resolve()
     })
   })
 }
@@ -83,7 +83,7 @@ function frame(type: number, length: number, body: Buffer): Buffer {
   return Buffer.concat([Buffer.from([length >> 16, length >> 8, length, type, 0, 0, 0, 0, 1]), body])
 }
 
-const openings: [string, Buffer][] = [
+const payloads: [string, Buffer][] = [
   ['random bytes', noise(1, 50_000)],
   ['one byte', Buffer.from([0])],
   ['an HTTP/1 request', Buffer.from('GET / HTTP/1.1\r\nHost: localhost\r\n\r\n')],
@@ -94,17 +94,17 @@ const openings: [string, Buffer][] = [
   ],
   ['the beginning of HTTP/2, then random bytes', Buffer.concat([PREFACE, SETTINGS, noise(3, 50_000)])],
   ['a frame of 16 MiB', Buffer.concat([PREFACE, SETTINGS, frame(0, 0xff_ffff, noise(4, 10_000))])],
-  ['headers that are none', Buffer.concat([PREFACE, SETTINGS, frame(1, 1_000, noise(5, 1_000))])],
+  ['malformed headers', Buffer.concat([PREFACE, SETTINGS, frame(1, 1_000, noise(5, 1_000))])],
 ]
 
-describe.each(['client', 'peer'] as const)('on the %s port', (which) => {
-  test.each(openings)('%s', async (_, bytes) => {
+describe.each(['client', 'peer'] as const)('a node survives on its %s port', (which) => {
+  test.each(payloads)('%s', async (_, bytes) => {
     for (const node of nodes) {
       const socket = await dial(node[which])
       // Requests that never end stay open while the cluster must serve.
       await new Promise<void>((resolve) => socket.write(bytes, () => resolve()))
       const ended = await dial(node[which])
-      const gone = goneOrRefused(ended)
+      const gone = closedOrGoAway(ended)
       ended.end(bytes)
       await gone
     }
@@ -165,15 +165,15 @@ describe.each(['client', 'peer'] as const)('on the %s port', (which) => {
   })
 })
 
-test('connections that send nothing, or stay when asked to end, are closed after unanswered pings', async () => {
+test('connections that stay silent or ignore GOAWAY are closed when keepalive pings go unanswered', async () => {
   expect(serverOptions).toMatchObject({ 'grpc.keepalive_time_ms': 30_000, 'grpc.keepalive_timeout_ms': 20_000 })
-  const hasty = { ...serverOptions, 'grpc.keepalive_time_ms': 50, 'grpc.keepalive_timeout_ms': 50 }
-  const server = new grpc.Server(hasty)
+  const fastKeepalive = { ...serverOptions, 'grpc.keepalive_time_ms': 50, 'grpc.keepalive_timeout_ms': 50 }
+  const server = new grpc.Server(fastKeepalive)
   const injector = server.createConnectionInjector(grpc.ServerCredentials.createInsecure())
   const acceptor = net.createServer((socket) => injector.injectConnection(socket.on('error', () => {})))
   await new Promise<void>((resolve) => acceptor.listen(0, '127.0.0.1', resolve))
   const address = `127.0.0.1:${(acceptor.address() as net.AddressInfo).port}`
-  for (const bytes of [Buffer.alloc(0), openings.find(([name]) => name === 'a frame of 16 MiB')![1]]) {
+  for (const bytes of [Buffer.alloc(0), payloads.find(([name]) => name === 'a frame of 16 MiB')![1]]) {
     const socket = await dial(address)
     const closed = new Promise<void>((resolve) => socket.once('close', () => resolve()))
     socket.write(bytes)
@@ -184,43 +184,43 @@ test('connections that send nothing, or stay when asked to end, are closed after
 })
 
 describe('a client that never reads', () => {
-  const own = new Bench()
-  afterEach(() => own.clear())
+  const isolated = new ServerFixture()
+  afterEach(() => isolated.clear())
 
   test('is disconnected with a log message, memory stays limited, and others are served', async () => {
-    const [node] = await own.cluster(1)
-    const other = await own.connect([node!])
+    const [node] = await isolated.cluster(1)
+    const other = await isolated.connect([node!])
     await other.put('big', new Uint8Array(limits.valueBytesMax), { codec: 'bytes' })
     await other.put('small', new Uint8Array(900), { codec: 'bytes' })
     const before = process.memoryUsage().arrayBuffers
-    let most = 0
-    const deaf = rawStream(node!.client)
-    own.atEnd(async () => deaf.close())
+    let peakBytes = 0
+    const stalledClient = rawStream(node!.client)
+    isolated.onCleanup(async () => stalledClient.close())
     let id = 0
-    let isCut = false
+    let isDisconnected = false
     let isOver = false
     const sample = (): void => {
-      most = Math.max(most, process.memoryUsage().arrayBuffers)
+      peakBytes = Math.max(peakBytes, process.memoryUsage().arrayBuffers)
       if (!isOver) setImmediate(sample)
     }
     sample()
-    const ask = (name: string, count: number): Buffer[] =>
+    const getFrames = (name: string, count: number): Buffer[] =>
       encodeRequests(Array.from({ length: count }, () => get(++id, key(name))))
-    for (const frame of ask('big', 600)) deaf.call.write(frame)
-    // Read after everything that the first client has requested.
+    for (const frame of getFrames('big', 600)) stalledClient.call.write(frame)
+    // This read is queued behind all requests of the first client.
     expect(await other.get<Uint8Array>('big')).toHaveLength(limits.valueBytesMax)
     isOver = true
-    // There are limits for replies that wait to be read, and for data being read from disk; the rest is memory that was
-    // not collected yet.
+    // Unread responses and disk reads in flight are both limited. The factors allow for garbage that has not been
+    // collected yet.
     const bound = 2 * REPLY_BYTES_MAX + 4 * limits.coldReadsInFlightMax * limits.valueBytesMax
-    expect(most - before).toBeLessThan(bound)
+    expect(peakBytes - before).toBeLessThan(bound)
 
-    const goOn = (): void => {
-      if (!isCut) for (const frame of ask('small', 200)) deaf.call.write(frame, () => setImmediate(goOn))
+    const keepSending = (): void => {
+      if (!isDisconnected) for (const frame of getFrames('small', 200)) stalledClient.call.write(frame, () => setImmediate(keepSending))
     }
-    goOn()
+    keepSending()
     const line = await node!.lines.find(/the client does not read/)
-    isCut = true
+    isDisconnected = true
     expect(line).toMatch(/client 127\.0\.0\.1:\d+ is disconnected: .* bytes of replies wait, expected at most \d+/)
     expect(await other.get<Uint8Array>('small')).toHaveLength(900)
   })
@@ -257,14 +257,14 @@ describe('for anything over a limit the SDK reports the value and the limit', ()
     ],
     ['an empty batch', 'INVALID_ARGUMENT', () => db.batch([]), /no operations/],
     [
-      'a span reversed',
+      'a reversed span',
       'INVALID_ARGUMENT',
       async () => db.scan({ start: 'b', end: 'a' })[Symbol.asyncIterator]().next(),
       /reversed/,
     ],
     ['an unsafe version', 'INVALID_ARGUMENT', () => db.put('k', 1, { ifVersion: 2 ** 53 }), /9007199254740992/],
     [
-      'keys over ranges',
+      'a batch across ranges',
       'CROSSES_RANGES',
       () =>
         db.batch([
@@ -274,7 +274,7 @@ describe('for anything over a limit the SDK reports the value and the limit', ()
       /"a" and "z"/,
     ],
   ])('%s', async (_, code, call, expected) => {
-    const error = await refusal(call())
+    const error = await rejectionOf(call())
     expect([error.code, error.message]).toEqual([code, expect.stringMatching(expected)])
   })
 

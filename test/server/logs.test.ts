@@ -5,16 +5,16 @@ import { afterEach, describe, expect, test } from 'vitest'
 import type { NodeId } from '../../src/common/base/ids.js'
 import { NodeLogger } from '../../src/common/process/node-logger.js'
 import { protoClient } from './proto-client.js'
-import { Bench, Lines, refusal } from './support.js'
+import { ServerFixture, RecordingLogger, rejectionOf } from './support.js'
 
-const bench = new Bench()
-afterEach(() => bench.clear())
+const fixture = new ServerFixture()
+afterEach(() => fixture.clear())
 
-const NOT_IN_ORDER = /warn: the previous process did not shut down cleanly/
+const UNCLEAN_WARNING = /warn: the previous process did not shut down cleanly/
 
 describe('the log of a node', () => {
   function logger(node: NodeId | null = null) {
-    const lines = new Lines()
+    const lines = new RecordingLogger()
     const clock = { nowMs: 0, monotonicMs: () => clock.nowMs }
     return { lines, clock, log: new NodeLogger(lines, () => node, clock) }
   }
@@ -22,10 +22,10 @@ describe('the log of a node', () => {
   test("has the node's id in every line, once it is known", () => {
     const before = logger()
     before.log.log('info', 'ready', { data: 'd' })
-    expect(before.lines.whole).toEqual([{ level: 'info', message: 'ready', fields: { data: 'd' } }])
+    expect(before.lines.records).toEqual([{ level: 'info', message: 'ready', fields: { data: 'd' } }])
     const after = logger(3 as NodeId)
     after.log.log('info', 'leadership', { range: 2 })
-    expect(after.lines.whole).toEqual([{ level: 'info', message: 'leadership', fields: { node: 3, range: 2 } }])
+    expect(after.lines.records).toEqual([{ level: 'info', message: 'leadership', fields: { node: 3, range: 2 } }])
   })
 
   test('writes a repeated problem several times, then only counts it', () => {
@@ -57,20 +57,20 @@ describe('the log of a node', () => {
   })
 
   test('never contains a key or value, whatever requests the node gets', async () => {
-    const [node] = await bench.cluster(1)
-    const db = await bench.connect([node!])
+    const [node] = await fixture.cluster(1)
+    const db = await fixture.connect([node!])
     const secret = 'sesame-open'
     await db.put(secret, secret)
     await db.get(secret)
     await db.cluster.split(secret)
-    await refusal(db.put(secret, secret, { ifAbsent: true }))
-    const call = protoClient(node!.client, bench)
+    await rejectionOf(db.put(secret, secret, { ifAbsent: true }))
+    const call = protoClient(node!.client, fixture)
     await call('KeyValue', 'Put', { key: Buffer.from(secret), value: Buffer.alloc(1_100_000, secret) })
     await call('KeyValue', 'Batch', {
       operations: [{ put: { key: Buffer.from(secret), value: Buffer.from(secret) } }, {}],
     })
     await node!.stop()
-    const text = JSON.stringify(node!.lines.whole)
+    const text = JSON.stringify(node!.lines.records)
     expect(text).toContain('split')
     for (const form of [secret, Buffer.from(secret).toString('hex'), Buffer.from(secret).toString('base64')]) {
       expect(text).not.toContain(form)
@@ -78,39 +78,39 @@ describe('the log of a node', () => {
   })
 })
 
-describe('the way in which the previous process ended', () => {
-  test('is not mentioned after a clean stop', async () => {
-    const [node] = await bench.cluster(1)
+describe('the warning about an unclean shutdown', () => {
+  test('is not logged after a clean stop', async () => {
+    const [node] = await fixture.cluster(1)
     await node!.stop()
     expect(existsSync(join(node!.directory, 'CLEAN'))).toBe(true)
     await node!.start()
     expect(existsSync(join(node!.directory, 'CLEAN'))).toBe(false)
     await node!.stop()
-    expect(node!.lines.count(NOT_IN_ORDER)).toBe(0)
+    expect(node!.lines.count(UNCLEAN_WARNING)).toBe(0)
   })
 
-  test('is reported if there is no clean mark, even by a second start after one that failed early', async () => {
-    const [node] = await bench.cluster(1)
+  test('is logged if the marker is missing, and again if that start fails early', async () => {
+    const [node] = await fixture.cluster(1)
     await node!.stop()
     await rm(join(node!.directory, 'CLEAN'))
-    const taken = await bench.node()
+    const taken = await fixture.node()
     await taken.start()
-    await refusal(node!.start({ listen: taken.client }))
-    expect(node!.lines.count(NOT_IN_ORDER)).toBe(1)
+    await rejectionOf(node!.start({ listen: taken.client }))
+    expect(node!.lines.count(UNCLEAN_WARNING)).toBe(1)
     await node!.start()
-    expect(node!.lines.count(NOT_IN_ORDER)).toBe(2)
+    expect(node!.lines.count(UNCLEAN_WARNING)).toBe(2)
     await node!.stop()
     await node!.start()
-    expect(node!.lines.count(NOT_IN_ORDER)).toBe(2)
+    expect(node!.lines.count(UNCLEAN_WARNING)).toBe(2)
   })
 
-  test('still counts as clean after a start that failed before it opened anything', async () => {
-    const [node] = await bench.cluster(1)
+  test('is not logged after a start that failed before opening any data', async () => {
+    const [node] = await fixture.cluster(1)
     await node!.stop()
-    const taken = await bench.node()
+    const taken = await fixture.node()
     await taken.start()
-    await refusal(node!.start({ listen: taken.client }))
+    await rejectionOf(node!.start({ listen: taken.client }))
     await node!.start()
-    expect(node!.lines.count(NOT_IN_ORDER)).toBe(0)
+    expect(node!.lines.count(UNCLEAN_WARNING)).toBe(0)
   })
 })

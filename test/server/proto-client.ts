@@ -1,7 +1,7 @@
 import grpc from '@grpc/grpc-js'
 import { onTestFinished } from 'vitest'
 import { loadDefinitions } from '../../src/common/grpc/proto-files.js'
-import type { Bench } from './support.js'
+import type { ServerFixture } from './support.js'
 
 export interface CallResult {
   readonly error: grpc.ServiceError | null
@@ -15,10 +15,10 @@ type Method = (
 ) => void
 
 /** A client that uses only the .proto files, like clients in other languages. */
-export function protoClient(address: string, bench: Bench) {
+export function protoClient(address: string, bench: ServerFixture) {
   const v1 = services()
   const clients = new Map<string, grpc.Client>()
-  bench.atEnd(async () => {
+  bench.onCleanup(async () => {
     for (const client of clients.values()) client.close()
   })
   return (service: 'KeyValue' | 'Admin', method: string, request: object): Promise<CallResult> => {

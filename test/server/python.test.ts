@@ -5,10 +5,10 @@ import { join } from 'node:path'
 import { afterEach, expect, test } from 'vitest'
 import { protoFolder } from '../../src/common/grpc/declared-permissions.js'
 import { root } from '../conventions/project.js'
-import { Bench } from './support.js'
+import { ServerFixture } from './support.js'
 
-const bench = new Bench()
-afterEach(() => bench.clear())
+const fixture = new ServerFixture()
+afterEach(() => fixture.clear())
 
 const python = [process.env.HOLDFAST_PYTHON, 'python3', '/usr/bin/python3'].find(
   (candidate) => candidate && spawnSync(candidate, ['-c', 'import grpc, google.protobuf']).status === 0,
@@ -35,8 +35,8 @@ test.skipIf(!canRun)(
   'a Python program with stubs made from proto/ is served by any node (needs python3-grpcio, protobuf-compiler, protobuf-compiler-grpc)',
   async () => {
     expect({ python, plugin, canRun }).toMatchObject({ canRun: true })
-    const nodes = await bench.cluster(3)
-    const stubs = await bench.folder()
+    const nodes = await fixture.cluster(3)
+    const stubs = await fixture.folder()
     const outputs = [`--python_out=${stubs}`, `--grpc_python_out=${stubs}`, `--plugin=protoc-gen-grpc_python=${plugin}`]
     await run('protoc', [`-I${protoFolder}`, ...outputs, join(protoFolder, 'holdfast', 'v1', 'holdfast.proto')])
     for (const [i, node] of nodes.entries()) {

@@ -2,10 +2,10 @@ import { afterEach, describe, expect, test } from 'vitest'
 import { ProcessCluster } from '../../jepsen-like-tests/cluster/processes.js'
 import { type Holdfast, HoldfastError } from '../../src/client/index.js'
 import { ConditionVariable } from '../support/condition-variable.js'
-import { Bench, serving } from './support.js'
+import { ServerFixture, waitUntilServing } from './support.js'
 
-const bench = new Bench()
-afterEach(() => bench.clear())
+const fixture = new ServerFixture()
+afterEach(() => fixture.clear())
 
 /** Writes one key after another with several callers until it is stopped, and remembers the acknowledged writes. */
 class Writer {
@@ -60,29 +60,29 @@ async function check(db: Holdfast, writer: Writer): Promise<void> {
 
 describe('no acknowledged write is lost', () => {
   test('when the nodes are restarted under load, one after another and then all at once', async () => {
-    const nodes = await bench.cluster(3, ['key-5'])
-    const db = await bench.connect(nodes)
+    const nodes = await fixture.cluster(3, ['key-5'])
+    const db = await fixture.connect(nodes)
     const writer = new Writer(db, 16)
     for (const node of nodes) {
       const before = writer.acknowledged.size
       await node.stop()
       await writer.reach(before + 50)
       await node.start()
-      await serving(db, { nodes: 3, ranges: 3 })
+      await waitUntilServing(db, { nodes: 3, ranges: 3 })
     }
     await writer.stop()
     expect(writer.unknown.size).toBe(0)
     await Promise.all(nodes.map((node) => node.stop()))
     await Promise.all(nodes.map((node) => node.start()))
-    const { ranges } = await serving(db, { nodes: 3, ranges: 3 })
+    const { ranges } = await waitUntilServing(db, { nodes: 3, ranges: 3 })
     expect(ranges.map(({ id }) => id)).toEqual([1, 2, 3])
     await check(db, writer)
     await db.put('after', true)
   })
 
   test('when a single node is restarted', async () => {
-    const [node] = await bench.cluster(1)
-    const db = await bench.connect([node!])
+    const [node] = await fixture.cluster(1)
+    const db = await fixture.connect([node!])
     await db.put('a', { deep: [1, 'two'] })
     await db.put(['t', 1], 'tuple')
     await db.cluster.split('m')
@@ -90,14 +90,14 @@ describe('no acknowledged write is lost', () => {
     await node!.start()
     expect(await db.get('a')).toEqual({ deep: [1, 'two'] })
     expect(await db.get(['t', 1])).toBe('tuple')
-    expect((await serving(db, { nodes: 1, ranges: 3 })).ranges[2]?.start).toBe('m')
+    expect((await waitUntilServing(db, { nodes: 1, ranges: 3 })).ranges[2]?.start).toBe('m')
   })
 
   test('when three processes are killed with kill -9 at once while 32 callers write', async () => {
     const cluster = await ProcessCluster.start({ splitAt: ['key-5'] })
-    bench.atEnd(() => cluster.stop())
+    fixture.onCleanup(() => cluster.stop())
     const db = await cluster.connect()
-    bench.atEnd(() => db.close())
+    fixture.onCleanup(() => db.close())
     const writer = new Writer(db, 32)
     await writer.reach(500)
     await Promise.all(cluster.nodes.map((node) => node.kill('SIGKILL')))

@@ -3,21 +3,15 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Logger } from '../../src/common/base/ports.js'
 import { type ClusterStatus, connect, type Holdfast, HoldfastError, initCluster } from '../../src/client/index.js'
-import { takeFreePorts } from '../../src/server/free-ports.js'
+import { freePorts } from '../../src/common/process/free-ports.js'
 import { type NodeOptions, type RunningNode, startNode } from '../../src/server/index.js'
 import { ConditionVariable } from '../support/condition-variable.js'
 import { eventually } from '../support/eventually.js'
 
 export { eventually }
 
-const PORTS_AT_ONCE = 30
-
-/** Reserved for this process until it ends. */
-let ports: number[] = []
-
 export async function freePort(): Promise<number> {
-  if (ports.length === 0) ports = [...(await takeFreePorts(PORTS_AT_ONCE)).ports]
-  return ports.shift()!
+  return (await freePorts(1))[0]!
 }
 
 export async function freeAddress(): Promise<string> {
@@ -25,9 +19,9 @@ export async function freeAddress(): Promise<string> {
 }
 
 /** A logger whose lines a test can read. */
-export class Lines implements Logger {
+export class RecordingLogger implements Logger {
   readonly all: string[] = []
-  readonly whole: { readonly level: string; readonly message: string; readonly fields: unknown }[] = []
+  readonly records: { readonly level: string; readonly message: string; readonly fields: unknown }[] = []
   readonly #logged = new ConditionVariable()
   readonly debug = this.log.bind(this, 'debug')
   readonly info = this.log.bind(this, 'info')
@@ -36,7 +30,7 @@ export class Lines implements Logger {
 
   log(level: string, message: string, fields?: unknown): void {
     this.all.push(`${level}: ${message}`)
-    this.whole.push({ level, message, fields })
+    this.records.push({ level, message, fields })
     this.#logged.notifyAll()
   }
 
@@ -44,16 +38,13 @@ export class Lines implements Logger {
     return this.until(() => this.all.find((line) => pattern.test(line)) ?? null)
   }
 
-  /**
-   * Waits for something that is logged: calls `look` after each line and resolves with the first result that is neither
-   * null nor false.
-   */
-  until<Value>(look: () => Value | null): Promise<Value> {
-    return this.#logged.until(look)
+  /** Calls `check` after each logged line, and resolves with its first result that is neither null nor false. */
+  until<Value>(check: () => Value | null): Promise<Value> {
+    return this.#logged.until(check)
   }
 
-  /** Resolves when this number of lines match, counted from the first one. */
-  async reach(pattern: RegExp, count: number): Promise<void> {
+  /** Resolves once at least `count` lines match, including those logged earlier. */
+  async waitForCount(pattern: RegExp, count: number): Promise<void> {
     await this.until(() => this.count(pattern) >= count)
   }
 
@@ -71,11 +62,11 @@ export class TestNode {
   readonly client: string
   readonly peer: string
   join: readonly string[]
-  readonly lines = new Lines()
-  /** The program that runs from the next start on. */
+  readonly lines = new RecordingLogger()
+  /** The build of `startNode` that the next start uses. */
   program: typeof startNode = startNode
-  /** The reasons why the node has ended itself; tests expect that there are none. */
-  readonly deaths: string[] = []
+  /** The fatal errors that the node has reported. `ServerFixture.clear` fails if there are any. */
+  readonly fatalErrors: string[] = []
   #running: RunningNode | null = null
 
   constructor(options: { directory: string; client: string; peer: string; join?: readonly string[] }) {
@@ -89,7 +80,7 @@ export class TestNode {
     return this.#running?.node ?? null
   }
 
-  /** Resolves with the node's id when it belongs to a cluster. Checked after each log line, such as the one that it serves. */
+  /** Resolves with the node's id once it belongs to a cluster. */
   joined(): Promise<number> {
     return this.lines.until(() => this.id)
   }
@@ -98,42 +89,42 @@ export class TestNode {
     return this.#running?.httpAddress ?? null
   }
 
-  async start(over: Partial<NodeOptions> = {}): Promise<this> {
+  async start(overrides: Partial<NodeOptions> = {}): Promise<this> {
     this.#running = await this.program({
-      dataDirectory: this.directory,
+      dataDir: this.directory,
       listen: this.client,
       peerListen: this.peer,
       join: this.join,
       logger: this.lines,
       walSegmentBytes: SEGMENT_BYTES,
       fatal: (reason, cause) => {
-        this.deaths.push(`${reason}: ${cause instanceof Error ? cause.stack : cause}`)
+        this.fatalErrors.push(`${reason}: ${cause instanceof Error ? cause.stack : cause}`)
         throw new Error(reason)
       },
-      ...over,
+      ...overrides,
     })
     return this
   }
 
-  /** Resolves when the node has ended itself because it must not continue. */
-  get ended(): Promise<{ code: string; message: string }> {
-    return this.#running?.ended ?? Promise.reject(new Error('the node does not run'))
+  /** Resolves when the node has stopped itself because its peers rejected it. */
+  get closed(): Promise<{ code: string; message: string }> {
+    return this.#running?.closed ?? Promise.reject(new Error('the node is not running'))
   }
 
-  async stop(how: { readonly handOver?: boolean } = {}): Promise<void> {
-    await this.#running?.stop(how)
+  async stop(options: { readonly drain?: boolean } = {}): Promise<void> {
+    await this.#running?.stop(options)
     this.#running = null
   }
 }
 
-/** Everything that a test opens. It is closed afterwards in reverse order. */
-export class Bench {
+/** Creates the nodes, clients and folders of a test. `clear` closes and removes them all. */
+export class ServerFixture {
   readonly nodes: TestNode[] = []
   #folder: string | null = null
-  readonly #ends: (() => Promise<unknown>)[] = []
+  readonly #cleanups: (() => Promise<unknown>)[] = []
 
-  atEnd(close: () => Promise<unknown>): void {
-    this.#ends.push(close)
+  onCleanup(close: () => Promise<unknown>): void {
+    this.#cleanups.push(close)
   }
 
   async folder(): Promise<string> {
@@ -150,7 +141,7 @@ export class Bench {
   }
 
   /** Running nodes that know each other's addresses, before `init`. */
-  async unborn(count: number): Promise<TestNode[]> {
+  async uninitializedNodes(count: number): Promise<TestNode[]> {
     const nodes: TestNode[] = []
     for (let i = 0; i < count; i++) nodes.push(await this.node())
     for (const node of nodes) node.join = nodes.map(({ peer }) => peer)
@@ -160,57 +151,57 @@ export class Bench {
 
   /** The nodes of a new cluster, all of them serving. */
   async cluster(count: number, splitAt: readonly string[] = []): Promise<TestNode[]> {
-    const nodes = await this.unborn(count)
+    const nodes = await this.uninitializedNodes(count)
     await initCluster(nodes[0]!.client, { splitAt })
     const db = await this.connect(nodes)
-    await serving(db, { nodes: count, ranges: 2 + splitAt.length })
+    await waitUntilServing(db, { nodes: count, ranges: 2 + splitAt.length })
     return nodes
   }
 
   async init(node: TestNode): Promise<void> {
     await initCluster(node.client)
-    await serving(await this.connect([node]), { nodes: 1, ranges: 2 })
+    await waitUntilServing(await this.connect([node]), { nodes: 1, ranges: 2 })
   }
 
   async connect(nodes: readonly TestNode[]): Promise<Holdfast> {
     const db = await connect({ endpoints: nodes.map(({ client }) => client), timeout: 30_000 })
-    this.atEnd(() => db.close())
+    this.onCleanup(() => db.close())
     return db
   }
 
   async clear(): Promise<void> {
-    for (const end of this.#ends.splice(0).reverse()) await end()
+    for (const cleanup of this.#cleanups.splice(0).reverse()) await cleanup()
     const nodes = this.nodes.splice(0)
-    await Promise.all(nodes.map((node) => node.stop({ handOver: false })))
+    await Promise.all(nodes.map((node) => node.stop({ drain: false })))
     if (this.#folder !== null) await rm(this.#folder, { recursive: true })
     this.#folder = null
-    const deaths = nodes.flatMap((node) => node.deaths)
-    if (deaths.length > 0) throw new Error(`a node died: ${deaths.join('; ')}`)
+    const fatalErrors = nodes.flatMap((node) => node.fatalErrors)
+    if (fatalErrors.length > 0) throw new Error(`a node died: ${fatalErrors.join('; ')}`)
   }
 }
 
 /** Resolves when this number of nodes answer and this number of ranges have leaders. */
-export function serving(db: Holdfast, expected: { nodes: number; ranges: number }): Promise<ClusterStatus> {
+export function waitUntilServing(db: Holdfast, expected: { nodes: number; ranges: number }): Promise<ClusterStatus> {
   return eventually(async () => {
-    const status = await db.cluster.status().catch(ifNobodyAnswers)
+    const status = await db.cluster.status().catch(ignoreUnavailable)
     if (status === null) return null
     const isUp = status.nodes.length === expected.nodes && status.nodes.every(({ up }) => up)
-    const isLed = status.ranges.length === expected.ranges && status.ranges.every(({ leader }) => leader !== null)
-    return isUp && isLed ? status : null
+    const hasLeaders = status.ranges.length === expected.ranges && status.ranges.every(({ leader }) => leader !== null)
+    return isUp && hasLeaders ? status : null
   })
 }
 
-/** Just after the creation of a cluster all nodes may be busy, or may not know of it yet. */
-export function ifNobodyAnswers(error: unknown): null {
+/** Turns UNAVAILABLE into null. Just after `init`, all nodes may still be starting. */
+export function ignoreUnavailable(error: unknown): null {
   if (error instanceof HoldfastError && error.code === 'UNAVAILABLE') return null
   throw error
 }
 
-/** The error with which the promise rejects, or another error if it does not. */
-export async function refusal(promise: Promise<unknown>): Promise<{ code?: string; message: string }> {
+/** Returns the error with which a promise rejects. Throws if it resolves. */
+export async function rejectionOf(promise: Promise<unknown>): Promise<{ code?: string; message: string }> {
   return promise.then(
     () => {
-      throw new Error('expected a refusal')
+      throw new Error('expected the promise to reject')
     },
     (error: { code?: string; message: string }) => error,
   )

@@ -5,33 +5,33 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { limits } from '../../src/common/base/limits.js'
 import { type ClusterStatus, type Holdfast, initCluster } from '../../src/client/index.js'
 import { codeOf, protoClient, protoWatch } from './proto-client.js'
-import { Bench, eventually, serving, type TestNode } from './support.js'
+import { ServerFixture, eventually, waitUntilServing, type TestNode } from './support.js'
 
-const bench = new Bench()
+const fixture = new ServerFixture()
 let nodes: TestNode[] = []
 let db: Holdfast
 let status: ClusterStatus
 
 beforeAll(async () => {
-  nodes = await bench.cluster(3, ['m'])
-  db = await bench.connect(nodes)
-  status = await serving(db, { nodes: 3, ranges: 3 })
+  nodes = await fixture.cluster(3, ['m'])
+  db = await fixture.connect(nodes)
+  status = await waitUntilServing(db, { nodes: 3, ranges: 3 })
 })
-afterAll(() => bench.clear())
+afterAll(() => fixture.clear())
 
 const bytes = (text: string): Buffer => Buffer.from(text)
 
 describe('a client that knows one node and the .proto', () => {
   test('is served by every node, whichever one leads', async () => {
     for (const [i, node] of nodes.entries()) {
-      const call = protoClient(node.client, bench)
+      const call = protoClient(node.client, fixture)
       // One key in each range: no node is certain to lead both, so some of these calls are forwarded.
       for (const name of [`a${i}`, `z${i}`]) {
         const put = await call('KeyValue', 'Put', { key: bytes(name), value: bytes('{"n":1}'), codec: 'CODEC_JSON' })
         expect(put.error).toBeNull()
         const { version } = put.reply as { version: string }
         for (const other of nodes) {
-          const { reply } = await protoClient(other.client, bench)('KeyValue', 'Get', { key: bytes(name) })
+          const { reply } = await protoClient(other.client, fixture)('KeyValue', 'Get', { key: bytes(name) })
           expect(reply).toMatchObject({ entry: { value: bytes('{"n":1}'), codec: 2, version } })
         }
         expect(await db.getEntry(name)).toMatchObject({ value: { n: 1 }, codec: 'json', version: Number(version) })
@@ -58,7 +58,7 @@ describe('a client that knows one node and the .proto', () => {
   })
 
   test('writes with conditions and in batches, deletes, and scans several ranges page by page', async () => {
-    const call = protoClient(nodes[2]!.client, bench)
+    const call = protoClient(nodes[2]!.client, fixture)
     const operations = ['n1', 'n2', 'n3'].map((name) => ({ put: { key: bytes(name), value: bytes('x') } }))
     expect((await call('KeyValue', 'Batch', { operations })).error).toBeNull()
     const again = [{ check: { key: bytes('n1'), condition: { absent: true } } }, { delete: { key: bytes('n2') } }]
@@ -95,7 +95,7 @@ describe('a client that knows one node and the .proto', () => {
   })
 
   test('gets no next page if nothing of the requested span is left', async () => {
-    const call = protoClient(nodes[0]!.client, bench)
+    const call = protoClient(nodes[0]!.client, fixture)
     for (const name of ['l1', 'l2']) await call('KeyValue', 'Put', { key: bytes(name) })
     for (const reverse of [false, true]) {
       const { reply, error } = await call('KeyValue', 'Scan', {
@@ -112,10 +112,10 @@ describe('a client that knows one node and the .proto', () => {
   })
 
   test("is served by a node that can't reach its own announced address", async () => {
-    const alone = await bench.node()
+    const alone = await fixture.node()
     await alone.start({ advertise: '127.0.0.1:1' })
     await initCluster(alone.client)
-    const call = protoClient(alone.client, bench)
+    const call = protoClient(alone.client, fixture)
     await eventually(async () => (await call('KeyValue', 'Put', { key: bytes('k') })).error === null)
     expect((await call('KeyValue', 'Get', { key: bytes('k') })).reply).toMatchObject({ entry: { key: bytes('k') } })
     await alone.stop()
@@ -123,7 +123,7 @@ describe('a client that knows one node and the .proto', () => {
 
   test("can't get more values at once than fit into a message; the SDK requests them in parts", async () => {
     const value = Buffer.alloc(limits.valueBytesMax, 'x')
-    const call = protoClient(nodes[0]!.client, bench)
+    const call = protoClient(nodes[0]!.client, fixture)
     await call('KeyValue', 'Put', { key: bytes('large'), value })
     const answer = await call('KeyValue', 'GetMany', { keys: Array.from({ length: 200 }, () => bytes('large')) })
     expect([codeOf(answer), answer.error?.details]).toEqual(['TOO_LARGE', expect.stringContaining('ask for less')])
@@ -132,7 +132,7 @@ describe('a client that knows one node and the .proto', () => {
   })
 
   test('splits a range, and gets the status of the node', async () => {
-    const call = protoClient(nodes[1]!.client, bench)
+    const call = protoClient(nodes[1]!.client, fixture)
     const { reply } = await call('Admin', 'Split', { key: bytes('t') })
     expect(Number((reply as { range: string }).range)).toBeGreaterThan(3)
     const own = (await call('Admin', 'Status', {})).reply.status as { node: { node: string }; nodes: unknown[] }
@@ -141,7 +141,7 @@ describe('a client that knows one node and the .proto', () => {
   })
 
   test('transfers the leadership of a range through any node, or gets an error with the reason', async () => {
-    const call = protoClient(nodes[1]!.client, bench)
+    const call = protoClient(nodes[1]!.client, fixture)
     const { id, leader, replicas } = (await db.cluster.ranges()).at(-1)!
     const to = replicas.find((node) => node !== leader)!
     // A node with slow syncs may take longer than the half second for which a leader waits: then the caller must try
@@ -164,14 +164,14 @@ describe('a client that knows one node and the .proto', () => {
       { put: { key: bytes('a'), value: bytes('x') } },
       { put: { key: bytes('p'), value: bytes('x') } },
     ]
-    const answer = await protoClient(nodes[0]!.client, bench)('KeyValue', 'Batch', { operations })
+    const answer = await protoClient(nodes[0]!.client, fixture)('KeyValue', 'Batch', { operations })
     expect(codeOf(answer)).toBe('CROSSES_RANGES')
     expect(answer.error?.code).toBe(grpc.status.FAILED_PRECONDITION)
     expect(await db.get('p')).toBeUndefined()
   })
 
   test('gets errors for invalid input with name and value', async () => {
-    const call = protoClient(nodes[0]!.client, bench)
+    const call = protoClient(nodes[0]!.client, fixture)
     const key = bytes('k')
     const cases: [string, object, string, RegExp][] = [
       ['Put', { value: key }, 'INVALID_ARGUMENT', /the key is empty/],
@@ -208,9 +208,9 @@ describe('a client that knows one node and the .proto', () => {
   })
 
   test('gets an immediate error from a node without a cluster', async () => {
-    const lonely = await bench.node()
+    const lonely = await fixture.node()
     await lonely.start()
-    const call = protoClient(lonely.client, bench)
+    const call = protoClient(lonely.client, fixture)
     for (const answer of [await call('KeyValue', 'Get', { key: bytes('k') }), await call('Admin', 'Status', {})]) {
       expect(codeOf(answer)).toBe('UNAVAILABLE')
       expect(answer.error?.details).toContain('run `holdfast init`')
@@ -222,7 +222,7 @@ describe('a client that knows one node and the .proto', () => {
     const health = grpc.loadPackageDefinition(loader.loadSync(healthPackage.protoPath))
     const { v1 } = (health.grpc as unknown as { health: { v1: Record<string, grpc.ServiceClientConstructor> } }).health
     const client = new v1.Health!(nodes[0]!.client, grpc.credentials.createInsecure())
-    bench.atEnd(async () => client.close())
+    fixture.onCleanup(async () => client.close())
     const check = client.Check as unknown as (request: object, done: (error: unknown, reply: unknown) => void) => void
     const answer = await new Promise((resolve) => {
       check.call(client, { service: 'holdfast.v1.KeyValue' }, (error, reply) => resolve(error ?? reply))

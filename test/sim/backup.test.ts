@@ -1,6 +1,6 @@
 import { describe, expect, it, vi } from 'vitest'
 import { consumer, task, workflow } from '../../src/app/index.js'
-import { idOf } from '../../src/server/backup/layers.js'
+import { backupId } from '../../src/server/backup/catalog.js'
 import { planRestore } from '../../src/server/backup/restore.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
 import type { Version } from '../../src/common/base/ids.js'
@@ -24,7 +24,7 @@ async function started(options: Partial<SimClusterOptions> = {}) {
   const backups = new BackupWorkload(cluster, new SeededRandom(1))
   const put = (value: unknown, ...names: string[]) =>
     cluster.run(() => Promise.all(names.map((name) => db.put(name, value))))
-  const picture = (isFull = false) => cluster.run(() => backups.backup().picture({ isFull }), 600_000)
+  const picture = (isFull = false) => cluster.run(() => backups.backup().snapshot({ isFull }), 600_000)
   const check = async () => {
     await checkRestores(cluster, backups, new SeededRandom(2))
     expect(cluster.violations).toEqual([])
@@ -34,7 +34,7 @@ async function started(options: Partial<SimClusterOptions> = {}) {
     const stop = new AbortController()
     return cluster.run(() => backups.backup(stop.signal).follow(1, () => stop.abort()))
   }
-  const kinds = async () => (await backups.store.snapshotRepository().catalog()).layers.map(({ kind }) => kind)
+  const kinds = async () => (await backups.store.snapshotRepository().catalog()).backups.map(({ kind }) => kind)
   return { cluster, db, backups, put, picture, follow, kinds, check }
 }
 
@@ -49,8 +49,8 @@ describe('a backup', () => {
     await put(2, 'a3', 'new')
     await cluster.run(() => Promise.all([...many('z', 12).map((key) => db.delete(key)), db.cluster.split('a5')]))
     await cluster.runFor(20_000)
-    const { parts } = (await picture()).manifest
-    expect(parts.reduce((sum, { records }) => sum + records, 0)).toBe(14)
+    const { chunks } = (await picture()).manifest
+    expect(chunks.reduce((sum, { records }) => sum + records, 0)).toBe(14)
     await put(3, 'z1', 'a1')
     await follow()
     await put(4, 'z1', 'a1')
@@ -65,7 +65,7 @@ describe('a backup', () => {
     await put(1, ...many('a', 20))
     await picture()
     await put(2, 'a3')
-    const writePart = vi.spyOn(backups.repository, 'writePart')
+    const writePart = vi.spyOn(backups.repository, 'writeChunk')
     await picture()
     expect(writePart.mock.calls.flatMap(([, , part]) => part.map(({ value }) => value!.buffer.byteLength))).toEqual([1])
   })
@@ -77,9 +77,9 @@ describe('a backup', () => {
     core.see(versionAt(versionMs((await cluster.run(() => db.put('z', 0))).version as Version) + 1_500))
     const writes = [{ kind: 'put', key: rawKey('z'), codec: 'bytes', value: new Uint8Array(1) } as const]
     const ahead = await cluster.run(() => core.write({ conditions: [], writes, returnCurrent: false }))
-    const { layer } = await picture()
+    const { backup } = await picture()
     const [after] = await put(2, 'a')
-    expect([ahead.version <= layer.to, layer.to < after!.version]).toEqual([true, true])
+    expect([ahead.version <= backup.to, backup.to < after!.version]).toEqual([true, true])
     await check()
   })
 
@@ -91,10 +91,10 @@ describe('a backup', () => {
     await picture()
     const read = backups.store.read.bind(backups.store)
     backups.store.read = async (folder, name) => {
-      for (const n of folder === 'layers' ? upTo(500) : []) await db.put('z', n).then(() => sleep(cluster, 50))
+      for (const n of folder === 'manifests' ? upTo(500) : []) await db.put('z', n).then(() => sleep(cluster, 50))
       return read(folder, name)
     }
-    expect((await picture()).layer.kind).toBe('incremental')
+    expect((await picture()).backup.kind).toBe('incremental')
     await check()
   })
 
@@ -125,22 +125,22 @@ describe('a backup', () => {
     await put(1, 'a', 'z')
     await picture()
     await put(2, 'a')
-    const { to: version } = (await picture()).layer
+    const { to: version } = (await picture()).backup
     const { files } = backups.store
     for (const [path, bytes] of [...files]) {
       for (const damaged of [bytes.map((byte, at) => (at === bytes.length >> 1 ? byte ^ 1 : byte)), null]) {
         // Without its manifest the newest backup was never made.
-        if (damaged === null && path.startsWith(`layers/${version}`)) continue
+        if (damaged === null && path.startsWith(`manifests/${version}`)) continue
         if (damaged === null) files.delete(path)
         else files.set(path, damaged)
         expect((await backups.store.snapshotRepository().verify()).problems, path).toHaveLength(1)
         const restoring = startRestoredCluster(cluster, backups, { version, seed: 1 })
-        expect(await restoring.then(({ violations }) => violations.join(), String), path).toMatch(/is damaged|missing/)
+        expect(await restoring.then(({ violations }) => violations.join(), String), path).toMatch(/is corrupt|missing/)
         files.set(path, bytes)
       }
     }
     files.delete([...files.keys()].find((path) => path.endsWith('.keys'))!)
-    expect((await picture()).layer.kind).toBe('full')
+    expect((await picture()).backup.kind).toBe('full')
   })
 
   it('is not pruned in favour of a damaged one', async () => {
@@ -148,11 +148,11 @@ describe('a backup', () => {
     await put(1, 'a')
     await picture()
     await cluster.runFor(10)
-    const { to } = (await picture(true)).layer
+    const { to } = (await picture(true)).backup
     await cluster.runFor(10)
     await picture()
     const { files } = backups.store
-    files.delete([...files.keys()].find((path) => path.startsWith(`parts/${to}`) && path.endsWith('values'))!)
+    files.delete([...files.keys()].find((path) => path.startsWith(`chunks/${to}`) && path.endsWith('values'))!)
     await expect(cluster.run(() => backups.repository.prune(0))).rejects.toThrow('nothing was deleted')
     expect(await kinds()).toEqual(['full', 'full', 'incremental'])
   })
@@ -162,17 +162,17 @@ describe('a backup', () => {
     await put(1, 'a')
     await picture()
     await put(2, 'a')
-    const { layer, manifest } = await picture()
-    await cluster.run(() => backups.repository.commit(layer, { ...manifest, parts: [] }))
+    const { backup, manifest } = await picture()
+    await cluster.run(() => backups.repository.commit(backup, { ...manifest, chunks: [] }))
     const { violations } = await startRestoredCluster(cluster, backups, { version: null, seed: 1 })
-    expect(violations[0]).toMatch(/range 2 is restored as of .* with 1 records with digest \d+; expected 1 records/)
+    expect(violations[0]).toMatch(/range 2 was restored as of .* with 1 records with digest \d+; expected 1 records/)
   })
 
   it('names the nearest moments if one is not covered, and takes no layer of another cluster', async () => {
     const { cluster, backups, picture } = await started()
-    const first = versionMs((await picture()).layer.to)
+    const first = versionMs((await picture()).backup.to)
     await cluster.runFor(1_000)
-    const { to } = (await picture()).layer
+    const { to } = (await picture()).backup
     const repository = backups.store.snapshotRepository()
     expect((await planRestore(repository, { ms: versionMs(to) })).version).toBe(to)
     const times = [first, versionMs(to)].map((ms) => new Date(ms).toISOString())
@@ -233,7 +233,7 @@ describe('a follower', () => {
   it('that was down while a picture was taken covers that time too', async () => {
     const { backups, put, picture, follow, check } = await started()
     for (const step of [follow, follow, picture, follow]) await put(1, 'a').then<unknown>(() => step())
-    expect((await backups.store.snapshotRepository().catalog()).covered).toHaveLength(1)
+    expect((await backups.store.snapshotRepository().catalog()).restorable).toHaveLength(1)
     await check()
   })
 
@@ -266,7 +266,7 @@ describe('a restored cluster', () => {
     await second.checkStored()
     expect(second.uncollectedGarbage).toBeNull()
     const again = new BackupWorkload(second, new SeededRandom(3))
-    const { ranges } = (await second.run(() => again.backup().picture())).manifest
+    const { ranges } = (await second.run(() => again.backup().snapshot())).manifest
     expect(ranges.map(({ rows }) => rows)).toEqual([3, 5, 1])
     await checkRestores(second, again, new SeededRandom(4))
     expect(second.violations).toEqual([])
@@ -277,8 +277,8 @@ describe('a restored cluster', () => {
     for (const step of [follow, follow, () => picture(true), picture, follow])
       await put(1, 'a').then<unknown>(() => step())
     const { files } = backups.store
-    const { layers, newest } = await backups.store.snapshotRepository().catalog()
-    for (const layer of layers.slice(2, 4)) files.delete(`layers/${idOf(layer)}.json`)
+    const { backups: layers, newest } = await backups.store.snapshotRepository().catalog()
+    for (const layer of layers.slice(2, 4)) files.delete(`manifests/${backupId(layer)}.json`)
     expect((await planRestore(backups.store.snapshotRepository(), null)).version).toBe(newest)
     await check()
   })

@@ -2,7 +2,7 @@ import { describe, expect, it, vi } from 'vitest'
 import type { NodeId, RangeId } from '../../src/common/base/ids.js'
 import type { PlacementReport } from '../../src/client/index.js'
 import { MetaPublisher } from '../../src/store/replicas/index/meta-publisher.js'
-import { readinessOf } from '../../src/server/health.js'
+import { readinessOf } from '../../src/server/monitoring/readiness.js'
 import { CHANGE_LOG_STORAGE, storageOf } from '../../src/testing/simulator/storage-ids.js'
 import { rangeOfChangeLogKey } from '../../src/store/storage/state/keys.js'
 import { keysOf, type Stage, staged } from './placement-stage.js'
@@ -146,7 +146,7 @@ describe('decommission', () => {
     staged({ ranges: 1, nodes: 4, replicas: 3 }, async ({ db, cluster, left, sleep }) => {
       const readiness = async () => {
         await sleep(15_000)
-        return readinessOf({ phase: 'running', isMember: true, figures: cluster.node(1).store!.stats() })
+        return readinessOf({ phase: 'running', isMember: true, stats: cluster.node(1).store!.stats() })
       }
       await db.cluster.decommission(1)
       await left(1)

@@ -22,7 +22,7 @@ export const SLOW = [
   'test/app/console/console.test.ts',
   'test/conventions/mutants.test.ts',
   'test/deploy',
-  'test/server/end-process.test.ts',
+  'test/common/process/kill-process.test.ts',
   'test/server/python.test.ts',
 
   // These start processes or real clusters, and so wait for real elections and timeouts.
@@ -37,6 +37,7 @@ export const SLOW = [
   'test/examples/cards-start.test.ts',
   'test/examples/examples.test.ts',
   'test/server/arguments.test.ts',
+  'test/server/backup/unsupported.test.ts',
   'test/server/copies.test.ts',
   'test/server/drain.test.ts',
   'test/server/hostile.test.ts',
@@ -46,7 +47,7 @@ export const SLOW = [
   'test/server/lost-state.test.ts',
   'test/server/lost-votes.test.ts',
   'test/server/restart.test.ts',
-  'test/server/two-programs.test.ts',
+  'test/server/rolling-upgrade.test.ts',
 
   // These run the compiler, search exhaustively, or test the simulator itself.
   'test/conventions/docstring-examples.test.ts',

@@ -28,7 +28,7 @@
  *
  * The three tables whose names start with `host` are adjacent, so that `readAppRegistry` reads them in one scan.
  */
-import { APP_KEY_TAG } from '../../common/base/app-keys.js'
+import { APP_KEY_TAG, appKeys } from '../../common/base/app-keys.js'
 import { utf8FromText } from '../../common/base/text.js'
 import type { TupleElement } from '../../common/base/tuple.js'
 import type { EntityCategory } from './definition.js'
@@ -159,13 +159,6 @@ export interface EntityTypeRow {
   readonly members: readonly string[]
 }
 
-/** Marks an app as restored from a backup. No host can start while this row exists. */
-export interface RestoredRow {
-  /** The cluster that was backed up. `atMs` is the point in time that was restored. */
-  readonly cluster: string
-  readonly atMs: number
-}
-
 /** A row to put, with its encoded value, or to delete (null). */
 export interface RowWrite {
   readonly key: RowKey
@@ -184,10 +177,8 @@ export const keys = {
   commit: ({ shard, id }: EntityKey, revision: number): RowKey => [[APP_KEY_TAG, ...shard], id, -revision],
   snapshot: ({ shard, id }: EntityKey, revision: number): RowKey => [[APP_KEY_TAG, ...shard], id, -revision, 'state'],
   index: (shard: ShardKey, index: ShardIndex, ...rest: RowKey): RowKey => [[APP_KEY_TAG, ...shard], [index], ...rest],
-  apps: (...app: [string] | []): RowKey => [[APP_KEY_TAG], ...app],
+  ...appKeys,
   epoch: (app: string): RowKey => [[APP_KEY_TAG, app], 'epoch'],
-  restored: (app: string): RowKey => [[APP_KEY_TAG, app], 'restored'],
-  hosts: (app: string, ...name: [string] | []): RowKey => [[APP_KEY_TAG, app], 'hosts', ...name],
   hostsLeft: (app: string): RowKey => [[APP_KEY_TAG, app], 'hostsLeft'],
   entityTypes: (app: string, ...type: [string] | []): RowKey => [[APP_KEY_TAG, app], 'hostedTypes', ...type],
   /**

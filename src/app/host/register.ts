@@ -1,7 +1,8 @@
+import type { RestoredRow } from '../../common/base/app-keys.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { isConsumer } from '../consumer/consumer.js'
 import type { EntityDefinition } from '../entity/definition.js'
-import { type EntityTypeRow, keys, type RestoredRow } from '../entity/rows.js'
+import { type EntityTypeRow, keys } from '../entity/rows.js'
 import { writeOrigins } from './consumers/source.js'
 import type { AppPorts } from './ports.js'
 

@@ -1,5 +1,5 @@
 import { KEYSPACES, storedKey } from './keyspace.js'
-import { encodeTuple } from './tuple.js'
+import { encodeTuple, type TupleElement } from './tuple.js'
 
 /**
  * Key groups that begin with this element are reserved for the internal rows of apps, as in
@@ -15,4 +15,18 @@ const PREFIX = encodeTuple([[APP_KEY_TAG]]).slice(0, -1)
 export const APP_ROWS_SPAN = {
   start: storedKey(KEYSPACES.tuple, PREFIX),
   end: storedKey(KEYSPACES.tuple, `${PREFIX}\xff`),
+}
+
+/** The keys of the app rows that a restore reads or writes. src/app/entity/rows.ts describes these and all others. */
+export const appKeys = {
+  apps: (...app: [string] | []): readonly TupleElement[] => [[APP_KEY_TAG], ...app],
+  restored: (app: string): readonly TupleElement[] => [[APP_KEY_TAG, app], 'restored'],
+  hosts: (app: string, ...name: [string] | []): readonly TupleElement[] => [[APP_KEY_TAG, app], 'hosts', ...name],
+}
+
+/** Marks an app as restored from a backup. No host can start while this row exists. */
+export interface RestoredRow {
+  /** The cluster that was backed up. `atMs` is the point in time that was restored. */
+  readonly cluster: string
+  readonly atMs: number
 }

@@ -16,8 +16,8 @@ export function parseAddress(name: string, address: string): HostPort {
   return { host, port }
 }
 
-/** Parses an address that others connect to, so its port can't be 0. */
-export function parseDialled(name: string, address: string): HostPort {
+/** Parses an address that is dialled rather than listened on, so port 0 is not allowed. */
+export function parseDialAddress(name: string, address: string): HostPort {
   const parsed = parseAddress(name, address)
   if (parsed.port > 0) return parsed
   throw new HoldfastError(
@@ -27,23 +27,23 @@ export function parseDialled(name: string, address: string): HostPort {
 }
 
 /** The address at which this process reaches its own listener, regardless of the advertised one. */
-export function addressHere({ host, port }: HostPort): string {
-  const here = isUnnamed(host) ? (host.includes(':') ? '::1' : '127.0.0.1') : host
-  return formatAddress({ host: here, port })
+export function localDialAddress({ host, port }: HostPort): string {
+  const localHost = isWildcard(host) ? (host.includes(':') ? '::1' : '127.0.0.1') : host
+  return formatAddress({ host: localHost, port })
 }
 
 export function isLoopback(host: string): boolean {
   return host === 'localhost' || host === '::1' || /^127(\.\d{1,3}){3}$/.test(host)
 }
 
-/** Whether it is a wildcard such as 0.0.0.0. */
-export function isUnnamed(host: string): boolean {
+/** Whether the host is a wildcard address, such as 0.0.0.0 or ::. */
+export function isWildcard(host: string): boolean {
   return host === '0.0.0.0' || /^[0:]+$/.test(host)
 }
 
-/** Refuses to advertise a wildcard address such as 0.0.0.0, which others can't connect to. */
-export function refuseUnnamed(name: string, { host, port }: HostPort): void {
-  if (!isUnnamed(host)) return
+/** Throws for a wildcard address, which cannot be advertised because others cannot connect to it. */
+export function checkNotWildcard(name: string, { host, port }: HostPort): void {
+  if (!isWildcard(host)) return
   const address = formatAddress({ host, port })
   const option = name === 'listen' ? 'advertise' : 'peer-advertise'
   throw new HoldfastError(
@@ -56,8 +56,11 @@ export function formatAddress({ host, port }: HostPort): string {
   return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`
 }
 
-/** Without TLS, anyone who reaches a port can read and write everything, so only loopback is allowed by default. */
-export function refuseOpenListener(name: string, { host, port }: HostPort, isAllowed: boolean): void {
+/**
+ * Throws for a listener outside loopback, unless `isAllowed`. Without TLS, anyone who can reach the port can read and
+ * write everything.
+ */
+export function checkLoopbackOnly(name: string, { host, port }: HostPort, isAllowed: boolean): void {
   if (isLoopback(host) || isAllowed) return
   throw new HoldfastError(
     'PERMISSION_DENIED',

@@ -1,25 +1,27 @@
-import type { LayerWriter } from './layer-writer.js'
+import type { BackupWriter } from './backup-writer.js'
 import { inParallel } from './parallel.js'
-import type { Moment, Source } from './source.js'
+import type { PointInTime, BackupSource } from './source.js'
 
-const RANGES_AT_ONCE = 16
+const RANGE_CONCURRENCY = 16
 
-/** Writes every change of the layer's versions. */
-export async function writeChanges({ core, call, limits }: Source, moment: Moment, writer: LayerWriter): Promise<void> {
-  const { from, to } = writer.layer
+/**
+ * Reads the change logs of all ranges, and writes every change with `from` < version <= `to` of the writer's backup.
+ */
+export async function writeChanges({ core, call, limits }: BackupSource, point: PointInTime, writer: BackupWriter): Promise<void> {
+  const { from, to } = writer.backup
   const stream = writer.stream()
-  await inParallel(moment.ranges, RANGES_AT_ONCE, async (range, failed) => {
-    const open = [{ ...range, after: from, rotation: 0, waitMs: 0 }]
-    for (let piece = open.pop(); piece !== undefined; piece = open.pop()) {
+  await inParallel(point.ranges, RANGE_CONCURRENCY, async (range, failed) => {
+    const pending = [{ ...range, after: from, rotation: 0, waitMs: 0 }]
+    for (let cursor = pending.pop(); cursor !== undefined; cursor = pending.pop()) {
       failed.throwIfAborted()
-      const asked = { kind: 'changes', ...piece, bytesMax: limits.changesBytesMax, keysOnly: false } as const
-      const { changes, end, version, rotation } = await core.changesPage(asked, call)
+      const request = { kind: 'changes', ...cursor, bytesMax: limits.changesBytesMax, keysOnly: false } as const
+      const { changes, end, version, rotation } = await core.changesPage(request, call)
       await stream.add(changes.filter((change) => change.version <= to))
-      // The range was split.
-      if (end < piece.end) open.push({ ...piece, start: end })
-      // A replica that lags is given time.
-      const waitMs = version > piece.after ? 0 : limits.changesWaitMs
-      if (version < to) open.push({ start: piece.start, end, after: version, rotation, waitMs })
+      // The range has split, so the rest of the span must be read separately.
+      if (end < cursor.end) pending.push({ ...cursor, start: end })
+      // If the replica is lagging and made no progress, long-poll instead of spinning.
+      const waitMs = version > cursor.after ? 0 : limits.changesWaitMs
+      if (version < to) pending.push({ start: cursor.start, end, after: version, rotation, waitMs })
     }
   })
   await stream.end()

@@ -1,10 +1,11 @@
 /**
- * Runs `work` for all items, `atOnce` at a time. After a failure it begins no more, and rejects once the others have
- * ended: so nothing is written behind whoever cleans up. Long work should look at `failed`.
+ * Runs `work` for all items, at most `concurrency` at a time. After a failure, it starts no more items and rejects only
+ * when the running ones have finished, so that no write races with the caller's cleanup. Long-running work should check
+ * the `failed` signal.
  */
 export async function inParallel<T>(
   items: readonly T[],
-  atOnce: number,
+  concurrency: number,
   work: (item: T, failed: AbortSignal) => Promise<void>,
 ): Promise<void> {
   const failure = new AbortController()
@@ -15,6 +16,6 @@ export async function inParallel<T>(
       await work(item, failure.signal).catch((error: unknown) => failure.abort(error))
     }
   }
-  await Promise.all(Array.from({ length: atOnce }, worker))
+  await Promise.all(Array.from({ length: concurrency }, worker))
   failure.signal.throwIfAborted()
 }

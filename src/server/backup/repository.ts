@@ -4,53 +4,60 @@ import type { Key, Version } from '../../common/base/ids.js'
 import { versionAt, versionMs } from '../../common/base/version.js'
 import type { StateRecord } from '../../store/kv/types.js'
 import { decodeChecksummedJson, encodeChecksummedJson } from '../../store/storage/checksummed-json.js'
-import { Catalog, idOf, type Layer, layerOfFile, timeOf } from './layers.js'
+import { BackupCatalog, backupId, type BackupInfo, parseFileName, formatVersionTime } from './catalog.js'
 import { inParallel } from './parallel.js'
-import { type Column, decodeHeads, decodeRecords, encodePart, type Head, type Tally } from './parts.js'
+import { type Column, decodeHeaders, decodeRecords, encodeChunk, type RecordHeader, type RecordSummary } from './chunks.js'
 import type { BackupStore } from './store.js'
 
-const FORMAT = 1
-const READS_AT_ONCE = 4
-/** No layer is finished later than this after its version. After twice that, its parts are known to be abandoned. */
-export const WRITING_MS_MAX = 86_400_000
+/** Format 1 stored the rows of apps under other keys and with other fields, so restoring it would lose all apps. */
+const FORMAT = 2
+const READ_CONCURRENCY = 4
+/**
+ * A backup that takes longer than this fails. Chunks without a manifest can therefore be pruned safely after twice this
+ * time.
+ */
+export const BACKUP_DURATION_MS_MAX = 86_400_000
 
-export interface Part {
+/** Describes a chunk in a manifest. See chunks.ts for its file format. */
+export interface ChunkInfo {
   readonly number: number
-  /** Its lowest and its highest key. */
+  /** `first` and `last` are the lowest and the highest key in the chunk. */
   readonly first: Key
   readonly last: Key
   readonly records: number
-  /** Of both files. */
+  /** Total compressed size of the two files. */
   readonly bytes: number
   readonly crc32: Readonly<Record<Column, number>>
 }
 
-/** The rows of a picture from `start` up to the next range. */
-export interface RangeTally extends Tally {
+/** Summarizes the rows of a snapshot from `start` to the start of the next range. */
+export interface RangeSummary extends RecordSummary {
   readonly start: Key
 }
 
-/** A layer exists once this is written, which is after all its parts are durable. */
+/**
+ * Lists the contents of a backup. Writing the manifest commits the backup, so it happens after all chunks are durable.
+ */
 export interface Manifest {
-  /** Those of a picture are in the order of their keys, and so are their records. */
-  readonly parts: readonly Part[]
-  /** Of a picture: all that the cluster held, not only what is in this layer. Else none. */
-  readonly ranges: readonly RangeTally[]
+  /** In a snapshot, the chunks and the records within them are in key order. */
+  readonly chunks: readonly ChunkInfo[]
+  /** For a snapshot, summarizes all data in the cluster, including unchanged rows. Empty for a 'changes' backup. */
+  readonly ranges: readonly RangeSummary[]
   /** Users and roles, as `db.auth.dump` returns them. */
   readonly policy: string
 }
 
-/** A file of the backup is missing, or is not what was written. */
-export class BackupDamaged extends HoldfastError {
-  override readonly name = 'BackupDamaged'
+/** A file of a backup is missing or fails its checksum. */
+export class CorruptBackupError extends HoldfastError {
+  override readonly name = 'CorruptBackupError'
 
-  constructor(layer: Layer, what: string) {
-    super('DATA_LOSS', `the ${layer.kind} backup of ${timeOf(layer.to)} is damaged: ${what}`)
+  constructor(backup: BackupInfo, problem: string) {
+    super('DATA_LOSS', `the ${backup.kind} backup of ${formatVersionTime(backup.to)} is corrupt: ${problem}`)
   }
 }
 
-/** The layers in a store. Nothing is returned that does not match its checksum. */
-export class Repository {
+/** Reads, writes, verifies and prunes the backups in a `BackupStore`. Every read verifies the file's checksum. */
+export class BackupRepository {
   readonly #store: BackupStore
 
   constructor(store: BackupStore) {
@@ -61,138 +68,157 @@ export class Repository {
     return this.#store.location
   }
 
-  /** @throws HoldfastError WRONG_CLUSTER, if there are layers of several clusters, or of another one than `cluster`. */
-  async catalog(cluster?: string): Promise<Catalog> {
-    const names = await this.#store.list('layers', '')
-    const layers = names.flatMap((name) => {
-      const layer = layerOfFile(name)
-      return layer !== null && name === manifestName(layer) ? [layer] : []
+  /**
+   * Lists the backups.
+   *
+   * @throws HoldfastError WRONG_CLUSTER if they belong to several clusters, or not to `cluster`; INVALID_ARGUMENT if
+   * they have format 1.
+   */
+  async catalog(cluster?: string): Promise<BackupCatalog> {
+    const names = await this.#store.list('manifests', '')
+    const backups = names.flatMap((name) => {
+      const backup = parseFileName(name)
+      return backup !== null && name === manifestName(backup) ? [backup] : []
     })
-    const [first, second] = new Set([cluster ?? [], layers.map((layer) => layer.cluster)].flat())
-    if (second === undefined) return new Catalog(layers)
+    if (backups.length === 0 && (await this.#store.list('layers', '')).some(parseFileName)) throw this.#formatError(1)
+    const [first, second] = new Set([cluster ?? [], backups.map((backup) => backup.cluster)].flat())
+    if (second === undefined) return new BackupCatalog(backups)
     const problem = `${this.location} has backups of cluster ${second}, ${cluster ? 'and this is' : 'and of'} cluster ${first}`
     throw new HoldfastError('WRONG_CLUSTER', `${problem}: each cluster needs a location of its own`)
   }
 
-  /** @throws HoldfastError INVALID_ARGUMENT, if there is no layer at all. */
-  async filledCatalog(): Promise<Catalog> {
+  /** Like `catalog`, but throws INVALID_ARGUMENT if there are no backups. */
+  async nonEmptyCatalog(): Promise<BackupCatalog> {
     const catalog = await this.catalog()
-    if (catalog.layers.length > 0) return catalog
+    if (catalog.backups.length > 0) return catalog
     const expected = 'expected a location to which `holdfast backup create` has written'
     throw new HoldfastError('INVALID_ARGUMENT', `there is no backup in ${this.location}; ${expected}`)
   }
 
-  async has(layer: Layer): Promise<boolean> {
-    return (await this.#store.list('layers', idOf(layer))).includes(manifestName(layer))
+  async has(backup: BackupInfo): Promise<boolean> {
+    return (await this.#store.list('manifests', backupId(backup))).includes(manifestName(backup))
   }
 
-  async manifest(layer: Layer): Promise<Manifest> {
-    const name = manifestName(layer)
-    const bytes = await this.#store.read('layers', name)
+  async manifest(backup: BackupInfo): Promise<Manifest> {
+    const name = manifestName(backup)
+    const bytes = await this.#store.read('manifests', name)
     const json = bytes && decodeChecksummedJson(bytes)
-    if (json?.id !== idOf(layer))
-      throw new BackupDamaged(layer, `layers/${name} ${bytes ? 'does not match its checksum' : 'is missing'}`)
+    if (json?.id !== backupId(backup))
+      throw new CorruptBackupError(backup, `manifests/${name} ${bytes ? 'does not match its checksum' : 'is missing'}`)
     if (json.format === FORMAT) return json as unknown as Manifest
-    const problem = `layers/${name} is of format ${String(json.format)}, and this program supports ${FORMAT}`
-    throw new HoldfastError('PERMISSION_DENIED', `${problem}: use a newer version`)
+    throw this.#formatError(Number(json.format))
   }
 
-  async heads(layer: Layer, part: Part): Promise<Head[]> {
-    return decodeHeads(await this.#column(layer, part, 'keys'))
+  async headers(backup: BackupInfo, chunk: ChunkInfo): Promise<RecordHeader[]> {
+    return decodeHeaders(await this.#readColumn(backup, chunk, 'keys'))
   }
 
-  async records(layer: Layer, part: Part): Promise<StateRecord[]> {
-    const [heads, values] = await Promise.all([this.heads(layer, part), this.#column(layer, part, 'values')])
-    return decodeRecords(heads, values)
+  async records(backup: BackupInfo, chunk: ChunkInfo): Promise<StateRecord[]> {
+    const [headers, values] = await Promise.all([this.headers(backup, chunk), this.#readColumn(backup, chunk, 'values')])
+    return decodeRecords(headers, values)
   }
 
-  async writePart(layer: Layer, number: number, records: readonly StateRecord[]): Promise<Part> {
-    const { keys, values } = encodePart(records)
-    await this.#store.write('parts', partName(layer, number, 'keys'), keys)
-    await this.#store.write('parts', partName(layer, number, 'values'), values)
+  async writeChunk(backup: BackupInfo, number: number, records: readonly StateRecord[]): Promise<ChunkInfo> {
+    const { keys, values } = encodeChunk(records)
+    await this.#store.write('chunks', chunkName(backup, number, 'keys'), keys)
+    await this.#store.write('chunks', chunkName(backup, number, 'values'), values)
     let [first, last] = [records[0]!.key, records[0]!.key]
     for (const { key } of records) [first, last] = [key < first ? key : first, key > last ? key : last]
     const checksums = { keys: crc32(keys), values: crc32(values) }
     return { number, first, last, records: records.length, bytes: keys.length + values.length, crc32: checksums }
   }
 
-  commit(layer: Layer, manifest: Manifest): Promise<void> {
+  commit(backup: BackupInfo, manifest: Manifest): Promise<void> {
     return this.#store.write(
-      'layers',
-      manifestName(layer),
-      encodeChecksummedJson({ format: FORMAT, id: idOf(layer), ...manifest }),
+      'manifests',
+      manifestName(backup),
+      encodeChecksummedJson({ format: FORMAT, id: backupId(backup), ...manifest }),
     )
   }
 
-  /** Only before `commit`: a write that has failed may still take effect. */
-  async abandon(layer: Layer): Promise<void> {
-    await this.#store.remove('parts', await this.#store.list('parts', `${idOf(layer)}.`))
+  /**
+   * Deletes the chunks of a failed backup. Never call this after attempting `commit`, because a write that reports
+   * failure may still take effect.
+   */
+  async abandon(backup: BackupInfo): Promise<void> {
+    await this.#store.remove('chunks', await this.#store.list('chunks', `${backupId(backup)}.`))
   }
 
-  /** Reads every file. */
-  async verify(): Promise<{ layers: number; bytes: number; problems: readonly string[] }> {
-    const { layers, orphans } = await this.filledCatalog()
-    const { bytes, problems } = await this.#check(layers)
-    // Each of the others lacks only one of these.
+  /** Reads every file of every backup, and reports those that are missing or corrupt. */
+  async verify(): Promise<{ backups: number; bytes: number; problems: readonly string[] }> {
+    const { backups, orphans } = await this.nonEmptyCatalog()
+    const { bytes, problems } = await this.#check(backups)
+    // Report only the first orphan after each gap. The later ones have the same cause.
     const ends = new Set(orphans.map(({ to }) => to))
-    const firsts = orphans.filter(({ from }) => !ends.has(from))
-    const missing = firsts.map((layer) => new BackupDamaged(layer, 'the one before it is missing').message)
-    return { layers: layers.length, bytes, problems: [...missing, ...problems] }
+    const firstOrphans = orphans.filter(({ from }) => !ends.has(from))
+    const missing = firstOrphans.map((backup) => new CorruptBackupError(backup, 'the backup that it builds on is missing').message)
+    return { backups: backups.length, bytes, problems: [...missing, ...problems] }
   }
 
-  async #check(layers: readonly Layer[]): Promise<{ bytes: number; problems: readonly string[] }> {
+  async #check(backups: readonly BackupInfo[]): Promise<{ bytes: number; problems: readonly string[] }> {
     const problems: string[] = []
     let bytes = 0
-    const note = (error: unknown): null => {
-      if (!(error instanceof BackupDamaged)) throw error
+    const recordProblem = (error: unknown): null => {
+      if (!(error instanceof CorruptBackupError)) throw error
       problems.push(error.message)
       return null
     }
-    await inParallel(layers, READS_AT_ONCE, async (layer) => {
-      for (const part of (await this.manifest(layer).catch(note))?.parts ?? []) {
-        await this.records(layer, part).catch(note)
-        bytes += part.bytes
+    await inParallel(backups, READ_CONCURRENCY, async (backup) => {
+      for (const chunk of (await this.manifest(backup).catch(recordProblem))?.chunks ?? []) {
+        await this.records(backup, chunk).catch(recordProblem)
+        bytes += chunk.bytes
       }
     })
     return { bytes, problems }
   }
 
   /**
-   * Deletes what is not needed for the last `keepMs` before the newest backup, and what interrupted ones have left.
-   * Manifests go first, and the newest of them first: wherever this stops, each layer that is left is whole.
-   * @throws HoldfastError DATA_LOSS, if the picture that is to take their place is damaged.
+   * Deletes the backups that are not needed to restore the last `retentionMs` before the newest backup, and the
+   * leftover files of interrupted backups. Manifests are deleted before chunks, newest first, so an interrupted prune
+   * leaves every remaining backup intact.
+   *
+   * @throws HoldfastError DATA_LOSS if the oldest snapshot that would remain is corrupt.
    */
-  async prune(keepMs: number): Promise<readonly Layer[]> {
-    const catalog = await this.filledCatalog()
+  async prune(retentionMs: number): Promise<readonly BackupInfo[]> {
+    const catalog = await this.nonEmptyCatalog()
     const newestMs = versionMs(catalog.newest ?? (0 as Version))
-    const from = versionAt(Math.max(0, newestMs - keepMs))
+    const from = versionAt(Math.max(0, newestMs - retentionMs))
     const obsolete = catalog.obsoleteAt(from)
     const [problem] = (await this.#check(obsolete.length === 0 ? [] : catalog.chainAt(from))).problems
-    if (problem !== undefined) throw new HoldfastError('DATA_LOSS', `nothing was deleted, as ${problem}`)
-    for (const layer of obsolete.toReversed()) await this.#store.remove('layers', [manifestName(layer)])
-    const [known, removed] = [new Set(catalog.layers.map(idOf)), new Set(obsolete.map(idOf))]
-    const isLeft = (name: string): boolean => {
-      const layer = layerOfFile(name)
-      if (layer === null) return false
-      return known.has(idOf(layer)) ? removed.has(idOf(layer)) : versionMs(layer.to) < newestMs - 2 * WRITING_MS_MAX
+    if (problem !== undefined) throw new HoldfastError('DATA_LOSS', `nothing was deleted, because ${problem}`)
+    for (const backup of obsolete.toReversed()) await this.#store.remove('manifests', [manifestName(backup)])
+    const [known, removed] = [new Set(catalog.backups.map(backupId)), new Set(obsolete.map(backupId))]
+    const isGarbage = (name: string): boolean => {
+      const backup = parseFileName(name)
+      if (backup === null) return false
+      return known.has(backupId(backup)) ? removed.has(backupId(backup)) : versionMs(backup.to) < newestMs - 2 * BACKUP_DURATION_MS_MAX
     }
-    for (const folder of ['layers', 'parts'] as const)
-      await this.#store.remove(folder, (await this.#store.list(folder, '')).filter(isLeft))
+    for (const folder of ['manifests', 'chunks'] as const)
+      await this.#store.remove(folder, (await this.#store.list(folder, '')).filter(isGarbage))
     return obsolete
   }
 
-  async #column(layer: Layer, part: Part, column: Column): Promise<Uint8Array> {
-    const name = partName(layer, part.number, column)
-    const bytes = await this.#store.read('parts', name)
-    if (bytes !== null && crc32(bytes) === part.crc32[column]) return bytes
-    throw new BackupDamaged(layer, `parts/${name} ${bytes ? 'does not match its checksum' : 'is missing'}`)
+  #formatError(format: number): HoldfastError {
+    const problem = `${this.location} has backups of format ${format}, but this version of Holdfast reads only format ${FORMAT}`
+    const advice =
+      format > FORMAT
+        ? 'Use a newer version'
+        : 'Restore them with the version that wrote them, and write new backups to another location'
+    return new HoldfastError('INVALID_ARGUMENT', `${problem}. ${advice}`)
+  }
+
+  async #readColumn(backup: BackupInfo, chunk: ChunkInfo, column: Column): Promise<Uint8Array> {
+    const name = chunkName(backup, chunk.number, column)
+    const bytes = await this.#store.read('chunks', name)
+    if (bytes !== null && crc32(bytes) === chunk.crc32[column]) return bytes
+    throw new CorruptBackupError(backup, `chunks/${name} ${bytes ? 'does not match its checksum' : 'is missing'}`)
   }
 }
 
-function manifestName(layer: Layer): string {
-  return `${idOf(layer)}.json`
+function manifestName(backup: BackupInfo): string {
+  return `${backupId(backup)}.json`
 }
 
-function partName(layer: Layer, number: number, column: Column): string {
-  return `${idOf(layer)}.${number}.${column}`
+function chunkName(backup: BackupInfo, number: number, column: Column): string {
+  return `${backupId(backup)}.${number}.${column}`
 }

@@ -12,174 +12,182 @@ import { LOG_START, initialBookkeeping } from '../../store/replicas/factory.js'
 import { encodeBatch } from '../../store/storage/state/encode-batch.js'
 import { readRecords, type SnapshotPage } from '../../store/storage/state/snapshot-read.js'
 import type { WalItem, Wal, SnapshotPosition, StateDb } from '../../store/storage/types.js'
-import { APPS_SPAN, HeldApps } from './held-apps.js'
-import { type Catalog, type Step, timeOf } from './layers.js'
+import { APP_INDEX_SPAN, AppPauser } from './app-pauser.js'
+import { type BackupCatalog, type RestoreStep, formatVersionTime } from './catalog.js'
 import { inParallel } from './parallel.js'
-import { addTo, emptyTally, type Tally, tallyOf } from './parts.js'
-import type { Manifest, Repository } from './repository.js'
+import { addToSummary, emptySummary, type RecordSummary, summarizeRecord } from './chunks.js'
+import type { Manifest, BackupRepository } from './repository.js'
 
-/** Few enough that their objects die young. */
+/** Batches are small, so that their objects are collected in V8's young generation. */
 const BATCH_RECORDS = 512
 const PAGE_BYTES = 512 * 1024
 
-/** What a cluster is restored from. The same on all its nodes. */
+/** The backups from which a cluster is restored. All of its nodes must use the same plan. */
 export interface RestorePlan {
   readonly version: Version
-  readonly steps: readonly Step[]
-  /** The last picture among the steps. */
-  readonly picture: { readonly version: Version; readonly ranges: Manifest['ranges'] }
+  readonly steps: readonly RestoreStep[]
+  /** The last snapshot among the steps. */
+  readonly snapshot: { readonly version: Version; readonly ranges: Manifest['ranges'] }
   readonly policy: string
 }
 
-/** A version, or the last one that is covered within a millisecond since the epoch. Null: the newest. */
+/**
+ * What to restore: an exact version, the last restorable version within a given millisecond (Unix time), or null for
+ * the newest version.
+ */
 export type RestorePoint = { readonly version: number } | { readonly ms: number } | null
 
-/** @throws HoldfastError INVALID_ARGUMENT, naming the nearest moments that are covered. */
-export async function planRestore(repository: Repository, point: RestorePoint): Promise<RestorePlan> {
-  const catalog = await repository.filledCatalog()
+/**
+ * Selects the backups needed to restore a point in time.
+ *
+ * @throws HoldfastError INVALID_ARGUMENT if no backup covers that point. The message names the nearest restorable ones.
+ */
+export async function planRestore(repository: BackupRepository, point: RestorePoint): Promise<RestorePlan> {
+  const catalog = await repository.nonEmptyCatalog()
   const version = versionFor(catalog, point)
   const steps = catalog.plan(version)
-  const { layer } = steps.findLast((step) => step.layer.kind !== 'changes')!
-  const picture = { version: layer.to, ranges: (await repository.manifest(layer)).ranges }
-  return { version, steps, picture, policy: (await repository.manifest(steps.at(-1)!.layer)).policy }
+  const { backup } = steps.findLast((step) => step.backup.kind !== 'changes')!
+  const snapshot = { version: backup.to, ranges: (await repository.manifest(backup)).ranges }
+  return { version, steps, snapshot, policy: (await repository.manifest(steps.at(-1)!.backup)).policy }
 }
 
-function versionFor({ covered, newest }: Catalog, point: RestorePoint): Version {
-  if (newest === null) throw new HoldfastError('DATA_LOSS', 'no moment is covered: the full backup is missing')
+function versionFor({ restorable, newest }: BackupCatalog, point: RestorePoint): Version {
+  if (newest === null) throw new HoldfastError('DATA_LOSS', 'cannot restore: the full backup is missing. Check the location with `holdfast backup verify`')
   if (point === null) return newest
   const lowest = 'ms' in point ? point.ms * VERSION_TICKS_PER_MS : point.version
   const highest = 'ms' in point ? lowest + VERSION_TICKS_PER_MS - 1 : lowest
-  const before = covered.findLast(({ from }) => from <= highest)?.to
+  const before = restorable.findLast(({ from }) => from <= highest)?.to
   if (before !== undefined && before >= lowest) return Math.min(before, highest) as Version
-  const nearest = [before, covered.find(({ from }) => from > highest)?.from].flatMap((each) => each ?? [])
-  const asked = 'ms' in point ? new Date(point.ms).toISOString() : `version ${point.version}`
+  const nearest = [before, restorable.find(({ from }) => from > highest)?.from].flatMap((each) => each ?? [])
+  const requested = 'ms' in point ? new Date(point.ms).toISOString() : `version ${point.version}`
   throw new HoldfastError(
     'INVALID_ARGUMENT',
-    `${asked} is not covered; next to it: ${nearest.map(timeOf).join(' and ')}`,
+    `${requested} is not covered by any backup; nearest restorable times: ${nearest.map(formatVersionTime).join(' and ')}`,
   )
 }
 
 export interface RestoreTarget {
   readonly node: NodeId
-  /** Of the new cluster. Its data ranges begin where some of the picture's do. */
+  /** All ranges of the new cluster. The boundaries of its data ranges are a subset of those in the snapshot. */
   readonly ranges: readonly Descriptor[]
-  /** The token of the data directory. */
-  readonly disk: string
-  /** Both are empty. */
-  readonly log: Wal
+  readonly directoryToken: string
+  /** The WAL and the state database must both be empty. */
+  readonly wal: Wal
   readonly db: Pick<StateDb, 'batch' | 'range' | 'sync'>
   readonly limits: Limits
 }
 
-interface Own {
+interface LocalRange {
   readonly descriptor: Descriptor
   readonly storage: StorageId
-  /** Of the records after the picture. */
-  readonly changes: Tally
+  /** Summarizes the restored records that are newer than the snapshot. */
+  readonly changes: RecordSummary
 }
 
 /**
- * Gives a node the replicas that it has in a new cluster, as if they had been there from its birth. Records keep their
- * versions, by which consumers know how far they are. Those that the plan's version does not show are left to collection,
- * as the floors begin above them. Returns what the replicas hold at that version.
+ * Writes a node's replicas of a restored cluster directly to its state database and WAL, as if they had been there
+ * since the bootstrap. Returns a summary of their rows at the restored version.
  *
- * @throws HoldfastError DATA_LOSS: a file is damaged, or what was stored is not what the cluster held.
+ * Records keep their versions, because consumers use versions as offsets. Superseded records are left to MVCC garbage
+ * collection; they cannot be read, since the GC threshold starts above them.
+ *
+ * @throws HoldfastError DATA_LOSS if a file is corrupt, or the restored data does not match the backup's digests.
  */
 export async function restoreReplicas(
-  repository: Repository,
+  repository: BackupRepository,
   plan: RestorePlan,
   target: RestoreTarget,
-): Promise<Tally> {
-  const { node, log, db, disk: directoryToken } = target
-  const own = target.ranges
+): Promise<RecordSummary> {
+  const { node, wal, db, directoryToken } = target
+  const localRanges = target.ranges
     .filter(({ replicas }) => replicas.some((replica) => replica.node === node))
-    .map((descriptor, at) => ({ descriptor, storage: (log.node.nextStorage + at) as StorageId, changes: emptyTally() }))
-  const byKey = new RangeMap<Own>(({ descriptor }) => descriptor)
-  for (const each of own) byKey.insert(each)
+    .map((descriptor, index) => ({ descriptor, storage: (wal.node.nextStorage + index) as StorageId, changes: emptySummary() }))
+  const byKey = new RangeMap<LocalRange>(({ descriptor }) => descriptor)
+  for (const each of localRanges) byKey.insert(each)
   const store = (records: readonly StateRecord[]): Promise<void> => {
     const placed = records.flatMap((record) => {
       const range = byKey.find(record.key)
       if (range === null) return []
-      if (record.version > plan.picture.version) addTo(range.changes, tallyOf(record))
+      if (record.version > plan.snapshot.version) addToSummary(range.changes, summarizeRecord(record))
       return [{ storage: range.storage, record }]
     })
-    return call((done) => db.batch(encodeBatch({ records: placed, changeLogs: [] }, null).puts, done))
+    return fromCallback((done) => db.batch(encodeBatch({ records: placed, changeLogs: [] }, null).puts, done))
   }
-  const apps = new HeldApps()
-  const spans = [APPS_SPAN, ...own.map(({ descriptor }) => descriptor.span)]
+  const apps = new AppPauser()
+  const spans = [APP_INDEX_SPAN, ...localRanges.map(({ descriptor }) => descriptor.span)]
   for await (const records of recordsOf(repository, plan.steps, spans)) {
-    apps.see(records)
-    const batches = Array.from({ length: Math.ceil(records.length / BATCH_RECORDS) }, (_, at) => at * BATCH_RECORDS)
+    apps.observe(records)
+    const batches = Array.from({ length: Math.ceil(records.length / BATCH_RECORDS) }, (_, index) => index * BATCH_RECORDS)
     await inParallel(batches, 2, (from) => store(records.slice(from, from + BATCH_RECORDS)))
   }
-  const held = emptyTally()
-  await inParallel(own, 2, async (range) => void addTo(held, await verify(range, plan, target)))
+  const live = emptySummary()
+  await inParallel(localRanges, 2, async (range) => void addToSummary(live, await verifyRange(range, plan, target)))
   const clock = nextVersion(plan.version)
-  const { cluster } = plan.steps[0]!.layer
+  const { cluster } = plan.steps[0]!.backup
   const users = hasUsers(plan.policy)
     ? [{ key: POLICY_KEY, codec: 'json', value: Buffer.from(plan.policy) } as const]
     : []
   const added = [...users, ...apps.rows({ cluster, atMs: versionMs(plan.version) })]
   await store(added.map((row) => ({ ...row, version: clock })))
-  const stateMarker = await call<number>((done) => db.sync(done))
-  const nextStorage = (log.node.nextStorage + own.length) as StorageId
-  const checkpoints = own.map((range) => checkpointOf(range, node, clock))
-  await call((done) =>
-    log.append([{ kind: 'node', nextStorage, directoryToken, incarnationCounter: 0, stateMarker }, ...checkpoints], () => done(null)),
+  const stateMarker = await fromCallback<number>((done) => db.sync(done))
+  const nextStorage = (wal.node.nextStorage + localRanges.length) as StorageId
+  const checkpoints = localRanges.map((range) => checkpointOf(range, node, clock))
+  await fromCallback((done) =>
+    wal.append([{ kind: 'node', nextStorage, directoryToken, incarnationCounter: 0, stateMarker }, ...checkpoints], () => done(null)),
   )
-  return held
+  return live
 }
 
-/** Part by part, while the next one is being read. */
-export async function* recordsOf(repository: Repository, steps: readonly Step[], spans: readonly Span[]) {
-  let reading: Promise<StateRecord[]> = Promise.resolve([])
-  for (const { layer, after, upTo } of steps) {
-    for (const part of (await repository.manifest(layer)).parts) {
-      if (!spans.some((span) => overlaps(span, { start: part.first, end: `${part.last}\0` as Key }))) continue
-      const records = await reading
-      reading = repository
-        .records(layer, part)
+/** Yields the records of each chunk that overlaps `spans`, while prefetching the next chunk. */
+export async function* recordsOf(repository: BackupRepository, steps: readonly RestoreStep[], spans: readonly Span[]) {
+  let prefetch: Promise<StateRecord[]> = Promise.resolve([])
+  for (const { backup, after, upTo } of steps) {
+    for (const chunk of (await repository.manifest(backup)).chunks) {
+      if (!spans.some((span) => overlaps(span, { start: chunk.first, end: `${chunk.last}\0` as Key }))) continue
+      const records = await prefetch
+      prefetch = repository
+        .records(backup, chunk)
         .then((all) => all.filter(({ version }) => after < version && version <= upTo))
-      // Its failure is thrown once it is awaited.
-      reading.catch(() => {})
+      // Avoid an unhandled rejection. The error is thrown when the promise is awaited.
+      prefetch.catch(() => {})
       yield records
     }
   }
-  yield await reading
+  yield await prefetch
 }
 
 /**
- * Reads a range back. At the picture's version it must show what the cluster showed to the backup, which was summed up
- * without looking at earlier layers; and it must have all later changes.
+ * Reads a restored range back. At the snapshot's version, it must match the manifest's summary, which was computed from
+ * the live cluster independently of earlier backups. It must also contain all later changes.
  */
-async function verify({ descriptor, storage, changes }: Own, plan: RestorePlan, target: RestoreTarget): Promise<Tally> {
+async function verifyRange({ descriptor, storage, changes }: LocalRange, plan: RestorePlan, target: RestoreTarget): Promise<RecordSummary> {
   const { span } = descriptor
-  const [stored, pictured, held] = [emptyTally(), emptyTally(), emptyTally()]
+  const [storedChanges, inSnapshot, live] = [emptySummary(), emptySummary(), emptySummary()]
   for (let after: SnapshotPosition | null = null, more = true; more; ) {
     const page: SnapshotPage = { storage, span, after, upTo: plan.version, bytesMax: PAGE_BYTES }
-    const read = await call<{ records: readonly StateRecord[]; more: boolean }>((done) =>
+    const read = await fromCallback<{ records: readonly StateRecord[]; more: boolean }>((done) =>
       readRecords(target, page, (error, records, hasMore) => done(error, { records, more: hasMore })),
     )
     for (const record of read.records) {
-      const tally = tallyOf(record)
+      const summary = summarizeRecord(record)
       const newer = after?.key === record.key ? after.version : Number.POSITIVE_INFINITY
-      const isShownAt = (version: Version) => record.value !== null && record.version <= version && newer > version
-      if (record.version > plan.picture.version) addTo(stored, tally)
-      if (isShownAt(plan.picture.version)) addTo(pictured, tally)
-      if (isShownAt(plan.version)) addTo(held, tally)
+      const isVisibleAt = (version: Version) => record.value !== null && record.version <= version && newer > version
+      if (record.version > plan.snapshot.version) addToSummary(storedChanges, summary)
+      if (isVisibleAt(plan.snapshot.version)) addToSummary(inSnapshot, summary)
+      if (isVisibleAt(plan.version)) addToSummary(live, summary)
       after = record
     }
     more = read.more
   }
-  const expected = plan.picture.ranges.filter(({ start }) => contains(span, start)).reduce(addTo, emptyTally())
-  expectSame(stored, changes, `the changes of range ${descriptor.range} are read back`)
-  expectSame(pictured, expected, `range ${descriptor.range} is restored as of ${timeOf(plan.picture.version)}`)
-  return held
+  const expected = plan.snapshot.ranges.filter(({ start }) => contains(span, start)).reduce(addToSummary, emptySummary())
+  expectSame(storedChanges, changes, `the changes of range ${descriptor.range} were read back`)
+  expectSame(inSnapshot, expected, `range ${descriptor.range} was restored as of ${formatVersionTime(plan.snapshot.version)}`)
+  return live
 }
 
-function expectSame(found: Tally, expected: Tally, what: string): void {
-  const [is, should] = [found, expected].map(({ rows, digest }) => `${rows} records with digest ${digest}`)
-  if (is !== should) throw new HoldfastError('DATA_LOSS', `${what} with ${is}; expected ${should}`)
+function expectSame(found: RecordSummary, expected: RecordSummary, context: string): void {
+  const [actualText, expectedText] = [found, expected].map(({ rows, digest }) => `${rows} records with digest ${digest}`)
+  if (actualText !== expectedText) throw new HoldfastError('DATA_LOSS', `${context} with ${actualText}; expected ${expectedText}`)
 }
 
 function hasUsers(policy: string): boolean {
@@ -187,7 +195,7 @@ function hasUsers(policy: string): boolean {
   return users.length + roles.length > 0
 }
 
-function checkpointOf({ descriptor, storage }: Own, node: NodeId, clock: Version): WalItem {
+function checkpointOf({ descriptor, storage }: LocalRange, node: NodeId, clock: Version): WalItem {
   const { range, span, replicas } = descriptor
   const empty = initialBookkeeping(descriptor)
   const rangeVersion = range === META_RANGE ? POLICY_VERSION : empty.rangeVersion
@@ -201,7 +209,7 @@ function checkpointOf({ descriptor, storage }: Own, node: NodeId, clock: Version
   return { kind: 'checkpoint', range, checkpoint }
 }
 
-function call<T = void>(start: (done: (error: Error | null, result?: T) => void) => void): Promise<T> {
+function fromCallback<T = void>(start: (done: (error: Error | null, result?: T) => void) => void): Promise<T> {
   return new Promise((resolve, reject) =>
     start((error, result) => (error === null ? resolve(result as T) : reject(error))),
   )

@@ -8,7 +8,7 @@ import { storedSpan } from '../../client/scans/spans.js'
 import { PIN_RENEWALS } from '../../client/scans/span-scanner.js'
 import { inParallel } from './parallel.js'
 
-const RANGES_AT_ONCE = 32
+const RANGE_CONCURRENCY = 32
 const ALL_KEYS = storedSpan({ keyType: 'all' })
 
 export interface KeySpan {
@@ -17,51 +17,55 @@ export interface KeySpan {
 }
 
 /** The cluster that is backed up. */
-export interface Source {
+export interface BackupSource {
   readonly core: Pick<ClientCore, 'ready' | 'routes' | 'scanPage' | 'changesPage'>
-  /** For each request. */
+  /** The timeout and abort signal of every request. */
   readonly call: CoreCallOptions
   readonly clock: Clock
   readonly limits: Pick<Limits, 'historyRetentionMs' | 'readPinMs' | 'changesBytesMax' | 'changesWaitMs' | 'scanRowsMax'>
   policy(): Promise<string>
 }
 
-/** A version at or below which nothing will be written any more, and the ranges at about that time. */
-export interface Moment {
+/** A closed version, at or below which nothing can be written any more, and the range boundaries at about that time. */
+export interface PointInTime {
   readonly version: Version
   readonly ranges: readonly KeySpan[]
 }
 
 /**
- * The version is above `above`, not below the cluster's time, and not below the clock of any range as its leader has it:
- * so it includes every write that was acknowledged before the call. Then each range's log is made to reach it.
+ * Chooses the version of a backup and closes it on every range. The version is greater than `above`, and at least the
+ * cluster's time and the clock of every range's leader, so it covers all writes acknowledged before the call. A read at
+ * that version then makes each range's Raft log advance to it.
  */
-export async function closeMoment(source: Source, above: Version): Promise<Moment> {
+export async function closePointInTime(source: BackupSource, above: Version): Promise<PointInTime> {
   const { routes } = await source.core.routes(source.call)
-  const hinted = spansFrom(routes.map(({ descriptor }) => descriptor.span.start))
-  const now = await touch(source, ALL_KEYS, null, { weak: { kind: 'stale', maxStaleMs: 0 } })
-  const clocks = await touchAll(source, hinted, null, {})
+  const routedSpans = spansFrom(routes.map(({ descriptor }) => descriptor.span.start))
+  const now = await probe(source, ALL_KEYS, null, { weak: { kind: 'stale', maxStaleMs: 0 } })
+  const clocks = await probeRanges(source, routedSpans, null, {})
   const version = clocks.reduce(
-    (most, page) => maxVersion(most, page.version),
+    (highest, page) => maxVersion(highest, page.version),
     maxVersion(now.version, nextVersion(above)),
   )
-  const closed = await touchAll(source, hinted, version, { weak: { kind: 'follower' } })
+  const closed = await probeRanges(source, routedSpans, version, { weak: { kind: 'follower' } })
   return { version, ranges: spansFrom(closed.map(({ range }) => range.start)) }
 }
 
-/** Runs `action` while all ranges keep their history from `from` on. They do so for a while anyway (decision 0023). */
-export async function holding<T>(source: Source, moment: Moment, from: Version, action: () => Promise<T>): Promise<T> {
+/**
+ * Runs `action` while pinning the history of all ranges from version `from` on, with periodic reads. The reads begin
+ * only when half of the normal retention has passed (decision 0023).
+ */
+export async function withPinnedHistory<T>(source: BackupSource, point: PointInTime, from: Version, action: () => Promise<T>): Promise<T> {
   const { clock, limits } = source
   const ended = new AbortController()
   const call = { signal: ended.signal, timeout: limits.readPinMs / PIN_RENEWALS }
-  // One range that does not answer must not cost the others their history.
-  const holdOne = (span: KeySpan) => touchAll(source, [span], from, call).then(ignore, ignore)
-  const hold = async () => {
-    await inParallel(moment.ranges, RANGES_AT_ONCE, holdOne)
-    if (!ended.signal.aborted) cancel = clock.setTimer(limits.readPinMs / PIN_RENEWALS, () => void hold())
+  // Ignore errors, so that one unavailable range does not prevent the other pins from being renewed.
+  const pinRange = (span: KeySpan) => probeRanges(source, [span], from, call).then(ignore, ignore)
+  const renewPins = async () => {
+    await inParallel(point.ranges, RANGE_CONCURRENCY, pinRange)
+    if (!ended.signal.aborted) cancel = clock.setTimer(limits.readPinMs / PIN_RENEWALS, () => void renewPins())
   }
-  const ageMs = versionMs(moment.version) - versionMs(from)
-  let cancel = clock.setTimer(Math.max(0, limits.historyRetentionMs / 2 - ageMs), () => void hold())
+  const ageMs = versionMs(point.version) - versionMs(from)
+  let cancel = clock.setTimer(Math.max(0, limits.historyRetentionMs / 2 - ageMs), () => void renewPins())
   try {
     return await action()
   } finally {
@@ -70,17 +74,17 @@ export async function holding<T>(source: Source, moment: Moment, from: Version, 
   }
 }
 
-/** It was deleted, or its only copy is damaged. */
+/** Whether an error means that the history was garbage-collected, or that its only copy is corrupt. */
 export function isHistoryGone(error: unknown): boolean {
   return error instanceof HoldfastError && ['COMPACTED', 'DATA_LOSS'].includes(error.code)
 }
 
-/** Reads one key of each range. The spans may have been split since. */
-async function touchAll(source: Source, spans: readonly KeySpan[], at: Version | null, how: CoreCallOptions) {
-  const pages: Awaited<ReturnType<typeof touch>>[] = []
-  await inParallel(spans, RANGES_AT_ONCE, async ({ start, end }) => {
+/** Reads one key from every range that overlaps the spans. A span covers several ranges if it has split. */
+async function probeRanges(source: BackupSource, spans: readonly KeySpan[], at: Version | null, options: CoreCallOptions) {
+  const pages: Awaited<ReturnType<typeof probe>>[] = []
+  await inParallel(spans, RANGE_CONCURRENCY, async ({ start, end }) => {
     for (let from = start; from < end; ) {
-      const page = await touch(source, { start: from, end }, at, how)
+      const page = await probe(source, { start: from, end }, at, options)
       pages.push(page)
       from = page.range.end ?? end
     }
@@ -88,13 +92,13 @@ async function touchAll(source: Source, spans: readonly KeySpan[], at: Version |
   return pages
 }
 
-function touch({ core, call }: Source, span: KeySpan, at: Version | null, how: CoreCallOptions) {
-  return core.scanPage({ ...span, at, reverse: false, keysOnly: true, limit: 1 }, { ...call, ...how })
+function probe({ core, call }: BackupSource, span: KeySpan, at: Version | null, options: CoreCallOptions) {
+  return core.scanPage({ ...span, at, reverse: false, keysOnly: true, limit: 1 }, { ...call, ...options })
 }
 
-/** All keys of users, divided at these. */
-function spansFrom(cuts: readonly Key[]): KeySpan[] {
-  const inner = [...new Set(cuts)].filter((cut) => ALL_KEYS.start < cut && cut < ALL_KEYS.end).sort()
+/** Divides the user key space into spans at the given keys. */
+function spansFrom(splitKeys: readonly Key[]): KeySpan[] {
+  const inner = [...new Set(splitKeys)].filter((key) => ALL_KEYS.start < key && key < ALL_KEYS.end).sort()
   return [ALL_KEYS.start, ...inner].map((start, at) => ({ start, end: inner[at] ?? ALL_KEYS.end }))
 }
 

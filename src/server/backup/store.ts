@@ -1,15 +1,22 @@
-export type Folder = 'layers' | 'parts'
+/** 'layers' held the manifests of format 1. It is only listed, to recognize and reject such backups. */
+export type BackupFolder = 'manifests' | 'chunks' | 'layers'
 
-/** Where backups are kept. Files are written once. Failures are a HoldfastError that names the location. */
+/**
+ * The storage that holds backups: a folder or an S3 bucket. Files are immutable. Every failure is a HoldfastError that
+ * names the location.
+ */
 export interface BackupStore {
   readonly location: string
-  /** In any order. May include what an interrupted `write` has left, under a name that begins with the file's. */
-  list(folder: Folder, prefix: string): Promise<readonly string[]>
-  /** Null: there is no such file. */
-  read(folder: Folder, name: string): Promise<Uint8Array | null>
-  /** The file appears whole or not at all, and is durable when this resolves. */
-  write(folder: Folder, name: string, bytes: Uint8Array): Promise<void>
-  /** Durable when it resolves. Files that do not exist are no error. */
-  remove(folder: Folder, names: readonly string[]): Promise<void>
+  /**
+   * Lists file names in any order. May include the temporary file of an interrupted `write`, whose name starts with the
+   * intended name.
+   */
+  list(folder: BackupFolder, prefix: string): Promise<readonly string[]>
+  /** Returns null if the file does not exist. */
+  read(folder: BackupFolder, name: string): Promise<Uint8Array | null>
+  /** Writes a file atomically. It is durable when the promise resolves. */
+  write(folder: BackupFolder, name: string, bytes: Uint8Array): Promise<void>
+  /** Deletes files durably, ignoring those that do not exist. */
+  remove(folder: BackupFolder, names: readonly string[]): Promise<void>
   close(): Promise<void>
 }

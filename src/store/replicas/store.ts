@@ -404,10 +404,6 @@ export class Store {
     return this.#components.replicas.values()
   }
 
-  get replicaCount(): number {
-    return this.#components.replicas.size
-  }
-
   /** Starts a consistency check of the range now, if this node leads it. */
   compareDigests(range: RangeId): void {
     const replica = this.#components.replicas.get(range)

@@ -130,8 +130,8 @@ class NodeWalFile implements WalFile {
     const startedMs = performance.now()
     const bytes = write.bytes.length
     this.#thread.write({ fd: this.#handle.fd, ...write }, (error) => {
-      this.#metrics.observe('log_sync_seconds', (performance.now() - startedMs) / 1_000)
-      this.#metrics.observe('log_batch_bytes', bytes)
+      this.#metrics.observe('wal_fsync_seconds', (performance.now() - startedMs) / 1_000)
+      this.#metrics.observe('wal_batch_bytes', bytes)
       done(error)
     })
   }

@@ -11,7 +11,7 @@ import { rejoinMark } from './rejoin-mark.js'
 import type { Wal, NodeRecord } from './types.js'
 
 export interface MemberWalDeps {
-  readonly dataDirectory: string
+  readonly dataDir: string
   readonly files: Files
   readonly moveAside: DataDirectory['moveAside']
   readonly identity: NodeIdentity
@@ -106,23 +106,23 @@ function checkAgainstIdentity({ directoryToken, incarnationCounter }: NodeRecord
 }
 
 function mismatchError(deps: MemberWalDeps, problem: string): HoldfastError {
-  const { dataDirectory } = deps
+  const { dataDir } = deps
   const command =
-    `, or run \`holdfast node rejoin --data-dir ${dataDirectory}\`: its data is moved aside, and it gets new ` +
+    `, or run \`holdfast node rejoin --data-dir ${dataDir}\`: its data is moved aside, and it gets new ` +
     'replicas from the other nodes'
   return new HoldfastError(
     'PERMISSION_DENIED',
-    `the data directory ${dataDirectory} has inconsistent contents: ${problem}. Restore the original files` +
+    `the data directory ${dataDir} has inconsistent contents: ${problem}. Restore the original files` +
       (holdsOnlyCopy(deps) ? '. No other node has a copy of its data' : command),
   )
 }
 
-function onlyCopyLostError({ dataDirectory, identity }: MemberWalDeps, reason: string): HoldfastError {
+function onlyCopyLostError({ dataDir, identity }: MemberWalDeps, reason: string): HoldfastError {
   return new HoldfastError(
     'PERMISSION_DENIED',
     `node ${identity.node} holds the only replicas of its cluster, and its WAL has lost acknowledged writes: ${reason}. ` +
       'No other node could restore them, so this one does not start. Nothing was moved or deleted: all remaining data is ' +
-      `in ${dataDirectory}. Restore the whole directory from a backup`,
+      `in ${dataDir}. Restore the whole directory from a backup`,
   )
 }
 

@@ -148,7 +148,7 @@ export class SimNodeProcess<Node extends NodeMachine> {
       writeIntervalMs: INCARNATIONS_FLUSH_MS,
     })
     const { log: wal, identity } = await openMemberWal({
-      dataDirectory: this.#node.endpoint,
+      dataDir: this.#node.endpoint,
       identity: found,
       hasPeers: peerIncarnations.hasKnownPeers,
       moveAside: (names) => this.#moveAside(names),

@@ -178,10 +178,10 @@ export class SimNode {
         onBug: (bug) => failed(String(bug)),
       })
       const opened = await openWal({ files, limits, clock, fatal, logger: silentLogger })
-      const log = new ObservedWal(opened, (items) => observer.onWalWrite(this, items))
-      db.open({ disk: identity.token, marker: 0, written: knownState(log) })
-      await restore({ node: this.id, ranges: bootstrap.ranges, disk: identity.token, log, db, limits })
-      await log.close()
+      const wal = new ObservedWal(opened, (items) => observer.onWalWrite(this, items))
+      db.open({ disk: identity.token, marker: 0, written: knownState(wal) })
+      await restore({ node: this.id, ranges: bootstrap.ranges, directoryToken: identity.token, wal, db, limits })
+      await wal.close()
     }
     await writeIdentity(files, identity)
   }

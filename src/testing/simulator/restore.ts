@@ -19,7 +19,7 @@ export async function startRestoredCluster(
 ): Promise<SimCluster> {
   const repository = store.snapshotRepository()
   const plan = await planRestore(repository, version === null ? null : { version })
-  const cluster = new SimCluster({ ...options, splitAt: plan.picture.ranges.slice(1).map(({ start }) => start) })
+  const cluster = new SimCluster({ ...options, splitAt: plan.snapshot.ranges.slice(1).map(({ start }) => start) })
   await cluster.runFor(original.nowMs)
   // Restore awaits the simulated state database, whose events do not normally flush microtasks.
   const withFlush =

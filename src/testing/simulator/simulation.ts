@@ -230,7 +230,7 @@ class Simulation {
     await cluster.run(() => last!.readAll(recoveryMs), recoveryMs)
     await this.#endWatchers(watchers, CATCH_UP_FACTOR * recoveryMs)
     if (backups !== null) {
-      await cluster.run(() => backedUp!.then(() => backups.backup().picture()), CATCH_UP_FACTOR * recoveryMs)
+      await cluster.run(() => backedUp!.then(() => backups.backup().snapshot()), CATCH_UP_FACTOR * recoveryMs)
       await checkRestores(cluster, backups, this.#random.fork('restores'))
     }
     const hasSpareNodes = cluster.nodes.length > (this.#plan.replicas ?? this.#plan.nodes)

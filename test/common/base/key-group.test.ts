@@ -4,7 +4,7 @@ import { splitsKeyGroup, keyGroupOf, splitPoint } from '../../../src/common/base
 import type { ClusterId, Key } from '../../../src/common/base/ids.js'
 import { DATA_SPAN, KEYSPACES, storedKey } from '../../../src/common/base/keyspace.js'
 import { encodeTuple, type TupleElement } from '../../../src/common/base/tuple.js'
-import { drawBirth } from '../../../src/server/birth.js'
+import { createBootstrapConfig } from '../../../src/server/membership/bootstrap-config.js'
 import { times } from '../../support/property.js'
 
 const tupleKey = (...tuple: TupleElement[]): Key => storedKey(KEYSPACES.tuple, encodeTuple(tuple))
@@ -49,7 +49,7 @@ test('the group of a key is its whole first element, and the first ranges of a c
     fc.property(tuples, tuples, (group, rest) => {
       const key = tupleKey(group, ...rest)
       expect(keyGroupOf(key)).toBe(tupleKey(group))
-      const { ranges } = drawBirth('c' as ClusterId, [node], { replicas: null, splitAt: [key] })
+      const { ranges } = createBootstrapConfig('c' as ClusterId, [node], { replicas: null, splitAt: [key] })
       expect(ranges.at(-1)!.span.start).toBe(tupleKey(group))
     }),
     times(200, 17),

@@ -10,20 +10,20 @@ import { Certificates } from '../../../src/common/security/certificates.js'
 import { Dialer } from '../../../src/common/grpc/dialer.js'
 import { listen } from '../../../src/common/grpc/listener.js'
 import { streamMethods } from '../../../src/common/grpc/methods.js'
-import { Bench } from '../../server/support.js'
+import { ServerFixture } from '../../server/support.js'
 
 const x509 = await import('@peculiar/x509')
 const NODE = { kind: 'node', name: 'n', hosts: ['127.0.0.1'] } as const
 const HOUR_MS = 3_600_000
 const UNTIL_MS = Date.now() + 9 * HOUR_MS
 const [old, next] = [await createCa('c', UNTIL_MS), await createCa('c', UNTIL_MS)]
-const bench = new Bench()
+const fixture = new ServerFixture()
 let folders = 0
 afterEach(() => vi.useRealTimers())
-afterAll(() => bench.clear())
+afterAll(() => fixture.clear())
 
 async function certificatesOf({ cert, key }: KeyPair, ca: string): Promise<Certificates> {
-  const folder = join(await bench.folder(), String(++folders))
+  const folder = join(await fixture.folder(), String(++folders))
   await mkdir(folder)
   for (const [name, text] of Object.entries({ 'ca.crt': ca, 'tls.crt': cert, 'tls.key': key }))
     await writeFile(join(folder, name), text)
@@ -38,7 +38,7 @@ async function connection(server: Certificates, client: Certificates) {
     tls: { certificates: server, allowsPlaintext: false, isForNodes: true, audit: { logRejection() {} } },
     addServices: (grpcServer) => grpcServer.addService(streamMethods, { connect }),
   })
-  bench.atEnd(() => listener.close(0))
+  fixture.onCleanup(() => listener.close(0))
   const { path, requestSerialize, responseDeserialize } = streamMethods.connect
   const dialled = new Dialer({ certificates: client }).client(`127.0.0.1:${listener.port}`)
   const call = dialled.makeBidiStreamRequest(path, requestSerialize, responseDeserialize)

@@ -9,7 +9,7 @@ import { dialerOptionsFor } from '../../../src/client/credentials.js'
 import { type ConnectOptions, connect, type Holdfast, initCluster } from '../../../src/client/index.js'
 import { Dialer } from '../../../src/common/grpc/dialer.js'
 import { CliHarness } from '../../cli/harness.js'
-import { Bench, eventually, Lines, serving } from '../../server/support.js'
+import { ServerFixture, eventually, RecordingLogger, waitUntilServing } from '../../server/support.js'
 
 export const PASSWORD = 'a secret that is long enough'
 export const DEADLINE_MS = 120_000
@@ -35,9 +35,9 @@ export const waiting = workflow('waiting', (w, isStuck: boolean) => (isStuck ? w
 type PermissionsByUser = Readonly<Record<string, readonly string[]>>
 
 /** A cluster with TLS in this process. */
-export class TlsFixture extends Bench {
+export class TlsFixture extends ServerFixture {
   root!: Holdfast
-  readonly hostLines = new Lines()
+  readonly hostLines = new RecordingLogger()
   #certs = ''
 
   /**
@@ -66,7 +66,7 @@ export class TlsFixture extends Bench {
 
   async makeUsers(users: PermissionsByUser): Promise<void> {
     this.root = await this.as('user-root')
-    await serving(this.root, { nodes: this.nodes.length, ranges: 2 })
+    await waitUntilServing(this.root, { nodes: this.nodes.length, ranges: 2 })
     const roles = Object.entries({ ...users, app: ['host:app'] }).map(([name, permissions]) => ({ name, permissions }))
     const all = roles.map(({ name }) => ({ name, roles: [name], hash: null, stamp: name }))
     await this.root.auth.load(Buffer.from(JSON.stringify({ users: all, roles })))
@@ -87,7 +87,7 @@ export class TlsFixture extends Bench {
       timeout: DEADLINE_MS,
       ...options,
     })
-    this.atEnd(() => db.close())
+    this.onCleanup(() => db.close())
     return db
   }
 
@@ -97,7 +97,7 @@ export class TlsFixture extends Bench {
 
   async open(db: Holdfast, options: Partial<CreateAppOptions> = {}) {
     const app = await createApp(db, { name: 'app', logger: this.hostLines, timeout: 60_000, watchdogTimeout: 0, ...options })
-    this.atEnd(() => app.close())
+    this.onCleanup(() => app.close())
     return app
   }
 
@@ -127,7 +127,7 @@ export class TlsFixture extends Bench {
   }
 
   logged(message: 'audit' | 'access denied'): Record<string, unknown>[] {
-    const all = [...this.nodes.map(({ lines }) => lines), this.hostLines].flatMap(({ whole }) => whole)
+    const all = [...this.nodes.map(({ lines }) => lines), this.hostLines].flatMap(({ records }) => records)
     return all.filter((line) => line.message === message).map(({ fields }) => fields as Record<string, unknown>)
   }
 }

@@ -122,7 +122,7 @@ function post(certName: string, path: string, messages: readonly object[], heade
     return Buffer.concat([head, bytes])
   })
   stream.resume().write(Buffer.concat(framed))
-  fixture.atEnd(async () => session.destroy())
+  fixture.onCleanup(async () => session.destroy())
   return stream
 }
 

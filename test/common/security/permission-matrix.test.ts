@@ -9,7 +9,7 @@ import { GATEWAY_PERMISSIONS } from '../../../src/app/http/guard.js'
 import type { HostRequest } from '../../../src/app/host/messages.js'
 import { operations } from '../../../src/common/protocol/operations.js'
 import { Certificates } from '../../../src/common/security/certificates.js'
-import { MONITORING_RIGHTS } from '../../../src/server/http.js'
+import { MONITORING_PERMISSIONS } from '../../../src/server/monitoring/http.js'
 import { declaredPermissions } from '../../../src/common/grpc/declared-permissions.js'
 import { eventually, freeAddress } from '../../server/support.js'
 import { Box, fails, TlsFixture, waiting } from './fixture.js'
@@ -85,7 +85,7 @@ beforeAll(async () => {
     audit: { logRejection() {} },
   }
   const served = await serveConsole(fixture.root, '127.0.0.1:0', { tls, connect: (login) => fixture.as('client', login) })
-  fixture.atEnd(async () => served.close())
+  fixture.onCleanup(async () => served.close())
   consoleUrl = served.url
 })
 afterAll(() => fixture.clear())
@@ -175,7 +175,7 @@ function httpRows(): Row[] {
     attempt: (certName) => fixture.https(certName, url, { method }).then(codeOfHttp),
   })
   return [
-    ...Object.entries(MONITORING_RIGHTS).map(([path, verb]) =>
+    ...Object.entries(MONITORING_PERMISSIONS).map(([path, verb]) =>
       row(`node: GET ${path}`, verb ?? 'none', `https://${fixture.nodes[0]!.http}${path}`),
     ),
     ...Object.entries(GATEWAY_PERMISSIONS).map(([method, verb]) =>

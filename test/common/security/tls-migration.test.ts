@@ -2,7 +2,7 @@ import { afterAll, expect, it } from 'vitest'
 import type { CreateAppOptions } from '../../../src/app/index.js'
 import type { Holdfast } from '../../../src/client/index.js'
 import type { NodeOptions } from '../../../src/server/index.js'
-import { eventually, serving } from '../../server/support.js'
+import { eventually, waitUntilServing } from '../../server/support.js'
 import { Box, DEADLINE_MS, TlsFixture } from './fixture.js'
 
 const USERS = { ann: ['read:*', 'write:*', 'call:app/box'] }
@@ -38,7 +38,7 @@ it(
       for (const node of fixture.nodes) {
         await node.stop()
         await node.start({ certs: fixture.certs('node-all'), ...options })
-        await serving(watcher, { nodes: 3, ranges: 2 })
+        await waitUntilServing(watcher, { nodes: 3, ranges: 2 })
         await expectProgress()
       }
     }

@@ -15,14 +15,14 @@ import { realClock } from '../../../src/client/real-ports.js'
 import { issueCertificate, createCa } from '../../../src/common/security/ca.js'
 import { Certificates } from '../../../src/common/security/certificates.js'
 import { callIdentify } from '../../../src/server/peers/peer-calls.js'
-import { eventually, freeAddress, Lines, serving } from '../../server/support.js'
+import { eventually, freeAddress, RecordingLogger, waitUntilServing } from '../../server/support.js'
 import { isFullVolume } from '../../support/volume.js'
 import { Box, DEADLINE_MS, TlsFixture } from './fixture.js'
 import { STREAM, send } from './wire.js'
 
 const NODE = { kind: 'node', name: 'all', hosts: ['127.0.0.1'] } as const
 const fixture = new TlsFixture()
-const consoleLines = new Lines()
+const consoleLines = new RecordingLogger()
 let ports: Record<'client' | 'peer' | 'metrics' | 'host' | 'front' | 'console', string>
 
 beforeAll(async () => {
@@ -46,7 +46,7 @@ beforeAll(async () => {
     tls: own,
     connect: (login) => fixture.as('client', login),
   })
-  fixture.atEnd(async () => served.close())
+  fixture.onCleanup(async () => served.close())
 })
 afterAll(() => fixture.clear())
 
@@ -99,8 +99,8 @@ describe('random bytes, half handshakes, expired and foreign certificates', () =
       [consoleLines, ports.console],
     ] as const) {
       for (const intrude of all) await intrude(address)
-      await lines.reach(/access denied$/, all.length)
-      const logged = lines.whole
+      await lines.waitForCount(/access denied$/, all.length)
+      const logged = lines.records
         .filter(({ message }) => message === 'access denied')
         .map(({ fields }) => fields as { from: string })
       expect(new Set(logged.map(({ from }) => from)).size).toBe(logged.length)
@@ -131,7 +131,7 @@ describe('random bytes, half handshakes, expired and foreign certificates', () =
     for (let n = 0; n < (isFullVolume ? 100 : 3); n++) await round()
     // At full volume this makes 4,100 connections, and each leaked one would take at least 3 KB.
     expect(usedBytes() - before).toBeLessThan(8 * 2 ** 20)
-    await serving(fixture.root, { nodes: 3, ranges: 2 })
+    await waitUntilServing(fixture.root, { nodes: 3, ranges: 2 })
   })
 })
 

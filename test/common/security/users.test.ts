@@ -81,7 +81,7 @@ it.concurrent('sessions and idempotency keys are scoped to their user', async ()
 
 it.concurrent('an auth call succeeds even if connecting takes longer than its timeout', async () => {
   const access = new AuthConnection(await fixture.dialer('user-bob'), () => fixture.endpoints)
-  fixture.atEnd(async () => access.close())
+  fixture.onCleanup(async () => access.close())
   expect(await eventually(() => access.call('whoAmI', {}, 0).catch(() => null))).toMatchObject({ user: 'bob' })
 })
 

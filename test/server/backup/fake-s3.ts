@@ -6,7 +6,10 @@ import { buffer } from 'node:stream/consumers'
 const PAGE_KEYS = 2
 const FAILS_EVERY = 7
 
-/** The bucket `backups`, with pages of two keys. Now and then it is busy, or breaks off a reply. */
+/**
+ * Starts a fake S3 server with one bucket, `backups`. Listings have two keys per page. Every seventh request is
+ * throttled or truncated.
+ */
 export async function startFakeS3(): Promise<{ url: string; close(): void }> {
   const objects = new Map<string, Buffer>()
   let requests = 0

@@ -1,4 +1,4 @@
-// With HOLDFAST_TEST_S3=s3://BUCKET and the variables of AWS, this uses a real store instead of the fake one.
+// To test against real S3, set HOLDFAST_TEST_S3=s3://BUCKET and the AWS_* variables.
 import { randomUUID } from 'node:crypto'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -22,45 +22,45 @@ afterAll(() => {
   rmSync(folder, { recursive: true })
 })
 
-async function opened(location: string): Promise<BackupStore> {
+async function openForTest(location: string): Promise<BackupStore> {
   const store = await openStore(location)
   onTestFinished(() => store.close())
   return store
 }
 
 it.each([
-  ['a folder', () => opened(join(folder, 'new'))],
-  ['S3', () => opened(`${real ?? 's3://backups'}/a b/${randomUUID()}/`)],
+  ['a folder', () => openForTest(join(folder, 'new'))],
+  ['S3', () => openForTest(`${real ?? 's3://backups'}/a b/${randomUUID()}/`)],
   ['memory', async () => new MemoryBackupStore(null, new SeededRandom(1))],
-])('%s keeps, lists and removes files', async (_, open) => {
+])('%s stores, lists and removes files', async (_, open) => {
   const store = await open()
   const names = ['a.1', 'a.2', 'a.3', 'a.4', 'a.5', 'b.1']
   const contentOf = (name: string) => new Uint8Array(Buffer.from(name.repeat(10_000)))
-  expect([await store.list('parts', ''), await store.read('parts', 'a.1')]).toEqual([[], null])
-  await Promise.all(names.map((name) => store.write('parts', name, contentOf(name))))
-  await store.write('layers', 'a.1', contentOf('other'))
-  for (const name of [...names, ...names]) expect(await store.read('parts', name)).toEqual(contentOf(name))
-  expect((await store.list('parts', 'a.')).toSorted()).toEqual(names.slice(0, 5))
-  await store.remove('parts', ['a.1', 'a.2', 'a.3', 'a.4', 'never there'])
-  expect([(await store.list('parts', '')).toSorted(), await store.list('layers', '')]).toEqual([
+  expect([await store.list('chunks', ''), await store.read('chunks', 'a.1')]).toEqual([[], null])
+  await Promise.all(names.map((name) => store.write('chunks', name, contentOf(name))))
+  await store.write('manifests', 'a.1', contentOf('other'))
+  for (const name of [...names, ...names]) expect(await store.read('chunks', name)).toEqual(contentOf(name))
+  expect((await store.list('chunks', 'a.')).toSorted()).toEqual(names.slice(0, 5))
+  await store.remove('chunks', ['a.1', 'a.2', 'a.3', 'a.4', 'never there'])
+  expect([(await store.list('chunks', '')).toSorted(), await store.list('manifests', '')]).toEqual([
     ['a.5', 'b.1'],
     ['a.1'],
   ])
 })
 
-it('a wrong location is named, and is not taken for an empty one', async () => {
+it('an invalid location causes an error instead of appearing empty', async () => {
   for (const location of ['', 'gs://bucket', 's3://', join(folder, 'not mounted', 'backups')])
     await expect(openStore(location)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
-  const store = await opened('s3://no-such-bucket')
-  await expect(store.list('layers', '')).rejects.toThrow("s3://no-such-bucket can't be used: NoSuchBucket")
-  await expect(store.read('layers', 'a')).rejects.toMatchObject({ code: 'PERMISSION_DENIED' })
+  const store = await openForTest('s3://no-such-bucket')
+  await expect(store.list('manifests', '')).rejects.toThrow("s3://no-such-bucket can't be used: NoSuchBucket")
+  await expect(store.read('manifests', 'a')).rejects.toMatchObject({ code: 'PERMISSION_DENIED' })
 })
 
 if (real === undefined) {
-  it('a refusal by S3 is final at first, and an outage once a write has worked', async () => {
-    const store = await opened('s3://backups/refusals')
-    await expect(store.read('parts', 'denied')).rejects.toMatchObject({ code: 'PERMISSION_DENIED' })
-    await store.write('parts', 'a', new Uint8Array(1))
-    await expect(store.read('parts', 'denied')).rejects.toMatchObject({ code: 'UNAVAILABLE' })
+  it('AccessDenied from S3 is permanent at first, and transient once a write has succeeded', async () => {
+    const store = await openForTest('s3://backups/refusals')
+    await expect(store.read('chunks', 'denied')).rejects.toMatchObject({ code: 'PERMISSION_DENIED' })
+    await store.write('chunks', 'a', new Uint8Array(1))
+    await expect(store.read('chunks', 'denied')).rejects.toMatchObject({ code: 'UNAVAILABLE' })
   })
 }

@@ -4,18 +4,18 @@ import { afterEach, expect, it, vi } from 'vitest'
 import { plainDialer } from '../../../src/common/grpc/dialer.js'
 import { callIdentify } from '../../../src/server/peers/peer-calls.js'
 import { failureSource } from '../../../src/common/grpc/statuses.js'
-import { Bench } from '../support.js'
+import { ServerFixture } from '../support.js'
 
-const bench = new Bench()
+const fixture = new ServerFixture()
 afterEach(async () => {
   vi.restoreAllMocks()
-  await bench.clear()
+  await fixture.clear()
 })
 
 const identify = (address: string, timeoutMs = 60_000) => callIdentify(address, { timeoutMs, dialer: plainDialer })
 
 it('connection attempts share one pending DNS lookup, and do not cache its result', async () => {
-  const node = await (await bench.node()).start()
+  const node = await (await fixture.node()).start()
   const address = node.peer.replace('127.0.0.1', 'node.test')
   let answer = (_: LookupAddress[]) => {}
   const lookup = vi.spyOn(dns, 'lookup').mockReturnValue(

@@ -146,7 +146,7 @@ describe('snapshots are counted', () => {
     expect(counted).toEqual({
       'snapshot_bytes_total out': chunks().reduce((sum, { bytes }) => sum + bytes.length, 0),
       'snapshots_total out done': 1,
-      'snapshots_total out refused': 1,
+      'snapshots_total out rejected': 1,
       'snapshots_total out failed': 1,
     })
   })
@@ -165,7 +165,7 @@ describe('snapshots are counted', () => {
     expect(counted).toEqual({
       'snapshot_bytes_total in': 1,
       'snapshots_total in done': 1,
-      'snapshots_total in refused': 1,
+      'snapshots_total in rejected': 1,
       'snapshots_total in failed': 1,
     })
   })

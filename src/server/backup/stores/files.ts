@@ -3,14 +3,14 @@ import { isDiskFull } from '../../../store/storage/disk-full.js'
 import type { Files } from '../../../store/storage/files.js'
 import type { BackupStore } from '../store.js'
 
-/** Backups in the directory `root` of a file system. */
+/** Creates a `BackupStore` in the directory `root` of a file system. */
 export function filesStore(files: Files, { root, location }: { root: string; location: string }): BackupStore {
-  let made: Promise<void> | null = null
-  const make = async () => {
-    for (const directory of [root, `${root}/layers`, `${root}/parts`]) await files.makeDirectory(directory)
+  let foldersCreated: Promise<void> | null = null
+  const createFolders = async () => {
+    for (const directory of [root, `${root}/manifests`, `${root}/chunks`]) await files.makeDirectory(directory)
   }
-  const explain = (error: Error): never => {
-    made = null
+  const rethrow = (error: Error): never => {
+    foldersCreated = null
     const { code = '' } = error as NodeJS.ErrnoException
     const isWrongPath = ['EACCES', 'EPERM', 'EROFS', 'ENOTDIR', 'EEXIST'].includes(code)
     const kind = isDiskFull(error) ? 'DISK_FULL' : isWrongPath ? 'PERMISSION_DENIED' : 'UNAVAILABLE'
@@ -19,16 +19,16 @@ export function filesStore(files: Files, { root, location }: { root: string; loc
   return {
     location,
     async list(folder, prefix) {
-      return (await files.list(`${root}/${folder}`).catch(explain)).filter((name) => name.startsWith(prefix))
+      return (await files.list(`${root}/${folder}`).catch(rethrow)).filter((name) => name.startsWith(prefix))
     },
-    read: (folder, name) => files.read(`${root}/${folder}/${name}`).catch(explain),
+    read: (folder, name) => files.read(`${root}/${folder}/${name}`).catch(rethrow),
     write(folder, name, bytes) {
-      made ??= make()
-      return made.then(() => files.replace(`${root}/${folder}/${name}`, bytes)).catch(explain)
+      foldersCreated ??= createFolders()
+      return foldersCreated.then(() => files.replace(`${root}/${folder}/${name}`, bytes)).catch(rethrow)
     },
     async remove(folder, names) {
-      for (const name of names) await files.remove(`${root}/${folder}/${name}`).catch(explain)
-      if (names.length > 0) await files.syncDirectory(`${root}/${folder}`).catch(explain)
+      for (const name of names) await files.remove(`${root}/${folder}/${name}`).catch(rethrow)
+      if (names.length > 0) await files.syncDirectory(`${root}/${folder}`).catch(rethrow)
     },
     async close() {},
   }

@@ -1,28 +1,37 @@
+import { HoldfastError } from '../../../common/base/errors.js'
 import { stat } from 'node:fs/promises'
 import { basename, dirname, resolve } from 'node:path'
 import { invalidArgument } from '../../../common/base/arguments.js'
 import { openNodeFiles } from '../../../store/storage/files-node.js'
-import { Repository } from '../repository.js'
+import { BackupRepository } from '../repository.js'
 import type { BackupStore } from '../store.js'
 import { filesStore } from './files.js'
 
 /** Runs `action` on the backups in a folder, or under `s3://bucket/prefix`. */
-export async function withRepository<T>(location: string, action: (repository: Repository) => Promise<T>): Promise<T> {
+export async function withRepository<T>(location: string, action: (repository: BackupRepository) => Promise<T>): Promise<T> {
   const store = await openStore(location)
   try {
-    return await action(new Repository(store))
+    return await action(new BackupRepository(store))
   } finally {
     await store.close()
   }
 }
 
 export async function openStore(location: string): Promise<BackupStore> {
-  if (location.startsWith('s3://')) return (await import('./s3.js')).s3Store(location)
+  if (location.startsWith('s3://')) return (await import('./s3.js').catch(explainMissingSdk)).s3Store(location)
   if (/^$|^\w+:\//.test(location)) throw invalidArgument('the location', location, 'a folder, or s3://BUCKET/PREFIX')
   const path = resolve(location)
-  // It may be a volume that is not mounted.
+  // Do not create a missing parent folder: it may be a volume that is not mounted.
   const parent = await stat(dirname(path)).catch(() => null)
-  if (!parent?.isDirectory()) throw invalidArgument('the location', location, `a folder in one that exists`)
+  if (!parent?.isDirectory()) throw invalidArgument('the location', location, 'a folder whose parent exists')
   const files = await openNodeFiles(dirname(path))
   return { ...filesStore(files, { root: basename(path), location }), close: () => files.close() }
+}
+
+/** The AWS SDK is large, so it is an optional peer dependency that is loaded on demand. */
+function explainMissingSdk(error: NodeJS.ErrnoException): never {
+  if (error.code !== 'ERR_MODULE_NOT_FOUND' || !error.message.includes('@aws-sdk/client-s3')) throw error
+  const message =
+    's3:// locations need the AWS SDK, which is not installed. Run `npm install @aws-sdk/client-s3`, with --global if Holdfast is installed globally'
+  throw new HoldfastError('INVALID_ARGUMENT', message, { cause: error })
 }

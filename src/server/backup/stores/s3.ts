@@ -12,32 +12,36 @@ import { inParallel } from '../parallel.js'
 import type { BackupStore } from '../store.js'
 
 const ATTEMPTS = 8
-const SILENCE_MS = 60_000
-const DELETES_AT_ONCE = 16
-const WRONG_SETUP = [301, 400, 401, 403, 404]
+const TIMEOUT_MS = 60_000
+const DELETE_CONCURRENCY = 16
+const MISCONFIGURATION_STATUSES = [301, 400, 401, 403, 404]
 
-/** Backups under `s3://bucket/prefix`. Credentials, region and endpoint are found as by all tools of AWS. */
+/**
+ * Creates a `BackupStore` under `s3://bucket/prefix`. Credentials, region and endpoint come from the standard AWS
+ * configuration.
+ */
 export function s3Store(location: string): BackupStore {
   const [, Bucket, path = ''] = /^s3:\/\/([\w.-]+)(?:\/(.*?)\/*)?$/.exec(location) ?? []
   if (Bucket === undefined) throw invalidArgument('the location', location, 's3://BUCKET or s3://BUCKET/PREFIX')
   const { AWS_ENDPOINT_URL, AWS_ENDPOINT_URL_S3, AWS_REGION } = process.env
-  const isOfAws = !AWS_ENDPOINT_URL && !AWS_ENDPOINT_URL_S3
+  const isAws = !AWS_ENDPOINT_URL && !AWS_ENDPOINT_URL_S3
   const client = new S3Client({
-    // Other stores mostly have neither regions nor a host name for each bucket.
-    ...(isOfAws ? { followRegionRedirects: true } : { forcePathStyle: true, region: AWS_REGION || 'us-east-1' }),
-    // Nor do all know the newer checksums.
+    // Most S3-compatible stores have neither regions nor per-bucket host names.
+    ...(isAws ? { followRegionRedirects: true } : { forcePathStyle: true, region: AWS_REGION || 'us-east-1' }),
+    // Not all S3-compatible stores support the newer checksum algorithms.
     requestChecksumCalculation: 'WHEN_REQUIRED',
     responseChecksumValidation: 'WHEN_REQUIRED',
     maxAttempts: ATTEMPTS,
-    requestHandler: { connectionTimeout: SILENCE_MS, socketTimeout: SILENCE_MS },
+    requestHandler: { connectionTimeout: TIMEOUT_MS, socketTimeout: TIMEOUT_MS },
   })
   const keyOf = (folder: string, name: string) => `${path === '' ? '' : `${path}/`}${folder}/${name}`
   let hasWritten = false
-  const explain = (error: Error & { $metadata?: { httpStatusCode?: number } }): never => {
+  const rethrow = (error: Error & { $metadata?: { httpStatusCode?: number } }): never => {
     const status = error.$metadata?.httpStatusCode ?? 0
-    const isSetup = error.name !== 'RequestTimeout' && WRONG_SETUP.includes(status)
-    // Credentials that have worked expire and are renewed: a follower must outlast that.
-    const code = !hasWritten && (isSetup || error.name === 'CredentialsProviderError') ? 'PERMISSION_DENIED' : 'UNAVAILABLE'
+    const isMisconfigured = error.name !== 'RequestTimeout' && MISCONFIGURATION_STATUSES.includes(status)
+    // Once a write has succeeded, treat every error as transient, so that a continuous backup survives the renewal of
+    // expired credentials.
+    const code = !hasWritten && (isMisconfigured || error.name === 'CredentialsProviderError') ? 'PERMISSION_DENIED' : 'UNAVAILABLE'
     throw new HoldfastError(code, `${location} can't be used: ${error.name}: ${error.message}`, { cause: error })
   }
   const list = async (folder: string, prefix: string) => {
@@ -48,24 +52,24 @@ export function s3Store(location: string): BackupStore {
   }
   const read = async (Key: string, attempt: number): Promise<Uint8Array> => {
     const { Body } = await client.send(new GetObjectCommand({ Bucket, Key }))
-    // The SDK repeats a request only until the body begins.
+    // The AWS SDK does not retry a request that fails while its body is streaming.
     return Body!
       .transformToByteArray()
       .catch((error) => (attempt < ATTEMPTS ? read(Key, attempt + 1) : Promise.reject(error)))
   }
   return {
     location,
-    list: (folder, prefix) => list(folder, prefix).catch(explain),
+    list: (folder, prefix) => list(folder, prefix).catch(rethrow),
     read: (folder, name) =>
-      read(keyOf(folder, name), 1).catch((error: Error) => (error.name === 'NoSuchKey' ? null : explain(error))),
+      read(keyOf(folder, name), 1).catch((error: Error) => (error.name === 'NoSuchKey' ? null : rethrow(error))),
     async write(folder, name, Body) {
       const ContentMD5 = createHash('md5').update(Body).digest('base64')
-      await client.send(new PutObjectCommand({ Bucket, Key: keyOf(folder, name), Body, ContentMD5 })).catch(explain)
+      await client.send(new PutObjectCommand({ Bucket, Key: keyOf(folder, name), Body, ContentMD5 })).catch(rethrow)
       hasWritten = true
     },
     remove: (folder, names) =>
-      inParallel(names, DELETES_AT_ONCE, async (name) => {
-        await client.send(new DeleteObjectCommand({ Bucket, Key: keyOf(folder, name) })).catch(explain)
+      inParallel(names, DELETE_CONCURRENCY, async (name) => {
+        await client.send(new DeleteObjectCommand({ Bucket, Key: keyOf(folder, name) })).catch(rethrow)
       }),
     close: async () => client.destroy(),
   }

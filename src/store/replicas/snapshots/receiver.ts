@@ -142,7 +142,7 @@ export class SnapshotReceiver {
     if (existing !== undefined && existing.node === from && existing.offer.id === offer.id) return this.#pullAgain(existing)
     const rejection = this.#rejectionReason(offer, existing)
     if (rejection !== null) {
-      this.#count('refused')
+      this.#count('rejected')
       return this.#reject(from, offer, rejection)
     }
     if (existing !== undefined) this.#abort(existing)
@@ -370,7 +370,7 @@ export class SnapshotReceiver {
     else this.#partials.drop(partial)
   }
 
-  #count(outcome: 'done' | 'refused' | 'failed'): void {
+  #count(outcome: 'done' | 'rejected' | 'failed'): void {
     this.#deps.metrics.count('snapshots_total', 1, `in ${outcome}`)
   }
 }

@@ -297,7 +297,7 @@ export class SnapshotSender {
   onRejected(from: NodeId, message: SnapshotRejectedMessage): void {
     if (this.#find(from, message) === null) return
     this.#deps.logger.log('info', 'snapshot rejected', { range: message.range, to: from, reason: message.reason })
-    this.#end(message.id, 'refused')
+    this.#end(message.id, 'rejected')
   }
 
   #find(from: NodeId, message: { range: RangeId; from: ReplicaId; to: ReplicaId; id: number }): OutgoingSnapshot | null {
@@ -405,7 +405,7 @@ export class SnapshotSender {
     }
   }
 
-  #end(id: number, outcome: 'done' | 'refused' | 'failed'): void {
+  #end(id: number, outcome: 'done' | 'rejected' | 'failed'): void {
     const outgoing = this.#outgoing.get(id)
     if (outgoing === undefined) return
     this.#outgoing.delete(id)

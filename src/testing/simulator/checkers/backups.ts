@@ -1,6 +1,6 @@
 import type { Key, Version } from '../../../common/base/ids.js'
 import { DATA_SPAN } from '../../../common/base/keyspace.js'
-import type { Repository } from '../../../server/backup/repository.js'
+import type { BackupRepository } from '../../../server/backup/repository.js'
 import { recordsOf } from '../../../server/backup/restore.js'
 import type { StateRecord } from '../../../store/kv/types.js'
 import type { SeededRandom } from '../world/random.js'
@@ -13,7 +13,7 @@ const VERSIONS_SAMPLED = 12
  * data at those times. Returns the sampled versions.
  */
 export async function checkBackups(
-  repository: Repository,
+  repository: BackupRepository,
   model: RecordsModel,
   { random, report }: { random: SeededRandom; report(violation: string): void },
 ): Promise<readonly Version[]> {
@@ -24,7 +24,7 @@ export async function checkBackups(
     const covered = versions.filter((version) => catalog.covers(version))
     return covered.length === 0 ? [] : Array.from({ length: VERSIONS_SAMPLED / 2 }, () => random.pick(covered))
   }
-  const sampled = [...new Set([catalog.newest!, ...sample(catalog.layers.map(({ to }) => to)), ...sample(written)])]
+  const sampled = [...new Set([catalog.newest!, ...sample(catalog.backups.map(({ to }) => to)), ...sample(written)])]
   for (const version of sampled) {
     const newest = new Map<Key, StateRecord>()
     for await (const records of recordsOf(repository, catalog.plan(version), [DATA_SPAN])) {

@@ -1,8 +1,8 @@
 import type { ClientCore } from '../../../client/core.js'
 import { DATA_SPAN } from '../../../common/base/keyspace.js'
 import { LAST_VERSION } from '../../../common/base/version.js'
-import { Backup, isPassing } from '../../../server/backup/backup.js'
-import { Repository } from '../../../server/backup/repository.js'
+import { BackupJob, isTransient } from '../../../server/backup/backup-job.js'
+import { BackupRepository } from '../../../server/backup/repository.js'
 import type { SimCluster } from '../cluster.js'
 import { MemoryBackupStore } from '../world/backup-store.js'
 import type { SimProcess } from '../world/process.js'
@@ -19,7 +19,7 @@ const LARGE_QUEUES = { clientRequestsWaitingMax: 1_000, clientBytesWaitingMax: 1
  */
 export class BackupWorkload {
   readonly store: MemoryBackupStore
-  readonly repository: Repository
+  readonly repository: BackupRepository
   readonly #cluster: SimCluster
   readonly #random: SeededRandom
   readonly #client: ReturnType<SimCluster['clientCore']>
@@ -30,7 +30,7 @@ export class BackupWorkload {
     this.#random = random
     this.#client = cluster.clientCore(undefined, undefined, LARGE_QUEUES)
     this.store = new MemoryBackupStore(this.#clock, random.fork('store'))
-    this.repository = new Repository(this.store)
+    this.repository = new BackupRepository(this.store)
   }
 
   get core(): ClientCore {
@@ -42,15 +42,15 @@ export class BackupWorkload {
   }
 
   /** Creates a backup job that `signal` aborts. */
-  backup(signal?: AbortSignal): Backup {
+  backup(signal?: AbortSignal): BackupJob {
     const { limits, clientCounters } = this.#cluster
     const call = { timeout: TIMEOUT_MS, signal }
-    return new Backup({
+    return new BackupJob({
       source: { core: this.core, clock: this.#clock, call, limits, policy: async () => NO_USERS },
       repository: this.repository,
       random: this.#random,
       note: (text) => clientCounters.count(`backup: ${text.replace(/.*[;:] /, '')}`),
-      partBytes: this.#random.pick([1_000, 4_000, 100_000]),
+      chunkBytes: this.#random.pick([1_000, 4_000, 100_000]),
     })
   }
 
@@ -62,7 +62,7 @@ export class BackupWorkload {
     )
     const takeSnapshots = async () => {
       while (!signal.aborted) {
-        await this.#round(signal).catch((error: unknown) => (isPassing(error) ? null : Promise.reject(error)))
+        await this.#round(signal).catch((error: unknown) => (isTransient(error) ? null : Promise.reject(error)))
         this.store.operationsLeft = Number.POSITIVE_INFINITY
       }
     }
@@ -79,10 +79,10 @@ export class BackupWorkload {
     await new Promise<void>((resolve) => this.#clock.setTimer(random.between(0, 5_000), resolve))
     if (random.chance(0.3)) this.store.operationsLeft = random.below(20)
     const applied = [...records.visible(DATA_SPAN, LAST_VERSION).values()]
-    const { layer } = await this.backup(signal).picture({ isFull: random.chance(0.25) })
-    clientCounters.count(`backup ${layer.kind}`)
-    const missed = applied.find(({ version }) => version > layer.to)
-    if (missed !== undefined) this.#cluster.report(`a backup at ${layer.to} lacks the earlier write ${missed.version}`)
+    const { backup } = await this.backup(signal).snapshot({ isFull: random.chance(0.25) })
+    clientCounters.count(`backup ${backup.kind}`)
+    const missed = applied.find(({ version }) => version > backup.to)
+    if (missed !== undefined) this.#cluster.report(`a backup at ${backup.to} lacks the earlier write ${missed.version}`)
     if (random.chance(0.2)) await this.repository.prune(random.pick([10_000, 30_000]))
   }
 }

@@ -1,7 +1,7 @@
 import { HoldfastError } from '../../../common/base/errors.js'
 import type { Clock } from '../../../common/base/ports.js'
-import { Repository } from '../../../server/backup/repository.js'
-import type { BackupStore, Folder } from '../../../server/backup/store.js'
+import { BackupRepository } from '../../../server/backup/repository.js'
+import type { BackupStore, BackupFolder } from '../../../server/backup/store.js'
 import type { SeededRandom } from './random.js'
 
 const LATENCY_MS_MAX = 5
@@ -25,13 +25,13 @@ export class MemoryBackupStore implements BackupStore {
   }
 
   /** Returns a repository over a copy of the files, which can be read without advancing virtual time. */
-  snapshotRepository(): Repository {
+  snapshotRepository(): BackupRepository {
     const copy = new MemoryBackupStore(null, this.#random)
     for (const [path, bytes] of this.files) copy.files.set(path, bytes)
-    return new Repository(copy)
+    return new BackupRepository(copy)
   }
 
-  list(folder: Folder, prefix: string): Promise<readonly string[]> {
+  list(folder: BackupFolder, prefix: string): Promise<readonly string[]> {
     return this.#do(() =>
       [...this.files.keys()].flatMap((path) =>
         path.startsWith(`${folder}/${prefix}`) ? path.slice(folder.length + 1) : [],
@@ -39,15 +39,15 @@ export class MemoryBackupStore implements BackupStore {
     )
   }
 
-  read(folder: Folder, name: string): Promise<Uint8Array | null> {
+  read(folder: BackupFolder, name: string): Promise<Uint8Array | null> {
     return this.#do(() => this.files.get(`${folder}/${name}`) ?? null)
   }
 
-  write(folder: Folder, name: string, bytes: Uint8Array): Promise<void> {
+  write(folder: BackupFolder, name: string, bytes: Uint8Array): Promise<void> {
     return this.#do(() => void this.files.set(`${folder}/${name}`, new Uint8Array(bytes)))
   }
 
-  async remove(folder: Folder, names: readonly string[]): Promise<void> {
+  async remove(folder: BackupFolder, names: readonly string[]): Promise<void> {
     for (const name of names) await this.#do(() => this.files.delete(`${folder}/${name}`))
   }
 

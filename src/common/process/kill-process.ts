@@ -1,0 +1,14 @@
+import { isMainThread } from 'node:worker_threads'
+
+/**
+ * Kills this process immediately, without running exit handlers. `process.exit` would wait for queued writes, and for
+ * threads that may be stuck in an fsync.
+ */
+export function killProcess(): never {
+  process.kill(process.pid, 'SIGKILL')
+  // Only PID 1 of a container gets here, because it ignores its own signals. An abort falls back to a CPU fault, which
+  // does kill it.
+  if (isMainThread) process.abort()
+  // A worker thread cannot abort. Block it forever instead, so that the node's health checks fail.
+  for (;;) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0)
+}

@@ -1,0 +1,67 @@
+import type { AuditFields } from '../../common/access/audit.js'
+import { type Policy, replaceByName, withoutRole } from '../../common/access/policy.js'
+import { HoldfastError } from '../../common/base/errors.js'
+import { randomText } from '../../common/security/passwords.js'
+import type { UserStore } from '../../common/security/users.js'
+import { type AuthHandler, audited, type CallContext } from './unary/handlers.js'
+
+/**
+ * Implements the gRPC Auth service: login, users and roles. The auth interceptor has already checked the permission
+ * that each method declares.
+ */
+export function createAuthHandler(users: UserStore): AuthHandler {
+  const change = async (call: CallContext, action: string, fields: AuditFields, edit: (policy: Policy) => Policy) => ({
+    changed: await audited(users.change(edit, call), (outcome) => call.principal.logChange(action, outcome, fields)),
+  })
+  return {
+    login: async ({ app }, { principal }) => users.issueToken(principal.identity, app),
+    whoAmI: async (_, { principal }) => ({ user: principal.user, permissions: principal.identity.permissions().texts }),
+    async identify({ app, ...claim }, { principal }) {
+      principal.requireApp('host', app)
+      const expiresInMs = () => Math.max(0, Math.floor(users.remainingMs))
+      try {
+        const { user, permissions } = await users.identify(claim, principal.from, { app })
+        return { user, permissions: permissions().forApp(app), rejection: null, expiresInMs: expiresInMs() }
+      } catch (error) {
+        if (!(error instanceof HoldfastError) || error.code !== 'UNAUTHENTICATED') throw error
+        return { user: '', permissions: [], rejection: error.message, expiresInMs: expiresInMs() }
+      }
+    },
+    async list(_, call) {
+      const policy = await users.policy(call)
+      return {
+        roles: policy.roles,
+        users: policy.users.map(({ name, roles, hash }) => ({ name, roles, hasPassword: hash !== null })),
+      }
+    },
+    async putUser({ name, roles, keepRoles, password }, call) {
+      const roleUpdate = { ...(!keepRoles && { roles }) }
+      const newCredentials = { hash: password ? await users.passwords.hash(password) : null, stamp: randomText() }
+      return change(call, 'user put', { name, ...roleUpdate, changesPassword: password !== null }, (policy) => {
+        const before = policy.users.find((user) => user.name === name) ?? { name, roles: [], ...newCredentials }
+        return {
+          ...policy,
+          users: replaceByName(policy.users, name, { ...before, ...roleUpdate, ...(password !== null && newCredentials) }),
+        }
+      })
+    },
+    deleteUser: ({ name }, call) =>
+      change(call, 'user delete', { name }, (policy) => ({ ...policy, users: replaceByName(policy.users, name, null) })),
+    putRole({ name, permissions }, call) {
+      const withoutKeys = permissions.map((permission) => /^(?:(?:call|view|inspect|repair|host):.*|\w*)/.exec(permission)![0])
+      const edit = (policy: Policy) => ({ ...policy, roles: replaceByName(policy.roles, name, { name, permissions }) })
+      return change(call, 'role put', { name, permissions: withoutKeys }, edit)
+    },
+    deleteRole: ({ name }, call) => change(call, 'role delete', { name }, (policy) => withoutRole(policy, name)),
+    dump: async (_, call) => ({ json: JSON.stringify(await users.policy(call)) }),
+    load: ({ json }, call) => change(call, 'auth import', {}, () => parseDump(json)),
+  }
+}
+
+function parseDump(json: string): Policy {
+  try {
+    return { ...(JSON.parse(json) as Policy) }
+  } catch {
+    throw new HoldfastError('INVALID_ARGUMENT', 'the input is not valid JSON; expected the output of `holdfast auth export`')
+  }
+}

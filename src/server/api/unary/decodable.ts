@@ -1,0 +1,49 @@
+import { assertNever } from '../../../common/base/assert.js'
+import { HoldfastError } from '../../../common/base/errors.js'
+import type { Key } from '../../../common/base/ids.js'
+import { decodeKey, isStoredKey } from '../../../client/data/keys.js'
+import { decodeValue } from '../../../client/data/values.js'
+import type { Write } from '../../../common/protocol/writes.js'
+import { checkMsgpack } from '../../../common/base/msgpack.js'
+
+/**
+ * Rejects writes whose keys or values the SDK could not decode. Callers in other languages do their own encoding, and
+ * could otherwise store data that breaks readers.
+ *
+ * @throws HoldfastError INVALID_ARGUMENT
+ */
+export function checkDecodable(writes: readonly Write[]): void {
+  for (const write of writes) {
+    switch (write.kind) {
+      case 'put':
+        checkKey(write.key)
+        checkValue(write)
+        break
+      case 'increment':
+        checkKey(write.key)
+        break
+      case 'delete':
+        break
+      default:
+        assertNever(write)
+    }
+  }
+}
+
+function checkKey(key: Key): void {
+  if (!isStoredKey(decodeKey(key))) return
+  const message =
+    'the key is not a valid tuple, which KEY_TYPE_TUPLE requires: encode it as one, or use KEY_TYPE_RAW'
+  throw new HoldfastError('INVALID_ARGUMENT', message)
+}
+
+function checkValue({ codec, value }: Extract<Write, { kind: 'put' }>): void {
+  try {
+    if (codec === 'msgpack') checkMsgpack(value)
+    decodeValue(value, codec)
+  } catch (error) {
+    const reason = ((error as Error).cause ?? error) as Error
+    const message = `the value is not valid ${codec}: ${reason.message}. Correct it, or store it with CODEC_BYTES`
+    throw new HoldfastError('INVALID_ARGUMENT', message, { cause: error })
+  }
+}

@@ -1,0 +1,49 @@
+import type { Key, Version } from '../../common/base/ids.js'
+import { contains } from '../../common/base/span.js'
+import { decodeKey, encodeKey } from '../../client/data/keys.js'
+import { storedSpan } from '../../client/scans/spans.js'
+import { appKeys, type RestoredRow } from '../../common/base/app-keys.js'
+import { encodeValue } from '../../client/data/values.js'
+import type { StateRecord } from '../../store/kv/types.js'
+
+export const APP_INDEX_SPAN = storedSpan({ prefix: appKeys.apps() })
+
+/**
+ * Computes the writes that pause all apps in a restored cluster, which are its only difference from the backup. The
+ * original cluster may still be running. So each app gets a row that keeps hosts from starting and repeating its
+ * pending work, and loses its host rows, which would route callers to the original's hosts.
+ */
+export class AppPauser {
+  /** The newest record of each app in the index. */
+  readonly #apps = new Map<string, { readonly version: Version; readonly exists: boolean }>()
+  /** Maps the key of each host row to its app. */
+  readonly #hosts = new Map<Key, string>()
+
+  /** Notes the apps and hosts among the restored records. */
+  observe(records: readonly StateRecord[]): void {
+    for (const { key, version, value } of records) {
+      const isApp = contains(APP_INDEX_SPAN, key)
+      if (!isApp && !key.includes('hosts')) continue
+      const decoded = decodeKey(key)
+      if (!Array.isArray(decoded)) continue
+      const [group, second, third] = decoded as unknown[]
+      if (isApp && typeof second === 'string' && version > (this.#apps.get(second)?.version ?? 0))
+        this.#apps.set(second, { version, exists: value !== null })
+      const [, app] = Array.isArray(group) ? (group as unknown[]) : []
+      if (typeof app === 'string' && typeof third === 'string' && key === encodeKey(appKeys.hosts(app, third)))
+        this.#hosts.set(key, app)
+    }
+  }
+
+  /** Returns the rows to write, once all records have been observed. */
+  rows(restored: RestoredRow): Omit<StateRecord, 'version'>[] {
+    const apps = new Set([...this.#apps].flatMap(([app, { exists }]) => (exists ? app : [])))
+    const hosts = [...this.#hosts].filter(([, app]) => apps.has(app))
+    return [
+      ...hosts.map(([key]) => ({ key, codec: 'bytes', value: null }) as const),
+      ...[...apps].map(
+        (app) => ({ key: encodeKey(appKeys.restored(app)), codec: 'msgpack', value: encodeValue(restored, 'msgpack') }) as const,
+      ),
+    ]
+  }
+}

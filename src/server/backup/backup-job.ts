@@ -1,0 +1,193 @@
+import { errorCatalogue, HoldfastError } from '../../common/base/errors.js'
+import { NO_VERSION, type Version } from '../../common/base/ids.js'
+import { type Random, randomBelow } from '../../common/base/ports.js'
+import { LAST_VERSION, nextVersion } from '../../common/base/version.js'
+import { writeChanges } from './changes.js'
+import { PreviousKeys, type StoredBackup } from './previous-keys.js'
+import { BackupWriter, CHUNK_BYTES } from './backup-writer.js'
+import { type BackupCatalog, type BackupInfo, formatVersionTime } from './catalog.js'
+import { HistoryDivergedError, writeSnapshot } from './snapshot.js'
+import { CorruptBackupError, type Manifest, type RangeSummary, type BackupRepository, BACKUP_DURATION_MS_MAX } from './repository.js'
+import { closePointInTime, withPinnedHistory, isHistoryGone, type PointInTime, type BackupSource } from './source.js'
+
+/**
+ * Maximum length of a chain of one full backup and its incrementals. Bounds the memory of a backup and the work of a
+ * restore.
+ */
+const CHAIN_LENGTH_MAX = 32
+const RETRY_MS_MAX = 10_000
+
+export interface BackupJobDeps {
+  readonly source: BackupSource
+  readonly repository: BackupRepository
+  readonly random: Random
+  /** Tells the user why a backup is being retried, or is of a different kind than expected. */
+  note(text: string): void
+  /** Target size of a chunk. Defaults to `CHUNK_BYTES`. */
+  readonly chunkBytes?: number
+}
+
+export interface BackupResult {
+  readonly backup: BackupInfo
+  readonly manifest: Manifest
+}
+
+/**
+ * Backs up a running cluster to a repository. Each backup is atomic: after any failure, it exists either completely or
+ * not at all.
+ */
+export class BackupJob {
+  readonly #deps: BackupJobDeps
+
+  constructor(deps: BackupJobDeps) {
+    this.#deps = deps
+  }
+
+  /**
+   * Writes a snapshot that contains every write acknowledged before the call. It is incremental if possible.
+   *
+   * @throws HoldfastError WRONG_CLUSTER if the repository belongs to another cluster, or any error of the cluster or
+   * the backup store.
+   */
+  async snapshot({ isFull = false } = {}): Promise<BackupResult> {
+    const catalog = await this.#catalog()
+    const chain = catalog.chainAt(LAST_VERSION)
+    const point = await closePointInTime(this.#deps.source, catalog.newest ?? NO_VERSION)
+    return withPinnedHistory(this.#deps.source, point, point.version, async () => {
+      if (isFull || chain.length === 0) return this.#writeSnapshot(point, [])
+      try {
+        if (chain.length < CHAIN_LENGTH_MAX) return await this.#writeSnapshot(point, chain)
+        this.#deps.note(`taking a full backup after ${chain.length - 1} incremental ones`)
+      } catch (error) {
+        if (!(error instanceof CorruptBackupError || error instanceof HistoryDivergedError)) throw error
+        this.#deps.note(`${error.message}; taking a full backup instead`)
+      }
+      return this.#writeSnapshot(point, [])
+    })
+  }
+
+  /**
+   * Backs up continuously: every `intervalMs`, writes all changes since the previous backup, until the source's signal
+   * is aborted. Falls back to a snapshot if the cluster no longer has those changes. Retries during outages of the
+   * cluster or the backup store.
+   */
+  async follow(intervalMs: number, onWritten: (written: BackupResult) => void): Promise<void> {
+    const { source, repository, note } = this.#deps
+    const { call, clock } = source
+    let base: BackupInfo | undefined
+    let resumeVersions: readonly Version[] = []
+    while (!call.signal?.aborted) {
+      // Measure the interval from the start of the round, because the history that a long round has pinned is
+      // garbage-collected soon after it ends.
+      let nextMs = clock.monotonicMs() + intervalMs
+      try {
+        // Changes are useless without their full backup, which is gone if the location was emptied or moved.
+        if (base === undefined || !(await repository.has(base))) {
+          const catalog = await this.#catalog()
+          base = catalog.chainAt(LAST_VERSION)[0]
+          if (!resumeVersions.some((version) => catalog.covers(version))) resumeVersions = catalog.resumeVersions
+        }
+        const written = await this.#round(resumeVersions)
+        resumeVersions = [written.backup.to]
+        if (written.backup.kind !== 'changes') base = undefined
+        onWritten(written)
+      } catch (error) {
+        if (call.signal?.aborted) return
+        if (!isTransient(error)) throw error
+        note(`${error.message} (${error.code}); trying again`)
+        nextMs = clock.monotonicMs() + Math.min(intervalMs, RETRY_MS_MAX)
+      }
+      await this.#sleep(Math.max(0, Math.ceil(nextMs - clock.monotonicMs())))
+    }
+  }
+
+  /** Backs up the changes from the first of `resumeVersions` that the cluster still has, or else takes a snapshot. */
+  async #round(resumeVersions: readonly Version[]): Promise<BackupResult> {
+    for (const from of resumeVersions) {
+      const written = await this.#writeChanges(from)
+      if (written !== null) return written
+    }
+    return this.snapshot()
+  }
+
+  async #catalog(): Promise<BackupCatalog> {
+    const { source, repository } = this.#deps
+    return repository.catalog((await source.core.ready(source.call)).cluster)
+  }
+
+  async #writeSnapshot(point: PointInTime, chain: readonly BackupInfo[]): Promise<BackupResult> {
+    const { source, repository } = this.#deps
+    const stored: StoredBackup[] = []
+    for (const backup of chain) stored.push({ backup, chunks: (await repository.manifest(backup)).chunks })
+    const from = chain.at(-1)?.to ?? NO_VERSION
+    const written = await this.#write(
+      { kind: chain.length === 0 ? 'full' : 'incremental', from, to: point.version },
+      (writer) =>
+        writeSnapshot(source, point, { writer, previousKeys: (span) => new PreviousKeys(repository, stored, span) }),
+    )
+    if ((await this.#catalog()).chainAt(point.version).at(-1)?.to === point.version) return written
+    throw new CorruptBackupError(written.backup, 'the backup that it builds on was deleted while it was being written')
+  }
+
+  /** Backs up the changes after `from`. Returns null if the cluster no longer has them. */
+  async #writeChanges(from: Version): Promise<BackupResult | null> {
+    const { source, note } = this.#deps
+    const point = await closePointInTime(source, from)
+    const fill = (writer: BackupWriter) => writeChanges(source, point, writer).then(() => [])
+    const write = () => this.#write({ kind: 'changes', from, to: point.version }, fill)
+    return withPinnedHistory(source, point, nextVersion(from), write).catch((error: unknown) => {
+      if (!isHistoryGone(error)) throw error
+      note(`the changes since ${formatVersionTime(from)} are no longer kept: points in time between then and the next backup cannot be restored`)
+      return null
+    })
+  }
+
+  async #write(
+    extent: Pick<BackupInfo, 'kind' | 'from' | 'to'>,
+    fill: (writer: BackupWriter) => Promise<readonly RangeSummary[]>,
+  ): Promise<BackupResult> {
+    const { source, repository, random, chunkBytes = CHUNK_BYTES } = this.#deps
+    const { cluster } = await source.core.ready(source.call)
+    const backup = {
+      ...extent,
+      cluster,
+      nonce: randomBelow(random, 2 ** 32)
+        .toString(16)
+        .padStart(8, '0'),
+    }
+    const writer = new BackupWriter(repository, backup, chunkBytes)
+    const deadlineMs = source.clock.wallMs() + BACKUP_DURATION_MS_MAX
+    const writeChunks = async (): Promise<Manifest> => {
+      const policy = await source.policy()
+      const ranges = await fill(writer)
+      if (source.clock.wallMs() <= deadlineMs) return { chunks: writer.chunks, ranges, policy }
+      throw new HoldfastError('DEADLINE_EXCEEDED', 'the backup has taken more than a day, so its chunks may have been pruned')
+    }
+    const manifest = await writeChunks().catch(async (error: unknown) => {
+      // If this fails too, a later prune removes the chunks.
+      await repository.abandon(backup).catch(() => {})
+      throw error
+    })
+    await repository.commit(backup, manifest)
+    return { backup, manifest }
+  }
+
+  #sleep(ms: number): Promise<void> {
+    const { clock, call } = this.#deps.source
+    return new Promise((resolve) => {
+      const end = () => {
+        cancel()
+        call.signal?.removeEventListener('abort', end)
+        resolve()
+      }
+      const cancel = clock.setTimer(call.signal?.aborted ? 0 : ms, end)
+      call.signal?.addEventListener('abort', end)
+    })
+  }
+}
+
+/** Whether a retry may succeed. */
+export function isTransient(error: unknown): error is HoldfastError {
+  if (!(error instanceof HoldfastError)) return false
+  return errorCatalogue[error.code].retry !== 'never' || ['CLOCK_SKEW', 'COMPACTED'].includes(error.code)
+}

@@ -1,0 +1,45 @@
+import type { Files } from '../../store/storage/files.js'
+import { type NodeIdentity, CorruptIdentityError, newIdentity, readIdentity, writeIdentity } from '../../store/storage/identity.js'
+import type { Dialer } from '../../common/grpc/dialer.js'
+import { callIdentify } from '../peers/peer-calls.js'
+import { newToken } from '../node/real-ports.js'
+
+export interface LoadIdentityDeps {
+  readonly files: Files
+  readonly dialer: Dialer
+  readonly dataDir: string
+  /** Peer addresses in --join. */
+  readonly join: readonly string[]
+  /** This node's advertised peer address. */
+  readonly peerAddress: string
+}
+
+/** A running node answers well within this time. */
+const IDENTIFY_TIMEOUT_MS = 2_000
+
+/**
+ * Reads this node's identity, or creates one in a new data directory. A new token is made durable before any peer sees
+ * it, because cluster membership is bound to the token.
+ *
+ * @throws CorruptIdentityError with the command that repairs the directory. The command includes the node's id if a
+ * peer recognizes its address.
+ */
+export async function loadOrCreateIdentity(deps: LoadIdentityDeps): Promise<NodeIdentity> {
+  const { files } = deps
+  const stored = await readIdentity(files).catch(async (error: unknown) => {
+    throw error instanceof CorruptIdentityError ? new CorruptIdentityError(error.reason, await rejoinArguments(deps)) : error
+  })
+  if (stored !== null) return stored
+  const created = newIdentity(newToken())
+  await writeIdentity(files, created)
+  return created
+}
+
+async function rejoinArguments({ dataDir, join, peerAddress, dialer }: LoadIdentityDeps): Promise<string> {
+  for (const address of join.filter((each) => each !== peerAddress)) {
+    const response = await callIdentify(address, { timeoutMs: IDENTIFY_TIMEOUT_MS, dialer }).catch(() => null)
+    const node = response?.nodes.find((each) => each.peerAddress === peerAddress)?.node
+    if (node !== undefined) return `${dataDir} --node ${node} --join ${address}`
+  }
+  return `${dataDir} --node ID --join PEER`
+}

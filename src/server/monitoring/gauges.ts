@@ -1,0 +1,104 @@
+import { anonymousBytes } from '../../store/storage/memory.js'
+import type { StoreStats } from '../../store/replicas/stats.js'
+import type { Certificates } from '../../common/security/certificates.js'
+import type { ClientStats, ClientServer } from '../api/client-server.js'
+import type { PeerServer } from '../peers/peer-server.js'
+import type { Readiness } from './readiness.js'
+import type { SampledGauge } from './metrics.js'
+import type { OpenNode } from '../node/open-node.js'
+
+/** The components of a node that the gauges read. Each is null until it has been opened. */
+export interface GaugeSources {
+  readonly open: OpenNode | null
+  readonly clients: ClientServer | null
+  readonly peerServer: PeerServer | null
+  readonly certificates: Certificates | null
+  ready(stats: StoreStats): Readiness
+}
+
+/**
+ * Defines the gauges of a node, by name without the prefix. They are computed on each scrape, and are 0 until their
+ * source is open.
+ */
+export function nodeGauges(sources: GaugeSources): Readonly<Record<string, SampledGauge>> {
+  let cachedStats: StoreStats | null = null
+  const fromStats = <Value>(value: (stats: StoreStats) => Value, fallback: Value): Value => {
+    const { open } = sources
+    if (open === null) return fallback
+    // Computing the stats iterates over all active replicas. A scrape samples all gauges in one tick, so cache them for
+    // that long.
+    if (cachedStats === null)
+      setImmediate(() => {
+        cachedStats = null
+      })
+    cachedStats ??= open.store.stats()
+    return value(cachedStats)
+  }
+  const store = (help: string, value: (stats: StoreStats) => number): SampledGauge => ({
+    help,
+    sample: () => fromStats(value, 0),
+  })
+  const client = (help: string, value: (stats: ClientStats) => number): SampledGauge => ({
+    help,
+    sample: () => {
+      const { clients } = sources
+      return clients === null ? 0 : value(clients.stats())
+    },
+  })
+  return {
+    certificate_expiry_seconds: {
+      help: 'Time until the certificate of this node or its CA expires; +Inf without TLS',
+      sample: () => Math.floor(((sources.certificates?.expiresMs ?? Number.POSITIVE_INFINITY) - Date.now()) / 1_000),
+    },
+    anonymous_memory_bytes: {
+      help: 'Resident memory of the process, excluding mapped files such as LevelDB tables (Linux); elsewhere all resident memory',
+      sample: () => anonymousBytes() ?? process.memoryUsage.rss(),
+    },
+    ready: store('1 if /readyz returns 200, else 0', (now) => (sources.ready(now).ready ? 1 : 0)),
+    replicas: store('Replicas on this node', ({ replicas }) => replicas),
+    replicas_quiescent: store('Quiescent replicas, which are idle and need no heartbeats', ({ quiescent }) => quiescent),
+    leaders: store('Ranges that this node leads', ({ leaders }) => leaders),
+    ranges_without_leader: store('Ranges on this node without a known leader', ({ leaderless }) => leaderless.length),
+    pending_proposals: store('Writes that are queued or being replicated', ({ proposals }) => proposals),
+    pending_proposal_bytes: store('Size of the writes that are queued or being replicated', ({ proposalBytes }) => proposalBytes),
+    pending_reads: store('Reads waiting for leadership to be confirmed or for entries to be applied', ({ reads }) => reads),
+    pending_disk_reads: store('Reads waiting for the disk', ({ coldReads }) => coldReads),
+    pending_peer_frames: store('Frames from other nodes waiting to be processed', ({ frames }) => frames),
+    disk_full: store('1 if the disk has no free space for writes, else 0', ({ diskFull }) => (diskFull ? 1 : 0)),
+    write_buffer_bytes: store('Size of the applied writes not yet flushed to the state database', ({ writeBufferBytes }) => writeBufferBytes),
+    wal_size_bytes: store('Total size of the WAL segments', ({ walBytes }) => walBytes),
+    raft_uncommitted_entries: store('Raft log entries not known to be committed, over all ranges', ({ uncommitted }) => uncommitted.sum),
+    raft_uncommitted_entries_max: store('Most uncommitted Raft log entries in one range', ({ uncommitted }) => uncommitted.max),
+    raft_unapplied_entries: store('Committed Raft log entries not yet applied, over all ranges', ({ unapplied }) => unapplied.sum),
+    raft_unapplied_entries_max: store('Most unapplied Raft log entries in one range', ({ unapplied }) => unapplied.max),
+    history_pinned_seconds: store(
+      'Longest time by which readers delay MVCC garbage collection in a range that this node leads',
+      ({ historyHeldMs }) => historyHeldMs / 1_000,
+    ),
+    clock_offset_seconds: store(
+      'Offset of the local clock from the median of all nodes; positive if ahead',
+      ({ clockAheadMs }) => clockAheadMs / 1_000,
+    ),
+    snapshots_in_progress: {
+      help: 'Raft snapshots being received (in) or sent (out)',
+      label: 'direction',
+      sample: () => ({ ...fromStats(({ snapshots }) => snapshots, { in: 0, out: 0 }) }),
+    },
+    client_connections: client('Open client connections', ({ connections }) => connections),
+    client_requests_in_flight: client('Client requests in flight', ({ requests }) => requests),
+    client_request_bytes: client('Size of the client requests in flight', ({ requestBytes }) => requestBytes),
+    client_unread_response_bytes: client('Size of the responses that clients have not yet read', ({ replyBytes }) => replyBytes),
+    peer_connections: {
+      help: 'Connections to and from other nodes',
+      label: 'direction',
+      sample: () => ({
+        out: sources.open?.peers.stats().connections ?? 0,
+        in: sources.peerServer?.connections ?? 0,
+      }),
+    },
+    peer_unsent_bytes: {
+      help: 'Size of the data queued for sending to other nodes',
+      sample: () => sources.open?.peers.stats().unsentBytes ?? 0,
+    },
+  }
+}

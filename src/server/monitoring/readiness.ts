@@ -1,0 +1,40 @@
+import type { RangeId } from '../../common/base/ids.js'
+import type { StoreStats } from '../../store/replicas/stats.js'
+
+/** The lifecycle of a node: `starting` until `startNode` returns, and `draining` while it shuts down. */
+export type NodePhase = 'starting' | 'running' | 'draining'
+
+/** The response of /readyz: whether this node should receive traffic and, if not, why. */
+export type Readiness =
+  | { readonly ready: true }
+  | {
+      readonly ready: false
+      readonly reason:
+        | 'starting'
+        | 'draining'
+        | 'no cluster'
+        | 'no replicas'
+        | 'disk full'
+        | 'ranges without a known leader'
+      readonly ranges?: readonly RangeId[]
+    }
+
+/**
+ * Determines whether a node is ready. `isMember` is true once it has a node id, and `stats` is null until its store is
+ * open.
+ */
+export function readinessOf(node: {
+  readonly phase: NodePhase
+  readonly isMember: boolean
+  readonly stats: StoreStats | null
+}): Readiness {
+  if (node.phase === 'draining') return { ready: false, reason: 'draining' }
+  if (node.phase === 'running' && !node.isMember) return { ready: false, reason: 'no cluster' }
+  if (node.phase === 'starting' || node.stats === null) return { ready: false, reason: 'starting' }
+  const { replicas, diskFull, leaderless } = node.stats
+  // Every member gets a replica of the meta range. Until then, it cannot route requests.
+  if (replicas === 0) return { ready: false, reason: 'no replicas' }
+  if (diskFull) return { ready: false, reason: 'disk full' }
+  if (leaderless.length > 0) return { ready: false, reason: 'ranges without a known leader', ranges: leaderless }
+  return { ready: true }
+}

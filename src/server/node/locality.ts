@@ -1,0 +1,37 @@
+import { invalidArgument } from '../../common/base/arguments.js'
+import type { Site } from '../../store/replicas/store-options.js'
+import { capacityBytesOf } from '../../store/storage/data-directory.js'
+
+const TIERS_MAX = 6
+
+/**
+ * Validates the tiers of a locality, such as `['region=eu', 'zone=a']`.
+ *
+ * @throws HoldfastError INVALID_ARGUMENT
+ */
+export function checkLocality(locality: readonly string[]): void {
+  const invalid = locality.find((tier) => !/^[\w-]{1,32}=[\w.:-]{1,100}$/.test(tier))
+  if (invalid !== undefined) throw invalidArgument('a locality tier', invalid, 'name=value, such as zone=a')
+  if (locality.length > TIERS_MAX) throw invalidArgument('locality', locality, `at most ${TIERS_MAX} tiers`)
+  const names = new Set(locality.map((tier) => tier.split('=')[0]))
+  if (names.size < locality.length) throw invalidArgument('locality', locality, 'each name once')
+  if (locality.slice(0, -1).some(isHost)) throw invalidArgument('locality', locality, 'the widest first, and the host last')
+}
+
+/**
+ * Returns the node's locality and disk capacity, for the allocator. `host` is the host of its advertised peer address.
+ */
+export async function siteOf(
+  options: { dataDir: string; locality?: readonly string[] | undefined },
+  host: string,
+): Promise<Site> {
+  const { dataDir, locality = [] } = options
+  return {
+    locality: locality.some(isHost) ? locality : [...locality, `host=${host}`],
+    capacityBytes: await capacityBytesOf(dataDir),
+  }
+}
+
+function isHost(tier: string): boolean {
+  return tier.startsWith('host=')
+}

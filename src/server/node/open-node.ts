@@ -1,0 +1,157 @@
+import { join } from 'node:path'
+import type { NodeInfo } from '../../common/base/descriptor.js'
+import type { HoldfastError } from '../../common/base/errors.js'
+import type { IncarnationId, NodeId } from '../../common/base/ids.js'
+import type { Limits } from '../../common/base/limits.js'
+import { OverloadDetector } from '../../common/base/overload.js'
+import type { Clock, Fatal, Logger, Metrics } from '../../common/base/ports.js'
+import { RANGE_VERSION } from '../../common/base/range-version.js'
+import type { NodeSecurity } from '../../common/protocol/status.js'
+import type { Roster } from '../../store/replicas/ports.js'
+import { knownState } from '../../store/replicas/state/known-state.js'
+import { Store } from '../../store/replicas/store.js'
+import type { Site } from '../../store/replicas/store-options.js'
+import { replicaCodec } from '../../store/storage/codec/replica-codec.js'
+import type { DataDirectory } from '../../store/storage/data-directory.js'
+import type { Files } from '../../store/storage/files.js'
+import { incarnationHistoryOf, type NodeIdentity } from '../../store/storage/identity.js'
+import { memtableBytesOf } from '../../store/storage/leveldb/database.js'
+import { openStateDb } from '../../store/storage/leveldb/open.js'
+import { openMemberWal } from '../../store/storage/member-wal.js'
+import { openStateStore } from '../../store/storage/state/state-store.js'
+import type { Dialer } from '../../common/grpc/dialer.js'
+import { GrpcPeers } from '../peers/peers.js'
+import { newToken, realClock, realRandom } from './real-ports.js'
+
+export interface OpenNodeOptions {
+  readonly dataDir: string
+  readonly files: Files
+  readonly moveAside: DataDirectory['moveAside']
+  /** Identity of a node that belongs to a cluster. */
+  readonly identity: NodeIdentity
+  readonly self: NodeInfo
+  readonly site: Site
+  readonly security: NodeSecurity
+  readonly incarnation: IncarnationId
+  /** Returns the last known incarnation of another node. */
+  readonly lastIncarnationOf: (node: NodeId) => IncarnationId | null
+  readonly dialer: Dialer
+  readonly roster: Roster
+  /** If true, the previous process did not shut down cleanly, and all LevelDB tables are verified before use. */
+  readonly wasUnclean: boolean
+  readonly limits: Limits
+  /** The store's clock, instrumented by `LoopMonitor`. */
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly metrics: Metrics
+  readonly fatal: Fatal
+  /** Called when a peer rejects this node because it may have forgotten votes or acknowledged writes. */
+  readonly onRejected: (error: HoldfastError) => void
+}
+
+/** The components that exist only once a node belongs to a cluster. */
+export interface OpenNode {
+  readonly store: Store
+  readonly peers: GrpcPeers
+  close(): Promise<void>
+}
+
+/**
+ * Opens the WAL, the state store and the peer connections of a cluster member, and starts its `Store` on top of them.
+ * The simulator assembles the same components over simulated ports.
+ */
+export async function openNode(options: OpenNodeOptions): Promise<OpenNode> {
+  const { self, incarnation, lastIncarnationOf, limits, clock, logger, metrics, fatal, onRejected } = options
+  const hasPeers = options.roster.hasKnownPeers
+  const { log: wal, identity } = await openMemberWal({ ...options, incarnation: options.incarnation, hasPeers, clock: realClock, newToken })
+  const known = knownState(wal)
+  const overload = new OverloadDetector(realClock, limits, metrics)
+  const { db, health } = await openStateDb(join(options.dataDir, 'state'), {
+    directoryToken: wal.node.directoryToken,
+    marker: wal.node.stateMarker,
+    verifyAll: options.wasUnclean,
+    nextStorage: wal.node.nextStorage,
+    ...known,
+    memtableBytes: memtableBytesOf(self.node),
+    backoff: overload,
+    logger,
+  }).catch(async (error: unknown) => {
+    await wal.close()
+    throw error
+  })
+  if (health.kind !== 'intact') {
+    const reason = health.kind === 'lost' ? health.reason : health.corruption.reason
+    logger.log('error', `the state is ${health.kind}: ${reason}`)
+  }
+  const state = openStateStore({
+    db,
+    limits,
+    newestVersion: known.newestVersion,
+    clock: realClock,
+    backoff: overload,
+    onCorruption: (corruption) => store.reportCorruption(corruption),
+    fatal,
+    logger,
+  })
+  const cluster = identity.cluster!
+  const peerIdentity = { cluster, node: self.node, incarnation, info: self, history: incarnationHistoryOf(identity), rangeVersion: RANGE_VERSION }
+  const lastBatch = () => wal.lastBatch
+  const peers = new GrpcPeers({
+    identity: peerIdentity,
+    lastBatch,
+    lastIncarnationOf,
+    dialer: options.dialer,
+    clock: realClock,
+    logger,
+    random: realRandom,
+    onRejected,
+  })
+  const bootstrap = identity.bootstrap ?? { nodes: [], ranges: [] }
+  const store: Store = new Store({
+    limits,
+    stateVerdict: health,
+    cluster,
+    self,
+    site: options.site,
+    security: options.security,
+    incarnation,
+    bootstrap,
+    wal,
+    state,
+    codec: replicaCodec,
+    transport: peers,
+    roster: options.roster,
+    clock,
+    busyMs: () => performance.eventLoopUtilization().active,
+    overload,
+    random: realRandom,
+    logger,
+    metrics,
+    fatal,
+    onNode: (info) => peers.setPeer(info),
+    onNodeLeft: (node) => peers.removePeer(node),
+  })
+  peers.onUp = (node) => store.peerUp(node)
+  peers.onDown = (node) => store.peerDown(node)
+  const closeComponents = async (): Promise<void> => {
+    await peers.close()
+    await wal.close()
+    await state.close()
+  }
+  try {
+    await new Promise<void>((resolve) => store.start(resolve))
+  } catch (error) {
+    await closeComponents()
+    throw error
+  }
+  // Dial the peers last, because they dial back, and this node could not have answered before now.
+  for (const info of store.hello().nodes) if (info.node !== self.node) peers.setPeer(info)
+  return {
+    store,
+    peers,
+    async close() {
+      await new Promise<void>((resolve) => store.stop(resolve))
+      await closeComponents()
+    },
+  }
+}

@@ -1,0 +1,37 @@
+import { HoldfastError } from '../../common/base/errors.js'
+import type { Logger } from '../../common/base/ports.js'
+
+/** Stops the node when a peer rejects it because it may have forgotten votes or acknowledged writes. */
+export class RejectionHandler {
+  readonly closed: Promise<HoldfastError>
+  readonly #dataDir: string
+  readonly #logger: Logger
+  readonly #stop: () => Promise<void>
+  #resolve: (error: HoldfastError) => void = () => {}
+  #isStopping = false
+
+  constructor({ dataDir, logger }: { dataDir: string; logger: Logger }, stop: () => Promise<void>) {
+    this.#dataDir = dataDir
+    this.#logger = logger
+    this.#stop = stop
+    this.closed = new Promise((resolve) => {
+      this.#resolve = resolve
+    })
+  }
+
+  /**
+   * Logs how to recover and stops the node. `rejection` is the peer's error, whose message includes the peer's address.
+   */
+  onRejected(rejection: HoldfastError): void {
+    if (this.#isStopping) return
+    this.#isStopping = true
+    const error = new HoldfastError(
+      'PERMISSION_DENIED',
+      `${rejection.message}. This node is stopping. If it runs nowhere else, \`holdfast node rejoin --data-dir ${this.#dataDir}\` lets it rejoin: ` +
+        'its old data is moved aside, and it gets new replicas from the other nodes. If this is a copy of a node, do not use it',
+      { cause: rejection },
+    )
+    this.#logger.log('error', `rejected by the cluster: ${error.message}`)
+    void this.#stop().then(() => this.#resolve(error))
+  }
+}

@@ -1,0 +1,233 @@
+import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
+import { request } from 'node:http'
+import net from 'node:net'
+import { join } from 'node:path'
+import { afterEach, describe, expect, test, vi, onTestFinished } from 'vitest'
+import { PerformanceObserver } from 'node:perf_hooks'
+import { text as readText } from 'node:stream/consumers'
+import { register } from 'prom-client'
+import { initCluster } from '../../src/client/index.js'
+import { storeStats, type StoreStats } from '../../src/store/replicas/stats.js'
+import { ReplicaMap } from '../../src/store/replicas/index/replica-map.js'
+import { nodeGauges } from '../../src/server/monitoring/gauges.js'
+import { readinessOf } from '../../src/server/monitoring/readiness.js'
+import { startNode } from '../../src/server/index.js'
+import { NodeMetrics } from '../../src/server/monitoring/metrics.js'
+import { NodeMonitor } from '../../src/server/monitoring/node-monitor.js'
+import { root } from '../conventions/project.js'
+import { ServerFixture, eventually, rejectionOf, type TestNode } from './support.js'
+
+const NATIVE_GLOBALS = [Request, Response]
+const fixture = new ServerFixture()
+afterEach(() => fixture.clear())
+
+interface HttpResponse {
+  readonly status: number
+  readonly type: string | undefined
+  readonly body: string
+}
+
+function httpRequest(address: string, path: string, method = 'GET'): Promise<HttpResponse> {
+  const { host, port } = { host: address.split(':')[0]!, port: Number(address.split(':')[1]) }
+  return new Promise((resolve, reject) => {
+    const outgoing = request({ host, port, path, method, agent: false }, (response) => {
+      let body = ''
+      response.setEncoding('utf8').on('data', (text: string) => {
+        body += text
+      })
+      response.once('end', () =>
+        resolve({ status: response.statusCode!, type: response.headers['content-type'], body }),
+      )
+    })
+    outgoing.once('error', reject).end()
+  })
+}
+
+const json = ({ body }: HttpResponse): unknown => JSON.parse(body)
+
+/** The value of a metric, whose name includes the labels. */
+function sampleOf(text: string, sample: string): number {
+  const line = text.split('\n').find((each) => each.startsWith(`${sample} `))
+  return line === undefined ? Number.NaN : Number(line.slice(sample.length + 1))
+}
+
+async function startWithHttp(node: TestNode): Promise<string> {
+  await node.start({ http: '127.0.0.1:0' })
+  return node.http!
+}
+
+describe('the monitoring server', () => {
+  test('reports live but not ready before init, and ready after it', async () => {
+    const node = await fixture.node()
+    const http = await startWithHttp(node)
+    expect(await httpRequest(http, '/livez')).toMatchObject({ status: 200, body: '{"live":true}\n', type: 'application/json' })
+    const early = await httpRequest(http, '/readyz')
+    expect([early.status, json(early)]).toEqual([503, { ready: false, reason: 'no cluster' }])
+    await initCluster(node.client, {})
+    await eventually(async () => (await httpRequest(http, '/readyz')).status === 200)
+    expect(json(await httpRequest(http, '/readyz?verbose'))).toEqual({ ready: true })
+    expect((await httpRequest(http, '/livez')).status).toBe(200)
+  })
+
+  test('lists the ranges without a known leader', async () => {
+    const nodes = await fixture.uninitializedNodes(3)
+    await nodes[0]!.stop()
+    const http = await startWithHttp(nodes[0]!)
+    await initCluster(nodes[0]!.client, {})
+    await eventually(async () => (await httpRequest(http, '/readyz')).status === 200)
+    await Promise.all(nodes.slice(1).map((node) => node.stop()))
+    const response = await eventually(async () => {
+      const found = await httpRequest(http, '/readyz')
+      return found.status === 503 && found.body.includes('[1,2]') ? found : null
+    })
+    expect(json(response)).toEqual({
+      ready: false,
+      reason: 'ranges without a known leader',
+      ranges: [1, 2],
+      rangeCount: 2,
+    })
+    expect((await httpRequest(http, '/livez')).status).toBe(200)
+  })
+
+  test('reports draining while the node stops', async () => {
+    const node = await fixture.node()
+    const http = await startWithHttp(node)
+    const stopped = node.stop()
+    const seen: unknown[] = []
+    for (;;) {
+      const response = await httpRequest(http, '/readyz').catch(() => null)
+      if (response === null) break
+      seen.push(json(response))
+    }
+    await stopped
+    for (const each of seen) expect(each).toEqual({ ready: false, reason: 'draining' })
+  })
+
+  test('returns 404 for unknown paths, 405 for other methods, and no body for HEAD', async () => {
+    const http = await startWithHttp(await fixture.node())
+    expect(await httpRequest(http, '/')).toMatchObject({ status: 404, body: 'available: /livez, /readyz, /metrics\n' })
+    expect((await httpRequest(http, '/metrics', 'POST')).status).toBe(405)
+    expect(await httpRequest(http, '/livez', 'HEAD')).toMatchObject({ status: 200, body: '' })
+  })
+
+  test('answers an HTTP/1.0 probe without a Host header', async () => {
+    const [host, port] = (await startWithHttp(await fixture.node())).split(':')
+    const socket = net.connect(Number(port), host)
+    socket.write('GET /livez HTTP/1.0\r\n\r\n')
+    expect(await readText(socket)).toMatch(/^HTTP\/1.1 200 /)
+  })
+
+  test('keeps serving despite garbage and silent connections', async () => {
+    const http = await startWithHttp(await fixture.node())
+    const [host, port] = http.split(':')
+    const sockets = Array.from({ length: 300 }, () => net.connect(Number(port), host).on('error', () => {}))
+    sockets[0]!.write(Buffer.alloc(100_000, 7))
+    await Promise.all(sockets.map((socket) => once(socket, 'connect')))
+    expect((await httpRequest(http, '/livez')).status).toBe(200)
+    for (const socket of sockets) socket.destroy()
+  })
+})
+
+test('a node with a full disk is not ready, and reports that before other problems', () => {
+  const stats = { diskFull: true, leaderless: [2] } as unknown as StoreStats
+  const readiness = (overrides: Partial<Parameters<typeof readinessOf>[0]>) =>
+    readinessOf({ phase: 'running', isMember: true, stats, ...overrides })
+  expect(readiness({})).toEqual({ ready: false, reason: 'disk full' })
+  expect(readiness({ phase: 'draining' })).toEqual({ ready: false, reason: 'draining' })
+  expect(readiness({ phase: 'starting' })).toEqual({ ready: false, reason: 'starting' })
+  expect(readiness({ stats: { ...stats, replicas: 0 } })).toEqual({ ready: false, reason: 'no replicas' })
+  expect(readiness({ stats: null })).toEqual({ ready: false, reason: 'starting' })
+})
+
+describe('the metrics of a node', () => {
+  test("count requests by kind and code, and show the node's memory and queues", async () => {
+    const node = await fixture.node()
+    const http = await startWithHttp(node)
+    await initCluster(node.client, {})
+    const db = await fixture.connect([node])
+    for (let i = 0; i < 5; i++) await db.put(`k${i}`, i)
+    await db.get('k1')
+    await rejectionOf(db.put('k1', 2, { ifAbsent: true }))
+    await eventually(async () => (await httpRequest(http, '/readyz')).status === 200)
+    const { status, type, body } = await httpRequest(http, '/metrics')
+    expect([status, type]).toEqual([200, expect.stringContaining('text/plain; version=0.0.4')])
+    expect(sampleOf(body, 'holdfast_requests_total{kind="write",code="OK"}')).toBe(5)
+    expect(sampleOf(body, 'holdfast_requests_total{kind="write",code="CONDITION_FAILED"}')).toBe(1)
+    expect(sampleOf(body, 'holdfast_requests_total{kind="get",code="OK"}')).toBe(1)
+    expect(sampleOf(body, 'holdfast_ready')).toBe(1)
+    expect(sampleOf(body, 'holdfast_replicas')).toBe(2)
+    expect(sampleOf(body, 'holdfast_leaders')).toBe(2)
+    expect(sampleOf(body, 'holdfast_ranges_without_leader')).toBe(0)
+    expect(sampleOf(body, 'holdfast_client_connections')).toBeGreaterThanOrEqual(1)
+    expect(sampleOf(body, 'holdfast_wal_size_bytes')).toBeGreaterThan(1_000_000)
+    expect(sampleOf(body, 'holdfast_loop_iteration_seconds_count')).toBeGreaterThan(10)
+    expect(sampleOf(body, 'holdfast_wal_fsync_seconds_count')).toBeGreaterThan(5)
+    expect(sampleOf(body, 'holdfast_wal_batch_bytes_sum')).toBeGreaterThan(5 * 4_096)
+    expect(sampleOf(body, 'holdfast_anonymous_memory_bytes')).toBeGreaterThan(1_000_000)
+    // The node itself proposes commands from time to time.
+    const queues = ['pending_proposals', 'pending_reads', 'pending_disk_reads', 'client_requests_in_flight']
+    await eventually(async () => {
+      const { body: now } = await httpRequest(http, '/metrics')
+      return queues.every((queue) => sampleOf(now, `holdfast_${queue}`) === 0)
+    })
+  })
+
+  test('compute the store stats once per scrape', async () => {
+    const stats = vi.fn(() => storeStats({ replicas: new ReplicaMap(), state: {}, wal: {}, snapshots: {} } as never))
+    const open = { store: { stats }, peers: { stats: () => ({}) } } as never
+    const gauges = nodeGauges({
+      open,
+      clients: null,
+      peerServer: null,
+      certificates: null,
+      ready: () => ({ ready: true }),
+    })
+    for (const scrapes of [1, 2]) {
+      for (const { sample } of Object.values(gauges)) sample()
+      expect(stats).toHaveBeenCalledTimes(scrapes)
+      await new Promise(setImmediate)
+    }
+  })
+
+  test('of two nodes in one process are in separate registries', async () => {
+    const nodes = await fixture.uninitializedNodes(2)
+    await Promise.all(nodes.map((node) => node.stop()))
+    const [one, other] = await Promise.all(nodes.map(startWithHttp))
+    await initCluster(nodes[0]!.client, {})
+    const leaders = async (http: string) => sampleOf((await httpRequest(http, '/metrics')).body, 'holdfast_leaders')
+    await eventually(async () => (await leaders(one!)) + (await leaders(other!)) === 2)
+  })
+
+  test('include the process metrics, whose collectors start only once and leave globals alone', async () => {
+    const first = await fixture.node()
+    await startWithHttp(first)
+    const observe = vi.spyOn(PerformanceObserver.prototype, 'observe')
+    onTestFinished(() => observe.mockRestore())
+    const http = await startWithHttp(await fixture.node())
+    await first.stop()
+    const { body } = await httpRequest(http, '/metrics')
+    expect(sampleOf(body, 'process_resident_memory_bytes')).toBeGreaterThan(1_000_000)
+    expect(observe).not.toHaveBeenCalled()
+    expect(register.getMetricsAsArray()).toEqual([])
+    expect([Request, Response]).toEqual(NATIVE_GLOBALS)
+  })
+
+  test('are exactly the ones explained in docs/guides/monitoring.md', () => {
+    const metrics = new NodeMetrics()
+    new NodeMonitor({ metrics, isMember: () => false })
+    const text = readFileSync(join(root, 'docs/guides/monitoring.md'), 'utf8')
+    const documented = [...text.matchAll(/^\| `(holdfast_[a-z_]+)`/gm)].map(([, name]) => name)
+    expect(documented.toSorted()).toEqual([...metrics.names].sort())
+  })
+})
+
+test("the HTTP port is limited to loopback like the others, and can't share their ports", async () => {
+  const dataDir = join(await fixture.folder(), 'refused')
+  const logger = console
+  const options = { dataDir, listen: '127.0.0.1:1234', peerListen: '127.0.0.1:0', logger }
+  const outside = await rejectionOf(startNode({ ...options, http: '0.0.0.0:7600' }))
+  expect([outside.code, outside.message]).toEqual(['PERMISSION_DENIED', expect.stringMatching(/^http 0\.0\.0\.0:7600/)])
+  const shared = await rejectionOf(startNode({ ...options, http: '127.0.0.1:1234' }))
+  expect([shared.code, shared.message]).toEqual(['INVALID_ARGUMENT', expect.stringContaining('they must differ')])
+})
