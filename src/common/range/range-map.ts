@@ -3,7 +3,7 @@ import type { Descriptor, Span } from '../base/descriptor.js'
 import type { Key } from '../base/ids.js'
 import { isBefore, isValid, overlaps } from '../base/span.js'
 
-/** The fields that order the items of a `RangeMap`: position and age. */
+/** The descriptor fields that tell a `RangeMap` which keys an item covers and how recent it is. */
 export type RangeExtent = Pick<Descriptor, 'range' | 'span' | 'generation' | 'epoch'>
 
 /**
@@ -17,7 +17,7 @@ export class RangeMap<T> implements Iterable<T> {
   readonly #extentOf: (item: T) => RangeExtent
   #items: T[] = []
 
-  /** `placedBy` must always return the same for the same item. */
+  /** `extentOf` must always return the same extent for a given item. */
   constructor(extentOf: (item: T) => RangeExtent) {
     this.#extentOf = extentOf
   }
@@ -66,7 +66,7 @@ export class RangeMap<T> implements Iterable<T> {
    */
   insert(item: T): boolean {
     const extent = this.#extentOf(item)
-    assert(isValid(extent.span), 'a range has a key', extent)
+    assert(isValid(extent.span), 'range span is empty or reversed', extent)
     const { from, to } = this.#overlap(extent.span)
     for (let at = from; at < to; at += 1) {
       if (isNewer(this.#extentOf(this.#items[at]!), extent)) return false
@@ -75,7 +75,7 @@ export class RangeMap<T> implements Iterable<T> {
     return true
   }
 
-  /** Returns false if this very item is not in the map. */
+  /** Removes the item, compared by identity. Returns false if it is not in the map. */
   remove(item: T): boolean {
     const at = this.#firstEndingAfter(this.#extentOf(item).span.start)
     if (this.#items[at] !== item) return false
@@ -88,7 +88,7 @@ export class RangeMap<T> implements Iterable<T> {
   }
 
   #overlap(span: Span): { from: number; to: number } {
-    assert(isValid(span), 'the span has no key')
+    assert(isValid(span), 'span is empty or reversed')
     const from = this.#firstEndingAfter(span.start)
     let to = from
     while (to < this.#items.length && overlaps(this.#extentOf(this.#items[to]!).span, span)) to += 1

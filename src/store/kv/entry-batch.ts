@@ -5,24 +5,22 @@ import { keysRead } from './command-keys.js'
 import type { Command, ApplyReader, StateRecord, StoredValue } from './types.js'
 
 /**
- * Limits the values that failed conditions return for one whole entry, as a multiple of the largest value: every
- * replica produces all outcomes at once.
+ * Limits the total size of the current values that an entry's failed conditions return, as a multiple of
+ * `valueBytesMax`. Every replica holds all outcomes of an entry in memory together.
  */
 const VALUES_RETURNED_MAX = 4
 
-/** A key's newest record, which exists and is not a tombstone. */
+/** A key's latest record, when that is not a tombstone. */
 export type LiveRecord = StoredValue & { readonly value: Uint8Array }
 
-/** The records written by the entry being applied. Its later commands read them as if they were stored already. */
+/** Buffers the records written by the entry being applied, so that its later commands see its earlier writes. */
 export class EntryBatch {
   readonly records: StateRecord[] = []
-  /**
-   * Bytes of values that one failed command may return, and that all commands of the entry together may still return.
-   */
+  /** The byte budgets for values returned by failed conditions: per command, and what remains for the entry. */
   readonly returnableBytesMax: number
   returnableBytes: number
   readonly #reader: ApplyReader
-  /** The first `#indexed` records by key. Filled by reads, as most entries have none. */
+  /** An index of the first `#indexed` records. It is built lazily, because most entries read nothing. */
   #byKey: Map<Key, StateRecord> | null = null
   #indexed = 0
 
@@ -32,12 +30,12 @@ export class EntryBatch {
     this.#reader = reader
   }
 
-  /** Whether the command reads a key whose data is damaged beyond repair. */
+  /** Whether the command reads a key whose data is corrupt beyond repair. */
   readsLostKey(command: Command): boolean {
     return this.#reader.lost.size > 0 && keysRead([command]).some((key) => this.isLost(key))
   }
 
-  /** Whether the key's present value is unknown because it is damaged beyond repair. */
+  /** Whether the key's current value is unknown because it is corrupt beyond repair. */
   isLost(key: Key): boolean {
     return this.#reader.lost.has(key) && !this.#latest.has(key)
   }

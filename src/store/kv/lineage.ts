@@ -3,25 +3,24 @@ import type { Bookkeeping, Lineage, Ancestor } from './types.js'
 
 type Thresholds = Pick<Bookkeeping, 'expiryThreshold' | 'gcThreshold'>
 
-/** Whether this piece of a journal is obsolete: it ends below both floors. */
+/** Whether an ancestor's change log is no longer needed, because the split is older than both thresholds. */
 export function isObsoleteAncestor({ to }: Ancestor, { expiryThreshold, gcThreshold }: Thresholds): boolean {
   return to < expiryThreshold && to < gcThreshold
 }
 
-/** The pieces of other ranges' journals that a range still needs, oldest first. */
+/** The ancestors whose change logs the range still needs, oldest first. */
 export function neededAncestors({ lineage, ...thresholds }: Thresholds & Pick<Bookkeeping, 'lineage'>): readonly Ancestor[] {
   const ancestors: Ancestor[] = []
   for (let ancestor = lineage; ancestor !== null && !isObsoleteAncestor(ancestor, thresholds); ancestor = ancestor.before) ancestors.push(ancestor)
   return ancestors.reverse()
 }
 
-/** The bookkeeping without obsolete pieces of its lineage. */
 export function withoutObsoleteAncestors(bookkeeping: Bookkeeping): Bookkeeping {
   const lineage = neededAncestors(bookkeeping).reduce<Lineage | null>((before, { range, to }) => ({ range, to, before }), null)
   return { ...bookkeeping, lineage }
 }
 
-/** The ranges whose journals are needed to rebuild a range's sessions, its own first. */
+/** The ids of the ranges whose change logs this range needs: its own, then its ancestors'. */
 export function neededChangeLogs(bookkeeping: Bookkeeping): readonly RangeId[] {
   return [bookkeeping.descriptor.range, ...neededAncestors(bookkeeping).map(({ range }) => range)]
 }

@@ -4,9 +4,14 @@ import { KEYSPACES, storedKey } from '../../common/base/keyspace.js'
 import type { NodeMembership, PlacementSettings } from '../../common/base/placement.js'
 
 /**
- * The contents of the meta range: descriptors by end key (so the range of a key is the first one that ends after it),
- * nodes by id, settings, the counters that ids are allocated from, and the ids given to joining nodes, by token. Values are JSON
- * in ASCII: keys are binary strings, and bytes above 126 are escaped.
+ * The keys and value encoding of the meta range. It stores:
+ *
+ * - range descriptors, by end key, so a key belongs to the first range that ends after it;
+ * - nodes, by id;
+ * - the cluster settings;
+ * - the counters for range and node ids, and the ids given to joining nodes, by token.
+ *
+ * Values are ASCII-only JSON. Keys inside them are binary strings, whose other bytes are escaped.
  */
 export const DESCRIPTOR_SPAN: Span = { start: metaKey('d'), end: metaKey('e') }
 export const NODE_SPAN: Span = { start: metaKey('n'), end: metaKey('o') }
@@ -14,9 +19,9 @@ export const SETTINGS_KEY = metaKey('s')
 export const SETTINGS_SPAN: Span = { start: SETTINGS_KEY, end: metaKey('t') }
 
 export interface ClusterSettings extends PlacementSettings {
-  /** By node id. Default 'active'. */
+  /** The membership status of each node id. Nodes that are not listed are 'active'. */
   readonly memberships: Readonly<Record<number, NodeMembership>>
-  /** By node id, as each has last told an arranger. Release 0.1.0 stores none. */
+  /** The locality that each node last reported to the allocator. */
   readonly localities?: Readonly<Record<number, readonly string[]>>
 }
 
@@ -50,7 +55,7 @@ export function encodeMeta(value: Descriptor | NodeInfo | number): Uint8Array {
   return bytesOf(asciiJson(value))
 }
 
-/** Encoded before it is proposed, so the order of fields does not matter. */
+/** Settings are encoded once, by the proposer, so they need no canonical field order. */
 export function encodeSettings(settings: ClusterSettings): Uint8Array {
   return bytesOf(escapeNonAscii(JSON.stringify(settings)))
 }

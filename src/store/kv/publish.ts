@@ -16,18 +16,18 @@ import {
 } from './meta.js'
 import type { AllocateCommand, Outcome, PublishCommand } from './types.js'
 
-const NOT_META_RANGE: Outcome = { kind: 'invalid', reason: 'only the meta range publishes and allocates' }
+const NOT_META_RANGE: Outcome = { kind: 'invalid', reason: 'publish and allocate commands are valid only in the meta range' }
 
 /**
- * Updates the index of ranges and nodes, and the counters that their ids are allocated from.
+ * Updates the meta range's index of ranges and nodes, and its id counters.
  *
- * The ranges and nodes that a cluster starts with have fixed ids, so each counter must start above them. It is created
- * by the first publish whose descriptors cover the whole key space: before the first allocation these can only be all
- * the initial ranges. That publish must name every initial node, too. Until then nothing can be allocated. Every later
- * publish raises a counter that is not above the ids it names.
+ * A cluster's initial ranges and nodes have fixed ids, so the counters must start above them. They are created by the
+ * first publish whose descriptors cover the whole key space, which at that point must be all the initial ranges. That
+ * command must also list every initial node. Until then no ids can be allocated. Later commands raise the counters
+ * above any ids they mention.
  *
- * Damaged entries of the index are written anew, since the leaders of all ranges report until the index is right.
- * Counters are not.
+ * Corrupt index rows are overwritten, since range leaders keep reporting until the index is correct. Corrupt counters
+ * are not, because that could reuse an id.
  */
 export function applyPublish(command: PublishCommand, range: RangeId, batch: EntryBatch): Outcome {
   if (range !== META_RANGE) return NOT_META_RANGE
@@ -48,7 +48,7 @@ export function applyPublish(command: PublishCommand, range: RangeId, batch: Ent
   return { kind: 'done', version: command.version }
 }
 
-/** Allocates `count` ids, from `first` on. Repeated with the same token, it returns the same `first`. */
+/** Allocates `count` consecutive ids and returns the first. A repeated token gets the same result. */
 export function applyAllocate(command: AllocateCommand, range: RangeId, batch: EntryBatch): Outcome {
   const { counter, count, token, version } = command
   if (range !== META_RANGE) return NOT_META_RANGE
@@ -70,7 +70,7 @@ export function applyAllocate(command: AllocateCommand, range: RangeId, batch: E
   return { kind: 'allocated', version, first }
 }
 
-/** One record per key: of two descriptors with the same end, the newer one. */
+/** Keeps only the newest descriptor for each end key, because a command may write a key only once. */
 function newestByEnd(descriptors: readonly Descriptor[]): Map<Key, Descriptor> {
   const newest = new Map<Key, Descriptor>()
   for (const descriptor of descriptors) {

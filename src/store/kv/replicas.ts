@@ -3,15 +3,16 @@ import type { ReplicaId } from '../../common/base/ids.js'
 import type { Outcome, ReplicasCommand } from './types.js'
 
 /**
- * Returns why the command can't change these replicas, or null. Call it before proposing such an entry: raft uses the
- * new configuration as soon as it is in the log, so if apply refused it, raft and the state machine would disagree.
+ * Returns the rejection for an invalid membership change, or null. Also call it before proposing: Raft uses a
+ * configuration as soon as it is in the log, so a rejection at apply time would leave Raft and the descriptor in
+ * disagreement.
  */
 export function validateReplicaChange(command: ReplicasCommand, descriptor: Descriptor, isAlone: boolean): Outcome | null {
-  if (!isAlone) return invalid('a change of replicas must be the only command of its entry')
+  if (!isAlone) return invalid('a membership change must be the only command in its entry')
   if (command.epoch !== descriptor.epoch + 1) {
     return invalid(`a membership change to epoch ${command.epoch} cannot follow epoch ${descriptor.epoch}`)
   }
-  if (command.nextReplica < descriptor.nextReplica) return invalid('replica ids are never reused')
+  if (command.nextReplica < descriptor.nextReplica) return invalid('nextReplica must not decrease')
   const known = new Map(descriptor.replicas.map(({ replica, node }) => [replica, node]))
   const seen = new Set<ReplicaId>()
   for (const { replica, node } of command.replicas) {
@@ -22,7 +23,7 @@ export function validateReplicaChange(command: ReplicasCommand, descriptor: Desc
     if (!isNew && known.get(replica) !== node) return invalid(`replica ${replica} is on another node`)
   }
   if (!command.replicas.some(({ role }) => role === 'voter' || role === 'incoming'))
-    return invalid('no voter would be left')
+    return invalid('the change would leave no voters')
   return null
 }
 

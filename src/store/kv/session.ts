@@ -6,11 +6,12 @@ import type { RecordedOutcome } from './outcomes.js'
 import type { Outcome } from './types.js'
 
 /**
- * The most frequent outcome, a write without results, is stored as its version only: a table may hold hundreds of
- * thousands.
+ * To save memory, the most common outcome (a write without results) is stored as just its version. A table may hold
+ * hundreds of thousands of them.
  */
 type CompactOutcome = Version | RecordedOutcome
 
+/** The lowest sequence number that the client was still waiting for, according to the request applied at `version`. */
 interface Watermark {
   readonly lowestPending: number
   readonly version: Version
@@ -18,14 +19,16 @@ interface Watermark {
 
 const NO_RESULTS: readonly WriteResult[] = []
 
-/** One session of a table. Outcomes are added in ascending order of version, so both collections are sorted by age. */
+/**
+ * One client session in a `SessionTable`. Outcomes are added in version order, so both collections are oldest first.
+ */
 export class Session {
   readonly owner: object
   readonly #outcomes: Map<number, CompactOutcome>
   /**
-   * The `lowest` values that requests carried, as far as they may still count. They descend: the first is the session's
-   * `lowest`, and the next takes its place once the floor has passed the first. There is almost always just one. Never
-   * more than outcomes: while a greater value counts, the request that carried this one is remembered.
+   * A monotonic queue of the `lowestPending` values of unexpired requests, in descending order. The first is in effect,
+   * and the next takes over when the first expires. There is almost always just one. There are never more than there
+   * are outcomes, because the request that carried each value is still recorded.
    */
   readonly #watermarks: Watermark[]
 
@@ -43,7 +46,7 @@ export class Session {
     return this.#watermarks[0]!.lowestPending
   }
 
-  /** Version of the oldest item. A session in a table is never empty. */
+  /** The version of the oldest outcome or watermark. A session in a table is never empty. */
   get oldest(): Version {
     const watermarks = this.#watermarks[0]!.version
     for (const compact of this.#outcomes.values()) return versionOf(compact) < watermarks ? versionOf(compact) : watermarks
@@ -64,7 +67,7 @@ export class Session {
   record(origin: Origin, outcome: RecordedOutcome): void {
     const { sequence, lowestPending } = origin
     const { version } = outcome
-    assert(!this.#outcomes.has(sequence), 'an outcome is remembered once', sequence)
+    assert(!this.#outcomes.has(sequence), 'outcome is already recorded', sequence)
     const before = this.#watermarks[0]?.lowestPending ?? 0
     while (this.#watermarks.length > 0 && this.#watermarks.at(-1)!.lowestPending <= lowestPending) this.#watermarks.pop()
     this.#watermarks.push({ lowestPending, version })
@@ -72,7 +75,7 @@ export class Session {
     if (lowestPending > before) this.#discardBelow({ from: before, below: lowestPending })
   }
 
-  /** Discards what is older than `floor`. Returns whether anything is left. */
+  /** Discards everything older than `threshold`, and returns whether anything is left. */
   raiseThreshold(threshold: Version): boolean {
     while (this.#watermarks.length > 0 && this.#watermarks[0]!.version < threshold) this.#watermarks.shift()
     for (const [sequence, compact] of this.#outcomes) {

@@ -14,23 +14,23 @@ export interface SessionDump {
 }
 
 /**
- * A range's memory of executed requests, so that each is applied at most once (after thesis 6.3).
+ * Records the outcomes of a range's executed requests, so that each is applied at most once (after thesis 6.3).
  *
- * The table is a function of the outcomes added and the floor alone. Of every session it considers the outcomes at or
- * above the floor: `lowest` is the greatest value that any of them carried, and those with a sequence from `lowest` on
- * are kept. So a table rebuilt from journal records equals one that was never rebuilt. Refusals and retries are in no
- * journal, hence they must not change the table.
+ * The contents depend only on the recorded outcomes and the expiry threshold. For each session, consider the outcomes
+ * at or above the threshold: its `lowestPending` is the highest value that any of their requests carried, and outcomes
+ * from that sequence number on are kept. So a table rebuilt from the change log equals one that was never rebuilt.
+ * Rejections and retries are not in the change log, so they must not change the table.
  *
- * Why nothing is executed twice: an outcome is discarded in two cases. If its session reports a higher `lowest`, the
- * sequence is refused from then on. If the floor passes it, the floor is above the outcome's version, hence above the
- * version that its client had seen when it first sent the request (`firstSent`), and such a request is refused, too.
- * The same holds for the values of `lowest`.
+ * Nothing is executed twice, because an outcome is discarded in only two cases. If the session reports a higher
+ * `lowestPending`, the sequence number is rejected from then on. If the threshold passes the outcome's version, it has
+ * also passed the version that the client had seen when it first sent the request (`firstSent`), so a retry is rejected
+ * too. The same argument covers expired `lowestPending` values.
  */
 export class SessionTable {
   readonly #sessions: Map<SessionId, Session>
   #threshold: Version
   #size = 0
-  /** Marks the sessions that only this table uses; others are shared with a clone, and copied before a change. */
+  /** A copy-on-write token. Sessions with a different owner are shared with a clone, and are copied before a change. */
   #owner = {}
 
   constructor(threshold: Version = NO_VERSION) {
@@ -48,20 +48,20 @@ export class SessionTable {
   }
 
   /**
-   * The lowest floor that leaves at most `count` outcomes; null if there are no more than that already. Visits every
-   * outcome, so call it rarely.
+   * The expiry threshold that would keep only the newest `count` outcomes, or null if there are no more than that. It
+   * sorts all outcomes, so call it rarely.
    */
   thresholdToKeep(count: number): Version | null {
-    assert(count >= 1, 'at least one outcome is kept', count)
+    assert(count >= 1, 'count must be at least 1', count)
     if (this.#size <= count) return null
     const versions = new Float64Array(this.#size)
     let at = 0
     for (const session of this.#sessions.values()) {
       for (const version of session.versions()) versions[at++] = version
     }
-    assert(at === this.#size, 'as many outcomes as are counted', at, this.#size)
+    assert(at === this.#size, 'session table size is inconsistent', at, this.#size)
     versions.sort()
-    // Outcomes at the floor itself stay, and an overtaken request has the same version as the one that overtook it.
+    // Skip ties: outcomes at the threshold are kept, and an overtaken request shares the version of its overtaker.
     let firstKept = this.#size - count
     while (firstKept < this.#size - 1 && versions[firstKept] === versions[firstKept - 1]) firstKept++
     return versions[firstKept] as Version
@@ -82,9 +82,9 @@ export class SessionTable {
     return session !== undefined && origin.sequence < session.lowestPending
   }
 
-  /** Must be called in ascending order of the outcomes' versions. Ignores outcomes below the floor. */
+  /** Records an outcome, unless it is below the threshold. Must be called in version order. */
   record(origin: Origin, outcome: Outcome): void {
-    assert(isRecordable(outcome), 'a refusal is not remembered', outcome)
+    assert(isRecordable(outcome), 'cannot record a rejection', outcome)
     if (outcome.version < this.#threshold) return
     const session = this.#getForWrite(origin.session)
     const before = session.size
@@ -92,7 +92,7 @@ export class SessionTable {
     this.#size += session.size - before
   }
 
-  /** Discards everything older than `floor`. A floor below the present one changes nothing. */
+  /** Discards everything older than `threshold`. A threshold below the current one has no effect. */
   raiseThreshold(threshold: Version): void {
     if (threshold <= this.#threshold) return
     this.#threshold = threshold
@@ -117,7 +117,7 @@ export class SessionTable {
     return copy
   }
 
-  /** All contents, sorted: equal tables have equal images. */
+  /** Returns the contents in sorted order, so that equal tables have equal dumps. */
   dump(): readonly SessionDump[] {
     const ids = [...this.#sessions.keys()].sort()
     return ids.map((session) => ({ session, ...this.#sessions.get(session)!.dump() }))

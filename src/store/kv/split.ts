@@ -20,22 +20,22 @@ export function validateSplit(command: SplitCommand, descriptor: Descriptor, end
   if (command.generation !== descriptor.generation) return { kind: 'rangeMoved' }
   if (descriptor.range === META_RANGE) return { kind: 'invalid', reason: 'the meta range never splits' }
   if (!endsEntry) return { kind: 'invalid', reason: 'a split must be the last command of its entry' }
-  if (command.child === descriptor.range) return { kind: 'invalid', reason: 'a child needs a range id of its own' }
+  if (command.child === descriptor.range) return { kind: 'invalid', reason: 'the new range needs its own range id' }
   if (command.at === descriptor.span.start) {
     return { kind: 'invalid', reason: `range ${descriptor.range} already begins at this key` }
   }
   if (!contains(descriptor.span, command.at))
     return { kind: 'invalid', reason: 'the split key must lie inside the range' }
-  if (splitsKeyGroup(command.at)) return { kind: 'invalid', reason: 'keys of one group are never separated' }
-  // Checked last: 'retryLater' makes the client retry, which is pointless if the split is invalid anyway.
-  if (isJoint(descriptor)) return { kind: 'retryLater', reason: 'a range is not split while its voters change' }
+  if (splitsKeyGroup(command.at)) return { kind: 'invalid', reason: 'cannot split inside a key group' }
+  // This is checked last, because retrying is pointless if the split is invalid anyway.
+  if (isJoint(descriptor)) return { kind: 'retryLater', reason: 'cannot split a range during a membership change' }
   return null
 }
 
 /**
- * Both ranges get the same new generation. The child is on the same nodes, with replica ids of its own from 1 on, one
- * per node: while a lost replica is being replaced, its node has two replica ids in the parent. It becomes a voter of
- * the child, of which it has lost nothing.
+ * Computes the descriptors of the left (parent) and right (child) range, which share a new generation. The child has
+ * one replica on each of the parent's nodes, numbered from 1. While a lost replica is being replaced, its node appears
+ * twice in the parent. That node becomes a voter of the child, since it has lost none of the child's votes or entries.
  */
 export function splitDescriptor(command: SplitCommand, descriptor: Descriptor): SplitDescriptors {
   const { span } = descriptor

@@ -21,9 +21,9 @@ import { applyWrite } from './writes.js'
 export interface StateMachinePorts {
   /** A checksum of a record's content, at most 2^32 - 1, equal on all nodes. */
   recordDigest(record: StateRecord): number
-  /** The newest range version that this program supports. */
+  /** The newest range version that this binary supports. */
   readonly rangeVersion: number
-  /** Equal on all nodes. */
+  /** These must be the same on all nodes, or replicas would diverge. */
   readonly limits: Pick<Limits, 'valueBytesMax' | 'splitsRememberedMax' | 'exceeds'>
 }
 
@@ -55,13 +55,13 @@ export interface AppliedEntry {
 }
 
 /**
- * The state machine of one range. Pure, deterministic and total: from the same bookkeeping, sessions, entries and reads
- * it computes the same records, journal, outcomes and digest, and every command that can be decoded gets an outcome,
- * even an inconsistent one. It throws only if the log itself is inconsistent (versions that do not ascend), or needs a
- * range version that this program does not support.
+ * The replicated state machine of one range. It does no I/O and is deterministic: the same bookkeeping, sessions,
+ * entries and reads produce the same records, change log, outcomes and digest. Every decodable command gets an outcome,
+ * even an invalid one. It throws only if the log's versions do not increase, or if the log needs a range version that
+ * this binary does not support.
  *
- * Each command is checked first against the session table: a retry gets the outcome of its first execution, even if its
- * keys have left the range since. Then follow generation and span, the conditions, and the writes.
+ * Each command is first looked up in the session table, so a retry gets its original outcome even if a split has since
+ * moved its keys. Then the generation, span and conditions are checked, and the writes are applied.
  */
 export class RangeStateMachine {
   #sessions: SessionTable
@@ -69,16 +69,16 @@ export class RangeStateMachine {
   #bookkeeping: Bookkeeping
 
   /**
-   * `sessions`: the table created by the split that created this range (SplitEffect.childSessions). Without it the
-   * table starts empty, and must be restored from the journal before the first entry.
+   * Pass `sessions` for a range that a split has just created (`SplitEffect.childSessions`). Otherwise the session
+   * table starts empty, and must be restored from the change log before the first entry is applied.
    */
   constructor(range: RangeId, bookkeeping: Bookkeeping, ports: StateMachinePorts, sessions?: SessionTable) {
-    assert(bookkeeping.descriptor.range === range, 'bookkeeping of another range', bookkeeping.descriptor.range, range)
+    assert(bookkeeping.descriptor.range === range, 'bookkeeping belongs to another range', bookkeeping.descriptor.range, range)
     checkRangeVersion(bookkeeping.rangeVersion, { known: ports.rangeVersion, range })
     this.#bookkeeping = bookkeeping
     this.#ports = ports
     this.#sessions = sessions ?? new SessionTable(bookkeeping.expiryThreshold)
-    assert(this.#sessions.threshold === bookkeeping.expiryThreshold, 'sessions of another floor', this.#sessions.threshold)
+    assert(this.#sessions.threshold === bookkeeping.expiryThreshold, 'session table has a different expiry threshold', this.#sessions.threshold)
   }
 
   /** The state after the last applied entry. Immutable: references to it stay valid. */
@@ -90,27 +90,28 @@ export class RangeStateMachine {
     return this.#sessions
   }
 
-  /** Keys whose latest record `apply` may read, without duplicates. All of them lie in the range. */
+  /** The distinct keys whose latest record `apply` may read. The caller prefetches them. */
   keysToRead(commands: readonly Command[]): readonly Key[] {
     return keysRead(commands)
   }
 
   /**
-   * Rebuilds the session table up to the bookkeeping: pass the journal records of the range and its lineage, in order,
-   * before the first entry. Records with a timestamp below the session floor may be omitted.
+   * Rebuilds the session table. Before applying any entry, call this in order for each change log record of the range
+   * and its ancestors. Records below the expiry threshold may be omitted.
    */
   restore(changeLog: ChangeLogRecord): void {
-    assert(changeLog.timestamp <= this.#bookkeeping.clock, 'a journal record from the future', changeLog.timestamp)
+    assert(changeLog.timestamp <= this.#bookkeeping.clock, "change log record is newer than the range's clock", changeLog.timestamp)
     for (const { origin, outcome } of changeLog.outcomes) this.#sessions.record(origin, outcome)
   }
 
-  /** The same from a table that was given these records, whose floor is not above this one's. It is copied. */
+  /** Like `restore`, but copies an already rebuilt table, whose threshold must not exceed this range's. */
   restoreFrom(sessions: SessionTable): void {
-    assert(sessions.threshold <= this.#bookkeeping.expiryThreshold, 'sessions of a higher floor', sessions.threshold)
+    assert(sessions.threshold <= this.#bookkeeping.expiryThreshold, 'session table has a higher expiry threshold', sessions.threshold)
     this.#sessions = sessions.clone()
     this.#sessions.raiseThreshold(this.#bookkeeping.expiryThreshold)
   }
 
+  /** Applies the next committed entry and returns its effects. */
   apply(entry: CommittedEntry, reader: ApplyReader): AppliedEntry {
     this.#checkVersions(entry)
     const batch = new EntryBatch(reader, this.#ports.limits)
@@ -137,7 +138,9 @@ export class RangeStateMachine {
     return { records, changeLog: toChangeLogRecord(entry.timestamp, recordedOutcomes, records), outcomes, split, replicas, digest }
   }
 
-  /** By name (docs/reference/performance.md, "Code that runs per entry"). */
+  /**
+   * Advances the clock and digest. This runs for every entry, so it lists the fields instead of using a slow spread.
+   */
   #advance(clock: Version, records: readonly StateRecord[]): void {
     const { descriptor, gcThreshold, rangeVersion, lineage, splits } = this.#bookkeeping
     const expiryThreshold = this.#sessions.threshold
@@ -147,34 +150,34 @@ export class RangeStateMachine {
 
   #checkVersions({ timestamp, commands }: CommittedEntry): void {
     let last = this.#bookkeeping.clock
-    assert(timestamp > last, 'entry timestamps ascend', timestamp, last)
+    assert(timestamp > last, 'entry timestamps must increase', timestamp, last)
     for (const { version } of commands) {
-      assert(version > last && version <= timestamp, 'versions ascend up to the timestamp', version, last, timestamp)
+      assert(version > last && version <= timestamp, 'command versions must increase and not exceed the entry timestamp', version, last, timestamp)
       last = version
     }
   }
 
-  /** The outcome that the session table determines by itself (a retry or a refusal); null: execute the command. */
+  /** Returns the original outcome of a retry, or a rejection, or null if the command should be executed. */
   #checkSession(origin: Origin, order: WriteOrder | undefined, version: Version): Outcome | null {
     const known = this.#sessions.lookup(origin)
     if (known !== null) return known
     if (this.#sessions.isExpired(origin)) return { kind: 'sessionExpired', version }
     if (!isWellFormed(origin, version)) {
-      const reason = 'a request needs 1 <= lowest <= sequence, and a first-sent version below its own'
+      const reason = 'invalid request: expected 1 <= lowestPending <= sequence, and firstSent below the assigned version'
       return { kind: 'invalid', reason }
     }
     return order === undefined || this.#arePredecessorsApplied(origin, order) ? null : { kind: 'outOfOrder' }
   }
 
   /**
-   * Keeps the writes of one client to one key in the order in which the client issued them, whatever route they took. A
-   * write lists the earlier ones that may still be in flight. Those that the client still waits for (`after`) must have
-   * been executed, and so, by induction, all that they listed. Those that the client gave up (`abandoned`), if not
-   * executed yet, are recorded as overtaken, so that no late copy of them is executed.
+   * Keeps one client's writes to a key in the order that it issued them, whatever route they took. Each write lists the
+   * earlier ones that may still be in flight. Those that the client is waiting for (`after`) must have been executed,
+   * and so, by induction, must everything they listed. Those that it has `abandoned` are recorded as overtaken unless
+   * already executed, so that a delayed copy never runs.
    *
-   * An overtaken write does not satisfy `after`. It may be a batch, overtaken by a later write to one of its keys; that
-   * says nothing about the earlier writes to its other keys. The client knows by then that the batch was given up, and
-   * lists those writes in its retry.
+   * An overtaken write does not satisfy `after`. It may be a batch that was overtaken on one key, which says nothing
+   * about earlier writes to its other keys. By then the client has abandoned the batch, and lists those writes when it
+   * retries.
    */
   #arePredecessorsApplied(origin: Origin, { after }: WriteOrder): boolean {
     return after.every((sequence) => {
@@ -184,7 +187,7 @@ export class RangeStateMachine {
   }
 
   #markOvertaken(by: Origin, { abandoned }: WriteOrder, version: Version): ChangeLogRecord['outcomes'] {
-    // Sequences below `lowest` are refused anyway, once `by` is remembered.
+    // Sequence numbers below `lowestPending` are rejected anyway once `by` is recorded.
     const sequences = new Set(abandoned.filter((sequence) => sequence >= by.lowestPending && sequence !== by.sequence))
     const overtaken = [...sequences]
       .map((sequence) => ({ origin: { ...by, sequence }, outcome: { kind: 'overtaken', version } as const }))
@@ -222,16 +225,16 @@ export class RangeStateMachine {
   }
 
   #raiseExpiryThreshold({ threshold, version }: ExpiryThresholdCommand): Outcome {
-    if (!(threshold <= version)) return { kind: 'invalid', reason: 'a session floor must not lie in the future' }
+    if (!(threshold <= version)) return { kind: 'invalid', reason: 'the expiry threshold must not be in the future' }
     this.#dropOldLineage()
     this.#sessions.raiseThreshold(threshold)
     return { kind: 'done', version }
   }
 
   /**
-   * Drops pieces of the lineage that lie below both floors: their journals are no longer needed. Uses the floors from
-   * before the present raise, because until the next one every node still collects the journals that the list names.
-   * The last piece is kept: it records which range this one was split off from.
+   * Drops the ancestors that are older than both thresholds. It uses the thresholds from before the current command, so
+   * that every node has until the next raise to garbage-collect those ancestors' change logs. The direct parent is
+   * always kept, to record where this range came from.
    */
   #dropOldLineage(): void {
     const { lineage } = this.#bookkeeping
@@ -239,9 +242,9 @@ export class RangeStateMachine {
     this.#bookkeeping = { ...this.#bookkeeping, lineage: { ...lineage, before: null } }
   }
 
-  /** A floor below the present one changes nothing. */
+  /** A threshold below the current one has no effect. */
   #raiseGcThreshold({ threshold, version }: GcThresholdCommand): Outcome {
-    if (!(threshold <= version)) return { kind: 'invalid', reason: 'a collection floor must not lie in the future' }
+    if (!(threshold <= version)) return { kind: 'invalid', reason: 'the GC threshold must not be in the future' }
     this.#dropOldLineage()
     const gcThreshold = maxVersion(threshold, this.#bookkeeping.gcThreshold)
     this.#bookkeeping = { ...this.#bookkeeping, gcThreshold }
@@ -264,9 +267,9 @@ export class RangeStateMachine {
   }
 
   /**
-   * Runs after all other effects of the entry, because the child inherits them: clock, digest, and the sessions
-   * including the outcome of the split itself (which is in the parent's journal, from which the child's table would be
-   * restored).
+   * Performs the entry's split, if any. This runs last because the child inherits all other effects: the clock, the
+   * digest and the sessions. Those include the split's own outcome, just as if the child had restored them from the
+   * parent's change log.
    */
   #maybeSplit({ index, term, timestamp, commands }: CommittedEntry, outcomes: readonly Outcome[]): SplitEffect | null {
     const command = commands.at(-1)
@@ -292,7 +295,7 @@ function isWellFormed({ sequence, lowestPending, firstSent }: Origin, version: V
   return areIntegers && lowestPending >= 1 && lowestPending <= sequence && firstSent < version
 }
 
-/** Whether this very command was executed: a retry's outcome carries the version of the first execution. */
+/** Whether the split was executed just now. A retry's outcome has the version of the original execution. */
 function isFirstExecution(command: SplitCommand, outcome: Outcome | undefined): boolean {
   return outcome?.kind === 'split' && outcome.version === command.version
 }

@@ -14,12 +14,12 @@ export interface WriteCommand {
   readonly kind: 'write'
   readonly version: Version
   readonly origin: Origin | null
-  /** Undefined: no earlier write of the session matters. */
+  /** The session's earlier writes that this one must be ordered after, if any. */
   readonly order?: WriteOrder | undefined
   readonly generation: Generation
   readonly conditions: readonly Condition[]
   readonly writes: readonly Write[]
-  /** Return the present value with a failed condition, not only its version. */
+  /** Whether a failed condition returns the current value as well as its version. */
   readonly returnCurrent: boolean
 }
 
@@ -33,7 +33,7 @@ export interface SplitCommand {
   readonly child: RangeId
 }
 
-/** Discards outcomes of sessions that are older than `floor`. */
+/** Raises the expiry threshold, which discards older outcomes from the session table. */
 export interface ExpiryThresholdCommand {
   readonly kind: 'expiryThreshold'
   readonly version: Version
@@ -71,14 +71,14 @@ export interface AllocateCommand {
 export interface ReplicasCommand {
   readonly kind: 'replicas'
   readonly version: Version
-  /** The descriptor's present epoch plus one. */
+  /** The descriptor's current epoch plus one. */
   readonly epoch: number
   readonly replicas: readonly ReplicaDescriptor[]
   /** Greater than every replica id ever used in this range. */
   readonly nextReplica: ReplicaId
 }
 
-/** Reads below `floor` are refused from here on, so records that only they could see may be deleted. */
+/** Raises the MVCC GC threshold. Reads below it are rejected, so versions that only they could see may be deleted. */
 export interface GcThresholdCommand {
   readonly kind: 'gcThreshold'
   readonly version: Version
@@ -91,9 +91,7 @@ export interface DigestCommand {
   readonly version: Version
 }
 
-/**
- * Raises the range version, on which the semantics of apply depend. A version below the present one changes nothing.
- */
+/** Raises the range version, which determines how commands are applied. A lower version has no effect. */
 export interface RangeVersionCommand {
   readonly kind: 'rangeVersion'
   readonly version: Version
@@ -118,40 +116,40 @@ export interface StoredValue {
   readonly codec: Codec
 }
 
-/** The result of a command. Remembered by session and sequence, except refusals. */
+/** The result of a command. All outcomes except rejections are recorded in the session table. */
 export type Outcome =
   | ({ readonly kind: 'written'; readonly version: Version } & WriteResults)
   | { readonly kind: 'conditionFailed'; readonly version: Version; readonly failed: readonly FailedCondition[] }
   | { readonly kind: 'split'; readonly version: Version; readonly child: RangeId }
   | { readonly kind: 'done'; readonly version: Version }
   | { readonly kind: 'allocated'; readonly version: Version; readonly first: number }
-  /** The request was given up by its client and overtaken by a later one: it was not executed, and never will be. */
+  /** The client abandoned the request and a later one was applied first. It was not executed, and never will be. */
   | { readonly kind: 'overtaken'; readonly version: Version }
-  /** Not remembered: an earlier write of the session has not been executed yet. */
+  /** Rejected: an earlier write of the session has not been executed yet. */
   | { readonly kind: 'outOfOrder' }
-  /** Not remembered: the range's generation has changed, or it no longer covers the keys. */
+  /** Rejected: the range's generation has changed, or it no longer covers the keys. */
   | { readonly kind: 'rangeMoved' }
-  /** Not remembered: the range no longer remembers this session's requests. */
+  /** Rejected: the request is so old that the range cannot tell whether it was already executed. */
   | { readonly kind: 'sessionExpired'; readonly version: Version }
-  /** Not remembered: refused for a temporary reason; nothing was executed. */
+  /** Rejected for a temporary reason. */
   | { readonly kind: 'retryLater'; readonly reason: string }
-  /** Not remembered: data that the command reads is damaged, and no other replica has it. */
+  /** Rejected: the command reads corrupt data that no other replica has. */
   | { readonly kind: 'lost' }
-  /** Not remembered: the command cannot be executed by this range (split key outside, meta command elsewhere). */
+  /** Rejected: the command is malformed or not allowed in this range. */
   | { readonly kind: 'invalid'; readonly reason: string }
 
-/** A record of the state store. It is written once: a (key, version) never has two different contents. */
+/** One MVCC version of a key. It is immutable: a (key, version) pair never has two different contents. */
 export interface StateRecord {
   readonly key: Key
   readonly version: Version
   readonly codec: Codec
-  /** null: a tombstone. */
+  /** Null for a tombstone. */
   readonly value: Uint8Array | null
 }
 
 /**
- * Written for every applied entry with any effect, keyed by (range, entry timestamp). Session tables are rebuilt from
- * these records.
+ * The keys that one entry changed and the outcomes that it recorded, stored under (range, entry timestamp). Watches and
+ * garbage collection read these records, and session tables are rebuilt from them.
  */
 export interface ChangeLogRecord {
   readonly timestamp: Version
@@ -159,19 +157,18 @@ export interface ChangeLogRecord {
   readonly changes: readonly { readonly key: Key; readonly version: Version }[]
 }
 
-/** A piece of journal history: entries of `range` with from < timestamp <= to. */
+/** A range that this one was split from. Its change log up to timestamp `to` is part of this range's history. */
 export interface Ancestor {
   readonly range: RangeId
   readonly to: Version
 }
 
 /**
- * The ancestors of a range created by splits: its history includes the journal of `range` up to `to`, and that of the
- * ranges `before`. Ranges with a common ancestor share the list: with copies, the total size would grow with the square
- * of the number of splits.
+ * A linked list of a range's ancestors, starting with its parent. Related ranges share the tail of the list, because
+ * copies would grow quadratically with the number of splits.
  */
 export interface Lineage extends Ancestor {
-  /** Null: there is no older ancestor, or its journal is no longer needed. */
+  /** The next older ancestor, or null if there is none whose change log is still needed. */
   readonly before: Lineage | null
 }
 
@@ -182,37 +179,37 @@ export interface SplitPosition {
 }
 
 /**
- * The replicated metadata of a range. It is kept in memory and in checkpoints of our log, never in LevelDB: after a
- * crash LevelDB may be ahead of records that it lost, and replay would then refuse commands that were acknowledged.
+ * The replicated metadata of a range, like `ReplicaState` in CockroachDB. It is kept in memory and in WAL checkpoints,
+ * never in LevelDB. After a crash, LevelDB could hold metadata that is newer than records it has lost, and replay would
+ * then reject commands that were already acknowledged.
  */
 export interface Bookkeeping {
   readonly descriptor: Descriptor
   /** Timestamp of the last applied entry. */
   readonly clock: Version
+  /** Session outcomes below this version are discarded, and requests first sent before it are rejected. */
   readonly expiryThreshold: Version
-  /**
-   * All versions from here on are readable; below it, replaced records may have been deleted. 0: nothing was collected.
-   */
+  /** Reads at this version or later are allowed. Older overwritten versions may have been garbage-collected. */
   readonly gcThreshold: Version
-  /** Determines the semantics of apply: see range-version.ts. */
+  /** Determines how commands are applied (see range-version.ts). */
   readonly rangeVersion: number
-  /** Null: the range was created with the cluster. */
+  /** The ranges that this one was split from, or null if it was not created by a split. */
   readonly lineage: Lineage | null
   /**
-   * The last splits (`splitsRememberedMax`) of this range: a replica that finds one in its log knows that it is committed
-   * (decision 0014).
+   * The log positions of the latest `splitsRememberedMax` splits. A replica that finds one of them in its log knows
+   * that it is committed (decision 0014).
    */
   readonly splits: readonly SplitPosition[]
   /**
-   * Sum of the checksums of all records ever written, to detect divergence: deletions subtract nothing, a split copies
-   * it. Below 2^48.
+   * The sum, modulo 2^48, of the checksums of all records ever written. Replicas compare it to detect divergence.
+   * Garbage collection does not change it, and a split copies it to the child.
    */
   readonly digest: number
 }
 
-/** Read access for apply, by entry order: only to keys that `needs` returned. */
+/** Reads the state as of the previous entry. Only keys returned by `RangeStateMachine.keysToRead` are available. */
 export interface ApplyReader {
   latest(key: Key): StoredValue | null
-  /** Keys whose data is damaged beyond repair: `latest` must not be called for them. */
+  /** The keys whose data is corrupt beyond repair. `latest` must not be called for them. */
   readonly lost: Pick<ReadonlySet<Key>, 'has' | 'size'>
 }

@@ -23,14 +23,14 @@ export function applyWrite(command: WriteCommand, descriptor: Descriptor, batch:
   ) {
     return {
       kind: 'invalid',
-      reason: 'besides its settings, the meta range can only be changed by publishing and allocating',
+      reason: 'only the settings and the access policy can be written directly in the meta range',
     }
   }
   if (hasDuplicate(command.writes)) return { kind: 'invalid', reason: 'a batch writes a key twice' }
   if (batch.readsLostKey(command)) return { kind: 'lost' }
   const failed = failedConditions(command, batch)
   if (failed.length > 0) return { kind: 'conditionFailed', version: command.version, failed }
-  // Computed before anything is written: one addition that is impossible refuses the whole command.
+  // Compute increments before writing anything, because one invalid increment rejects the whole command.
   const sums = new Map<Write, Sum>()
   for (const write of command.writes) {
     if (write.kind !== 'increment') continue
@@ -53,8 +53,8 @@ function hasDuplicate(writes: readonly { readonly key: Key }[]): boolean {
 }
 
 /**
- * The conditions that do not hold, with the present versions. Values are included up to the size limit of a single
- * value, and up to a limit for all commands of the entry.
+ * Returns the conditions that do not hold, with their keys' current versions. Current values are included if requested,
+ * as far as the per-command and per-entry budgets allow.
  */
 function failedConditions(command: WriteCommand, batch: EntryBatch): readonly FailedCondition[] {
   const failed: FailedCondition[] = []
@@ -72,7 +72,7 @@ function failedConditions(command: WriteCommand, batch: EntryBatch): readonly Fa
       bytesLeft -= current.value.length
       batch.returnableBytes -= current.value.length
     }
-    // A copy: the reply may wait for its client, and must not keep the buffer around the value in memory.
+    // Copy the value, so that a reply waiting for a slow client does not retain the larger buffer around it.
     const value = fits ? new Uint8Array(current.value) : null
     failed.push({ key, version: current.version, value, codec: current.codec })
   }
@@ -118,11 +118,11 @@ function write(command: WriteCommand, sums: ReadonlyMap<Write, Sum>, batch: Entr
 interface Sum {
   readonly sum: number
   readonly codec: Codec
-  /** Whether the stored value is a bigint; the sum then is one, too, so that readers see no change of type. */
+  /** If the stored value is a bigint, the sum is encoded as one too, so that readers see the same type. */
   readonly isBigint: boolean
 }
 
-/** Returns a string with the reason if the addition is impossible. */
+/** Computes the result of an increment, or returns an error message. */
 function sumOf({ key, by, codec }: Increment, current: LiveRecord | null): Sum | string {
   const before = current === null ? 0 : decodeInteger(current)
   const expected = 'expected an integer from -(2^53 - 1) to 2^53 - 1'
@@ -169,7 +169,7 @@ function decodeMsgpack(view: DataView): number {
   return view.byteLength === length ? read(view) : Number.NaN
 }
 
-/** Encodes exactly as the SDK does, so that `ifValue` treats sums and values that were put alike. */
+/** Encodes exactly as the SDK does, because `ifValue` compares bytes. */
 function encodeInteger({ sum: value, codec, isBigint }: Sum): Uint8Array {
   if (codec !== 'msgpack') return Uint8Array.from(String(value), (digit) => digit.charCodeAt(0))
   const view = new DataView(new ArrayBuffer(9))
@@ -201,7 +201,7 @@ function sizeOf(value: number): 1 | 2 | 4 {
   return value < 2 ** 8 ? 1 : value < 2 ** 16 ? 2 : 4
 }
 
-/** A node's own command, with which a recovered meta range begins. */
+/** Whether this is the internal command that resets the id counters of a recovered meta range. */
 function setsCounters({ origin, writes }: WriteCommand): boolean {
   return origin === null && writes.every(({ key }) => isCounterKey(key))
 }

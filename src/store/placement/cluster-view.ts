@@ -1,61 +1,65 @@
 import type { NodeId, RangeId } from '../../common/base/ids.js'
 import type { NodeHealth, NodeMembership, PlacementOperationKind, PlacementRule } from '../../common/base/placement.js'
 
+/** What the allocator knows about a node. */
 export interface NodeView {
   readonly node: NodeId
-  /** Failure domains, the widest first and the host last. Empty: unknown. */
+  /** The node's failure domains, from the widest to the host. Empty if unknown. */
   readonly locality: readonly string[]
   readonly health: NodeHealth
   readonly membership: NodeMembership
-  /** Size of its disk; null: unknown. */
+  /** The size of the node's disk, or null if unknown. */
   readonly capacityBytes: number | null
-  /** Its disk refuses writes. */
+  /** Whether the node rejects writes for lack of disk space. */
   readonly isFull: boolean
-  /** Share of time in turns. */
+  /** The percentage of recent time that the node spent working. */
   readonly busyPercent: number
 }
 
+/** What the allocator knows about a range. */
 export interface RangeView {
   readonly range: RangeId
   readonly voters: readonly NodeId[]
-  /** Nodes with a learner that some move has left behind. */
+  /** Nodes with a learner from a running or interrupted move. */
   readonly learners: readonly NodeId[]
-  /** In a joint configuration, which its leader ends by itself. */
+  /** Whether the range is in a joint configuration, which its leader leaves without the allocator's help. */
   readonly isJoint: boolean
   readonly leader: NodeId | null
-  /** Null: not measured yet. */
+  /** The range's size, or null if it has not been measured yet. */
   readonly bytes: number | null
+  /** Load units per second (see `RangeLoad`). */
   readonly load: number
-  /** Nodes whose replica is not moved for balance: it has just arrived, or leads by an operator's wish. */
+  /** Nodes whose replica is exempt from rebalancing, because it has just arrived or an operator made it the leader. */
   readonly pinnedNodes: readonly NodeId[]
-  /** The same for the lead. */
+  /** Whether the leadership is exempt from rebalancing, because it was moved recently or by an operator. */
   readonly isLeaderPinned: boolean
-  /** Nodes that lately did not take the replica or the lead that they were to get. */
+  /** Nodes that recently failed to take this range's replica or leadership. */
   readonly excludedNodes: readonly NodeId[]
 }
 
+/** A replica move, leadership transfer or load-based split. Clients see it as a `PlacementOperation`. */
 export interface AllocatorOperation {
   readonly range: RangeId
   readonly kind: PlacementOperationKind
-  /** A move without `from` adds a voter, one without `to` removes one, and one without both only drops learners. */
+  /** A move without `from` adds a voter, one without `to` removes a voter, and one with neither only drops learners. */
   readonly from: NodeId | null
   readonly to: NodeId | null
-  /** The voters once it is done. */
+  /** The range's voters after the operation. */
   readonly voters: readonly NodeId[]
   readonly bytes: number
   readonly rule: PlacementRule
-  /** For people: the numbers by which the rule applies. */
+  /** A human-readable explanation of why the rule applies. */
   readonly reason: string
-  /** It may never end, as when the only copy is damaged. It goes on, but takes no slot from other moves. */
+  /** A late operation may never finish, for example if the only copy is corrupt. It continues, but frees its slot. */
   readonly isLate?: boolean
 }
 
-/** All that placement depends on. Every node that a range names is among `nodes`. */
+/** The complete input to placement decisions. `nodes` includes every node that a range refers to. */
 export interface ClusterView {
   readonly replicas: number
   readonly nodes: readonly NodeView[]
   readonly ranges: readonly RangeView[]
-  /** Orders that were given and are not done. */
+  /** The operations in progress. */
   readonly running: readonly AllocatorOperation[]
 }
 
@@ -67,14 +71,17 @@ export function isBeingRemoved({ membership }: NodeView): boolean {
   return membership === 'decommissioning' || membership === 'decommissioned'
 }
 
-/** Why the node gets neither replicas nor leads; null if it does. */
+/** Explains why the node cannot receive replicas or leaderships, or returns null if it can. */
 export function whyIneligible(node: NodeView): string | null {
   if (node.membership !== 'active') return `is ${node.membership}`
   if (!isLive(node)) return `is ${node.health}`
   return node.isFull ? 'has a full disk' : null
 }
 
-/** The range once the order is done. Where a split cuts can't be foreseen, nor who follows a leader that is removed. */
+/**
+ * Predicts the range after an operation. The result of a split is unknown, so it only pins the leader. A removed
+ * leader's successor is unknown too, so the leader becomes null.
+ */
 export function rangeAfter(range: RangeView, { kind, to, voters }: AllocatorOperation): RangeView {
   if (kind === 'split') return { ...range, isLeaderPinned: true }
   if (kind === 'transfer') return { ...range, leader: to }

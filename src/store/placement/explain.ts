@@ -8,7 +8,7 @@ import { describeVoterCount, repair, rebalanceThreshold } from './replica-rules.
 
 const LISTED_RANGES_MAX = 5
 
-/** The ranges that lack live voters, or can't leave a node that they should. */
+/** Lists the ranges that have too few live voters, or are stuck on a draining or decommissioning node. */
 export function findPlacementProblems(view: ClusterView): { range: RangeId; reason: string }[] {
   const projection = new Projection(view, CONCURRENCY_LIMITS)
   return view.ranges.flatMap((range) => {
@@ -36,7 +36,7 @@ function findProblem(range: RangeView, projection: Projection): string | null {
   return isStuck ? `node ${leader} is draining, and no other voter can lead` : null
 }
 
-/** Why the node can't give up all its replicas, or all its leads; null if it can. */
+/** Explains why the node cannot shed all its leaderships (draining) or replicas (decommissioning); null if it can. */
 export function whyCannotVacate(view: ClusterView, node: NodeId, membership: 'draining' | 'decommissioning'): string | null {
   const nodes = view.nodes.map((each) => (each.node === node ? { ...each, membership } : each))
   const { end } = planUntilBalanced(
@@ -62,7 +62,7 @@ export function whyCannotVacate(view: ClusterView, node: NodeId, membership: 'dr
   return `no other node can take the replicas of ${rangeList}. ${reason}. Add a node first`
 }
 
-/** Sentences on where the range is, where it goes, and why it does not go elsewhere. */
+/** The lines of `holdfast range explain`: where the range is, where it is moving, and why not to the other nodes. */
 export function explainPlacement(view: ClusterView, range: RangeView): string[] {
   const projection = new Projection({ ...view, running: [] }, CONCURRENCY_LIMITS)
   const [open, planned] = [view.running, previewOperations(view)].map((all) => all.filter((each) => each.range === range.range))

@@ -2,23 +2,24 @@ import { META_RANGE } from '../../common/base/ids.js'
 import { type Projection, minByScores, type ProjectedNode, type NodePair, type ProposedOperation } from './projection.js'
 import { isLive, type RangeView } from './cluster-view.js'
 
-/** Load moves no lead from a node that is less busy: leads in one place share their fsyncs. */
+/** Only nodes busier than this shed leaderships for load, because leaders on the same node share their fsyncs. */
 export const BUSY_PERCENT = 50
-/** Hosts may differ by this many leads, or by this part of the mean (20 % to either side). */
+/** Hosts' leadership counts may differ by this number or by this fraction of the mean, whichever is larger. */
 const COUNT_TOLERANCE = { absolute: 8, fraction: 0.4 }
-/** A range with less than this part of its host's load is not worth a split. */
+/** A range with less than this fraction of its host's load is not worth splitting. */
 const HOT_RANGE_FRACTION = 1 / 5
 
-/** The voters that could take the lead. */
+/** The voters that could take over the leadership. */
 export function transferTargets({ voters, leader, excludedNodes }: RangeView, projection: Projection): ProjectedNode[] {
   return projection.eligibleNodes.filter(({ node }) => node !== leader && voters.includes(node) && !excludedNodes.includes(node))
 }
 
+/** Transfers the leadership away from a draining or decommissioning node. */
 export function drain(range: RangeView, projection: Projection): ProposedOperation | null {
   if (range.leader === null) return null
   const from = projection.node(range.leader)
   if (from.membership === 'active' || !isLive(from)) return null
-  // Within a host the leads stay together.
+  // Among nodes of one host, prefer the one with the most leaderships, so that they share fsyncs.
   const to = minByScores(transferTargets(range, projection), ({ health, host, leaderships }) => [
     Number(health === 'joining'),
     range.load > 0 ? host.load : host.leaderships,
@@ -29,13 +30,14 @@ export function drain(range: RangeView, projection: Projection): ProposedOperati
     : transfer({ from, to }, { rule: 'drain', reason: () => `node ${from.node} is ${from.membership}` })
 }
 
+/** Transfers the leadership from a busy node to a less loaded host, if that clearly narrows the gap between them. */
 export function balanceLoad(range: RangeView, projection: Projection): ProposedOperation | null {
   const pair = findLoadTransfer(range, projection)
   if (pair === null || pair.from.host.load - pair.to.host.load <= 1.5 * range.load + projection.mean.load / 10) return null
   return transfer(pair, { rule: 'load', reason: () => describeLoads(pair) })
 }
 
-/** Never makes the loads less even, so it does not undo `balanceLoad`. */
+/** Evens out the number of leaderships per host. It never worsens the load balance, so it cannot undo `balanceLoad`. */
 export function balanceLeaderCount(range: RangeView, projection: Projection): ProposedOperation | null {
   const tolerance = Math.max(COUNT_TOLERANCE.absolute, COUNT_TOLERANCE.fraction * projection.mean.leaderships)
   const leaderships = range.leader === null ? 0 : projection.node(range.leader).host.leaderships
@@ -50,7 +52,7 @@ export function balanceLeaderCount(range: RangeView, projection: Projection): Pr
   return transfer(pair, { rule: 'count', reason })
 }
 
-/** After `balanceLoad` has moved what it could, what still overloads a host is too heavy to move. */
+/** Splits a range that overloads its host but is too hot for `balanceLoad`, which runs first, to move whole. */
 export function splitHotRange(range: RangeView, projection: Projection): ProposedOperation | null {
   const pair = findLoadTransfer(range, projection)
   if (pair === null) return null
@@ -65,7 +67,10 @@ function findLoadTransfer(range: RangeView, projection: Projection): NodePair | 
   return pair !== null && pair.from.busyPercent > BUSY_PERCENT ? pair : null
 }
 
-/** The leader and its best successor on another host. The arranger does not move itself: it would forget what it holds. */
+/**
+ * Returns the leader and the best transfer target on another host. The meta range is exempt, because the allocator runs
+ * on its leader and would lose its in-memory state.
+ */
 function findTransfer(range: RangeView, projection: Projection, by: 'load' | 'leaderships'): NodePair | null {
   if (range.leader === null || range.isLeaderPinned || range.range === META_RANGE) return null
   if (projection.countLive(range.voters) < range.voters.length) return null

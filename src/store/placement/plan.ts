@@ -3,27 +3,33 @@ import { balanceLeaderCount, balanceLoad, drain, splitHotRange } from './leader-
 import { rangeAfter, type AllocatorOperation, type ClusterView } from './cluster-view.js'
 import { balanceBytes, resolveLearners, relieveFullDisks, repair, spread } from './replica-rules.js'
 
-/** As many moves as a node takes and sends snapshots at once. */
+/** The limits on moves match the number of snapshots that a node receives and sends concurrently. */
 export const CONCURRENCY_LIMITS: ConcurrencyLimits = { movesIn: 2, movesOut: 4, leaderOperations: 16 }
 const PLANNED_MAX = 1_000
 
 const RULES = [repair, spread, resolveLearners, relieveFullDisks, drain, balanceLoad, balanceLeaderCount, balanceBytes, splitHotRange]
 
 /**
- * The orders to give besides the open ones, at most one for a range (decision 0034).
+ * The allocator's decision function. Applies the rules in priority order and returns the operations to start, at most
+ * one per range (decision 0034). It is pure: everything it knows is in `view`.
  *
- * Why orders end: each lowers one of these numbers, and raises none before it. Voters that are missing, surplus or
- * lost; shared failure domains; learners left behind; bytes above what disks should hold; the sum of the squares of the
- * nodes' weights; leads on draining nodes; the sums of the squares of the hosts' loads, and of their leads.
+ * Rebalancing terminates because each operation lowers one of these quantities without raising an earlier one:
+ * 1. missing, surplus or lost voters
+ * 2. failure domains shared between voters
+ * 3. leftover learners
+ * 4. bytes above the disks' limits
+ * 5. the sum of squared node weights
+ * 6. leaderships on draining nodes
+ * 7. the sum of squared host loads, then of squared leadership counts
  */
-export function planPlacement(view: ClusterView, { bounds: limits = CONCURRENCY_LIMITS, rules = RULES } = {}): readonly AllocatorOperation[] {
+export function planPlacement(view: ClusterView, { limits = CONCURRENCY_LIMITS, rules = RULES } = {}): readonly AllocatorOperation[] {
   const projection = new Projection(view, limits)
-  // Those with the fewest live voters get the free slots.
+  // Ranges with the fewest live voters get the free slots first.
   let candidates = view.ranges
     .filter((range) => projection.canOperateOn(range))
     .sort((a, b) => projection.countLive(a.voters) - projection.countLive(b.voters))
   for (const rule of rules) {
-    // A range that has to wait for a slot gets nothing from later rules either.
+    // Once a rule has matched, later rules skip the range, even if its operation has to wait for a slot.
     candidates = candidates.filter((range) => {
       const proposal = rule(range, projection)
       if (proposal !== null) projection.tryAdd(range, proposal)
@@ -33,7 +39,7 @@ export function planPlacement(view: ClusterView, { bounds: limits = CONCURRENCY_
   return projection.operations
 }
 
-/** The picture once its open orders are done. */
+/** The view as it will be once its running operations have completed. */
 export function withOperationsCompleted(view: ClusterView): ClusterView {
   const operations = new Map(view.running.map((operation) => [operation.range, operation]))
   const ranges = view.ranges.map((range) => {
@@ -45,18 +51,18 @@ export function withOperationsCompleted(view: ClusterView): ClusterView {
 }
 
 /**
- * Runs `arrange` on its own results until it is silent: the orders after the open ones, and where they lead. This holds up
- * a node's loop, so callers limit the rules or the number of orders.
+ * Simulates `planPlacement` until it has nothing left to do. Returns the operations that would follow the running ones,
+ * and the final view. This blocks the event loop, so callers limit the rules or the number of operations.
  */
 export function planUntilBalanced(
   view: ClusterView,
-  { rules = RULES, ordersMax: operationsMax = Number.POSITIVE_INFINITY } = {},
+  { rules = RULES, operationsMax = Number.POSITIVE_INFINITY } = {},
 ): { readonly operations: readonly AllocatorOperation[]; readonly end: ClusterView } {
   const limits = { movesIn: operationsMax, movesOut: operationsMax, leaderOperations: operationsMax }
   let operations: readonly AllocatorOperation[] = []
   let end = withOperationsCompleted(view)
   while (operations.length < operationsMax) {
-    const running = planPlacement(end, { bounds: limits, rules })
+    const running = planPlacement(end, { limits, rules })
     if (running.length === 0) break
     operations = operations.concat(running)
     end = withOperationsCompleted({ ...end, running })
@@ -64,7 +70,7 @@ export function planUntilBalanced(
   return { operations, end }
 }
 
-/** The first orders that would follow if nothing else changed. */
+/** The next operations that the allocator would start if nothing else changed, for `holdfast placement plan`. */
 export function previewOperations(view: ClusterView): readonly AllocatorOperation[] {
-  return planUntilBalanced(view, { ordersMax: PLANNED_MAX }).operations.slice(0, PLANNED_MAX)
+  return planUntilBalanced(view, { operationsMax: PLANNED_MAX }).operations.slice(0, PLANNED_MAX)
 }

@@ -2,21 +2,21 @@ import { META_RANGE, type NodeId, type RangeId } from '../../common/base/ids.js'
 import { isUnderReplicated } from '../../common/base/placement.js'
 import { rangeAfter, isLive, type NodeView, type AllocatorOperation, type ClusterView, type RangeView, whyIneligible } from './cluster-view.js'
 
-/** What a range weighs besides its bytes, so that empty ranges are spread by their number. */
+/** A replica's weight is its size in bytes plus this constant, so that empty ranges are balanced by count. */
 const RANGE_BASE_WEIGHT = 2 ** 20
-/** No node takes a replica with which it would hold more than this part of its disk. */
+/** A node gets no replica that would fill more than this fraction of its disk. */
 const TARGET_DISK_FRACTION_MAX = 0.75
-/** Above the number of pairs among the voters of a range. */
+/** An upper bound on the number of pairs among a range's voters. */
 const PAIRS_MAX = 64
 
-/** How many orders may be open at once. */
+/** Limits on running operations: moves into and out of each node, and transfers plus splits in the whole cluster. */
 export interface ConcurrencyLimits {
   readonly movesIn: number
   readonly movesOut: number
   readonly leaderOperations: number
 }
 
-/** The nodes of one host share its cores, so leads are balanced between hosts. */
+/** Totals for one machine. Its nodes share its cores, so leaderships are balanced between hosts, not nodes. */
 export interface ProjectedHost {
   load: number
   leaderships: number
@@ -24,15 +24,16 @@ export interface ProjectedHost {
 
 export interface ProjectedNode extends NodeView {
   readonly host: ProjectedHost
-  /** To each node, by id: the failure domains that they share. */
+  /** A score for the failure domains shared with each other node, indexed by node id. */
   readonly localityOverlap: readonly number[]
+  /** The total weight of the node's voters (see `weightOf`). */
   weight: number
-  /** What it may weigh more, if its ranges that are not measured are as large as the largest. */
+  /** The extra weight that the node would have if each of its unmeasured ranges were as large as the largest range. */
   unmeasuredWeight: number
   leaderships: number
   movesIn: number
   movesOut: number
-  /** One of the moves into it makes a missing copy. */
+  /** Whether one of the incoming moves is for an under-replicated range. */
   hasIncomingRepair: boolean
 }
 
@@ -41,7 +42,7 @@ export interface NodePair {
   readonly to: ProjectedNode
 }
 
-/** An order without what follows from its range. */
+/** What a rule wants to do with a range. The reason is formatted lazily, since there may be no free slot. */
 export type ProposedOperation = Pick<AllocatorOperation, 'kind' | 'from' | 'to' | 'rule'> & { reason(): string }
 
 export function weightOf({ range, bytes }: RangeView): number {
@@ -52,7 +53,7 @@ export function votersAfterMove(voters: readonly NodeId[], { from, to }: Pick<Al
   return [...voters.filter((node) => node !== from), ...(to === null ? [] : [to])]
 }
 
-/** The item with the lowest scores, of which earlier ones count first; of equal items the first. */
+/** Returns the item with the lexicographically lowest scores. The first item wins ties. */
 export function minByScores<T>(items: readonly T[], scoresOf: (item: T) => readonly number[]): T | undefined {
   let best: T | undefined
   let lowest: readonly number[] = []
@@ -70,22 +71,28 @@ function isLower(a: readonly number[], b: readonly number[]): boolean {
   return false
 }
 
-/** One pair of voters in a wider domain outweighs all pairs in narrower ones. */
+/**
+ * Scores the common prefix of two localities. One pair of voters sharing a wider tier outweighs all pairs in narrower
+ * ones.
+ */
 function localityOverlapOf(a: readonly string[], b: readonly string[], levels: number): number {
   let localityOverlap = 0
   for (let level = 0; level < a.length && a[level] === b[level]; level++) localityOverlap += PAIRS_MAX ** (levels - 1 - level)
   return localityOverlap
 }
 
-/** What lies on each node and host, as if all open orders were done, and those that are given here. */
+/**
+ * The working state of one planning pass: the weight, load and leaderships of each node and host, as they will be once
+ * all running and newly planned operations have completed. Counting those keeps the rules from overshooting.
+ */
 export class Projection {
   readonly replicas: number
-  /** By id. */
+  /** Sorted by id. */
   readonly nodes: readonly ProjectedNode[]
-  /** Those that take replicas and leads. */
+  /** The nodes that can receive replicas and leaderships. */
   readonly eligibleNodes: readonly ProjectedNode[]
   readonly operations: AllocatorOperation[] = []
-  /** Of the fit nodes and their hosts, if these had everything. */
+  /** The ideal share: weight per eligible node, and load and leaderships per eligible host. */
   readonly mean: { readonly weight: number; readonly load: number; readonly leaderships: number }
   readonly #byId: ProjectedNode[] = []
   readonly #limits: ConcurrencyLimits
@@ -99,7 +106,8 @@ export class Projection {
     this.#largestBytes = ranges.reduce((most, { bytes }) => Math.max(most, bytes ?? 0), 0)
     const hosts = new Map(nodes.map(({ locality }) => [locality.join(), { load: 0, leaderships: 0 }]))
     const levels = Math.max(...nodes.map(({ locality }) => locality.length))
-    // By name: objects made by spreading are slower to read, and these are read for each range and rule.
+    // The fields are listed explicitly. Objects built by spreading are slower to read, and every rule reads these for
+    // every range.
     for (const { node, locality, health, membership, capacityBytes, isFull, busyPercent } of nodes) {
       const host = hosts.get(locality.join())!
       const localityOverlap: number[] = []
@@ -147,24 +155,24 @@ export class Projection {
     return nodes.reduce((live, node) => (isLive(this.node(node)) ? live + 1 : live), 0)
   }
 
-  /** Whether an order for the range may be given, and could be carried out. */
+  /** Whether the range has a live quorum and no operation or joint configuration in progress. */
   canOperateOn({ range, voters, isJoint }: RangeView): boolean {
     return !this.#busyRanges.has(range) && !isJoint && 2 * this.countLive(voters) > voters.length
   }
 
-  /** How much the node shares with the voters, but for itself and the one that it would replace. */
+  /** The node's total locality overlap with the other voters, except the one that it would replace. */
   overlapWithVoters({ localityOverlap }: ProjectedNode, voters: readonly NodeId[], replaced: NodeId | null = null): number {
     let overlapWithVoters = 0
     for (const voter of voters) if (voter !== replaced) overlapWithVoters += localityOverlap[voter]!
     return overlapWithVoters
   }
 
-  /** By how much the move would make the spread worse; negative: better. */
+  /** How a move would change the locality overlap among the voters. Negative means better diversity. */
   overlapChange(voters: readonly NodeId[], from: ProjectedNode, to: ProjectedNode): number {
     return this.overlapWithVoters(to, voters, from.node) - this.overlapWithVoters(from, voters)
   }
 
-  /** Why the node can't get a voter of the range; null if it can. */
+  /** Explains why the node cannot receive a voter of the range, or returns null if it can. */
   whyNotTarget(range: RangeView, node: ProjectedNode): string | null {
     const ineligible = whyIneligible(node)
     if (ineligible !== null) return ineligible
@@ -178,7 +186,7 @@ export class Projection {
     return this.eligibleNodes.filter((node) => this.whyNotTarget(range, node) === null)
   }
 
-  /** Gives the order if the bounds allow it. */
+  /** Adds the operation to the plan, unless that would exceed the concurrency limits. */
   tryAdd(range: RangeView, proposal: ProposedOperation): void {
     if (!this.#hasSlot(range, proposal)) return
     const voters = proposal.kind === 'move' ? votersAfterMove(range.voters, proposal) : range.voters
@@ -188,10 +196,10 @@ export class Projection {
     this.#project(range, tryAdd)
   }
 
-  /** Other moves take minutes, so one missing copy at a time does not wait for those into its target. */
+  /** Rebalancing moves can take minutes, so each target node has one extra slot for an under-replicated range. */
   #hasSlot(range: RangeView, { kind, from, to }: ProposedOperation): boolean {
-    const { leaderOperations: leaderships, movesIn, movesOut } = this.#limits
-    if (kind !== 'move') return this.#leaderOperations < leaderships
+    const { leaderOperations, movesIn, movesOut } = this.#limits
+    if (kind !== 'move') return this.#leaderOperations < leaderOperations
     if (from !== null && this.node(from).movesOut >= movesOut) return false
     return to === null || this.node(to).movesIn < movesIn || (this.#isUnderReplicated(range) && !this.node(to).hasIncomingRepair)
   }

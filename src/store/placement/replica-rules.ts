@@ -2,14 +2,14 @@ import { pluralize, formatMebibytes } from '../../common/base/placement.js'
 import { type Projection, minByScores, type ProjectedNode, type NodePair, type ProposedOperation, weightOf } from './projection.js'
 import { isBeingRemoved, isLive, type RangeView } from './cluster-view.js'
 
-/** A node that holds more than this part of its disk gives replicas away. */
+/** A node sheds replicas once they fill more than this fraction of its disk. */
 const SHED_DISK_FRACTION = 0.85
 
 export function describeVoterCount({ voters }: RangeView, { replicas }: Projection): string {
   return `the range has ${pluralize(voters.length, 'voter')} but should have ${replicas}`
 }
 
-/** Replaces voters on dead and leaving nodes, and makes their number right. */
+/** Replaces voters on dead or decommissioning nodes, and adds or removes voters to match the replication factor. */
 export function repair(range: RangeView, projection: Projection): ProposedOperation | null {
   const voters = range.voters.map((node) => projection.node(node))
   const count = () => describeVoterCount(range, projection)
@@ -37,8 +37,9 @@ export function repair(range: RangeView, projection: Projection): ProposedOperat
 }
 
 /**
- * A learner without an order, as after a split or a change of the arranger, becomes a voter if that does no harm. While
- * a voter is quiet it stays: it may be that one's replacement.
+ * Handles a learner left over from a move that a split or an allocator failover interrupted. Promotes it if that does
+ * not hurt the balance, and otherwise removes it. While a voter is suspect, the learner stays as a possible
+ * replacement.
  */
 export function resolveLearners(range: RangeView, projection: Projection): ProposedOperation | null {
   if (range.learners.length === 0) return null
@@ -50,6 +51,7 @@ export function resolveLearners(range: RangeView, projection: Projection): Propo
   return swap === null ? { kind: 'move', from: null, to: null, rule: 'unfinished', reason } : move(swap, 'unfinished', reason)
 }
 
+/** Moves a voter to a node that shares fewer failure domains with the other voters. */
 export function spread(range: RangeView, projection: Projection): ProposedOperation | null {
   const { voters } = range
   if (voters.every((node) => projection.overlapWithVoters(projection.node(node), voters) === 0)) return null
@@ -57,7 +59,7 @@ export function spread(range: RangeView, projection: Projection): ProposedOperat
   return swap && move(swap, 'spread', () => `node ${swap.to.node} shares fewer failure domains with the other voters`)
 }
 
-/** Goes by the ranges placed on a node, not by its disk, which lags behind deletions. */
+/** Moves replicas off nearly full nodes. It uses replica sizes, because actual disk usage lags behind deletions. */
 export function relieveFullDisks(range: RangeView, projection: Projection): ProposedOperation | null {
   if (weightOf(range) === 0 || !projection.nodes.some(isNearlyFull)) return null
   const swap = bestSwap(range, projection, isNearlyFull)
@@ -72,11 +74,14 @@ function describeWeight({ node, weight }: ProjectedNode): string {
   return `node ${node} has a weight of ${formatMebibytes(weight)}`
 }
 
-/** By how much two nodes must differ for the range to move: it must win more than it weighs. */
+/**
+ * The weight difference between two nodes above which moving this range is worthwhile. The margin prevents thrashing.
+ */
 export function rebalanceThreshold(range: RangeView, projection: Projection): number {
   return 2 * weightOf(range) + projection.mean.weight / 10
 }
 
+/** Moves a replica to a node that stores significantly less. */
 export function balanceBytes(range: RangeView, projection: Projection): ProposedOperation | null {
   if (range.bytes === null || weightOf(range) === 0) return null
   const threshold = rebalanceThreshold(range, projection)
@@ -85,7 +90,9 @@ export function balanceBytes(range: RangeView, projection: Projection): Proposed
   return swap && move(swap, 'bytes', () => `${describeWeight(swap.from)}, ${describeWeight(swap.to)}`)
 }
 
-/** Of the wanted moves that do not make the spread worse, the best; none unless all voters answer. */
+/**
+ * Returns the best move that satisfies `isWanted` without reducing diversity. Returns null unless all voters are live.
+ */
 function bestSwap(
   range: RangeView,
   projection: Projection,

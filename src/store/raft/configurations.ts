@@ -15,7 +15,7 @@ interface IndexedConfiguration {
  * in a term in which the new voters elect another leader.
  */
 export class ConfigurationHistory {
-  /** In ascending order of index. The first is the last one known to be committed. Never empty. */
+  /** Sorted by index and never empty. The first element is the latest configuration known to be committed. */
   #history: IndexedConfiguration[]
 
   constructor(configuration: Configuration) {
@@ -26,20 +26,20 @@ export class ConfigurationHistory {
     return this.#last.configuration
   }
 
-  /** Index of the current configuration's entry; 0 for the one that the replica started with. */
+  /** The log index of the current configuration, or 0 if it is the one that the replica started with. */
   get currentIndex(): LogIndex {
     return this.#last.index
   }
 
   get #last(): IndexedConfiguration {
     const last = this.#history.at(-1)
-    assert(last !== undefined, 'a replica without a configuration')
+    assert(last !== undefined, 'replica has no configuration')
     return last
   }
 
   /**
-   * Whether the replica is a voter in the last committed configuration or in a later one. A replica removed by a change
-   * that may not be committed may be the only one that has that entry, and then nobody else can be elected (thesis
+   * Whether the replica is a voter in the latest committed configuration or in any later one. A replica whose removal
+   * is not yet committed must be able to campaign: if only it has that entry, no other replica may be electable (thesis
    * 4.2.2).
    */
   mayBeVoter(replica: ReplicaId): boolean {
@@ -56,26 +56,26 @@ export class ConfigurationHistory {
     this.#history.push({ index, configuration })
   }
 
-  /** The log is truncated from `index` on. */
+  /** Drops the configurations at `index` and above, because their entries are being overwritten. */
   truncateFrom(index: LogIndex): void {
     while (this.#history.length > 1 && this.currentIndex >= index) this.#history.pop()
-    assert(this.currentIndex < index, 'a committed configuration is cut', index, this.currentIndex)
+    assert(this.currentIndex < index, 'cannot truncate a committed configuration', index, this.currentIndex)
   }
 
-  /** Entries up to `commit` are never truncated. */
+  /** Forgets the configurations that a committed one has superseded, since no truncation can bring them back. */
   committed(commit: LogIndex): void {
     while (this.#history.length > 1 && this.#history[1]!.index <= commit) this.#history.shift()
   }
 
   /**
-   * A snapshot at `index` has this configuration. Those of later entries are kept or dropped as the log keeps or drops
-   * the entries.
+   * Resets the history to the configuration of a snapshot at `index`. Later configurations are kept; if the caller
+   * drops their entries, it must call `truncateFrom` first.
    */
   restore(index: LogIndex, configuration: Configuration): void {
     this.#history = [{ index, configuration }, ...this.#history.filter((item) => item.index > index)]
   }
 
-  /** The configuration of an entry whose payload was lost and has been read from another replica. */
+  /** Adds the configuration of a corrupt entry that has been fetched again from another replica. */
   insert(index: LogIndex, configuration: Configuration): void {
     if (this.#history.some((item) => item.index === index) || index < this.#history[0]!.index) return
     this.#history.push({ index, configuration })
@@ -84,9 +84,9 @@ export class ConfigurationHistory {
 }
 
 /**
- * Whether `next` may follow `current`: any majority of one must share a voter with any majority of the other (thesis
- * 4.1, 4.3). Allowed are adding or removing one voter, entering a joint configuration of the current voters and any
- * others, and leaving it for those others.
+ * Whether `next` may follow `current`: every majority of one must overlap every majority of the other (thesis 4.1,
+ * 4.3). A valid change adds or removes at most one voter, enters a joint configuration with the current voters as the
+ * outgoing set, or leaves a joint configuration for its incoming set.
  */
 export function isValidTransition(current: Configuration, next: Configuration): boolean {
   if (!isWellFormed(next)) return false
@@ -95,7 +95,7 @@ export function isValidTransition(current: Configuration, next: Configuration): 
   return difference(current.voters, next.voters) <= 1
 }
 
-/** There is a voter, no id is listed twice, and no learner is a voter. */
+/** Whether there is at least one voter, no list has duplicates, and no learner is also a voter. */
 function isWellFormed({ voters, outgoing, learners }: Configuration): boolean {
   const isUnique = (ids: readonly ReplicaId[]) => new Set(ids).size === ids.length
   const voterIds = new Set([...voters, ...outgoing])

@@ -29,7 +29,7 @@ import type {
 } from './types.js'
 import { WriteTracker } from './write-tracker.js'
 
-/** Election timeouts by which a replica with `campaignsLate` campaigns later than the others. */
+/** The extra delay, in election timeouts, before a replica with `Eligibility.campaignsLate` campaigns. */
 const LATE_TIMEOUTS = 2
 
 /** What a peer without a leader reported in its latest pre-vote request (see leaderless.ts). */
@@ -41,8 +41,11 @@ interface LeaderlessPeer {
 }
 
 /**
- * The state of one replica and its few transitions: terms and commits only rise, there is one vote per term, and
- * committed entries stay. What each role does is in election.ts, follower.ts, leader.ts and replication.ts.
+ * The mutable Raft state of one replica, and the transitions that protect its invariants: the term and commit index
+ * never decrease, there is one vote per term, and committed entries are never overwritten.
+ *
+ * The behaviour of each role is in election.ts, follower.ts, leader.ts and replication.ts. Code outside this folder
+ * uses the `Raft` class instead.
  */
 export class RaftCore {
   readonly config: RaftConfig
@@ -54,27 +57,24 @@ export class RaftCore {
   state: RoleState = { role: 'follower', leader: null }
   /** The node's clock in ticks, as of the last tick() of this replica. */
   clock: number
-  /** Ticks since a leader was heard, a vote was granted, or the role changed. */
+  /** Ticks since this replica last heard from a leader, granted a vote or changed its role. */
   electionElapsed = 0
-  /** Nothing is due, and ticks only advance the clock (see rest.ts). */
+  /** While true, no timers run and ticks only advance the clock (see quiescence.ts). */
   isQuiescent = false
-  /** The boot of its present leader, if it has rested under it. */
+  /** The incarnation of the current leader's node when this follower last quiesced; null if it has not. */
   quiescedLeaderIncarnation: IncarnationId | null = null
   #electionTimeout: number
-  /**
-   * Until this tick a leader may hold a lease that this replica confirmed, so it grants only votes that are exempt (see
-   * `Vote.transfer`).
-   */
+  /** Until this tick, a leader may hold a lease that relies on this replica. See `isInLease`. */
   #inLeaseUntilTick: number
-  /** Until this tick it tells the others that it waits for a leader, unless it has heard from one. */
+  /** The end of the first election timeout after a restart. See `isStartingUp`. */
   readonly #startupUntilTick: number
-  /** Other replicas that have said that they wait for a leader, since a leader was last heard. */
+  /** The peers that have reported having no leader since this replica last heard from one. */
   readonly leaderlessPeers = new Map<ReplicaId, LeaderlessPeer>()
   readonly #votesKnown: boolean
   eligibility: Eligibility = { mayCampaign: true, mayAssist: true, campaignsLate: false, needsSnapshot: false }
-  /** The voter for which this replica campaigns or leads; null: for itself. See `Fitness.mayAssist`. */
+  /** The voter on whose behalf this replica campaigns or leads, if any. See `Eligibility.mayAssist`. */
   assistedVoter: ReplicaId | null = null
-  /** Until this tick it votes only for `to`. */
+  /** After a split, this replica votes only for `to` until `untilTick`. See `InitialState.start`. */
   readonly #voteRestriction: { readonly to: ReplicaId | null; readonly untilTick: number } | null
   #term: Term
   #vote: ReplicaId | null
@@ -83,10 +83,10 @@ export class RaftCore {
   #allPersisted: LogIndex
 
   constructor(config: RaftConfig, initial: InitialState, reader: LogReader, ports: RaftPorts) {
-    assert(config.electionTicksMin > config.heartbeatTicks, 'an election timeout must outlast a heartbeat')
-    assert(config.electionTicksMax > config.electionTicksMin, 'election timeouts need room to differ')
-    assert(config.appendMessagesInFlightMax > 0 && config.appendBytesInFlightMax > 0, 'the append window is closed')
-    assert(initial.lastTerm <= initial.hardState.term, 'the log is ahead of the term', initial.lastTerm)
+    assert(config.electionTicksMin > config.heartbeatTicks, 'electionTicksMin must exceed heartbeatTicks')
+    assert(config.electionTicksMax > config.electionTicksMin, 'electionTicksMax must exceed electionTicksMin')
+    assert(config.appendMessagesInFlightMax > 0 && config.appendBytesInFlightMax > 0, 'in-flight append limits must be positive')
+    assert(initial.lastTerm <= initial.hardState.term, 'last log term exceeds the current term', initial.lastTerm)
     this.config = config
     this.clock = initial.tick ?? 0
     this.#ports = ports
@@ -96,12 +96,13 @@ export class RaftCore {
     this.#applied = initial.applied
     this.#allPersisted = NO_INDEX
     this.#votesKnown = initial.votesKnown ?? false
-    // The stored commit is a hint: it may be older than what was applied, or point behind a log whose tail was lost.
+    // The stored commit index is only a hint. It may be below the applied index, or past the end of a log that lost its
+    // tail.
     this.#commit = Math.max(initial.applied, Math.min(initial.hardState.commit, initial.lastIndex)) as LogIndex
     this.writes = new WriteTracker(initial, this.#commit)
     this.configurations = new ConfigurationHistory(initial.configuration)
     for (const index of initial.configurationEntries) {
-      assert(index > initial.applied && index <= initial.lastIndex, 'a configuration outside of the log', index)
+      assert(index > initial.applied && index <= initial.lastIndex, 'configuration index is outside the unapplied log', index)
       this.#learnConfiguration(this.log.read({ from: index, to: index, bytesMax: 0 })[0]!)
     }
     this.configurations.committed(this.#commit)
@@ -149,17 +150,20 @@ export class RaftCore {
     return { role: this.state.role, term: this.#term, leader: this.leader }
   }
 
-  /** The last one in the log, committed or not. */
+  /** The latest configuration in the log, whether committed or not. */
   get configuration(): Configuration {
     return this.configurations.current
   }
 
-  /** The replica was created to receive a snapshot: it has no configuration yet and rejects appends. */
+  /** Whether the replica is waiting for its first snapshot. Until then it has no configuration and rejects appends. */
   get isUninitialized(): boolean {
     return this.configuration.voters.length === 0
   }
 
-  /** It grants no votes: an empty replica may have forgotten a vote under its id, unless its node knows that there was none. */
+  /**
+   * An uninitialized replica must not vote, because it may have forgotten an earlier vote, unless its node can rule
+   * that out (`InitialState.votesKnown`).
+   */
   get mayNotVote(): boolean {
     return this.isUninitialized && !this.#votesKnown
   }
@@ -185,32 +189,35 @@ export class RaftCore {
     return this.electionElapsed >= this.#electionTimeout
   }
 
-  /** Ticks until the election timeout, if nothing resets it. */
   get ticksUntilElectionTimeout(): number {
     return this.#electionTimeout - this.electionElapsed
   }
 
   /**
-   * Whether this replica must ignore candidates (leader stickiness): it leads, or heard from a leader less than the
-   * shortest election timeout ago (thesis 4.2.3), or may have done so before it restarted. Only the time counts, not
-   * who leads now: a leader's lease depends on it even after this replica has learned of a later term (thesis 6.4.1).
+   * Whether this replica must ignore vote requests (leader stickiness; `inLease` in etcd). That is the case if it is
+   * the leader, heard from a leader within the minimum election timeout (thesis 4.2.3), or may have done so just before
+   * it restarted. It stays true even after the replica learns of a later term, because the old leader's lease still
+   * relies on it (thesis 6.4.1).
    */
   get isInLease(): boolean {
     return this.state.role === 'leader' || this.clock < this.#inLeaseUntilTick
   }
 
-  /** It started less than an election timeout ago and knows no leader. */
+  /**
+   * Whether this replica started less than an election timeout ago and knows no leader. It then announces that to its
+   * peers (see leaderless.ts).
+   */
   get isStartingUp(): boolean {
     return this.clock < this.#startupUntilTick && this.state.role === 'follower' && this.state.leader === null
   }
 
-  /** The oldest unfinished write is older than an election timeout. A leader with such a disk would stall the range. */
+  /** Whether a write has been pending for an election timeout. A leader with such a disk would stall the range. */
   get isDiskStalled(): boolean {
     const since = this.writes.oldestSinceTick
     return since !== null && this.clock - since >= this.config.electionTicksMin
   }
 
-  /** A voter with an intact log and state, or one that assists such a voter, and a disk that responds. */
+  /** To campaign, a replica must be a voter with a responsive disk, and be eligible or assisting another voter. */
   get mayCampaign(): boolean {
     const isEligible = this.eligibility.mayCampaign || this.assistedVoter !== null
     return this.configurations.mayBeVoter(this.self) && isEligible && !this.isDiskStalled
@@ -220,15 +227,15 @@ export class RaftCore {
     return this.#voteRestriction === null || this.clock >= this.#voteRestriction.untilTick || this.#voteRestriction.to === candidate
   }
 
-  /** Restarts the election timeout with a new random length, so that replicas that split the votes do not do so again. */
+  /** Restarts the election timer with a new random timeout, so that a split vote is unlikely to repeat. */
   resetElectionTimer(): void {
     this.electionElapsed = 0
     this.#electionTimeout = this.#randomElectionTimeout()
   }
 
   /**
-   * Another replica campaigns in vain, as this one has more entries: it campaigns soon, without waiting for the end of its own timeout.
-   * If several have more, they should not do so at the same moment.
+   * Shortens the election timeout after rejecting `candidate` for its outdated log, since this replica is better placed
+   * to win. Random jitter keeps several such replicas from campaigning at the same moment.
    */
   expediteCampaign(candidate: ReplicaId, afterTicks = 0): void {
     const { mayCampaign, mayAssist, campaignsLate } = this.eligibility
@@ -239,50 +246,53 @@ export class RaftCore {
     this.#electionTimeout = Math.min(this.#electionTimeout, this.electionElapsed + afterTicks + 1 + randomBelow(this.#ports.random, rivals))
   }
 
-  /** Its timeout ends as soon as the others, who have heard the same heartbeats, are no longer bound. */
+  /**
+   * Makes the election timeout expire just after the leader's lease. The other followers received the same heartbeats,
+   * so they are free to vote by then.
+   */
   campaignAfterLease(): void {
     this.#electionTimeout = this.electionElapsed + 1 + Math.max(0, this.#inLeaseUntilTick - this.clock)
   }
 
-  /** Its timeout leaves another one the time to campaign soon, and to ask twice. */
+  /** Extends the election timeout so that the designated successor can campaign first and retry its request once. */
   campaignAfterSuccessor(): void {
     const { electionTicksMin, heartbeatTicks } = this.config
     this.#electionTimeout = Math.max(this.#electionTimeout, electionTicksMin + 2 * heartbeatTicks)
   }
 
-  /** It is bound as if it had heard its leader at `tick`. */
+  /** Honours the leader's lease as if a heartbeat had arrived at `tick`. */
   extendLeaseFrom(tick: number): void {
     this.#inLeaseUntilTick = Math.max(this.#inLeaseUntilTick, tick + this.config.electionTicksMin)
   }
 
-  /** It owes its leader nothing any more. What it may have promised before its start stays. */
+  /** Stops honouring the current leader's lease. A lease confirmed before the last restart is still honoured. */
   releaseLease(): void {
     this.#inLeaseUntilTick = this.#startupUntilTick
   }
 
-  /** Promises nothing, so it does not wait for the disk, which may hang. */
+  /** This message depends on no durable state, so it does not wait for the disk, which may be stalled. */
   sendUnquiesce(other: ReplicaId): void {
     this.outbox.sendNow({ type: 'unquiesce', ...this.envelope(other) })
   }
 
   moveToTerm(term: Term): void {
-    assert(term > this.#term, 'the term does not rise', term, this.#term)
+    assert(term > this.#term, 'term must increase', term, this.#term)
     this.#term = term
     this.#vote = null
     this.outbox.dropPendingResponses()
   }
 
   voteFor(replica: ReplicaId): void {
-    assert(this.#vote === null || this.#vote === replica, 'a second vote in a term', this.#term, this.#vote, replica)
+    assert(this.#vote === null || this.#vote === replica, 'already voted in this term', this.#term, this.#vote, replica)
     this.#vote = replica
   }
 
   /**
-   * The only way back to follower from any role. The vote of the current term is kept: forgetting it would allow a
-   * second one.
+   * The only transition to the follower role. If the term is unchanged the vote is kept, because forgetting it would
+   * allow a second vote.
    */
   becomeFollower({ term, leader }: { term: Term; leader: ReplicaId | null }): void {
-    assert(leader !== this.self, 'a replica follows itself', leader)
+    assert(leader !== this.self, 'a replica cannot follow itself', leader)
     if (this.state.role === 'leader') this.outbox.failReads(this.state.reads.abandon())
     if (term !== this.#term) this.moveToTerm(term)
     else if (this.state.role === 'leader') {
@@ -295,7 +305,7 @@ export class RaftCore {
     this.resetElectionTimer()
   }
 
-  /** The leader of the current term was heard from. */
+  /** Records a message from the leader of the current term: renews its lease and resets the election timer. */
   follow(leader: ReplicaId): void {
     assert(this.state.role !== 'leader', 'two leaders in one term', this.#term, leader, this.self)
     this.#inLeaseUntilTick = this.clock + this.config.electionTicksMin
@@ -305,7 +315,8 @@ export class RaftCore {
     if (this.state.role === 'follower' && this.state.leader !== null) {
       assert(this.state.leader === leader, 'two leaders in one term', this.#term, this.state.leader, leader)
       this.electionElapsed = 0
-      // `hurry` or `campaignSoon` has cut the timeout short: it would vote for itself within the lease that it confirms now.
+      // Undo a timeout shortened by `expediteCampaign` or `campaignAfterLease`. Otherwise this replica would vote for
+      // itself during the lease that it is confirming now.
       if (this.#electionTimeout < this.config.electionTicksMin) this.resetElectionTimer()
     } else {
       this.becomeFollower({ term: this.#term, leader })
@@ -313,8 +324,8 @@ export class RaftCore {
   }
 
   commitTo(index: LogIndex): void {
-    assert(index > this.#commit, 'the commit goes back', index, this.#commit)
-    assert(index <= this.log.lastIndex, 'commits what it does not have', index, this.log.lastIndex)
+    assert(index > this.#commit, 'commit index must increase', index, this.#commit)
+    assert(index <= this.log.lastIndex, 'commit index is past the end of the log', index, this.log.lastIndex)
     this.#commit = index
     this.configurations.committed(index)
     this.releaseLogMemory()
@@ -326,22 +337,23 @@ export class RaftCore {
     this.releaseLogMemory()
   }
 
+  /** Tells the log which entries may be evicted, and which are no longer needed in memory at all. */
   releaseLogMemory(): void {
     const index = Math.min(this.#commit, this.writes.persistedIndex) as LogIndex
     this.log.markStable({ index, evictTo: Math.min(this.#applied, this.#allPersisted) as LogIndex })
   }
 
-  /** Keeps the highest index reported. One above what is persisted here cannot be right. */
+  /** Advances the index that all replicas have persisted. Ignores a value above this replica's own persisted index. */
   learnAllPersisted(index: LogIndex): void {
     if (index <= this.#allPersisted || index > this.writes.persistedIndex) return
     this.#allPersisted = index
     this.releaseLogMemory()
   }
 
-  /** Replaces the log from entries[0].index on. */
+  /** Appends entries from the leader, overwriting any existing entries from the first one's index on. */
   acceptEntries(entries: readonly Entry[]): void {
     const first = entries[0]!.index
-    assert(first > this.#commit, 'a committed entry is replaced', first, this.#commit)
+    assert(first > this.#commit, 'cannot overwrite a committed entry', first, this.#commit)
     if (first <= this.log.lastIndex) {
       this.writes.truncateFrom(first)
       this.log.truncateFrom(first)
@@ -356,7 +368,7 @@ export class RaftCore {
     if (entry.kind === 'configuration') this.#learnConfiguration(entry)
   }
 
-  /** The payload of a damaged log entry was restored from another replica. */
+  /** Picks up the configuration, if any, in a corrupt entry that has been fetched again from another replica. */
   repaired(entry: Entry): void {
     if (entry.kind !== 'configuration' || entry.index <= this.#applied || !this.log.has(entry)) return
     this.configurations.insert(entry.index, this.decodeConfiguration(entry.payload))
@@ -371,7 +383,7 @@ export class RaftCore {
     return { range: this.config.range, from: this.self, to, incarnation: this.config.incarnation, term: this.#term }
   }
 
-  /** Sends at once if the current term and vote are on disk, else after the write that makes them durable. */
+  /** Sends the message immediately if the current term and vote are durable, and otherwise once they are. */
   send(message: Message): void {
     if (this.isHardStateDurable) this.outbox.sendNow(message)
     else this.outbox.sendAfterPersist(message)

@@ -5,14 +5,16 @@ import { isVoter } from './quorum.js'
 import type { Leader } from './roles.js'
 
 /**
- * A commit needs the acknowledgements of only some peers. Small appends are sent at once to as many as it needs, and to
- * the others a few milliseconds later, several entries together: "thrifty" in EPaxos (Moraru et al., SOSP 2013), but
- * with the rest sent soon. Only the time of sending changes, as on a slow network.
+ * Chooses the peers that receive new entries immediately (decision 0026).
  *
- * Preferred are peers that had acknowledged the last committed entry in time. If one of them becomes slow or silent, another one
- * completes the next commit as soon as it has the deferred entries, and is preferred from then on. Between equally fast ones the order
- * of the configuration decides, from this replica on: so a node prefers the same one for all its ranges, and sends it one message for
- * all, and each node is preferred by another one.
+ * A commit needs only a quorum. So small appends go immediately to just enough preferred peers, and to the others in a
+ * batch a few milliseconds later. This resembles "thrifty" mode in EPaxos (Moraru et al., SOSP 2013). It is safe
+ * because Raft cannot tell it from a slow network.
+ *
+ * The preferred peers are those whose acknowledgements completed the latest commit. If one slows down, another peer
+ * completes the next commit and takes its place. Ties go to the next voters after this replica in configuration order.
+ * A node therefore prefers the same peer for all its ranges, which lets their appends share a frame, and different
+ * nodes prefer different peers.
  */
 export function updatePreferredPeers(core: RaftCore, leader: Leader, committed: LogIndex): void {
   const { voters } = core.configuration
@@ -26,7 +28,7 @@ export function updatePreferredPeers(core: RaftCore, leader: Leader, committed: 
   leader.preferred = preferred
 }
 
-/** Whether all new entries must be sent to every peer at once. */
+/** Whether new entries must go to every peer immediately. */
 export function sendsToAll(core: RaftCore, leader: Leader): boolean {
   const { preferred, peers, transfer, isDeferralOver } = leader
   if (isDeferralOver || transfer !== null || core.configuration.outgoing.length > 0) return true
@@ -37,7 +39,8 @@ export function sendsToAll(core: RaftCore, leader: Leader): boolean {
 /** Whether the entries that this peer lacks can wait for the next `sendDeferred`. */
 export function mayDefer(core: RaftCore, leader: Leader, { replica, next, state, quiesceRound }: Progress): boolean {
   const { log, config } = core
-  // One that rests takes its log for complete, and might campaign with it (see `maySkipPreVote`).
+  // Never delay appends to a quiescent follower: it assumes its log is current and may skip pre-vote
+  // (`maySkipPreVote`).
   if (quiesceRound > 0) return false
   if (state !== 'replicate' || next > log.lastIndex || leader.preferred.includes(replica)) return false
   if (next >= log.firstInMemory && log.payloadBytes({ from: next, to: log.lastIndex }) < config.deferredBytesMax) {
@@ -47,7 +50,7 @@ export function mayDefer(core: RaftCore, leader: Leader, { replica, next, state,
   return false
 }
 
-/** The next `takeReady` sends what was deferred. */
+/** Makes the next `takeReady` send the deferred appends. */
 export function sendDeferred(leader: Leader): void {
   if (!leader.hasDeferred) return
   leader.isDeferralOver = true

@@ -8,6 +8,7 @@ import { isInContact, isMajorityInContact, ticksUntilUnquiesceRetry } from './qu
 import type { Candidate, Leader, PreCandidate, RoleState } from './roles.js'
 import type { PreVote, PreVoteReply, TimeoutNow, Vote, VoteReply } from './types.js'
 
+/** Ticks until a non-leader's election timeout, or until it must resend a request if that is sooner. */
 export function ticksUntilElectionEvent(core: RaftCore, state: NonLeader): number {
   if (state.role === 'follower' && !core.isStartingUp) return Math.min(core.ticksUntilElectionTimeout, ticksUntilUnquiesceRetry(core))
   const interval = voteRequestInterval(core, state)
@@ -15,8 +16,8 @@ export function ticksUntilElectionEvent(core: RaftCore, state: NonLeader): numbe
 }
 
 /**
- * Ticks between requests for votes. From rest thousands of ranges elect at once, and a late answer is no sign of a lost
- * one: the second request comes later.
+ * Ticks between retries of a vote request. When a node fails, thousands of quiescent ranges hold elections together and
+ * replies are slow, so their first retry waits longer.
  */
 function voteRequestInterval({ config }: RaftCore, state: NonLeader): number {
   const { heartbeatTicks, electionTicksMin } = config
@@ -29,7 +30,7 @@ function firstVoteRequestTick({ role }: NonLeader): number {
   return role === 'follower' ? 1 : 0
 }
 
-/** Advances the clock of a replica that does not lead. */
+/** Advances the election timer of a non-leader. Campaigns when it expires, and retries vote requests until then. */
 export function tickElection(core: RaftCore, state: NonLeader, ticks: number): void {
   if (state.role === 'follower' && ticks === ticksUntilUnquiesceRetry(core)) core.sendUnquiesce(state.leader!)
   core.electionElapsed += ticks
@@ -49,15 +50,16 @@ export function tickElection(core: RaftCore, state: NonLeader, ticks: number): v
 }
 
 /**
- * Nobody has refused this candidate, and a majority is in contact: a new term would only void the votes that are under
- * way. It goes on asking, so a voter that can answer at all ends this.
+ * Whether a candidate should stay in its term despite the timeout: no voter has rejected it and a majority is in
+ * contact, so a new term would only invalidate votes in flight. It keeps retrying, so the wait ends as soon as the
+ * voters respond.
  */
 function isAwaitingSlowVotes(core: RaftCore, state: NonLeader): boolean {
   if (state.role !== 'candidate' || state.transfer || [...state.votes.values()].includes(false)) return false
   return isMajorityInContact(core)
 }
 
-/** It can't campaign, and those that could may rest under a leader that is gone. */
+/** Used by a replica that cannot campaign, because the voters that can may still be quiescent under a dead leader. */
 function unquiesceVoters(core: RaftCore): void {
   for (const voter of allVoters(core.configuration)) if (voter !== core.self) core.sendUnquiesce(voter)
   core.resetElectionTimer()
@@ -71,7 +73,7 @@ function maybeCampaignImmediately(core: RaftCore): void {
   if (isLeaderless(core) && isPreferredCandidate(core)) becomeCandidate(core, { transfer: true })
 }
 
-/** A pre-vote request also says that its sender waits for a leader, whether it is answered or not. */
+/** Handles what every pre-vote request implies, even one that is ignored: its sender has no leader. */
 export function onLeaderlessPeer(core: RaftCore, message: PreVote): void {
   recordLeaderlessPeer(core, message)
   maybeCampaignImmediately(core)
@@ -83,10 +85,10 @@ type NonLeader = Exclude<RoleState, Leader>
 export function becomePreCandidate(core: RaftCore): void {
   assert(
     core.configurations.mayBeVoter(core.self) && core.state.role !== 'leader',
-    'only a waiting voter campaigns',
+    'only a non-leader voter may campaign',
     core.state.role,
   )
-  assert(!core.isInLease, 'campaigns within a lease', core.electionElapsed)
+  assert(!core.isInLease, 'cannot campaign during a leader lease', core.electionElapsed)
   const state: PreCandidate = { role: 'preCandidate', votes: new Map() }
   core.state = state
   core.resetElectionTimer()
@@ -95,13 +97,13 @@ export function becomePreCandidate(core: RaftCore): void {
 }
 
 /**
- * Its own vote counts only when it is on disk. Otherwise a single voter could lead a term, crash, and lead the same
- * term again with another log.
+ * Starts an election in the next term. The candidate's own vote counts only once it is durable. Otherwise a sole voter
+ * could lead a term, crash, and lead the same term again with a different log.
  */
-export function becomeCandidate(core: RaftCore, { transfer = false, isFromQuiescence: isFromQuiescence = false }): void {
+export function becomeCandidate(core: RaftCore, { transfer = false, isFromQuiescence = false }): void {
   assert(
     core.configurations.mayBeVoter(core.self) && core.state.role !== 'leader',
-    'only a waiting voter campaigns',
+    'only a non-leader voter may campaign',
     core.state.role,
   )
   core.moveToTerm((core.term + 1) as Term)
@@ -113,17 +115,17 @@ export function becomeCandidate(core: RaftCore, { transfer = false, isFromQuiesc
   requestVotes(core, state)
 }
 
-/** A write became durable, which may be the candidate's vote for itself. */
+/** Counts a candidate's vote for itself if that vote has become durable. */
 export function maybeCountOwnVote(core: RaftCore): void {
   const { state } = core
   if (state.role !== 'candidate' || !core.isHardStateDurable) return
-  assert(core.vote === core.self, 'a candidate that voted for another', core.vote)
+  assert(core.vote === core.self, 'candidate voted for another replica', core.vote)
   countVote(core, state, { from: core.self, granted: true })
 }
 
+/** Replies whether this replica would vote for the sender in the requested term (thesis 9.6). */
 export function onPreVote(core: RaftCore, message: PreVote): void {
-  // A pre-vote grant commits the voter to nothing: its vote, term and timeout stay. It carries the term that was asked
-  // for.
+  // Granting a pre-vote changes neither the vote, the term nor the election timer. The grant echoes the requested term.
   const couldVote = message.term > core.term || couldVoteInThisTerm(core, message.from)
   const mayVote = couldVote && core.mayVoteFor(message.from)
   const granted = mayVote && isUpToDate(core, message)
@@ -135,8 +137,9 @@ export function onPreVote(core: RaftCore, message: PreVote): void {
 }
 
 /**
- * Two equal pre-candidates that granted each other's requests would split the votes. So the lower id does not answer, for
- * half a timeout only: it may reach fewer voters than the other.
+ * Whether to withhold a pre-vote from an equally good rival. If two pre-candidates granted each other's requests they
+ * would split the vote, so the lower id stays silent. It does so for only half an election timeout, because it may
+ * reach fewer voters than its rival.
  */
 function winsPreVoteTie(core: RaftCore, { from, term, lastIndex, lastTerm }: PreVote): boolean {
   const { state, log, electionElapsed, config } = core
@@ -144,8 +147,9 @@ function winsPreVoteTie(core: RaftCore, { from, term, lastIndex, lastTerm }: Pre
   return term === core.term + 1 && lastIndex === log.lastIndex && lastTerm === log.lastTerm && isInContact(core, from)
 }
 
+/** Handles RequestVote: grants at most one vote per term, and only to an up-to-date log (thesis 3.4, 3.6.1). */
 export function onVote(core: RaftCore, message: Vote): void {
-  assert(message.term === core.term, 'a vote of another term', message.term, core.term)
+  assert(message.term === core.term, 'vote request is not from the current term', message.term, core.term)
   const { from } = message
   const mayVote = couldVoteInThisTerm(core, from) && core.mayVoteFor(from)
   const granted = mayVote && isUpToDate(core, message)
@@ -153,8 +157,8 @@ export function onVote(core: RaftCore, message: Vote): void {
     core.voteFor(from)
     core.resetElectionTimer()
   } else if (mayVote && !core.isInLease) {
-    // A leader that stood still has gone on after the pre-vote, and was then deposed by the candidate's term. The
-    // candidate may still win without this vote, so it gets a heartbeat interval to say so.
+    // This happens when a stalled leader appended more entries after the pre-vote and was then deposed by the
+    // candidate's term. The candidate may win without this vote, so give it a heartbeat interval to announce that.
     core.expediteCampaign(from, core.config.heartbeatTicks)
   }
   const { range, to, incarnation, term } = core.envelope(from)
@@ -168,19 +172,19 @@ export function onPreVoteReply(core: RaftCore, message: PreVoteReply): void {
 }
 
 export function onVoteReply(core: RaftCore, message: VoteReply): void {
-  assert(message.term === core.term, 'a vote of another term', message.term, core.term)
+  assert(message.term === core.term, 'vote reply is not from the current term', message.term, core.term)
   if (core.state.role === 'candidate') countVote(core, core.state, message)
 }
 
-/** The leader of this term hands leadership to this replica, and has given up its lease before (thesis 3.10). */
+/** Campaigns immediately to complete a leadership transfer. The leader has already given up its lease (thesis 3.10). */
 export function onTimeoutNow(core: RaftCore, message: TimeoutNow): void {
   const isFromLeader = core.state.role === 'follower' && core.state.leader === message.from
   if (isFromLeader && core.mayCampaign) becomeCandidate(core, { transfer: true })
 }
 
 /**
- * Sends a request to every voter that has not answered yet. It is repeated (`askEvery`), as it may be lost
- * or come too early. From a follower, the pre-vote only says that this replica waits for a leader (see leaderless.ts).
+ * Sends a vote or pre-vote request to every voter that has not replied. Requests are retried, because they may be lost
+ * or arrive during a lease. A pre-vote from a follower only announces that it has no leader (see leaderless.ts).
  */
 function requestVotes(core: RaftCore, state: NonLeader, voters = allVoters(core.configuration)): void {
   const { lastIndex, lastTerm } = core.log
@@ -195,7 +199,10 @@ function requestVotes(core: RaftCore, state: NonLeader, voters = allVoters(core.
   }
 }
 
-/** A connection to another replica was opened: repeats the requests that it may have missed. False: there are none. */
+/**
+ * Resends a pending vote request to a peer that has just connected. Returns false if this replica is not requesting its
+ * vote.
+ */
 export function maybeResendVoteRequest(core: RaftCore, to: ReplicaId): boolean {
   const { state } = core
   if (state.role === 'leader' || !isVoter(core.configuration, to)) return false

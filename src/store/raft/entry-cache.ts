@@ -1,19 +1,18 @@
 import type { Limits } from '../../common/base/limits.js'
 
-/** A log tail in memory that could be read from disk instead. */
+/** A Raft log that caches entries which are also on disk. */
 export interface CachedLog {
-  /** Frees that memory at once. Must not report back to `Tails`. */
+  /** Evicts all those entries. Must not call back into `EntryCache`. */
   release(): void
 }
 
 /**
- * The memory that all ranges of a node share for log entries that are also on disk. They are kept for followers that
- * lag a little, and until they are applied. Above the limit the tail that grew longest ago is dropped as a whole, and
- * later reads go to disk.
+ * The node-wide memory budget for cached Raft entries, which wait to be applied or sent to a lagging follower. Each log
+ * stores its own entries. Above `tailBytesMax`, the log that grew least recently evicts all of its cached entries.
  */
 export class EntryCache {
   readonly #limits: Limits
-  /** Bytes per tail, in order of the last growth, oldest first. */
+  /** Cached bytes per log, ordered from least to most recently grown. */
   readonly #sizes = new Map<CachedLog, number>()
   #bytes = 0
 
@@ -21,12 +20,12 @@ export class EntryCache {
     this.#limits = limits
   }
 
-  /** `tail` could free this many bytes. */
-  setSize(tail: CachedLog, bytes: number): void {
-    const before = this.#sizes.get(tail) ?? 0
+  /** Records how many evictable bytes a log holds, and evicts if the total is over budget. */
+  setSize(log: CachedLog, bytes: number): void {
+    const before = this.#sizes.get(log) ?? 0
     this.#bytes += bytes - before
-    if (bytes > before || bytes === 0) this.#sizes.delete(tail)
-    if (bytes > 0) this.#sizes.set(tail, bytes)
+    if (bytes > before || bytes === 0) this.#sizes.delete(log)
+    if (bytes > 0) this.#sizes.set(log, bytes)
     if (this.#bytes <= this.#limits.tailBytesMax) return
     for (const [oldest, size] of this.#sizes) {
       if (!this.#limits.exceeds('tailBytesMax', this.#bytes)) return

@@ -4,9 +4,9 @@ import type { RaftCore } from './core.js'
 import { maybeQuiesceFollower } from './quiescence.js'
 import type { Append, Entry, Heartbeat } from './types.js'
 
-/** An append from the leader of the current term (thesis 3.5, 3.6). */
+/** Handles AppendEntries from the leader of the current term (thesis 3.5, 3.6). */
 export function onAppend(core: RaftCore, message: Append): void {
-  assert(message.term === core.term, 'an append of another term', message.term, core.term)
+  assert(message.term === core.term, 'append is not from the current term', message.term, core.term)
   core.follow(message.from)
   if (core.isUninitialized || !matches(core, message)) {
     reject(core, message)
@@ -14,7 +14,7 @@ export function onAppend(core: RaftCore, message: Append): void {
   }
   const newEntries = findNewEntries(core, message.entries)
   if (newEntries.length > 0) core.acceptEntries(newEntries)
-  // Only up to this index is the log known to match the leader's: later entries may come from another leader.
+  // The log is known to match the leader's only up to this index. Later entries may be from another leader.
   const matchIndex = Math.max(core.commit, message.previousIndex + message.entries.length) as LogIndex
   const commit = Math.min(message.commit, matchIndex) as LogIndex
   if (commit > core.commit) core.commitTo(commit)
@@ -22,9 +22,12 @@ export function onAppend(core: RaftCore, message: Append): void {
   core.outbox.acknowledge(message.from, matchIndex)
 }
 
-/** The leader caps the commit index at what this replica has acknowledged, so a higher one is not meant for this log. */
+/**
+ * Handles a heartbeat. The leader caps its commit index at what this replica has acknowledged, so a commit index past
+ * the end of the log is ignored.
+ */
 export function onHeartbeat(core: RaftCore, message: Heartbeat): void {
-  assert(message.term === core.term, 'a heartbeat of another term', message.term, core.term)
+  assert(message.term === core.term, 'heartbeat is not from the current term', message.term, core.term)
   core.follow(message.from)
   const { lastIndex } = core.log
   if (message.commit > core.commit && message.commit <= lastIndex) core.commitTo(message.commit)
@@ -34,11 +37,11 @@ export function onHeartbeat(core: RaftCore, message: Heartbeat): void {
 }
 
 /**
- * Answers a leader of an older term with the current term. Without that, a replica that has advanced its term alone
- * would ignore its leader for ever. The answer confirms no read round, as rounds are numbered per term.
+ * Tells a stale leader the current term. Otherwise a replica that advanced its term alone would ignore that leader
+ * forever. The reply confirms no read round, because rounds are numbered per term.
  */
 export function replyToStaleLeader(core: RaftCore, { from, term }: Append | Heartbeat): void {
-  assert(term < core.term, 'the term is not old', term, core.term)
+  assert(term < core.term, 'expected a message from an earlier term', term, core.term)
   sendHeartbeatReply(core, from, 0)
 }
 
@@ -49,13 +52,13 @@ function sendHeartbeatReply(core: RaftCore, to: ReplicaId, round: number): void 
   core.send({ type: 'heartbeatReply', range, from, to, incarnation, term, round, lastIndex, needsSnapshot, quiesce })
 }
 
-/** Committed entries are in every later leader's log (leader completeness), so they need no comparison. */
+/** The log matching check. Committed entries are in every later leader's log, so they need no comparison. */
 function matches(core: RaftCore, { previousIndex, previousTerm }: Append): boolean {
   if (previousIndex < core.commit) return true
   return previousIndex <= core.log.lastIndex && core.log.term(previousIndex) === previousTerm
 }
 
-/** The entries from the first one on that this log lacks. Entries that it has already must not truncate it. */
+/** Skips the leading entries that this log already has, so that a duplicate append does not truncate the log. */
 function findNewEntries(core: RaftCore, entries: readonly Entry[]): readonly Entry[] {
   const { log, commit } = core
   const from = entries.findIndex(

@@ -14,9 +14,12 @@ import type { Configuration, EntryKind, HeartbeatReply } from './types.js'
 
 const NO_PAYLOAD = new Uint8Array(0)
 
-/** The only place where a leader is made. Its first entry lets it commit entries of earlier terms (thesis 3.6.2, 6.4). */
+/**
+ * Makes an elected candidate the leader. Appends a no-op, which lets it commit entries of earlier terms (thesis 3.6.2,
+ * 6.4).
+ */
 export function becomeLeader(core: RaftCore): void {
-  assert(core.state.role === 'candidate' && core.isHardStateDurable, 'only an elected candidate leads', core.state.role)
+  assert(core.state.role === 'candidate' && core.isHardStateDurable, 'only a candidate with a durable vote may become leader', core.state.role)
   const leader: Leader = {
     role: 'leader',
     peers: new Map(),
@@ -39,7 +42,7 @@ export function becomeLeader(core: RaftCore): void {
   if (core.assistedVoter !== null) transferLeadership(core, leader, core.assistedVoter)
 }
 
-/** Leaves two heartbeats before check-quorum and the followers' timeouts. */
+/** The longest pause that leaves time for two heartbeats before check-quorum or a follower's election timeout fires. */
 function heartbeatPauseTicks({ config }: RaftCore): number {
   return Math.max(0, config.electionTicksMin - 3 * config.heartbeatTicks)
 }
@@ -78,7 +81,7 @@ function syncProgressWithConfiguration(core: RaftCore, leader: Leader): void {
   }
 }
 
-/** Whether a command may be proposed. The last one accepted may exceed the limit. */
+/** Whether a command may be proposed. The last accepted proposal may overshoot `uncommittedBytesMax`. */
 export function canPropose(core: RaftCore): boolean {
   const { state, config } = core
   if (state.role !== 'leader' || state.transfer !== null) return false
@@ -88,9 +91,9 @@ export function canPropose(core: RaftCore): boolean {
 }
 
 /**
- * Requires a committed entry of the leader's own term: otherwise leaders of two terms could each change the
- * configuration with a majority of their own (the bug in the first version of the single-server algorithm). Only one
- * change may be uncommitted.
+ * Whether a configuration change may be proposed. Only one may be uncommitted at a time. The leader must also have
+ * committed an entry of its own term, or leaders of two terms could each commit a change with disjoint majorities (the
+ * known bug in the original single-server algorithm).
  */
 export function canChangeConfiguration(core: RaftCore): boolean {
   const { state } = core
@@ -99,9 +102,9 @@ export function canChangeConfiguration(core: RaftCore): boolean {
 }
 
 /**
- * Whether `next` is a legal successor in which every new voter has acknowledged something to this leader. A replica
- * without a state never votes; if it counted as a voter, the others might be too few to elect a leader that could send
- * it a snapshot (thesis 4.2.1).
+ * Whether `next` is a valid transition in which every new voter has acknowledged an entry to this leader. An
+ * uninitialized replica may be unable to vote. If it counted as a voter, the others might be too few to elect the
+ * leader that must send it a snapshot (thesis 4.2.1).
  */
 export function mayChangeTo(core: RaftCore, next: Configuration): boolean {
   const { state, configuration } = core
@@ -113,13 +116,13 @@ export function isReadyToServe(core: RaftCore): boolean {
   return core.state.role === 'leader' && core.commit >= core.state.noopIndex
 }
 
-/** Intervals follow the node's clock, not the time of the election, so that all leaders of a node send heartbeats together. */
+/** Heartbeats are aligned to the node's clock, so that all leaders on a node send theirs in the same tick. */
 export function ticksUntilHeartbeat({ clock, config }: RaftCore, { heartbeatsPausedUntil }: Leader): number {
   const from = Math.max(clock, heartbeatsPausedUntil)
   return from - clock + config.heartbeatTicks - (from % config.heartbeatTicks)
 }
 
-/** Runs after each tick of a leader; acts once per heartbeat interval. */
+/** Ticks a leader. Once per heartbeat interval it runs check-quorum, then quiesces or schedules heartbeats. */
 export function tickHeartbeat(core: RaftCore, leader: Leader): void {
   if (core.clock % core.config.heartbeatTicks !== 0 || core.clock <= leader.heartbeatsPausedUntil) return
   maybeAbortTransfer(core, leader)
@@ -145,14 +148,14 @@ function hasQuorum(core: RaftCore, leader: Leader): boolean {
 }
 
 export function onHeartbeatReply(core: RaftCore, leader: Leader, progress: Progress, message: HeartbeatReply): void {
-  assert(message.round <= leader.reads.lastRound, 'answers a round that has not begun', message.round)
+  assert(message.round <= leader.reads.lastRound, 'reply to a heartbeat round that has not started', message.round)
   progress.onHeartbeatReply(message)
   progress.setNeedsSnapshot(message.needsSnapshot)
   retryLostAppends(core, leader, progress)
   if (leader.reads.hasUnconfirmed) confirmReads(core, leader)
 }
 
-/** Sends heartbeats, if they are due or reads wait for them, and appends. Called by takeReady. */
+/** Queues the leader's due heartbeats (periodic, or for waiting reads) and appends. Called by `takeReady`. */
 export function flushLeaderMessages(core: RaftCore, leader: Leader): void {
   if (core.isQuiescent && !mayLeaderQuiesce(core, leader)) unquiesceLeader(core, leader)
   const canRead = isReadyToServe(core)
@@ -161,11 +164,11 @@ export function flushLeaderMessages(core: RaftCore, leader: Leader): void {
 }
 
 /**
- * Waiting reads join the round here, when its heartbeats are handed out, and not earlier: so every reply was sent after
- * the reads arrived, and the current commit index covers all writes acknowledged before them.
+ * Starts a heartbeat round. Waiting reads join it here, just as the heartbeats go out. That guarantees that every reply
+ * was sent after the reads arrived, and that the commit index covers all writes acknowledged before them.
  *
- * A round that only reads have asked for leaves out the learners: their answers confirm nothing, and they are busy with
- * their snapshots. If one becomes a voter while the round is open, its answer to the next heartbeat counts for it.
+ * A round started only for reads skips learners, whose replies confirm nothing and which may be busy with a snapshot.
+ * If a learner is promoted meanwhile, its reply to the next heartbeat also confirms this round.
  */
 function broadcastHeartbeat(core: RaftCore, leader: Leader, canRead: boolean): void {
   const isForAll = leader.heartbeatDue
@@ -176,7 +179,7 @@ function broadcastHeartbeat(core: RaftCore, leader: Leader, canRead: boolean): v
   for (const progress of leader.peers.values()) {
     if (!isForAll && !isVoter(core.configuration, progress.replica)) continue
     progress.onHeartbeatSent(round)
-    // Beyond what it has acknowledged a follower may hold entries of another leader, which it must not commit.
+    // Past its match index a follower may hold entries from another leader, which it must not commit.
     const known = Math.min(progress.match, commit) as LogIndex
     const { range, from, to, incarnation, term } = core.envelope(progress.replica)
     core.outbox.sendNow({ type: 'heartbeat', range, from, to, incarnation, term, commit: known, allPersisted, round, quiesce })
@@ -189,8 +192,9 @@ function confirmReads(core: RaftCore, leader: Leader): void {
 }
 
 /**
- * Counts by the current configuration even if it changed while a round was open. Its majorities overlap those of the
- * one before, so a voter that elected another leader before the round is among those that must answer.
+ * The latest heartbeat round that a quorum has acknowledged. It is safe to use the current configuration even if it
+ * changed during the round: its majorities overlap those of the previous one, so they include a voter of any leader
+ * elected before the round.
  */
 export function confirmedRound(core: RaftCore, leader: Leader): number {
   return majorityValue(core.configuration, (replica) => {

@@ -3,19 +3,20 @@ import type { RaftCore } from './core.js'
 import type { PreVote } from './types.js'
 
 /**
- * Whether it is certain that no other replica leads, so that no lease can exist and an election may start at once. That
- * is the case after a power cut, when all replicas have restarted and none knows whose lease it had confirmed.
+ * Whether it is certain that no other replica is the leader, so that no lease exists and an election may start
+ * immediately. This speeds up recovery from a power cut, when all replicas have restarted and would otherwise wait out
+ * leases that they may have confirmed.
  *
- * A voter is bound only by the lease of an earlier term than the one it votes in (thesis 6.4.1). A replica that asks
- * for a pre-vote in term T leads no term below T and never will: a term is led only by the candidate that started it.
+ * A voter only has to honour leases of terms before the one it votes in (thesis 6.4.1). A replica that requests a
+ * pre-vote for term T does not lead any term below T, and never will, because it would have to campaign in that term.
  * This holds however late the request arrives, and across restarts, since the request is sent only once the sender's
- * term is on disk. So once all other possible leaders have said this for every term up to the current one, no such
- * lease exists, whatever a voter has forgotten.
+ * term is durable. So once every other possible leader has said this about all terms up to the current one, no lease
+ * exists, whatever a voter has forgotten.
  *
- * Why `electable` covers all possible leaders: a leader serves under its lease only once an entry of its term is
- * committed, and with it the configuration that elected it. A replica without that configuration cannot be elected. One
- * that has it counts that leader among its voters until the leader's removal is known to be committed, and by then the
- * leader has stepped down.
+ * `electable` covers all possible leaders. A leader uses its lease only after committing an entry of its term, which
+ * also commits the configuration that elected it. A replica without that configuration cannot be elected. A replica
+ * with it counts that leader as electable until its removal is known to be committed, and by then the leader has
+ * stepped down.
  */
 export function isLeaderless({ configurations, term, leaderlessPeers, self }: RaftCore): boolean {
   return configurations.electable.every((id) => id === self || (leaderlessPeers.get(id)?.term ?? -1) >= term)
@@ -27,9 +28,8 @@ export function recordLeaderlessPeer(core: RaftCore, { from, term, lastTerm, las
 }
 
 /**
- * When several replicas find out at once that there is no leader, only one should campaign: the one with the latest
- * log, as all others can vote for it. Between equal logs the choice depends on the range, so that one node does not
- * lead all ranges.
+ * Picks a single candidate when several replicas discover together that there is no leader: the one with the most
+ * up-to-date log, since all others can vote for it. Ties are broken by range id, to spread leaderships over the nodes.
  */
 export function isPreferredCandidate({ config, configurations, log, self, leaderlessPeers }: RaftCore): boolean {
   const { electable } = configurations

@@ -3,31 +3,31 @@ import { type LogIndex, NO_INDEX, NO_TERM, NO_VERSION, type Term, type Version }
 import type { CachedLog, EntryCache } from './entry-cache.js'
 import type { Entry, InitialState, LogReader, SnapshotPoint } from './types.js'
 
-/** Estimated memory of an entry besides its payload, in bytes. */
+/** The estimated memory overhead of an entry, excluding its payload. */
 const ENTRY_BYTES = 128
 
 /**
- * The replica's log as the core sees it: a tail in memory, and older entries behind the LogReader.
+ * A replica's Raft log: recent entries in memory, and older ones on disk behind the `LogReader`.
  *
- * In memory are all entries appended since the start that are not yet both persisted and committed, and as many of the
- * others that somebody may still read as `Tails` has room for. Entries before `#first` are on disk: they were there at
- * the start, or are durable and will never be replaced.
+ * An entry is "stable" once it is both persisted and committed. Entries appended since startup stay in memory at least
+ * until then. Stable entries remain cached until they are applied here and persisted by all replicas, or until the
+ * node's `EntryCache` evicts them. All entries before `#first` are on disk.
  */
 export class RaftLog implements CachedLog {
   readonly #reader: LogReader
   #truncated: InitialState['truncated']
   #unreadable = NO_INDEX
   readonly #entryCache: EntryCache
-  /** Slots before #head are evicted; #head is the entry at #first. */
+  /** `#entries[#head]` has the index `#first`. Earlier slots are evicted and are removed lazily. */
   #entries: Entry[] = []
   #head = 0
   #first: LogIndex
-  /** The entry evicted last, which is committed: an append to an idle range needs its term. */
+  /** The most recently evicted entry. The next append to an idle range needs its term, and should not read the disk. */
   #evictedIndex = NO_INDEX
   #evictedTerm = NO_TERM
-  /** Entries up to here are persisted and committed, and may be evicted. Never falls. */
+  /** Entries up to this index are persisted and committed, so they may be evicted. It never decreases. */
   #stableIndex: LogIndex
-  /** Memory of the entries #first..#settled. */
+  /** The memory used by the entries from `#first` to `#stableIndex`. */
   #stableBytes = 0
   #lastIndex: LogIndex
   #lastTerm: Term
@@ -42,9 +42,9 @@ export class RaftLog implements CachedLog {
     this.#lastTimestamp = initial.lastTimestamp
     this.#first = (initial.lastIndex + 1) as LogIndex
     this.#stableIndex = initial.applied
-    assert(initial.truncated.index <= initial.applied, 'applied lies before the start of the log', initial.applied)
-    assert(initial.applied <= initial.lastIndex, 'applied lies behind the end of the log', initial.applied)
-    assert(initial.truncated.term <= initial.lastTerm, 'terms go back', initial.truncated.term, initial.lastTerm)
+    assert(initial.truncated.index <= initial.applied, 'applied index is before the start of the log', initial.applied)
+    assert(initial.applied <= initial.lastIndex, 'applied index is past the end of the log', initial.applied)
+    assert(initial.truncated.term <= initial.lastTerm, 'log terms must not decrease', initial.truncated.term, initial.lastTerm)
   }
 
   get lastIndex(): LogIndex {
@@ -64,7 +64,7 @@ export class RaftLog implements CachedLog {
     return this.#truncated
   }
 
-  /** Entries up to here can't be sent: they were truncated, or their payload on disk is damaged. */
+  /** Entries up to this index cannot be sent to peers, because they are truncated or the last of them is corrupt. */
   get unsendable(): LogIndex {
     return Math.max(this.#truncated.index, this.#unreadable) as LogIndex
   }
@@ -92,7 +92,7 @@ export class RaftLog implements CachedLog {
     return index >= this.#truncated.index && index <= this.#lastIndex && this.term(index) === term
   }
 
-  /** The last index at or before `from` whose term is at most `term`; `floor` if there is none above it. */
+  /** Returns the last index at or before `from` whose term is at most `term`, but no less than `lowerBound`. */
   findConflictByTerm({ from, term, lowerBound }: { from: LogIndex; term: Term; lowerBound: LogIndex }): LogIndex {
     let index = Math.min(from, this.#lastIndex) as LogIndex
     while (index > lowerBound && this.term(index) > term) index = (index - 1) as LogIndex
@@ -100,28 +100,27 @@ export class RaftLog implements CachedLog {
   }
 
   /**
-   * Entries from..to, at least one, cut off once `bytesMax` of payload is reached. A call reads either from memory or
-   * from disk, so it may also end where the part in memory begins.
+   * Returns the entries from `from` to `to` inclusive, limited to `bytesMax` of payload but always at least one. A call
+   * reads from either disk or memory, so the result may also stop where the in-memory entries begin.
    */
   read({ from, to, bytesMax }: { from: LogIndex; to: LogIndex; bytesMax: number }): readonly Entry[] {
     assert(from <= to && to <= this.#lastIndex, 'no such entries', from, to, this.#lastIndex)
     if (from >= this.#first) return this.#slice(from, to, bytesMax)
     const lastOnDisk = Math.min(to, this.#first - 1) as LogIndex
     const entries = this.#reader.entries({ from, to: lastOnDisk, bytesMax })
-    assert(entries.length > 0 && entries[0]!.index === from, 'the log reader left out an entry', from)
+    assert(entries.length > 0 && entries[0]!.index === from, 'log reader skipped an entry', from)
     return entries
   }
 
-  /** Entries from..last, which must be in memory. */
+  /** Returns the entries from `from` to the end of the log, which must be in memory. */
   readTail(from: LogIndex): readonly Entry[] {
-    assert(from >= this.#first, 'an entry that is not persisted left the memory', from, this.#first)
+    assert(from >= this.#first, 'an unpersisted entry was evicted', from, this.#first)
     return this.#entries.slice(this.#slot(from))
   }
 
-  /** Adds one entry behind the last. */
   append(entry: Entry): void {
     assert(entry.index === this.#lastIndex + 1, 'a gap in the log', entry.index, this.#lastIndex)
-    assert(entry.term >= this.#lastTerm, 'terms go back', entry.term, this.#lastTerm)
+    assert(entry.term >= this.#lastTerm, 'log terms must not decrease', entry.term, this.#lastTerm)
     assert(entry.timestamp > this.#lastTimestamp, 'timestamps must increase', entry.timestamp, this.#lastTimestamp)
     this.#entries.push(entry)
     this.#lastIndex = entry.index
@@ -134,8 +133,8 @@ export class RaftLog implements CachedLog {
    * may be unknown.
    */
   truncateFrom(index: LogIndex): void {
-    assert(index > this.#stableIndex, 'a committed entry is replaced', index, this.#stableIndex)
-    assert(index <= this.#lastIndex, 'there is nothing to replace', index, this.#lastIndex)
+    assert(index > this.#stableIndex, 'cannot overwrite a committed entry', index, this.#stableIndex)
+    assert(index <= this.#lastIndex, 'truncation index is past the end of the log', index, this.#lastIndex)
     const previous = (index - 1) as LogIndex
     this.#lastTerm = this.term(previous)
     this.#lastIndex = previous
@@ -149,14 +148,14 @@ export class RaftLog implements CachedLog {
     }
   }
 
-  /** Entries at or below `point` will not be read again. A lower point than before is ignored. */
+  /** Compacts the log: entries up to this position will not be read again. Ignores an already truncated position. */
   truncateTo({ index, term }: { index: LogIndex; term: Term }): void {
     if (index <= this.#truncated.index) return
-    assert(this.has({ index, term }), 'truncated at a place that is not in the log', index, term)
+    assert(this.has({ index, term }), 'truncation point is not in the log', index, term)
     this.#truncated = { index, term }
   }
 
-  /** Empties the log; the next entry follows `point`. */
+  /** Empties the log, so that the next entry follows the snapshot. */
   restart({ index, term, timestamp }: SnapshotPoint): void {
     this.#truncated = { index, term }
     this.#lastIndex = index
@@ -177,16 +176,16 @@ export class RaftLog implements CachedLog {
     return bytes
   }
 
-  /** Memory of the entries up to `index`, in bytes. */
+  /** The memory used by the in-memory entries up to `index`. */
   bytesTo(index: LogIndex): number {
     let bytes = 0
     for (let at = this.#first; at <= index; at = (at + 1) as LogIndex) bytes += sizeOf(this.#at(at))
     return bytes
   }
 
-  /** Entries up to `index` are persisted and committed. Those up to `done` will not be read again. */
+  /** Marks the entries up to `index` as persisted and committed, and evicts the stable entries up to `evictTo`. */
   markStable({ index, evictTo }: { index: LogIndex; evictTo: LogIndex }): void {
-    assert(index <= this.#lastIndex, 'settled behind the end of the log', index, this.#lastIndex)
+    assert(index <= this.#lastIndex, 'stable index is past the end of the log', index, this.#lastIndex)
     const bytesBefore = this.#stableBytes
     for (let next = Math.max(this.#stableIndex + 1, this.#first); next <= index; next += 1) {
       this.#stableBytes += sizeOf(this.#at(next as LogIndex))
@@ -200,7 +199,7 @@ export class RaftLog implements CachedLog {
     this.#evictTo(this.#stableIndex)
   }
 
-  /** Frees the memory: the replica has stopped. */
+  /** Removes this log from the entry cache when the replica stops. */
   close(): void {
     this.#entryCache.setSize(this, 0)
   }
@@ -215,8 +214,8 @@ export class RaftLog implements CachedLog {
 
   #evict(): void {
     const entry = this.#entries[this.#head]
-    assert(entry !== undefined && entry.index === this.#first, 'the tail lost count', this.#first)
-    assert(entry.index <= this.#stableIndex, 'an entry that is still needed is evicted', entry.index)
+    assert(entry !== undefined && entry.index === this.#first, 'first in-memory entry has the wrong index', this.#first)
+    assert(entry.index <= this.#stableIndex, 'cannot evict an unstable entry', entry.index)
     this.#stableBytes -= sizeOf(entry)
     this.#evictedIndex = entry.index
     this.#evictedTerm = entry.term

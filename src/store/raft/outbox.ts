@@ -2,17 +2,17 @@ import { assert } from '../../common/base/assert.js'
 import type { LogIndex, ReplicaId } from '../../common/base/ids.js'
 import type { Message, Ready } from './types.js'
 
-/** Null instead of an empty list, as most are: they are checked for every range with something to do in a turn. */
+/** A lazily allocated list. Most stay empty, and every active range has its own in every loop iteration. */
 type List<T> = T[] | null
 
-/** Effects collected for the next takeReady. */
+/** Collects a replica's outgoing messages, read results and snapshot requests for the next `Ready`. */
 export class RaftOutbox {
   #sendNow: List<Message> = null
   #sendAfterPersist: List<Message> = null
   #reads: List<Ready['reads'][number]> = null
   #failedReads: List<number> = null
   #snapshots: List<ReplicaId> = null
-  /** Only the highest match index of a turn is acknowledged: it includes the others. */
+  /** Acknowledgements are cumulative, so each `Ready` carries only the highest match index. */
   #acknowledgement: { readonly to: ReplicaId; readonly matchIndex: LogIndex } | null = null
 
   get isEmpty(): boolean {
@@ -58,7 +58,7 @@ export class RaftOutbox {
     this.#snapshots = pushed(this.#snapshots, replica)
   }
 
-  /** The term changes: votes and acknowledgements of the old term that have not been sent must not be sent any more. */
+  /** Drops unsent votes and acknowledgements when the term changes, because they may no longer be true. */
   dropPendingResponses(): void {
     this.#acknowledgement = null
     this.#sendAfterPersist = null

@@ -8,12 +8,11 @@ const APPEND_TIMEOUT_INTERVALS = 2
 const INSTALL_TIMEOUTS = 8
 
 /**
- * What a leader knows of one other replica in its term. Invariant: 0 <= match < next.
+ * A leader's view of one follower or learner, like `tracker.Progress` in etcd. Invariant: 0 <= match < next.
  *
- * - probe: it is unknown up to where the logs match; one append at a time, then it waits for the answer.
- * - replicate: appends are pipelined, within the window.
- * - snapshot: the replica needs entries that were truncated, or has no state; no appends until it has installed a
- *   snapshot.
+ * - probe: the leader does not know where the logs match, so it sends one append at a time.
+ * - replicate: appends are pipelined, up to the in-flight limits.
+ * - snapshot: the peer is uninitialized or needs truncated entries. It gets no appends until it has a snapshot.
  */
 export class Progress {
   readonly replica: ReplicaId
@@ -29,18 +28,21 @@ export class Progress {
   #bytesInFlight = 0
   #unansweredIntervals = 0
   #hasLostEntries = false
-  /** `match` at the time when the heartbeats of round #markRound were sent. #markRound 0: no round is watched. */
+  /**
+   * Used to detect lost entries: `#checkMatch` was the match index when heartbeat round `#checkRound` was sent. A round
+   * of 0 means that no check is pending.
+   */
   #checkRound = 0
   #checkMatch: LogIndex = NO_INDEX
-  /** 'running' from when the caller is asked to stream a snapshot until it reports the result. */
+  /** The snapshot stream. It is 'running' from when a `Ready` requests it until `Raft.reportSnapshot` is called. */
   #stream: 'none' | 'wanted' | 'running' = 'none'
-  /** No new stream before this tick. */
+  /** The earliest tick at which another snapshot may start. */
   #streamFromTick = 0
   /** Highest read round that this replica has answered. */
   confirmedRound = 0
-  /** The round in which it agreed to rest; 0: it is awake. */
+  /** The heartbeat round in which the peer agreed to quiesce, or 0 if it is not quiescent. */
   quiesceRound = 0
-  /** As it has last reported. */
+  /** Whether the peer's latest heartbeat reply asked for a snapshot. */
   needsSnapshot = false
   /** The leader's tick when this replica last answered. */
   lastActiveTick: number
@@ -69,15 +71,14 @@ export class Progress {
   }
 
   /**
-   * The replica's log ends before what it has acknowledged. It may have forgotten votes too, so it no longer counts
-   * towards majorities. This is a second line of defence: a node whose log lost something is kept out anyway (decision
-   * 0009).
+   * Whether the peer has lost entries that it acknowledged. It may have lost votes too, so it no longer counts towards
+   * quorums. This is a second line of defence: a node whose WAL lost data is already fenced off (decision 0009).
    */
   get hasLostEntries(): boolean {
     return this.#hasLostEntries
   }
 
-  /** State learned from one boot of the node says nothing about the next. Returns whether the match index must be found again. */
+  /** Resets the progress if the peer's node has restarted, and returns whether it has. */
   observeIncarnation(incarnation: IncarnationId): boolean {
     if (this.#incarnation === incarnation) return false
     const isRestart = this.#incarnation !== null
@@ -97,9 +98,9 @@ export class Progress {
     this.#clearWindow()
   }
 
-  /** Probes at `next`, although an earlier entry would be the next one to send. */
+  /** Moves the probe forward to `next`, past entries that can no longer be sent. */
   probeFrom(next: LogIndex): void {
-    assert(this.#state === 'probe' && next > this.#next, 'probes backwards', next, this.#next)
+    assert(this.#state === 'probe' && next > this.#next, 'probe index must increase', next, this.#next)
     this.#next = next
   }
 
@@ -109,7 +110,7 @@ export class Progress {
     if (this.#stream === 'none') this.#stream = 'wanted'
   }
 
-  /** The replica reports whether its state is missing. Appends continue, as its log may be intact. */
+  /** Records whether the peer has lost its state machine data. Appends continue, because its log may be intact. */
   setNeedsSnapshot(isWanted: boolean): void {
     this.needsSnapshot = isWanted
     if (this.#state === 'snapshot' || this.#stream === 'running') return
@@ -124,8 +125,8 @@ export class Progress {
   }
 
   /**
-   * The stream has ended. After success the replica is probed behind the snapshot; after a failure the next stream
-   * waits for an election timeout.
+   * Handles the end of a snapshot stream; `done` is null if it failed. After a success, probing resumes at the
+   * snapshot's index. After a failure, the next attempt waits for an election timeout.
    */
   onSnapshotFinished(done: { readonly index: LogIndex } | null, tick: number): void {
     if (this.#stream !== 'running') return
@@ -161,9 +162,9 @@ export class Progress {
     return isAtMessageLimit || isAtByteLimit
   }
 
-  /** An append of the entries next..lastIndex was sent; an empty one if lastIndex = next - 1. */
+  /** Records an append of the entries from `next` to `lastIndex`. It was empty if `lastIndex` is `next - 1`. */
   onAppendSent(lastIndex: LogIndex, bytes: number): void {
-    assert(lastIndex >= this.#next - 1, 'sent backwards', lastIndex, this.#next)
+    assert(lastIndex >= this.#next - 1, 'append ends before the next index', lastIndex, this.#next)
     if (this.#state === 'probe') {
       this.#paused = true
       return
@@ -173,7 +174,7 @@ export class Progress {
     this.#bytesInFlight += bytes
   }
 
-  /** Returns whether the match index rose. */
+  /** Handles an acknowledgement, and returns whether it advanced the match index. */
   maybeUpdate(matchIndex: LogIndex): boolean {
     if (this.#hasLostEntries) return false
     this.#unansweredIntervals = 0
@@ -184,7 +185,7 @@ export class Progress {
       return isNew
     }
     if (this.#state === 'probe') {
-      // An acknowledgement older than the awaited one changes nothing: only a rejection lowers `next`.
+      // A stale acknowledgement does not end the probe. Only a rejection lowers `next`.
       if (this.#match >= this.#next - 1) this.#becomeReplicate()
       return isNew
     }
@@ -192,37 +193,36 @@ export class Progress {
     while (this.#inFlight.length > 0 && this.#inFlight[0]!.lastIndex <= this.#match) {
       this.#bytesInFlight -= this.#inFlight.shift()!.bytes
     }
-    assert(this.#bytesInFlight >= 0 && this.#match < this.#next, 'progress contradicts itself', this.#match, this.#next)
+    assert(this.#bytesInFlight >= 0 && this.#match < this.#next, 'inconsistent progress', this.#match, this.#next)
     return isNew
   }
 
-  /** Whether this rejection, of an index above `match`, answers the outstanding append and is not an old one. */
+  /** Whether a rejection of an index above `match` refers to an outstanding append, as opposed to being stale. */
   isCurrentRejection(rejectedIndex: LogIndex): boolean {
     return this.#state === 'replicate' ? rejectedIndex < this.#next : rejectedIndex === this.#next - 1
   }
 
-  /** Probes again behind `matchGuess`, which is not below the match index. */
+  /** Restarts probing just after `matchGuess`, which must not be below the match index. */
   onAppendRejected(matchGuess: LogIndex): void {
-    assert(matchGuess >= this.#match && matchGuess + 1 <= this.#next, 'a guess out of bounds', matchGuess, this.#next)
+    assert(matchGuess >= this.#match && matchGuess + 1 <= this.#next, 'match guess is out of bounds', matchGuess, this.#next)
     this.becomeProbe()
     this.#next = (matchGuess + 1) as LogIndex
     this.#unansweredIntervals = 0
   }
 
-  /** Called once per heartbeat interval. */
   onHeartbeatInterval(): void {
     if (this.#state === 'snapshot') return
     if (this.#paused || this.#inFlight.length > 0) this.#unansweredIntervals += 1
   }
 
-  /** The heartbeats of `round` were sent: in later answers the replica's log must reach at least its current `match`. */
+  /** Starts a check for lost entries: replies to this round or later must report a last index of at least `match`. */
   onHeartbeatSent(round: number): void {
     if (this.#checkRound > 0) return
     this.#checkRound = round
     this.#checkMatch = this.#match
   }
 
-  /** The replica answered the heartbeat of `round`; its log ends at `lastIndex`. */
+  /** Records a heartbeat reply, and completes the check started by `onHeartbeatSent`. */
   onHeartbeatReply({ round, lastIndex }: { round: number; lastIndex: LogIndex }): void {
     if (round > this.confirmedRound) this.confirmedRound = round
     if (this.#checkRound === 0 || round < this.#checkRound) return
@@ -231,8 +231,8 @@ export class Progress {
   }
 
   /**
-   * The replica answers heartbeats, but has not answered appends for so long that one must be lost. Returns what to do:
-   * 'probe' again (set here already), or 'emptyAppend' with an empty append behind everything sent.
+   * Decides how to recover when the peer answers heartbeats but an append or snapshot seems lost. Returns 'probe' if
+   * probing has been resumed, 'emptyAppend' if the caller should send one to find out what arrived, or null.
    */
   maybeRetry(tick: number): 'probe' | 'emptyAppend' | null {
     if (this.#state === 'snapshot' && this.#stream === 'none' && tick >= this.#streamFromTick) {

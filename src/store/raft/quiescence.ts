@@ -1,13 +1,15 @@
-// Rest: an idle range sends no heartbeats and runs no timers; the beats between nodes stand in for them (decision 0033).
+// Quiescence, as in CockroachDB: an idle range sends no Raft heartbeats and runs no timers. Node heartbeats detect
+// failures instead (decision 0033). Two nodes are "in contact" while each receives the other's node heartbeats.
 //
-// Safety does not depend on it. To Raft a resting replica is a slow one. A resting leader confirms no rounds, so its
-// lease ends as always, and a follower stays bound for an election timeout after its last answer.
+// Safety does not depend on quiescence, because to Raft a quiescent replica is just a slow one. A quiescent leader
+// confirms no heartbeat rounds, so its lease expires as usual, and a follower honours that lease for an election
+// timeout after its last reply.
 //
-// A range that needs a leader gets one because of three rules (explored in test/store/raft/rest):
-// 1. A replica rests only while the boots that it agreed with are in contact with its node (`mayRest`).
-// 2. A replica without a leader is never silent: it asks for votes or, if it can't lead, sends `wake`. Its node may
-//    park it for a while, to bound the number of elections.
-// 3. Any such message wakes a follower, and makes a leader repeat its heartbeats until the sender agrees again.
+// Three rules ensure that a range which needs a leader gets one (model-checked in test/store/raft/quiescence):
+// 1. A replica stays quiescent only while the node incarnations it quiesced with are in contact (`mayStayQuiescent`).
+// 2. A leaderless replica is never silent: it requests votes or, if it cannot lead, sends `unquiesce`. Its node may
+//   pause it for a while to limit concurrent elections.
+// 3. Any such message unquiesces a follower, and makes a leader send heartbeats until the sender quiesces again.
 import type { ReplicaId } from '../../common/base/ids.js'
 import type { RaftCore } from './core.js'
 import type { Progress } from './progress.js'
@@ -15,15 +17,17 @@ import { majorityValue } from './quorum.js'
 import type { Leader } from './roles.js'
 import type { Heartbeat, Message } from './types.js'
 
-/** Whether a resting replica may go on resting. */
 export function mayStayQuiescent(core: RaftCore): boolean {
   const { state } = core
   return state.role === 'leader' ? mayLeaderQuiesce(core, state) : !core.needsSnapshot && isLeaderAlive(core)
 }
 
-// ---- the leader ----
+// ---- Leader ----
 
-/** Whether the heartbeats of `round` offer rest. An offer stands while they have nothing new to tell. */
+/**
+ * Returns whether the heartbeats of `round` ask followers to quiesce. The offer is renewed, and must be accepted again,
+ * whenever the indexes in the heartbeat change.
+ */
 export function maybeOfferQuiescence(core: RaftCore, leader: Leader, round: number): boolean {
   const { commit, allPersisted } = core
   if (!isIdle(core, leader)) leader.quiesceOffer = null
@@ -31,7 +35,10 @@ export function maybeOfferQuiescence(core: RaftCore, leader: Leader, round: numb
   return leader.quiesceOffer !== null
 }
 
-/** All peers in contact must have agreed, as one that stays awake would campaign, and must make a majority. */
+/**
+ * A leader may quiesce once a majority is in contact and every peer in contact has accepted the current offer. A peer
+ * that stayed active would time out and campaign.
+ */
 export function mayLeaderQuiesce(core: RaftCore, leader: Leader): boolean {
   const { quiesceOffer, reads, peers } = leader
   if (!isOfferCurrent(core, leader) || reads.hasWaiting || reads.hasUnconfirmed || !isIdle(core, leader)) return false
@@ -46,7 +53,10 @@ function isOfferCurrent({ commit, allPersisted }: RaftCore, { quiesceOffer }: Le
   return quiesceOffer?.commit === commit && quiesceOffer.allPersisted === allPersisted
 }
 
-/** Peers that are out of contact do not count, or one dead node would keep all its ranges awake. */
+/**
+ * Whether everything is applied and replicated. Ignores unreachable peers, or one dead node would keep all its ranges
+ * active.
+ */
 function isIdle(core: RaftCore, { transfer, peers }: Leader): boolean {
   const { lastIndex } = core.log
   if (core.applied < lastIndex || core.writes.persistedIndex < lastIndex) return false
@@ -57,7 +67,10 @@ function isIdle(core: RaftCore, { transfer, peers }: Leader): boolean {
   return true
 }
 
-/** Peers were not asked meanwhile: if their silence counted, check-quorum would depose the leader at once. */
+/**
+ * Unquiesces a leader and marks its reachable peers as recently active. They were sent nothing to reply to, so
+ * check-quorum would otherwise depose the leader immediately.
+ */
 export function unquiesceLeader(core: RaftCore, leader: Leader): void {
   for (const progress of leader.peers.values()) {
     const isReachable = isInContact(core, progress.replica)
@@ -67,22 +80,28 @@ export function unquiesceLeader(core: RaftCore, leader: Leader): void {
   core.isQuiescent = false
 }
 
-/** Ticks since a peer has last answered its leader; at rest its node's beats count as answers. */
+/** Ticks since a peer last replied to this leader. During quiescence, node heartbeats count as replies. */
 export function silentTicksOf(core: RaftCore, { replica, lastActiveTick }: Progress): number {
   if (!core.isQuiescent) return core.clock - lastActiveTick
   return isInContact(core, replica) ? 0 : Math.max(core.config.electionTicksMin, core.liveness.silentTicks(replica))
 }
 
-// ---- a follower ----
+// ---- Follower ----
 
-/** The commit index of a heartbeat is capped at what matches the leader's log, so the last entry is the leader's last. */
+/**
+ * Accepts the leader's offer to quiesce if this follower is caught up. A heartbeat's commit index is capped at the
+ * match index, so if it equals the last index, this log has no entries that the leader lacks.
+ */
 export function maybeQuiesceFollower(core: RaftCore, { quiesce, commit, incarnation, from }: Heartbeat): void {
   if (!quiesce || commit !== core.log.lastIndex || core.needsSnapshot || core.liveness.incarnationOf(from) !== incarnation) return
   core.isQuiescent = true
   core.quiescedLeaderIncarnation = incarnation
 }
 
-/** If only this node has lost the leader's, a campaign would be in vain, and would keep the others awake. */
+/**
+ * Whether the leader's node is still running. If only this node has lost contact and a majority still reaches it, the
+ * leader counts as alive: a campaign would fail and keep the other replicas from quiescing.
+ */
 function isLeaderAlive(core: RaftCore): boolean {
   const { liveness, leader, quiescedLeaderIncarnation } = core
   if (leader === null) return false
@@ -91,7 +110,10 @@ function isLeaderAlive(core: RaftCore): boolean {
   return isMajority(core, (voter) => voter === leader || liveness.canReach(voter, leader))
 }
 
-/** A living leader is asked for a heartbeat, and the beats of its node bind like those that they stood for. */
+/**
+ * Unquiesces a follower. If the leader is alive, the follower asks it for a heartbeat, and treats its latest node
+ * heartbeat as a lease renewal. Otherwise it prepares for an election.
+ */
 export function unquiesceFollower(core: RaftCore): void {
   core.isQuiescent = false
   const leader = core.leader!
@@ -104,13 +126,15 @@ export function unquiesceFollower(core: RaftCore): void {
   }
 }
 
-/** A follower that is awake may be taken for resting, if its message was lost: it repeats `wake` before it campaigns. */
+/**
+ * A follower resends `unquiesce` before it campaigns: if the message was lost, the leader thinks it is still quiescent.
+ */
 export function ticksUntilUnquiesceRetry({ quiescedLeaderIncarnation, electionElapsed, config }: RaftCore): number {
   const interval = 2 * config.heartbeatTicks
   return quiescedLeaderIncarnation === null ? Number.POSITIVE_INFINITY : interval - (electionElapsed % interval)
 }
 
-/** It is awake, and its leader's node is lost. */
+/** Whether this is an active follower whose leader's node is down. */
 export function needsFailover(core: RaftCore): boolean {
   const { isQuiescent, leader, liveness, state } = core
   if (isQuiescent || state.role !== 'follower' || leader === null || core.isUninitialized) return false
@@ -118,29 +142,36 @@ export function needsFailover(core: RaftCore): boolean {
 }
 
 /**
- * A busy node counts its ticks slowly, but a lease runs in real time, from before its heartbeat arrived here. The
- * heartbeats of earlier leaders arrived earlier still, and one that is yet to come binds this replica anew.
+ * Stops honouring the leader's lease once it has expired in real time, which on an overloaded node runs faster than
+ * ticks. This is safe because a lease starts before its heartbeat arrives here. Heartbeats of earlier leaders arrived
+ * earlier still, and any that is yet to arrive renews the lease.
  */
 function maybeReleaseLease(core: RaftCore): void {
   if (core.liveness.isLeaseOver(core.leader!)) core.releaseLease()
 }
 
-/** Followers that are awake elect in the same order: of many ranges, some would draw long timeouts and split the votes. */
+/**
+ * Sets the election timer so that the designated successor campaigns first. With random timeouts, some of a failed
+ * node's many ranges would wait long or split the vote.
+ */
 export function scheduleFailover(core: RaftCore): void {
   maybeReleaseLease(core)
   if (isSuccessor(core)) core.campaignAfterLease()
   else core.campaignAfterSuccessor()
 }
 
-/** It rests under a leader that its node has lost, and it is another voter's turn to campaign. */
+/** Whether this follower is quiescent and would let another voter campaign first if the leader failed. */
 export function awaitsSuccessor(core: RaftCore): boolean {
   return core.isQuiescent && core.leader !== null && !isSuccessor(core)
 }
 
 /**
- * The beats have said for all ranges at once what a pre-vote would ask for one: a majority is in contact and does not hear
- * the leader. They don't compare logs. But the logs were equal when the range came to rest, and an entry would have woken
- * this replica while it had contact, so that must have ended just now. An entry that was lost with it costs a second term.
+ * Whether the successor of a failed leader may skip pre-vote. Node heartbeats have already shown, for all ranges
+ * together, that a majority is in contact and cannot reach the leader.
+ *
+ * Unlike pre-vote, they do not compare logs. But the logs were equal when the range quiesced, and a new entry would
+ * have unquiesced this replica while it was in contact, so the contact must have been lost only just now. If an entry
+ * was lost at that moment, the cost is one extra term.
  */
 export function maySkipPreVote(core: RaftCore): boolean {
   const { leader, liveness, self, config } = core
@@ -150,16 +181,20 @@ export function maySkipPreVote(core: RaftCore): boolean {
   return isMajority(core, hasLost) && isSuccessor(core)
 }
 
-/** One voter campaigns before the others, so that no votes are split. Which one depends on the range. */
+/**
+ * Whether this replica is the voter designated to campaign first, which avoids split votes. The choice varies by range.
+ */
 function isSuccessor(core: RaftCore): boolean {
   const liveVoters = core.configuration.voters.filter((id) => id !== core.leader && isInContact(core, id))
   if (core.isUninitialized || core.eligibility.campaignsLate || !isMajorityInContact(core)) return false
   return liveVoters[core.config.range % liveVoters.length] === core.self
 }
 
-// ---- both ----
+// ---- All roles ----
 
-/** Call this before a message is handled. Those of a leader wake its followers by `Core.follow`. */
+/**
+ * Implements rule 3 above; call it before handling a message. Messages from the leader unquiesce in `RaftCore.follow`.
+ */
 export function unquiesceOnMessage(core: RaftCore, { type, from }: Message): void {
   if (type !== 'unquiesce' && type !== 'preVote' && type !== 'vote') return
   const { state } = core

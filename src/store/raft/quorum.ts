@@ -8,12 +8,12 @@ export function isVoter(configuration: Configuration, replica: ReplicaId): boole
   return configuration.voters.includes(replica) || configuration.outgoing.includes(replica)
 }
 
-/** The voters of both sets, without duplicates. */
+/** The incoming and outgoing voters, without duplicates. */
 export function allVoters({ voters, outgoing }: Configuration): readonly ReplicaId[] {
   return outgoing.length === 0 ? voters : [...new Set([...voters, ...outgoing])]
 }
 
-/** The voters of both sets and the learners. */
+/** The incoming and outgoing voters, and the learners. */
 export function allReplicas(configuration: Configuration): ReadonlySet<ReplicaId> {
   return new Set([...configuration.voters, ...configuration.outgoing, ...configuration.learners])
 }
@@ -28,10 +28,10 @@ export function majorityValue(configuration: Configuration, reached: (replica: R
 }
 
 function majorityOf(voters: readonly ReplicaId[], reached: (replica: ReplicaId) => number): number {
-  assert(voters.length > 0, 'a majority of nobody')
+  assert(voters.length > 0, 'voter set is empty')
   const [first, second, third] = voters as readonly [ReplicaId, ReplicaId, ReplicaId]
   if (voters.length === 3) {
-    // By far the most frequent case, several times per write.
+    // A fast path for the median of three, which is computed several times per write.
     const one = reached(first)
     const other = reached(second)
     return Math.max(Math.min(one, other), Math.min(Math.max(one, other), reached(third)))
@@ -40,7 +40,7 @@ function majorityOf(voters: readonly ReplicaId[], reached: (replica: ReplicaId) 
   return ascending[Math.floor((ascending.length - 1) / 2)]!
 }
 
-/** 'lost' as soon as a majority (in a joint configuration, one of both) is out of reach. Answers of non-voters are ignored. */
+/** Tallies an election, ignoring non-voters. It is lost as soon as a majority of either voter set is impossible. */
 export function voteResult(configuration: Configuration, votes: ReadonlyMap<ReplicaId, boolean>): VoteResult {
   const result = resultOf(configuration.voters, votes)
   if (configuration.outgoing.length === 0 || result === 'lost') return result
@@ -49,7 +49,7 @@ export function voteResult(configuration: Configuration, votes: ReadonlyMap<Repl
 }
 
 function resultOf(voters: readonly ReplicaId[], votes: ReadonlyMap<ReplicaId, boolean>): VoteResult {
-  assert(voters.length > 0, 'a vote among nobody')
+  assert(voters.length > 0, 'voter set is empty')
   const majority = Math.floor(voters.length / 2) + 1
   let granted = 0
   let rejected = 0

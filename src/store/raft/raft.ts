@@ -39,10 +39,14 @@ import type {
 import type { PersistedWrite } from './write-tracker.js'
 
 /**
- * The Raft core of one replica. Synchronous and deterministic: its effects are returned as data.
+ * The Raft state machine of one replica, modelled on `RawNode` in etcd-io/raft. It is synchronous and deterministic,
+ * and returns its effects as data.
  *
- * The caller passes in messages, ticks and proposals, then takes a Ready and carries it out as described there: send,
- * write and sync, send the rest, report `persisted`. There is no waiting and there are no callbacks.
+ * The caller feeds in messages (`step`), time (`tick`) and proposals (`propose`), then calls `takeReady` and processes
+ * the result as described at `Ready`.
+ *
+ * In this folder, "thesis" is Ongaro's "Consensus: Bridging Theory and Practice" (2014), and "paper" is "In Search of
+ * an Understandable Consensus Algorithm".
  */
 export class Raft {
   readonly #core: RaftCore
@@ -80,31 +84,31 @@ export class Raft {
     return this.#core.log.lastTimestamp
   }
 
-  /** Every replica has the log on disk up to this index. The highest value known; lost on a restart. */
+  /** The highest index that every replica is known to have persisted. It resets to 0 on restart. */
   get allPersisted(): LogIndex {
     return this.#core.allPersisted
   }
 
   /**
-   * This replica leads, and an entry of its own term is committed. Before it serves reads it must also have applied
-   * that entry.
+   * Whether this replica is the leader and has committed an entry of its own term. It must also apply that entry before
+   * serving reads.
    */
   isReadyToServe(): boolean {
     return isReadyToServe(this.#core)
   }
 
-  /** This replica leads, is not handing leadership over, and has less than `uncommittedBytesMax` waiting to be committed. */
+  /** Whether this replica is the leader, is not transferring leadership, and is below `uncommittedBytesMax`. */
   canPropose(): boolean {
     return canPropose(this.#core)
   }
 
-  /** Memory of committed entries that could be read from disk instead, in bytes. Iterates over them, so don't call it often. */
+  /** The memory used by cached entries that could be read from disk instead. Takes linear time. */
   get evictableBytes(): number {
     const { log, commit, writes } = this.#core
     return log.bytesTo(Math.min(commit, writes.persistedIndex) as LogIndex)
   }
 
-  /** Frees the memory: the replica has stopped. */
+  /** Releases this replica's share of the entry cache. Call it when the replica stops. */
   close(): void {
     this.#core.log.close()
   }
@@ -115,12 +119,12 @@ export class Raft {
     return state.role === 'leader' ? state.uncommittedBytes : 0
   }
 
-  /** Whether a configuration change may be proposed: an entry of the own term is committed, and no other change is open. */
+  /** Whether this leader has committed an entry of its term and has no configuration change or transfer in progress. */
   canChangeConfiguration(): boolean {
     return canChangeConfiguration(this.#core)
   }
 
-  /** The last one in the log, committed or not (thesis 4.1). */
+  /** The latest configuration in the log, whether committed or not (thesis 4.1). */
   get configuration(): Configuration {
     return this.#core.configuration
   }
@@ -131,8 +135,8 @@ export class Raft {
   }
 
   /**
-   * Heartbeat rounds of this leader in its term: `last` was sent, `confirmed` was answered by a majority. Zeros if it
-   * does not lead.
+   * The latest heartbeat round that this leader has sent, and the latest that a quorum has acknowledged. Both are 0 on
+   * a non-leader.
    */
   get readRounds(): { readonly last: number; readonly confirmed: number } {
     const { state } = this.#core
@@ -141,8 +145,8 @@ export class Raft {
   }
 
   /**
-   * False after the first leadership transfer of the term: another replica may then be elected within the lease (thesis
-   * 6.4.1).
+   * Whether this leader may serve lease reads. After attempting a transfer it may not for the rest of its term, because
+   * the target can be elected during the lease (thesis 6.4.1).
    */
   get mayLease(): boolean {
     const { state } = this.#core
@@ -161,36 +165,46 @@ export class Raft {
     return this.#core.isQuiescent
   }
 
-  /** It rests, but may not any longer. Check this whenever its `Liveness` has changed, and call `wake`. */
+  /** Whether the caller must call `unquiesce`. Check this whenever `Liveness` changes. */
   get mustUnquiesce(): boolean {
     return this.#core.isQuiescent && !mayStayQuiescent(this.#core)
   }
 
-  /** It is awake, and its leader's node is lost. Check this like `mustWake`, and call `lineUp`. */
+  /**
+   * Whether this is an active follower whose leader's node is down. Check this whenever `Liveness` changes, and call
+   * `scheduleFailover`.
+   */
   get needsFailover(): boolean {
     return needsFailover(this.#core)
   }
 
-  /** If its leader is lost, the request for its vote will wake it. `wake` is needed only in case that none comes. */
+  /**
+   * Whether this quiescent follower would leave a failover to another voter. That voter's request unquiesces it, so
+   * `unquiesce` is needed only as a fallback.
+   */
   get awaitsSuccessor(): boolean {
     return awaitsSuccessor(this.#core)
   }
 
+  /** Adjusts the election timer so that the followers of a failed leader campaign in an agreed order. */
   scheduleFailover(): void {
     if (this.needsFailover) scheduleFailover(this.#core)
   }
 
-  /** Stops the election timer of a replica without a leader until `wake`. It still votes. False: it is not waiting. */
+  /**
+   * Stops the election timer of a leaderless replica until `unquiesce`, so that a node can limit concurrent elections.
+   * The replica still votes. Returns false if it has a leader or is a candidate.
+   */
   maybePauseElection(): boolean {
     const core = this.#core
     if (core.leader !== null || core.state.role === 'candidate') return false
-    // A follower keeps the time that it has waited: one that campaigns late may be parked before its timeout, every time.
+    // A follower keeps its elapsed time. Otherwise one with `campaignsLate` might always be paused before its timeout.
     if (core.state.role !== 'follower') core.becomeFollower({ term: core.term, leader: null })
     core.isQuiescent = true
     return true
   }
 
-  /** There is at least one more round of heartbeats before the range rests. */
+  /** Restarts the timers. The range needs at least one more heartbeat round before it can quiesce again. */
   unquiesce(): void {
     const core = this.#core
     if (core.state.role === 'leader') core.state.quiesceOffer = null
@@ -200,7 +214,7 @@ export class Raft {
     }
   }
 
-  /** Ticks until this replica has something to do, at least 1, if no message comes before. */
+  /** Ticks until this replica's next timer fires: at least 1, and infinite while it is quiescent. */
   get ticksUntilDue(): number {
     const core = this.#core
     if (core.isQuiescent) return Number.POSITIVE_INFINITY
@@ -208,12 +222,12 @@ export class Raft {
   }
 
   /**
-   * Advances the clock by `ticks` (default 1), never more than `ticksUntilDue`. Ticks before the one that is due only
-   * change counters, so the caller may report them late and in one call, but before it passes in anything else.
+   * Advances the clock by at most `ticksUntilDue`. Earlier ticks only change counters, so the caller may batch them,
+   * provided that it reports them before any other input.
    */
   tick(ticks = 1): void {
     const core = this.#core
-    assert(ticks > 0 && ticks <= this.ticksUntilDue, 'ticks beyond the one that is due', ticks)
+    assert(ticks > 0 && ticks <= this.ticksUntilDue, 'ticks must be between 1 and ticksUntilDue', ticks)
     core.clock += ticks
     if (core.isQuiescent) return
     if (core.state.role === 'leader') tickHeartbeat(core, core.state)
@@ -221,8 +235,9 @@ export class Raft {
   }
 
   /**
-   * Appends an entry to the leader's log. Null: this replica does not lead, or the configuration may not follow the
-   * current one (see mayChangeTo). For other kinds, check canPropose first. `payload` must own its memory.
+   * Appends an entry to the leader's log and returns its position. Returns null if this replica is not the leader, or
+   * if a configuration change is not allowed (see `mayChangeTo`). For other kinds of entry, check `canPropose` first.
+   * `payload` must own its memory.
    */
   propose(proposal: {
     kind: EntryKind
@@ -235,16 +250,16 @@ export class Raft {
     if (proposal.kind === 'configuration') {
       if (!mayChangeTo(core, core.decodeConfiguration(proposal.payload))) return null
     } else {
-      assert(canPropose(core), 'proposed beyond the bound, or while the lead is handed on', state.uncommittedBytes)
+      assert(canPropose(core), 'cannot propose above the uncommitted limit or during a leadership transfer', state.uncommittedBytes)
     }
     assert(proposal.timestamp > log.lastTimestamp, 'timestamps must increase', proposal.timestamp, log.lastTimestamp)
     return appendAsLeader(core, state, proposal)
   }
 
   /**
-   * Asks for a read index (thesis 6.4); false: this replica does not lead. A later Ready answers: either `reads` has
-   * `context` with the index that must be applied first, or `failedReads` has it. Reads wait until the leader has
-   * committed an entry of its term.
+   * Starts a ReadIndex request (thesis 6.4), or returns false on a non-leader. A later `Ready` lists `context` either
+   * in `reads`, with the index to apply first, or in `failedReads`. Reads wait until the leader has committed an entry
+   * of its term.
    */
   readIndex(context: number): boolean {
     const { state } = this.#core
@@ -254,8 +269,8 @@ export class Raft {
   }
 
   /**
-   * Hands leadership to a voter as soon as it has the whole log (thesis 3.10). False: this replica does not lead, or
-   * `to` cannot take over.
+   * Transfers leadership to a voter once it has caught up (thesis 3.10). Returns false if this replica is not the
+   * leader, or if `to` cannot take over.
    */
   transferLeadership(to: ReplicaId): boolean {
     const { state } = this.#core
@@ -269,8 +284,8 @@ export class Raft {
   }
 
   /**
-   * The range has committed the entries at these positions. If this log has one of them, everything up to it is
-   * committed too, by log matching (paper 5.3).
+   * Advances the commit index from positions that are known to be committed. If this log contains one of them,
+   * everything before it is committed too, by the log matching property (paper 5.3).
    */
   learnCommitted(positions: readonly { readonly index: LogIndex; readonly term: Term }[]): void {
     const core = this.#core
@@ -280,14 +295,14 @@ export class Raft {
   }
 
   /**
-   * A snapshot of the state at `point` is staged and durable: moves log, commit and applied index there. False: this
-   * replica has all of it already; discard the snapshot.
+   * Moves the log, commit index and applied index to a snapshot that is staged and durable. If this returns false, the
+   * snapshot is not needed and the caller should discard it.
    */
   restore(point: SnapshotPoint): boolean {
     return restore(this.#core, point)
   }
 
-  /** The result of a snapshot stream that a Ready asked for: installed up to `index`, or null if it failed. */
+  /** Reports the result of a snapshot that a `Ready` requested: its index, or null if sending failed. */
   reportSnapshot(replica: ReplicaId, done: { readonly index: LogIndex } | null): void {
     const { state, clock } = this.#core
     if (state.role !== 'leader') return
@@ -295,24 +310,24 @@ export class Raft {
     state.appendsDue = true
   }
 
-  /** The payload of a damaged log entry was restored from another replica. */
+  /** Reports that a corrupt log entry has been fetched again from another replica. */
   repaired(entry: Entry): void {
     this.#core.repaired(entry)
   }
 
-  /** The log on disk is about to drop the entries up to this point: call this first. */
+  /** Call this before deleting the entries up to `point` from disk. */
   truncatedTo(point: { readonly index: LogIndex; readonly term: Term }): void {
-    assert(point.index <= this.#core.applied, 'truncated before it was applied', point.index, this.#core.applied)
+    assert(point.index <= this.#core.applied, 'cannot truncate unapplied entries', point.index, this.#core.applied)
     this.#core.log.truncateTo(point)
   }
 
-  /** Call `tick` with the time passed so far first. */
+  /** Updates whether this replica may campaign, and steps down if necessary. Report any batched ticks first. */
   setEligibility(changes: Partial<Eligibility>): void {
     const core = this.#core
     const eligibility = { ...core.eligibility, ...changes }
     const mustResetTimer = eligibility.campaignsLate !== core.eligibility.campaignsLate
     core.eligibility = eligibility
-    // Who leads only for another voter has no state, so it can't go on with a state that it just got.
+    // An assisting replica campaigned without state machine data, so it also steps down when it regains that data.
     const mustStepDown = core.assistedVoter === null ? !eligibility.mayCampaign : eligibility.mayCampaign || !eligibility.mayAssist
     if (mustStepDown && core.state.role !== 'follower') core.becomeFollower({ term: core.term, leader: null })
     else if (mustResetTimer && core.state.role === 'follower') core.resetElectionTimer()
@@ -320,19 +335,23 @@ export class Raft {
     if (core.leader !== null && this.mustUnquiesce) this.unquiesce()
   }
 
-  /** The payload of an applied entry on disk is damaged: replicas that need it or an earlier one get a snapshot. */
+  /**
+   * Reports that an applied entry is corrupt on disk. Peers that need it, or an earlier one, get a snapshot instead.
+   */
   reportCorruptEntry(index: LogIndex): void {
-    assert(index <= this.#core.applied, 'an entry is lost before it was applied', index, this.#core.applied)
+    assert(index <= this.#core.applied, 'corrupt entry has not been applied', index, this.#core.applied)
     this.#core.log.unreadable = index
   }
 
-  /** Entries read from disk for a slow follower are sent in several portions: call takeReady again in another turn. */
+  /**
+   * Whether to call `takeReady` again in the next loop iteration, as when a lagging follower is caught up from disk.
+   */
   get hasMoreToSend(): boolean {
     const { state } = this.#core
     return state.role === 'leader' && state.appendsDue
   }
 
-  /** Some peers have not been sent the last entries: call `sendDeferred` after a few milliseconds. */
+  /** Whether some appends were deferred. If so, call `sendDeferred` after a few milliseconds. */
   get hasDeferred(): boolean {
     const { state } = this.#core
     return state.role === 'leader' && state.hasDeferred
@@ -343,7 +362,7 @@ export class Raft {
     if (state.role === 'leader') sendDeferred(state)
   }
 
-  /** A leader's next Ready tells all peers what is committed, which they else hear with the next entry or heartbeat. */
+  /** Makes a leader broadcast its commit index now, instead of with the next append or periodic heartbeat. */
   announceCommit(): void {
     const { state } = this.#core
     if (state.role !== 'leader') return
@@ -352,7 +371,7 @@ export class Raft {
   }
 
   /**
-   * Whether nothing waits for this acknowledgement: a leader has committed its whole log, and that peer has all of it.
+   * Whether this acknowledgement can unblock nothing: the leader's whole log is committed, and the peer has all of it.
    */
   isRedundantAck({ term, matchIndex }: AppendAccepted): boolean {
     const { state, commit, log, term: own } = this.#core
@@ -360,7 +379,7 @@ export class Raft {
     return commit === log.lastIndex && matchIndex === log.lastIndex
   }
 
-  /** Whether a leader can commit its entries up to `index` as soon as its own disk has them. True for other replicas. */
+  /** Whether persisting the leader's own entries up to `index` would advance its commit index. True on a non-leader. */
   commitsWhenPersisted(index: LogIndex): boolean {
     const { state } = this.#core
     return state.role !== 'leader' || commitsWhenPersisted(this.#core, state, index)
@@ -384,7 +403,7 @@ export class Raft {
     }
     const { hardState, mustSync, restored, entries } = write
     const { sendNow, sendAfterPersist, reads, failedReads, snapshots } = core.outbox.take()
-    // By name: spreading two objects costs as much as all the rest of an idle call.
+    // The fields are listed explicitly, because two object spreads would double the cost of an idle call.
     return {
       hardState,
       mustSync,
@@ -400,8 +419,8 @@ export class Raft {
   }
 
   /**
-   * A Ready was written and synced. Call this once for each with `mustSync`, in the order taken; calls for others are
-   * allowed and do nothing. Entries that were replaced meanwhile do not count.
+   * Reports that a `Ready` has been written and synced. Call it once for each `Ready` with `mustSync`, in order; calls
+   * for others do nothing. Entries that were overwritten meanwhile are not counted as persisted.
    */
   persisted(written: PersistedWrite): void {
     const core = this.#core
@@ -412,37 +431,36 @@ export class Raft {
   }
 
   /**
-   * Check this just before sending a message of `sendAfterPersist`. False: the replica has moved to another term since,
-   * and an acknowledgement of the old term must not be sent: the entry may be replaced, and the old leader would count
-   * it.
+   * Check this just before sending a message from `sendAfterPersist`. It returns false if the term has changed since.
+   * An acknowledged entry may then have been overwritten, and the old leader must not count it.
    */
   stillValid(message: Message): boolean {
     if (message.type === 'preVoteReply') return true
     return message.term === (message.type === 'preVote' ? this.#core.term + 1 : this.#core.term)
   }
 
-  /** The state machine has applied all entries up to `index`. */
+  /** Reports that the state machine has applied all entries up to `index`. */
   appliedTo(index: LogIndex): void {
     this.#core.appliedTo(index)
   }
 
-  /** Entries from..commit, at least one if there is any, cut off after `bytesMax` of payload or where the part on disk ends. */
+  /** Returns the next committed entries from `from` on: at least one if any exist, limited as in `RaftLog.read`. */
   committedEntries({ from, bytesMax }: { from: LogIndex; bytesMax: number }): readonly Entry[] {
     const { commit, log } = this.#core
     return from > commit ? [] : log.read({ from, to: commit, bytesMax })
   }
 
-  /** Term of the entry at `index`, between the truncation point known at the start and the last entry. */
+  /** The term of the entry at `index`, which must lie between the truncation point and the last index. */
   termAt(index: LogIndex): Term {
     return this.#core.log.term(index)
   }
 
-  /** A connection to a peer was opened. True: the next Ready has messages for it. */
+  /** Call this when a peer connects. Returns true if the next `Ready` may have a vote request for it. */
   maybeResendVoteRequest(replica: ReplicaId): boolean {
     return maybeResendVoteRequest(this.#core, replica)
   }
 
-  /** The connection to a peer was lost, and possibly messages with it. */
+  /** Reports that the connection to a peer broke, so messages to it may have been lost. */
   reportUnreachable(replica: ReplicaId): void {
     const { state } = this.#core
     if (state.role !== 'leader') return

@@ -34,23 +34,23 @@ export class ReadRounds {
   }
 
   /**
-   * A round of heartbeats is being sent. Waiting reads join it with `index`, the current commit index. With null, as
-   * long as nothing is committed in this term, they go on waiting. Returns the round's number.
+   * Starts a heartbeat round and returns its number. Waiting reads join it with the commit index `index`. Pass null if
+   * nothing is committed in this term yet, and they keep waiting.
    */
   begin(index: LogIndex | null): number {
     this.#lastRound += 1
     if (index !== null && this.#waiting.length > 0) {
       const previous = this.#unconfirmed.at(-1)
-      assert(previous === undefined || previous.index <= index, 'read indexes go back', index)
+      assert(previous === undefined || previous.index <= index, 'read index must not decrease', index)
       this.#unconfirmed.push({ round: this.#lastRound, index, contexts: this.#waiting })
       this.#waiting = []
     }
     return this.#lastRound
   }
 
-  /** A majority has answered `round` or a later one: returns the reads of all rounds up to it. */
+  /** Removes and returns the reads of all rounds up to `round`, which a quorum has acknowledged. */
   confirm(round: number): Ready['reads'] {
-    assert(round <= this.#lastRound, 'a round is confirmed before it began', round, this.#lastRound)
+    assert(round <= this.#lastRound, 'cannot confirm a round that has not started', round, this.#lastRound)
     const confirmed: { context: number; index: LogIndex }[] = []
     let count = 0
     for (const pending of this.#unconfirmed) {
@@ -62,7 +62,7 @@ export class ReadRounds {
     return confirmed
   }
 
-  /** Leadership is lost: returns all reads that were not confirmed. */
+  /** Returns all unconfirmed reads, which fail because leadership was lost. */
   abandon(): readonly number[] {
     return [...this.#unconfirmed.flatMap(({ contexts }) => contexts), ...this.#waiting]
   }

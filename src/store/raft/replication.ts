@@ -8,7 +8,7 @@ import type { Leader } from './roles.js'
 import { maybeSendTimeoutNow, stepDownAfterRemoval } from './transfer.js'
 import type { AppendAccepted, AppendRejected, Entry } from './types.js'
 
-/** Sends every peer as much as its window allows. */
+/** Sends each peer as many entries as its in-flight limits allow, unless they can be deferred. */
 export function sendAppends(core: RaftCore, leader: Leader): void {
   const toAll = sendsToAll(core, leader)
   leader.appendsDue = false
@@ -23,7 +23,7 @@ export function sendAppends(core: RaftCore, leader: Leader): void {
     while (progress.canSend(core.log.lastIndex)) {
       const isFromDisk = progress.next < core.log.firstInMemory
       sendAppend(core, progress)
-      // Reads from disk are synchronous, so there is at most one per peer and turn.
+      // Disk reads are synchronous, so allow only one per peer in each loop iteration.
       if (isFromDisk && progress.canSend(core.log.lastIndex)) {
         leader.appendsDue = true
         break
@@ -33,9 +33,9 @@ export function sendAppends(core: RaftCore, leader: Leader): void {
 }
 
 /**
- * Entries up to the truncation point, or up to a damaged one, cannot be sent. A peer that is being probed is probed
- * behind them, and its rejection shows whether it needs a snapshot. A peer that is known to need one of them needs a
- * snapshot.
+ * Handles a peer whose next entry is truncated or blocked by a corrupt one. In the probe state, the probe skips ahead
+ * to the first sendable entry, and the reply shows whether a snapshot is needed. In the replicate state, it certainly
+ * is.
  */
 function skipUnsendableEntries(core: RaftCore, progress: Progress): void {
   const lowest = (core.log.unsendable + 1) as LogIndex
@@ -57,13 +57,13 @@ function sendAppend(core: RaftCore, progress: Progress): void {
 }
 
 /**
- * Sent before the leader has written the entries itself (thesis 10.2.1): a replica counts for the commit only with what
- * it has persisted, the leader too.
+ * Sends entries in parallel with the leader's own disk write (thesis 10.2.1). This is safe because the leader, like any
+ * replica, counts towards a commit only with the entries it has persisted.
  */
 function sendEntries(core: RaftCore, { replica, next }: Progress, entries: readonly Entry[]): void {
-  assert(core.isHardStateDurable, 'a leader whose term is not on disk', core.term)
+  assert(core.isHardStateDurable, "leader's term is not durable", core.term)
   const previousIndex = (next - 1) as LogIndex
-  // By name: spreading an object costs as much as all the rest.
+  // The fields are listed explicitly, because an object spread would double the cost of this hot path.
   core.outbox.sendNow({
     type: 'append',
     range: core.config.range,
@@ -80,7 +80,7 @@ function sendEntries(core: RaftCore, { replica, next }: Progress, entries: reado
 }
 
 export function onAppendAccepted(core: RaftCore, leader: Leader, progress: Progress, message: AppendAccepted): void {
-  assert(message.matchIndex <= core.log.lastIndex, 'acknowledges what was never sent', message.matchIndex)
+  assert(message.matchIndex <= core.log.lastIndex, 'acknowledged index is past the end of the log', message.matchIndex)
   if (progress.maybeUpdate(message.matchIndex)) {
     onMatchAdvanced(core, leader)
     if (core.state.role === 'leader') maybeSendTimeoutNow(core, leader)
@@ -88,7 +88,10 @@ export function onAppendAccepted(core: RaftCore, leader: Leader, progress: Progr
   leader.appendsDue = true
 }
 
-/** Both sides skip a whole term per round trip: the follower by its hint, the leader here (paper 5.3, as refined in etcd). */
+/**
+ * Backs up the peer's next index after a rejection. Both sides skip a whole term per round trip: the follower with its
+ * hint, and the leader here (paper 5.3, as refined in etcd).
+ */
 export function onAppendRejected(core: RaftCore, leader: Leader, progress: Progress, message: AppendRejected): void {
   const { rejectedIndex, hintIndex, hintTerm } = message
   const start = core.log.unsendable
@@ -107,19 +110,20 @@ export function onAppendRejected(core: RaftCore, leader: Leader, progress: Progr
   leader.appendsDue = true
 }
 
-/** The peer answers heartbeats: if an append or its answer was lost, continues. */
+/** Resumes replication to a peer that answers heartbeats, if an append or its reply seems to be lost. */
 export function retryLostAppends(core: RaftCore, leader: Leader, progress: Progress): void {
   const retry = progress.maybeRetry(core.clock)
   if (retry === 'probe') leader.appendsDue = true
   if (retry !== 'emptyAppend') return
   // The log may have been truncated meanwhile, beyond what was sent.
   skipUnsendableEntries(core, progress)
-  // An empty append behind everything sent: the answer is an acknowledgement if all of it arrived, else a rejection
-  // that says what is missing.
+  // The peer acknowledges an empty append if all earlier ones arrived. Otherwise its rejection says what is missing.
   if (progress.state === 'replicate') sendEntries(core, progress, [])
 }
 
-/** A replica has persisted more: advances the commit index, and the index up to which all replicas have the log. */
+/**
+ * Recomputes the commit index and `allPersisted` after any replica, including the leader, has persisted more entries.
+ */
 export function onMatchAdvanced(core: RaftCore, leader: Leader): void {
   const index = majorityValue(core.configuration, (replica) => matchOf(core, leader, replica)) as LogIndex
   // Thesis 3.6.2: an entry of an earlier term is committed only by a later one of this term, never by counting
@@ -141,7 +145,7 @@ export function commitsWhenPersisted(core: RaftCore, leader: Leader, index: LogI
 function commitAsLeader(core: RaftCore, leader: Leader, index: LogIndex): void {
   const from = Math.max(core.commit + 1, leader.noopIndex) as LogIndex
   leader.uncommittedBytes -= core.log.payloadBytes({ from, to: index })
-  assert(leader.uncommittedBytes >= 0, 'more was committed than proposed', leader.uncommittedBytes)
+  assert(leader.uncommittedBytes >= 0, 'uncommitted byte count is negative', leader.uncommittedBytes)
   updatePreferredPeers(core, leader, index)
   core.commitTo(index)
 }
@@ -149,6 +153,6 @@ function commitAsLeader(core: RaftCore, leader: Leader, index: LogIndex): void {
 function matchOf(core: RaftCore, leader: Leader, replica: ReplicaId): LogIndex {
   if (replica === core.self) return core.writes.persistedIndex
   const progress = leader.peers.get(replica)
-  assert(progress !== undefined, 'a voter without progress', replica)
+  assert(progress !== undefined, 'voter has no progress', replica)
   return progress.match
 }

@@ -4,20 +4,19 @@ import type { RaftCore } from './core.js'
 import type { SnapshotPoint } from './types.js'
 
 /**
- * Replaces the state up to `point` by a staged snapshot. Later log entries are kept if this log has the entry at
- * `point`, as they follow it. Otherwise all uncommitted entries come from former leaders and are dropped. False: this
- * replica has everything that is in the snapshot.
+ * Restores a staged snapshot. If the log contains the entry at `point`, later entries are kept. Otherwise all
+ * uncommitted entries are dropped. Returns false on a leader, or if the snapshot contains nothing new.
  *
- * The log continues at `point` at once, but the acknowledgement waits until the Ready with `restored` is synced: after
- * a crash before that the replica has only its old state.
+ * The log continues from `point` immediately, but the acknowledgement waits until the `Ready` with `restored` is
+ * synced, because an earlier crash would leave the replica with its old state.
  */
 export function restore(core: RaftCore, point: SnapshotPoint): boolean {
-  assert(point.configuration.voters.length > 0, 'a snapshot without voters', point.index)
+  assert(point.configuration.voters.length > 0, 'snapshot has no voters', point.index)
   const lowest = core.eligibility.needsSnapshot ? core.applied : core.commit + 1
   if (core.state.role === 'leader' || point.index < lowest) return false
   const { index, term, configuration } = point
   const isInLog = core.log.has(point)
-  assert(isInLog || index > core.commit, 'a snapshot contradicts what is committed', index, core.commit)
+  assert(isInLog || index > core.commit, 'snapshot conflicts with a committed entry', index, core.commit)
   if (core.state.role !== 'follower' || term > core.term) {
     core.becomeFollower({ term: Math.max(term, core.term) as Term, leader: null })
   }

@@ -7,7 +7,7 @@ export interface Follower {
   readonly leader: ReplicaId | null
 }
 
-/** Asks whether an election could be won, without raising its term (thesis 9.6). Only the first answer of each replica counts. */
+/** Checks whether it could win an election before incrementing its term (thesis 9.6). */
 export interface PreCandidate {
   readonly role: 'preCandidate'
   readonly votes: Map<ReplicaId, boolean>
@@ -18,7 +18,7 @@ export interface Candidate {
   /** Includes its own vote once that is durable. */
   readonly votes: Map<ReplicaId, boolean>
   readonly transfer: boolean
-  /** It has woken from rest and skipped the pre-vote, and has asked only once. */
+  /** True if the candidate skipped pre-vote on leaving quiescence, until it first retries its vote requests. */
   isFromQuiescence: boolean
 }
 
@@ -29,12 +29,12 @@ export interface Leader {
   /** The first entry of this term. Until it is committed, no reads are served (thesis 6.4, 3.6.2). */
   readonly noopIndex: LogIndex
   /**
-   * Up to this tick it sends heartbeats only for reads. After an election from rest they would hold up the elections of
-   * other ranges, and could not offer rest before the first entry is committed.
+   * Until this tick, heartbeats are sent only for reads. After a failover of quiescent ranges, periodic ones would
+   * delay other ranges' elections, and could not offer quiescence before the no-op commits anyway.
    */
   readonly heartbeatsPausedUntil: number
   readonly reads: ReadRounds
-  /** Leadership is being handed to `to`, and no proposals are taken. Given up at `untilTick`. */
+  /** The leadership transfer in progress. It blocks proposals, and is aborted at `untilTick`. */
   transfer: { readonly to: ReplicaId; readonly untilTick: number } | null
   /** False after the first transfer of the term: another replica may then be elected within a lease. */
   mayLease: boolean
@@ -44,14 +44,15 @@ export interface Leader {
   heartbeatDue: boolean
   /** The next takeReady sends appends to the peers that can take them. */
   appendsDue: boolean
-  /** Peers that get new entries at once (see deferral.ts). */
+  /** The peers that receive new entries immediately (see deferred-appends.ts). */
   preferred: readonly ReplicaId[]
-  /** Some peers have not been sent the last entries yet. */
+  /** Whether appends to some peers are being deferred. */
   hasDeferred: boolean
-  /** The next appends go to all peers. */
+  /** If true, the next `takeReady` defers nothing. */
   isDeferralOver: boolean
-  /** Heartbeats from `round` on have offered rest, and told these indexes (see rest.ts). */
+  /** Heartbeats since `round` have asked followers to quiesce at these indexes (see quiescence.ts). */
   quiesceOffer: { readonly round: number; readonly commit: LogIndex; readonly allPersisted: LogIndex } | null
 }
 
+/** A replica's role, with the volatile state that exists only in that role. */
 export type RoleState = Follower | PreCandidate | Candidate | Leader

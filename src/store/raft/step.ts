@@ -8,8 +8,7 @@ import { unquiesceOnMessage } from './quiescence.js'
 import type { AppendAccepted, AppendRejected, HeartbeatReply, Message, Unquiesce } from './types.js'
 
 /**
- * Entry point of all messages: drops those for other replicas and those to be ignored, updates the term, and calls the
- * handler.
+ * The entry point for all Raft messages. Drops misaddressed ones, updates the term, and calls the message's handler.
  */
 export function step(core: RaftCore, message: Message): void {
   if (message.range !== core.config.range || message.to !== core.self || message.from === core.self) return
@@ -29,7 +28,7 @@ function checkTermAndDispatch(core: RaftCore, message: Exclude<Message, Unquiesc
   else dispatch(core, message)
 }
 
-/** A replica that hears from a leader ignores vote requests, and does not even take over their term (thesis 4.2.3, 9.6). */
+/** During a leader's lease, a replica ignores vote requests and does not even adopt their term (thesis 4.2.3, 9.6). */
 function shouldIgnoreVoteRequest(core: RaftCore, message: Message): boolean {
   if (message.type !== 'preVote' && message.type !== 'vote') return false
   if (core.mayNotVote) return true
@@ -76,7 +75,7 @@ function onPeerReply(core: RaftCore, message: AppendAccepted | AppendRejected | 
   if (progress.observeIncarnation(message.incarnation)) core.state.appendsDue = true
   if (!progress.hasLostEntries) progress.lastActiveTick = core.clock
   progress.quiesceRound = message.type === 'heartbeatReply' && message.quiesce ? message.round : 0
-  // Nothing stays deferred for a peer that rests (see `mayDefer`).
+  // Flush deferred appends if the peer has just quiesced (see `mayDefer`).
   if (progress.quiesceRound > 0 && core.state.hasDeferred) core.state.appendsDue = true
   if (message.type === 'appendAccepted') onAppendAccepted(core, core.state, progress, message)
   else if (message.type === 'appendRejected') onAppendRejected(core, core.state, progress, message)

@@ -4,7 +4,7 @@ import { sendDeferred } from './deferred-appends.js'
 import type { Progress } from './progress.js'
 import type { Leader } from './roles.js'
 
-/** Starts to hand leadership to a voter (thesis 3.10). Proposals are refused from now on, so that the voter can catch up. */
+/** Starts a leadership transfer (thesis 3.10). Proposals are blocked from now on, so that the target can catch up. */
 export function transferLeadership(core: RaftCore, leader: Leader, to: ReplicaId): boolean {
   if (leader.transfer !== null) return leader.transfer.to === to
   const progress = leader.peers.get(to)
@@ -16,7 +16,7 @@ export function transferLeadership(core: RaftCore, leader: Leader, to: ReplicaId
   return true
 }
 
-/** Asks the voter to campaign as soon as it has the whole log; repeated every heartbeat interval, as the request may be lost. */
+/** Tells the transfer target to campaign if it has caught up. Repeated every heartbeat interval in case it is lost. */
 export function maybeSendTimeoutNow(core: RaftCore, leader: Leader): void {
   if (leader.transfer === null) return
   const progress = leader.peers.get(leader.transfer.to)
@@ -29,8 +29,8 @@ export function maybeAbortTransfer(core: RaftCore, leader: Leader): void {
 }
 
 /**
- * The configuration without this leader is committed: it steps down (thesis 4.2.2). It asks the voter with the longest
- * log to campaign, so that the range need not wait for an election timeout.
+ * Steps down once the leader's own removal is committed (thesis 4.2.2). It tells the most up-to-date voter to campaign,
+ * so that the range need not wait for an election timeout.
  */
 export function stepDownAfterRemoval(core: RaftCore, leader: Leader): void {
   let best: Progress | null = null

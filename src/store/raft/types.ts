@@ -34,7 +34,7 @@ interface Envelope {
   readonly range: RangeId
   readonly from: ReplicaId
   readonly to: ReplicaId
-  /** Boot of the sending node. State learned from one boot says nothing about the next. */
+  /** The incarnation of the sending node. It changes with every restart, which resets the leader's `Progress`. */
   readonly incarnation: IncarnationId
   readonly term: Term
 }
@@ -59,8 +59,8 @@ export interface Vote extends Envelope {
   readonly lastIndex: LogIndex
   readonly lastTerm: Term
   /**
-   * Exempts the request from leader stickiness: the leader asked for the election, or a split's new range starts where
-   * its parent's leader is, or it is certain that there is no leader (leaderless.ts).
+   * Makes voters ignore the leader lease. It is set for a leadership transfer, for the first election after a split (on
+   * the parent leader's node), and when there is certainly no leader (leaderless.ts).
    */
   readonly transfer: boolean
 }
@@ -76,7 +76,7 @@ export interface Append extends Envelope {
   readonly previousTerm: Term
   readonly entries: readonly Entry[]
   readonly commit: LogIndex
-  /** Every replica has the log on disk up to this index, so entries up to it are no longer needed. */
+  /** Every replica has persisted the log up to this index, so no peer will need these entries again. */
   readonly allPersisted: LogIndex
 }
 
@@ -87,18 +87,15 @@ export interface AppendAccepted extends Envelope {
 }
 
 /**
- * `hintIndex`, `hintTerm`: the follower's last entry whose term is at most that of the rejected one. It lets the leader
- * skip a whole term per round trip.
+ * The log did not match. `hintIndex` and `hintTerm` identify the follower's last entry whose term is at most the
+ * append's `previousTerm`, which lets the leader skip a whole term per round trip.
  */
 export interface AppendRejected extends Envelope {
   readonly type: 'appendRejected'
   readonly rejectedIndex: LogIndex
   readonly hintIndex: LogIndex
   readonly hintTerm: Term
-  /**
-   * The follower has no configuration yet: it takes no appends before it has a snapshot, which also decides where the
-   * log continues.
-   */
+  /** The follower is uninitialized, and rejects all appends until it has received a snapshot. */
   readonly needsSnapshot: boolean
 }
 
@@ -108,7 +105,7 @@ export interface Heartbeat extends Envelope {
   readonly commit: LogIndex
   readonly allPersisted: LogIndex
   readonly round: number
-  /** The leader is idle: a follower that has its whole log may stop its timer (see rest.ts). */
+  /** The leader is idle, and asks a caught-up follower to quiesce (see quiescence.ts). */
   readonly quiesce?: boolean
 }
 
@@ -117,18 +114,18 @@ export interface HeartbeatReply extends Envelope {
   readonly round: number
   /** Shows the leader that a follower lost entries or missed appends. */
   readonly lastIndex: LogIndex
-  /** The follower's state is missing or damaged. Its log may be intact, so it goes on acknowledging while a snapshot is sent. */
+  /** The follower's state is missing or corrupt. Its log may be intact, so it keeps acknowledging appends. */
   readonly needsSnapshot: boolean
-  /** It has stopped its timer. */
+  /** The follower has quiesced. */
   readonly quiesce?: boolean
 }
 
-/** From the leader to the voter that is to take over, which has the whole log: campaign at once (thesis 3.10). */
+/** Tells the caught-up target of a leadership transfer to campaign immediately (thesis 3.10). */
 export interface TimeoutNow extends Envelope {
   readonly type: 'timeoutNow'
 }
 
-/** The sender is awake and misses a leader's heartbeats. Changes no term (see rest.ts). */
+/** Asks the recipient to leave quiescence. The term is ignored (see quiescence.ts). */
 export interface Unquiesce extends Envelope {
   readonly type: 'unquiesce'
 }
@@ -151,7 +148,7 @@ export type Message =
  * page cache.
  */
 export interface LogReader {
-  /** Entries from..to (inclusive), at least one, cut off after `bytesMax` of payload. */
+  /** Returns the entries from `from` to `to` inclusive, limited to `bytesMax` of payload but always at least one. */
   entries(bounds: { from: LogIndex; to: LogIndex; bytesMax: number }): readonly Entry[]
   /** Term of an entry at or above the truncation point. */
   term(index: LogIndex): Term
@@ -162,20 +159,21 @@ export interface RaftConfig {
   readonly replica: ReplicaId
   readonly incarnation: IncarnationId
   readonly heartbeatTicks: number
-  /** Every election timeout is drawn uniformly from [min, max). */
+  /** Each election timeout is chosen uniformly at random from [min, max). */
   readonly electionTicksMin: number
   readonly electionTicksMax: number
   readonly appendMessagesInFlightMax: number
   readonly appendBytesInFlightMax: number
-  /** Payload bytes in one append message; a single larger entry is sent alone. */
+  /** The payload limit of one append message. A single larger entry is sent alone. */
   readonly appendBytesMax: number
-  /** Payload bytes from which on a peer's entries are not deferred (see deferral.ts); 0: they never are. */
+  /** A peer's appends are deferred only while they total less than this; 0 disables it (see deferred-appends.ts). */
   readonly deferredBytesMax: number
   /**
-   * A leader takes no more commands while this many payload bytes of its term wait to be committed. The last one
-   * accepted may exceed it.
+   * A leader accepts no more commands while this many payload bytes of its term are uncommitted. The last accepted
+   * proposal may overshoot the limit.
    */
   readonly uncommittedBytesMax: number
+  /** Called with the name of a limit whenever it is reached. */
   readonly onLimitHit: Limits['hit']
 }
 
@@ -183,13 +181,13 @@ export interface RaftConfig {
 export interface InitialState {
   readonly hardState: HardState
   /**
-   * As of `applied`. Without voters the replica has no state yet and waits for a snapshot; until then it votes only if
-   * `votesKnown` is set.
+   * The configuration as of `applied`. It has no voters if the replica is uninitialized, that is, waiting for its first
+   * snapshot.
    */
   readonly configuration: Configuration
   /**
-   * Default false. The node's log proves that no vote or acknowledgement was given under this replica id except what is
-   * in `hardState`. So the replica may vote before it has a state.
+   * True if the node's WAL proves that this replica id has never voted or acknowledged anything beyond `hardState`. The
+   * replica may then vote while uninitialized. Defaults to false.
    */
   readonly votesKnown?: boolean
   /**
@@ -209,13 +207,13 @@ export interface InitialState {
    */
   readonly tick?: number
   /**
-   * How the replica behaves at first.
+   * How the replica behaves during its first election timeout.
    *
-   * - 'follow': for one election timeout it neither votes nor campaigns, because it may have confirmed a leader's lease
-   *   before it stopped. Exempt are elections that the leader asked for, or when there is certainly no leader.
-   * - 'campaign': at once and without pre-vote, as it is on the node that leads the range it was split from.
-   * - 'yield': for one election timeout it votes only for `to`. No other replica may lead the new range while the
-   *   parent's leader may still serve reads of its keys.
+   * - 'follow': it neither votes nor campaigns, because it may have confirmed a leader's lease before it restarted.
+   *   Elections with `Vote.transfer` are exempt.
+   * - 'campaign': it campaigns immediately, without pre-vote. Used after a split, on the node of the parent's leader.
+   * - 'yield': it votes only for `to`. Used after a split on the other nodes, which must not lead the new range while
+   *   the parent's leader may still serve reads of its keys.
    */
   readonly start:
     | { readonly kind: 'follow' }
@@ -223,16 +221,16 @@ export interface InitialState {
     | { readonly kind: 'yield'; readonly to: ReplicaId | null }
 }
 
-/** What a replica can do at present. */
+/** Restrictions that the store puts on a replica's part in elections, for example because its state is corrupt. */
 export interface Eligibility {
-  /** False: it votes and acknowledges, but does not campaign, and gives up leadership. */
+  /** If false, the replica steps down and does not campaign. It still votes and acknowledges appends. */
   readonly mayCampaign: boolean
   /**
-   * If it may not campaign for itself: it still may for a voter that can't be elected because it has fewer entries. It
-   * then leads only until that voter has all of them, and hands leadership over.
+   * Allows a replica without `mayCampaign` to campaign on behalf of a voter whose log is too short to win. It then
+   * leads only until that voter has caught up, and transfers leadership to it.
    */
   readonly mayAssist: boolean
-  /** It campaigns only if no other replica has done so for a while. */
+  /** Lengthens the election timeout, so that other replicas campaign first. */
   readonly campaignsLate: boolean
   readonly needsSnapshot: boolean
 }
@@ -248,23 +246,22 @@ export interface SnapshotPoint {
 export type Role = 'follower' | 'preCandidate' | 'candidate' | 'leader'
 
 /**
- * The effects of everything passed in since the last takeReady. The caller must
- * 1. hand `sendNow` to the network at any time,
- * 2. write `hardState`, the switch to the `restored` snapshot, and then `entries` (which replace everything from
- *    entries[0].index on),
- *    in one batch, and fsync,
- * 3. then send `sendAfterPersist`, and call `persisted(...)` with what it wrote.
+ * The effects of all input since the last `takeReady`. The caller must:
+ * 1. Send `sendNow`, at any time.
+ * 2. Write `hardState`, the switch to the `restored` snapshot, and `entries` in one batch, and fsync. The entries
+ *   overwrite the log from the first one's index on.
+ * 3. Then send `sendAfterPersist`, and call `Raft.persisted` with what it wrote.
  *
- * The Readies of a replica are persisted in the order taken; several may be in flight.
+ * Several of these may be in flight for one replica, but they must be persisted in order.
  */
 export interface Ready {
   readonly sendNow: readonly Message[]
   readonly hardState: HardState | null
-  /** There is a new term or vote, or entries, or a snapshot. A new commit index alone need not be synced. */
+  /** True for a new term, vote, entry or snapshot. A new commit index alone needs no fsync. */
   readonly mustSync: boolean
   /**
-   * The log restarts here: the snapshot replaces everything up to this entry; later entries stay only if they follow
-   * it. Comes with `hardState` and `mustSync`, and before `entries`, which all have higher indexes.
+   * The position of a restored snapshot, which replaces the log up to there. Later entries on disk are kept only if the
+   * log contains this position. Implies `hardState` and `mustSync`; all `entries` have higher indexes.
    */
   readonly restored: { readonly index: LogIndex; readonly term: Term } | null
   readonly entries: readonly Entry[]
@@ -274,8 +271,8 @@ export interface Ready {
   /** Reads that this replica can no longer confirm, as it lost leadership. */
   readonly failedReads: readonly number[]
   /**
-   * Stream each of them a snapshot, and call `snapshotSent` with the result, whatever it is: until then no other one is
-   * asked for.
+   * The peers to send a snapshot to. Always call `Raft.reportSnapshot` afterwards, even on failure, or the peer will
+   * not get another one.
    */
   readonly snapshots: readonly ReplicaId[]
   /** Set when role, leader or term changed. */
@@ -288,13 +285,13 @@ export interface Leadership {
   readonly leader: ReplicaId | null
 }
 
-/** For status pages and checkers. */
+/** A snapshot of a replica's Raft state, including a leader's view of its peers. */
 export interface RaftStatus extends Leadership {
   readonly commit: LogIndex
   readonly lastIndex: LogIndex
   readonly persisted: LogIndex
   readonly allPersisted: LogIndex
-  /** The last one in the log, committed or not. */
+  /** The latest configuration in the log, whether committed or not. */
   readonly configuration: Configuration
   readonly isTransferring: boolean
   readonly progress: readonly {
@@ -302,24 +299,27 @@ export interface RaftStatus extends Leadership {
     readonly match: LogIndex
     readonly next: LogIndex
     readonly state: 'probe' | 'replicate' | 'snapshot'
-    /** Its log ends before what it has acknowledged, so it no longer counts towards majorities in this term. */
+    /** The peer has lost entries that it acknowledged, so it no longer counts towards quorums in this term. */
     readonly hasLostEntries: boolean
-    /** It has no state, by its last answer to a heartbeat. Its log may be complete. */
+    /** The peer's latest heartbeat reply said that its state is missing. Its log may still be complete. */
     readonly needsSnapshot: boolean
-    /** Ticks since it last answered. */
+    /** Ticks since the peer last replied. */
     readonly silentTicks: number
   }[]
 }
 
-/** What a node knows about the nodes of a range's other replicas. Two nodes are in contact while each hears the other. */
+/**
+ * The node-level failure detector, addressed by replica id. Two nodes are "in contact" while each receives the other's
+ * node heartbeats.
+ */
 export interface Liveness {
-  /** The boot of the replica's node; null: it is not in contact. */
+  /** The incarnation of the replica's node, or null if it is not in contact. */
   incarnationOf(replica: ReplicaId): IncarnationId | null
-  /** Ticks since the last beat that showed it in contact. */
+  /** Ticks since the replica's node was last known to be in contact. */
   silentTicks(replica: ReplicaId): number
-  /** Its node is lost, and no message has come from there for the shortest election timeout in real time. */
+  /** Whether the replica's node is unreachable and has sent nothing for the minimum election timeout, in real time. */
   isLeaseOver(replica: ReplicaId): boolean
-  /** Whether the node of `witness` is in contact, and says that it hears that of `replica`. */
+  /** Whether the node of `witness` is in contact, and reports receiving heartbeats from the node of `replica`. */
   canReach(witness: ReplicaId, replica: ReplicaId): boolean
 }
 

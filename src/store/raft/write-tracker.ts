@@ -3,7 +3,7 @@ import type { LogIndex, ReplicaId, Term } from '../../common/base/ids.js'
 import type { RaftLog } from './log.js'
 import type { HardState, InitialState, Ready } from './types.js'
 
-/** What one Ready wrote, as the caller reports it back. */
+/** What the caller wrote for one `Ready`, as passed to `Raft.persisted`. */
 export interface PersistedWrite {
   readonly hardState: HardState | null
   readonly restored: Ready['restored']
@@ -15,17 +15,17 @@ interface WriteInFlight {
   readonly vote: ReplicaId | null
   readonly restored: PersistedWrite['restored']
   readonly lastEntry: PersistedWrite['lastEntry']
-  /** Up to this index the write is still part of the log. Lowered when a later write replaces some of it. */
+  /** The last index that this write makes durable. It is lowered if some of its entries are overwritten meanwhile. */
   validTo: LogIndex
   readonly sinceTick: number
 }
 
 /**
- * Tracks which writes were handed out and which of them are durable.
+ * Tracks the disk writes that have been issued in a `Ready`, and which of them are durable.
  *
- * If a write of entries 5..10 is replaced from 8 on while its fsync runs, it counts only up to 7, even if the same
- * entries are appended again later: in between, the disk has something else. Therefore each write in flight has a
- * limit, and (index, term) is not compared when the fsync is done.
+ * Suppose that entries 5 to 10 are being synced when the log is overwritten from 8 on. That write then counts only up
+ * to 7, even if the same entries are appended again later, because the disk holds other entries in between (an ABA
+ * problem). So each write carries a `validTo` index; comparing index and term on completion would be wrong.
  */
 export class WriteTracker {
   #issued: HardState
@@ -33,7 +33,7 @@ export class WriteTracker {
   #durableTerm: Term
   #durableVote: ReplicaId | null
   #persistedIndex: LogIndex
-  /** A snapshot was restored; the next write must include that. */
+  /** A restored snapshot that the next write must record. */
   #restored: Ready['restored'] = null
   readonly #inFlight: WriteInFlight[] = []
 
@@ -53,7 +53,7 @@ export class WriteTracker {
     return this.#durableTerm === term && this.#durableVote === vote
   }
 
-  /** The tick at which the oldest unfinished write was handed out; null if all is durable. */
+  /** The tick at which the oldest pending write was issued, or null if everything is durable. */
   get oldestSinceTick(): number | null {
     return this.#inFlight[0]?.sinceTick ?? null
   }
@@ -69,12 +69,12 @@ export class WriteTracker {
     )
   }
 
-  /** Hands out what is new since the last call. `now` is the current hard state. */
+  /** Issues a write of everything that changed since the last call. `now` is the current hard state. */
   take(now: HardState, log: RaftLog, tick: number): Pick<Ready, 'hardState' | 'mustSync' | 'restored' | 'entries'> {
     const isTermOrVoteNew = now.term !== this.#issued.term || now.vote !== this.#issued.vote
     const changed = isTermOrVoteNew || now.commit !== this.#issued.commit
-    assert(now.term >= this.#issued.term, 'the term goes back', now.term, this.#issued.term)
-    assert(now.commit >= this.#issued.commit, 'the commit goes back', now.commit, this.#issued.commit)
+    assert(now.term >= this.#issued.term, 'term must not decrease', now.term, this.#issued.term)
+    assert(now.commit >= this.#issued.commit, 'commit index must not decrease', now.commit, this.#issued.commit)
     const entries = log.lastIndex > this.#issuedIndex ? log.readTail((this.#issuedIndex + 1) as LogIndex) : []
     const restored = this.#restored
     const mustSync = isTermOrVoteNew || entries.length > 0 || restored !== null
@@ -89,7 +89,7 @@ export class WriteTracker {
     return { hardState: changed || restored !== null ? now : null, mustSync, restored, entries }
   }
 
-  /** Entries from `index` on are replaced. */
+  /** Stops counting the entries from `index` on as issued or durable, because they are being overwritten. */
   truncateFrom(index: LogIndex): void {
     const before = (index - 1) as LogIndex
     if (this.#issuedIndex > before) this.#issuedIndex = before
@@ -97,20 +97,23 @@ export class WriteTracker {
     for (const write of this.#inFlight) if (write.validTo > before) write.validTo = before
   }
 
-  /** A snapshot at `point` covers entries that this log also has: those not handed out yet need not be written any more. */
+  /** Records a snapshot whose last entry is in the log. Unissued entries up to `point` no longer need to be written. */
   restoreKeepingLog(point: { index: LogIndex; term: Term }): void {
     this.#restored = point
     if (this.#issuedIndex < point.index) this.#issuedIndex = point.index
   }
 
-  /** A snapshot at `point` replaces the log. Only entries up to `commit` still count as durable, as they are the same in both. */
+  /**
+   * Records a snapshot that replaces the log. Only entries up to `commit` still count as durable, since it contains
+   * them too.
+   */
   restoreReplacingLog(point: { index: LogIndex; term: Term }, commit: LogIndex): void {
     this.truncateFrom((commit + 1) as LogIndex)
     this.#restored = point
     this.#issuedIndex = point.index
   }
 
-  /** The oldest write in flight is durable. Writes without `mustSync` need not be reported. */
+  /** Marks the oldest write in flight as durable. Writes without `mustSync` need not be reported. */
   persisted(written: PersistedWrite): void {
     const { hardState, restored, lastEntry } = written
     if (
@@ -120,7 +123,7 @@ export class WriteTracker {
     )
       return
     const write = this.#inFlight.shift()
-    assert(write !== undefined, 'more was persisted than was handed out')
+    assert(write !== undefined, 'no write is in flight')
     assert(
       lastEntry?.index === write.lastEntry?.index && lastEntry?.term === write.lastEntry?.term,
       'persisted out of order',
@@ -129,10 +132,10 @@ export class WriteTracker {
     )
     assert(restored?.index === write.restored?.index, 'persisted out of order', restored, write.restored)
     assert(hardState === null || hardState.term === write.term, 'persisted out of order', hardState, write.term)
-    assert(write.term >= this.#durableTerm, 'the durable term goes back', write.term, this.#durableTerm)
+    assert(write.term >= this.#durableTerm, 'durable term must not decrease', write.term, this.#durableTerm)
     this.#durableTerm = write.term
     this.#durableVote = write.vote
     if (write.validTo > this.#persistedIndex) this.#persistedIndex = write.validTo
-    assert(this.#persistedIndex <= this.#issuedIndex, 'persisted more than handed out', this.#persistedIndex)
+    assert(this.#persistedIndex <= this.#issuedIndex, 'persisted index exceeds the issued index', this.#persistedIndex)
   }
 }

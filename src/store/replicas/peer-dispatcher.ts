@@ -25,7 +25,7 @@ export interface PeerDispatcherDeps {
   readonly ids: RangeIdPool
   readonly recovery: RecoveryHandler
   readonly diskSpace: DiskSpace
-  readonly arrangement: PlacementAgent
+  readonly placement: PlacementAgent
   readonly orphans: OrphanedReplicas
   readonly creator: ReplicaCreator
   readonly membership: MembershipChanger
@@ -91,7 +91,7 @@ export class PeerDispatcher {
       case 'statsResponse':
       case 'placementOperation':
       case 'pin':
-        return this.#deps.arrangement.handleMessage(from, message)
+        return this.#deps.placement.handleMessage(from, message)
       case 'snapshotOffer':
         return receiver.onOffer(from, message)
       case 'snapshotPull':

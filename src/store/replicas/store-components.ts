@@ -81,7 +81,7 @@ export class StoreComponents {
   readonly factory: ReplicaFactory
   readonly recovery: RecoveryHandler
   readonly maintenance: Maintenance
-  readonly arrangement: PlacementAgent
+  readonly placement: PlacementAgent
   readonly dispatcher: PeerDispatcher
   readonly #options: StoreOptions
   readonly #loop: Loop
@@ -146,7 +146,7 @@ export class StoreComponents {
       markActive,
     })
     const { diskSpace } = this
-    const pin = (replica: Replica, to: NodeId) => this.arrangement.pin(replica, to)
+    const pin = (replica: Replica, to: NodeId) => this.placement.pin(replica, to)
     this.transfers = new LeaderTransfers({ limits, pin, routes, diskSpace, outbox, monotonicMs, markActive })
     this.requests = new RequestHandler({
       throttle: this.throttle,
@@ -164,7 +164,7 @@ export class StoreComponents {
       followerReads: this.followerReads,
       watches: this.watches,
       transfers: this.transfers,
-      handlePlacement: (request, sink) => this.arrangement.handleRequest(request, (reply) => outbox.reply(sink, reply)),
+      handlePlacement: (request, sink) => this.placement.handleRequest(request, (reply) => outbox.reply(sink, reply)),
       recover: (request) => this.recovery.reply(request),
       markActive,
       diskSpace,
@@ -205,7 +205,7 @@ export class StoreComponents {
       markActive,
       rejectAll: (replica) => this.requests.rejectAll(replica, REMOVED),
     })
-    this.arrangement = this.#arrangement(send)
+    this.placement = this.#placement(send)
     this.recovery = new RecoveryHandler({
       ...options,
       ...{ replicas, index, nodes, ids, time, writer, stateSync, factory, send, markActive, wake },
@@ -213,7 +213,7 @@ export class StoreComponents {
     })
     this.dispatcher = new PeerDispatcher({
       recovery: this.recovery,
-      arrangement: this.arrangement,
+      placement: this.placement,
       advance: (replica, to) => this.#advance(replica, to),
       ...this.maintenance.messageHandlers,
       replicas,
@@ -227,7 +227,7 @@ export class StoreComponents {
     })
   }
 
-  #arrangement(send: (to: NodeId, message: PeerMessage) => void): PlacementAgent {
+  #placement(send: (to: NodeId, message: PeerMessage) => void): PlacementAgent {
     const { replicas, index } = this
     const { membership, splitter } = this.maintenance
     const { markActive } = this.#loop
@@ -271,7 +271,7 @@ export class StoreComponents {
         metaPublisher: () => this.metaPublisher,
         requests: () => this.requests,
         maintenance: () => this.maintenance,
-        onLeading: (replica) => this.arrangement.stats.markDirty(replica),
+        onLeading: (replica) => this.placement.stats.markDirty(replica),
         onApplied: (replica, applied) => {
           this.stateSync.countApplied(applied.outcomes.length)
           this.throttle.countRequests(applied.outcomes.length)
@@ -291,7 +291,7 @@ export class StoreComponents {
       this.applyBlocked.size > 0 ||
       this.metaPublisher.isDue(tick) ||
       this.ids.isWaiting ||
-      this.arrangement.isDue(tick) ||
+      this.placement.isDue(tick) ||
       this.followerReads.isWaiting ||
       this.watches.isDue(tick) ||
       this.transfers.isWaiting ||

@@ -377,7 +377,7 @@ export class Store {
     maintenance.scheduler.run(now)
     if (metaPublisher.isDue(now)) metaPublisher.report(now, this.#components.recent.values())
     ids.tick(this.#options.clock.monotonicMs())
-    if (this.#components.arrangement.isDue(now)) this.#components.arrangement.runCycle()
+    if (this.#components.placement.isDue(now)) this.#components.placement.runCycle()
     followerReads.tick()
     if (watches.isDue(now)) watches.tick(now)
     transfers.tick()

@@ -52,7 +52,7 @@ describe('spans', () => {
 })
 
 describe('range map', () => {
-  test('equals an unsorted list', () => {
+  test('behaves like a plain list of ranges', () => {
     fc.assert(
       fc.property(fc.array(extents, { maxLength: 25 }), spans, fc.nat(), (items, span, victim) => {
         const map = new RangeMap<RangeExtent>((item) => item)
@@ -84,7 +84,7 @@ describe('range map', () => {
     )
   })
 
-  test('after a split is known, the former range is refused', () => {
+  test('rejects the pre-split descriptor once the split is known', () => {
     const map = new RangeMap<RangeExtent>((item) => item)
     const range = (id: number, start: number, end: number | null, generation: number): RangeExtent => ({
       range: id as RangeId,

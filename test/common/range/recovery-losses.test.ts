@@ -4,7 +4,7 @@ import { coversLosses, mergeLosses } from '../../../src/common/range/recovery/lo
 
 const loss = (start: string, end: string | null, after: number) => ({ span: { start, end }, after }) as PossibleLoss
 
-it('the worst of two lists of losses has the lower version for each key', () => {
+it('merging losses keeps the lower version for each key', () => {
   const known = [loss('a', 'e', 5), loss('g', null, 5)]
   const later = [loss('b', 'c', 0), loss('d', 'h', 7)]
   const worst = mergeLosses(known, later)

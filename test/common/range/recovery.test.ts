@@ -26,7 +26,7 @@ const usual = {
   isServing: false,
 }
 
-/** Its id is that of its node. */
+/** The inventory of a replica whose id equals its node's id. */
 function replicaOn(node: number, changes: Partial<typeof usual> = {}): ReplicaInventory {
   const { range, span, generation, voters, term, index, unapplied, state, isServing } = { ...usual, ...changes }
   const replicas = voters[0]!.map((id) => ({ replica: id, node: id, role: 'voter' }))
@@ -41,7 +41,7 @@ function replicaOn(node: number, changes: Partial<typeof usual> = {}): ReplicaIn
   return { replica: node, descriptor, voters, state, isServing, clock: 7, ...log } as unknown as ReplicaInventory
 }
 
-/** The meta range is healthy. */
+/** Plans a recovery for these replicas plus a healthy meta range. */
 function planOf(...replicas: readonly ReplicaInventory[]) {
   const all = [replicaOn(1, { range: 1, span: META_SPAN, voters: [[1]], isServing: true }), ...replicas]
   const highest = { node: 5, range: 9, generation: 9, metaReplica: 1 }
@@ -55,7 +55,7 @@ function planOf(...replicas: readonly ReplicaInventory[]) {
   return { ...plan, brief: plan.steps.map(({ node, step }) => `${step.kind} ${step.source?.range} on ${node}`) }
 }
 
-it('unknown node ids are given up only with the meta range, in a record of the usual form', () => {
+it('reserves unknown node ids only if the meta range is lost, and they survive encoding', () => {
   const inventories = [{ node: 1, highest: { node: 1 }, peers: [], records: [] }] as unknown as NodeInventory[]
   const recordFor = (lost: Span) =>
     createRecoveryRecord(inventories, { nowMs: 1, lost: [], losses: [{ span: lost, after: 0 as Version }] })
@@ -63,7 +63,7 @@ it('unknown node ids are given up only with the meta range, in a record of the u
   expect(overTheWire(recordFor(META_SPAN)).lost).toHaveLength(9)
 })
 
-it('each recovery gives up further node ids, reports none of them, and counts on above them', () => {
+it('each recovery reserves more node ids, does not report them as lost, and allocates above them', () => {
   const records: RecoveryRecord[] = []
   const inventories = () => {
     const peers = (records.at(-1)?.lost ?? [{ node: 2 }, { node: 3 }]).map(({ node }) => ({ node, rejoins: [] }))
@@ -101,8 +101,8 @@ describe('a range can elect a leader', () => {
   })
 })
 
-describe('the plan of a recovery', () => {
-  it('replays the log with the highest term, discards the other, and only then refounds', () => {
+describe('planRecovery', () => {
+  it('replays the log with the highest term, discards the other replica, and only then forces a quorum', () => {
     expect(planOf(replicaOn(1, { index: 20, unapplied: 15 }), replicaOn(2, { term: 2, unapplied: 6 })).brief).toEqual([
       'replay 2 on 2',
     ])
@@ -110,12 +110,12 @@ describe('the plan of a recovery', () => {
     expect(planOf(replicaOn(2, { term: 2 })).brief).toEqual(['forceQuorum 2 on 2'])
   })
 
-  it('cuts a range that serves out of a replica that has missed its splits', () => {
+  it('excludes the span of a healthy range from a replica that missed its splits', () => {
     const child = replicaOn(2, { range: 3, span: span('g', 'p'), generation: 3, voters: [[2]], isServing: true })
     expect(planOf(replicaOn(1), child).steps).toMatchObject([{ node: 1, step: { spans: [span('', 'g'), span('p')] } }])
   })
 
-  it('keeps a lagging replica that has the only copy of a child, and takes it second', () => {
+  it('keeps a lagging replica that has the only copy of a child range, and recovers it second', () => {
     const plan = planOf(replicaOn(1, { unapplied: 2 }), replicaOn(2, { span: span('', 'g'), generation: 2, index: 20 }))
     expect(plan.losses.map(({ source }) => source?.node)).toEqual([2, 1])
     expect(plan.brief).toEqual(['forceQuorum 2 on 2'])
@@ -128,7 +128,7 @@ describe('the plan of a recovery', () => {
     expect(planOf(parent, child, replicaOn(2, { voters }))).toMatchObject({ losses: [], steps: [], awaited: [2] })
   })
 
-  it('prefers an intact state to a damaged one, and that to none', () => {
+  it('prefers an intact state to a corrupt one, and a corrupt one to none', () => {
     const corrupt = replicaOn(1, { state: 'corrupt', index: 20 })
     expect(planOf(corrupt, replicaOn(2)).losses).toMatchObject([{ after: 7, source: { node: 2 } }])
     expect(planOf(corrupt, replicaOn(2, { state: 'none' })).losses).toMatchObject([{ after: 0, source: { node: 1 } }])
@@ -152,8 +152,8 @@ describe('the plan of a recovery', () => {
   })
 })
 
-describe('the record of a recovery', () => {
-  it('fits into a message with any number of ranges, and still names every loss', () => {
+describe('a recovery record', () => {
+  it('fits into one message with any number of ranges, and still covers every loss', () => {
     const name = (at: number) => `${1_000 + at}`.padEnd(4_000, '\0')
     const losses = Array.from({ length: 101 }, (_, at) => ({
       span: span(name(at), name(at + 1)),

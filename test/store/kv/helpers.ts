@@ -140,8 +140,8 @@ export class Harness {
     const applied = this.machine.apply(entry, {
       lost: this.lost,
       latest: (key) => {
-        if (this.lost.has(key)) throw new Error(`read what is lost: ${JSON.stringify(key)}`)
-        if (!needed.has(key)) throw new Error(`read a key that was not named: ${JSON.stringify(key)}`)
+        if (this.lost.has(key)) throw new Error(`read a lost key: ${JSON.stringify(key)}`)
+        if (!needed.has(key)) throw new Error(`read a key that keysToRead did not return: ${JSON.stringify(key)}`)
         if (key < own.start || (own.end !== null && key >= own.end)) throw new Error('read a key outside of the range')
         return this.latest.get(key) ?? null
       },

@@ -15,8 +15,8 @@ const putValue = (value: unknown, codec: Codec): Write => ({
   value: encodeValue(value, codec),
 })
 
-describe('an addition', () => {
-  it('starts at 0, and later ones of the same entry add to the result', () => {
+describe('an increment', () => {
+  it('starts from 0 and sees earlier increments in the same entry', () => {
     const range = new Harness()
     const { outcomes, records } = range.apply(
       writeAt(1, [increment('n', 5)]),
@@ -69,27 +69,27 @@ describe('an addition', () => {
     -32_769,
     -(2 ** 31),
     -(2 ** 31) - 1,
-  ])('makes %d as the SDK writes it', (sum) => {
+  ])('encodes %d as the SDK does', (sum) => {
     const { records } = new Harness().apply(writeAt(1, [increment('n', sum)]))
     expect(records).toMatchObject([{ value: encodeValue(sum, 'msgpack') }])
   })
 
   it.each<[string, Write]>([
     ['text', putValue('seven', 'utf8')],
-    ['a text of digits beyond 53 bits', putValue('9007199254740993', 'utf8')],
+    ['a digit string above 53 bits', putValue('9007199254740993', 'utf8')],
     ['a fraction', putValue(1.5, 'msgpack')],
     ['an object', putValue({}, 'json')],
-    ['nothing at all', putValue('', 'utf8')],
+    ['an empty string', putValue('', 'utf8')],
     ['bytes', putValue(new Uint8Array([7]), 'bytes')],
-  ])('to %s is refused, and nothing of its batch is written', (_, present) => {
+  ])('of %s is rejected along with its whole batch', (_, existing) => {
     const range = new Harness()
-    range.apply(writeAt(1, [present]))
+    range.apply(writeAt(1, [existing]))
     const { outcomes, records } = range.apply(writeAt(2, [put('a', '1'), increment('n', 1)]))
     const reason = expect.stringContaining('the value of "n"')
     expect([outcomes, records]).toMatchObject([[{ kind: 'invalid', reason }], []])
   })
 
-  it.each([-8n, 41n, 2n ** 40n])('to the bigint %d results in a bigint', (before) => {
+  it.each([-8n, 41n, 2n ** 40n])('of the bigint %d yields a bigint', (before) => {
     const range = new Harness()
     range.apply(writeAt(1, [putValue(before, 'msgpack')]))
     const { outcomes, records } = range.apply(writeAt(2, [increment('n', 1)]))
@@ -97,7 +97,7 @@ describe('an addition', () => {
     expect(records).toMatchObject([{ value: encodeValue(before + 1n, 'msgpack') }])
   })
 
-  it('to digits stored as text results in text', () => {
+  it('of a digit string yields a string', () => {
     const range = new Harness()
     range.apply(writeAt(1, [putValue('41', 'utf8')]))
     expect(range.apply(writeAt(2, [increment('n', 1)])).records).toMatchObject([

@@ -52,7 +52,7 @@ const published = (harness: Harness) =>
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .map(([, { value }]) => decodeDescriptor(value!))
 
-test('lost parts of the index are published again; ids are not assigned again', () => {
+test('corrupt index rows can be republished, but corrupt id counters are not recreated', () => {
   const harness = Harness.meta()
   harness.apply(publish(1, initialRanges, [node(1)]))
   const before = published(harness)
@@ -139,7 +139,7 @@ describe('publish', () => {
     expect(harness.apply(publish(3, [], [{ ...node(2), pid: 9 }])).records).toHaveLength(1)
   })
 
-  test('published records are in the journal as changes', () => {
+  test('published records appear in the change log', () => {
     const { changeLog, outcomes } = Harness.meta().apply(publish(1, [range(2, 'a', 'm')]))
     expect(outcomes).toEqual([{ kind: 'done', version: 1 }])
     expect(changeLog).toEqual({ timestamp: 1, outcomes: [], changes: [{ key: descriptorKey(k('m')), version: 1 }] })

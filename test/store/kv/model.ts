@@ -14,8 +14,8 @@ interface Value {
 const NOTHING = { version: 0 as Version, codec: 'bytes' as const, value: null }
 
 /**
- * A simple model of a range: one Map of values, shared by all ranges, and a list of everything that was executed for
- * each session. It has no records, journals or drafts.
+ * A reference model of a range: one Map of values shared by all ranges, and a list of all executed requests. It has no
+ * MVCC records or change log.
  */
 export class ModelRange {
   readonly id: number

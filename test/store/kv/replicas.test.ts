@@ -47,14 +47,14 @@ describe('a membership change', () => {
   })
 
   test.each([
-    ['of an epoch that was', { epoch: 3 }],
-    ['that leaves an epoch out', { epoch: 5 }],
-    ['that gives a replica id back', { nextReplica: 9 as ReplicaId }],
-    ['with one id twice', { replicas: [...REPLICAS, REPLICAS[0]!] }],
-    ['with an id that was given before and let go', { replicas: [...REPLICAS, replica(5, 4, 'learner')] }],
-    ['with an id that is not given yet', { replicas: [...REPLICAS, replica(10, 4, 'learner')] }],
+    ['with a stale epoch', { epoch: 3 }],
+    ['that skips an epoch', { epoch: 5 }],
+    ['that lowers nextReplica', { nextReplica: 9 as ReplicaId }],
+    ['with a duplicate id', { replicas: [...REPLICAS, REPLICAS[0]!] }],
+    ['that reuses a removed id', { replicas: [...REPLICAS, replica(5, 4, 'learner')] }],
+    ['with an unallocated id', { replicas: [...REPLICAS, replica(10, 4, 'learner')] }],
     ['that moves a replica to another node', { replicas: [replica(4, 5, 'voter'), ...REPLICAS.slice(1)] }],
-    ['after which nobody votes', { replicas: [replica(4, 1, 'outgoing'), replica(2, 3, 'learner')] }],
+    ['that leaves no voters', { replicas: [replica(4, 1, 'outgoing'), replica(2, 3, 'learner')] }],
     ['without replicas', { replicas: [] }],
   ])('%s is invalid and changes nothing', (_, wrong) => {
     const range = new Harness()
@@ -75,17 +75,17 @@ describe('a membership change', () => {
 describe('a split', () => {
   const joint = [replica(4, 1, 'voter'), replica(2, 3, 'outgoing'), replica(9, 2, 'incoming')]
 
-  test('is refused while the voters change, and executed afterwards', () => {
+  test('is rejected in a joint configuration, and succeeds afterwards', () => {
     const range = new Harness(bookkeeping({ descriptor: descriptor({ replicas: joint }) }))
     expect(isJoint(range.machine.bookkeeping.descriptor)).toBe(true)
     const applied = range.apply(splitAt(1))
-    expect(applied.outcomes).toEqual([{ kind: 'retryLater', reason: 'a range is not split while its voters change' }])
+    expect(applied.outcomes).toEqual([{ kind: 'retryLater', reason: 'cannot split a range during a membership change' }])
     expect(applied.split).toBeNull()
     range.apply(change(2, { replicas: [replica(4, 1, 'voter'), replica(9, 2, 'voter')] }))
     expect(range.apply(splitAt(3)).split).not.toBeNull()
   })
 
-  test('keeps learners as learners, under new ids, and the collection floor', () => {
+  test('gives the child the same roles under new ids, and the same GC threshold', () => {
     const range = new Harness(bookkeeping({ gcThreshold: v(1) }))
     const { bookkeeping: child } = range.apply(splitAt(2)).split!
     expect(child.descriptor.replicas).toEqual([
@@ -97,7 +97,7 @@ describe('a split', () => {
   })
 })
 
-describe('the collection floor', () => {
+describe('the GC threshold', () => {
   test('is raised by command and never lowered', () => {
     const range = new Harness()
     expect(range.machine.bookkeeping.gcThreshold).toBe(0)
@@ -120,7 +120,7 @@ describe('the collection floor', () => {
 })
 
 describe('a digest', () => {
-  test('covers everything written up to its entry, including that', () => {
+  test('covers all writes up to and including its entry', () => {
     const range = new Harness()
     expect(range.apply({ kind: 'digest', version: v(1) }).digest).toBe(0)
     expect(range.apply(writeAt(2, [put('a', '1')])).digest).toBeNull()

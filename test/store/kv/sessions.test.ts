@@ -8,7 +8,7 @@ import { origin, v } from './helpers.js'
 
 type Recorded = { readonly origin: Origin; readonly outcome: Outcome & { readonly version: Version } }
 
-/** Remembers all outcomes, and answers from those at or above the floor. */
+/** A reference model that keeps all outcomes, and answers from those at or above the threshold. */
 class ModelTable {
   readonly recorded: Recorded[] = []
   threshold = v(0)
@@ -72,7 +72,7 @@ const steps = fc.array(
 )
 
 describe('session table', () => {
-  test('equals a table that never forgets anything, and so does one rebuilt from the journal', () => {
+  test('matches the model, also when rebuilt from the change log', () => {
     fc.assert(
       fc.property(steps, (script) => {
         let table = new SessionTable()
@@ -119,7 +119,7 @@ describe('session table', () => {
     )
   })
 
-  test('the lowest open sequence applies until the floor passes the request that named it; then a lower one can apply', () => {
+  test('lowestPending falls back to a lower value when the request that carried it expires', () => {
     const table = new SessionTable()
     const written = (version: number): Outcome => ({ kind: 'written', version: v(version), results: [] })
     table.record(origin('s', 12, { lowestPending: 10 }), written(5))
@@ -139,16 +139,16 @@ describe('session table', () => {
     expect(table.size).toBe(1)
   })
 
-  test('a refusal is never remembered, and no outcome is remembered twice', () => {
+  test('throws on recording a rejection or a duplicate outcome', () => {
     const table = new SessionTable()
-    expect(() => table.record(origin('s', 1), { kind: 'rangeMoved' })).toThrow('not remembered')
-    expect(() => table.record(origin('s', 1), { kind: 'sessionExpired', version: v(1) })).toThrow('not remembered')
+    expect(() => table.record(origin('s', 1), { kind: 'rangeMoved' })).toThrow('cannot record a rejection')
+    expect(() => table.record(origin('s', 1), { kind: 'sessionExpired', version: v(1) })).toThrow('cannot record a rejection')
     table.record(origin('s', 1), { kind: 'done', version: v(1) })
-    expect(() => table.record(origin('s', 1), { kind: 'done', version: v(2) })).toThrow('remembered once')
+    expect(() => table.record(origin('s', 1), { kind: 'done', version: v(2) })).toThrow('already recorded')
   })
 })
 
-/** A table raised to the floor for `count` keeps at most this many outcomes, and with the next lower floor it would keep more. */
+/** Checks that raising the threshold to `thresholdToKeep(count)` keeps exactly `count` outcomes. */
 function expectThresholdsToKeep(table: SessionTable): void {
   for (const count of [1, 2, 5]) {
     const threshold = table.thresholdToKeep(count)

@@ -13,7 +13,7 @@ import { times } from '../../support/property.js'
 import { bookkeeping, bytes, k, origin, PORTS, RANGE, span, v } from './helpers.js'
 import { ModelRange } from './model.js'
 
-// ---- what a client may do, as data ----
+// ---- Random client actions ----
 
 const keyNames = fc.constantFrom('a', 'b', 'c', 'd', 'e', 'f')
 const pick = fc.nat(1_000)
@@ -61,7 +61,7 @@ const action = fc.oneof(
 )
 const scripts = fc.record({
   entries: fc.array(
-    fc.record({ range: pick, wishes: fc.array(action, { maxLength: 4 }), gap: fc.integer({ min: 1, max: 3 }) }),
+    fc.record({ range: pick, actions: fc.array(action, { maxLength: 4 }), gap: fc.integer({ min: 1, max: 3 }) }),
     {
       maxLength: 40,
       size: 'max',
@@ -70,9 +70,9 @@ const scripts = fc.record({
   restarts: fc.array(pick, { minLength: 6, maxLength: 6 }),
 })
 type Script = typeof scripts extends fc.Arbitrary<infer T> ? T : never
-type Action = Script['entries'][number]['wishes'][number]
+type Action = Script['entries'][number]['actions'][number]
 
-// ---- the ranges, each beside its model ----
+// ---- Ranges and their models ----
 
 /** Every record ever written. A real state store may have records newer than the clock, too. */
 class Records {
@@ -99,7 +99,7 @@ interface RangeUnderTest {
 }
 
 const newMachine = (start: Bookkeeping) => new RangeStateMachine(start.descriptor.range, start, PORTS)
-/** Without the reason, which is for people; the model has its own. */
+/** Drops the human-readable reason, which the model does not reproduce. */
 const plain = (outcome: Outcome) => ('reason' in outcome ? { kind: outcome.kind } : outcome)
 
 class ModelHarness {
@@ -123,7 +123,7 @@ class ModelHarness {
     })
   }
 
-  run({ range, wishes: actions, gap }: Script['entries'][number]): void {
+  run({ range, actions, gap }: Script['entries'][number]): void {
     const live = this.ranges[range % this.ranges.length]!
     const commands = actions.map((each) => this.#command(each, live)).filter((command) => command !== null)
     this.sent.push(...commands)
@@ -215,7 +215,7 @@ class ModelHarness {
     }
   }
 
-  /** A new sequence of a client that still waits for some earlier ones and has seen all others. */
+  /** The session's next request, sent while the previous `lagging` requests are still pending. */
   #origin(session: string, lagging: number): Origin {
     const sequence = (this.#sequences.get(session) ?? 0) + 1
     this.#sequences.set(session, sequence)
@@ -235,11 +235,11 @@ function toWrite(action: typeof write extends fc.Arbitrary<infer T> ? T : never)
     : { kind: 'put', key: k(action.key), codec: 'utf8', value: bytes(action.value) }
 }
 
-// ---- a range that restarts ----
+// ---- Restarts ----
 
 /**
- * Like a node: restores the bookkeeping as of some entry, rebuilds the sessions from the journal up to it, and repeats
- * the entries after it.
+ * Restarts a range as a node would: takes the bookkeeping as of some entry, rebuilds the sessions from the change log,
+ * and replays the later entries.
  */
 function restart(harness: ModelHarness, { history, machine }: RangeUnderTest, place: number): void {
   const from = place % history.length
@@ -265,8 +265,8 @@ function restart(harness: ModelHarness, { history, machine }: RangeUnderTest, pl
 /** The child's session table changes after the split, so it is compared with the child. */
 const withoutTable = (applied: AppliedEntry) => ({ ...applied, split: applied.split?.bookkeeping ?? null })
 
-describe('machine', () => {
-  test('equals a Map with a list of all executed requests, and a restart at any time changes nothing', () => {
+describe('RangeStateMachine', () => {
+  test('matches a simple model, and gives the same results after a restart at any point', () => {
     const seen = { kinds: new Set<string>(), children: 0, repeats: 0, changes: 0 }
     fc.assert(
       fc.property(scripts, ({ entries, restarts }) => {
@@ -290,10 +290,10 @@ describe('machine', () => {
       'conditionFailed',
       'done',
       'invalid',
-      'retryLater',
       'outOfOrder',
       'overtaken',
       'rangeMoved',
+      'retryLater',
       'sessionExpired',
       'split',
       'written',

@@ -89,7 +89,7 @@ describe('writes', () => {
     expect(applied.changeLog).toBeNull()
   })
 
-  test('a refusal lists every failed condition with the present version, and the value only on request', () => {
+  test('reports every failed condition with the current version, and the value only on request', () => {
     const range = new Harness()
     range.apply(writeAt(1, [put('a', 'old')]))
     range.apply(writeAt(2, [put('gone', '1')]))
@@ -117,7 +117,7 @@ describe('writes', () => {
     ])
   })
 
-  test('the values of a refusal are limited to the size of one, and own their memory', () => {
+  test("the values returned by one command's failed conditions are copies, and total at most valueBytesMax", () => {
     const range = new Harness()
     const large = new Uint8Array(limits.valueBytesMax - 10)
     range.apply(
@@ -125,12 +125,12 @@ describe('writes', () => {
     )
     const conditions = ['a', 'b', 'c'].map((key): Condition => ({ kind: 'absent', key: k(key) }))
     const [outcome] = range.apply(writeAt(2, [], { conditions, returnCurrent: true })).outcomes
-    if (outcome?.kind !== 'conditionFailed') throw new Error('expected a refusal')
+    if (outcome?.kind !== 'conditionFailed') throw new Error('expected a failed condition')
     expect(outcome.failed.map(({ value }) => value?.length)).toEqual([large.length, undefined, 1])
     expect(outcome.failed[0]?.value?.buffer).not.toBe(large.buffer)
   })
 
-  test('the values of all refusals of an entry have a common limit, and none is remembered', () => {
+  test('the values returned by failed conditions share a per-entry limit, and are not recorded', () => {
     const range = new Harness()
     const large = new Uint8Array(limits.valueBytesMax)
     range.apply(writeAt(1, [{ kind: 'put', key: k('a'), codec: 'bytes', value: large }]))
@@ -170,7 +170,7 @@ describe('writes', () => {
 })
 
 describe('entries', () => {
-  test('an entry without commands advances the clock and creates no journal record', () => {
+  test('an entry without commands advances the clock and creates no change log record', () => {
     const range = new Harness()
     expect(range.applyAt(9, [])).toEqual({
       records: [],
@@ -185,10 +185,10 @@ describe('entries', () => {
 
   test('a log whose versions do not ascend fails an assertion', () => {
     const start = bookkeeping({ clock: v(10) })
-    expect(() => new Harness(start).applyAt(10, [])).toThrow('entry timestamps ascend')
-    expect(() => new Harness(start).applyAt(12, [writeAt(10, [])])).toThrow('versions ascend')
-    expect(() => new Harness(start).applyAt(12, [writeAt(13, [])])).toThrow('versions ascend')
-    expect(() => new Harness(start).applyAt(13, [writeAt(12, []), writeAt(12, [])])).toThrow('versions ascend')
+    expect(() => new Harness(start).applyAt(10, [])).toThrow('entry timestamps must increase')
+    expect(() => new Harness(start).applyAt(12, [writeAt(10, [])])).toThrow('versions must increase')
+    expect(() => new Harness(start).applyAt(12, [writeAt(13, [])])).toThrow('versions must increase')
+    expect(() => new Harness(start).applyAt(13, [writeAt(12, []), writeAt(12, [])])).toThrow('versions must increase')
   })
 
   test.each([0, 2 ** 47, 2 ** 48 - 1])('the digest is the sum over all records, modulo 2^48, from %s on', (digest) => {
@@ -225,7 +225,7 @@ describe('at most once', () => {
     expect(range.machine.sessions.lookup(origin('s', 1))).toEqual(outcomes[0])
   })
 
-  test('a failed condition is remembered too', () => {
+  test('a failed condition is recorded too', () => {
     const range = new Harness()
     const command = writeAt(1, [put('a', '1')], {
       origin: origin('s', 1),
@@ -245,7 +245,7 @@ describe('at most once', () => {
     expect(range.apply({ ...command, version: v(3) }).outcomes).toEqual(outcomes)
   })
 
-  test('a refusal is not remembered and removes no outcomes', () => {
+  test('a rejection is not recorded and discards no outcomes', () => {
     const range = new Harness()
     range.apply(writeAt(1, [put('a', '1')], { origin: origin('s', 1) }))
     const rejected = [
@@ -257,7 +257,7 @@ describe('at most once', () => {
     expect(range.machine.sessions.size).toBe(1)
   })
 
-  test('a late copy of a request that its session no longer remembers is refused, not executed', () => {
+  test('a delayed duplicate whose outcome was discarded is rejected', () => {
     const range = new Harness()
     const late = writeAt(1, [put('a', '1')], { origin: origin('s', 1) })
     range.apply(late)
@@ -265,7 +265,7 @@ describe('at most once', () => {
     expect(range.apply({ ...late, version: v(3) }).outcomes).toEqual([{ kind: 'sessionExpired', version: 3 }])
   })
 
-  test('after the floor has risen, only requests first sent at or above it are executed', () => {
+  test('only requests first sent at or above the expiry threshold are executed', () => {
     const range = new Harness()
     const old = writeAt(1, [put('a', '1')], { origin: origin('s', 1) })
     range.apply(old)
@@ -281,7 +281,7 @@ describe('at most once', () => {
     expect(range.apply(stamped(10, 23)).outcomes).toEqual([{ kind: 'written', version: 23, results: [] }])
   })
 
-  test('a lower floor has no effect, and one in the future is invalid', () => {
+  test('a lower expiry threshold has no effect, and one in the future is invalid', () => {
     const range = new Harness(bookkeeping({ clock: v(10), expiryThreshold: v(8) }))
     range.apply({ kind: 'expiryThreshold', version: v(11), threshold: v(5) })
     expect(range.machine.bookkeeping.expiryThreshold).toBe(8)
@@ -291,10 +291,10 @@ describe('at most once', () => {
 
   test.each([
     ['a sequence below 1', { sequence: 0, lowestPending: 0 }],
-    ['a lowest above the sequence', { sequence: 3, lowestPending: 4 }],
-    ['a lowest that is no whole number', { sequence: 3, lowestPending: 1.5 }],
-    ['a first-sent version at its own', { sequence: 1, lowestPending: 1, firstSent: v(1) }],
-    ['no number at all', { sequence: Number.NaN, lowestPending: Number.NaN }],
+    ['lowestPending above the sequence', { sequence: 3, lowestPending: 4 }],
+    ['a fractional lowestPending', { sequence: 3, lowestPending: 1.5 }],
+    ["firstSent equal to the command's version", { sequence: 1, lowestPending: 1, firstSent: v(1) }],
+    ['a sequence of NaN', { sequence: Number.NaN, lowestPending: Number.NaN }],
   ])('an origin with %s is invalid', (_, wrong) => {
     const from = { ...origin('s', 1), ...wrong }
     const applied = new Harness().apply(writeAt(1, [put('a', '1')], { origin: from }))
@@ -313,7 +313,7 @@ describe('the requests of one session for one key', () => {
   const kindsOf = (range: Harness, ...commands: readonly Command[]) =>
     range.apply(...commands).outcomes.map(({ kind }) => kind)
 
-  test('are executed after the ones that they name, even in the same entry, and refused until then', () => {
+  test('are rejected until their predecessors have been executed, which may be in the same entry', () => {
     const range = new Harness()
     expect(kindsOf(range, orderedWrite(1, 2, 'a', { after: [1] }))).toEqual(['outOfOrder'])
     const inOrder = [orderedWrite(2, 1, 'a', {}), orderedWrite(3, 2, 'a', { after: [1] })]
@@ -326,7 +326,7 @@ describe('the requests of one session for one key', () => {
     expect(kindsOf(range, orderedWrite(2, 1, 'a', {}))).toEqual(['overtaken'])
   })
 
-  test('wait for the ones before a batch that was overtaken for another key', () => {
+  test('still wait for the predecessors of a batch that was overtaken on another key', () => {
     const range = new Harness()
     // 1 writes a, 2 writes a and b, 3 writes a, 4 writes b; 2 was abandoned, and 1 is late.
     expect(kindsOf(range, orderedWrite(1, 4, 'b', { abandoned: [2] }))).toEqual(['written'])
@@ -347,7 +347,7 @@ describe('the range version', () => {
     expect(range.apply(splitAt(3, 'm')).split!.bookkeeping.rangeVersion).toBe(2)
   })
 
-  test('an unknown one is neither applied nor used at a start', () => {
+  test('throws on apply and at startup if it is unsupported', () => {
     const range = new Harness()
     const message = /range 2 is at range version 3, and this binary supports up to 2/
     expect(() => range.apply({ kind: 'rangeVersion', version: v(1), to: 3 })).toThrow(message)
@@ -356,7 +356,7 @@ describe('the range version', () => {
 })
 
 describe('split', () => {
-  test('never separates keys that begin with the same nested tuple', () => {
+  test('never divides a key group', () => {
     const range = new Harness()
     const group = storedKey(KEYSPACES.tuple, encodeTuple([['game', 17]]))
     const rejected = range.apply({ ...splitAt(2, ''), at: `${group}x` as Key })
@@ -438,7 +438,7 @@ describe('split', () => {
     })
   })
 
-  test('ancestors are forgotten one raise after both floors have passed them, except the range that this one was split from', () => {
+  test('ancestors other than the parent are dropped one raise after both thresholds have passed them', () => {
     const lineage = [3, 7, 9].reduce<Lineage | null>(
       (before, to) => ({ range: to as RangeId, to: v(to), before }),
       null,
@@ -455,7 +455,7 @@ describe('split', () => {
     expect(range.apply(splitAt(15, 'm')).split!.bookkeeping.lineage).toEqual({ range: RANGE, to: 15, before: null })
   })
 
-  test('both halves answer repeats of earlier writes, and are independent afterwards', () => {
+  test('both ranges deduplicate retries of earlier writes, and have independent sessions afterwards', () => {
     const range = new Harness()
     const before = writeAt(1, [put('x', '1')], { origin: origin('s', 1) })
     const { outcomes } = range.apply(before)
@@ -477,7 +477,7 @@ describe('split', () => {
     expect(range.machine.bookkeeping.descriptor.generation).toBe(2)
   })
 
-  test('afterwards commands with the old generation are refused', () => {
+  test('causes commands with the old generation to be rejected', () => {
     const range = new Harness()
     range.apply(splitAt(1, 'm'))
     expect(range.apply(writeAt(2, [put('a', '1')])).outcomes).toEqual([{ kind: 'rangeMoved' }])
@@ -487,7 +487,7 @@ describe('split', () => {
     )
   })
 
-  test('is refused if it is not the last command of its entry, separates no keys, or has the id of its own range', () => {
+  test('is rejected if it is not last in its entry, has a key outside the range, or reuses the range id', () => {
     const range = new Harness(bookkeeping({ descriptor: descriptor({ span: span('b', 'p') }) }))
     const rejected = (...commands: readonly Command[]) => range.apply(...commands)
     expect(rejected(splitAt(1, 'm'), writeAt(2, [])).outcomes.map(({ kind }) => kind)).toEqual(['invalid', 'written'])
@@ -516,12 +516,12 @@ describe('split', () => {
 describe('restore', () => {
   test('a record newer than the bookkeeping fails an assertion', () => {
     const range = new Harness(bookkeeping({ clock: v(5) }))
-    expect(() => range.machine.restore({ timestamp: v(6), outcomes: [], changes: [] })).toThrow('from the future')
+    expect(() => range.machine.restore({ timestamp: v(6), outcomes: [], changes: [] })).toThrow("newer than the range's clock")
   })
 
-  test('bookkeeping and sessions must belong together', () => {
+  test('the session table must have the expiry threshold of the bookkeeping', () => {
     const table = new Harness().machine.sessions
-    expect(() => new Harness(bookkeeping({ expiryThreshold: v(3) }), new Map(), table)).toThrow('another floor')
+    expect(() => new Harness(bookkeeping({ expiryThreshold: v(3) }), new Map(), table)).toThrow('different expiry threshold')
     expect(table.lookup(origin('nobody' as SessionId, 1))).toBeNull()
   })
 })

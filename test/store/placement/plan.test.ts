@@ -64,12 +64,12 @@ const views = fc.array(anyNode, { minLength: 1, maxLength: 8 }).chain((nodes) =>
     .record({
       order: fc.oneof(fc.constant(all), fc.shuffledSubarray(all, { minLength: all.length })),
       count: mostly(3, 1, 2, 5),
-      lone: mostly(0, 1),
+      learnerCount: mostly(0, 1),
       bytes: fc.option(fc.nat(100 * MiB)),
       load: fc.constantFrom(0, 0, 10, 300, 5_000),
       isJoint: mostly(false, true),
     })
-    .map(({ order, count, lone: learnerCount, ...rest }) => ({
+    .map(({ order, count, learnerCount, ...rest }) => ({
       ...rest,
       voters: order.slice(0, count),
       learners: order.slice(count, count + learnerCount),
@@ -79,12 +79,12 @@ const views = fc.array(anyNode, { minLength: 1, maxLength: 8 }).chain((nodes) =>
     .map(([ranges, replicas]) => viewOf(nodes, ranges, replicas))
 })
 
-/** Runs until nothing is open, while the orders are done one at a time, in any order. */
+/** Plans random clusters until they are balanced, completing operations in random order and checking each new one. */
 function forAllRuns(check: (operation: AllocatorOperation, range: RangeView, view: ClusterView) => void): void {
   const property = fc.property(views, fc.infiniteStream(fc.nat()), (first, picks) => {
     let view = first
     for (let steps = 0; ; steps++) {
-      if (steps > 20 * first.ranges.length) throw new Error('orders do not end')
+      if (steps > 20 * first.ranges.length) throw new Error('placement does not converge')
       const started = planPlacement(view)
       const running = [...view.running, ...started]
       for (const operation of started) check(operation, view.ranges[operation.range - 2]!, { ...view, running })
@@ -95,7 +95,7 @@ function forAllRuns(check: (operation: AllocatorOperation, range: RangeView, vie
   fc.assert(property, times(100, 17))
 }
 
-/** Pairs in one zone, then on one host. */
+/** Scores the pairs of voters that share a zone and, with less weight, a host. */
 function sharing(voters: readonly NodeId[], { nodes }: ClusterView): number {
   const pairs = (levels: number) => {
     const places = voters.map((node) => nodes[node - 1]!.locality.slice(0, levels).join())
@@ -104,8 +104,8 @@ function sharing(voters: readonly NodeId[], { nodes }: ClusterView): number {
   return 1_000 * pairs(1) + pairs(2)
 }
 
-describe('arrange', () => {
-  it('ends within its bounds, never goes below the policy, and spreads no worse unless a repair has no choice', () =>
+describe('planPlacement', () => {
+  it('converges within its limits, never under-replicates, and reduces diversity only when a repair must', () =>
     forAllRuns((order, range, view) => {
       const { nodes, replicas, running } = view
       const live = (voters: readonly NodeId[]) => new Set(voters.filter((node) => isLive(nodes[node - 1]!))).size
@@ -119,9 +119,9 @@ describe('arrange', () => {
       const moved = view.ranges.filter((each) => into.some(({ range }) => range === each.range))
       const hasExtra = moved.filter(({ voters }) => live(voters) < Math.max(3, voters.length)).length === 1
       const broken = Object.entries({
-        'one order a range': running.filter((each) => each.range === order.range).length === 1,
+        'one operation per range': running.filter((each) => each.range === order.range).length === 1,
         bounds: target === null || into.length <= CONCURRENCY_LIMITS.movesIn + Number(hasExtra),
-        'a fit target': target === null || (isLive(target) && target.membership === 'active' && !target.isFull),
+        'an eligible target': target === null || (isLive(target) && target.membership === 'active' && !target.isFull),
         voters: order.voters.length >= Math.min(replicas, range.voters.length),
         'live voters': live(order.voters) >= Math.min(replicas, live(range.voters)),
         majorities: [order, range].every(({ voters }) => 2 * live(voters) > voters.length),
@@ -130,7 +130,7 @@ describe('arrange', () => {
       if (broken !== undefined) throw new Error(`${broken[0]}: ${JSON.stringify(order)}`)
     }))
 
-  it('is silent on its own result, however that is listed', () => {
+  it('plans nothing for a balanced cluster, in whatever order nodes and ranges are listed', () => {
     const property = fc.property(views, (view) => {
       const { end } = planUntilBalanced(view)
       expect(planPlacement({ ...end, nodes: end.nodes.toReversed(), ranges: end.ranges.toReversed() })).toEqual([])
@@ -151,12 +151,12 @@ describe('arrange', () => {
     ).toEqual([])
   })
 
-  it('does not take a node for empty whose ranges are not measured yet', () => {
+  it('does not treat a node with unmeasured ranges as empty', () => {
     const ranges = [...many(4, { voters: ids(1) }), ...many(4, { voters: ids(2), bytes: null })]
     expect(planPlacement(viewOf(many(2, {}), ranges, 1))).toEqual([])
   })
 
-  it('keeps a learner while a voter is quiet, and lets it replace that one once it is dead', () => {
+  it('keeps a learner while a voter is suspect, and promotes it once the voter is dead', () => {
     const withThird = (health: NodeView['health']) =>
       planPlacement(viewOf([{}, {}, { health }, {}, {}], [{ learners: ids(5) }])).map(({ from, to }) => [from, to])
     expect([withThird('suspect'), withThird('dead')]).toEqual([[], [[3, 5]]])
@@ -164,7 +164,7 @@ describe('arrange', () => {
     expect(planned(onLeaving)).toEqual(['unfinished: drop a learner'])
   })
 
-  it.each(['active', 'decommissioning'] as const)('replaces one copy of a dead, %s node beside other moves', (membership) => {
+  it.each(['active', 'decommissioning'] as const)('uses one extra slot to replace a replica on a dead, %s node', (membership) => {
     const ranges = many(10, { voters: ids(1, 2, 4) })
     const running = planPlacement(viewOf([{}, {}, { health: 'suspect' }, {}, {}], ranges)).filter(({ kind }) => kind === 'move')
     expect(running.map(({ to }) => to)).toEqual([5, 5])
@@ -172,7 +172,7 @@ describe('arrange', () => {
     expect(planPlacement({ ...later, running }).filter(({ kind }) => kind === 'move')).toMatchObject([{ from: 3, to: 5 }])
   })
 
-  it('lets no node leave that a range needs for the copies it has yet to get', () => {
+  it('rejects decommissioning a node that an under-replicated range needs', () => {
     expect(whyCannotVacate(viewOf(many(3, {}), [{ voters: ids(1, 2) }]), 1 as NodeId, 'decommissioning')).toMatch('needs 3')
   })
 
@@ -192,7 +192,7 @@ describe('arrange', () => {
     expect(whyCannotVacate(disks(99, 99, 99, 85), 1 as NodeId, 'decommissioning')).toContain('node 4 has too little free disk space')
   })
 
-  it('moves leads by load only from a busy node to another host, and splits what is too heavy', () => {
+  it('transfers leaderships for load only from a busy node to another host, and splits a range too hot to move', () => {
     const loaded = (node: Partial<NodeView>, ranges: number) =>
       planned(viewOf(many(3, node), many(ranges, { load: 900 })))
     expect(loaded({ busyPercent: 60 }, 3)).toEqual([2, 3].map((to) => `load: move the leadership from node 1 to node ${to}`))
@@ -201,7 +201,7 @@ describe('arrange', () => {
   })
 })
 
-it('a problem tells voters that are missing from those that do not answer', () => {
+it('problem reports distinguish missing voters from unresponsive ones', () => {
   const reasonFor = (voters: NodeId[]) => findPlacementProblems(viewOf([{}, {}, { health: 'suspect' }], [{ voters }]))[0]!.reason
   expect(reasonFor(ids(1))).toBe('the range has 1 voter but should have 3')
   expect(reasonFor(ids(1, 2, 3))).toMatch(/^2 of 3 voters are live/)
@@ -211,7 +211,7 @@ it.each([
   { bytes: 0, ageMs: 599_000, running: 1 },
   { bytes: 0, ageMs: 601_000, running: 0 },
   { bytes: 63 * MiB, ageMs: 601_000, running: 1 },
-])('a move that began before its range was measured has the time that its size needs: %j', ({ bytes, ageMs, running }) => {
+])("a move's timeout grows when its range is measured after the start: %j", ({ bytes, ageMs, running }) => {
   const view = viewOf([{}, {}, { membership: 'decommissioning' }, {}], [{ bytes: null }])
   const before = {
     range: view.ranges[0]!,

@@ -6,9 +6,9 @@ import type { LeaseChecker } from './leases.js'
 import type { Node, Snapshot } from './node.js'
 
 /**
- * Checks the five properties of figure 3.2 of the thesis, one vote per term, that only synced entries are acknowledged
- * and only entries synced by a majority are committed, and linearizable reads. Uses only what can be observed from
- * outside: what replicas hand out, send, write and apply.
+ * Checks Raft's five safety properties (thesis figure 3.2). Also checks that there is one vote per term, that only
+ * synced entries are acknowledged, that only entries synced by a majority are committed, and that reads are
+ * linearizable. It observes only the replicas' outputs: what they send, write and apply.
  */
 export class SafetyChecker implements ClusterEvents {
   cluster: Cluster | null = null
@@ -18,7 +18,7 @@ export class SafetyChecker implements ClusterEvents {
   readonly #voteOf = new Map<string, ReplicaId>()
   /** Every entry by index and term; it must be the same everywhere and for ever. */
   readonly #entries = new Map<string, { readonly entry: Entry; readonly previousTerm: number }>()
-  /** The log of each replica in memory, as far as it was handed out. */
+  /** Each replica's log, reconstructed from its `Ready` outputs. */
   readonly #logs = new Map<ReplicaId, Entry[]>()
   readonly committed: Entry[] = []
   /** For each committed entry, the term of the leader that committed it. */
@@ -42,7 +42,7 @@ export class SafetyChecker implements ClusterEvents {
     const key = `${message.from} in ${message.term}`
     const other = this.#voteOf.get(key)
     assert(other === undefined || other === message.to, 'two votes in a term', key, other, message.to)
-    assert(this.#node(message.from).disk.state !== null, 'a vote of a replica without a state', key)
+    assert(this.#node(message.from).disk.state !== null, 'an uninitialized replica voted', key)
     this.#voteOf.set(key, message.to)
   }
 
@@ -107,7 +107,7 @@ export class SafetyChecker implements ClusterEvents {
     const { disk } = this.#node(from)
     const acknowledged = this.#logs.get(from)![matchIndex - 1]
     const isThere = matchIndex === 0 || (acknowledged !== undefined && disk.has(acknowledged))
-    assert(isThere, 'acknowledges what is not synced', from, matchIndex)
+    assert(isThere, 'acknowledged an unsynced entry', from, matchIndex)
   }
 
   #checkLogMatching(entry: Entry, previousTerm: number): void {
@@ -122,7 +122,7 @@ export class SafetyChecker implements ClusterEvents {
   }
 
   #checkCommit(node: Node, isLeader: boolean): void {
-    assert(isLeader, 'a follower commits what no leader did', node.id)
+    assert(isLeader, 'a follower committed an entry before any leader', node.id)
     const from = this.committed.length
     for (let index = from + 1; index <= node.raft.commit; index += 1) {
       const [entry] = node.raft.committedEntries({ from: index as LogIndex, bytesMax: 0 })

@@ -13,14 +13,14 @@ export interface ClusterEvents {
   restored?(node: Node, snapshot: Snapshot): void
 }
 
-/** A snapshot that is being sent. `of`: the core that requested it. */
+/** A snapshot in flight. */
 export interface Stream {
   readonly sender: Node['raft']
   readonly to: ReplicaId
   readonly snapshot: Snapshot | null
 }
 
-/** Some replicas, with the messages and snapshots between them. Everything is controlled by calls. */
+/** An in-memory Raft group. The test decides when each tick, disk write, message and snapshot happens. */
 export class Cluster {
   readonly nodes = new Map<ReplicaId, Node>()
   wire: Message[] = []
@@ -39,7 +39,7 @@ export class Cluster {
     seed: number
     config?: NodeConfig
     events?: ClusterEvents
-    /** Default: all replicas have been running for a while. */
+    /** If true, the replicas have just started, and so do not vote during their first election timeout. */
     fresh?: boolean
   }) {
     const { voters, outgoing, learners } = options.configuration
@@ -51,7 +51,7 @@ export class Cluster {
     }
   }
 
-  /** A new replica, not started yet. Without `birth` it waits for a snapshot. */
+  /** Adds a replica without starting it. Without a configuration, it is uninitialized and waits for a snapshot. */
   addNode(id: number, initialConfiguration: Configuration | null): Node {
     const node = new Node(id, initialConfiguration, this.#random, this.#config)
     this.nodes.set(node.id, node)
@@ -97,7 +97,7 @@ export class Cluster {
     this.#events.stateChanged?.(node)
   }
 
-  /** The transfer has ended: the snapshot was received completely, or lost. */
+  /** Delivers or drops a snapshot, and reports the result to its sender. */
   finish({ sender, to, snapshot }: Stream, isLost: boolean): void {
     const node = this.nodes.get(to)
     const taken = isLost || node === undefined || node.maybeRaft === null ? null : snapshot
@@ -125,7 +125,7 @@ export class Cluster {
     return node.raft.propose({ kind: 'configuration', timestamp, payload: encodeConfiguration(configuration) }) !== null
   }
 
-  /** Each replica hands out, writes and delivers once, in order. */
+  /** Runs one round: takes each replica's `Ready`, persists it, delivers all messages and applies committed entries. */
   round(): void {
     for (const node of this.runningNodes) this.collect(node)
     for (const node of this.runningNodes) {
@@ -145,14 +145,14 @@ export class Cluster {
       const isQuiet = this.wire.length === 0 && this.streams.length === 0
       if (isQuiet && this.runningNodes.every(({ inFlight }) => inFlight.length === 0)) return
     }
-    throw new Error('the cluster does not come to rest')
+    throw new Error('the cluster is still active after 100 rounds')
   }
 
   tick(times = 1): void {
     for (let n = 0; n < times; n += 1) for (const node of this.runningNodes) node.raft.tick()
   }
 
-  /** Advances the time, with everything that follows from it. */
+  /** Advances time, and lets the cluster settle after each tick. */
   run(ticks: number): void {
     for (let n = 0; n < ticks; n += 1) {
       this.tick()

@@ -19,7 +19,7 @@ function leaderOf(size: number, prompt: readonly number[]): Replica {
   return raft
 }
 
-test('new entries go at once to the peer that acknowledged first, and to the other one later, together', () => {
+test('sends new entries immediately to the fastest peer, and later in a batch to the other', () => {
   const raft = leaderOf(3, [3])
   raft.propose()
   expect(sent(raft.drain())).toEqual([[3, 1]])
@@ -33,7 +33,7 @@ test('new entries go at once to the peer that acknowledged first, and to the oth
   expect(raft.raft.hasDeferred).toBe(false)
 })
 
-test('of five replicas, two peers get new entries at once', () => {
+test('sends new entries immediately to two peers in a group of five', () => {
   const raft = leaderOf(5, [4, 5])
   raft.propose()
   expect(sent(raft.drain())).toEqual([
@@ -74,7 +74,7 @@ test('nothing stays deferred when the preferred peer is disconnected, or leaders
   }
 })
 
-test('the next heartbeat sends what was deferred, too', () => {
+test('a heartbeat flushes deferred appends', () => {
   const raft = leaderOf(3, [3])
   raft.propose()
   raft.drain()
@@ -82,7 +82,7 @@ test('the next heartbeat sends what was deferred, too', () => {
   expect(sent(raft.drain())).toEqual([[2, 1]])
 })
 
-test('a peer whose agreement to rest arrives late gets what was deferred meanwhile', () => {
+test('flushes deferred appends to a peer whose agreement to quiesce arrives late', () => {
   const raft = leaderOf(3, [3])
   raft.tick(testConfig.heartbeatTicks)
   raft.drain()

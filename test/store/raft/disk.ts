@@ -41,10 +41,10 @@ export class Disk implements LogReader {
     return (this.truncated.index + this.#entries.length) as LogIndex
   }
 
-  /** `state`: the staged snapshot for a Ready with `restored`. A replica without a state stores nothing. */
+  /** `state` is the staged snapshot if `restored` is set. An uninitialized replica stores nothing. */
   write({ hardState, restored, entries }: Pick<Ready, 'hardState' | 'restored' | 'entries'>, state?: State): void {
     if (restored !== null) {
-      assert(hardState !== null && state?.applied.length === restored.index, 'a switch to nothing', restored)
+      assert(hardState !== null && state?.applied.length === restored.index, 'restored a snapshot that was not staged', restored)
       this.#switch(restored, state)
     }
     if (this.state === null) return
@@ -64,13 +64,13 @@ export class Disk implements LogReader {
   }
 
   checkpointTo(applied: readonly Entry[]): void {
-    assert(this.state !== null && applied.length >= this.checkpoint, 'the checkpoint goes back', applied.length)
+    assert(this.state !== null && applied.length >= this.checkpoint, 'checkpoint index decreased', applied.length)
     this.state = { ...this.state, applied: [...applied] }
   }
 
   truncateTo(index: LogIndex): void {
     if (index <= this.truncated.index) return
-    assert(index <= this.checkpoint, 'truncated behind the checkpoint', index, this.checkpoint)
+    assert(index <= this.checkpoint, 'truncated past the checkpoint', index, this.checkpoint)
     const { term } = this.#at(index)
     this.#entries = this.#entries.slice(index - this.truncated.index)
     this.truncated = { index, term }
@@ -82,7 +82,7 @@ export class Disk implements LogReader {
   }
 
   entries({ from, to, bytesMax }: { from: LogIndex; to: LogIndex; bytesMax: number }): readonly Entry[] {
-    assert(from > this.truncated.index, 'reads what was truncated', from, this.truncated.index)
+    assert(from > this.truncated.index, 'read a truncated entry', from, this.truncated.index)
     const found: Entry[] = []
     let bytes = 0
     for (const entry of this.#entries.slice(from - 1 - this.truncated.index, to - this.truncated.index)) {
@@ -123,7 +123,7 @@ export class Disk implements LogReader {
 
   #at(index: LogIndex): Entry {
     const entry = this.#entries[index - 1 - this.truncated.index]
-    assert(index > this.truncated.index && entry?.index === index, 'reads what is not there', index)
+    assert(index > this.truncated.index && entry?.index === index, 'read a missing entry', index)
     return entry
   }
 }

@@ -44,7 +44,7 @@ test('9.6: a follower whose election timeout has ended asks for pre-votes, witho
   ])
 })
 
-test('3.4: election timeouts are drawn from [min, max) each time', () => {
+test('3.4: each election timeout is random in [min, max)', () => {
   const waits = new Set<number>()
   const raft = new Replica({ configuration: three, term: 1 })
   for (let n = 0; n < 200; n += 1) {
@@ -115,7 +115,7 @@ test('3.4: a candidate that becomes a follower in the same term keeps its vote',
   expect(ofType(raft.drain(), 'voteReply')[0]?.granted).toBe(false)
 })
 
-test('a follower with more entries than a replica that campaigns does so itself at once, unless it hears a leader', () => {
+test('a follower that rejects a pre-vote for a shorter log campaigns immediately, except during a lease', () => {
   const shorter = { ...preVote(2, 5), lastIndex: index(1), lastTerm: term(4) } as TestMessage
   for (const [ticks, role] of [
     [testConfig.electionTicksMin, 'preCandidate'],
@@ -131,7 +131,7 @@ test('a follower with more entries than a replica that campaigns does so itself 
   }
 })
 
-test('one that refuses a vote for a shorter log campaigns after a heartbeat interval, unless it is bound', () => {
+test('a follower that rejects a vote for a shorter log campaigns after a heartbeat interval, except during a lease', () => {
   for (const isInLease of [false, true]) {
     const raft = new Replica({ configuration: three, log: [4, 4] })
     raft.receive(heartbeat(3, 4))
@@ -162,7 +162,7 @@ test.each([
   { lastTerm: 3, lastIndex: 2, granted: false, why: 'a shorter log' },
   { lastTerm: 3, lastIndex: 3, granted: true, why: 'an equal log' },
   { lastTerm: 4, lastIndex: 1, granted: true, why: 'a later last term' },
-])('3.6.1: votes go by the logs: $why is granted: $granted', ({ lastTerm, lastIndex, granted }) => {
+])('3.6.1: a candidate with $why gets the vote: $granted', ({ lastTerm, lastIndex, granted }) => {
   const position = { lastTerm: term(lastTerm), lastIndex: index(lastIndex) }
   for (const request of [preVote(2, 6), vote(2, 6)]) {
     const raft = new Replica({ configuration: three, log: [1, 3, 3] })
@@ -201,7 +201,7 @@ test('6.2: a leader without answers from a majority for an election timeout step
   expect(raft.take()?.leadership).toEqual({ role: 'follower', term: 1, leader: null })
 })
 
-test('6.2: a leader stays while a majority of the voters answers', () => {
+test('6.2: a leader remains leader while a majority of voters responds', () => {
   const raft = new Replica({ configuration: { ...three, learners: [replica(4)] } })
   raft.becomeLeader(2)
   const answer = (from: number) =>
@@ -283,7 +283,7 @@ test('3.4: a candidate that hears from the leader of its term becomes its follow
   expect(raft.raft.leader).toBe(3)
 })
 
-test('9.6: a replica that was cut off returns without deposing the leader', () => {
+test('9.6: a partitioned replica rejoins without deposing the leader', () => {
   const cluster = new Cluster({ configuration: three, seed: 3 })
   const leader = cluster.elect(1)
   for (let n = 0; n < 100; n += 1) {
@@ -329,7 +329,7 @@ test('messages to another range, to another replica id or from itself are ignore
   expect(raft.drain()).toEqual([])
 })
 
-test('the child of a split campaigns at once where the parent leads, and gets votes despite the live leader', () => {
+test("after a split, the new replica on the parent leader's node campaigns immediately, overriding leases", () => {
   const raft = new Replica({ configuration: three, start: { kind: 'campaign' } })
   expect(raft.raft.role).toBe('candidate')
   expect(ofType(raft.drain(), 'vote').map(({ term, transfer }) => [term, transfer])).toEqual([
@@ -338,7 +338,7 @@ test('the child of a split campaigns at once where the parent leads, and gets vo
   ])
 })
 
-test("the child of a split votes elsewhere only for the node of the parent's leader during one election timeout", () => {
+test("after a split, the other new replicas vote only for the parent leader's node for one election timeout", () => {
   const raft = new Replica({ configuration: three, start: { kind: 'yield', to: replica(2) } })
   raft.receive(preVote(3, 1), vote(3, 1, true))
   expect(raft.drain().map((message) => 'granted' in message && message.granted)).toEqual([false, false])
@@ -369,7 +369,7 @@ test('a replica whose disk has not finished a write for an election timeout neit
   expect(raft.raft.role).toBe('preCandidate')
 })
 
-test('ticks reported late and in one call have the same effect as single ones', () => {
+test('batched ticks have the same effect as single ticks', () => {
   const ticks = fc.integer({ min: 1, max: 9 }).map((count) => ({ ticks: count, from: 0 }))
   const heard = fc.constantFrom(2, 3).map((from) => ({ ticks: 0, from }))
   const run = (steps: readonly { ticks: number; from: number }[]) => {
@@ -414,7 +414,7 @@ function preCandidateInContact(): Replica {
   return raft
 }
 
-test('a candidate waits for a slow voter that is in contact, but not once somebody has refused', () => {
+test('a candidate keeps its term while waiting for a slow, reachable voter, until another voter rejects it', () => {
   const raft = preCandidateInContact()
   raft.receive({ type: 'preVoteReply', from: 2, term: term(5), granted: true })
   raft.drain()
@@ -426,7 +426,7 @@ test('a candidate waits for a slow voter that is in contact, but not once somebo
   expect(raft.raft.role).toBe('preCandidate')
 })
 
-test('of two pre-candidates with the same log the lower id goes first, for half a timeout', () => {
+test('the lower id wins a tie between pre-candidates, for half an election timeout', () => {
   const raft = preCandidateInContact()
   const answersTo = (said: TestMessage) => {
     raft.receive(said)

@@ -3,9 +3,9 @@ import type { Node } from './node.js'
 import { testConfig } from './node.js'
 
 /**
- * The lease that a store derives from the read rounds of a leader (thesis 6.4.1). It is valid when an entry of the
- * leader's term is committed, for the shortest election timeout after a round was sent that a majority has answered. No
- * other leader may be elected meanwhile. All clocks must run at the same speed.
+ * Checks that no leader is elected during another's lease (thesis 6.4.1). Once a leader has committed an entry of its
+ * term, its lease lasts for the minimum election timeout from when it sent the latest confirmed heartbeat round. All
+ * clocks must run at the same speed.
  */
 export class LeaseChecker {
   now = 0

@@ -63,7 +63,7 @@ class Appends implements Command {
   toString = () => `append(+${this.#termIncrement} terms, ${this.#bytes} bytes)`
 }
 
-/** The entry of a new leader replaces entries that are not settled. */
+/** A new leader's entry overwrites unstable entries. */
 class Replaces implements Command {
   readonly #share: number
   constructor(share: number) {
@@ -97,7 +97,7 @@ class MarksStable implements Command {
     real.log.markStable({ index: at(model.stable), evictTo: at(Math.floor(model.stable * this.#share)) })
     expectMatchesModel(model, real)
   }
-  toString = () => `settle ${this.#share}`
+  toString = () => `mark stable ${this.#share}`
 }
 
 class Truncates implements Command {
@@ -142,8 +142,7 @@ class Reads implements Command {
 const share = fc.nat(999).map((each) => each / 1_000)
 const append = fc.tuple(fc.constantFrom(0, 0, 0, 1, 3), fc.nat(60)).map(([terms, bytes]) => new Appends(terms, bytes))
 const read = fc.tuple(share, share, fc.nat(150)).map(([from, to, bytes]) => new Reads(from, to, bytes))
-// The commands that are listed several times are drawn more often: a log that is truncated as often as it grows would
-// stay too short.
+// Repeated commands are chosen more often. A log that was truncated as often as it grew would stay too short.
 const commands = fc.commands(
   [
     append,
@@ -160,7 +159,7 @@ const commands = fc.commands(
   { maxCommands: 60, size: 'max' },
 )
 
-it('a log with a short tail in memory returns the same as one that keeps everything', () => {
+it('a log with a small entry cache behaves like one that keeps all entries in memory', () => {
   fc.assert(
     fc.property(commands, fc.constantFrom(0, 500, 5_000), (list, tailBytesMax) => {
       fc.modelRun(() => {

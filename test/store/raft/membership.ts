@@ -9,7 +9,7 @@ import type { Node } from './node.js'
 
 const REPLICAS_MAX = 6
 
-/** Changes the replicas of a cluster at random, and removes as many disks as the cluster must survive. */
+/** Makes random membership changes, and destroys disks or state as long as the group should be able to survive it. */
 export class MembershipFuzzer {
   readonly #cluster: Cluster
   readonly #checker: SafetyChecker
@@ -104,7 +104,7 @@ export class MembershipFuzzer {
     this.#addEmptyReplica(id)
   }
 
-  /** Creates a replica without a state, which stores nothing before it has one. */
+  /** Starts an uninitialized replica, which stores nothing until it receives a snapshot. */
   #addEmptyReplica(id: ReplicaId): void {
     const node = this.#cluster.addNode(id, null)
     node.start()
@@ -125,7 +125,7 @@ export class MembershipFuzzer {
     const before = up.configuration
     const next = { voters: some(choice), outgoing: some(Math.floor(choice / 3)), learners: [] }
     const isAccepted = this.#propose(up, next)
-    assert(!isAccepted || isValidTransition(before, next), 'a configuration that does not follow', before, next)
+    assert(!isAccepted || isValidTransition(before, next), 'accepted an invalid configuration change', before, next)
   }
 }
 

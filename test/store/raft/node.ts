@@ -30,7 +30,7 @@ export const testConfig = {
   onLimitHit() {},
 } as const
 
-/** `tailBytesMax`: see limits. */
+/** `tailBytesMax` is the size of the entry cache. */
 export type NodeConfig = Partial<RaftConfig> & { readonly tailBytesMax?: number }
 
 /** mulberry32: a small seeded generator, good enough for timeouts. */
@@ -63,17 +63,17 @@ export class Node {
   readonly #staged = new Map<Ready, State>()
   #restored: State | null = null
   applied: readonly Entry[] = []
-  /** The state store is lost or damaged, but the log is intact. */
+  /** The state store is lost or corrupt, but the log is intact. */
   isStateLost = false
-  /** The log existed before the replica got its id. */
+  /** See `InitialState.votesKnown`. */
   votesKnown = false
-  /** null: crashed. */
+  /** Null while the node is down. */
   maybeRaft: Raft | null = null
   starts = 0
-  /** Without contacts a range of several replicas never rests. */
+  /** By default no peer is in contact, so a group of several replicas never quiesces. */
   liveness: Liveness = { incarnationOf: () => null, silentTicks: () => 0, isLeaseOver: () => false, canReach: () => false }
 
-  /** Without `birth` the replica waits for a snapshot. */
+  /** Without an initial configuration, the replica is uninitialized and waits for a snapshot. */
   constructor(
     id: number,
     initialConfiguration: Configuration | null,
@@ -97,8 +97,8 @@ export class Node {
   }
 
   /**
-   * `grown`: the replica has been running for an election timeout, so it may vote, and its own timeout is as long as
-   * possible.
+   * Starts the replica from its disk. `skipStartup` ticks it past the period in which it may not vote, with the longest
+   * election timeout so that it does not campaign meanwhile.
    */
   start(start: InitialState['start'] = { kind: 'follow' }, skipStartup = false): Raft {
     this.starts += 1
@@ -114,14 +114,14 @@ export class Node {
     })
     isSkippingStartup = false
     for (let n = 0; skipStartup && n < testConfig.electionTicksMin; n += 1) this.maybeRaft.tick()
-    // Its earlier messages are dropped.
+    // Drop the messages sent during startup.
     if (skipStartup && this.maybeRaft.role === 'follower') this.maybeRaft.takeReady()
     this.applied = this.disk.state?.applied ?? []
     if (this.isStateLost) this.maybeRaft.setEligibility({ mayCampaign: false, needsSnapshot: true })
     return this.maybeRaft
   }
 
-  /** The oldest `kept` of the unfinished writes are on disk anyway. */
+  /** Crashes the node. The oldest `kept` writes in flight still reach the disk. */
   crash(kept = 0): void {
     for (const ready of this.inFlight.slice(0, kept)) this.#write(ready)
     this.inFlight.length = 0
@@ -130,13 +130,13 @@ export class Node {
     this.maybeRaft = null
   }
 
-  /** Takes a Ready. Messages to be sent at once are returned; the others wait for `persist`. */
+  /** Takes a `Ready` and queues its write for `persist`. */
   take(): Ready | null {
     const ready = this.raft.takeReady()
     if (ready === null) return null
     this.inFlight.push(ready)
     if (ready.restored !== null) {
-      if (this.#restored === null) throw new Error('restored what was not staged')
+      if (this.#restored === null) throw new Error('restored a snapshot that was not staged')
       this.#staged.set(ready, this.#restored)
       this.#restored = null
     }

@@ -14,7 +14,7 @@ const configurations: fc.Arbitrary<Configuration> = fc.record({
 })
 const run = { seed: 52, numRuns: 1_000 }
 
-/** The simplest implementation: is there a subset with more than half of each voter set, all of whose members satisfy `isIn`? */
+/** A brute-force reference: whether some quorum exists whose members all satisfy `isIn`. */
 function someQuorum(configuration: Configuration, isIn: (id: ReplicaId) => boolean): boolean {
   const ids = [...new Set([...configuration.voters, ...configuration.outgoing])]
   const sets = [configuration.voters, configuration.outgoing].filter((set) => set.length > 0)

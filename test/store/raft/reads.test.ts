@@ -79,7 +79,7 @@ test('6.4: the read index is the commit index when the round begins', () => {
   expect(reads(raft)).toEqual([{ context: 1, index: 1 }])
 })
 
-test('lost heartbeats are compensated by the next ones', () => {
+test('a later heartbeat round confirms the reads of a lost one', () => {
   const raft = leader()
   raft.raft.readIndex(1)
   raft.drain()
@@ -104,7 +104,7 @@ test('6.4: no read is confirmed by a minority, learners, unknown replicas or one
   expect(reads(raft)).toEqual([{ context: 1, index: 1 }])
 })
 
-test('a learner gets the regular heartbeats, also with a read in them, and no round that is only for reads', () => {
+test('a learner gets periodic heartbeats, but not rounds sent only for reads', () => {
   const raft = new Replica({ configuration: { ...three, learners: [replica(4)] } })
   const asked = () => ofType(raft.drain(), 'heartbeat').map(({ to }) => to)
   raft.becomeLeader(2)

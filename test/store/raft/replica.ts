@@ -22,7 +22,7 @@ export interface ReplicaOptions {
   readonly applied?: number
   readonly config?: NodeConfig
   readonly start?: InitialState['start']
-  /** The log existed before the replica got its id. */
+  /** See `InitialState.votesKnown`. */
   readonly votesKnown?: boolean
   /** The replica has just started, so it does not vote for one election timeout. */
   readonly fresh?: boolean
@@ -63,12 +63,11 @@ export class Replica extends Node {
     for (let n = 0; n < times; n += 1) this.raft.tick()
   }
 
-  /** Lets the replica's election timeout end. */
   expireElectionTimeout(): void {
     while (this.raft.role === 'follower') this.raft.tick()
   }
 
-  /** All messages that the replica sends when everything is written, in order. */
+  /** Takes and persists every pending `Ready`, and returns the messages sent, in order. */
   drain(): readonly Message[] {
     const messages: Message[] = []
     for (;;) {

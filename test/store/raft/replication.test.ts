@@ -105,7 +105,7 @@ test('3.8: a follower acknowledges only written entries', () => {
   expect(raft.take()?.sendNow).toMatchObject([{ type: 'appendAccepted', matchIndex: 2 }])
 })
 
-test('the appends of a turn are acknowledged together', () => {
+test('appends received before one Ready share an acknowledgement', () => {
   const raft = new Replica({ configuration: three, term: 1 })
   raft.receive(append(2, { term: 1, previous: [0, 0], terms: [1] }), append(2, { term: 1, previous: [1, 1], terms: [1] }))
   expect(raft.drain()).toMatchObject([{ type: 'appendAccepted', matchIndex: 2 }])
@@ -121,7 +121,7 @@ test('an acknowledgement is dropped if the term has changed during the fsync', (
   expect(raft.persist()).toEqual([])
 })
 
-test('an acknowledgement that was not handed out yet is dropped if the term changes', () => {
+test('a queued acknowledgement is dropped if the term changes', () => {
   const raft = new Replica({ configuration: three, term: 1 })
   raft.receive(append(2, { term: 1, previous: [0, 0], terms: [1] }), append(3, { term: 2, previous: [5, 2] }))
   expect(raft.drain().map(({ type }) => type)).toEqual(['appendRejected'])
@@ -309,7 +309,7 @@ test('an unreachable peer is probed again when it answers heartbeats', () => {
   expect(sent(heartbeats(raft, 2, 1), 2)).toEqual([[2, 1, 1]])
 })
 
-test('acknowledgements of one boot of a peer do not count for the next', () => {
+test("a peer's match index is reset when its incarnation changes", () => {
   const raft = new Replica({ configuration: three })
   raft.becomeLeader(2)
   raft.receiveAck(2, 1)
@@ -321,7 +321,7 @@ test('acknowledgements of one boot of a peer do not count for the next', () => {
   expect(raft.raft.status().progress[0]).toMatchObject({ match: 1, state: 'replicate', hasLostEntries: false })
 })
 
-test('a replica whose log ends before what it acknowledged in the same boot no longer counts', () => {
+test('a peer that loses acknowledged entries without restarting no longer counts towards quorums', () => {
   const raft = new Replica({ configuration: three })
   raft.becomeLeader(2)
   raft.receiveAck(2, 1)
@@ -337,7 +337,7 @@ test('a replica whose log ends before what it acknowledged in the same boot no l
   expect(raft.raft.commit).toBe(2)
 })
 
-test('an overtaken heartbeat reply is not taken for a log that has become shorter', () => {
+test('a reordered heartbeat reply is not mistaken for lost entries', () => {
   const raft = new Replica({ configuration: three })
   raft.becomeLeader(2)
   raft.tick(testConfig.heartbeatTicks)
@@ -401,7 +401,7 @@ test('only a leader accepts proposals, each with a higher timestamp than the las
   )
 })
 
-test('committed entries are returned in limited portions, from disk and then from memory', () => {
+test('committed entries are returned in bounded batches, from disk and then from memory', () => {
   const raft = new Replica({
     configuration: voters(1),
     log: [1, 1, 1],
@@ -424,7 +424,7 @@ test('committed entries are returned in limited portions, from disk and then fro
   expect(raft.raft.committedEntries({ from: index(7), bytesMax: 2 })).toEqual([])
 })
 
-test('committed entries on disk are dropped from memory if it is full, applied or not, and are read from disk', () => {
+test('a full entry cache evicts stable entries even before they are applied, and they are read back from disk', () => {
   const raft = new Replica({ configuration: three, config: { tailBytesMax: 500, appendBytesMax: 100 } })
   raft.becomeLeader(2)
   raft.receiveAck(2, 1)
@@ -468,7 +468,7 @@ test('3.4: two leaders in one term fail an assertion', () => {
 
 test('an entry that does not follow the last one in index, term and timestamp fails an assertion', () => {
   const raft = new Replica({ configuration: three, log: [3] })
-  expect(() => raft.receive(append(2, { term: 3, previous: [1, 3], terms: [2] }))).toThrow('terms go back')
+  expect(() => raft.receive(append(2, { term: 3, previous: [1, 3], terms: [2] }))).toThrow('log terms must not decrease')
   const gap = { ...append(2, { term: 3, previous: [1, 3] }), entries: entries(3, [3]) } as TestMessage
   expect(() => raft.receive(gap)).toThrow('a gap in the log')
 })
@@ -486,7 +486,7 @@ test('a replica with nothing to do returns no Ready, whatever its role', () => {
   expect(raft.take()).not.toBe(null)
 })
 
-test('a new commit index alone is handed out as a hint that need not be synced', () => {
+test('a change of only the commit index needs no fsync', () => {
   const raft = new Replica({ configuration: three, log: [1] })
   raft.receive(append(2, { term: 1, previous: [1, 1], commit: 1 }))
   const ready = raft.take()
@@ -495,10 +495,10 @@ test('a new commit index alone is handed out as a hint that need not be synced',
   raft.raft.persisted({ hardState: ready!.hardState, restored: null, lastEntry: null })
   expect(() =>
     raft.raft.persisted({ hardState: null, restored: null, lastEntry: { index: index(1), term: term(1) } }),
-  ).toThrow('more was')
+  ).toThrow('no write is in flight')
 })
 
-test('5.3: entries up to a position that is known to be committed are committed, if the log has the position', () => {
+test('5.3: learnCommitted advances the commit index only to positions that are in the log', () => {
   const raft = new Replica({ configuration: three, log: [1, 1, 2, 2] })
   raft.raft.learnCommitted([
     { index: index(4), term: term(3) },

@@ -14,7 +14,7 @@ export class ScheduleRunner {
   readonly membership: MembershipFuzzer
   #contexts = 0
 
-  /** `alike`: the clocks of all replicas run at the same speed, so that leases can be checked. */
+  /** With `syncedClocks`, all replicas tick together, so that leases can be checked. */
   constructor(options: { size: number; seed: number; syncedClocks: boolean }) {
     const { checker } = this
     const ids = Array.from({ length: options.size }, (_, n) => n + 1)
@@ -125,11 +125,11 @@ export class ScheduleRunner {
       if (n === 300) term = Math.max(...cluster.leaders.map(({ raft }) => raft.term))
     }
     const [leader, ...others] = cluster.leaders
-    assert(leader !== undefined && others.length === 0, 'not one leader when all is well', cluster.leaders.length)
+    assert(leader !== undefined && others.length === 0, 'expected exactly one leader after healing', cluster.leaders.length)
     const { lastIndex, configuration } = leader.raft
     // Replicas that were removed or have no state must not disturb the others.
-    assert(leader.raft.term === term, 'an election when all is well', term, leader.raft.term)
-    assert(configuration.outgoing.length === 0, 'a joint change is not left', configuration)
+    assert(leader.raft.term === term, 'an election happened without any fault', term, leader.raft.term)
+    assert(configuration.outgoing.length === 0, 'still in a joint configuration', configuration)
     for (const id of configuration.voters) {
       assert(
         cluster.node(id).appliedIndex === lastIndex,
@@ -164,9 +164,9 @@ export class ScheduleRunner {
   }
 
   /**
-   * Cuts off a minority for some rounds, then another one, and so on. Both sides continue, so their logs diverge, and
-   * deposed leaders meet the others when their leader is absent. Some disks are slow meanwhile, so that entries are
-   * replaced before they are durable.
+   * Partitions off a series of random minorities. Both sides keep running, so their logs diverge, and deposed leaders
+   * rejoin while the current leader is cut off. Some disks are slow meanwhile, so that entries are overwritten before
+   * they are durable.
    */
   #partition(choice: number): void {
     const { cluster, membership } = this
@@ -179,8 +179,8 @@ export class ScheduleRunner {
       cluster.partitioned = new Set(Array.from({ length: count }, (_, at) => ids[(from + at) % ids.length]!))
       const busy = random.next()
       if (random.next() < 0.4) cluster.slowDisks = new Set([ids[below(ids.length)]!])
-      // Without lease checks, clocks may differ: a leader whose clock stands still remains, although others have
-      // deposed it.
+      // Without lease checks, clocks may drift. A partitioned leader with a frozen clock never notices that it was
+      // deposed.
       const isClockFrozen = this.checker.leases === null && random.next() < 0.5
       for (let ticks = below(16); ticks > 0; ticks -= 1) {
         for (const leader of cluster.leaders) {

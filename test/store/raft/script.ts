@@ -65,7 +65,7 @@ function showReady(id: number, ready: Ready): string[] {
  *   down ID, up ID    stops and restarts it
  *   transfer ID TO    transfers its leadership
  *   stream, break     the snapshot in flight arrives, or is lost
- *   take ID           takes a Ready and prints what is sent at once
+ *   take ID           takes a Ready and prints what is sent immediately
  *   sync ID           completes its oldest write and prints what is sent then
  *   deliver           the messages in flight arrive, in order
  *   cut ID            loses the messages in flight to and from it

@@ -1,6 +1,6 @@
 /** Commands begin with '>' and are followed by their effects. See script.ts for the commands. */
 export const transcripts: Readonly<Record<string, string>> = {
-  'an election: pre-votes, a vote written before it is spoken of, the first entry of the term': `
+  'election: pre-vote, votes persisted before they are sent, then the no-op entry': `
     > wait 1
     > take 1
     1 is preCandidate t0 leader -
@@ -33,7 +33,7 @@ export const transcripts: Readonly<Record<string, string>> = {
     1>2 append t1 after 0/0 [1] commit 0
     1>3 append t1 after 0/0 [1] commit 0
   `,
-  'a conflict: what an old leader left is replaced, a term per refusal': `
+  "conflict: an old leader's entries are overwritten, skipping a term per rejection": `
     > disk 1 1 1 4 4
     > disk 2 1 1 4 4
     > disk 3 1 1 2 2 3 3
@@ -58,7 +58,7 @@ export const transcripts: Readonly<Record<string, string>> = {
     3 writes 5/5
     > take 1
   `,
-  'probe to replicate: one append, then a stream of them': `
+  'replicate state: appends are pipelined': `
     > elect 1
     > propose 1
     > take 1
@@ -88,7 +88,7 @@ export const transcripts: Readonly<Record<string, string>> = {
     > take 1
     1 writes t1 vote 1 commit 4
   `,
-  'a lost append: asked for as heartbeats are answered, rejected, sent again': `
+  'lost append: detected by an empty append after heartbeat replies, then resent': `
     > elect 1
     > propose 1
     > take 1
@@ -126,7 +126,7 @@ export const transcripts: Readonly<Record<string, string>> = {
     2 writes t1 vote 1 commit 2
     2 writes 2/1
   `,
-  'pre-vote: who hears the leader does not even answer': `
+  'pre-vote: ignored by replicas that have a live leader': `
     > elect 1
     > wait 3
     > take 3
@@ -142,7 +142,7 @@ export const transcripts: Readonly<Record<string, string>> = {
     3 is follower t1 leader 1
     3 writes t1 vote 1 commit 1
   `,
-  'check-quorum: a leader that nobody answers steps down, its reads fail': `
+  'check-quorum: an isolated leader steps down and fails its reads': `
     > elect 1
     > read 1 5
     > take 1
@@ -159,7 +159,7 @@ export const transcripts: Readonly<Record<string, string>> = {
     1 is follower t1 leader -
     1 read 5 failed
   `,
-  'ReadIndex: a read waits for a round that begins after it came': `
+  'ReadIndex: a read waits for a round that starts after it arrived': `
     > elect 1
     > propose 1
     > run
@@ -195,7 +195,7 @@ export const transcripts: Readonly<Record<string, string>> = {
     > take 1
     1 read 3 at 2
   `,
-  'a snapshot: asked for when the log no longer reaches back, acknowledged once its switch is written': `
+  'snapshot: requested when the log is truncated, acknowledged once it is persisted': `
     > elect 1
     > cut 3
     > down 3
@@ -255,7 +255,7 @@ export const transcripts: Readonly<Record<string, string>> = {
     1>2 append t1 after 3/1 [1] commit 3
     1>3 append t1 after 3/1 [1] commit 3
   `,
-  'a transfer: the one that has the whole log campaigns at once': `
+  'transfer: the target campaigns as soon as it has caught up': `
     > elect 1
     > propose 1
     > take 1
@@ -298,7 +298,7 @@ export const transcripts: Readonly<Record<string, string>> = {
     2>1 append t2 after 2/1 [2] commit 1
     2>3 append t2 after 2/1 [2] commit 1
   `,
-  'a learner: a replica without a state gets a snapshot, then the log, and is promoted through a joint configuration': `
+  'learner: gets a snapshot, then the log, and is promoted through a joint configuration': `
     > elect 1
     > place 4
     > change 1 123 - 4
@@ -360,7 +360,7 @@ export const transcripts: Readonly<Record<string, string>> = {
     4 writes 4/1
     1 writes t1 vote 1 commit 4
   `,
-  'a joint change: an entry needs majorities of both sets': `
+  'joint configuration: an entry needs a majority of both voter sets': `
     > elect 1
     > place 4
     > change 1 123 - 4

@@ -76,8 +76,8 @@ describe('the outcomes in a session table', () => {
     check(tableOf(requests[0]!, requests[2]!))
     check(new SessionTable())
     expect(violations.messages).toEqual([
-      'node 1 at entry 3 of range 2 has outcomes 4 (lowest 3) for session s; expected outcomes 3, 4 (lowest 3)',
-      'node 1 at entry 3 of range 2 has nothing for session s; expected outcomes 3, 4 (lowest 3)',
+      'node 1 at entry 3 of range 2 has outcomes 4 (lowestPending 3) for session s; expected outcomes 3, 4 (lowestPending 3)',
+      'node 1 at entry 3 of range 2 has nothing for session s; expected outcomes 3, 4 (lowestPending 3)',
     ])
   })
 

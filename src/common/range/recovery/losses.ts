@@ -1,20 +1,23 @@
 import type { PossibleLoss } from '../../base/recovery.js'
 import { compareEnds, difference, isBefore } from '../../base/span.js'
 
-/** All lists here are in key order and without overlaps, so one pass compares two of them. */
+/**
+ * Operations on lists of `PossibleLoss`, each of which is a span whose writes after some version may be lost. All lists
+ * are sorted by key and free of overlaps, so two can be compared in one pass.
+ */
 
-/** Whether `known` names every write that `losses` names. */
+/** Whether every write that `losses` reports as possibly lost is also reported by `known`. */
 export function coversLosses(known: readonly PossibleLoss[], losses: readonly PossibleLoss[]): boolean {
   return without(losses, known).length === 0
 }
 
-/** For each key the loss that reaches further back; of equal ones the known one. */
+/** Merges two lists, keeping for each key the loss that starts at the older version. `known` wins ties. */
 export function mergeLosses<T extends PossibleLoss>(known: readonly T[], losses: readonly T[]): readonly T[] {
   const worse = without(losses, known)
   return [...without(known, worse), ...worse].sort((a, b) => compareEnds(a.span.start, b.span.start))
 }
 
-/** The parts of `losses` for which none of `others` reaches as far back. */
+/** Returns the parts of `losses` that `others` does not cover from the same or an older version. */
 function without<T extends PossibleLoss>(losses: readonly T[], others: readonly PossibleLoss[]): readonly T[] {
   let first = 0
   return losses.flatMap((loss) => {

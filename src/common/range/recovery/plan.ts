@@ -8,7 +8,9 @@ import { type RangeExtent, RangeMap } from '../range-map.js'
 import { canElect, compareLogPositions } from './quorum.js'
 import { highestNode } from './record.js'
 
-/** Lost nodes may have used ids that no survivor has heard of, but clients have. */
+/**
+ * New ids skip this many values, because the lost nodes may have used ids that clients have seen but no survivor has.
+ */
 const ID_MARGIN = 1_000
 
 interface Survivor extends ReplicaInventory {
@@ -16,7 +18,7 @@ interface Survivor extends ReplicaInventory {
 }
 
 export interface PlannedLoss extends PossibleLoss {
-  /** The replica from which these keys continue; null: no copy is left. */
+  /** The replica that these keys are recovered from, or null if no copy survives. */
   readonly source: Survivor | null
 }
 
@@ -26,28 +28,28 @@ export interface NodeStep {
 }
 
 export interface RecoveryPassPlan {
-  /** The keys that have to be recovered, in order. */
+  /** The spans that need recovery, in key order. */
   readonly losses: readonly PlannedLoss[]
-  /** What to do next, in any order. Then the nodes are surveyed again. */
+  /** The steps to run next, in any order. Afterwards the caller collects new inventories and plans again. */
   readonly steps: readonly NodeStep[]
-  /** Ranges with a majority that have yet to elect a leader, or to pass a split on to all their replicas. */
+  /** Ranges to wait for: they have a quorum, but have yet to elect a leader or to apply a split on all replicas. */
   readonly awaited: readonly RangeId[]
   readonly next: IdCounters
 }
 
-/** The keys for which a replica of a range without a majority has the newest state. */
+/** The spans for which `source`, a replica of a range that lost its quorum, has the newest surviving data. */
 interface Claim {
   readonly source: Survivor
   readonly spans: readonly Span[]
 }
 
 /**
- * Decides from the surveys of all surviving nodes (one at least) which keys have no range that can elect a leader, and
- * from which replica each continues. It needs no past, so an interrupted recovery continues with a new plan.
+ * Plans the next pass of loss-of-quorum recovery from the inventories of all surviving nodes (at least one). It finds
+ * the keys whose range cannot elect a leader, and picks the replica to recover them from. It is stateless, so an
+ * interrupted recovery can simply be planned again.
  *
- * Ranges with a majority keep their keys. Every other key goes to the replica of the highest generation that has it,
- * then to the one with the longest log. So a replica that lags behind a split supplies only keys of which nothing newer
- * is left.
+ * Ranges with a quorum keep their keys. Every other key goes to the replica with the highest generation, and then the
+ * longest log. So a replica that missed a split supplies only the keys that have no newer copy.
  */
 export function planRecovery(inventories: readonly NodeInventory[]): RecoveryPassPlan {
   const ranges = byRange(inventories)
@@ -60,7 +62,7 @@ export function planRecovery(inventories: readonly NodeInventory[]): RecoveryPas
   }
   for (const [newest] of viable) claim(newest!)
 
-  // A replica that has yet to apply a split may yet create the voter, or the state, that the child lacks.
+  // A replica that has not applied a split yet may still create the voter or the data that the child range lacks.
   const behind = [...viable].flatMap(replicasThatMaySplit)
   const awaited = new Set([...viable].filter((replicas) => !isServed(replicas)).map(([each]) => rangeOf(each!)))
   const mustWait = (span: Span, generation = Number.POSITIVE_INFINITY): boolean => {
@@ -91,12 +93,14 @@ export function planRecovery(inventories: readonly NodeInventory[]): RecoveryPas
 }
 
 /**
- * 1. The longest log of each range is applied to its end: the lost nodes may have committed and acknowledged all of it.
- *    That may split the range, so nothing is decided before.
- * 2. Replicas without a claim go before the new ranges come, so that an old group can never serve beside a new one.
- * 3. The meta range is next, as the others get their ids from it.
- * 4. A second replica with a claim waits for the first of its range. Its log may end with entries, even splits, that a
- *    later leader has replaced: these must not compete with the real ones.
+ * Returns the steps of the first phase that has work left:
+ *
+ * 1. Apply the longest log of each range to its end, because the lost nodes may have committed all of it. This may
+ *   split the range, so it precedes all other decisions.
+ * 2. Discard the replicas that supply no keys, so that an old Raft group can never serve alongside its replacement.
+ * 3. Recover the meta range, which allocates the ids of the other new ranges.
+ * 4. Recover the other ranges, one source replica per range at a time. A second source's log may end with entries, even
+ *   splits, that a later leader overwrote, and these must not compete with the real ones.
  */
 function nextSteps(claims: readonly Claim[], empty: readonly NodeStep[]): readonly NodeStep[] {
   const stepFor = (kind: 'replay' | 'discard', { source }: Claim): NodeStep => {
@@ -138,7 +142,7 @@ function newestFirst(a: Survivor, b: Survivor): number {
   )
 }
 
-/** The members of a range with a majority whose span may be about to shrink. */
+/** The replicas of a range with a quorum that may still have a split to apply. */
 function replicasThatMaySplit(replicas: readonly Survivor[]): readonly Survivor[] {
   const newest = replicas[0]!.descriptor
   return replicas.filter(({ replica, descriptor, state }) => {
@@ -151,7 +155,7 @@ function isServed(replicas: readonly Survivor[]): boolean {
   return replicas.some(({ isServing }) => isServing)
 }
 
-/** The clock is what the source has applied so far, so this stays true whatever a replay adds. */
+/** The loss starts at the source's applied timestamp. A replay only adds writes, so this never understates it. */
 function lossesOf({ source, spans }: Claim): readonly PlannedLoss[] {
   return spans.map((span) => ({ span, after: source.state === 'intact' ? source.clock : NO_VERSION, source }))
 }
@@ -163,7 +167,7 @@ function firstOfEachRange(claims: readonly Claim[]): readonly Claim[] {
 function nextIds(inventories: readonly NodeInventory[]): IdCounters {
   const highest = (name: keyof IdCounters) => Math.max(...inventories.map((inventory) => inventory.highest[name]))
   return {
-    // The margin is in the record, which every survey has before a step is ordered.
+    // Node ids need no margin here: the recovery record reserves one, and all nodes store it before any step runs.
     node: (highestNode(inventories) + 1) as NodeId,
     range: (highest('range') + ID_MARGIN) as RangeId,
     generation: (highest('generation') + ID_MARGIN) as Generation,

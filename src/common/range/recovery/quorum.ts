@@ -1,15 +1,15 @@
 import type { ReplicaId } from '../../base/ids.js'
 import type { RaftLogPosition, ReplicaInventory } from '../../base/recovery.js'
 
-/** Thesis 3.6.1. */
+/** Orders log positions by how up to date they are (Raft thesis 3.6.1). */
 export function compareLogPositions(a: RaftLogPosition, b: RaftLogPosition): number {
   return a.term - b.term || a.index - b.index
 }
 
 /**
- * Whether the surviving replicas of a range can elect a leader by themselves. This goes by replica ids and by the
- * configurations in the logs, as Raft does: a node that came back with an empty disk counts for nothing, and a replica
- * that has missed a change of voters gets no vote from one that has not.
+ * Whether the surviving replicas of a range can elect a leader without help. Like Raft, this uses replica ids and the
+ * configurations in the logs. So a node that returned with an empty disk does not count, and a replica that missed a
+ * membership change gets no vote from one that has it.
  */
 export function canElect(survivors: readonly ReplicaInventory[]): boolean {
   return survivors.some((candidate) => {
@@ -25,7 +25,10 @@ function mayCampaign({ replica, descriptor, voters, isLogCorrupt }: ReplicaInven
   return !isLogCorrupt && (wasVoter || voters.flat().includes(replica))
 }
 
-/** A candidate without a state must get one by repair, or pass its log on to a replica that has one. */
+/**
+ * Whether electing the candidate would yield a usable state: either its log can catch up an intact replica, or several
+ * corrupt replicas can repair each other.
+ */
 function canObtainState(candidate: ReplicaInventory, survivors: readonly ReplicaInventory[]): boolean {
   if (survivors.some(({ state, last }) => state === 'intact' && last.index >= candidate.truncated)) return true
   return survivors.filter(({ state }) => state === 'repairing').length > 1

@@ -9,6 +9,7 @@ import { isBeingRemoved, type NodeView, type AllocatorOperation, type ClusterVie
 import { errorReply, failure, outcomeReply, type ProposalResult } from '../replies.js'
 import type { Allocator } from './allocator.js'
 
+/** Builds the report behind `holdfast placement status`, `holdfast placement plan` and `holdfast range explain`. */
 export function placementReply(allocator: Allocator, self: NodeId, request: PlacementRequest): Reply {
   const { id, dryRun } = request
   const view = allocator.view()
@@ -50,6 +51,7 @@ function nodeRow({ node: id, health, membership, locality, busyPercent }: NodeVi
   return { id, health, membership, locality, replicas: hosted.length, bytes, leaders: led.length, load, busyPercent }
 }
 
+/** Validates and saves a change to the placement settings or to a node's membership status. */
 export function configure(allocator: Allocator, request: ConfigureRequest, reply: (reply: Reply) => void): void {
   const { id } = request
   const settings = applyChange(allocator.settings, request)

@@ -18,10 +18,13 @@ import { OperationTracker, type RangeObservation } from './operation-tracker.js'
 export const ALLOCATOR_CYCLE_TICKS = 10
 const POLL_CYCLES = 5
 const COOLDOWN_SWEEP_CYCLES = 50
-/** Leaders keep an order for three seconds, even a withdrawn one, and a survey later its target has told of the replica. */
+/**
+ * The minimum time that a decommissioning takes. Leaders act on an operation for up to three seconds after it is
+ * withdrawn, and it takes one more poll for the target node to report the new replica.
+ */
 const DECOMMISSION_CYCLES_MIN = 25
 const REPLICAS_AFTER_RECOVERY = 3
-/** After a pass over the ranges the next one waits a look for every so many of them. */
+/** Throttles planning: after a pass, the allocator waits one cycle per this many ranges. */
 const RANGES_PER_CYCLE = 500
 
 export interface AllocatorDeps {
@@ -31,15 +34,16 @@ export interface AllocatorDeps {
   readonly logger: Logger
   others(): readonly NodeId[]
   unreachableTicks(node: NodeId): number
-  /** Also to this node. */
+  /** `to` may be this node. */
   send(to: NodeId, message: StatsRequestMessage | PlacementOperationMessage): void
   setMetaStandbys(nodes: readonly NodeId[]): void
   markActive(replica: Replica): void
 }
 
 /**
- * The leader of the meta range, for one term: surveys the nodes, gives the orders of `arrange`, and repeats them until
- * the index shows them done. It needs no past: what is half done stands in the descriptors (decision 0034).
+ * Repairs and rebalances the cluster. It runs on the leader of the meta range, for one Raft term. It polls the nodes
+ * for stats, starts the operations that `planPlacement` chooses, and resends them until it sees them completed. A new
+ * allocator needs no handover, because unfinished moves are visible in the descriptors (decision 0034).
  */
 export class Allocator {
   readonly poller: StatsPoller
@@ -47,13 +51,15 @@ export class Allocator {
   readonly #deps: AllocatorDeps
   readonly #meta: Replica
   readonly #term: Term
-  /** For each node, the last look at which it could be the target of an order. */
+  /** The last cycle in which each node was active, and so could have become the target of an operation. */
   readonly #activeAt = new Map<NodeId, number>()
   #cycles = 0
   #lastPass = { fingerprint: '', nextCycle: 0 }
   #isSaving = false
 
-  /** `meta` has applied an entry of its own term, so the index has all settings that earlier arrangers stored. */
+  /**
+   * `meta` must have applied an entry of its own term, so that the index has the settings of all earlier allocators.
+   */
   constructor(meta: Replica, deps: AllocatorDeps) {
     this.#deps = deps
     this.#meta = meta
@@ -67,7 +73,7 @@ export class Allocator {
     return this.#meta.isLeader && this.#meta.raft.term === this.#term
   }
 
-  /** Whether its picture is good for a decision, and no change of settings is under way. */
+  /** Whether the health of every node is known, and no write of the settings is in flight. */
   get isReady(): boolean {
     const isKnown = ({ node, membership }: NodeView) => membership === 'decommissioned' || this.poller.isHealthKnown(node)
     return !this.#isSaving && this.#nodes.every(isKnown)
@@ -77,13 +83,13 @@ export class Allocator {
     const { index, bootstrap, others } = this.#deps
     if (index.settings !== null) return index.settings
     const { descriptor } = this.#meta
-    // Only a recovery raises the meta range's generation. The settings that it has lost may have asked for more copies.
+    // A generation above 1 means that the meta range was recovered. Its lost settings may have required more replicas.
     const minimum = descriptor.generation > 1 && others().length > 0 ? REPLICAS_AFTER_RECOVERY : 1
     const replicas = Math.max(minimum, voterNodes(bootstrap.ranges[0] ?? descriptor).length)
     return { replicas, deadAfterMs: DEAD_AFTER_MS.default, paused: false, memberships: {} }
   }
 
-  /** Only while `isReady`: with one writer and one write at a time, no change is lost. */
+  /** Call this only while `isReady`. With a single writer and one write at a time, no update is lost. */
   saveSettings(settings: ClusterSettings, done: (result: ProposalResult) => void = () => {}): void {
     const value = encodeSettings(settings)
     const { generation } = this.#meta.descriptor
@@ -111,7 +117,10 @@ export class Allocator {
     else done(failed(overloaded('too many proposals are waiting for the meta range')))
   }
 
-  /** Call this every LOOK_TICKS. */
+  /**
+   * Checks the running operations, polls when due, and plans if anything has changed. Call it every
+   * `ALLOCATOR_CYCLE_TICKS`.
+   */
   runCycle(): void {
     if (this.#cycles % COOLDOWN_SWEEP_CYCLES === 0) this.operations.expireCooldowns()
     for (const { node, membership } of this.#nodes) if (membership === 'active') this.#activeAt.set(node, this.#cycles)
@@ -127,7 +136,8 @@ export class Allocator {
     const fingerprint = JSON.stringify([nodes, index.revision, this.poller.revision, this.operations.revision])
     if (fingerprint === this.#lastPass.fingerprint) return
     if (this.#lastPass.fingerprint !== '' && index.size > RANGES_PER_CYCLE) {
-      // What ends a calm may be the death of a node: a long pass would hold up its elections, and be outdated at once.
+      // In a large cluster, delay the first pass after an idle period. The change may be a node failure, and a long
+      // pass would delay the resulting elections and be outdated immediately.
       this.#lastPass = { fingerprint: '', nextCycle: this.#cycles + index.size / RANGES_PER_CYCLE }
       return
     }
@@ -156,7 +166,7 @@ export class Allocator {
     for (const operation of this.operations.running) this.#send(operation)
   }
 
-  /** To all voters, as it may not be known which of them leads. */
+  /** Sends the operation to all voters, because the leader may be unknown. */
   #send({ range, kind, to, voters, rule }: AllocatorOperation): void {
     const descriptor = this.#descriptorOf(range)
     const { epoch, generation } = descriptor
@@ -166,8 +176,11 @@ export class Allocator {
   }
 
   /**
-   * The first settings, since nodes that join do not know the birth; failure domains, which a node that is down can't
-   * tell the next arranger; that a node has left, or has not after all.
+   * Returns updated settings if any of these must be saved, and otherwise null:
+   *
+   * - the initial settings, because nodes that join later do not have the bootstrap config;
+   * - a changed locality, because a node that is down cannot report it to the next allocator;
+   * - that a node has finished decommissioning, or turns out to hold a voter again.
    */
   #settingsToSave({ nodes, ranges, running }: ClusterView): ClusterSettings | null {
     const { settings } = this
@@ -177,7 +190,7 @@ export class Allocator {
       return { ...settings, localities: Object.fromEntries(members.map(({ node, locality }) => [node, locality])) }
     const changed = nodes.find((each) => {
       const { node, membership } = each
-      // By a recovery, or by an order that came very late.
+      // A recovery or a long-delayed operation can put a voter on a decommissioned node.
       if (membership === 'decommissioned') return ranges.some(({ voters }) => voters.includes(node))
       if (!this.#isVacated(each) || running.some(({ from, to }) => from === node || to === node)) return false
       return hasNoVoters(node, this.#descriptors)
@@ -187,7 +200,10 @@ export class Allocator {
     return { ...settings, memberships: { ...settings.memberships, [changed.node]: membership } }
   }
 
-  /** Whether the node is leaving, tells of no data, and can't get any by an earlier order, even of another arranger. */
+  /**
+   * Whether the node is decommissioning, reports no data, and can no longer receive any from an earlier operation, even
+   * one from a previous allocator.
+   */
   #isVacated(view: NodeView): boolean {
     const { node, membership } = view
     if (membership !== 'decommissioning' || this.#cycles < (this.#activeAt.get(node) ?? 0) + DECOMMISSION_CYCLES_MIN) return false
@@ -252,7 +268,10 @@ export class Allocator {
   }
 }
 
-/** Whether no range has a vote on the node. Where the index has a gap, half of a split is missing, and may have one. */
+/**
+ * Whether it is certain that no range has a voter on the node. A gap in the index means that one side of a split is not
+ * published yet, and it might have one.
+ */
 function hasNoVoters(node: NodeId, descriptors: readonly Descriptor[]): boolean {
   return descriptors.every(
     ({ span, replicas }, at) =>

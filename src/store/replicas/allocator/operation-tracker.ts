@@ -10,15 +10,18 @@ import {
   whyIneligible,
 } from '../../placement/cluster-view.js'
 
-/** How long an order may show no effect. */
+/** An operation that shows no effect for this long is aborted. */
 const TIMEOUT_MS = { move: 30_000, transfer: 10_000, split: 60_000 }
-/** A move whose learner is there is late after as much more as a slow snapshot takes, and given up after so many times that. */
+/**
+ * Once its learner exists, a move is reported late after 30 s plus the time to copy the range at 83 kB/s. It is aborted
+ * after 20 times that duration.
+ */
 const STARTED_MOVE = { bytesPerMs: 83, abortFactor: 20 }
 const PINNED_MS = 600_000
 const EXCLUDED_MS = 30_000
 const HISTORY_MAX = 50
 
-/** A range as it is now, and the nodes. */
+/** The current state of a range and of the nodes, against which an operation's progress is checked. */
 export interface RangeObservation {
   readonly range: RangeView
   readonly generation: Generation
@@ -40,15 +43,18 @@ interface Cooldown {
 type Cooldowns = Pick<RangeView, 'pinnedNodes' | 'isLeaderPinned' | 'excludedNodes'>
 const NO_COOLDOWNS: Cooldowns = { pinnedNodes: [], isLeaderPinned: false, excludedNodes: [] }
 
-/** The orders of one arranger, from when they are given until their ranges show them done, and what they leave behind. */
+/**
+ * Tracks the allocator's operations until they complete, time out or are withdrawn. It also keeps the resulting
+ * cooldowns: a rebalanced replica or leader is pinned for a while, and a target that failed is excluded.
+ */
 export class OperationTracker {
   readonly #logger: Logger
   readonly #nowMs: () => number
   readonly #running = new Map<RangeId, RunningOperation>()
   readonly #cooldowns = new Map<RangeId, readonly Cooldown[]>()
-  /** The latest first. */
+  /** The most recently completed operations, newest first. */
   completed: readonly AllocatorOperation[] = []
-  /** Rises when an order is late or ends, or a mark does. */
+  /** Incremented when an operation ends or becomes late, or a cooldown expires. */
   revision = 0
 
   constructor(logger: Logger, nowMs: () => number) {
@@ -140,7 +146,9 @@ function isDone({ operation, before }: RunningOperation, { range, generation }: 
   return !range.isJoint && range.learners.length === 0 && areSame(range.voters, operation.voters)
 }
 
-/** An order that can't be carried out must not keep its slot, nor its range from being repaired. */
+/**
+ * Whether the operation is still possible and useful. If not, it is withdrawn, to free its slot and unblock repairs.
+ */
 function isStillWanted({ operation, before }: RunningOperation, { range, node }: RangeObservation): boolean {
   const { kind, rule, from, to } = operation
   const live = range.voters.filter((each) => isLive(node(each))).length

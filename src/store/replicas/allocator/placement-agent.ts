@@ -18,7 +18,10 @@ export interface PlacementAgentDeps extends StatsReporterDeps, Omit<AllocatorDep
   finalizeUpgrade(meta: Replica, done: (result: ProposalResult) => void): void
 }
 
-/** A node's part in placement: it tells its figures, carries out orders, and is the arranger while it leads the meta range. */
+/**
+ * The placement component of every node. It reports stats to the allocator and executes its operations. While this node
+ * leads the meta range, it also hosts the `Allocator` itself.
+ */
 export class PlacementAgent {
   readonly stats: StatsReporter
   readonly #deps: PlacementAgentDeps
@@ -71,7 +74,7 @@ export class PlacementAgent {
     )
   }
 
-  /** An operator hands the lead to this node, or finds it there. It stays until the election after that. */
+  /** Tells node `to` that an operator chose it as the leader, so it is not rebalanced until a later election. */
   pin({ range, raft }: Replica, to: NodeId): void {
     this.#send(to, { type: 'pin', range, term: (raft.term + (to === this.#deps.node ? 0 : 1)) as Term })
   }

@@ -9,26 +9,26 @@ const JOINING_POLLS = 60
 
 interface PolledNode {
   stats: Omit<StatsResponseMessage, 'ranges'> | null
-  /** Surveys since its last answer. They are its measure of time, so an arranger that stood still blames nobody. */
+  /** Polls since the node's last response. Time is counted in polls, so a stalled allocator suspects no nodes. */
   missed: number
-  /** For how long it had been silent before the first survey; 0 once it has answered. */
+  /** How long the node had been unreachable before the first poll. Reset to 0 when it responds. */
   silentBeforeMs: number
   joiningUntil: number
 }
 
-/** What the nodes have told one arranger. */
+/** Polls the nodes for the allocator, keeps their latest node and range stats, and derives each node's health. */
 export class StatsPoller {
   readonly #pollIntervalMs: number
   readonly #silentMs: (node: NodeId) => number
   readonly #nodes = new Map<NodeId, PolledNode>()
   readonly #ranges = new Map<RangeId, RangeStats & { readonly leader: NodeId }>()
   #polls = 0
-  /** Rises when the figures of a range change. */
+  /** Incremented whenever the stats of a range change. */
   revision = 0
 
   /**
-   * `surveyMs`: the time between two calls of `survey`. `silentMs`: since any node has had a beat of that one. Without
-   * it, a dead node would never be replaced if arrangers changed more often than it takes to count as dead.
+   * `silentMs` returns how long a node has been unreachable from all others. Without it, a dead node would never be
+   * replaced if the allocator moved more often than the dead-after timeout.
    */
   constructor(pollIntervalMs: number, silentMs: (node: NodeId) => number) {
     this.#pollIntervalMs = pollIntervalMs
@@ -57,7 +57,8 @@ export class StatsPoller {
       const { term = 0, bytes = null, load = reported.load } = this.#ranges.get(reported.range) ?? {}
       if (reported.term < term) continue
       const isResized = reported.bytes !== null && (bytes === null || differsSignificantly(bytes, reported.bytes))
-      // A new leader has hardly seen requests yet. If its node looked idle it would get more leads.
+      // Keep the previous load for a new leader, which has seen few requests. If its node looked idle, it would attract
+      // more leaderships.
       this.#ranges.set(reported.range, {
         ...reported,
         leader: from,
@@ -68,7 +69,7 @@ export class StatsPoller {
     }
   }
 
-  /** Whether the node has answered, or has had the time. */
+  /** Whether the node has responded, or has missed enough polls to be suspect. */
   isHealthKnown(node: NodeId): boolean {
     const polled = this.#nodes.get(node)
     return polled !== undefined && (polled.stats !== null || polled.missed > SUSPECT_AFTER_POLLS)

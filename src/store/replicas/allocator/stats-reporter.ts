@@ -6,7 +6,10 @@ import { scanIntervalFactor } from '../maintenance/jobs.js'
 
 const RANGES_PER_MESSAGE = 2_000
 const FULL_SCAN_POLLS = 5
-/** Each leader measures its own LevelDB: smaller differences would set off moves whenever leads move. */
+/**
+ * Smaller changes are ignored. Each leader measures sizes in its own LevelDB, so they would otherwise trigger moves
+ * after every leadership change.
+ */
 const SIGNIFICANT_FRACTION = 1 / 5
 
 export interface StatsReporterDeps {
@@ -21,14 +24,14 @@ export function differsSignificantly(a: number, b: number): boolean {
   return Math.abs(a - b) > SIGNIFICANT_FRACTION * Math.max(a, b)
 }
 
-/** Answers the arranger's surveys: with this node's figures, and those of the ranges led here that it does not have. */
+/** Reports node stats to the allocator, plus any stats of locally led ranges that the allocator lacks. */
 export class StatsReporter {
   readonly #deps: StatsReporterDeps
   #reported = new WeakMap<Replica, RangeStats>()
   #last: { readonly to: NodeId; readonly poll: number } | null = null
-  /** Their figures may have changed. */
+  /** The ranges whose stats may have changed since the last report. */
   readonly #dirty = new Set<RangeId>()
-  /** The terms in which this node leads by an operator's wish. */
+  /** For each replica that an operator made the leader, the term in which that applies. */
   readonly #pinned = new WeakMap<Replica, Term>()
 
   constructor(deps: StatsReporterDeps) {
@@ -73,7 +76,7 @@ export class StatsReporter {
       const stats = { range, term: replica.raft.term, bytes, load, isPinned: this.isPinned(replica) }
       const reported = this.#reported.get(replica)
       if (!hasChanged(stats, reported)) continue
-      // The arranger does not believe the first load of a term, so the next one is news.
+      // The allocator ignores the first load of a term. Storing -1 ensures that the next one is reported.
       this.#reported.set(replica, reported?.term === stats.term ? stats : { ...stats, load: -1 })
       changes.push(stats)
     }

@@ -1,6 +1,6 @@
 const HALF_LIFE_MS = 2_000
 
-/** How much of the last few seconds a node has been at work. It costs nothing while nobody asks. */
+/** A moving average of the fraction of time that the node spends working. It is updated only when read. */
 export class BusyMeter {
   readonly #monotonicMs: () => number
   readonly #busyMs: () => number

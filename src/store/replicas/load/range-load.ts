@@ -4,14 +4,17 @@ import { LoadSplitFinder, type LoadSplitResult } from './split-finder.js'
 
 const HALF_LIFE_MS = 10_000
 const BYTES_PER_UNIT = 4 * 1024
-/** The requests that have waited for a new leader are spread over this time. */
+/** The minimum averaging window. It smooths the burst of requests that were waiting for a new leader. */
 const AGE_MS_MIN = 1_000
 
-/** The requests that only a range's leader can serve: each counts 1, and 1 more per 4 KiB. Goes by ticks, and reads no clock. */
+/**
+ * Measures the load of the requests that only a range's leader can serve. Each counts as one unit, plus one per 4 KiB.
+ * Time comes from the tick counter, which avoids reading a clock per request.
+ */
 export class RangeLoad {
   readonly #host: Pick<ReplicaHost, 'tick' | 'limits'>
   #sinceMs = 0
-  /** Decayed up to `#atMs`. */
+  /** The exponentially decayed sum of units, as of `#atMs`. */
   #sum = 0
   #atMs = 0
   #finder: LoadSplitFinder | null = null
@@ -21,8 +24,8 @@ export class RangeLoad {
   }
 
   /**
-   * A moving average. It leaves out the time before `restart`: a range that seemed light after each transfer would
-   * draw more leads to its new node.
+   * A moving average over the time since `reset`. If earlier time counted as idle, a range would look light after each
+   * transfer and its new node would attract more leaderships.
    */
   get perSecond(): number {
     const ageMs = Math.max(AGE_MS_MIN, this.#decay() - this.#sinceMs)
@@ -37,14 +40,14 @@ export class RangeLoad {
     this.#finder?.add(request, { units, nowMs })
   }
 
-  /** The leader or the span has changed. */
+  /** Call this when the leader or the span changes. */
   reset(): void {
     this.#sinceMs = this.#decay()
     this.#sum = 0
     this.#finder = null
   }
 
-  /** Looks for a key that halves the load. Null: ask again later. */
+  /** Starts or continues the search for a key that halves the load. Returns null if there is no result yet. */
   findSplitKey(): LoadSplitResult | null {
     const nowMs = this.#decay()
     if (this.#finder === null || this.#finder.isExpired(nowMs))
@@ -52,7 +55,7 @@ export class RangeLoad {
     return this.#finder.take(nowMs)
   }
 
-  /** Returns the time. */
+  /** Decays the sum up to the current time, and returns that time. */
   #decay(): number {
     const nowMs = this.#host.tick() * this.#host.limits.tickMs
     if (nowMs !== this.#atMs) this.#sum *= 0.5 ** ((nowMs - this.#atMs) / HALF_LIFE_MS)

@@ -4,16 +4,16 @@ import { type RequestBody, requestKeys } from '../../../common/protocol/operatio
 
 const CANDIDATES = 32
 const REQUESTS_MIN = 100
-/** The share of the load by which the halves may differ. Reads that would need both count against it. */
+/** The maximum load difference between the two sides, as a fraction of the total. Reads spanning both add to it. */
 const IMBALANCE_MAX = 0.25
-/** A search that has not been completed and taken by then is about a load of the past. */
+/** A search whose result has not been taken within this time is discarded as stale. */
 const SEARCH_TIMEOUT_MS = 60_000
 const FAILED_SEARCH_BACKOFF_MS = 600_000
 
-/** `hottest`: the largest share of the load that one key or group was seen to take. */
+/** The split key, or else the largest fraction of the load that a single sampled key or key group received. */
 export type LoadSplitResult = { readonly at: Key } | { readonly at: null; readonly hottest: number }
 
-/** A key or the start of a group, and the load around it. `on` is a part of `right`. */
+/** A possible split key (a key, or the start of its key group) and the load around it. `right` includes `exact`. */
 interface Candidate {
   readonly at: Key
   left: number
@@ -23,8 +23,9 @@ interface Candidate {
 }
 
 /**
- * Draws keys from a range's requests, and then counts on which side of them the later requests fall (decision 0036).
- * Because those are later ones, keys that only ascend yield no cut: all the load would move on with one half.
+ * Finds a key that splits a range's load evenly, like CockroachDB's load-based splitter (decision 0036). It samples
+ * candidate keys from requests, then counts how later requests fall on either side. A sequential workload therefore
+ * yields no split key, which is right: all its load would stay on one side.
  */
 export class LoadSplitFinder {
   readonly #sampleMs: number
@@ -54,12 +55,12 @@ export class LoadSplitFinder {
       if (first === each.at) each.exact += units
       if (last < each.at) each.left += units
       else if (first >= each.at) each.right += units
-      // Such a batch would fail from then on.
+      // Never split inside a write batch, which would fail once its keys were in two ranges.
       else each.spanning += request.kind === 'write' ? Number.POSITIVE_INFINITY : units
     }
   }
 
-  /** Returns the result once. */
+  /** Returns the result, only once, when the search is complete. Otherwise returns null. */
   take(nowMs: number): LoadSplitResult | null {
     if (this.#isTaken || !this.#isComplete(nowMs)) return null
     this.#isTaken = true
@@ -70,12 +71,12 @@ export class LoadSplitFinder {
     return { at: null, hottest: Math.max(...this.#candidates.map(({ exact }) => exact)) / this.#units }
   }
 
-  /** Another search may begin. */
+  /** Whether a new search may start. */
   isExpired(nowMs: number): boolean {
     return nowMs >= this.#expiresAtMs
   }
 
-  /** One for each tick, as requests that arrive together are often alike. */
+  /** Samples at most one key per tick, because requests that arrive together often have similar keys. */
   #sample(at: Key, nowMs: number): void {
     if (nowMs > this.#sampledAtMs) this.#candidates.push({ at, left: 0, right: 0, exact: 0, spanning: 0 })
     this.#sampledAtMs = nowMs

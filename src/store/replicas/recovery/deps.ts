@@ -11,6 +11,7 @@ import type { StateSync } from '../state/state-sync.js'
 import type { StoreOptions } from '../store-options.js'
 import type { RangeIdPool } from '../writes/range-id-pool.js'
 
+/** The store components that loss-of-quorum recovery uses. */
 export interface RecoveryDeps
   extends Pick<StoreOptions, 'self' | 'wal' | 'state' | 'codec' | 'clock' | 'logger' | 'roster'> {
   readonly replicas: ReadonlyMap<RangeId, Replica>

@@ -13,14 +13,16 @@ import type { Replica } from '../replica.js'
 import { clipStorages } from '../state/storages.js'
 import type { RecoveryDeps } from './deps.js'
 
+/** A new range that takes over keys of a range that lost its quorum. */
 export interface ReplacementRange {
   readonly range: RangeId
   readonly span: Span
 }
 
 /**
- * Replaces a replica by new ranges over the same stored records, each with its only voter here. Without a source they
- * are empty. The source's tombstone and their checkpoints are one log batch, so a start finds either it or them.
+ * Replaces `source` with new ranges over the same stored records, each with a single voter on this node. Without a
+ * source, the new ranges are empty. The source's tombstone and the new checkpoints are written in one WAL batch, so the
+ * switch is atomic across a crash.
  */
 export function forceQuorum(
   deps: RecoveryDeps,
@@ -40,8 +42,8 @@ export function forceQuorum(
   })
   const items = created.flatMap((each) => each.items)
   const open = (): void => {
-    // The new clock uncovers committed records from an unfinished snapshot, or from before a crash.
-    assert(state.tryActivateIngested(storages), 'a removed replica has written after a state sync', source?.range)
+    // The new, higher clock exposes committed records left by an unfinished snapshot or from before a crash.
+    assert(state.tryActivateIngested(storages), 'a removed replica wrote after the state sync', source?.range)
     for (const { range, checkpoint, raftState } of created) {
       const replica = factory.fromCheckpoint(range, raftState, checkpoint)
       deps.lifecycle.add(replica)
@@ -56,8 +58,9 @@ export function forceQuorum(
 }
 
 /**
- * The history ends here, as some of it may be missing. With both floors at the present, a write that was first sent
- * earlier is not executed (it may have been), and watchers and scans that have seen lost writes must start again.
+ * The initial bookkeeping of a recovered range. Its history may be incomplete, so both thresholds are set to the
+ * current time. That rejects retries of older writes, which may already have been executed, and forces watches and
+ * scans that may have seen lost writes to restart.
  */
 function bookkeepingOf(
   { self, time, clock }: RecoveryDeps,
@@ -78,7 +81,7 @@ function bookkeepingOf(
   return { ...empty, rangeVersion, digest, clock: threshold, expiryThreshold: threshold, gcThreshold: threshold }
 }
 
-/** The meta range may have missed allocations. As its first entry, this precedes every new one. */
+/** The first entry of a recovered meta range. It raises the id counters past any allocations that were lost. */
 function countersEntry({ codec }: RecoveryDeps, { clock, descriptor }: Bookkeeping, next: IdCounters): Entry {
   const version = nextVersion(clock)
   const writes = (['range', 'node'] as const).map(
@@ -91,14 +94,14 @@ function countersEntry({ codec }: RecoveryDeps, { clock, descriptor }: Bookkeepi
   return { index: 1 as LogIndex, term: 1 as Term, timestamp: version, kind: 'commands', payload }
 }
 
-/** What begins the log of a new range, and what a start would find of it. */
+/** The WAL items that create the new range, and the Raft state that a restart would read back from them. */
 function initialLog(range: RangeId, checkpoint: Checkpoint, entry: Entry | null): { items: WalItem[]; raftState: typeof EMPTY_RAFT_STATE } {
   const items: WalItem[] = [{ kind: 'checkpoint', range, checkpoint }]
   if (entry === null) return { items, raftState: EMPTY_RAFT_STATE }
   const hardState = { ...EMPTY_RAFT_STATE.hardState, term: entry.term }
   return {
     items: [
-      // The meta range keeps its id, so the log may have remains of it.
+      // The meta range keeps its range id, so the WAL may still hold records of its old replica.
       { kind: 'tombstone', range, minReplicaId: checkpoint.replica },
       ...items,
       { kind: 'hardState', range, hardState },

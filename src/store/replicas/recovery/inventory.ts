@@ -4,6 +4,7 @@ import type { IdCounters, RaftLogPosition, ReplicaInventory } from '../../../com
 import type { Replica } from '../replica.js'
 import type { RecoveryDeps } from './deps.js'
 
+/** Describes a local replica to the planner of a loss-of-quorum recovery (`planRecovery`). */
 export function inventoryOf(replica: Replica, deps: RecoveryDeps): ReplicaInventory {
   const { id, range, descriptor, raft, clock, truncated, applied } = replica
   return {
@@ -27,6 +28,7 @@ function stateOf(replica: Replica): ReplicaInventory['state'] {
   return replica.isBeingRepaired ? 'repairing' : 'corrupt'
 }
 
+/** The last log position that the replica could apply: the end of its durable log, or just before a corrupt entry. */
 export function replayLimitOf(replica: Replica, { wal }: RecoveryDeps): RaftLogPosition {
   const { range, raft, applied } = replica
   const firstCorrupt = wal.corruptIndexes(range).find((index) => index > applied) ?? Number.POSITIVE_INFINITY

@@ -14,12 +14,18 @@ import type { RecoveryDeps } from './deps.js'
 import { runRecoverySteps } from './steps.js'
 import { highestIds, inventoryOf } from './inventory.js'
 
-/** A node's part in the recovery from a lost majority (decision 0038). It decides nothing: see `planRecovery`. */
+/**
+ * The node side of loss-of-quorum recovery (decision 0038). It reports this node's inventory, stores recovery records
+ * and executes steps. The client makes all decisions, with `planRecovery`.
+ */
 export class RecoveryHandler {
   readonly #deps: RecoveryDeps
-  /** No survey is taken meanwhile: keys that pass from one replica to another would seem to have no copy. */
+  /**
+   * True while a command runs. Inventories are rejected meanwhile, because keys moving between replicas would appear
+   * lost.
+   */
   #isBusy = false
-  /** The survey whose pages are being read. */
+  /** The serialized inventory that a client is reading page by page. */
   #inventory: { readonly reader: number; readonly text: string } | null = null
   #countedRevision = 0
 
@@ -34,7 +40,10 @@ export class RecoveryHandler {
     return typeof page === 'string' ? { kind: 'recovering', id, version: NO_VERSION, page } : errorReply(id, page)
   }
 
-  /** Nodes that join later must keep the lost ones out, too, and keep the records when the survivors have left. */
+  /**
+   * Sends all recovery records to a peer. Nodes that join later must also fence off the lost nodes, and must keep the
+   * records after the survivors have left.
+   */
   peerUp(node: NodeId): void {
     for (const record of this.#deps.roster.records) this.#deps.send(node, { type: 'recovered', record })
   }
@@ -50,21 +59,24 @@ export class RecoveryHandler {
     this.updateClockQuorum()
   }
 
-  /** Moves change how many clocks are needed. The index shows when there were any, as counting goes through all replicas. */
+  /**
+   * Replica moves change the clock quorum. Computing it visits every replica, so skip that while the index is
+   * unchanged.
+   */
   maybeUpdateClockQuorum(): void {
     const { index, time } = this.#deps
     if (index.revision !== this.#countedRevision || time.clusterMs === null) this.updateClockQuorum()
     this.#countedRevision = index.revision
   }
 
-  /** Tells log time of how many nodes it needs a majority, which a recovery lowers. */
+  /** Tells `LogTime` the number of nodes whose clocks it needs a majority of. Nodes declared lost do not count. */
   updateClockQuorum(): void {
     const { replicas, nodes, roster, time } = this.#deps
     const lost = new Set(roster.peers.filter(({ isFenced }) => isFenced).map(({ node }) => node))
     const own = [...replicas.values()]
     const count = (ids: readonly NodeId[]) => ids.filter((node) => !lost.has(node)).length
     const counts = own.map(({ descriptor }) => count(voterNodes(descriptor)))
-    // A node without voters assigns no versions, but clients learn the time from its hello.
+    // A node without voters assigns no versions, but still needs the cluster time for its handshake with clients.
     if (!own.some(({ id, raft }) => raft.configuration.voters.includes(id))) counts.push(count([...nodes.byId.keys()]))
     time.requireMajorityOf(counts.reduce((most, each) => Math.max(most, each), 1))
   }

@@ -11,7 +11,10 @@ import { highestIds, replayLimitOf } from './inventory.js'
 
 const IDS_WAIT_MS = 3_000
 
-/** Skips the steps that are outdated or get no range ids: the next survey shows what is left to do. */
+/**
+ * Executes this node's recovery steps and then calls `done`. Steps that are outdated or cannot get range ids are
+ * skipped; the next inventory shows the client what is left to do.
+ */
 export function runRecoverySteps(
   deps: RecoveryDeps,
   { steps, next }: { steps: readonly RecoveryStep[]; next: IdCounters },
@@ -35,7 +38,7 @@ export function runRecoverySteps(
     }
     forceQuorum(deps, { source, replacements, next }, finishOne)
   }
-  // A source that has split needs a checkpoint of that, or a start would find it over the keys of its child.
+  // Checkpoint first. If a source has just split, a restart would otherwise find it overlapping its child.
   deps.stateSync.start(() => {
     for (const step of steps) allocateRangeIds(deps, step.kind === 'forceQuorum' ? step.spans : [], (replacements) => run(step, replacements))
     finishOne()
@@ -54,7 +57,7 @@ function replay(deps: RecoveryDeps, replica: Replica, { replayLimit }: ReplicaRe
   deps.markActive(replica)
 }
 
-/** Whether the source has all keys of the new range, with its whole log applied, and no other replica here has any. */
+/** Whether the source has applied its whole log and covers the new range, and no other local replica overlaps it. */
 function canReplace(
   deps: RecoveryDeps,
   { source, replacement, next }: { source: Replica | null; replacement: ReplacementRange; next: IdCounters },
@@ -70,7 +73,7 @@ function canReplace(
   return source.applied === replayLimitOf(source, deps).index && difference(replacement.span, stored).length === 0
 }
 
-/** `done(null)`: the meta range did not provide them. */
+/** Allocates a range id for each span. Calls `done(null)` if the meta range does not provide them in time. */
 function allocateRangeIds(
   { ids, clock }: RecoveryDeps,
   spans: readonly Span[],

@@ -8,29 +8,30 @@ const SETTLED_TICKS = 20 * electionTicksMax
 
 export interface Bounds {
   readonly size: number
-  /** Steps after a beginning, and how many of them may be faults. */
+  /** `depth` is the number of steps after each prefix, of which at most `faults` are faults. */
   readonly depth: number
   readonly faults: number
 }
 
 interface Step {
   readonly name: string
-  /** What a fault may add to the term if it is the only one. */
+  /** Set for faults: by how much this fault alone may increase the term. */
   readonly terms?: number
   take(harness: QuiescenceHarness): void
 }
 
-const idle: Step = { name: 'long rest', take: (harness) => harness.run(electionTicksMax + 2) }
+const idle: Step = { name: 'idle', take: (harness) => harness.run(electionTicksMax + 2) }
 const interval: Step = { name: 'interval', take: (harness) => harness.interval() }
 const write: Step = { name: 'write', take: (harness) => harness.write() }
 const heal: Step = { name: 'heal', take: (harness) => harness.heal() }
 const timeout: Step = { name: 'timeout', take: (harness) => harness.run(electionTicksMin) }
-/** Falling asleep, asleep, waking. */
+/** The starting points: about to quiesce, quiescent, and unquiescing. */
 const prefixes = [[interval], [idle], [idle, write]]
 
 /**
- * Visits every sequence of steps within the bounds, and checks how the range goes on from there. A message that is not
- * delivered in a sequence is lost. Cores can't be copied, so each sequence is run from the start. Returns their number.
+ * A bounded model checker for quiescence. It runs every sequence of steps within the bounds, drops the undelivered
+ * messages, and checks that the range converges. Raft state cannot be copied, so each sequence is replayed from the
+ * start. Returns the number of sequences.
  */
 export function explore({ size, depth, faults }: Bounds): number {
   const visit = (path: readonly Step[], left: number): number => {
@@ -78,7 +79,7 @@ const nodeFaults: Record<string, (harness: QuiescenceHarness, member: Member) =>
 
 const linkFaults: Record<string, (harness: QuiescenceHarness, from: Member, to: Member) => void> = {
   cut: (harness, from, to) => harness.cut(from, to),
-  'lose session': (harness, from, to) => harness.disconnect(from, to),
+  'disconnect': (harness, from, to) => harness.disconnect(from, to),
 }
 
 function* faultsOf({ liveMembers, leader }: QuiescenceHarness): Generator<Step> {
@@ -108,17 +109,21 @@ function checkConvergence(harness: QuiescenceHarness, path: readonly Step[]): vo
       raft.isQuiescent && raft.leader === harness.leader?.id && raft.commit === harness.leader.raft.lastIndex
     assert(
       harness.run(SETTLED_TICKS, () => harness.members.every(isQuiescent)),
-      'the range does not come to rest',
+      'the range did not quiesce',
     )
   }
-  // Intervals without deliveries are a fault of their own, and two voters split their votes at random.
+  // Skip the term check after an interval without deliveries, which is itself a fault, and where votes may split at
+  // random.
   const faults = path.filter(isFault)
   if (faults.length > harness.members.length - 2 || path.slice(1).includes(interval)) return
   const extraTerms = Math.max(...harness.liveMembers.map(({ raft }) => raft.term)) - 1
-  assert(extraTerms <= (faults[0]?.terms ?? 0), 'needless elections', extraTerms)
+  assert(extraTerms <= (faults[0]?.terms ?? 0), 'unnecessary elections', extraTerms)
 }
 
-/** Without a request, a majority gets a leader if it can have one, and that learns who needs a snapshot. */
+/**
+ * Checks that a connected majority elects a leader without any client request, and that the leader learns who needs a
+ * snapshot.
+ */
 function checkLeaderElected(harness: QuiescenceHarness, when: string): void {
   const { liveMembers, members } = harness
   const reachableFrom = (one: Member) => liveMembers.filter((other) => harness.isOpen(one, other) && harness.isOpen(other, one))

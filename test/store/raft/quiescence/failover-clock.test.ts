@@ -2,7 +2,10 @@ import { expect, it } from 'vitest'
 import { testConfig } from '../node.js'
 import { type Member, QuiescenceHarness } from './harness.js'
 
-/** The leader is killed after a write. Then its lease ends by the voter's clock, and no tick or beat has come. */
+/**
+ * Kills the leader after a write, and pauses a voter until the lease has expired in real time, so that it sees no ticks
+ * or node heartbeats. Returns its replies to the other follower's pre-vote.
+ */
 function answersToPreVote({ hasRestarted }: { hasRestarted: boolean }) {
   const harness = new QuiescenceHarness(3)
   const [leader, candidate, voter] = harness.members as [Member, Member, Member]
@@ -20,10 +23,10 @@ function answersToPreVote({ hasRestarted }: { hasRestarted: boolean }) {
   return harness.messages.filter(({ type }) => type === 'preVoteReply')
 }
 
-it('a pre-vote is granted once the lease is over, though the last beat of the candidate still named the leader', () => {
+it('grants a pre-vote once the lease has expired, even if the candidate last reported the leader as reachable', () => {
   expect(answersToPreVote({ hasRestarted: false })).toMatchObject([{ granted: true }])
 })
 
-it('the end of a lease does not free a replica of what it may have promised before its start', () => {
+it("a restarted replica still withholds its vote after the current leader's lease expires", () => {
   expect(answersToPreVote({ hasRestarted: true })).toEqual([])
 })

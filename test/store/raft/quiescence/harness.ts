@@ -15,7 +15,7 @@ export class Member extends Node {
   /** Real time, in which a tick takes a millisecond. It passes while the process is stopped, too. */
   nowMs = 0
   process: 'running' | 'stopped' | 'killed' = 'running'
-  /** The world's tick at which each round of heartbeats was sent, by term and round. */
+  /** The harness tick at which each heartbeat round was sent, by term and round. */
   readonly rounds = new Map<string, number>()
 
   reboot(kind: 'follow' | 'campaign' = 'follow'): void {
@@ -31,10 +31,13 @@ export class Member extends Node {
   }
 }
 
-/** One range on the real cores and contacts, led by replica 1. Disks answer at once, and beats are lost or prompt. */
+/**
+ * One range, initially led by replica 1, using the real `Raft` and `Reachability`. Disk writes complete immediately,
+ * and node heartbeats are either delivered immediately or lost.
+ */
 export class QuiescenceHarness {
   readonly members: readonly Member[]
-  /** Sent and not delivered. */
+  /** The messages in flight. */
   messages: Message[] = []
   readonly #cuts = new Set<number>()
   #ticks = 0
@@ -48,7 +51,7 @@ export class QuiescenceHarness {
     this.deliverAll()
   }
 
-  /** Those that run and have their replica. */
+  /** The members that are running and still have their replica. */
   get liveMembers(): Member[] {
     return this.members.filter(({ process, maybeRaft }) => process === 'running' && maybeRaft !== null)
   }
@@ -65,7 +68,7 @@ export class QuiescenceHarness {
     return to.process === 'running' && !this.#cuts.has(10 * from.id + to.id)
   }
 
-  /** It is open again with the next beat that gets through. */
+  /** Breaks a connection. The next node heartbeat that gets through reopens it. */
   disconnect(from: Member, to: Member): void {
     if (from.process !== 'running') return
     from.reachability.disconnected(to.node)
@@ -103,7 +106,7 @@ export class QuiescenceHarness {
     this.iterate(to)
   }
 
-  /** All but the first `kept`, and all that follow from them. */
+  /** Delivers all messages except the first `kept`, including any that are sent in response. */
   deliverAll(kept = 0): void {
     while (this.messages.length > kept) this.deliver(kept)
   }
@@ -113,7 +116,9 @@ export class QuiescenceHarness {
     for (let tick = 0; tick < heartbeatTicks; tick++) this.#tick()
   }
 
-  /** New messages arrive at once, those under way stay there. Returns whether `until` came true. */
+  /**
+   * Ticks until `until` holds, and returns whether it does. New messages arrive immediately; older ones stay in flight.
+   */
   run(ticks: number, until = () => false): boolean {
     const kept = this.messages.length
     for (let tick = 0; tick < ticks && !until(); tick++) {

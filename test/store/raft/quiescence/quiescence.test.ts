@@ -8,17 +8,17 @@ it.each([
   { size: 3, depth: 3, faults: 1 },
   { size: 3, depth: 2, faults: 2 },
 ])(
-  'rest costs $size replicas no leader, lease or term within $depth steps and $faults faults',
+  'quiescence keeps a leader, safe leases and stable terms with $size replicas, $depth steps and $faults faults',
   { timeout: 120_000 },
   (bounds) => {
     expect(explore(bounds)).toBeGreaterThan(1_000)
   },
 )
 
-it.each([2, 3])('replica %i keeps a lease that it confirms after it has taken its leader for lost', (id) => {
+it.each([2, 3])('replica %i honours a lease that it confirms after suspecting its leader', (id) => {
   const harness = new QuiescenceHarness(3)
   const [leader, ...followers] = harness.members as [Member, Member, Member]
-  // They are still bound, so neither campaigns at once.
+  // Both followers are still within the lease, so neither campaigns immediately.
   harness.run(testConfig.electionTicksMin - 1, () => leader.raft.isQuiescent)
   for (const follower of followers) {
     harness.cut(leader, follower)
@@ -35,7 +35,7 @@ it.each([2, 3])('replica %i keeps a lease that it confirms after it has taken it
   expect(harness.run(testConfig.electionTicksMin - 1, () => harness.leader !== undefined)).toBe(false)
 })
 
-it.each([2, 3, 4, 5])('no term is raised if replica %i of five takes a working leader for lost', (id) => {
+it.each([2, 3, 4, 5])('the term is unchanged when replica %i of five wrongly suspects the leader', (id) => {
   const harness = new QuiescenceHarness(5)
   harness.run(2 * testConfig.electionTicksMax)
   const [leader, ...followers] = harness.members as [Member, ...Member[]]

@@ -4,9 +4,9 @@ import { explore } from './explore.js'
 await runCommand(
   {
     name: 'sim -- quiescence',
-    about: 'Explores every order of messages, timeouts and faults of a resting range with two and three replicas.',
+    about: 'Explores every interleaving of messages, timeouts and faults in a quiescent range with two or three replicas.',
     settings: {
-      depth: { value: 4, min: 1, max: 8, about: 'steps after each beginning' },
+      depth: { value: 4, min: 1, max: 8, about: 'steps after each starting state' },
       faults: { value: 2, min: 0, max: 4, about: 'how many of them may be faults' },
     },
     secondsMax: () => 86_400,

@@ -21,7 +21,7 @@ const vote = (from: number, inTerm: number, transfer: boolean): TestMessage => {
   return { type: 'vote', from, term: term(inTerm), lastIndex: index(99), lastTerm: term(inTerm - 1), transfer }
 }
 
-test('3.10: leadership is transferred to a voter with the whole log, immediately or when it has it', () => {
+test('3.10: TimeoutNow is sent as soon as the transfer target has caught up', () => {
   const raft = leader()
   raft.propose()
   raft.drain()
@@ -38,12 +38,12 @@ test('3.10: during a transfer no proposals are accepted, and no other transfer b
   const raft = leader()
   raft.raft.transferLeadership(replica(2))
   expect([raft.raft.isTransferring, raft.raft.canPropose(), raft.raft.canChangeConfiguration()]).toEqual([true, false, false])
-  expect(() => raft.propose()).toThrow('while the lead is handed on')
+  expect(() => raft.propose()).toThrow('during a leadership transfer')
   expect(raft.raft.transferLeadership(replica(3))).toBe(false)
   expect(raft.raft.transferLeadership(replica(2))).toBe(true)
 })
 
-test('3.10: a transfer without success is given up after an election timeout', () => {
+test('3.10: a transfer is aborted after an election timeout', () => {
   const raft = leader()
   raft.raft.transferLeadership(replica(2))
   raft.drain()
@@ -53,7 +53,7 @@ test('3.10: a transfer without success is given up after an election timeout', (
     raft.receive({ type: 'heartbeatReply', from: 3, term: term(1), round: 0, lastIndex: index(1) })
     asked += ofType(raft.drain(), 'timeoutNow').length
   }
-  expect(asked, 'a lost request is made good').toBeGreaterThan(0)
+  expect(asked, 'TimeoutNow is resent').toBeGreaterThan(0)
   expect([raft.raft.role, raft.raft.isTransferring, raft.raft.canPropose()]).toEqual(['leader', false, true])
 })
 
@@ -65,14 +65,14 @@ test('3.10: leadership is transferred to voters only', () => {
   expect(follower.raft.transferLeadership(replica(2))).toBe(false)
 })
 
-test('3.10: a replica asked by its leader campaigns at once, without pre-vote', () => {
+test('3.10: TimeoutNow starts an election immediately, without pre-vote', () => {
   const raft = new Replica({ configuration: three, term: 4 })
   raft.receive(heartbeat(2, 4), { type: 'timeoutNow', from: 2, term: term(4) })
   expect([raft.raft.role, raft.raft.term]).toEqual(['candidate', 5])
   expect(ofType(raft.drain(), 'vote').every(({ transfer }) => transfer)).toBe(true)
 })
 
-test('3.10: only the leader of the term is obeyed, and only by a voter that may campaign', () => {
+test('3.10: TimeoutNow is ignored unless it comes from the current leader and the replica may campaign', () => {
   const stranger = new Replica({ configuration: three, term: 4 })
   stranger.receive(heartbeat(2, 4), { type: 'timeoutNow', from: 3, term: term(4) })
   stranger.receive({ type: 'timeoutNow', from: 2, term: term(3) })
@@ -83,7 +83,7 @@ test('3.10: only the leader of the term is obeyed, and only by a voter that may 
   expect(ineligible.raft.role).toBe('follower')
 })
 
-test('3.10: a transfer takes no election timeout', () => {
+test('3.10: a transfer does not wait for an election timeout', () => {
   const cluster = new Cluster({ configuration: three, seed: 6 })
   const old = cluster.elect(1)
   old.raft.transferLeadership(replica(3))
@@ -104,7 +104,7 @@ test('6.4.1: a leader that has started a transfer has no lease for the rest of i
   expect([raft.raft.role, raft.raft.isTransferring, raft.raft.mayLease]).toEqual(['leader', false, false])
 })
 
-test('6.4.1: a voter keeps to its leader for an election timeout, even after it has learned of a later term', () => {
+test('6.4.1: a voter honours the lease for an election timeout, even after learning of a later term', () => {
   const raft = new Replica({ configuration: three, term: 4 })
   raft.receive(heartbeat(2, 4))
   raft.receive({ type: 'preVoteReply', from: 3, term: term(5), granted: false })
@@ -117,7 +117,7 @@ test('6.4.1: a voter keeps to its leader for an election timeout, even after it 
   expect(ofType(raft.drain(), 'voteReply').map(({ granted }) => granted)).toEqual([true])
 })
 
-test('6.4.1: a restarted replica does not vote for one election timeout, except for a candidate asked by a leader', () => {
+test('6.4.1: a restarted replica does not vote for one election timeout, except in a leadership transfer', () => {
   const raft = new Replica({ configuration: three, term: 4, fresh: true })
   raft.tick(testConfig.electionTicksMin - 1)
   raft.receive(vote(3, 5, false))
@@ -126,7 +126,7 @@ test('6.4.1: a restarted replica does not vote for one election timeout, except 
   expect(ofType(raft.drain(), 'voteReply').map(({ granted }) => granted)).toEqual([true])
 })
 
-test('6.4.1: the read rounds show what a majority has answered', () => {
+test('6.4.1: readRounds reports the latest round that a quorum has acknowledged', () => {
   const raft = leader()
   expect(raft.raft.readRounds).toEqual({ last: 0, confirmed: 0 })
   raft.tick(testConfig.heartbeatTicks)
@@ -138,7 +138,7 @@ test('6.4.1: the read rounds show what a majority has answered', () => {
   expect(raft.raft.readRounds).toEqual({ last: 0, confirmed: 0 })
 })
 
-test('a replica that may not campaign gives up leadership, votes and acknowledges', () => {
+test('a replica that may not campaign steps down but still votes', () => {
   const raft = leader()
   raft.raft.setEligibility({ mayCampaign: false, needsSnapshot: false })
   expect(raft.raft.role).toBe('follower')
@@ -168,7 +168,7 @@ test('a replica without a state leads only to bring a voter with fewer entries u
   expect(led).toBeLessThan(testConfig.electionTicksMin)
 })
 
-test('a replica without a state no longer campaigns for another voter once it has its state or a leader again', () => {
+test('a replica stops assisting another voter once it regains its state or hears from a leader', () => {
   const assisting = (): Replica => {
     const raft = new Replica({ configuration: three, log: [1], term: 1 })
     raft.receive(heartbeat(2, 1))
@@ -196,7 +196,7 @@ test('the uncommitted bytes are limited; the last command may exceed the limit',
   expect(raft.raft.canPropose()).toBe(true)
   raft.propose(15)
   expect(raft.raft.canPropose()).toBe(false)
-  expect(() => raft.propose(1)).toThrow('proposed beyond the bound')
+  expect(() => raft.propose(1)).toThrow('above the uncommitted limit')
   raft.drain()
   raft.receiveAck(2, 2)
   expect(raft.raft.canPropose()).toBe(true)

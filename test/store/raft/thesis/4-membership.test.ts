@@ -19,7 +19,7 @@ function append(previous: readonly [number, number], inTerm: number, entries: re
   return { type: 'append', from: 2, term: term(inTerm), ...place, entries }
 }
 
-/** Leads, with its first entry committed, and proposes configurations. */
+/** A leader that has committed its no-op, and so may propose configuration changes. */
 class Leader extends Replica {
   constructor(configuration: Configuration, log: readonly number[] = []) {
     super({ configuration, log })
@@ -107,18 +107,18 @@ function quorums({ voters, outgoing }: Configuration): number[] {
 }
 
 test.each([
-  ['one voter more', three, voters(1, 2, 3, 4), true],
-  ['one voter less', three, voters(1, 2), true],
-  ['one for another at once', three, voters(1, 2, 4), false],
-  ['nobody', three, voters(), false],
-  ['one named twice', three, voters(1, 2, 2), false],
-  ['a voter that is a learner', three, configuration({ voters: [1, 2, 3], learners: [3] }), false],
-  ['into a joint change', three, configuration({ voters: [1, 4], outgoing: [1, 2, 3] }), true],
-  ['into one that leaves others', three, configuration({ voters: [1, 2], outgoing: [1, 2] }), false],
-  ['out of it', configuration({ voters: [1, 4], outgoing: [1, 2, 3] }), voters(1, 4), true],
-  ['out of it backwards', configuration({ voters: [1, 4], outgoing: [1, 2, 3] }), three, false],
+  ['allows adding one voter', three, voters(1, 2, 3, 4), true],
+  ['allows removing one voter', three, voters(1, 2), true],
+  ['rejects swapping a voter in one step', three, voters(1, 2, 4), false],
+  ['rejects an empty voter set', three, voters(), false],
+  ['rejects a duplicate voter', three, voters(1, 2, 2), false],
+  ['rejects a voter that is also a learner', three, configuration({ voters: [1, 2, 3], learners: [3] }), false],
+  ['allows entering a joint configuration', three, configuration({ voters: [1, 4], outgoing: [1, 2, 3] }), true],
+  ['rejects a joint configuration with the wrong outgoing voters', three, configuration({ voters: [1, 2], outgoing: [1, 2] }), false],
+  ['allows leaving a joint configuration', configuration({ voters: [1, 4], outgoing: [1, 2, 3] }), voters(1, 4), true],
+  ['rejects reverting to the outgoing voters', configuration({ voters: [1, 4], outgoing: [1, 2, 3] }), three, false],
   [
-    'on in it',
+    'rejects going from one joint configuration to another',
     configuration({ voters: [1, 4], outgoing: [1, 2, 3] }),
     configuration({ voters: [1], outgoing: [1, 4] }),
     false,
@@ -185,7 +185,7 @@ test('4.2.2: a replica removed by a committed change never campaigns', () => {
   expect(raft.raft.role).toBe('follower')
 })
 
-test('4.2.3: a removed voter that does not know it disturbs nobody', () => {
+test('4.2.3: a voter that is unaware of its removal does not disrupt the group', () => {
   const cluster = new Cluster({ configuration: three, seed: 9 })
   const leader = cluster.elect(1)
   cluster.change(leader, voters(1, 2))
@@ -252,9 +252,9 @@ test('4.3: a joint configuration can only be left, by any leader, once it is com
   expect(raft.raft.status().progress.map(({ replica }) => replica)).toEqual([4, 5])
 })
 
-test("4.3: a follower with an uncommitted leave entry can't be elected by the old voters in the term of the new ones", () => {
-  // Replicas 1 and 2 remain from the configuration 1, 2, 3. Replica 4 has the entry that leaves the joint configuration
-  // for 2, 4, 5, which 3 has never received.
+test('4.3: a follower that has appended the entry leaving a joint configuration cannot be elected by the old voters', () => {
+  // The voters change from 1, 2, 3 to 1, 4, 5. Replica 1 has the entry that leaves the joint configuration, but does
+  // not know whether it is committed.
   const raft = new Replica({ configuration: configuration({ voters: [1, 4, 5], outgoing: [1, 2, 3] }), log: [1] })
   raft.receive(append([1, 1], 1, [configurationEntry({ index: 2, term: 1 }, voters(1, 4, 5))]))
   raft.drain()
@@ -279,7 +279,7 @@ test('6.4: a read whose round is open during a membership change is confirmed by
   expect(raft.take()?.reads).toEqual([{ context: 1, index: 1 }])
 })
 
-test('a refused change has no effect', () => {
+test('a rejected change has no effect', () => {
   const raft = new Leader(three)
   const before = [raft.raft.lastIndex, raft.raft.status().progress.length]
   expect(raft.change(voters(1, 8, 9))).toBe(false)

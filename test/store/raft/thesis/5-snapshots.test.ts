@@ -162,7 +162,7 @@ test('5: after a snapshot appends continue; after a failed one the replica is pr
   expect(snapshotRequests(failed)).toEqual([2])
 })
 
-test('5: there is one stream at a time per replica, even if it restarted meanwhile', () => {
+test('5: only one snapshot at a time is sent to a replica, even if it restarts', () => {
   const raft = leaderOfTruncated()
   raft.receive(rejection(0, [0, 0], true))
   expect(snapshotRequests(raft)).toEqual([2])
@@ -172,7 +172,7 @@ test('5: there is one stream at a time per replica, even if it restarted meanwhi
   expect(snapshotRequests(raft)).toEqual([])
 })
 
-test('5: there is no stream to a replica that does not answer', () => {
+test('5: no snapshot is sent to an unresponsive replica', () => {
   const raft = leaderOfTruncated()
   raft.receiveAck(2, 1)
   for (let n = 0; n < 20; n += 1) {
@@ -292,7 +292,7 @@ test('5: an append that begins before the truncation point is accepted from ther
   expect([raft.raft.lastIndex, raft.raft.commit]).toEqual([5, 5])
 })
 
-test('4.2.1: a replica without a state accepts no appends, requests a snapshot, and neither votes nor campaigns', () => {
+test('4.2.1: an uninitialized replica rejects appends, requests a snapshot, and neither votes nor campaigns', () => {
   const raft = new Replica({ configuration: EMPTY_CONFIGURATION })
   raft.receive(append([0, 0], 1, entries(1, [1])))
   expect(raft.drain()).toMatchObject([{ type: 'appendRejected', needsSnapshot: true }])
@@ -305,7 +305,7 @@ test('4.2.1: a replica without a state accepts no appends, requests a snapshot, 
   expect([raft.raft.role, raft.raft.term]).toEqual(['follower', 1])
 })
 
-test('4.2.1: a replica vouched for by its log votes without a state, once per term, and acknowledges nothing before it has one', () => {
+test('4.2.1: an uninitialized replica with votesKnown votes once per term, but still rejects appends', () => {
   const raft = new Replica({ configuration: EMPTY_CONFIGURATION, votesKnown: true })
   const place = { lastIndex: index(9), lastTerm: term(8) }
   raft.receive({ type: 'preVote', from: 3, term: term(9), ...place })
@@ -344,7 +344,7 @@ test('5: a replica that was down while the log was truncated catches up with a s
   expect(cluster.node(3).disk.truncated.index).toBeGreaterThan(5)
 })
 
-test('a lost configuration takes effect again when it is repaired', () => {
+test('a corrupt configuration entry takes effect once it is repaired', () => {
   const next = configuration({ voters: [1, 2, 3], learners: [4] })
   const raft = new Replica({ configuration: three, log: [1, 1], term: 1 })
   expect(raft.raft.configuration).toEqual(three)

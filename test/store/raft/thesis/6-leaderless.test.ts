@@ -23,7 +23,7 @@ function restartedCluster(logs: readonly (readonly number[])[], seed = 1): Clust
 const leadersOf = (cluster: Cluster): readonly number[] => cluster.leaders.map(({ id }) => id)
 
 describe('6.4.1: no lease exists if it is certain that nobody leads', () => {
-  test.each([1, 2, 3, 5])('%i restarted replicas have a leader at once', (size) => {
+  test.each([1, 2, 3, 5])('%i restarted replicas elect a leader immediately', (size) => {
     for (let seed = 1; seed <= 20; seed += 1) {
       const cluster = restartedCluster(
         Array.from({ length: size }, () => [1, 4]),
@@ -60,7 +60,7 @@ describe('6.4.1: no lease exists if it is certain that nobody leads', () => {
     }
   })
 
-  test('the others wait for an election timeout until every replica has said that it does not lead', () => {
+  test('replicas wait for an election timeout unless all of them have reported having no leader', () => {
     const cluster = restartedCluster([[4], [4], [4]])
     cluster.node(3).crash()
     cluster.run(electionTicksMin - 1)
@@ -69,7 +69,7 @@ describe('6.4.1: no lease exists if it is certain that nobody leads', () => {
     expect(cluster.leaders).toHaveLength(1)
   })
 
-  test('a replica that did not restart, but waits for a leader, counts as well', () => {
+  test('a leaderless replica that did not restart also counts', () => {
     const cluster = new Cluster({ configuration: voters(1, 2, 3), seed: 2 })
     cluster.elect(1)
     for (const id of [2, 3]) cluster.node(id).crash()
@@ -81,7 +81,7 @@ describe('6.4.1: no lease exists if it is certain that nobody leads', () => {
     expect(cluster.leaders).toHaveLength(1)
   })
 
-  test('replicas report it when a connection is opened, not only at the next interval', () => {
+  test('replicas report having no leader as soon as a peer connects', () => {
     const cluster = restartedCluster([[4], [4], [4]])
     cluster.run(1)
     // Drops all messages so far, as if there had been no connections.
@@ -99,7 +99,7 @@ describe('6.4.1: no lease exists if it is certain that nobody leads', () => {
     expect(cluster.leaders[0]!.raft.maybeResendVoteRequest(cluster.node(1).id)).toBe(false)
   })
 
-  test('a replica that restarts while there is a leader disturbs nobody', () => {
+  test('restarted followers do not disrupt a live leader', () => {
     const cluster = new Cluster({ configuration: voters(1, 2, 3), seed: 3 })
     const leader = cluster.elect(1)
     for (const id of [2, 3]) {
