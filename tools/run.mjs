@@ -13,12 +13,12 @@ const root = dirname(dirname(fileURLToPath(import.meta.url)))
 
 const BLACK_BOXES = 'jepsen-like-tests/commands'
 
-/** Each task runs a compiled program. The first word after `--` may select another program that belongs to it. */
+/** A task has either a `run` function or a compiled `program`. The first argument may select one of its subcommands. */
 const tasks = {
   build: { about: 'install packages and compile', run: async () => 0 },
   dev: {
     about: 'a cluster of three processes on this machine',
-    run: (args) => enter('holdfast/main.js', ['dev', ...args]),
+    run: (args) => runInProcess('holdfast/main.js', ['dev', ...args]),
   },
   docs: { about: 'generate the API reference in docs/reference/api', run: (args) => run(process.execPath, [join(root, 'node_modules/typedoc/bin/typedoc'), ...args], { cwd: root }) }, test: { about: 'run a tier of tests (unit, default, all, full); further arguments go to Vitest', run: (args) => test({ root, args }) },
   verify: {
@@ -28,12 +28,12 @@ const tasks = {
   demo: {
     about: 'import real data while nodes are killed',
     program: 'bench/cluster/demo.js',
-    more: {
+    subcommands: {
       counter: { about: 'an example: visits counted behind HTTP', program: 'examples/run.js', args: ['counter'] },
       cards: { about: 'an example: a card game of entities, in the browser', program: 'examples/cards/main.js' },
       cart: { about: 'an example: carts and orders', program: 'examples/run.js', args: ['cart'] },
       sellers: {
-        about: 'an example: runs of a workflow to look at and repair in the console',
+        about: 'an example: workflow runs to inspect and repair in the console',
         program: 'examples/workflows/demo.js',
       },
       sessions: { about: 'an example: sessions of a web server', program: 'examples/run.js', args: ['sessions'] },
@@ -42,7 +42,7 @@ const tasks = {
   bench: {
     about: 'throughput and latency',
     program: 'bench/main.js',
-    more: {
+    subcommands: {
       entities: { about: 'entities beside plain puts and stateless code', program: 'bench/app/entities.js' },
       workflows: { about: 'runs per second, and a million open ones', program: 'bench/app/workflows.js' },
       flux: { about: "Flux's benchmark graphs, calm and under kills", program: 'bench/app/flux.js' },
@@ -60,23 +60,23 @@ const tasks = {
     },
   },
   sim: {
-    about: 'the simulated cluster, one run per seed',
+    about: 'deterministic simulation of a cluster under faults, one run per seed',
     program: 'test/sim/run.js',
-    more: {
+    subcommands: {
       quiescence: { about: 'every interleaving of messages and faults in a quiescent range', program: 'test/store/raft/quiescence/run.js' },
       entities: { about: 'entities under faults of hosts and nodes', program: 'test/sim/entities/run.js' },
       workflows: {
-        about: 'random graphs against an oracle, and a consumer, under the same faults',
+        about: 'random workflows and a consumer under faults of hosts and nodes',
         program: 'test/sim/workflows/run.js',
       },
-      recovery: { about: 'majorities that are lost for good, and recovered', program: 'test/sim/recovery/run.js' },
+      recovery: { about: 'recovery from the permanent loss of a majority', program: 'test/sim/recovery/run.js' },
       mutants: { about: 'applies known bugs, and shows which tests detect each', program: 'test/mutants/run.js' },
     },
   },
   jepsen: {
     about: "real processes under faults, with a check of the clients' history",
     program: `${BLACK_BOXES}/jepsen.js`,
-    more: {
+    subcommands: {
       soak: {
         about: 'an hour of such runs with random workloads and faults',
         program: `${BLACK_BOXES}/jepsen-soak.js`,
@@ -91,32 +91,32 @@ const tasks = {
 }
 
 /** Starts the program of a task, or the one selected by the first argument. */
-async function start({ run, program, more = {} }, [first, ...rest]) {
+async function start({ run, program, subcommands = {} }, [first, ...rest]) {
   if (run !== undefined) return run(first === undefined ? [] : [first, ...rest])
-  if (first !== undefined && Object.hasOwn(more, first)) {
-    const { program: named, args = [] } = more[first]
-    return enter(named, [...args, ...rest])
+  if (first !== undefined && Object.hasOwn(subcommands, first)) {
+    const { program: subprogram, args = [] } = subcommands[first]
+    return runInProcess(subprogram, [...args, ...rest])
   }
-  if (['-h', '--help'].includes(first) && rest.length === 0) tellMore(more)
-  return enter(program, first === undefined ? [] : [first, ...rest])
+  if (['-h', '--help'].includes(first) && rest.length === 0) printSubcommands(subcommands)
+  return runInProcess(program, first === undefined ? [] : [first, ...rest])
 }
 
-function tellMore(more) {
-  const rows = Object.entries(more).map(([name, { about }]) => `  ${name.padEnd(16)} ${about}`)
+function printSubcommands(subcommands) {
+  const rows = Object.entries(subcommands).map(([name, { about }]) => `  ${name.padEnd(16)} ${about}`)
   if (rows.length > 0) console.log(`subcommands after --, each with its own --help:\n${rows.join('\n')}\n`)
 }
 
 /** Runs a compiled program in this process, so that it gets signals and the terminal directly and sets the exit code. */
-async function enter(program, args) {
-  if (process.env.npm_lifecycle_event !== undefined) endWithParent()
+async function runInProcess(program, args) {
+  if (process.env.npm_lifecycle_event !== undefined) exitWithParent()
   const path = join(root, 'dist', program)
   process.argv = [process.argv[0], path, ...args]
   await import(pathToFileURL(path).href)
   return null
 }
 
-/** If npm is killed it does not notify its children: without this a cluster would keep running. */
-function endWithParent() {
+/** Exits when the parent does. A killed npm does not signal its children, so a cluster would otherwise keep running. */
+function exitWithParent() {
   const parent = process.ppid
   const watch = setInterval(() => {
     if (process.ppid === parent) return

@@ -10,7 +10,7 @@ import { root } from './project.js'
 const run = promisify(execFile)
 const mutants = readMutants(join(root, 'test', 'mutants'))
 
-describe('a planted bug', () => {
+describe('a mutant', () => {
   it.each(mutants.map((mutant) => [mutant.name, mutant.path]))('%s still applies to the sources', async (_, path) => {
     // Ignores a git checkout that contains this folder.
     const env = { ...process.env, GIT_CEILING_DIRECTORIES: dirname(root) }
@@ -20,11 +20,11 @@ describe('a planted bug', () => {
   it('still compiles', async () => {
     const copy = new WorkingCopy(root)
     onTestFinished(() => copy.remove())
-    for (const round of rounds()) expect.soft(await copy.plant(...round)).toBeNull()
+    for (const round of rounds()) expect.soft(await copy.apply(...round)).toBeNull()
   })
 })
 
-/** Bugs in different files are planted together. */
+/** Groups mutants that patch different files, so that one compilation checks a whole group. */
 function rounds(): Mutant[][] {
   const filesOf = ({ path }: Mutant): string[] => readFileSync(path, 'utf8').match(/^\+\+\+ .*/gm) ?? []
   const all: Mutant[][] = []

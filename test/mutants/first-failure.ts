@@ -1,5 +1,5 @@
 import fc from 'fast-check'
 
-// Loaded before the tests that run with a planted bug: finding the smallest failing case of a property would take
-// minutes and is not needed.
+// A Vitest setup file for runs against a mutant. It turns off fast-check's shrinking, which can take minutes, because
+// only the fact that a property fails matters here.
 fc.configureGlobal({ endOnFailure: true })

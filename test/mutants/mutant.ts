@@ -2,39 +2,53 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import type { SuiteName } from '../sim/entities/seeds.js'
 
-const SIMULATIONS = [
-  ['workflows', /^\+{3} b\/src\/(flow|consumer|host\/runs|host\/consumers|entity\/summary)\b/m],
-  ['entities', /^\+{3} b\/src\/(entity|host)\//m],
+/** Maps the files that a patch changes to the app simulation that runs them. The first match wins. */
+const APP_SIMULATIONS = [
+  ['workflows', /^\+{3} b\/src\/app\/(workflow|consumer|host\/runs|host\/consumers|entity\/shard-summary)\b/m],
+  ['entities', /^\+{3} b\/src\/app\//m],
 ] as const
 
-/** A bug that is planted on purpose: a patch for the sources with a header that describes it. */
+/** A deliberate bug that the tests must detect: a patch to the sources, preceded by `# field: value` header lines. */
 export interface Mutant {
   readonly name: string
   /** The rule that the bug breaks. */
   readonly breaks: string
   /** A real problem of this kind, or its consequence. */
   readonly standsFor: string
-  /** For code above the store, which none of its tests runs: the simulation that does. */
+  /** The app simulation that runs the patched code, or undefined for a bug in the store. */
   readonly simulation: SuiteName | undefined
+  /** A seed known to detect the bug, from the optional header `# quick: seed N`. `--quick` runs only such mutants. */
+  readonly quickSeed: number | null
   /** Path of the patch. */
   readonly path: string
 }
 
-/** All patches of a folder, by name. Throws if one lacks its header. */
+/** Reads all patches in a folder, sorted by name. Throws if a header is incomplete or invalid. */
 export function readMutants(folder: string): readonly Mutant[] {
   const names = readdirSync(folder).filter((name) => name.endsWith('.patch'))
-  return names.sort().map((file) => readMutant(join(folder, file)))
+  return names.sort().map((file) => parseMutant(join(folder, file), readFileSync(join(folder, file), 'utf8')))
 }
 
-function readMutant(path: string): Mutant {
-  const text = readFileSync(path, 'utf8')
-  const said = (what: string): string => {
-    const found = text.match(new RegExp(`^# ${what}: (.+)$`, 'm'))?.[1]
-    if (found === undefined) throw new Error(`${path} has no line '# ${what}: …'`)
-    return found
+/** Parses `text`, the content of the patch at `path`. */
+export function parseMutant(path: string, text: string): Mutant {
+  const optional = (field: string) => text.match(new RegExp(`^# ${field}: (.+)$`, 'm'))?.[1]
+  const required = (field: string): string => {
+    const value = optional(field)
+    if (value === undefined) throw new Error(`${path} has no line '# ${field}: …'`)
+    return value
   }
   const name = basename(path, '.patch')
-  if (said('name') !== name) throw new Error(`${path} calls itself ${said('name')}`)
-  const simulation = SIMULATIONS.find(([, files]) => files.test(text))?.[0]
-  return { name, breaks: said('breaks'), standsFor: said('stands for'), simulation, path }
+  if (required('name') !== name) throw new Error(`${path} has the name '${required('name')}'; expected '${name}'`)
+  const quick = optional('quick')
+  if (quick !== undefined && !/^seed \d+$/.test(quick)) {
+    throw new Error(`${path} has the line '# quick: ${quick}'; expected '# quick: seed N'`)
+  }
+  return {
+    name,
+    breaks: required('breaks'),
+    standsFor: required('stands for'),
+    simulation: APP_SIMULATIONS.find(([, files]) => files.test(text))?.[0],
+    quickSeed: quick === undefined ? null : Number(quick.slice('seed '.length)),
+    path,
+  }
 }

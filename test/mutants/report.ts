@@ -1,56 +1,58 @@
 import Table from 'cli-table3'
-import type { Hunt } from './hunt.js'
+import type { DetectionSearch } from './detection.js'
 import type { Mutant } from './mutant.js'
 
-/** Proportion of the planted bugs that must be detected. */
-export const BAR = 0.9
+/** The share of mutants that must be detected, except with `--quick`, which requires all. */
+export const DETECTION_RATE_MIN = 0.9
 
-/** The result for one bug: tested, or not even planted. */
-export type Row =
-  | { readonly mutant: Mutant; readonly hunt: Hunt; readonly failure?: never }
-  | { readonly mutant: Mutant; readonly failure: string; readonly hunt?: never }
+/** The result for one mutant. `failure` is set if its patch did not apply or compile. */
+export type MutantResult =
+  | { readonly mutant: Mutant; readonly search: DetectionSearch; readonly failure?: never }
+  | { readonly mutant: Mutant; readonly failure: string; readonly search?: never }
 
-const SAID_CHARACTERS = 100
+const CELL_LENGTH_MAX = 100
 
-export function lineOf({ mutant, hunt, failure }: Row): string {
+export function formatResult({ mutant, search, failure }: MutantResult): string {
   if (failure !== undefined) return `${mutant.name}: ${failure}`
-  const { caught, seeds, ms } = hunt
+  const { detection, seeds, ms } = search
   const effort = `after ${seeds} seeds, ${(ms / 1_000).toFixed(0)} s`
-  if (caught === null) return `${mutant.name}: not detected ${effort}`
-  return `${mutant.name}: ${caught.by}, ${caught.where}, ${effort}: ${caught.said}`
+  if (detection === null) return `${mutant.name}: not detected ${effort}`
+  return `${mutant.name}: ${detection.by}, ${detection.where}, ${effort}: ${detection.message}`
 }
 
-export function tableOf(rows: readonly Row[]): string {
+export function formatTable(rows: readonly MutantResult[]): string {
   const table = new Table({
     head: ['mutant', 'detected by', 'seeds', 's', 'error'],
     style: { head: [], border: [] },
   })
-  for (const { mutant, hunt, failure } of rows) {
+  for (const { mutant, search, failure } of rows) {
     if (failure !== undefined) {
-      table.push([mutant.name, 'not applied', '', '', short(failure)])
+      table.push([mutant.name, 'not applied', '', '', truncate(failure)])
       continue
     }
-    const { caught, seeds, ms } = hunt
+    const { detection, seeds, ms } = search
     const by =
-      caught === null ? 'nothing' : caught.by === 'seed' ? caught.where : `${caught.by}: ${short(caught.where)}`
-    table.push([mutant.name, by, String(seeds), (ms / 1_000).toFixed(0), short(caught?.said ?? '')])
+      detection === null ? 'nothing' : detection.by === 'seed' ? detection.where : `${detection.by}: ${truncate(detection.where)}`
+    table.push([mutant.name, by, String(seeds), (ms / 1_000).toFixed(0), truncate(detection?.message ?? '')])
   }
   return table.toString()
 }
 
-export function verdictOf(rows: readonly Row[]): { readonly isGood: boolean; readonly text: string } {
-  const unplanted = rows.filter(({ failure }) => failure !== undefined)
-  const missed = rows.filter(({ hunt }) => hunt?.caught === null)
-  const caught = rows.length - unplanted.length - missed.length
-  const isGood = unplanted.length === 0 && caught >= BAR * rows.length
-  const names = (of: readonly Row[]) => of.map(({ mutant }) => mutant.name).join(', ')
-  const lines = [`${caught} of ${rows.length} mutants detected; at least ${Math.ceil(BAR * rows.length)} must be`]
+/** The run passes if there are mutants, all of them apply and compile, and at least `requiredRate` are detected. */
+export function verdictOf(rows: readonly MutantResult[], requiredRate: number): { readonly hasPassed: boolean; readonly text: string } {
+  const broken = rows.filter(({ failure }) => failure !== undefined)
+  const missed = rows.filter(({ search }) => search?.detection === null)
+  const detected = rows.length - broken.length - missed.length
+  const hasPassed = rows.length > 0 && broken.length === 0 && detected >= requiredRate * rows.length
+  const names = (subset: readonly MutantResult[]) => subset.map(({ mutant }) => mutant.name).join(', ')
+  const lines = [`${detected} of ${rows.length} mutants detected; at least ${Math.ceil(requiredRate * rows.length)} must be`]
+  if (rows.length === 0) lines.push("no mutants were selected; --quick needs patches with a '# quick: seed N' line")
   if (missed.length > 0) lines.push(`not detected: ${names(missed)}`)
-  if (unplanted.length > 0) lines.push(`patches that no longer apply or compile: ${names(unplanted)}`)
-  return { isGood, text: lines.join('\n') }
+  if (broken.length > 0) lines.push(`patches that no longer apply or compile: ${names(broken)}`)
+  return { hasPassed, text: lines.join('\n') }
 }
 
-function short(text: string): string {
+function truncate(text: string): string {
   const line = text.split('\n', 1)[0]!
-  return line.length <= SAID_CHARACTERS ? line : `${line.slice(0, SAID_CHARACTERS - 1)}…`
+  return line.length <= CELL_LENGTH_MAX ? line : `${line.slice(0, CELL_LENGTH_MAX - 1)}…`
 }

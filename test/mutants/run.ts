@@ -2,29 +2,31 @@ import { availableParallelism } from 'node:os'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
-import { hunt } from './hunt.js'
+import { findDetection } from './detection.js'
 import { type Mutant, readMutants } from './mutant.js'
-import { blackBox } from './parts.js'
-import { BAR, lineOf, type Row, tableOf, verdictOf } from './report.js'
-import { SavedHunts } from './saved.js'
+import { blackBox } from './test-suites.js'
+import { DETECTION_RATE_MIN, formatResult, type MutantResult, formatTable, verdictOf } from './report.js'
+import { SavedResults } from './saved-results.js'
 import { WorkingCopy } from './working-copy.js'
 
-const usage = `usage: npm run sim -- mutants [--only NAME,…] [--seeds N] [--seeds-only] [--jobs N] [--soak] [--save FILE]
-  Applies known bugs, one after the other, to a copy of this checkout, and shows which tests detect each: first some simulated seeds, then
-  scenarios, properties and exhaustive tests, then the other seeds. Fails if less than ${BAR * 100} % are detected, or a patch no longer applies.
-  Bugs in entities, workflows and consumers get only the seeds of their own simulation.
-  --only NAME,…  only these bugs
-  --seeds N      only the first N seeds of the list that every build runs (default: all)
-  --seeds-only   no other tests: shows what random simulation finds by itself
-  --tests PART,… only the tests with one of these in their paths
-  --jobs N       number of processes that run seeds (default: one per core)
-  --soak         tests with real processes, too, if nothing else detects a bug
-  --save FILE    stores the results in FILE; those that it already has for the same patch and sources are not repeated
-  --list         list and describe all bugs`
+const usage = `usage: npm run sim -- mutants [--quick] [--only NAME,…] [--seeds N] [--seeds-only] [--jobs N] [--soak] [--save FILE]
+  Applies each mutant (a known bug) to a copy of this checkout, and reports the first test that detects it. Tries a few simulation seeds,
+  then scenario, property and exhaustive tests, then the remaining seeds. Mutants in src/app face only the entity or workflow simulation.
+  Fails if fewer than ${DETECTION_RATE_MIN * 100} % are detected, or if a patch no longer applies or compiles.
+  --quick         only mutants with a '# quick: seed N' header line; tries that seed first, and requires all to be detected
+  --only NAME,…   only these mutants
+  --seeds N       only the first N of the simulation's CI seeds (default: all)
+  --seeds-only    skip the other tests, to show what random simulation finds by itself
+  --tests TEXT,…  only test files whose path contains one of these strings
+  --jobs N        number of processes that run seeds (default: one per core)
+  --soak          also run tests with real processes if nothing else detects a mutant
+  --save FILE     save the results in FILE, and reuse those for unchanged patches and sources
+  --list          describe all mutants`
 
 const root = dirname(dirname(dirname(dirname(fileURLToPath(import.meta.url)))))
 const { values } = parseArgs({
   options: {
+    quick: { type: 'boolean', default: false },
     only: { type: 'string' },
     seeds: { type: 'string' },
     'seeds-only': { type: 'boolean', default: false },
@@ -40,45 +42,48 @@ const { values } = parseArgs({
 process.exitCode = await main()
 
 async function main(): Promise<number> {
-  if (values.help) return say(usage)
+  if (values.help) return print(usage)
   const all = readMutants(join(root, 'test', 'mutants'))
-  if (values.list) return say(all.map(describe).join('\n'))
-  const chosen = values.only === undefined ? all : named(all, values.only.split(','))
-  const saved = values.save === undefined ? null : new SavedHunts({ path: values.save, root, volume: volume() })
+  if (values.list) return print(all.map(describe).join('\n'))
+  const requested = values.only === undefined ? all : selectByName(all, values.only.split(','))
+  const chosen = values.quick ? requested.filter(({ quickSeed }) => quickSeed !== null) : requested
+  const saved = values.save === undefined ? null : new SavedResults({ path: values.save, root, testSelection: testSelection() })
   const copy = new WorkingCopy(root)
   try {
-    const rows: Row[] = []
+    const rows: MutantResult[] = []
     for (const mutant of chosen) {
-      const known = saved?.find(mutant) ?? null
-      const row = known === null ? await rowOf(copy, mutant) : { mutant, hunt: known }
-      if (known === null && row.hunt !== undefined) saved?.add(mutant, row.hunt)
+      const cached = saved?.find(mutant) ?? null
+      const row = cached === null ? await testMutant(copy, mutant) : { mutant, search: cached }
+      if (cached === null && row.search !== undefined) saved?.add(mutant, row.search)
       rows.push(row)
-      say(lineOf(row))
+      print(formatResult(row))
     }
-    say(tableOf(rows))
-    const verdict = verdictOf(rows)
-    say(verdict.text)
-    return verdict.isGood ? 0 : 1
+    print(formatTable(rows))
+    const verdict = verdictOf(rows, values.quick ? 1 : DETECTION_RATE_MIN)
+    print(verdict.text)
+    return verdict.hasPassed ? 0 : 1
   } finally {
     copy.remove()
   }
 }
 
-function volume(): string {
-  return `${values.seeds ?? 'all'} seeds${values['seeds-only'] ? ' only' : values.tests}${values.soak ? ', soak' : ''}`
+/** Describes which tests this run tries. A saved "not detected" is only reused for the same selection. */
+function testSelection(): string {
+  return `${values.seeds ?? 'all'} seeds${values['seeds-only'] ? ' only' : values.tests}${values.soak ? ', soak' : ''}${values.quick ? ', quick' : ''}`
 }
 
-async function rowOf(copy: WorkingCopy, mutant: Mutant): Promise<Row> {
-  const failure = await copy.plant(mutant)
+async function testMutant(copy: WorkingCopy, mutant: Mutant): Promise<MutantResult> {
+  const failure = await copy.apply(mutant)
   if (failure !== null) return { mutant, failure }
-  const jobs = values.jobs === undefined ? availableParallelism() : wholeNumber('jobs', values.jobs)
-  const seeds = values.seeds === undefined ? null : wholeNumber('seeds', values.seeds)
+  const jobs = values.jobs === undefined ? availableParallelism() : parseInteger('jobs', values.jobs)
+  const seeds = values.seeds === undefined ? null : parseInteger('seeds', values.seeds)
   const soak = values.soak ? blackBox : []
   const options = { folder: copy.folder, jobs, seeds, tests: values['seeds-only'] ? [] : values.tests.split(','), soak }
-  return { mutant, hunt: await hunt({ ...options, simulation: mutant.simulation }) }
+  const firstSeed = values.quick ? mutant.quickSeed : null
+  return { mutant, search: await findDetection({ ...options, firstSeed, simulation: mutant.simulation }) }
 }
 
-function named(all: readonly Mutant[], names: readonly string[]): readonly Mutant[] {
+function selectByName(all: readonly Mutant[], names: readonly string[]): readonly Mutant[] {
   return names.map((name) => {
     const found = all.find((mutant) => mutant.name === name)
     if (found === undefined)
@@ -91,13 +96,13 @@ function describe({ name, breaks, standsFor }: Mutant): string {
   return `${name}\n  breaks: ${breaks}\n  stands for: ${standsFor}`
 }
 
-function wholeNumber(name: string, text: string): number {
+function parseInteger(name: string, text: string): number {
   const number = Number(text)
-  if (!Number.isSafeInteger(number) || number < 0) throw new Error(`--${name} takes a whole number, not '${text}'`)
+  if (!Number.isSafeInteger(number) || number < 0) throw new Error(`--${name} is '${text}'; expected a non-negative integer`)
   return number
 }
 
-function say(text: string): 0 {
+function print(text: string): 0 {
   console.log(text)
   return 0
 }

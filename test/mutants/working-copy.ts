@@ -3,14 +3,14 @@ import { cpSync, existsSync, mkdirSync, mkdtempSync, rmSync, symlinkSync } from 
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import type { Mutant } from './mutant.js'
-import { runNode } from './program.js'
+import { runNode } from './run-node.js'
 
 const BUILD_MS_MAX = 600_000
 
-/** A copy of the checkout with its compiled files, in which bugs are planted. Compilation is incremental. */
+/** A temporary copy of the checkout to which mutants are applied. It includes the build output, so it compiles quickly. */
 export class WorkingCopy {
   readonly folder: string
-  readonly #planted: Mutant[] = []
+  readonly #applied: Mutant[] = []
 
   /** Copies all tracked files of `root` in their present state, and the compiled files. */
   constructor(root: string) {
@@ -28,13 +28,13 @@ export class WorkingCopy {
     symlinkSync(join(root, 'node_modules'), join(this.folder, 'node_modules'))
   }
 
-  /** Plants these bugs instead of the last ones, and compiles. Null: it succeeded; otherwise the error. */
-  async plant(...mutants: readonly Mutant[]): Promise<string | null> {
-    for (const planted of this.#planted.splice(0).reverse()) this.#apply(planted, '--reverse')
+  /** Reverts the previous mutants, applies these and compiles. Returns null on success, otherwise the error text. */
+  async apply(...mutants: readonly Mutant[]): Promise<string | null> {
+    for (const applied of this.#applied.splice(0).reverse()) this.#gitApply(applied, '--reverse')
     try {
       for (const mutant of mutants) {
-        this.#apply(mutant)
-        this.#planted.push(mutant)
+        this.#gitApply(mutant)
+        this.#applied.push(mutant)
       }
     } catch (error) {
       return `does not apply: ${String((error as { stderr?: unknown }).stderr ?? error).trim()}`
@@ -42,18 +42,18 @@ export class WorkingCopy {
     const tsc = join(this.folder, 'node_modules', 'typescript-native', 'bin', 'tsc')
     const rolldown = join(this.folder, 'node_modules', 'rolldown', 'bin', 'cli.mjs')
     for (const args of [
-      // A bug often leaves something unused.
+      // A mutant often leaves a variable unused.
       [tsc, '-p', '.', '--noUnusedLocals', 'false', '--noUnusedParameters', 'false'],
       [rolldown, '-c'],
     ]) {
-      const { code, output } = await runNode(args, { cwd: this.folder, msMax: BUILD_MS_MAX })
+      const { code, output } = await runNode(args, { cwd: this.folder, timeoutMs: BUILD_MS_MAX })
       if (code !== 0) return `does not compile: ${output.trim().slice(0, 1_000)}`
     }
     return null
   }
 
-  #apply({ path }: Mutant, ...flags: readonly string[]): void {
-    // Ignores a git checkout that contains the temporary folder.
+  #gitApply({ path }: Mutant, ...flags: readonly string[]): void {
+    // Stop git from using a repository that happens to contain the temporary folder.
     const env = { ...process.env, GIT_CEILING_DIRECTORIES: dirname(this.folder) }
     execFileSync('git', ['apply', ...flags, path], { cwd: this.folder, env, stdio: 'pipe' })
   }

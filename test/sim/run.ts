@@ -7,9 +7,9 @@ import { describePlan } from '../../src/testing/simulator/plans/fault-plan.js'
 import { formatPlanFile, parsePlanFile } from './runner/plan-file.js'
 import { planForSeed } from '../../src/testing/simulator/simulation.js'
 import { runAllScenarios, runCi } from './runner/ci.js'
-import { type Job, type Outcome, seedsFrom } from './runner/jobs.js'
+import { type SimJob, type SimOutcome, seedsFrom } from './runner/jobs.js'
 import { runJobs } from './runner/pool.js'
-import { coverageOf, coverageText, limitsMetBy, limitsText, lineOf, summaryOf } from './runner/report.js'
+import { coverageOf, formatCoverage, totalLimitHits, formatLimitHits, formatOutcome, formatSummary } from './runner/report.js'
 import { runJob } from './runner/run-job.js'
 
 const usage = `usage: npm run sim -- [--seed N | --plan FILE | --seeds COUNT --from SEED --minutes M | --ci]
@@ -18,15 +18,14 @@ const usage = `usage: npm run sim -- [--seed N | --plan FILE | --seeds COUNT --f
   --plan FILE    run the plan in a file
   --seeds COUNT  run this many seeds, on all cores
   --from SEED    the first of them (default 1)
-  --moves        only seeds with random orders, drains, and nodes that join and leave
+  --moves        only seeds with random placement operations, drains, and nodes that join and leave
   --minutes M    start no more seeds after this time
-  --ci           run what every build runs: a fixed list of seeds with minimum counts for each fault, some seeds twice,
-                 and some new seeds, whose failures are only reported
+  --ci           run a fixed list of seeds, and fail unless they cover every fault and limit and are deterministic
   --scenarios    run a directed scenario for each fault in each phase
   --jobs N       number of processes (default: one per core)
   --coverage     print how often each fault took effect in each phase, and how often each limit was reached
   --save FILE    write the plan of the seed to a file
-  --out DIR      directory for reduced plans of failed runs (default dist/sim)
+  --out DIR      directory for shrunk plans of failed runs (default dist/sim)
   --verbose      print the plan of the run`
 
 const { values } = parseArgs({
@@ -48,64 +47,64 @@ const { values } = parseArgs({
   },
 })
 
-const began = performance.now()
-const processes = values.jobs === undefined ? availableParallelism() : numberOf('jobs', values.jobs)
+const startMs = performance.now()
+const processes = values.jobs === undefined ? availableParallelism() : parseInteger('jobs', values.jobs)
 process.exitCode = await main()
 
 async function main(): Promise<number> {
-  if (values.help) return say(usage)
+  if (values.help) return print(usage)
   if (values.ci) return runCi({ processes, shrinkTo: values.out })
   if (values.scenarios) return runAllScenarios({ processes, shrinkTo: values.out })
   if (values.seeds !== undefined || values.minutes !== undefined) return runMany()
-  const job: Job =
-    values.plan === undefined ? { seed: numberOf('seed', values.seed ?? values.from) } : readPlan(values.plan)
+  const job: SimJob =
+    values.plan === undefined ? { seed: parseInteger('seed', values.seed ?? values.from) } : readPlan(values.plan)
   const plan = job.plan ?? planForSeed(job)
   if (values.save !== undefined) save(values.save, formatPlanFile({ seed: job.seed, plan }))
-  if (values.verbose) say(describePlan(plan))
+  if (values.verbose) print(describePlan(plan))
   return runOne({ ...job, shrinkTo: values.out })
 }
 
-async function runOne(job: Job): Promise<number> {
-  // Optimisation pays off for many seeds, but not for one.
+async function runOne(job: SimJob): Promise<number> {
+  // V8's default optimisation settings only pay off over many seeds.
   tuneForBatchRun()
   const outcome = await runJob(job)
-  show(outcome)
+  printOutcome(outcome)
   return finish([outcome])
 }
 
 async function runMany(): Promise<number> {
-  const seeds = seedsFrom(numberOf('from', values.from), values.moves ? (seed) => planForSeed({ seed }) : null)
-  const count = values.seeds === undefined ? Number.POSITIVE_INFINITY : numberOf('seeds', values.seeds)
-  const msMax = values.minutes === undefined ? Number.POSITIVE_INFINITY : numberOf('minutes', values.minutes) * 60_000
-  const outcomes: Outcome[] = []
-  function* jobs(): Generator<Job> {
-    for (let at = 0; at < count && performance.now() - began < msMax; at++) {
+  const seeds = seedsFrom(parseInteger('from', values.from), values.moves ? (seed) => planForSeed({ seed }) : null)
+  const count = values.seeds === undefined ? Number.POSITIVE_INFINITY : parseInteger('seeds', values.seeds)
+  const budgetMs = values.minutes === undefined ? Number.POSITIVE_INFINITY : parseInteger('minutes', values.minutes) * 60_000
+  const outcomes: SimOutcome[] = []
+  function* jobs(): Generator<SimJob> {
+    for (let at = 0; at < count && performance.now() - startMs < budgetMs; at++) {
       yield { seed: seeds.next().value, shrinkTo: values.out }
     }
   }
   await runJobs({
     processes,
     jobs: jobs(),
-    ended: (outcome) => {
+    onOutcome: (outcome) => {
       outcomes.push(outcome)
-      show(outcome)
+      printOutcome(outcome)
     },
   })
   return finish(outcomes)
 }
 
-function finish(outcomes: readonly Outcome[]): number {
-  say(summaryOf(outcomes, performance.now() - began))
-  if (values.coverage) say(`${coverageText(coverageOf(outcomes))}\n${limitsText(limitsMetBy(outcomes))}`)
+function finish(outcomes: readonly SimOutcome[]): number {
+  print(formatSummary(outcomes, performance.now() - startMs))
+  if (values.coverage) print(`${formatCoverage(coverageOf(outcomes))}\n${formatLimitHits(totalLimitHits(outcomes))}`)
   return outcomes.some(({ violation }) => violation !== null) ? 1 : 0
 }
 
-function show(outcome: Outcome): void {
-  say(lineOf(outcome))
-  if (outcome.violation !== null) say(outcome.report)
+function printOutcome(outcome: SimOutcome): void {
+  print(formatOutcome(outcome))
+  if (outcome.violation !== null) print(outcome.report)
 }
 
-function say(text: string): 0 {
+function print(text: string): 0 {
   console.log(text)
   return 0
 }
@@ -124,9 +123,9 @@ function save(path: string, text: string): void {
   writeFileSync(path, text)
 }
 
-function numberOf(name: string, text: string): number {
+function parseInteger(name: string, text: string): number {
   const number = Number(text)
   if (Number.isSafeInteger(number) && number >= 0) return number
-  console.error(`--${name} takes a whole number, not '${text}'\n${usage}`)
+  console.error(`--${name} is '${text}'; expected a non-negative integer\n${usage}`)
   process.exit(2)
 }

@@ -7,9 +7,9 @@ export class ConditionVariable {
   }
 
   /** Resolves with the first result that is neither null nor false. */
-  async until<Value>(look: () => Value | null): Promise<Value> {
+  async until<Value>(check: () => Value | null): Promise<Value> {
     for (;;) {
-      const value = look()
+      const value = check()
       if (value !== null && value !== false) return value
       await new Promise<void>((resolve) => this.#waiting.push(resolve))
     }

@@ -1,15 +1,17 @@
-/** Interval between two attempts, so that a busy machine can make progress. */
-const ASK_EVERY_MS = 20
+/** The pause between attempts, which lets a busy machine make progress. */
+const POLL_INTERVAL_MS = 20
 
 /**
- * Repeats the call until the result is neither null nor false. Use it only for states that must be polled, such as a
- * node's status or the end of another process. For events in this process use condition-variable.ts. The interval does
- * not affect the result of a test; the time limit is vitest's.
+ * Calls `attempt` until it returns something other than null or false, and resolves to that. Only the test's own
+ * timeout limits the wait.
+ *
+ * Use this only for state that must be polled, such as a node's status. For events in this process, use
+ * `ConditionVariable`.
  */
 export async function eventually<Value>(attempt: () => Promise<Value | null> | Value | null): Promise<Value> {
   for (;;) {
     const value = await attempt()
     if (value !== null && value !== false) return value
-    await new Promise((resolve) => setTimeout(resolve, ASK_EVERY_MS))
+    await new Promise((resolve) => setTimeout(resolve, POLL_INTERVAL_MS))
   }
 }

@@ -4,19 +4,19 @@ import { pathToFileURL } from 'node:url'
 import { generate } from './generate.mjs'
 import { runOrExit } from './processes.mjs'
 
-const OUTPUT_ENDINGS = ['.d.ts', '.js.map', '.js']
+const OUTPUT_SUFFIXES = ['.d.ts', '.js.map', '.js']
 
 /** Compiles incrementally into dist, removes the output of deleted source files there, and bundles the command line tool. */
 export async function build(root) {
   await generate(root)
   pruneOrphans(root)
-  // The native compiler takes a tenth of the time; eslint still needs the other one.
+  // The native compiler is ten times faster. The `typescript` package remains for tools that need its API.
   const tsc = join(root, 'node_modules', 'typescript-native', 'bin', 'tsc')
   await runOrExit(process.execPath, [tsc, '-p', root], { cwd: root })
   // Throws if a call in proto/ declares no permission.
   const { declaredPermissions } = await import(pathToFileURL(join(root, 'dist/src/common/grpc/declared-permissions.js')))
   declaredPermissions()
-  // It lists its output files on standard output.
+  // Discard rolldown's stdout, which only lists the output files.
   const rolldown = join(root, 'node_modules', 'rolldown', 'bin', 'cli.mjs')
   await runOrExit(process.execPath, [rolldown, '-c'], { cwd: root, stdio: ['ignore', 'ignore', 'inherit'] })
 }
@@ -25,10 +25,10 @@ function pruneOrphans(root) {
   const dist = join(root, 'dist')
   if (!existsSync(dist)) return
   for (const entry of readdirSync(dist, { recursive: true, withFileTypes: true })) {
-    const ending = OUTPUT_ENDINGS.find((candidate) => entry.name.endsWith(candidate))
-    if (!entry.isFile() || ending === undefined || entry.parentPath === join(dist, 'holdfast')) continue
+    const suffix = OUTPUT_SUFFIXES.find((candidate) => entry.name.endsWith(candidate))
+    if (!entry.isFile() || suffix === undefined || entry.parentPath === join(dist, 'holdfast')) continue
     const output = join(entry.parentPath, entry.name)
-    const source = join(root, `${relative(dist, output).slice(0, -ending.length)}.ts`)
+    const source = join(root, `${relative(dist, output).slice(0, -suffix.length)}.ts`)
     if (!existsSync(source)) rmSync(output)
   }
 }

@@ -4,16 +4,16 @@ import { basename, join } from 'node:path'
 import { runOrExit } from './processes.mjs'
 
 /**
- * Installs the packages of the lock file, unless a stamp shows that exactly this was installed for this version of Node
- * and platform. Not done by npm's pre-scripts, as the user's setting `ignore-scripts` disables those.
+ * Runs `npm ci`, unless a stamp file shows that this lock file is already installed for this Node version and platform.
+ * This is not an npm pre-script, because a user's `ignore-scripts` setting would disable that.
  */
 export async function install(root) {
   const stampFile = join(root, 'node_modules', '.holdfast-installed')
   const stamp = stampOf(root)
   if (existsSync(stampFile) && readFileSync(stampFile, 'utf8') === stamp) return
   console.error('installing packages (npm ci)')
-  const [command, ...first] = npm()
-  await runOrExit(command, [...first, 'ci', '--ignore-scripts', '--include=dev', '--no-audit', '--no-fund'], {
+  const [command, ...npmArgs] = npm()
+  await runOrExit(command, [...npmArgs, 'ci', '--ignore-scripts', '--include=dev', '--no-audit', '--no-fund'], {
     cwd: root,
   })
   writeFileSync(stampFile, stamp)
@@ -24,7 +24,7 @@ function stampOf(root) {
   return `${hash.digest('hex')} abi ${process.versions.modules} ${process.platform} ${process.arch}\n`
 }
 
-/** The npm that runs this process, if there is one: another may not be in the path. */
+/** Returns the command for npm. Prefers the npm that started this process, because there may be none on the PATH. */
 function npm() {
   const path = process.env.npm_execpath
   return path !== undefined && basename(path) === 'npm-cli.js' ? [process.execPath, path] : ['npm']

@@ -2,13 +2,13 @@ import { linkSync, mkdirSync, readFileSync, renameSync, rmSync, statSync, writeF
 import { dirname } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 
-// Process ids are reused, in containers soon, so an older lock counts as stale. No install or build takes longer than
-// this.
-const HELD_MS_MAX = 20 * 60_000
+// No install or build takes this long. An older lock is stale even if its process id exists, because ids are reused,
+// especially in containers.
+const LOCK_AGE_MS_MAX = 20 * 60_000
 
 /**
  * Runs `action` while holding a lock file with the id of this process. Waits for a running process that has the lock,
- * and takes it over from one that has ended.
+ * and takes it over from one that has exited.
  */
 export async function withLock(path, action) {
   mkdirSync(dirname(path), { recursive: true })
@@ -24,14 +24,14 @@ export async function withLock(path, action) {
 }
 
 async function acquire(path) {
-  const mine = `${path}.${process.pid}`
+  const tempPath = `${path}.${process.pid}`
   let announced = false
-  writeFileSync(mine, String(process.pid))
+  writeFileSync(tempPath, String(process.pid))
   try {
     for (;;) {
       // The link appears atomically, with the process id in the file.
-      if (tryLink(mine, path)) return
-      const holder = subjectOf(path)
+      if (tryLink(tempPath, path)) return
+      const holder = readHolderPid(path)
       if (holder !== null && !isHeld({ path, holder })) {
         removeStale({ path, holder })
         continue
@@ -41,7 +41,7 @@ async function acquire(path) {
       await sleep(200)
     }
   } finally {
-    rmSync(mine, { force: true })
+    rmSync(tempPath, { force: true })
   }
 }
 
@@ -55,7 +55,7 @@ function tryLink(from, to) {
   }
 }
 
-function subjectOf(path) {
+function readHolderPid(path) {
   try {
     return Number(readFileSync(path, 'utf8'))
   } catch (error) {
@@ -69,20 +69,20 @@ function subjectOf(path) {
  * new one.
  */
 function removeStale({ path, holder }) {
-  const aside = `${path}.stale.${process.pid}`
+  const stalePath = `${path}.stale.${process.pid}`
   try {
-    renameSync(path, aside)
+    renameSync(path, stalePath)
   } catch (error) {
     if (error.code === 'ENOENT') return
     throw error
   }
-  if (subjectOf(aside) !== holder) tryLink(aside, path)
-  rmSync(aside, { force: true })
+  if (readHolderPid(stalePath) !== holder) tryLink(stalePath, path)
+  rmSync(stalePath, { force: true })
 }
 
 function isHeld({ path, holder }) {
   const stat = statSync(path, { throwIfNoEntry: false })
-  return isAlive(holder) && (stat === undefined || Date.now() - stat.mtimeMs < HELD_MS_MAX)
+  return isAlive(holder) && (stat === undefined || Date.now() - stat.mtimeMs < LOCK_AGE_MS_MAX)
 }
 
 function isAlive(pid) {

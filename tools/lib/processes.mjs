@@ -32,7 +32,7 @@ export function run(command, args, options = {}) {
   })
 }
 
-/** Like `run`, but ends this process with the same code if the command fails. */
+/** Like `run`, but exits this process with the same code if the command fails. */
 export async function runOrExit(command, args, options) {
   const code = await run(command, args, options)
   if (code !== 0) process.exit(code)

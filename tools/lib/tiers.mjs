@@ -51,8 +51,8 @@ export const SLOW = [
 
   // These run the compiler, search exhaustively, or test the simulator itself.
   'test/conventions/docstring-examples.test.ts',
-  'test/sim/sim.test.ts',
-  'test/sim/state-guards.test.ts',
+  'test/sim/fault-plans/random-seeds.test.ts',
+  'test/sim/disk-faults/leveldb-safeguards.test.ts',
   'test/store/raft/quiescence/quiescence.test.ts',
   'test/store/storage/leveldb-files.test.ts',
   'test/testing/simulator/shrink.test.ts',

@@ -16,11 +16,11 @@ const checksFor = (updatesApi) => [
   { name: 'docstrings of the public API', script: 'typedoc/bin/typedoc', args: ['--emit', 'none'] },
 ]
 
-/** All checks that don't run the code. Runs all of them, then resolves to 1 if any has failed. */
+/** Implements `npm run verify`. Runs every static check, even after a failure, and resolves to the exit code. */
 export async function verify({ root, args }) {
   const [first, ...others] = args
   if (others.length > 0 || ![undefined, '--update-api'].includes(first)) {
-    console.error(`npm run verify: ${args.join(' ')}: expected nothing, or --update-api (rewrites docs/reference/api-reports)`)
+    console.error(`npm run verify: ${args.join(' ')}: expected no arguments, or --update-api (rewrites docs/reference/api-reports)`)
     return 2
   }
   const failed = []

@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { text } from 'node:stream/consumers'
 import { expect, test } from 'vitest'
-import { canContain, contained } from '../../support/contained.js'
+import { canUsePidNamespace, PID_NAMESPACE_PREFIX } from '../../support/pid-namespace.js'
 
 /** Runs a program that calls `killProcess`. Returns its output, and whether a signal ended it. */
 async function runAndKill(launcher: readonly string[]): Promise<{ out: string; isKilled: boolean }> {
@@ -24,9 +24,9 @@ test('killProcess ends the process immediately, without running more code', asyn
   expect(await runAndKill([])).toEqual({ out: 'false', isKilled: true })
 })
 
-test.skipIf(!canContain)(
+test.skipIf(!canUsePidNamespace)(
   'killProcess also ends PID 1 of a container, which ignores its own signals (needs root)',
   async () => {
-    expect(await runAndKill(contained)).toEqual({ out: 'true', isKilled: true })
+    expect(await runAndKill(PID_NAMESPACE_PREFIX)).toEqual({ out: 'true', isKilled: true })
   },
 )

@@ -3,7 +3,7 @@ import { parseArgs } from 'node:util'
 import { describePlan } from '../../../src/testing/simulator/plans/fault-plan.js'
 import { seedsFrom } from '../runner/jobs.js'
 import { runJobs } from '../runner/pool.js'
-import { totals, totalsText } from '../runner/report.js'
+import { totals, formatTotals } from '../runner/report.js'
 import type { EntityPlan } from './plan.js'
 import { type SuiteName, suites } from './seeds.js'
 import type { EntityJob, EntityOutcome } from './simulation.js'
@@ -65,7 +65,7 @@ async function main(suite: Suite): Promise<number> {
     program: suites[suite.name].program,
     processes: numberOf('jobs') ?? availableParallelism(),
     jobs: seeds.map((seed) => ({ seed, keepEvents: values.verbose ? EVENTS_KEPT : 0 })).values(),
-    ended: (outcome) => {
+    onOutcome: (outcome) => {
       outcomes.push(outcome)
       show(suite, outcome)
     },
@@ -73,7 +73,7 @@ async function main(suite: Suite): Promise<number> {
   const counts = totals(outcomes.map((outcome) => outcome.counts))
   const hits = totals(outcomes.map(({ limitsHit }) => limitsHit))
   const row = (name: string, times: unknown) => `${name.padEnd(20)}${String(times).padStart(9)}`
-  console.log(totalsText(counts))
+  console.log(formatTotals(counts))
   if (seeds.length > 1) {
     console.log([row('limit', 'times hit'), ...suite.limits.map((name) => row(name, hits.get(name) ?? 0))].join('\n'))
   }

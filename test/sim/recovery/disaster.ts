@@ -10,24 +10,29 @@ import { SimCluster } from '../../../src/testing/simulator/cluster.js'
 import { descriptorsOf } from '../../../src/testing/simulator/health.js'
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 
-/** Log messages of a node in the middle of a step. */
-const DELICATE = /^(a lost majority|replica removed|range recovered|split)/
-const SHAPES = [
+/** Matches what a node logs in the middle of a recovery step, which is the most dangerous time for a crash. */
+const RECOVERY_STEP_MESSAGE = /^(recovering from a lost majority|replica removed|range recovered|split)/
+const TOPOLOGIES = [
   { nodes: 3, replicas: 3 },
   { nodes: 5, replicas: 5 },
   { nodes: 5, replicas: 3 },
 ]
 
 /**
- * A cluster that splits, lags and replaces replicas loses most nodes of a range at a drawn moment, and is recovered while
- * the survivors lose power and the operator gives up now and then. Clients write all the time. `run` throws what is wrong.
+ * One randomised test of recovery from a lost majority.
+ *
+ * While ranges split, lag and replace replicas, a majority of one range's voters is lost for good. An operator then
+ * recovers the cluster, while survivors lose power and the command is sometimes interrupted. Clients write throughout.
+ * `run` rejects if a write is applied twice, is lost although a survivor had it, or is lost without being reported.
  */
 export class Disaster {
-  /** What this run has met. */
-  readonly met = new Set<string>()
+  /** The notable situations that occurred in this run, for the summary. */
+  readonly situations = new Set<string>()
   readonly #random: SeededRandom
   readonly #cluster: SimCluster
-  /** Each key is incremented by one call. Null: that was not acknowledged. */
+  /**
+   * The version at which each key was incremented, or null if that was not acknowledged. Each key gets only one call.
+   */
   readonly #versions = new Map<string, number | null>()
   #survivors: readonly number[] = []
   #crashesLeft = 0
@@ -38,60 +43,60 @@ export class Disaster {
     this.#random = random
     this.#cluster = new SimCluster({
       seed,
-      ...random.pick(SHAPES),
+      ...random.pick(TOPOLOGIES),
       syncMsMax: random.pick([1, 5, 20]),
       rare: { 'log cut early': random.pick([0, 1]), 'late checkpoint': 0.3, 'early sync': 0.01 },
       logger: {
         log: (level, message, fields) => {
           logger?.log(level, message, { ms: this.#cluster.nowMs, ...fields })
-          if (DELICATE.test(message)) this.#maybeCrash()
+          if (RECOVERY_STEP_MESSAGE.test(message)) this.#maybeCrash()
         },
       },
     })
   }
 
   run(): Promise<void> {
-    // A violation stops the time, so it is the cause of any other error.
-    return this.#play().finally(() => assert.deepEqual(this.#cluster.violations, []))
+    // A violation stops virtual time and so causes other errors. Report it in preference to them.
+    return this.#runSteps().finally(() => assert.deepEqual(this.#cluster.violations, []))
   }
 
-  async #play(): Promise<void> {
+  async #runSteps(): Promise<void> {
     const cluster = this.#cluster
     await cluster.start()
     const db = cluster.client()
     const clients = Promise.all([this.#write(db), this.#write(cluster.client()), this.#split(db)])
-    const lost = await this.#strike()
-    const held = this.#held()
+    const lost = await this.#loseMajority()
+    const survivingKeys = this.#keysOnSurvivors()
     this.#pauseMs = 200
     await this.#recover(lost)
     const before = this.#versions.size
     await cluster.runWhile(() => this.#versions.size < before + 10, 20_000)
     this.#pauseMs = null
     await cluster.run(() => clients)
-    const kept = await this.#check(db, held)
+    const recoveredValues = await this.#check(db, survivingKeys)
 
     for (const id of this.#survivors) this.#reboot(id)
     await cluster.run(() => db.cluster.split('5 afterwards', { timeout: 30_000 }))
-    assert.deepEqual(await this.#read(db), kept, 'a power cut after the recovery changes nothing')
-    await this.#bringBack(lost)
-    const isGrown = () =>
+    assert.deepEqual(await this.#read(db), recoveredValues, 'a power cut after the recovery must not change the data')
+    await this.#rejoinLostNodes(lost)
+    const isReplicated = () =>
       cluster.whyNotRecovered === null && [...descriptorsOf(cluster.nodes).values()].every((each) => voterNodes(each).length >= 3)
-    for (let seconds = 0; !isGrown(); seconds++) {
-      assert(seconds < 120, `the ranges do not get three copies again: ${cluster.whyNotRecovered}`)
+    for (let seconds = 0; !isReplicated(); seconds++) {
+      assert(seconds < 120, `the ranges did not return to three replicas: ${cluster.whyNotRecovered}`)
       await cluster.runFor(1_000)
     }
     cluster.crash(this.#survivors[0]!)
-    assert.deepEqual(await this.#read(db), kept, 'the new copies have the same data')
+    assert.deepEqual(await this.#read(db), recoveredValues, 'the new replicas must have the same data')
   }
 
   async #write(db: Holdfast): Promise<void> {
     while (this.#pauseMs !== null) {
       const key = `${this.#random.below(1_000)}/${this.#versions.size}`
       this.#versions.set(key, null)
-      const added = await db
+      const result = await db
         .batch([{ increment: key, by: 1 }], { timeout: this.#random.pick([500, 20_000]) })
         .catch(() => null)
-      this.#versions.set(key, added?.version ?? null)
+      this.#versions.set(key, result?.version ?? null)
       await this.#sleep(this.#pauseMs ?? 0)
     }
   }
@@ -103,31 +108,31 @@ export class Disaster {
     }
   }
 
-  /** Returns the lost nodes. */
-  async #strike(): Promise<readonly number[]> {
+  /** Disturbs one node, then takes down a majority of the voters of a random range. Returns the lost nodes. */
+  async #loseMajority(): Promise<readonly number[]> {
     const [cluster, random] = [this.#cluster, this.#random]
     const replicas = () => cluster.nodes.flatMap(({ store }) => [...(store?.replicas ?? [])])
     await cluster.runFor(random.below(1_500))
     const { id, endpoint } = random.pick(cluster.nodes)
-    const trouble = random.pick(['down', 'cut off', 'wiped', 'catching up', 'splitting', 'decommissioning'])
-    if (trouble === 'wiped') cluster.wipe(id)
-    else if (trouble === 'cut off') for (const other of cluster.nodes) cluster.network.block(endpoint, other.endpoint)
-    else if (trouble === 'decommissioning')
+    const disturbance = random.pick(['down', 'cut off', 'wiped', 'catching up', 'splitting', 'decommissioning'])
+    if (disturbance === 'wiped') cluster.wipe(id)
+    else if (disturbance === 'cut off') for (const other of cluster.nodes) cluster.network.block(endpoint, other.endpoint)
+    else if (disturbance === 'decommissioning')
       await cluster.run(() =>
         cluster
           .client()
           .cluster.decommission(id)
           .catch(() => null),
       )
-    else if (trouble !== 'splitting') cluster.crash(id)
-    if (trouble !== 'decommissioning') await cluster.runFor(random.below(2_500))
-    if (trouble === 'wiped' || trouble === 'catching up') cluster.restart(id)
+    else if (disturbance !== 'splitting') cluster.crash(id)
+    if (disturbance !== 'decommissioning') await cluster.runFor(random.below(2_500))
+    if (disturbance === 'wiped' || disturbance === 'catching up') cluster.restart(id)
     const isJoint = () => replicas().some(({ raft }) => raft.configuration.outgoing.length > 0)
     const count = replicas().length
-    if (trouble === 'wiped' || trouble === 'decommissioning') await cluster.runWhile(() => !isJoint(), 5_000)
-    if (trouble === 'splitting') await cluster.runWhile(() => replicas().length === count, 1_500)
-    await cluster.runFor(trouble === 'catching up' ? random.below(500) : random.pick([0, 0, 3, 30]))
-    if (isJoint()) this.met.add('a joint change')
+    if (disturbance === 'wiped' || disturbance === 'decommissioning') await cluster.runWhile(() => !isJoint(), 5_000)
+    if (disturbance === 'splitting') await cluster.runWhile(() => replicas().length === count, 1_500)
+    await cluster.runFor(disturbance === 'catching up' ? random.below(500) : random.pick([0, 0, 3, 30]))
+    if (isJoint()) this.situations.add('a joint change')
 
     const { replicas: members } = random.pick([...descriptorsOf(cluster.nodes).values()])
     const voters = [...new Set(members.filter(({ role }) => role !== 'learner').map(({ node }) => node as number))]
@@ -146,16 +151,16 @@ export class Disaster {
   #loseState(id: number): void {
     this.#cluster.crash(id)
     this.#cluster.node(id).loseState()
-    this.met.add('a survivor without state')
+    this.situations.add('a survivor without state')
   }
 
   /** The acknowledged keys that a survivor has applied. */
-  #held(): ReadonlySet<string> {
+  #keysOnSurvivors(): ReadonlySet<string> {
     const replicas = this.#survivors.flatMap((id) => [...this.#cluster.node(id).store!.replicas])
-    const isHeld = (key: string, version: number) =>
+    const isApplied = (key: string, version: number) =>
       replicas.some((each) => each.hasState && each.clock >= version && contains(each.descriptor.span, encodeKey(key)))
     return new Set(
-      [...this.#versions].flatMap(([key, version]) => (version !== null && isHeld(key, version) ? [key] : [])),
+      [...this.#versions].flatMap(([key, version]) => (version !== null && isApplied(key, version) ? [key] : [])),
     )
   }
 
@@ -163,8 +168,8 @@ export class Disaster {
     const [cluster, random] = [this.#cluster, this.#random]
     const operator = cluster.client().cluster
     const { spans } = await cluster.run(() => operator.planRecovery(), 100_000)
-    if (spans.some(({ source }) => source === null)) this.met.add('keys without a copy')
-    if (new Set(spans.map(({ source }) => source?.node)).size > 1) this.met.add('several sources')
+    if (spans.some(({ source }) => source === null)) this.situations.add('keys without a copy')
+    if (new Set(spans.map(({ source }) => source?.node)).size > 1) this.situations.add('several sources')
     this.#crashesLeft = random.below(4)
     for (let tries = 0; ; tries++) {
       const abort = new AbortController()
@@ -176,7 +181,7 @@ export class Disaster {
       if (!(outcome instanceof Error) || outcome.message.includes('nothing to recover')) break
       if (tries > 8 || !(outcome instanceof HoldfastError) || !['CANCELLED', 'UNAVAILABLE'].includes(outcome.code))
         throw outcome
-      this.met.add('an interruption')
+      this.situations.add('an interruption')
       await cluster.runFor(1_000)
     }
     this.#crashesLeft = 0
@@ -185,41 +190,41 @@ export class Disaster {
   #maybeCrash(): void {
     if (this.#crashesLeft === 0 || !this.#random.chance(0.2)) return
     this.#crashesLeft--
-    this.met.add('a crash in a step')
+    this.situations.add('a crash during a recovery step')
     void this.#sleep(this.#random.next() * this.#random.pick([3, 40])).then(() =>
       this.#reboot(this.#random.pick(this.#survivors)),
     )
   }
 
-  async #check(db: Holdfast, held: ReadonlySet<string>): Promise<readonly unknown[]> {
+  async #check(db: Holdfast, survivingKeys: ReadonlySet<string>): Promise<readonly unknown[]> {
     const cluster = this.#cluster
     const values = await this.#read(db)
     const losses = this.#survivors.map((id) => cluster.node(id).recoveries.flatMap((record) => record.losses))
     for (const [at, [key, version]] of [...this.#versions].entries()) {
       assert.equal(values[at] ?? 1, 1, `${key} was incremented more than once`)
       if (version === null || values[at] === 1) continue
-      this.met.add('a lost write')
-      assert(!held.has(key), `${key} is missing, although a survivor had it`)
-      const isNamed = losses.every((own) =>
-        own.some(({ span, after }) => after < version && contains(span, encodeKey(key))),
+      this.situations.add('a lost write')
+      assert(!survivingKeys.has(key), `${key} is missing, although a survivor had it`)
+      const isReported = losses.every((recorded) =>
+        recorded.some(({ span, after }) => after < version && contains(span, encodeKey(key))),
       )
-      assert(isNamed, `${key} is missing, and a survivor has no record of that`)
+      assert(isReported, `${key} is missing, but not every survivor has recorded the loss`)
     }
     assert.equal(findGapOrOverlap([...descriptorsOf(cluster.nodes).values()]), null)
     return values
   }
 
-  async #bringBack(lost: readonly number[]): Promise<void> {
+  async #rejoinLostNodes(lost: readonly number[]): Promise<void> {
     const cluster = this.#cluster
-    const refused = new Set<number>()
-    cluster.onRejected = ({ id }) => refused.add(id)
+    const rejected = new Set<number>()
+    cluster.onRejected = ({ id }) => rejected.add(id)
     for (const id of lost) cluster.restart(id)
-    assert(await cluster.runWhile(() => refused.size < lost.length, 5_000), 'a lost node was let in')
+    assert(await cluster.runWhile(() => rejected.size < lost.length, 5_000), 'a node that was declared lost was not rejected')
     for (const id of lost) await cluster.run(() => cluster.rejoin(id))
-    const isBack = (id: number) => cluster.node(id).isAcceptedByAllPeers && cluster.node(id).recoveries.length > 0
+    const hasRejoined = (id: number) => cluster.node(id).isAcceptedByAllPeers && cluster.node(id).recoveries.length > 0
     assert(
-      await cluster.runWhile(() => !lost.every(isBack), 10_000),
-      'a node that has rejoined is kept out, or has no record',
+      await cluster.runWhile(() => !lost.every(hasRejoined), 10_000),
+      'a rejoined node was not accepted, or has no record of the recovery',
     )
   }
 

@@ -20,15 +20,15 @@ console.log(values.help ? usage : await runSeeds())
 async function runSeeds(): Promise<string> {
   const [from, count] = [values.from, values.seeds].map(integer({ min: 1, max: 2 ** 31 })) as [number, number]
   const logger: Logger = { log: (_, message, fields) => console.log(message, JSON.stringify(fields)) }
-  const tally = new Map([['a failure', 0]])
+  const counts = new Map([['a failure', 0]])
   for (let seed = from; seed < from + count; seed++) {
     const disaster = new Disaster(seed, values.verbose ? logger : undefined)
     await disaster.run().catch((error: unknown) => {
       console.log(`${String(error)}\n  npm run sim -- recovery --seeds 1 --from ${seed} --verbose`)
-      disaster.met.add('a failure')
+      disaster.situations.add('a failure')
       process.exitCode = 1
     })
-    for (const name of disaster.met) tally.set(name, (tally.get(name) ?? 0) + 1)
+    for (const name of disaster.situations) counts.set(name, (counts.get(name) ?? 0) + 1)
   }
-  return `${count} seeds: ${[...tally].map(([name, runs]) => `${runs} with ${name}`).join(', ')}`
+  return `${count} seeds: ${[...counts].map(([name, runs]) => `${runs} with ${name}`).join(', ')}`
 }

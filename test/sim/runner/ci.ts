@@ -1,105 +1,101 @@
 import type { Coverage } from '../../../src/testing/simulator/coverage.js'
 import type { CoverageCell } from '../../../src/testing/simulator/plans/directed.js'
 import { runKindOf } from '../../../src/testing/simulator/plans/run-kinds.js'
-import { cellsToMeet } from '../coverage-exceptions.js'
-import { limitExceptions } from '../limit-exceptions.js'
-import { COUNTED, fixed, twice } from '../seeds.js'
-import { clientsMeet } from '../workload-demands.js'
-import type { Job, Outcome } from './jobs.js'
+import { REQUIRED_CELLS } from './coverage-exceptions.js'
+import { limitExceptions } from './limit-exceptions.js'
+import { ACTIVE_RUNS_MIN, CI_SEEDS, DETERMINISM_SEEDS } from './ci-seeds.js'
+import { REQUIRED_CLIENT_EVENTS } from './required-client-events.js'
+import type { SimJob, SimOutcome } from './jobs.js'
 import { runJobs } from './pool.js'
-import { coverageOf, coverageText, lackOf, limitsMetBy, limitsText, lineOf, metBy, summaryOf } from './report.js'
+import { coverageOf, formatCoverage, describeLowActivity, totalLimitHits, formatLimitHits, formatOutcome, totalClientCounts, formatSummary } from './report.js'
 import { SCENARIO_SEEDS } from './run-job.js'
 
 /**
- * Minimum number of occurrences of each combination of fault and phase. Directed scenarios add what the fixed list
- * lacks.
+ * How often each combination of fault and phase, and each required client event, must occur. Directed scenarios make up
+ * for combinations that the seeds hit too rarely.
  */
 const HITS_MIN = 20
 /**
- * Combinations below this number are reported. Any change of the code changes the counts a little. If one is always
- * low, increase its weight (`weightOf` in `src/testing/simulator/plans/directed.ts`). If the fault also rarely takes effect in
- * its scenario (`npm run sim -- --scenarios`), something prevents the phase or the fault, and the reason must be found.
+ * Combinations with fewer hits are reported as a warning. Every code change shifts the counts a little. If one is
+ * always low, increase its weight in `src/testing/simulator/plans/directed.ts`. If the fault also rarely takes effect
+ * in its own scenario (`npm run sim -- --scenarios`), investigate what prevents the phase or the fault.
  */
 const HITS_GOAL = 30
-const FRESH = 4
 /** Interval of progress reports, in runs. */
-const TELL_EVERY = 50
-/** Higher than all seeds that are used by number. */
-const FRESH_FROM = 1_000_000
-const FRESH_SEEDS = 1_000_000_000
+const PROGRESS_EVERY = 50
 
 interface CiOptions {
   readonly processes: number
-  /** Directory for reduced plans of failed runs. */
+  /** The directory for the shrunk plans of failed runs. */
   readonly shrinkTo: string
 }
 
 /**
- * The runs of every build: a fixed list of seeds, of which enough must count, and which together must have every fault
- * in every phase often and reach every limit; directed scenarios for each combination that was too rare by chance;
- * some short seeds twice. Finally some new seeds, whose failures are reported but do not fail the build, as they are
- * not caused by the change being tested. Returns an exit code.
+ * Implements `npm run sim -- --ci`, and returns the exit code.
+ *
+ * Runs a fixed list of seeds and checks their coverage: enough runs must have real activity, every limit must be
+ * reached, and every fault must hit every phase often enough, if necessary in directed scenarios. Then runs some seeds
+ * twice to check determinism.
  */
 export async function runCi({ processes, shrinkTo }: CiOptions): Promise<number> {
-  const run = (jobs: readonly Job[]) => runAll(jobs, processes)
-  const { outcomes, wallMs } = await run(fixed.map((seed) => ({ seed, shrinkTo })))
-  console.log(summaryOf(outcomes, wallMs))
+  const run = (jobs: readonly SimJob[]) => runAll(jobs, processes)
+  const { outcomes, wallMs } = await run(CI_SEEDS.map((seed) => ({ seed, shrinkTo })))
+  console.log(formatSummary(outcomes, wallMs))
   const coverage = coverageOf(outcomes)
-  console.log(coverageText(coverage))
-  const limitsHit = limitsMetBy(outcomes)
-  console.log(limitsText(limitsHit))
-  const low = cellsToMeet.filter((cell) => countOf(coverage, cell) < HITS_GOAL)
-  for (const cell of low) console.log(`${describeCell(cell)} ${countOf(coverage, cell)} times, not ${HITS_GOAL}`)
+  console.log(formatCoverage(coverage))
+  const limitsHit = totalLimitHits(outcomes)
+  console.log(formatLimitHits(limitsHit))
+  const low = REQUIRED_CELLS.filter((cell) => countOf(coverage, cell) < HITS_GOAL)
+  for (const cell of low) console.log(`${describeCell(cell)} ${countOf(coverage, cell)} times; the goal is ${HITS_GOAL}`)
   const rare = low.filter((cell) => countOf(coverage, cell) < HITS_MIN)
-  const added = rare.flatMap((cell) => {
+  const scenarioJobs = rare.flatMap((cell) => {
     const missing = HITS_MIN - countOf(coverage, cell)
     return Array.from({ length: missing }, (_, at) => ({ seed: 1 + at * SCENARIO_SEEDS, cell, shrinkTo }))
   })
-  const met = await runScenarios(run, added)
-  const inScenarios = coverageOf(met)
+  const scenarioOutcomes = await runScenarios(run, scenarioJobs)
+  const inScenarios = coverageOf(scenarioOutcomes)
   const hits = (cell: CoverageCell): number => countOf(coverage, cell) + countOf(inScenarios, cell)
-  const minutes = outcomes.filter(({ seed }) => runKindOf(seed) === 'minute')
-  const uncounted = minutes.flatMap(countLack)
-  for (const lack of uncounted) console.log(lack)
-  const counted = minutes.length - uncounted.length
-  const unmet = [...limitsHit].filter(([name, count]) => count === 0 && limitExceptions[name] === undefined)
-  const lacks = [
-    ...metTooSeldom(outcomes),
-    ...unmet.map(([name]) => `the limit ${name} was never met, and test/sim/limit-exceptions.ts has no reason`),
-    ...(counted < COUNTED ? [`only ${counted} seeds count, not ${COUNTED}`] : []),
+  const minuteRuns = outcomes.filter(({ seed }) => runKindOf(seed) === 'minute')
+  const inactive = minuteRuns.flatMap(describeIfInactive)
+  for (const message of inactive) console.log(message)
+  const activeRuns = minuteRuns.length - inactive.length
+  const unreached = [...limitsHit].filter(([name, count]) => count === 0 && limitExceptions[name] === undefined)
+  const coverageGaps = [
+    ...describeRareClientEvents(outcomes),
+    ...unreached.map(([name]) => `the limit ${name} was never reached; cover it, or list it in test/sim/runner/limit-exceptions.ts`),
+    ...(activeRuns < ACTIVE_RUNS_MIN ? [`only ${activeRuns} seeds had enough activity; expected ${ACTIVE_RUNS_MIN}`] : []),
     ...rare
       .filter((cell) => hits(cell) < HITS_MIN)
-      .map((cell) => `${describeCell(cell)} ${hits(cell)} times, also with scenarios, not ${HITS_MIN}`),
+      .map((cell) => `${describeCell(cell)} ${hits(cell)} times, including scenarios; expected ${HITS_MIN}`),
   ]
-  for (const lack of lacks) console.log(`FAILED ${lack}`)
-  const same = await run(twice.map((seed) => ({ seed, twice: true, faultDurationMs: 12_000 })))
-  console.log(`run twice: ${same.outcomes.length} seeds, ${failures(same.outcomes)} differed; ${seconds(same.wallMs)}`)
-  await runFresh(run, shrinkTo)
-  const failed = failures([...outcomes, ...same.outcomes, ...met])
-  return failed > 0 || lacks.length > 0 ? 1 : 0
+  for (const message of coverageGaps) console.log(`FAILED ${message}`)
+  const repeated = await run(DETERMINISM_SEEDS.map((seed) => ({ seed, twice: true, faultDurationMs: 12_000 })))
+  console.log(`run twice: ${repeated.outcomes.length} seeds, ${countFailures(repeated.outcomes)} differed; ${seconds(repeated.wallMs)}`)
+  const failed = countFailures([...outcomes, ...repeated.outcomes, ...scenarioOutcomes])
+  return failed > 0 || coverageGaps.length > 0 ? 1 : 0
 }
 
-function countLack(outcome: Outcome): string[] {
-  const lack = lackOf(outcome)
-  return lack === null ? [] : [`seed ${outcome.seed} proves too little: ${lack}`]
+function describeIfInactive(outcome: SimOutcome): string[] {
+  const message = describeLowActivity(outcome)
+  return message === null ? [] : [`seed ${outcome.seed} had too little activity: ${message}`]
 }
 
-function metTooSeldom(outcomes: readonly Outcome[]): string[] {
-  const met = metBy(outcomes)
-  const seldom = clientsMeet.filter((what) => (met.get(what) ?? 0) < HITS_MIN)
-  return seldom.map((what) => `the clients met '${what}' ${met.get(what) ?? 0} times, not ${HITS_MIN}`)
+function describeRareClientEvents(outcomes: readonly SimOutcome[]): string[] {
+  const counts = totalClientCounts(outcomes)
+  const rare = REQUIRED_CLIENT_EVENTS.filter((event) => (counts.get(event) ?? 0) < HITS_MIN)
+  return rare.map((event) => `the client event '${event}' occurred ${counts.get(event) ?? 0} times; expected ${HITS_MIN}`)
 }
 
 /** Runs a directed scenario for each fault in each phase. Returns an exit code. */
 export async function runAllScenarios({ processes, shrinkTo }: CiOptions): Promise<number> {
-  const jobs = cellsToMeet.map((cell) => ({ seed: 1, cell, shrinkTo }))
-  const met = await runScenarios((all) => runAll(all, processes), jobs)
-  return met.some(({ violation, missed }) => violation !== null || missed !== null) ? 1 : 0
+  const jobs = REQUIRED_CELLS.map((cell) => ({ seed: 1, cell, shrinkTo }))
+  const outcomes = await runScenarios((all) => runAll(all, processes), jobs)
+  return outcomes.some(({ violation, missed }) => violation !== null || missed !== null) ? 1 : 0
 }
 
-async function runScenarios(run: (jobs: readonly Job[]) => ReturnType<typeof runAll>, jobs: readonly Job[]) {
+async function runScenarios(run: (jobs: readonly SimJob[]) => ReturnType<typeof runAll>, jobs: readonly SimJob[]) {
   const { outcomes, wallMs } = await run(jobs)
-  console.log(`scenarios: ${outcomes.length}, ${failures(outcomes)} failed; ${seconds(wallMs)}`)
+  console.log(`scenarios: ${outcomes.length}, ${countFailures(outcomes)} failed; ${seconds(wallMs)}`)
   for (const { missed } of outcomes) if (missed !== null) console.log(missed)
   return outcomes
 }
@@ -116,35 +112,22 @@ function seconds(ms: number): string {
   return `${(ms / 1000).toFixed(0)} s`
 }
 
-async function runFresh(run: (jobs: readonly Job[]) => ReturnType<typeof runAll>, shrinkTo: string): Promise<void> {
-  const from = FRESH_FROM + (Math.floor(Date.now() / 1000) % FRESH_SEEDS)
-  console.log(`fresh seeds ${from} to ${from + FRESH - 1}:`)
-  const jobs = Array.from({ length: FRESH }, (_, at) => ({ seed: from + at, shrinkTo }))
-  try {
-    const { outcomes, wallMs } = await run(jobs)
-    console.log(summaryOf(outcomes, wallMs))
-  } catch (error) {
-    // The seed has crashed its process, or never ended.
-    console.log((error as Error).message)
-  }
-}
-
-async function runAll(jobs: readonly Job[], processes: number): Promise<{ outcomes: Outcome[]; wallMs: number }> {
-  const began = performance.now()
-  const outcomes: Outcome[] = []
+async function runAll(jobs: readonly SimJob[], processes: number): Promise<{ outcomes: SimOutcome[]; wallMs: number }> {
+  const startMs = performance.now()
+  const outcomes: SimOutcome[] = []
   await runJobs({
     processes,
     jobs: jobs.values(),
-    ended: (outcome) => {
+    onOutcome: (outcome) => {
       outcomes.push(outcome)
-      if (outcomes.length % TELL_EVERY === 0)
-        console.log(`${outcomes.length} of ${jobs.length} done; ${seconds(performance.now() - began)}`)
-      if (outcome.violation !== null) console.log(`${lineOf(outcome)}\n${outcome.report}`)
+      if (outcomes.length % PROGRESS_EVERY === 0)
+        console.log(`${outcomes.length} of ${jobs.length} done; ${seconds(performance.now() - startMs)}`)
+      if (outcome.violation !== null) console.log(`${formatOutcome(outcome)}\n${outcome.report}`)
     },
   })
-  return { outcomes, wallMs: performance.now() - began }
+  return { outcomes, wallMs: performance.now() - startMs }
 }
 
-function failures(outcomes: readonly Outcome[]): number {
+function countFailures(outcomes: readonly SimOutcome[]): number {
   return outcomes.filter(({ violation }) => violation !== null).length
 }

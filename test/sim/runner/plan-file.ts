@@ -18,8 +18,8 @@ export interface PlanFile {
   readonly reason?: string
 }
 
-const whole = z.number().int().min(0).max(Number.MAX_SAFE_INTEGER)
-const count = whole.min(1)
+const nonNegativeInt = z.number().int().min(0).max(Number.MAX_SAFE_INTEGER)
+const count = nonNegativeInt.min(1)
 const ms = z.number().min(0).max(Number.MAX_SAFE_INTEGER)
 const chance = z.number().min(0).lt(1)
 const node = count
@@ -36,7 +36,7 @@ const quality = z.strictObject({
   straggleMs: ms,
 })
 
-const when = {
+const timing = {
   atMs: ms,
   forMs: ms,
   during: z.enum(PHASES).exactOptional(),
@@ -45,22 +45,22 @@ const when = {
 
 /** The schema of each fault kind. The `satisfies` clause makes a missing kind a compile error. */
 const kinds = {
-  crash: z.strictObject({ kind: z.literal('crash'), ...when, targets }),
-  kill: z.strictObject({ kind: z.literal('kill'), ...when, targets }),
-  off: z.strictObject({ kind: z.literal('off'), ...when, target }),
-  'crash after': z.strictObject({ kind: z.literal('crash after'), ...when, target, operations: count }),
-  'torn tail': z.strictObject({ kind: z.literal('torn tail'), ...when, target }),
-  pause: z.strictObject({ kind: z.literal('pause'), ...when, targets, suspended: z.boolean() }),
+  crash: z.strictObject({ kind: z.literal('crash'), ...timing, targets }),
+  kill: z.strictObject({ kind: z.literal('kill'), ...timing, targets }),
+  off: z.strictObject({ kind: z.literal('off'), ...timing, target }),
+  'crash after': z.strictObject({ kind: z.literal('crash after'), ...timing, target, operations: count }),
+  'torn tail': z.strictObject({ kind: z.literal('torn tail'), ...timing, target }),
+  pause: z.strictObject({ kind: z.literal('pause'), ...timing, targets, suspended: z.boolean() }),
   partition: z.strictObject({
     kind: z.literal('partition'),
-    ...when,
+    ...timing,
     shape: z.enum(PARTITION_SHAPES),
     targets,
     flapMs: ms.min(1).exactOptional(),
   }),
   'disk fault': z.strictObject({
     kind: z.literal('disk fault'),
-    ...when,
+    ...timing,
     mode: z.enum([
       'wiped',
       'state lost',
@@ -74,32 +74,32 @@ const kinds = {
     target,
     isEverywhere: z.literal(true).exactOptional(),
   }),
-  full: z.strictObject({ kind: z.literal('full'), ...when, target }),
+  full: z.strictObject({ kind: z.literal('full'), ...timing, target }),
   hang: z.strictObject({
     kind: z.literal('hang'),
-    ...when,
+    ...timing,
     target,
     part: z.enum(['all', 'state']).exactOptional(),
   }),
-  fsync: z.strictObject({ kind: z.literal('fsync'), ...when, target }),
-  'logs swapped': z.strictObject({ kind: z.literal('logs swapped'), ...when, target }),
-  slow: z.strictObject({ kind: z.literal('slow'), ...when, target, factor: z.number().min(1) }),
-  drift: z.strictObject({ kind: z.literal('drift'), ...when, target, rate: z.number().gt(-1) }),
-  link: z.strictObject({ kind: z.literal('link'), ...when, target, direction, quality }),
-  clog: z.strictObject({ kind: z.literal('clog'), ...when, target, direction }),
-  connections: z.strictObject({ kind: z.literal('connections'), ...when, target, how: z.enum(['reset', 'half open']) }),
+  fsync: z.strictObject({ kind: z.literal('fsync'), ...timing, target }),
+  'logs swapped': z.strictObject({ kind: z.literal('logs swapped'), ...timing, target }),
+  slow: z.strictObject({ kind: z.literal('slow'), ...timing, target, factor: z.number().min(1) }),
+  drift: z.strictObject({ kind: z.literal('drift'), ...timing, target, rate: z.number().gt(-1) }),
+  link: z.strictObject({ kind: z.literal('link'), ...timing, target, direction, quality }),
+  clog: z.strictObject({ kind: z.literal('clog'), ...timing, target, direction }),
+  connections: z.strictObject({ kind: z.literal('connections'), ...timing, target, how: z.enum(['reset', 'half open']) }),
   'slow reader': z.strictObject({
     kind: z.literal('slow reader'),
-    ...when,
+    ...timing,
     target: z.union([target, z.literal('clients')]),
     everyMs: ms,
   }),
-  transfer: z.strictObject({ kind: z.literal('transfer'), ...when, target }),
-  drain: z.strictObject({ kind: z.literal('drain'), ...when, target }),
-  placement: z.strictObject({ kind: z.literal('placement'), ...when, target, action: z.enum(PLACEMENT_ACTIONS) }),
-  clock: z.strictObject({ kind: z.literal('clock'), ...when, target, byMs: z.number() }),
-  links: z.strictObject({ kind: z.literal('links'), ...when, quality }),
-  split: z.strictObject({ kind: z.literal('split'), ...when, key: z.string().min(1) }),
+  transfer: z.strictObject({ kind: z.literal('transfer'), ...timing, target }),
+  drain: z.strictObject({ kind: z.literal('drain'), ...timing, target }),
+  placement: z.strictObject({ kind: z.literal('placement'), ...timing, target, action: z.enum(PLACEMENT_ACTIONS) }),
+  clock: z.strictObject({ kind: z.literal('clock'), ...timing, target, byMs: z.number() }),
+  links: z.strictObject({ kind: z.literal('links'), ...timing, quality }),
+  split: z.strictObject({ kind: z.literal('split'), ...timing, key: z.string().min(1) }),
 } satisfies { readonly [Kind in Fault['kind']]: z.ZodType<Fault & { readonly kind: Kind }> }
 
 const fault = z.discriminatedUnion(
@@ -113,32 +113,32 @@ const planSchema: z.ZodType<FaultPlan> = z
     nodes: count.max(9),
     replicas: count.exactOptional(),
     ranges: count,
-    clients: whole,
+    clients: nonNegativeInt,
     callers: count.exactOptional(),
-    readers: whole.exactOptional(),
-    watchers: whole.exactOptional(),
+    readers: nonNegativeInt.exactOptional(),
+    watchers: nonNegativeInt.exactOptional(),
     backups: z.boolean().exactOptional(),
     thinkMsMax: ms,
     registers: count.exactOptional(),
-    paddingBytesMax: whole.exactOptional(),
+    paddingBytesMax: nonNegativeInt.exactOptional(),
     faults: z.array(fault),
     healedMs: ms,
     clockOffsetsMs: z.array(z.number()),
     syncMsMax: ms,
     quality,
-    limits: z.partialRecord(z.enum(LIMIT_NAMES), whole).exactOptional(),
+    limits: z.partialRecord(z.enum(LIMIT_NAMES), nonNegativeInt).exactOptional(),
     rare: z.partialRecord(z.enum(RARE_PATHS), chance).exactOptional(),
   })
-  .superRefine(({ faults, limits: own = {}, nodes }, context) => {
+  .superRefine(({ faults, limits: overrides = {}, nodes }, context) => {
     try {
-      checkLimits({ ...limits, ...simulatedLimits, ...own })
+      checkLimits({ ...limits, ...simulatedLimits, ...overrides })
     } catch (error) {
       context.addIssue({ code: 'custom', path: ['limits'], message: (error as Error).message })
     }
     for (const [at, fault] of faults.entries()) {
-      for (const named of targetsOf(fault)) {
-        if (named === 'leader' || named <= nodes) continue
-        context.addIssue({ code: 'custom', path: ['faults', at], message: `there is no node ${named} of ${nodes}` })
+      for (const faultTarget of targetsOf(fault)) {
+        if (faultTarget === 'leader' || faultTarget <= nodes) continue
+        context.addIssue({ code: 'custom', path: ['faults', at], message: `there is no node ${faultTarget} of ${nodes}` })
       }
     }
   })
@@ -146,7 +146,7 @@ const planSchema: z.ZodType<FaultPlan> = z
 const fileSchema = z.strictObject({
   format: z.literal(FORMAT),
   reason: z.string().exactOptional(),
-  seed: whole,
+  seed: nonNegativeInt,
   plan: planSchema,
 })
 
@@ -173,7 +173,7 @@ export function parsePlanFile(text: string): PlanFile {
 }
 
 function describeIssues({ issues }: z.ZodError, value: unknown): string[] {
-  return issues.map(({ path, message }) => `${placeOf(path)}: ${message}, found ${found(value, path)}`)
+  return issues.map(({ path, message }) => `${formatPath(path)}: ${message}, found ${formatValueAt(value, path)}`)
 }
 
 function parseJson(text: string): unknown {
@@ -185,12 +185,12 @@ function parseJson(text: string): unknown {
 }
 
 /** Formats a path as in code, for example `plan.faults[2].targets[0]`. */
-function placeOf(path: readonly PropertyKey[]): string {
-  const place = path.map((step) => (typeof step === 'number' ? `[${step}]` : `.${String(step)}`)).join('')
-  return place === '' ? 'the top level' : place.replace(/^\./, '')
+function formatPath(path: readonly PropertyKey[]): string {
+  const text = path.map((step) => (typeof step === 'number' ? `[${step}]` : `.${String(step)}`)).join('')
+  return text === '' ? 'the top level' : text.replace(/^\./, '')
 }
 
-function found(json: unknown, path: readonly PropertyKey[]): string {
+function formatValueAt(json: unknown, path: readonly PropertyKey[]): string {
   const value = path.reduce<unknown>((from, step) => (from as Record<PropertyKey, unknown> | undefined)?.[step], json)
   return value === undefined ? 'nothing' : formatArgument(value)
 }

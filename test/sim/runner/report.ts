@@ -3,11 +3,11 @@ import { Coverage } from '../../../src/testing/simulator/coverage.js'
 import { PHASES } from '../../../src/testing/simulator/faults/phases.js'
 import { FAULT_NAMES } from '../../../src/testing/simulator/plans/fault-groups.js'
 import { runKindOf } from '../../../src/testing/simulator/plans/run-kinds.js'
-import { limitExceptions } from '../limit-exceptions.js'
-import type { Outcome } from './jobs.js'
+import { limitExceptions } from './limit-exceptions.js'
+import type { SimOutcome } from './jobs.js'
 
-/** Minimum values for a run to be meaningful. */
-export const countsWith = { acknowledged: 1_000, faults: 10, leaderChanges: 2, restarts: 1, ranges: 2 } as const
+/** A run with less activity than this proves little, and does not count towards coverage. */
+export const ACTIVITY_MIN = { acknowledged: 1_000, faults: 10, leaderChanges: 2, restarts: 1, ranges: 2 } as const
 
 const measures = [
   'acknowledged',
@@ -15,51 +15,51 @@ const measures = [
   'leaderChanges',
   'restarts',
   'ranges',
-] as const satisfies readonly (keyof typeof countsWith)[]
-const namesOf = { leaderChanges: 'leader changes' } as Readonly<Partial<Record<(typeof measures)[number], string>>>
+] as const satisfies readonly (keyof typeof ACTIVITY_MIN)[]
+const LABELS = { leaderChanges: 'leader changes' } as Readonly<Partial<Record<(typeof measures)[number], string>>>
 
-/** Why a run does not count; null: it does. */
-export function lackOf(outcome: Outcome): string | null {
-  const lacking = measures.filter((measure) => outcome[measure] < countsWith[measure])
-  if (lacking.length === 0) return null
-  return lacking.map((measure) => `${outcome[measure]} ${nameOf(measure)} of ${countsWith[measure]}`).join(', ')
+/** Describes where a run falls short of `ACTIVITY_MIN`, or returns null if it does not. */
+export function describeLowActivity(outcome: SimOutcome): string | null {
+  const tooLow = measures.filter((measure) => outcome[measure] < ACTIVITY_MIN[measure])
+  if (tooLow.length === 0) return null
+  return tooLow.map((measure) => `${outcome[measure]} ${labelOf(measure)} of ${ACTIVITY_MIN[measure]}`).join(', ')
 }
 
-/** One line per run. */
-export function lineOf(outcome: Outcome): string {
-  const { seed, hash, unknown, entries, violation, tookMs } = outcome
+/** Formats the outcome of a run as one line. */
+export function formatOutcome(outcome: SimOutcome): string {
+  const { seed, hash, unknown, entries, violation, durationMs } = outcome
   const verdict = violation === null ? 'ok    ' : 'FAILED'
-  const counts = measures.map((measure) => `${outcome[measure]} ${nameOf(measure)}`).join(', ')
-  return `${verdict} seed ${seed} ${hash} ${counts}, ${unknown} unknown, ${entries} entries, ${Math.round(tookMs)} ms`
+  const counts = measures.map((measure) => `${outcome[measure]} ${labelOf(measure)}`).join(', ')
+  return `${verdict} seed ${seed} ${hash} ${counts}, ${unknown} unknown, ${entries} entries, ${Math.round(durationMs)} ms`
 }
 
-/** Summary of all runs, with the minimum of each value that a run needs. */
-export function summaryOf(outcomes: readonly Outcome[], wallMs: number): string {
+/** Summarises many runs: failures, the lowest activity, speed, and total counts of faults and events. */
+export function formatSummary(outcomes: readonly SimOutcome[], wallMs: number): string {
   if (outcomes.length === 0) return 'no seeds were run'
   const failed = outcomes.filter(({ violation }) => violation !== null).length
-  const lowest = measures.map((measure) => `${Math.min(...outcomes.map((each) => each[measure]))} ${nameOf(measure)}`)
+  const lowest = measures.map((measure) => `${Math.min(...outcomes.map((each) => each[measure]))} ${labelOf(measure)}`)
   const virtualMs = outcomes.reduce((sum, each) => sum + each.virtualMs, 0)
   const kinds = totals(outcomes.map(({ seed }) => ({ [runKindOf(seed)]: 1 })))
-  const workMs = outcomes.reduce((sum, each) => sum + each.tookMs, 0)
+  const workMs = outcomes.reduce((sum, each) => sum + each.durationMs, 0)
   const speed = `${(virtualMs / wallMs).toFixed(0)} times real time, ${(virtualMs / workMs).toFixed(0)} per process`
   return [
-    `${outcomes.length} seeds, ${failed} failed; the lowest of each: ${lowest.join(', ')}`,
+    `${outcomes.length} seeds, ${failed} failed; minimum per seed: ${lowest.join(', ')}`,
     `${(virtualMs / 60_000).toFixed(0)} simulated minutes in ${(wallMs / 1000).toFixed(0)} s: ${speed}`,
-    `kinds of seeds: ${totalsText(kinds)}`,
-    `faults that took effect: ${totalsText(totals(outcomes.map(({ faultsByKind }) => faultsByKind)))}`,
-    `the clients met: ${totalsText(metBy(outcomes))}`,
-    `the nodes said: ${totalsText(totals(outcomes.map(({ happened }) => happened)))}`,
+    `kinds of seeds: ${formatTotals(kinds)}`,
+    `faults that took effect: ${formatTotals(totals(outcomes.map(({ faultsByKind }) => faultsByKind)))}`,
+    `client events: ${formatTotals(totalClientCounts(outcomes))}`,
+    `node log messages: ${formatTotals(totals(outcomes.map(({ logCounts }) => logCounts)))}`,
   ].join('\n')
 }
 
 /** How often each fault took effect in each phase. */
-export function coverageOf(outcomes: readonly Outcome[]): Coverage {
+export function coverageOf(outcomes: readonly SimOutcome[]): Coverage {
   const coverage = new Coverage()
   for (const outcome of outcomes) coverage.addAll(outcome.coverage)
   return coverage
 }
 
-export function coverageText(coverage: Coverage): string {
+export function formatCoverage(coverage: Coverage): string {
   const names = FAULT_NAMES
   const width = Math.max(...names.map(({ length }) => length))
   const columns = PHASES.map((phase) => phase.padStart(Math.max(phase.length, 6)))
@@ -71,28 +71,28 @@ export function coverageText(coverage: Coverage): string {
 }
 
 /** How often each limit was reached in all runs. */
-export function limitsMetBy(outcomes: readonly Outcome[]): ReadonlyMap<LimitName, number> {
+export function totalLimitHits(outcomes: readonly SimOutcome[]): ReadonlyMap<LimitName, number> {
   const sums = totals(outcomes.map(({ limitsHit }) => limitsHit))
   return new Map(LIMIT_NAMES.map((name) => [name, sums.get(name) ?? 0]))
 }
 
-/** One line per limit; if it was never reached, with the reason. */
-export function limitsText(met: ReadonlyMap<LimitName, number>): string {
+/** Formats one line per limit. For a limit that was never reached, the line includes the known reason. */
+export function formatLimitHits(hits: ReadonlyMap<LimitName, number>): string {
   const width = Math.max(...LIMIT_NAMES.map(({ length }) => length))
-  const rows = [...met].map(([name, count]) => {
+  const rows = [...hits].map(([name, count]) => {
     const reason = count === 0 ? `  ${limitExceptions[name] ?? ''}` : ''
     return `${name.padEnd(width)} ${String(count).padStart(9)}${reason}`.trimEnd()
   })
-  return [`${'limit'.padEnd(width)} times met`, ...rows].join('\n')
+  return [`${'limit'.padEnd(width)} times hit`, ...rows].join('\n')
 }
 
-function nameOf(measure: (typeof measures)[number]): string {
-  return namesOf[measure] ?? measure
+function labelOf(measure: (typeof measures)[number]): string {
+  return LABELS[measure] ?? measure
 }
 
 /** How often clients encountered each event in all runs. */
-export function metBy(outcomes: readonly Outcome[]): ReadonlyMap<string, number> {
-  return totals(outcomes.map(({ met }) => met))
+export function totalClientCounts(outcomes: readonly SimOutcome[]): ReadonlyMap<string, number> {
+  return totals(outcomes.map(({ clientCounts }) => clientCounts))
 }
 
 export function totals(each: readonly Readonly<Record<string, number>>[]): ReadonlyMap<string, number> {
@@ -103,7 +103,7 @@ export function totals(each: readonly Readonly<Record<string, number>>[]): Reado
   return sums
 }
 
-export function totalsText(sums: ReadonlyMap<string, number>): string {
+export function formatTotals(sums: ReadonlyMap<string, number>): string {
   return [...sums]
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .map(([name, count]) => `${name} ${count}`)

@@ -10,41 +10,41 @@ import {
   type SimulationResult,
   simulateSeed,
 } from '../../../src/testing/simulator/simulation.js'
-import type { Job, Outcome } from './jobs.js'
+import type { SimJob, SimOutcome } from './jobs.js'
 
-/** Seeds that a scenario tries, from its own on. */
+/** The number of consecutive seeds that a directed scenario tries. */
 export const SCENARIO_SEEDS = 30
 const EVENTS_SHOWN = 60
-/** Maximum time for reducing the plan of a failed run. */
+/** The time budget for shrinking the plan of a failed run. */
 const SHRINK_MS_MAX = 90_000
 
-/** Runs a seed. If it fails, runs it again to show the last events, and tries to reduce its plan. */
-export async function runJob(job: Job): Promise<Outcome> {
+/** Runs a job. If it fails, reruns it to capture the last events, and tries to shrink its plan. */
+export async function runJob(job: SimJob): Promise<SimOutcome> {
   return job.cell === undefined ? runSeed(job) : runScenario(job, job.cell)
 }
 
 /** Tries several seeds, as a shift of a few milliseconds can make a fault miss its phase. */
-async function runScenario(job: Job, cell: CoverageCell): Promise<Outcome> {
+async function runScenario(job: SimJob, cell: CoverageCell): Promise<SimOutcome> {
   for (let seed = job.seed; ; seed++) {
     const { cell: _, ...rest } = job
     const outcome = await runSeed({ ...rest, seed, plan: scenarioPlan(cell, seed) })
-    const met = (outcome.coverage[cell.name]?.[cell.phase] ?? 0) > 0
-    if (met || outcome.violation !== null) return outcome
+    const isHit = (outcome.coverage[cell.name]?.[cell.phase] ?? 0) > 0
+    if (isHit || outcome.violation !== null) return outcome
     if (seed + 1 < job.seed + SCENARIO_SEEDS) continue
     const missed = `${cell.name} did not take effect during ${cell.phase} with any of ${SCENARIO_SEEDS} seeds`
     return { ...outcome, missed }
   }
 }
 
-async function runSeed(job: Job): Promise<Outcome> {
-  const began = performance.now()
+async function runSeed(job: SimJob): Promise<SimOutcome> {
+  const startMs = performance.now()
   const result = await simulateSeed(optionsOf(job))
-  const violation = result.violations[0] ?? (job.twice === true ? await differenceTo(result, job) : null)
-  const tookMs = performance.now() - began
+  const violation = result.violations[0] ?? (job.twice === true ? await checkDeterminism(result, job) : null)
+  const durationMs = performance.now() - startMs
   const { seed, hash, acknowledged, unknown, faults, restarts, leaderChanges, ranges, entries } = result
   const counts = { acknowledged, unknown, faults, restarts, leaderChanges, ranges, entries }
   const { virtualMs, faultsByKind, coverage, limitsHit, logCounts, clientCounts } = result
-  const report = violation === null ? '' : await reportOf(job, result)
+  const report = violation === null ? '' : await buildFailureReport(job, result)
   return {
     seed,
     hash,
@@ -53,44 +53,44 @@ async function runSeed(job: Job): Promise<Outcome> {
     report,
     ...counts,
     virtualMs,
-    tookMs,
+    durationMs,
     faultsByKind,
     coverage,
     limitsHit,
-    happened: logCounts,
-    met: clientCounts,
+    logCounts,
+    clientCounts,
   }
 }
 
-function optionsOf({ seed, faultDurationMs, plan }: Job): SimulationOptions {
+function optionsOf({ seed, faultDurationMs, plan }: SimJob): SimulationOptions {
   return { seed, ...(faultDurationMs === undefined ? {} : { faultDurationMs }), ...(plan === undefined ? {} : { plan }) }
 }
 
-/** Runs the seed again and compares: only the seed may determine what happens. */
-async function differenceTo(first: SimulationResult, job: Job): Promise<string | null> {
+/** Runs the seed a second time. Describes the difference, or returns null if the results are identical. */
+async function checkDeterminism(first: SimulationResult, job: SimJob): Promise<string | null> {
   const second = await simulateSeed(optionsOf(job))
   if (JSON.stringify(second) === JSON.stringify(first)) return null
   return `two runs of one seed differ: ${first.hash} after ${first.events} events, ${second.hash} after ${second.events}`
 }
 
-async function reportOf(job: Job, first: SimulationResult): Promise<string> {
-  if (first.violations.length === 0) return `seed ${job.seed} is not one run but two`
+async function buildFailureReport(job: SimJob, first: SimulationResult): Promise<string> {
+  if (first.violations.length === 0) return `seed ${job.seed} is not deterministic`
   const result = await simulateSeed({ ...optionsOf(job), keepEvents: EVENTS_SHOWN })
   const text = describeFailure(result, job.plan === undefined ? undefined : 'npm run sim -- --plan FILE')
   return job.shrinkTo === undefined ? text : `${text}\n${await shrink(job, result, job.shrinkTo)}`
 }
 
-/** Saves a reduced plan that fails in the same way. */
-async function shrink(job: Job, failed: SimulationResult, folder: string): Promise<string> {
+/** Saves a smaller plan that causes the same kind of violation, and returns a description of it. */
+async function shrink(job: SimJob, failed: SimulationResult, folder: string): Promise<string> {
   const reason = failed.violations[0]!
   const kind = kindOfViolation(reason)
-  const began = performance.now()
+  const startMs = performance.now()
   const { plan, tries } = await shrinkPlan({
     plan: failed.plan,
     failedAtMs: failed.virtualMs,
-    isOutOfTime: () => performance.now() - began > SHRINK_MS_MAX,
+    isOutOfTime: () => performance.now() - startMs > SHRINK_MS_MAX,
     fails: async (smaller) => {
-      // Refused if the remaining limits contradict each other.
+      // `simulateSeed` rejects if shrinking has left inconsistent limits.
       const result = await simulateSeed({ ...optionsOf(job), plan: smaller }).catch(() => null)
       const violation = result?.violations[0]
       return violation !== undefined && kindOfViolation(violation) === kind
@@ -100,7 +100,7 @@ async function shrink(job: Job, failed: SimulationResult, folder: string): Promi
   const file = join(folder, `seed-${job.seed}.json`)
   writeFileSync(file, formatPlanFile({ seed: job.seed, plan, reason: reason.split('\n', 1)[0]! }))
   return [
-    `smaller (${tries} tries), fails the same way:`,
+    `shrunk plan with the same failure (${tries} attempts):`,
     describePlan(plan),
     `replay: npm run sim -- --plan ${file}`,
   ].join('\n')

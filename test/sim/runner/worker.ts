@@ -1,8 +1,8 @@
-import type { Job } from './jobs.js'
+import type { SimJob } from './jobs.js'
 import { runJob } from './run-job.js'
 
-/** A worker process that runs the seeds it receives, one at a time. Ends with its parent. */
-process.on('message', (job: Job) => {
+/** The worker process of `runJobs`. It runs the jobs that it receives, and exits with its parent. */
+process.on('message', (job: SimJob) => {
   void runJob(job).then((outcome) => process.send!(outcome))
 })
 process.on('disconnect', () => process.exit(0))

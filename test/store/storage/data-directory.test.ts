@@ -7,7 +7,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { encodeChecksummedJson } from '../../../src/store/storage/checksummed-json.js'
 import { openDataDirectory } from '../../../src/store/storage/data-directory.js'
 import { newIdentity, writeIdentity } from '../../../src/store/storage/identity.js'
-import { canContain, contained } from '../../support/contained.js'
+import { canUsePidNamespace, PID_NAMESPACE_PREFIX } from '../../support/pid-namespace.js'
 import { eventually } from '../../support/eventually.js'
 
 let parent: string
@@ -146,11 +146,11 @@ describe('a data directory', () => {
     await directory.release()
   })
 
-  it.skipIf(!canContain)(
+  it.skipIf(!canUsePidNamespace)(
     'is locked against a process with the same id in another pid namespace (needs root for unshare)',
     async () => {
-      const holder = await spawnOpener(path, contained)
-      const other = await spawnOpener(path, contained)
+      const holder = await spawnOpener(path, PID_NAMESPACE_PREFIX)
+      const other = await spawnOpener(path, PID_NAMESPACE_PREFIX)
       const { 0: pid } = (await readFile(join(path, 'LOCK'), 'utf8')).split(' ')
       expect([holder.output, pid]).toEqual(['held', '1'])
       expect(other.output).toContain('in another container or on another machine (process 1 there)')

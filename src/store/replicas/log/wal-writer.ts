@@ -58,7 +58,7 @@ export class WalWriter {
   /**
    * Number of the batch after which all entries added so far are durable. A batch with only commit indexes does not
    * count: on an idle node it might never be written, and whatever waits for it would hang (tested in
-   * test/sim/cluster.test.ts).
+   * test/sim/client/basics.test.ts).
    */
   get lastNumber(): number {
     if (this.#collecting.mustSync) return this.#collecting.number

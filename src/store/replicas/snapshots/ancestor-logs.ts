@@ -10,7 +10,7 @@ import { changeLogAbove, changeLogStart, NO_PROGRESS } from './plan.js'
 /**
  * Returns the version up to which this node already has the change logs that a range inherits from its ancestors, so
  * that a snapshot can omit them. Otherwise a node that receives a chain of n split ranges would be sent n²/2 change
- * logs (tested in test/sim/snapshots.test.ts).
+ * logs (tested in test/sim/replication/snapshots.test.ts).
  *
  * The local copy belongs to a related replica. A range is split off only once, so two ranges with a common ancestor
  * share their history up to that point. The related replica has all of it above its own thresholds, so these must not

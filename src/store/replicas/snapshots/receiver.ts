@@ -86,7 +86,7 @@ interface IncomingSnapshot {
  * A full snapshot is written under a new storage id, beside the current state. A partial one is therefore harmless, and
  * the next transfer can resume it. Only the change log is written in place. Change log records that the snapshot does
  * not contain are deleted, or a diverged replica would remember requests that the range never executed (tested in
- * test/sim/divergence.test.ts).
+ * test/sim/disk-faults/divergence.test.ts).
  */
 export class SnapshotReceiver {
   readonly #deps: SnapshotReceiverDeps

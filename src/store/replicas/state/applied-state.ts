@@ -178,7 +178,7 @@ export class AppliedState {
 
   /**
    * Handles a command whose outcome depends on lost data. It may have been applied and acknowledged before the loss, so
-   * the keys that it writes are marked as lost too (tested in test/sim/one-node.test.ts). Returns those keys, which
+   * the keys that it writes are marked as lost too (tested in test/sim/disk-faults/single-replica.test.ts). Returns those keys, which
    * must go into the change log so that watchers do not silently skip the command.
    */
   #markWritesLost(command: Command): ChangeLogRecord['changes'] {

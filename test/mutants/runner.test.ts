@@ -1,0 +1,55 @@
+import { existsSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { describe, expect, it } from 'vitest'
+import { root } from '../conventions/project.js'
+import { parseMutant } from './mutant.js'
+import { blackBox, exhaustive, properties, scenarios } from './test-suites.js'
+import { type MutantResult, verdictOf } from './report.js'
+
+const mutantOf = (file: string, header = '') =>
+  parseMutant('bug.patch', `# name: bug\n# breaks: a rule\n# stands for: an outage\n${header}\n+++ b/${file}\n`)
+
+// Running a missing file fails, which would count as detecting every mutant. A missing title would detect none.
+describe('the tests that run against mutants', () => {
+  it.each([...scenarios, ...properties, ...exhaustive])('$file exists with the listed titles', ({ file, tests = [] }) => {
+    const source = readFileSync(join(root, file), 'utf8')
+    expect(tests.filter((title) => !source.includes(title))).toEqual([])
+  })
+
+  it.each(blackBox.map(([program]) => program!))('%s exists', (program) => {
+    expect(existsSync(join(root, program.replace(/\.js$/, '.ts')))).toBe(true)
+  })
+})
+
+describe('a mutant', () => {
+  it.each([
+    ['src/store/raft/', undefined],
+    ['src/app/entity/machine.ts', 'entities'],
+    ['src/app/host/owner/', 'entities'],
+    ['src/app/entity/shard-summary.ts', 'workflows'],
+    ['src/app/workflow/', 'workflows'],
+    ['src/app/consumer/', 'workflows'],
+    ['src/app/host/runs/', 'workflows'],
+    ['src/app/host/consumers/', 'workflows'],
+  ])('in %s is assigned the simulation that runs that code', (path, simulation) => {
+    expect(existsSync(join(root, path))).toBe(true)
+    expect(mutantOf(path).simulation).toBe(simulation)
+  })
+
+  it('may name a seed for --quick', () => {
+    expect(mutantOf('a.ts').quickSeed).toBeNull()
+    expect(mutantOf('a.ts', '# quick: seed 17').quickSeed).toBe(17)
+    expect(() => mutantOf('a.ts', '# quick: 17')).toThrow("expected '# quick: seed N'")
+  })
+})
+
+it('a run fails if too few mutants are detected, a patch is broken, or no mutant was selected', () => {
+  const mutant = mutantOf('a.ts')
+  const detected: MutantResult = { mutant, search: { detection: { by: 'seed', where: 'seed 1', message: '' }, seeds: 1, ms: 1 } }
+  const missed: MutantResult = { mutant, search: { detection: null, seeds: 1, ms: 1 } }
+  expect(verdictOf([detected], 1).hasPassed).toBe(true)
+  expect(verdictOf([detected, missed], 0.5).hasPassed).toBe(true)
+  expect(verdictOf([detected, missed], 1).hasPassed).toBe(false)
+  expect(verdictOf([detected, { mutant, failure: 'does not apply' }], 0.5).hasPassed).toBe(false)
+  expect(verdictOf([], 1).hasPassed).toBe(false)
+})

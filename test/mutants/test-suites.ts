@@ -1,0 +1,81 @@
+/**
+ * A test file that may detect mutants. Tests written for one known bug are not listed, because detecting that bug says
+ * nothing about how well the tests find unknown ones.
+ */
+export interface Suite {
+  /** The path of the source file, relative to the repository root. */
+  readonly file: string
+  /** The titles of the tests to run. By default, all tests in the file run. */
+  readonly tests?: readonly string[]
+}
+
+/** Tests that drive a simulated cluster into a specific situation. */
+export const scenarios: readonly Suite[] = [
+  { file: 'test/sim/recovery/backup.test.ts' },
+  { file: 'test/sim/client/watch.test.ts' },
+  { file: 'test/sim/client/basics.test.ts' },
+  { file: 'test/sim/ranges/gc.test.ts' },
+  { file: 'test/sim/disk-faults/cloned-disk.test.ts' },
+  { file: 'test/sim/disk-faults/corrupt-or-full.test.ts' },
+  { file: 'test/sim/disk-faults/divergence.test.ts' },
+  { file: 'test/sim/replication/rolling-restart.test.ts' },
+  { file: 'test/sim/fault-plans/single-faults.test.ts' },
+  { file: 'test/sim/ranges/key-groups.test.ts' },
+  { file: 'test/sim/client/long-scan.test.ts' },
+  { file: 'test/sim/disk-faults/rolled-back-disk.test.ts' },
+  { file: 'test/sim/disk-faults/single-replica.test.ts' },
+  { file: 'test/sim/replication/placement.test.ts' },
+  { file: 'test/sim/recovery/lost-majority.test.ts' },
+  { file: 'test/sim/replication/replacement.test.ts' },
+  { file: 'test/sim/ranges/splits.test.ts' },
+  { file: 'test/sim/ranges/quiescence.test.ts' },
+  { file: 'test/sim/client/unknown-outcome.test.ts' },
+  { file: 'test/sim/client/weak-reads.test.ts' },
+  { file: 'test/sim/ranges/split-durability.test.ts' },
+]
+
+/** Randomised tests that compare the code with a simple model. */
+export const properties: readonly Suite[] = [
+  { file: 'test/common/base/key-group.test.ts' },
+  { file: 'test/store/raft/schedule.test.ts' },
+  { file: 'test/store/raft/quorum.test.ts' },
+  { file: 'test/common/range/recovery.test.ts' },
+  { file: 'test/client/schedules.property.test.ts' },
+  { file: 'test/store/kv/state-machine.model.test.ts' },
+  { file: 'test/store/storage/wal/model.test.ts' },
+  { file: 'test/store/storage/state-cache.test.ts' },
+  { file: 'test/store/storage/state-churn.test.ts' },
+]
+
+/** Tests that try every possible position, for instance of a corrupt byte. */
+export const exhaustive: readonly Suite[] = [
+  { file: 'test/store/raft/quiescence/quiescence.test.ts' },
+  {
+    file: 'test/store/storage/wal/corruption.test.ts',
+    tests: [
+      'loses at most the record that contains a flipped byte, and reports the loss',
+      'never mistakes a flipped byte in the last batch for a torn write',
+      'drops the whole last batch if any of its sectors was never written',
+      'never drops a batch that has a successor, in the same segment or the next one, whichever sector it lost',
+    ],
+  },
+  {
+    file: 'test/store/storage/leveldb-files.test.ts',
+    tests: [
+      'a single flipped bit in any file is corrected without data loss',
+      'a corrupt table loses only the affected blocks, and the lost records are reported',
+      'zeroed or misplaced blocks before the last sync are detected, and a single flipped bit is corrected',
+      'a sync covers every log file: no finished write is lost, even if a memtable was just replaced',
+    ],
+  },
+  {
+    file: 'test/store/storage/gc.test.ts',
+    tests: ['never lets a power cut change what reads at or above the GC threshold see'],
+  },
+]
+
+/** Programs with real processes, sockets and disks, and their arguments. Each takes minutes. */
+export const blackBox: readonly (readonly string[])[] = [
+  ['jepsen-like-tests/commands/powercut.js'],
+  ['jepsen-like-tests/commands/jepsen.js', '--ci'],
+]

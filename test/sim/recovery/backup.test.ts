@@ -1,0 +1,386 @@
+import { describe, expect, it, vi } from 'vitest'
+import { consumer, task, workflow } from '../../../src/app/index.js'
+import { backupId } from '../../../src/server/backup/catalog.js'
+import { planRestore } from '../../../src/server/backup/restore.js'
+import { HoldfastError } from '../../../src/common/base/errors.js'
+import type { Version } from '../../../src/common/base/ids.js'
+import { versionAt, versionMs } from '../../../src/common/base/version.js'
+import { encodeKey } from '../../../src/client/data/keys.js'
+import { shardNumber, keys } from '../../../src/app/entity/rows.js'
+import { readAppRegistry } from '../../../src/app/host/routing/directory.js'
+import { SimCluster, type SimClusterOptions } from '../../../src/testing/simulator/cluster.js'
+import { SimHosts } from '../../../src/testing/simulator/hosts/hosts.js'
+import { checkRestores, startRestoredCluster } from '../../../src/testing/simulator/restore.js'
+import { BackupWorkload } from '../../../src/testing/simulator/workload/backups.js'
+import { rawKey } from '../../../src/testing/simulator/workload/registers.js'
+import { EPOCH_MS } from '../../../src/testing/simulator/world/process.js'
+import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
+import { errorOf, List, upTo } from '../../app/host/fixtures.js'
+
+async function started(options: Partial<SimClusterOptions> = {}) {
+  const cluster = new SimCluster({ seed: 'backup', splitAt: [rawKey('m')], ...options })
+  await cluster.start()
+  const db = cluster.client()
+  const backups = new BackupWorkload(cluster, new SeededRandom(1))
+  const put = (value: unknown, ...names: string[]) =>
+    cluster.run(() => Promise.all(names.map((name) => db.put(name, value))))
+  const picture = (isFull = false) => cluster.run(() => backups.backup().snapshot({ isFull }), 600_000)
+  const check = async () => {
+    await checkRestores(cluster, backups, new SeededRandom(2))
+    expect(cluster.violations).toEqual([])
+  }
+  /** Runs one round of continuous backup. It writes a backup of the changes, or a snapshot if they are unavailable. */
+  const follow = () => {
+    const stop = new AbortController()
+    return cluster.run(() => backups.backup(stop.signal).follow(1, () => stop.abort()))
+  }
+  const kinds = async () => (await backups.store.snapshotRepository().catalog()).backups.map(({ kind }) => kind)
+  return { cluster, db, backups, put, picture, follow, kinds, check }
+}
+
+const GROUPS = 4
+const many = (prefix: string, count: number) => upTo(count).map((n) => `${prefix}${n}`)
+
+describe('a backup', () => {
+  it('after the first contains only the keys written or deleted since, even if that history was garbage-collected', async () => {
+    const { cluster, db, put, picture, follow, kinds, check } = await started({ limits: { historyRetentionMs: 1_000 } })
+    await put(1, ...many('a', 20), ...many('z', 20))
+    await picture()
+    await put(2, 'a3', 'new')
+    await cluster.run(() => Promise.all([...many('z', 12).map((key) => db.delete(key)), db.cluster.split('a5')]))
+    await cluster.runFor(20_000)
+    const { chunks } = (await picture()).manifest
+    expect(chunks.reduce((sum, { records }) => sum + records, 0)).toBe(14)
+    await put(3, 'z1', 'a1')
+    await follow()
+    await put(4, 'z1', 'a1')
+    await cluster.runFor(20_000)
+    await follow()
+    expect(await kinds()).toEqual(['full', 'incremental', 'changes', 'incremental'])
+    await check()
+  })
+
+  it('does not retain the buffers of unchanged rows while changed rows wait for their chunk', async () => {
+    const { backups, put, picture } = await started()
+    await put(1, ...many('a', 20))
+    await picture()
+    await put(2, 'a3')
+    const writePart = vi.spyOn(backups.repository, 'writeChunk')
+    await picture()
+    expect(writePart.mock.calls.flatMap(([, , part]) => part.map(({ value }) => value!.buffer.byteLength))).toEqual([1])
+  })
+
+  it('includes the writes of a range whose clock is ahead, and all later writes get higher versions', async () => {
+    const { cluster, db, put, picture, check } = await started()
+    const { core } = cluster.clientCore()
+    await put(1, 'a')
+    core.see(versionAt(versionMs((await cluster.run(() => db.put('z', 0))).version as Version) + 1_500))
+    const writes = [{ kind: 'put', key: rawKey('z'), codec: 'bytes', value: new Uint8Array(1) } as const]
+    const ahead = await cluster.run(() => core.write({ conditions: [], writes, returnCurrent: false }))
+    const { backup } = await picture()
+    const [after] = await put(2, 'a')
+    expect([ahead.version <= backup.to, backup.to < after!.version]).toEqual([true, true])
+    await check()
+  })
+
+  it('pins the history that it needs beyond the retention time', async () => {
+    const { cluster, db, backups, put, picture, check } = await started({
+      limits: { historyRetentionMs: 2_000, readPinMs: 1_000 },
+    })
+    await put(1, 'a', 'z')
+    await picture()
+    const read = backups.store.read.bind(backups.store)
+    backups.store.read = async (folder, name) => {
+      for (const n of folder === 'manifests' ? upTo(500) : []) await db.put('z', n).then(() => sleep(cluster, 50))
+      return read(folder, name)
+    }
+    expect((await picture()).backup.kind).toBe('incremental')
+    await check()
+  })
+
+  it('is either complete or absent, wherever writing or pruning it is interrupted', async () => {
+    const { cluster, backups, put, picture, kinds, check } = await started()
+    await put(0, 'a', 'z')
+    await picture()
+    const failures = { backup: 0, prune: 0 }
+    const stopAtEach = async (what: keyof typeof failures, action: () => Promise<unknown>) => {
+      for (let isDone = false; !isDone; failures[what]++) {
+        await put(failures[what], 'a', 'z')
+        backups.store.operationsLeft = failures[what]
+        isDone = (await errorOf(action())) === 'no error'
+        expect((await backups.store.snapshotRepository().verify()).problems).toEqual([])
+      }
+      backups.store.operationsLeft = Number.POSITIVE_INFINITY
+    }
+    await stopAtEach('backup', picture)
+    await check()
+    await picture(true)
+    await stopAtEach('prune', () => cluster.run(() => backups.repository.prune(0)))
+    expect([await kinds(), failures.backup > 8, failures.prune > 1]).toEqual([['full'], true, true])
+    await check()
+  })
+
+  it('with any corrupt or missing file fails to verify and to restore, and a missing key list forces a full backup', async () => {
+    const { cluster, backups, put, picture } = await started()
+    await put(1, 'a', 'z')
+    await picture()
+    await put(2, 'a')
+    const { to: version } = (await picture()).backup
+    const { files } = backups.store
+    for (const [path, bytes] of [...files]) {
+      for (const damaged of [bytes.map((byte, at) => (at === bytes.length >> 1 ? byte ^ 1 : byte)), null]) {
+        // Without its manifest, the newest backup simply does not exist, so there is nothing to detect.
+        if (damaged === null && path.startsWith(`manifests/${version}`)) continue
+        if (damaged === null) files.delete(path)
+        else files.set(path, damaged)
+        expect((await backups.store.snapshotRepository().verify()).problems, path).toHaveLength(1)
+        const restoring = startRestoredCluster(cluster, backups, { version, seed: 1 })
+        expect(await restoring.then(({ violations }) => violations.join(), String), path).toMatch(/is corrupt|missing/)
+        files.set(path, bytes)
+      }
+    }
+    files.delete([...files.keys()].find((path) => path.endsWith('.keys'))!)
+    expect((await picture()).backup.kind).toBe('full')
+  })
+
+  it('is not pruned if the backup that supersedes it is corrupt', async () => {
+    const { cluster, backups, put, picture, kinds } = await started()
+    await put(1, 'a')
+    await picture()
+    await cluster.runFor(10)
+    const { to } = (await picture(true)).backup
+    await cluster.runFor(10)
+    await picture()
+    const { files } = backups.store
+    files.delete([...files.keys()].find((path) => path.startsWith(`chunks/${to}`) && path.endsWith('values'))!)
+    await expect(cluster.run(() => backups.repository.prune(0))).rejects.toThrow('nothing was deleted')
+    expect(await kinds()).toEqual(['full', 'full', 'incremental'])
+  })
+
+  it('fails to restore if the restored data does not match the recorded digest', async () => {
+    const { cluster, backups, put, picture } = await started()
+    await put(1, 'a')
+    await picture()
+    await put(2, 'a')
+    const { backup, manifest } = await picture()
+    await cluster.run(() => backups.repository.commit(backup, { ...manifest, chunks: [] }))
+    const { violations } = await startRestoredCluster(cluster, backups, { version: null, seed: 1 })
+    expect(violations[0]).toMatch(/range 2 was restored as of .* with 1 records with digest \d+; expected 1 records/)
+  })
+
+  it('suggests the nearest points in time if the requested one is not covered, and is rejected for another cluster', async () => {
+    const { cluster, backups, picture } = await started()
+    const first = versionMs((await picture()).backup.to)
+    await cluster.runFor(1_000)
+    const { to } = (await picture()).backup
+    const repository = backups.store.snapshotRepository()
+    expect((await planRestore(repository, { ms: versionMs(to) })).version).toBe(to)
+    const times = [first, versionMs(to)].map((ms) => new Date(ms).toISOString())
+    await expect(planRestore(repository, { ms: first + 5 })).rejects.toThrow(`next to it: ${times.join(' and ')}`)
+    await expect(repository.catalog('0'.repeat(32))).rejects.toMatchObject({ code: 'WRONG_CLUSTER' })
+  })
+})
+
+describe('continuous backup', () => {
+  const SHORT_HISTORY = { limits: { historyRetentionMs: 20_000, readPinMs: 1_000 } }
+
+  /**
+   * Runs three rounds of continuous backup while writing to both ranges, and returns the kinds of the resulting
+   * backups. `between` is called with the number of the round that has just finished.
+   */
+  async function followed(stage: Awaited<ReturnType<typeof started>>, everyMs: number, between = (_: number) => {}) {
+    const { cluster, db, backups, kinds, check } = stage
+    const stop = new AbortController()
+    let rounds = 0
+    const write = async () => {
+      while (!stop.signal.aborted) await Promise.all([db.put('a', 1), db.put('z', 1), sleep(cluster, 1_000)])
+    }
+    const follow = () =>
+      backups.backup(stop.signal).follow(everyMs, () => (++rounds < 3 ? between(rounds) : stop.abort()))
+    await cluster.run(() => Promise.all([follow(), write()]), 600_000)
+    await check()
+    return kinds()
+  }
+
+  it('leaves no gap after a snapshot that took longer than the history retention', async () => {
+    const stage = await started(SHORT_HISTORY)
+    const { store } = stage.backups
+    const write = store.write.bind(store)
+    store.write = (folder, name, bytes) =>
+      sleep(stage.cluster, /-full-.*json/.test(name) ? 30_000 : 0).then(() => write(folder, name, bytes))
+    expect(await followed(stage, 10_000)).toEqual(['full', 'changes', 'changes'])
+  })
+
+  it('with a long interval leaves no gap if one round fails', async () => {
+    const stage = await started({ limits: { historyRetentionMs: 60_000, readPinMs: 1_000 } })
+    const { store } = stage.backups
+    const fail = () => {
+      store.operationsLeft = 0
+      void sleep(stage.cluster, 41_000).then(() => (store.operationsLeft = Number.POSITIVE_INFINITY))
+    }
+    expect(await followed(stage, 40_000, (round) => void (round === 1 && fail()))).toEqual([
+      'full',
+      'changes',
+      'changes',
+    ])
+  })
+
+  it('starts over with a full backup if the earlier backups are deleted', async () => {
+    const stage = await started()
+    expect(await followed(stage, 500, (round) => void (round === 1 && stage.backups.store.files.clear()))).toEqual([
+      'full',
+      'changes',
+    ])
+  })
+
+  it('covers the time during which it was stopped, even if a snapshot was taken meanwhile', async () => {
+    const { backups, put, picture, follow, check } = await started()
+    for (const step of [follow, follow, picture, follow]) await put(1, 'a').then<unknown>(() => step())
+    expect((await backups.store.snapshotRepository().catalog()).restorable).toHaveLength(1)
+    await check()
+  })
+
+  it('falls back to a snapshot if the only copy of some changes is corrupt', async () => {
+    const { backups, put, follow, kinds } = await started()
+    await follow()
+    await put(1, 'a')
+    backups.core.changesPage = () => Promise.reject(new HoldfastError('DATA_LOSS', 'changes of range 2 are corrupt'))
+    await follow()
+    expect(await kinds()).toEqual(['full', 'incremental'])
+  })
+})
+
+describe('a restored cluster', () => {
+  it('can split, replace a lost disk, garbage-collect the restored history, and be backed up again', async () => {
+    const { cluster, db, backups, put, follow } = await started()
+    await put(1, ...many('a', 9), 'z')
+    await follow()
+    await put(2, 'a1', 'z')
+    await cluster.run(() => db.delete('a2'))
+    await follow()
+    const limits = { historyRetentionMs: 2_000, readPinMs: 1_000, sessionRetentionMs: 5_000 }
+    const second = await startRestoredCluster(cluster, backups, { version: null, seed: 2, limits })
+    const there = second.client()
+    second.wipe(2)
+    await second.run(() => there.cluster.split('a5', { timeout: 20_000 }))
+    await second.run(() => second.rejoin(2))
+    expect(await second.runWhile(() => second.whyNotRecovered !== null || !second.isCaughtUp, 60_000)).toBe(true)
+    await second.runWhile(() => second.uncollectedGarbage !== null, 60_000)
+    await second.checkStored()
+    expect(second.uncollectedGarbage).toBeNull()
+    const again = new BackupWorkload(second, new SeededRandom(3))
+    const { ranges } = (await second.run(() => again.backup().snapshot())).manifest
+    expect(ranges.map(({ rows }) => rows)).toEqual([3, 5, 1])
+    await checkRestores(second, again, new SeededRandom(4))
+    expect(second.violations).toEqual([])
+  })
+
+  it('is rebuilt from changes alone once the manifest of a corrupt snapshot is deleted', async () => {
+    const { backups, put, picture, follow, check } = await started()
+    for (const step of [follow, follow, () => picture(true), picture, follow])
+      await put(1, 'a').then<unknown>(() => step())
+    const { files } = backups.store
+    const { backups: layers, newest } = await backups.store.snapshotRepository().catalog()
+    for (const layer of layers.slice(2, 4)) files.delete(`manifests/${backupId(layer)}.json`)
+    expect((await planRestore(backups.store.snapshotRepository(), null)).version).toBe(newest)
+    await check()
+  })
+
+  it('does not pause an app that was deleted before the restore point', async () => {
+    const { cluster, db, backups, follow } = await started()
+    await cluster.run(() => db.put(keys.apps('gone'), null))
+    await follow()
+    await cluster.run(() => db.delete(keys.apps('gone')))
+    await follow()
+    const second = await startRestoredCluster(cluster, backups, { version: null, seed: 2 })
+    expect(await second.run(() => second.client().get(keys.restored('gone')))).toBeUndefined()
+  })
+})
+
+function sleep({ scheduler }: SimCluster, ms: number): Promise<void> {
+  return new Promise((resolve) => scheduler.schedule(ms, resolve, true))
+}
+
+describe('an app', () => {
+  it('is restored with its timers, tasks and consumers, and stays paused until an operator resumes it', async () => {
+    const done: unknown[] = []
+    let isRestored = false
+    const slow = task('slow', () => (isRestored ? done.push('task') : new Promise<number>(() => {})))
+    const flow = workflow('flow', (w) => w.run(slow))
+    const notes = consumer(
+      'notes',
+      { partitions: 1, source: List },
+      (batch) => void done.push(...batch.map(({ events }) => events[0]![1])),
+    )
+    const { cluster, db, backups, picture } = await started()
+    const hosts = new SimHosts(cluster)
+    await cluster.run(async () => {
+      const app = await hosts.add('host', { name: 'test', modules: [List, flow, slow] })
+      const reader = await hosts.add('host', { name: 'test', modules: [notes] })
+      await app.entity(List, 'a').add('consumed')
+      await sleep(cluster, 2_000)
+      reader.crash()
+      await Promise.all([app.entity(List, 'a').add('owed'), app.entity(List, 'b').ring('bell', 9_000)])
+      await Promise.all([app.start(flow, undefined, { id: 'r' }), db.put(keys.hosts('no app', 'mine'), 1)])
+    })
+    await picture()
+    expect(done.splice(0)).toEqual(['consumed'])
+
+    isRestored = true
+    const second = await startRestoredCluster(cluster, backups, { version: null, seed: 2 })
+    const [others, there] = [new SimHosts(second), second.client()]
+    const open = () => others.add('host', { name: 'test', modules: [List, flow, slow, notes] })
+    await second.run(async () => {
+      expect([(await readAppRegistry(there, 'test')).hosts.size, await there.get(keys.hosts('no app', 'mine'))]).toEqual([
+        0, 1,
+      ])
+      expect(await errorOf(open())).toMatch(/^PERMISSION_DENIED: .*holdfast app resume test/)
+      await there.delete(keys.restored('test'))
+      const app = await open()
+      await app.getRun(flow, 'r').result()
+      await sleep(second, 15_000)
+      expect(done.map(String).sort()).toEqual([
+        ...(await app.entity(List, 'b').query('items')).map(String),
+        'owed',
+        'task',
+      ])
+      await others.check(there)
+    })
+    expect([done.length, second.violations]).toEqual([3, []])
+  })
+
+  it('commits the sending, delivery and acknowledgement of a message at increasing versions, despite clock skew', async () => {
+    const groups = upTo(GROUPS).map((n) => encodeKey(keys.shardRecord(['test', 'list', n - 1])))
+    const { cluster } = await started({ splitAt: groups })
+    const hosts = new SimHosts(cluster)
+    const { core } = cluster.clientCore()
+    const ids = groups.map(
+      (_, group) =>
+        upTo(99)
+          .map(String)
+          .find((id) => shardNumber(id, GROUPS) === group)!,
+    )
+    const commitOf = (id: string, back: number) => {
+      const key = encodeKey(keys.entity({ shard: ['test', 'list', shardNumber(id, GROUPS)], id }))
+      const versions = cluster.records
+        .keysWithPrefix(key)
+        .flatMap((each) => cluster.records.recordsOf(each).map(({ version }) => version))
+      return [...new Set(versions)].sort().at(-back)!
+    }
+    await cluster.run(async () => {
+      for (const _ of upTo(3)) await hosts.add('host', { name: 'test', modules: [List] })
+      const app = await hosts.add('caller', { name: 'test' })
+      for (const [from, to] of ids.flatMap((a) => ids.flatMap((b) => (a === b ? [] : [[a, b] as const])))) {
+        for (const ahead of [from, to]) {
+          await sleep(cluster, 2_000)
+          core.see(versionAt(EPOCH_MS + Math.floor(cluster.nowMs) + 1_000))
+          await core.get([groups[ids.indexOf(ahead)]!], { weak: { kind: 'follower' } })
+          await app.entity(List, from).tell(to, 'add', [1])
+          await sleep(cluster, 500)
+          const order = [commitOf(from, 2), commitOf(to, 1), commitOf(from, 1)]
+          expect(order).toEqual(order.toSorted())
+        }
+      }
+    }, 600_000)
+  })
+})

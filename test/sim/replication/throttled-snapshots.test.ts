@@ -1,0 +1,169 @@
+import { afterEach, describe, expect, it, vi } from 'vitest'
+import type { NodeId, RangeId } from '../../../src/common/base/ids.js'
+import { SnapshotReceiver } from '../../../src/store/replicas/snapshots/receiver.js'
+import { PartialSnapshots } from '../../../src/store/replicas/snapshots/partial-snapshots.js'
+import { rawKey } from '../../../src/testing/simulator/workload/registers.js'
+import { Client, get } from '../../store/replicas/requests.js'
+import { rangeKeys, type PlacementFixture, withPlacementFixture } from './placement-fixture.js'
+
+afterEach(() => void vi.restoreAllMocks())
+
+const rowsOf = (key: string) =>
+  Array.from({ length: 80 }, (_, row) => ({ put: `${key} ${row}`, value: 'x'.repeat(4_000) }))
+
+/**
+ * Sends 100 gets per second to each node in `keys`, for a key that the node leads. Returns a function that stops the
+ * load.
+ */
+function startLoad({ cluster, sleep }: PlacementFixture, keys: Record<number, string>): () => void {
+  let isRunning = true
+  void (async () => {
+    for (; isRunning; await sleep(100))
+      for (const [node, key] of Object.entries(keys))
+        cluster.node(Number(node)).store?.submit(
+          Array.from({ length: 10 }, () => get([key])),
+          new Client(),
+        )
+  })()
+  return () => {
+    isRunning = false
+  }
+}
+
+describe('under load, with a throttle of 20 kB/s, ranges of 200 kB move to a new node', () => {
+  const limits = { snapshotThrottledBytesPerSecond: 20_000 }
+
+  interface MoveScenario {
+    readonly ranges: 1 | 2
+    /** When node 3 crashes, relative to the start of the moves. */
+    readonly lostAtMs?: number
+    /** A node that is overloaded for the first 20 s: it runs for only 15 ms of each step. */
+    readonly overloaded?: number
+    /** The length of a step. */
+    readonly stepMs?: number
+  }
+
+  /** Moves the ranges to node 4, and returns the seconds that took. Node 1 leads the first range, node 2 the second. */
+  async function secondsToMove({ ranges, lostAtMs, overloaded, stepMs = 100 }: MoveScenario): Promise<number> {
+    let seconds = 0
+    await withPlacementFixture({ ranges: 2, nodes: 3, limits }, async ({ db, cluster, join, move, replica, sleep }) => {
+      await db.cluster.configure({ paused: true })
+      await join()
+      const leaders = [1, 2].slice(0, ranges)
+      for (const leader of leaders) {
+        await db.cluster.transferLeader({ range: (1 + leader) as RangeId, to: leader as NodeId })
+        for (let at = 0; at < 40; at++) await db.put(rawKey(`k${9 + leader} ${at}`), 'x'.repeat(4_000))
+      }
+      const startMs = cluster.nowMs
+      const moved = leaders.map((leader) => move(1 + leader, [1, 2, 4], leader))
+      for (let ms = 0; !leaders.every((leader) => replica(4, 1 + leader)?.hasState); ms += stepMs) {
+        for (const leader of leaders)
+          cluster.node(leader).store!.submit(
+            Array.from({ length: stepMs / 10 }, () => get(['k10'])),
+            new Client(),
+          )
+        if (ms === lostAtMs) cluster.crash(3)
+        await sleep(15)
+        if (overloaded !== undefined && ms < 20_000) cluster.pause(overloaded)
+        await sleep(stepMs - 15)
+        if (overloaded !== undefined) cluster.resume(overloaded)
+      }
+      seconds = (cluster.nowMs - startMs) / 1_000
+      await Promise.all(moved)
+    })
+    return seconds
+  }
+
+  it('in 10 s each, even if two nodes send concurrently', async () => {
+    expect(await secondsToMove({ ranges: 1 })).toBeCloseTo(10, -0.6)
+    expect(await secondsToMove({ ranges: 2 })).toBeCloseTo(20, -0.6)
+  })
+
+  it('four times as fast once they are under-replicated', async () => {
+    expect(await secondsToMove({ ranges: 1, lostAtMs: 2_000 })).toBeCloseTo(2 + 8 / 4, -0.6)
+  })
+
+  it.each([1, 4])('very slowly while node %i is overloaded, and at the normal rate afterwards', async (overloaded) => {
+    expect(await secondsToMove({ ranges: 1, overloaded })).toBeCloseTo(26, -1)
+  })
+
+  it('no faster when the sender is so overloaded that its ticks are late', async () => {
+    expect(await secondsToMove({ ranges: 1, overloaded: 1, stepMs: 200 })).toBeCloseTo(26, -1)
+  })
+
+  it.each([1, 4])('quickly once they are under-replicated, even while node %i is overloaded', async (overloaded) => {
+    expect(await secondsToMove({ ranges: 1, overloaded, lostAtMs: 2_000 })).toBeLessThan(10)
+  })
+})
+
+describe('while a move occupies the only snapshot slot', () => {
+  const slow = { snapshotThrottledBytesPerSecond: 2_000, logRetainedForFollowersBytes: 0, stateSyncEveryBytes: 1_000 }
+
+  it.each(['snapshotsOutMax', 'snapshotsInMax'])('of %s, a range still gets a snapshot that it needs for a quorum', (limit) =>
+    withPlacementFixture({ ranges: 2, limits: { ...slow, [limit]: 1 } }, async (fixture) => {
+      const { db, cluster, join, move, replica, sleep } = fixture
+      await db.cluster.configure({ paused: true })
+      await join()
+      for (const range of [1, 2, 3]) await db.cluster.transferLeader({ range, to: 1 })
+      await move(3, [1, 2, 4])
+      await db.batch(rowsOf('k10'))
+      const stop = startLoad(fixture, { 1: 'k10' })
+      await sleep(1_500)
+      void move(2, [1, 3, 4]).catch(() => {})
+      await sleep(4_000)
+
+      const { raft } = replica(4, 3)!
+      const dropMessages = vi.spyOn(raft, 'step').mockReturnValue(undefined)
+      await db.batch(rowsOf('k11'))
+      while (replica(1, 3)!.truncated <= raft.lastIndex + 1) await db.put('k11', 'x'.repeat(500))
+      dropMessages.mockRestore()
+      cluster.crash(2)
+
+      await db.put('k11', 1, { timeout: 5_000 })
+      expect(replica(4, 2)?.hasState, 'the move is still under way').toBe(false)
+      stop()
+    }),
+  )
+})
+
+it('a wiped node discards no partial snapshot, although each snapshot is renewed twice', () => {
+  const limits = { snapshotThrottledBytesPerSecond: 20_000, snapshotsOutMax: 1, snapshotMsMax: 3_000, historyRetentionMs: 7_500 }
+  return withPlacementFixture({ ranges: 16, limits }, async (fixture) => {
+    const { db, cluster, replica, sleep } = fixture
+    await db.cluster.configure({ paused: true })
+    await db.cluster.transferLeader({ range: 1, to: 1 })
+    for (const [at, key] of rangeKeys(16).entries()) {
+      await db.cluster.transferLeader({ range: 2 + at, to: 1 + (at % 2) })
+      await db.batch(rowsOf(key))
+    }
+    const stop = startLoad(fixture, { 1: 'k10', 2: 'k11' })
+    await sleep(2_000)
+    const dropped = vi.spyOn(PartialSnapshots.prototype, 'drop')
+    cluster.wipe(3)
+    cluster.restart(3)
+    const missing = () => rangeKeys(16).filter((_, at) => !cluster.node(3).store || !replica(3, 2 + at)?.hasState).length
+    // Sending 16 x 360 kB at 80 kB/s takes 72 s.
+    for (let second = 0; second < 110 && missing() > 0; second++) await sleep(1_000)
+    stop()
+    expect({ missing: missing(), dropped: dropped.mock.calls.length }).toEqual({ missing: 0, dropped: 0 })
+  })
+})
+
+it('the first snapshot of a range is throttled even if the receiver already has its parent range', () =>
+  withPlacementFixture({ ranges: 1, limits: { snapshotThrottledBytesPerSecond: 20_000 } }, async (fixture) => {
+    const { db, join, move, sleep } = fixture
+    await db.cluster.configure({ paused: true })
+    await join()
+    await db.cluster.transferLeader({ range: 2, to: 1 })
+    await db.put('a', 1)
+    const { range: child } = await db.cluster.split('m')
+    for (let at = 0; at < 200; at++) await db.put(`z${at}`, at)
+    await move(2, [1, 2, 4])
+    const stop = startLoad(fixture, { 1: 'a' })
+    await sleep(2_000)
+    const chunk = vi.spyOn(SnapshotReceiver.prototype, 'chunk')
+    await move(child, [1, 2, 4])
+    stop()
+    const unthrottled = chunk.mock.calls.map(([, each]) => each).filter(({ range, cost }) => range === child && cost === 0)
+    expect(unthrottled.map(({ bytes }) => bytes.length)).toEqual([])
+  }))
