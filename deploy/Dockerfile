@@ -3,7 +3,7 @@ ARG BASE=docker.io/library/node:24-bookworm-slim
 
 FROM ${BASE} AS build
 WORKDIR /build
-# By name, so that no certificates or data that lie in the checkout get in.
+# Copy only named paths, so that certificates or data in the checkout stay out of the image.
 COPY package.json package-lock.json tsconfig.json rolldown.config.js README.md LICENSE ./
 COPY tools tools
 COPY proto proto
@@ -11,8 +11,12 @@ COPY src src
 COPY cli cli
 RUN npm pack --ignore-scripts=false --loglevel=warn \
  && tar -xzf holdfast-*.tgz \
- && cp package-lock.json package/ \
- && npm ci --prefix package --omit=dev --ignore-scripts --no-audit --no-fund
+ && cp package-lock.json package/
+WORKDIR /build/package
+# Include the AWS SDK, an optional peer dependency, for backups to S3. All versions come from the lock file.
+RUN npm pkg delete devDependencies peerDependencies peerDependenciesMeta \
+ && npm pkg set 'dependencies.@aws-sdk/client-s3=3' \
+ && npm install --ignore-scripts --no-audit --no-fund
 
 FROM ${BASE}
 RUN apt-get update \
@@ -24,11 +28,11 @@ RUN apt-get update \
 COPY --from=build /build/package /opt/holdfast
 ENV UV_THREADPOOL_SIZE=8
 ENV NODE_OPTIONS=--max-semi-space-size=32
-# Not the root of the volume, which may belong to root.
+# Use a subdirectory, because the mount point of the volume may belong to root.
 ENV HOLDFAST_DATA_DIR=/var/lib/holdfast/data
 USER 10001:10001
 WORKDIR /var/lib/holdfast
 EXPOSE 7400 7500 7600
-# As process 1, Node would miss a SIGTERM while it starts, and could not kill itself after a failed fsync.
+# tini is needed because, as PID 1, Node would miss a SIGTERM during startup and could not kill itself after a failed fsync.
 ENTRYPOINT ["tini", "--", "holdfast"]
 CMD ["start"]

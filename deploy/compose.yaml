@@ -36,7 +36,7 @@ x-node: &node
     start_period: 1m
 
 services:
-  # Makes the authority once, and renews the certificates whenever it runs. The nodes get only their own.
+  # Creates the CA once, and renews the certificates on every run. The nodes get only their own certificate, not the CA's key.
   certs:
     <<: *container
     build: { context: .., dockerfile: deploy/Dockerfile }
@@ -64,12 +64,12 @@ services:
     environment: { <<: *settings, HOLDFAST_ADVERTISE: "holdfast-2:7400", HOLDFAST_PEER_ADVERTISE: "holdfast-2:7500" }
     volumes: ["data-2:/var/lib/holdfast", "node-certs:/etc/holdfast/certs:ro"]
 
-  # Creates the cluster unless it exists. Also the command line as root: docker compose run --rm --no-deps admin status
+  # Initializes the cluster if needed. Also runs CLI commands as the root user: docker compose run --rm --no-deps admin status
   admin:
     <<: *container
     command: [init]
     restart: on-failure:20
-    # Not until they are healthy: they are only after init.
+    # Do not wait for the nodes to be healthy: they become healthy only after init.
     depends_on: [holdfast-0, holdfast-1, holdfast-2]
     environment:
       HOLDFAST_CERTS: /var/lib/holdfast/certs/user-root

@@ -4,9 +4,9 @@ metadata:
   name: holdfast
   labels: { app.kubernetes.io/name: holdfast }
 spec:
-  # Gives each pod a name that outlives its address. Clients pick the node for each call, so nothing balances them.
+  # A headless service gives each pod a stable DNS name. Clients route each call themselves, so they need no load balancer.
   clusterIP: None
-  # A node is ready only after it has reached the others by their names.
+  # A node must resolve its peers before any of them is ready.
   publishNotReadyAddresses: true
   selector: { app.kubernetes.io/name: holdfast }
   ports:
@@ -20,7 +20,7 @@ metadata:
   name: holdfast
   labels: { app.kubernetes.io/name: holdfast }
 spec:
-  # However many nodes there are, a range with three replicas can spare one.
+  # A range with three replicas tolerates the loss of one node, regardless of the size of the cluster.
   maxUnavailable: 1
   selector:
     matchLabels: { app.kubernetes.io/name: holdfast }
@@ -32,11 +32,11 @@ metadata:
   labels: { app.kubernetes.io/name: holdfast }
 spec:
   serviceName: holdfast
-  # Run `holdfast node decommission` before you lower it.
+  # Run `holdfast node decommission` before you scale down.
   replicas: 3
-  # No node is ready without a majority, so none may wait for another. Updates still go one by one.
+  # Readiness requires a majority, so pods must start without waiting for each other. Updates still roll one pod at a time.
   podManagementPolicy: Parallel
-  # Time to catch up, and for caches of DNS to learn the new address, before an update stops the next node.
+  # Lets a restarted node catch up, and DNS caches expire, before a rolling update stops the next one.
   minReadySeconds: 30
   selector:
     matchLabels: { app.kubernetes.io/name: holdfast }
@@ -44,11 +44,11 @@ spec:
     metadata:
       labels: { app.kubernetes.io/name: holdfast }
     spec:
-      # On SIGTERM a node hands over its leads and stops within 15 seconds, so it needs no preStop hook.
+      # On SIGTERM a node transfers its leaderships and stops within 15 seconds, so it needs no preStop hook.
       terminationGracePeriodSeconds: 30
       automountServiceAccountToken: false
       enableServiceLinks: false
-      # A process can't end during a lookup, which by default waits ten seconds for a silent name server.
+      # Node cannot exit during a DNS lookup, which by default waits ten seconds for an unresponsive name server.
       dnsConfig:
         options: [{ name: timeout, value: "1" }]
       securityContext:
@@ -95,13 +95,13 @@ spec:
             - { name: client, containerPort: 7400 }
             - { name: peer, containerPort: 7500 }
             - { name: monitoring, containerPort: 7600 }
-          # After a crash the node checks its files first.
+          # Allow a long startup, because a node verifies its files after a crash.
           startupProbe:
             httpGet: { scheme: HTTPS, port: monitoring, path: /livez }
             periodSeconds: 2
             timeoutSeconds: 5
             failureThreshold: 300
-          # It does not depend on other nodes, so an outage restarts nobody.
+          # Liveness does not depend on other nodes, so a cluster outage causes no restarts.
           livenessProbe:
             httpGet: { scheme: HTTPS, port: monitoring, path: /livez }
             periodSeconds: 10
@@ -112,7 +112,7 @@ spec:
             periodSeconds: 3
             timeoutSeconds: 3
             failureThreshold: 2
-          # No limit of processor time: a throttled node misses heartbeats.
+          # There is no CPU limit, because a throttled node misses heartbeats.
           resources:
             requests: { cpu: "1", memory: 2Gi }
             limits: { memory: 2Gi }
@@ -122,7 +122,7 @@ spec:
             capabilities: { drop: [ALL] }
           volumeMounts:
             - { name: data, mountPath: /var/lib/holdfast }
-            # Without subPath, so that a renewed secret arrives in the running pod.
+            # Do not use subPath: it would keep a renewed secret from reaching the running pod.
             - { name: certs, mountPath: /etc/holdfast/certs, readOnly: true }
       volumes:
         - name: certs

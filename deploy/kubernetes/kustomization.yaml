@@ -1,4 +1,4 @@
-# See docs/guides/deploy.md: the secret holdfast-node comes first, and `holdfast init` after.
+# Create the secret holdfast-node before applying this, and run `holdfast init` afterwards. See docs/guides/deploy.md.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: holdfast

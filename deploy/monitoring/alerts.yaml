@@ -1,4 +1,4 @@
-# docs/guides/monitoring.md explains the metrics. Critical: calls fail, or soon will. Tests: test/deploy/alerts.yaml.
+# docs/guides/monitoring.md explains the metrics. "critical" means that calls are failing or soon will. Tests: test/deploy/alerts.yaml.
 groups:
   - name: holdfast
     rules:
@@ -7,13 +7,13 @@ groups:
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: The node does not answer, or refuses the scrape.
+          summary: The node is unreachable, or rejects the scrape.
       - alert: HoldfastNodesDown
         expr: count by (job) (up{job=~"holdfast.*"} == 0) > 1
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: Several nodes do not answer, so ranges may lack a majority. See `holdfast status`.
+          summary: Several nodes are unreachable, so ranges may lack a majority. See `holdfast status`.
       - alert: HoldfastNotScraped
         expr: absent(up{job=~"holdfast.*"})
         for: 5m
@@ -37,7 +37,7 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: The disk is full. Writes are refused once no node has room.
+          summary: The disk is full. Writes are rejected once no node has free space.
       - alert: HoldfastRequestsFail
         expr: >-
           sum without (kind, code) (rate(holdfast_requests_total{code=~"OVERLOADED|DISK_FULL|DEADLINE_EXCEEDED|UNAVAILABLE"}[5m]))
@@ -51,31 +51,31 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: The certificate or its authority expires within 30 days. See `holdfast cert renew`.
+          summary: The certificate or its CA expires within 30 days. See `holdfast cert renew`.
       - alert: HoldfastCertificateExpires
         expr: holdfast_certificate_expiry_seconds < 3 * 86400
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: The certificate or its authority expires within 3 days; then the node is cut off.
+          summary: The certificate or its CA expires within 3 days; the node will then lose all connections.
       - alert: HoldfastAccessDenied
         expr: rate(holdfast_requests_rejected_total[5m]) > 0
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: Connections or calls keep being refused. See the lines `refused` in the log.
+          summary: Connections or calls keep failing authentication or permission checks. See `access denied` in the log.
       - alert: HoldfastSlowWalFsync
         expr: histogram_quantile(0.99, rate(holdfast_wal_fsync_seconds_bucket[5m])) > 0.05
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: The p99 of fsync is above 50 ms, and every write waits for it.
+          summary: The p99 latency of WAL fsyncs is above 50 ms, and every write waits for it.
       - alert: HoldfastSlowMainLoop
         expr: histogram_quantile(0.99, rate(holdfast_loop_iteration_seconds_bucket[5m])) > 0.1
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: The p99 of turns of the main loop is above 100 ms, and all requests wait for it.
+          summary: The p99 duration of main loop iterations is above 100 ms, and all requests wait for it.
       - alert: HoldfastEventLoopDelayed
         expr: histogram_quantile(0.99, rate(holdfast_event_loop_delay_seconds_bucket[5m])) > 0.25
         for: 10m
@@ -99,7 +99,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: The clock is over a second off those of the other nodes.
+          summary: The clock differs from the median of all nodes by more than a second.
       - alert: HoldfastPeersMissing
         expr: >-
           holdfast_peer_connections{direction="out"}
@@ -119,31 +119,31 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: A replica stays behind with applying its entries.
+          summary: A replica is falling behind in applying committed entries.
       - alert: HoldfastStateStoreSlow
         expr: holdfast_write_buffer_bytes > 48 * 2^20
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: LevelDB does not keep up. At 64 MiB writes are refused.
+          summary: LevelDB is not keeping up. Writes are rejected once the write buffer reaches 64 MiB.
       - alert: HoldfastHistoryPinned
         expr: holdfast_history_pinned_seconds > 6 * 3600
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: A scan, export or watcher has kept replaced data on disk for six hours. See `holdfast status`.
+          summary: A scan, export or watcher has blocked MVCC garbage collection for six hours. See `holdfast status`.
       - alert: HoldfastSnapshotsFail
         expr: increase(holdfast_snapshots_total{outcome="failed"}[10m]) > 20
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: Snapshots end early more often than large ones do by design.
+          summary: More than 20 snapshot transfers failed in ten minutes. A few are normal, as long transfers are interrupted and resumed.
       - alert: HoldfastSnapshotStuck
         expr: holdfast_snapshots_in_progress > 0 unless rate(holdfast_snapshot_bytes_total[5m]) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: A snapshot is open, but no data moves.
+          summary: A snapshot transfer is making no progress.
       - alert: HoldfastManyConnections
         expr: holdfast_client_connections > 0.8 * 4096
         for: 5m
@@ -155,4 +155,4 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: Unanswered requests are near 128 MiB, at which new ones are refused.
+          summary: Requests in flight are near the limit of 128 MiB, above which new ones are rejected.

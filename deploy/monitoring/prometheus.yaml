@@ -1,17 +1,17 @@
-# To merge into your own configuration. See docs/guides/deploy.md.
+# Merge this into your Prometheus configuration. See docs/guides/deploy.md.
 rule_files: [alerts.yaml]
 
 scrape_configs:
-  # The alerts expect a job for each cluster, whose name begins with holdfast.
+  # The alerts expect one job per cluster, with a name that starts with "holdfast".
   - job_name: holdfast
     scrape_interval: 15s
     scheme: https
-    # The folder of a user with the right `monitor`.
+    # The certificate of a user with the `monitor` permission.
     tls_config:
       ca_file: user-prometheus/ca.crt
       cert_file: user-prometheus/tls.crt
       key_file: user-prometheus/tls.key
-    # By the names in the nodes' certificates. Unlike a discovered one, a listed node is missed when its pod is gone.
+    # Use the names in the nodes' certificates. With static targets, a deleted pod is reported as down instead of disappearing.
     static_configs:
       - targets:
           - holdfast-0.holdfast.holdfast.svc:7600

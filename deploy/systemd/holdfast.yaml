@@ -1,4 +1,4 @@
-# For /etc/holdfast, with your own names. The two that are advertised differ on each machine.
+# Install in /etc/holdfast, with your own host names. `advertise` and `peer-advertise` differ on each machine.
 data-dir: /var/lib/holdfast
 certs: /etc/holdfast/certs
 listen: 0.0.0.0:7400

@@ -6,7 +6,7 @@ function setUp() {
   const clock = new FakeClock()
   const observations: number[] = []
   const monitor = new LoopMonitor({ observe: (_, seconds) => observations.push(seconds), count() {} }, clock)
-  return { clock, watch: monitor, turns: observations, store: monitor.clock }
+  return { clock, monitor, observations, storeClock: monitor.clock }
 }
 
 /** Advances the time until there is an answer. */
@@ -23,7 +23,7 @@ async function advanceUntilSettled(clock: FakeClock, answer: Promise<boolean>): 
 }
 
 test('the delay of timers is sampled at most ten times a second, and always after a stall', () => {
-  const { clock, store: storeClock, turns: delays } = setUp()
+  const { clock, storeClock, observations: delays } = setUp()
   const tick = () => storeClock.setTimer(20, tick)
   tick()
   for (let ticks = 0; ticks < 11; ticks++) clock.advance(20)
@@ -38,7 +38,7 @@ test('the delay of timers is sampled at most ten times a second, and always afte
 
 describe('the liveness check', () => {
   test('does not wake a loop that has run recently', async () => {
-    const { clock, watch: monitor, store: storeClock, turns: observations } = setUp()
+    const { clock, monitor, storeClock, observations } = setUp()
     for (let i = 0; i < 10; i++) {
       clock.nowMs += 1_500
       storeClock.defer(() => {
@@ -51,7 +51,7 @@ describe('the liveness check', () => {
   })
 
   test('wakes an idle loop', async () => {
-    const { clock, watch: monitor, store: storeClock } = setUp()
+    const { clock, monitor, storeClock } = setUp()
     clock.nowMs += 60_000
     expect(
       await advanceUntilSettled(
@@ -62,7 +62,7 @@ describe('the liveness check', () => {
   })
 
   test('fails if the loop does not run when woken', async () => {
-    const { clock, watch: monitor } = setUp()
+    const { clock, monitor } = setUp()
     clock.nowMs += 60_000
     const from = clock.nowMs
     expect(

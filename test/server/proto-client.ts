@@ -15,10 +15,10 @@ type Method = (
 ) => void
 
 /** A client that uses only the .proto files, like clients in other languages. */
-export function protoClient(address: string, bench: ServerFixture) {
+export function protoClient(address: string, fixture: ServerFixture) {
   const v1 = services()
   const clients = new Map<string, grpc.Client>()
-  bench.onCleanup(async () => {
+  fixture.onCleanup(async () => {
     for (const client of clients.values()) client.close()
   })
   return (service: 'KeyValue' | 'Admin', method: string, request: object): Promise<CallResult> => {

@@ -63,7 +63,7 @@ export interface OpenNode {
 export async function openNode(options: OpenNodeOptions): Promise<OpenNode> {
   const { self, incarnation, lastIncarnationOf, limits, clock, logger, metrics, fatal, onRejected } = options
   const hasPeers = options.roster.hasKnownPeers
-  const { log: wal, identity } = await openMemberWal({ ...options, incarnation: options.incarnation, hasPeers, clock: realClock, newToken })
+  const { log: wal, identity } = await openMemberWal({ ...options, hasPeers, clock: realClock, newToken })
   const known = knownState(wal)
   const overload = new OverloadDetector(realClock, limits, metrics)
   const { db, health } = await openStateDb(join(options.dataDir, 'state'), {

@@ -1,6 +1,5 @@
 import { fromLeveledLogger, type LeveledLogger } from '../../common/base/logger.js'
 import { type ExpectedType, expectOptions } from '../../common/base/arguments.js'
-import type { NodeInfo } from '../../common/base/descriptor.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { NodeId } from '../../common/base/ids.js'
 import { limits } from '../../common/base/limits.js'
@@ -313,24 +312,29 @@ async function startComponents(
     save: (next) => writeIdentity(files, next),
     becomeMember: async (member) => {
       const { cluster, node } = member
-      const self: NodeInfo = { node: node!, pid: process.pid, ...addresses }
-      const onRejected = (error: HoldfastError) => rejectionHandler.onRejected(error)
-      const { clock } = monitor
-      const { wasUnclean } = shutdown
-      const settings = {
-        dataDir,
-        files,
-        moveAside,
-        self,
-        incarnation,
-        dialer,
-        security: security.mode,
-        limits: limitsOf(options),
-      }
-      const lastIncarnationOf = (other: NodeId) => peerIncarnations.bootOf(other)
-      const deps = { ...settings, site, lastIncarnationOf, roster: peerIncarnations, wasUnclean, clock, logger, metrics, fatal, onRejected }
       nodeId = node
-      open = await shutdown.trackOpen(() => openNode({ ...deps, identity: member }))
+      open = await shutdown.trackOpen(() =>
+        openNode({
+          dataDir,
+          files,
+          moveAside,
+          identity: member,
+          self: { node: node!, pid: process.pid, ...addresses },
+          site,
+          security: security.mode,
+          incarnation,
+          lastIncarnationOf: (peer) => peerIncarnations.lastIncarnationOf(peer),
+          dialer,
+          roster: peerIncarnations,
+          wasUnclean: shutdown.wasUnclean,
+          limits: limitsOf(options),
+          clock: monitor.clock,
+          logger,
+          metrics,
+          fatal,
+          onRejected: (error) => rejectionHandler.onRejected(error),
+        }),
+      )
       monitor.open = open
       logger.log('info', 'serving', { cluster, node, ...addresses })
     },

@@ -181,7 +181,7 @@ export class PeerIncarnations {
   }
 
   /** The node's last known incarnation, or null if it has never connected. */
-  bootOf(node: NodeId): IncarnationId | null {
+  lastIncarnationOf(node: NodeId): IncarnationId | null {
     return this.#peers.get(node)?.incarnation ?? null
   }
 

@@ -151,7 +151,7 @@ export class PeerSessions {
 
   #helloTo(identity: PeerIdentity, node: NodeId, isInitiator: boolean): Hello {
     const { process, peerIncarnations } = this.#deps
-    const lastSeen = isInitiator ? peerIncarnations.bootOf(node) : null
+    const lastSeen = isInitiator ? peerIncarnations.lastIncarnationOf(node) : null
     return createHello(identity, { node, channel: 'control', wallMs: process.clock.wallMs(), isInitiator, lastSeen })
   }
 
