@@ -3,6 +3,7 @@
 import { dirname, join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { build } from './lib/build.mjs'
+import { disableColorInPipes } from './lib/color.mjs'
 import { install } from './lib/install.mjs'
 import { withLock } from './lib/lock.mjs'
 import { run } from './lib/processes.mjs'
@@ -43,20 +44,20 @@ const tasks = {
     about: 'throughput and latency',
     program: 'bench/main.js',
     subcommands: {
-      entities: { about: 'entities beside plain puts and stateless code', program: 'bench/app/entities.js' },
-      workflows: { about: 'runs per second, and a million open ones', program: 'bench/app/workflows.js' },
-      flux: { about: "Flux's benchmark graphs, calm and under kills", program: 'bench/app/flux.js' },
-      failover: { about: 'how long writes pause when nodes die', program: 'bench/cluster/failover.js' },
-      game: { about: 'bots at 2,000 card tables while hosts and nodes fail', program: 'bench/app/game.js' },
-      ranges: { about: 'what splits and many ranges cost', program: 'bench/cluster/ranges.js' },
-      budget: { about: 'processor time of a put, by step', program: 'bench/store/budget.js' },
-      collection: { about: 'what deleting old versions and departed ranges costs', program: 'bench/store/collection.js' },
-      snapshots: { about: 'what callers notice of snapshots', program: 'bench/cluster/snapshots.js' },
-      elastic: { about: 'all nodes are replaced under load', program: 'bench/cluster/elastic.js' },
-      restore: { about: 'a backup under load while leaders are killed, and its restore', program: 'bench/cluster/restore.js' },
+      profile: { about: 'where the time of a put goes', program: 'bench/store/profile.js' },
+      gc: { about: 'the cost of deleting old versions and removed replicas', program: 'bench/store/gc.js' },
       overload: { about: 'memory of a node with slow clients or peers', program: 'bench/store/overload.js' },
-      million: { about: 'memory, restart and copy of a million keys', program: 'bench/store/million.js' },
-      reseed: { about: 'memory while a large range is sent to a node that lost its disk', program: 'bench/cluster/reseed.js' },
+      'large-dataset': { about: 'memory and restart times with a million keys', program: 'bench/store/large-dataset.js' },
+      failover: { about: 'how long writes pause when nodes fail', program: 'bench/cluster/failover.js' },
+      ranges: { about: 'the cost of splits and of many ranges', program: 'bench/cluster/ranges.js' },
+      rebalance: { about: 'latency while all nodes are replaced', program: 'bench/cluster/rebalance.js' },
+      'snapshot-latency': { about: 'latency while snapshots are sent', program: 'bench/cluster/snapshot-latency.js' },
+      'snapshot-memory': { about: 'memory while a large snapshot is sent', program: 'bench/cluster/snapshot-memory.js' },
+      backup: { about: 'backup and restore speed, with leaders being killed', program: 'bench/cluster/backup.js' },
+      entities: { about: 'entities compared with plain puts and stateless code', program: 'bench/app/entities.js' },
+      game: { about: 'pauses at 2,000 card tables while hosts and nodes fail', program: 'bench/app/game.js' },
+      workflows: { about: 'runs per second, and a million waiting runs', program: 'bench/app/workflows.js' },
+      flux: { about: "Flux's benchmark workflows, with and without faults", program: 'bench/app/flux.js' },
     },
   },
   sim: {
@@ -126,6 +127,7 @@ function exitWithParent() {
   watch.unref()
 }
 
+disableColorInPipes()
 const [name, ...args] = process.argv.slice(2)
 const task = Object.hasOwn(tasks, name ?? '') ? tasks[name] : undefined
 if (task === undefined) {

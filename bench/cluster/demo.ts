@@ -1,51 +1,51 @@
-// npm run demo [-- --runs N]
-// A real data set is written to a fresh cluster of three processes with eight data ranges. Meanwhile the process that
-// leads the most ranges is killed twice, and one node is stopped for three seconds. A counter and a list grow by
-// conditional puts, so that a lost or repeated write would show. At the end everything is read and compared.
+// The program behind `npm run demo`. It imports a real data set into a new three-node cluster with eight data ranges.
+// Meanwhile it twice kills the node that leads the most ranges, and pauses one node for three seconds. It also updates
+// a counter and a list with conditional puts, which would reveal a lost or duplicated write. Finally it reads
+// everything back and checks it.
 import { runCommand } from '../../jepsen-like-tests/runner/command.js'
 import { eventually, type NodeProcess, ProcessCluster } from '../../jepsen-like-tests/cluster/processes.js'
 import { ConditionFailedError, type Holdfast } from '../../src/client/index.js'
 import { type AnnotationRecord, loadAnnotations } from '../lib/annotations.js'
 
 const RANGES = 8
-const CALLERS = 256
-const STOPPED_MS = 3_000
+const CONCURRENCY = 256
+const PAUSE_MS = 3_000
 
 await runCommand(
   {
     name: 'demo',
-    about: 'Imports real data while nodes are killed and stopped, then compares all of it.',
+    about: 'Imports a real data set while nodes are killed and paused, then verifies every row.',
     settings: { runs: { value: 1, min: 1, max: 100, about: 'consecutive runs, each with its own cluster' } },
     secondsMax: ({ runs }) => 600 * runs,
   },
   async ({ runs }) => {
     const differences: string[] = []
-    for (let run = 1; run <= runs; run++) differences.push(...(await demonstrate(run)))
+    for (let run = 1; run <= runs; run++) differences.push(...(await runDemo(run)))
     return differences
   },
 )
 
-async function demonstrate(run: number): Promise<string[]> {
+async function runDemo(run: number): Promise<string[]> {
   const { annotations, records } = await loadAnnotations()
-  const cluster = await ProcessCluster.start({ splitAt: boundaries(records) })
+  const cluster = await ProcessCluster.start({ splitAt: splitKeys(records) })
   const db = await cluster.connect()
   try {
-    const progress = { records, rows: 0, longestPauseMs: 0, lastMs: performance.now(), done: false }
-    const begin = performance.now()
-    const counting = count(db, progress)
-    const appending = append(db, progress)
-    const breaking = breakThings(cluster, db, progress)
+    const progress = { records, rows: 0, longestPauseMs: 0, lastAckMs: performance.now(), done: false }
+    const startMs = performance.now()
+    const counting = incrementCounter(db, progress)
+    const appending = appendToList(db, progress)
+    const injecting = injectFaults(cluster, db, progress)
     await importAll(db, progress)
-    const seconds = (performance.now() - begin) / 1_000
+    const seconds = (performance.now() - startMs) / 1_000
     progress.done = true
-    const faults = await breaking
-    const counted = await counting
-    const appended = await appending
-    const differences = [...(await compare(db, records)), ...(await compareCounters(db, counted, appended))]
+    const faults = await injecting
+    const increments = await counting
+    const appends = await appending
+    const differences = [...(await verifyRows(db, records)), ...(await verifyCounterAndList(db, increments, appends))]
     const rate = Math.round(progress.rows / seconds)
     console.log(
       `run ${run}: ${annotations} annotations as ${progress.rows} rows in ${seconds.toFixed(1)} s (${rate}/s), ` +
-        `${counted} counted, ${appended} appended, longest pause between acknowledged writes ${Math.round(progress.longestPauseMs)} ms; ${faults}`,
+        `${increments} increments, ${appends} appends, longest write pause ${Math.round(progress.longestPauseMs)} ms; ${faults}`,
     )
     return differences
   } finally {
@@ -58,15 +58,15 @@ interface Progress {
   readonly records: readonly AnnotationRecord[]
   rows: number
   longestPauseMs: number
-  lastMs: number
+  lastAckMs: number
   done: boolean
 }
 
-/** Seven keys that split the sorted input into eight equal parts, in the form that the command line takes. */
-function boundaries(records: readonly AnnotationRecord[]): string[] {
+/** Returns keys, in command line syntax, that split the records into ranges of about equal size. */
+function splitKeys(records: readonly AnnotationRecord[]): string[] {
   const sorted = records.map(({ key }) => key).sort((a, b) => (a[0] < b[0] ? -1 : a[0] > b[0] ? 1 : 0))
-  return Array.from({ length: RANGES - 1 }, (_, at) => {
-    const [locale, emoji] = sorted[Math.floor(((at + 1) * sorted.length) / RANGES)]!
+  return Array.from({ length: RANGES - 1 }, (_, index) => {
+    const [locale, emoji] = sorted[Math.floor(((index + 1) * sorted.length) / RANGES)]!
     return JSON.stringify([locale, emoji])
   })
 }
@@ -74,38 +74,38 @@ function boundaries(records: readonly AnnotationRecord[]): string[] {
 async function importAll(db: Holdfast, progress: Progress): Promise<void> {
   const { records } = progress
   let next = 0
-  const caller = async (): Promise<void> => {
+  const worker = async (): Promise<void> => {
     while (next < records.length) {
       const { key, value } = records[next++]!
       await db.put(key, value, { codec: 'json' })
       const now = performance.now()
-      progress.longestPauseMs = Math.max(progress.longestPauseMs, now - progress.lastMs)
-      progress.lastMs = now
+      progress.longestPauseMs = Math.max(progress.longestPauseMs, now - progress.lastAckMs)
+      progress.lastAckMs = now
       progress.rows++
     }
   }
-  await Promise.all(Array.from({ length: CALLERS }, caller))
+  await Promise.all(Array.from({ length: CONCURRENCY }, worker))
 }
 
-/** Increments by reading and then writing on condition that nobody else wrote. Returns the number of acknowledged increments. */
-async function count(db: Holdfast, progress: Progress): Promise<number> {
+/** Increments a counter by compare-and-set until the import ends. Returns the number of acknowledged increments. */
+async function incrementCounter(db: Holdfast, progress: Progress): Promise<number> {
   await db.put('counter', 0)
-  let counted = 0
+  let increments = 0
   while (!progress.done) {
     const entry = (await db.getEntry('counter'))!
     await db.put('counter', (entry.value as number) + 1, { ifVersion: entry.version })
-    counted++
+    increments++
   }
-  return counted
+  return increments
 }
 
 /**
  * Two writers append to one list. If a retry were executed twice, the second execution would fail the condition, the
  * writer would append again, and the list would contain a duplicate.
  */
-async function append(db: Holdfast, progress: Progress): Promise<number> {
+async function appendToList(db: Holdfast, progress: Progress): Promise<number> {
   await db.put('list', [])
-  let appended = 0
+  let appends = 0
   const writer = async (name: string): Promise<void> => {
     for (let n = 0; !progress.done; ) {
       const entry = (await db.getEntry('list'))!
@@ -116,37 +116,37 @@ async function append(db: Holdfast, progress: Progress): Promise<number> {
         throw error
       }
       n++
-      appended++
+      appends++
       await new Promise((resolve) => setTimeout(resolve, 20))
     }
   }
   await Promise.all([writer('a'), writer('b')])
-  return appended
+  return appends
 }
 
-async function breakThings(cluster: ProcessCluster, db: Holdfast, progress: Progress): Promise<string> {
-  const reached = (part: number): Promise<boolean> =>
-    eventually(`${part} of the rows`, 300_000, async () =>
-      progress.rows >= progress.records.length * part ? true : null,
+async function injectFaults(cluster: ProcessCluster, db: Holdfast, progress: Progress): Promise<string> {
+  const waitForProgress = (fraction: number): Promise<boolean> =>
+    eventually(`${Math.round(100 * fraction)} % of the rows are imported`, 300_000, async () =>
+      progress.rows >= progress.records.length * fraction ? true : null,
     )
   const killed: NodeProcess[] = []
-  for (const part of [0.15, 0.45]) {
-    await reached(part)
+  for (const fraction of [0.15, 0.45]) {
+    await waitForProgress(fraction)
     const node = await cluster.busiestLeader(db)
     await node.kill('SIGKILL')
     killed.push(node)
-    await reached(part + 0.1)
+    await waitForProgress(fraction + 0.1)
     node.start()
   }
-  await reached(0.75)
+  await waitForProgress(0.75)
   const stopped = cluster.nodes.find((node) => node !== killed.at(-1))!
   stopped.signal('SIGSTOP')
-  await new Promise((resolve) => setTimeout(resolve, STOPPED_MS))
+  await new Promise((resolve) => setTimeout(resolve, PAUSE_MS))
   stopped.signal('SIGCONT')
-  return `${killed.length} kills, 1 stop of ${STOPPED_MS / 1_000} s`
+  return `${killed.length} kills, 1 pause of ${PAUSE_MS / 1_000} s`
 }
 
-async function compare(db: Holdfast, records: readonly AnnotationRecord[]): Promise<string[]> {
+async function verifyRows(db: Holdfast, records: readonly AnnotationRecord[]): Promise<string[]> {
   const expected = new Map(records.map((record) => [JSON.stringify(record.key), JSON.stringify(record.value)]))
   const differences: string[] = []
   for await (const { key, value } of db.scan({ keyType: 'tuple' })) {
@@ -158,15 +158,15 @@ async function compare(db: Holdfast, records: readonly AnnotationRecord[]): Prom
   return differences.length > 20 ? [...differences.slice(0, 20), `… ${differences.length} differences`] : differences
 }
 
-async function compareCounters(db: Holdfast, counted: number, appended: number): Promise<string[]> {
+async function verifyCounterAndList(db: Holdfast, increments: number, appends: number): Promise<string[]> {
   const differences: string[] = []
   const counter = await db.get('counter')
-  if (counter !== counted) differences.push(`counter: ${counted} increments were acknowledged, its value is ${counter}`)
+  if (counter !== increments) differences.push(`counter: ${increments} increments were acknowledged, its value is ${counter}`)
   const list = (await db.get('list')) as string[]
-  if (list.length !== appended) differences.push(`list: ${appended} appends were acknowledged, it has ${list.length}`)
+  if (list.length !== appends) differences.push(`list: ${appends} appends were acknowledged, it has ${list.length}`)
   for (const name of ['a', 'b']) {
-    const own = list.filter((item) => item.startsWith(name))
-    if (own.some((item, at) => item !== `${name}${at}`))
+    const items = list.filter((item) => item.startsWith(name))
+    if (items.some((item, index) => item !== `${name}${index}`))
       differences.push(`list: the appends of ${name} are not 0, 1, 2, …`)
   }
   return differences

@@ -17,16 +17,16 @@ export interface AnnotationRecord {
 export interface Annotations {
   /** Number of pairs of locale and emoji. */
   readonly annotations: number
-  /** One per annotation and kind, in the order of the files. */
+  /** One record per annotation and kind, in file order. */
   readonly records: readonly AnnotationRecord[]
 }
 
 /**
- * The names of emoji in 163 locales (Unicode CLDR, Unicode-3.0 licence). Fetched from the npm registry once and kept in
- * the user's cache.
+ * Loads the demo's data set: the names of emoji in 163 locales (Unicode CLDR, Unicode-3.0 licence). It is downloaded
+ * from the npm registry once, and kept in the user's cache directory.
  */
 export async function loadAnnotations(): Promise<Annotations> {
-  const directory = join(await fetched(), 'package', 'annotations')
+  const directory = join(await downloadPackage(), 'package', 'annotations')
   const records: AnnotationRecord[] = []
   let annotations = 0
   for (const locale of readdirSync(directory).sort()) {
@@ -40,17 +40,17 @@ export async function loadAnnotations(): Promise<Annotations> {
   return { annotations, records }
 }
 
-async function fetched(): Promise<string> {
-  const home = process.env.XDG_CACHE_HOME ?? join(homedir(), '.cache')
-  const target = join(home, 'holdfast', `${PACKAGE}-${VERSION}`)
+async function downloadPackage(): Promise<string> {
+  const cacheHome = process.env.XDG_CACHE_HOME ?? join(homedir(), '.cache')
+  const target = join(cacheHome, 'holdfast', `${PACKAGE}-${VERSION}`)
   if (existsSync(target)) return target
   const partial = `${target}.${process.pid}`
   await mkdir(partial, { recursive: true })
   const npm = process.env.npm_execpath
-  const [command, ...first] = npm === undefined ? ['npm'] : [process.execPath, npm]
+  const [command, ...npmArgs] = npm === undefined ? ['npm'] : [process.execPath, npm]
   await run(
     command!,
-    [...first, 'pack', '--loglevel=error', `${PACKAGE}@${VERSION}`, '--pack-destination', partial],
+    [...npmArgs, 'pack', '--loglevel=error', `${PACKAGE}@${VERSION}`, '--pack-destination', partial],
     partial,
   )
   await run('tar', ['-xzf', `${PACKAGE}-${VERSION}.tgz`], partial)
@@ -64,5 +64,5 @@ async function fetched(): Promise<string> {
 async function run(command: string, args: readonly string[], cwd: string): Promise<void> {
   const child = spawn(command, args, { cwd, stdio: ['ignore', 'ignore', 'inherit'] })
   const [code] = (await once(child, 'close')) as [number | null]
-  if (code !== 0) throw new Error(`${command} ${args.join(' ')} ended with ${code}`)
+  if (code !== 0) throw new Error(`${command} ${args.join(' ')} exited with code ${code}`)
 }

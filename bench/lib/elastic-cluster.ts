@@ -5,26 +5,28 @@ import { freePorts } from '../../src/common/process/free-ports.js'
 import { NodeProcess, type ProcessCluster } from '../../jepsen-like-tests/cluster/processes.js'
 import { STUCK_AFTER_MS } from '../../jepsen-like-tests/cluster/health.js'
 import type { Holdfast } from '../../src/client/index.js'
-import { Page } from './node-metrics.js'
+import { NodeMetrics, type SnapshotCounters } from './node-metrics.js'
 
 type Placement = Awaited<ReturnType<Holdfast['cluster']['placement']>>
 
-interface Parts {
+interface ElasticClusterDeps {
   readonly cluster: ProcessCluster
   readonly flags: readonly string[]
   readonly db: Holdfast
   readonly scope: Scope
 }
 
-/** A cluster of processes that nodes join and leave. They are named by their ids. */
+/**
+ * Adds nodes to a process cluster and removes them, and waits for rebalancing. Nodes are identified by their node ids.
+ */
 export class ElasticCluster {
-  readonly #parts: Parts
-  /** All nodes that there were, with the bytes of the snapshots that they have received. */
-  readonly #received: Map<NodeProcess, number>
+  readonly #deps: ElasticClusterDeps
+  /** The snapshot bytes received by each node, including nodes that have since stopped. */
+  readonly #receivedBytes: Map<NodeProcess, number>
 
-  constructor(parts: Parts) {
-    this.#parts = parts
-    this.#received = new Map(parts.cluster.nodes.map((node) => [node, 0]))
+  constructor(deps: ElasticClusterDeps) {
+    this.#deps = deps
+    this.#receivedBytes = new Map(deps.cluster.nodes.map((node) => [node, 0]))
   }
 
   get endpoints(): string[] {
@@ -32,12 +34,12 @@ export class ElasticCluster {
   }
 
   get #running(): NodeProcess[] {
-    return [...this.#received.keys()].filter(({ isUp }) => isUp)
+    return [...this.#receivedBytes.keys()].filter(({ isUp }) => isUp)
   }
 
-  async join(): Promise<number> {
-    const { cluster, flags, scope } = this.#parts
-    const id = this.#received.size + 1
+  async addNode(): Promise<number> {
+    const { cluster, flags, scope } = this.#deps
+    const id = this.#receivedBytes.size + 1
     const [listen, peerListen, http] = (await freePorts(3)).map((port) => `127.0.0.1:${port}`)
     const directory = join(dirname(cluster.nodes[0]!.directory), `node-${id}`)
     const node = new NodeProcess({
@@ -49,81 +51,91 @@ export class ElasticCluster {
     })
     scope.defer(`node ${id}`, () => node.close())
     node.start()
-    this.#received.set(node, 0)
-    await this.heard(id)
+    this.#receivedBytes.set(node, 0)
+    await this.waitUntilLive(id)
     return id
   }
 
-  heard(id: number): Promise<void> {
-    return this.#until(`node ${id} joins`, ({ nodes }) => nodes.some((each) => each.id === id && isLive(each)))
+  waitUntilLive(id: number): Promise<void> {
+    return this.#waitUntil(`node ${id} joins`, ({ nodes }) => nodes.some((each) => each.id === id && isLive(each)))
   }
 
-  hasLeft(id: number): Promise<void> {
-    return this.#until(`node ${id} leaves`, ({ nodes }) =>
+  waitUntilDecommissioned(id: number): Promise<void> {
+    return this.#waitUntil(`node ${id} leaves`, ({ nodes }) =>
       nodes.some((each) => each.id === id && each.membership === 'decommissioned'),
     )
   }
 
-  /** Returns a function that asks the node what it has received. */
-  async snapshotsOf(id: number): Promise<() => Promise<Page['snapshotsIn']>> {
+  /** Returns a function that fetches the node's counters of received snapshots. */
+  async snapshotCountersOf(id: number): Promise<() => Promise<SnapshotCounters>> {
     const { httpAddress } = await this.#processOf(id)
-    return async () => (await Page.of(httpAddress)).snapshotsIn
+    return async () => (await NodeMetrics.scrape(httpAddress)).snapshotsReceived
   }
 
-  /** Resolves with the bytes that the node had. */
+  /** Decommissions and stops a node. Resolves to the bytes that it stored before. */
   async decommission(id: number): Promise<number> {
-    const [node, bytes] = [await this.#processOf(id), await this.bytesOn([id])]
-    await this.#parts.db.cluster.decommission(id)
-    await this.hasLeft(id)
-    await this.movedBytes()
+    const node = await this.#processOf(id)
+    const bytes = await this.bytesOn([id])
+    await this.#deps.db.cluster.decommission(id)
+    await this.waitUntilDecommissioned(id)
+    await this.#refreshCounters()
     await node.kill('SIGTERM')
-    await this.settled()
+    await this.waitUntilBalanced()
     return bytes
   }
 
   async kill(id: number): Promise<void> {
-    await this.movedBytes()
+    await this.#refreshCounters()
     await (await this.#processOf(id)).kill('SIGKILL')
   }
 
-  /** Waits until every range has all its copies on running nodes, and nothing is to be moved. */
-  settled(): Promise<void> {
-    return this.#until(
-      'the cluster settles',
+  /** Waits until every range is fully replicated on running nodes, and the allocator has nothing left to move. */
+  waitUntilBalanced(): Promise<void> {
+    return this.#waitUntil(
+      'the cluster is balanced',
       ({ balanced, problems, nodes }) =>
         balanced && problems.length === 0 && nodes.filter(isLive).length === this.#running.length,
     )
   }
 
   async bytesOn(ids: readonly number[]): Promise<number> {
-    const { nodes } = await this.#parts.db.cluster.placement()
+    const { nodes } = await this.#deps.db.cluster.placement()
     return nodes.reduce((sum, { id, bytes }) => sum + (ids.includes(id) ? bytes : 0), 0)
   }
 
   async movedBytes(): Promise<number> {
-    for (const node of this.#running) this.#received.set(node, (await Page.of(node.httpAddress)).snapshotsIn.bytes)
-    return [...this.#received.values()].reduce((a, b) => a + b)
+    await this.#refreshCounters()
+    return [...this.#receivedBytes.values()].reduce((a, b) => a + b)
+  }
+
+  /** Must also run before a node stops, because its counters are lost with the process. */
+  async #refreshCounters(): Promise<void> {
+    for (const node of this.#running) this.#receivedBytes.set(node, (await NodeMetrics.scrape(node.httpAddress)).snapshotsReceived.bytes)
   }
 
   async #processOf(id: number): Promise<NodeProcess> {
-    const { nodes } = await this.#parts.db.cluster.status()
+    const { nodes } = await this.#deps.db.cluster.status()
     return this.#running.find(({ clientAddress }) => clientAddress === nodes.find((each) => each.id === id)?.address)!
   }
 
-  async #until(what: string, isSo: (placement: Placement) => boolean): Promise<void> {
-    let last = { done: '', moved: -1, atMs: 0 }
+  /**
+   * Polls the placement report until the condition holds. Rebalancing can take very long, so this times out only if no
+   * operation completes and no snapshot data moves.
+   */
+  async #waitUntil(description: string, condition: (placement: Placement) => boolean): Promise<void> {
+    let lastProgress = { done: '', moved: -1, atMs: 0 }
     for (; ; await sleep(1_000)) {
-      const ended = [...this.#received.keys()].find(({ unrequestedExitStatus }) => unrequestedExitStatus !== null)
-      if (ended !== undefined) throw new Error(`a node has ended:\n${(await ended.lastLines(5)).join('\n')}`)
-      const placement = await this.#parts.db.cluster.placement({ timeout: 60_000 })
-      if (isSo(placement)) return
+      const crashed = [...this.#receivedBytes.keys()].find(({ unrequestedExitStatus }) => unrequestedExitStatus !== null)
+      if (crashed !== undefined) throw new Error(`a node exited unexpectedly:\n${(await crashed.lastLines(5)).join('\n')}`)
+      const placement = await this.#deps.db.cluster.placement({ timeout: 60_000 })
+      if (condition(placement)) return
       const done = JSON.stringify(placement.completed)
-      if (done !== last.done) last = { ...last, done, atMs: performance.now() }
-      if (performance.now() - last.atMs <= STUCK_AFTER_MS) continue
+      if (done !== lastProgress.done) lastProgress = { ...lastProgress, done, atMs: performance.now() }
+      if (performance.now() - lastProgress.atMs <= STUCK_AFTER_MS) continue
       const moved = await this.movedBytes()
-      if (moved === last.moved)
-        throw new Error(`${what}: nothing has moved in ${STUCK_AFTER_MS} ms: ${JSON.stringify(placement)}`)
-      last = { done, moved, atMs: performance.now() }
+      if (moved === lastProgress.moved)
+        throw new Error(`no progress for ${STUCK_AFTER_MS} ms while waiting until ${description}: ${JSON.stringify(placement)}`)
+      lastProgress = { done, moved, atMs: performance.now() }
     }
   }
 }

@@ -5,7 +5,7 @@ import { Transform } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { fileURLToPath } from 'node:url'
 
-const holdfast = fileURLToPath(new URL('../../holdfast/main.js', import.meta.url))
+const CLI_PATH = fileURLToPath(new URL('../../holdfast/main.js', import.meta.url))
 
 interface Cluster {
   readonly endpoints: readonly string[]
@@ -15,38 +15,43 @@ export function endpoints(cluster: Cluster): string[] {
   return ['--endpoint', cluster.endpoints.join(',')]
 }
 
-interface Exported {
+interface ExportSummary {
   readonly rows: number
   readonly sha256: string
 }
 
-export async function exportInto(ranges: number, from: Cluster, to: Cluster): Promise<Exported> {
-  const reader = spawn(process.execPath, [holdfast, 'export', ...endpoints(from)], {
+/**
+ * Pipes `holdfast export` of one cluster into `holdfast import` of another, and returns the row count and hash of the
+ * export.
+ */
+export async function exportInto(ranges: number, from: Cluster, to: Cluster): Promise<ExportSummary> {
+  const exporter = spawn(process.execPath, [CLI_PATH, 'export', ...endpoints(from)], {
     stdio: ['ignore', 'pipe', 'inherit'],
   })
-  const writer = spawn(process.execPath, [holdfast, 'import', '--presplit', String(ranges), ...endpoints(to)], {
+  const importer = spawn(process.execPath, [CLI_PATH, 'import', '--presplit', String(ranges), ...endpoints(to)], {
     stdio: ['pipe', 'inherit', 'inherit'],
   })
-  const ends = [once(reader, 'close'), once(writer, 'close')] as const
-  const { through, result } = hashing()
-  await pipeline(reader.stdout, through, writer.stdin)
-  for (const end of ends) if ((await end)[0] !== 0) throw new Error('export | import failed')
+  const exits = [once(exporter, 'close'), once(importer, 'close')] as const
+  const { through, result } = createHashingStream()
+  await pipeline(exporter.stdout, through, importer.stdin)
+  for (const exit of exits) if ((await exit)[0] !== 0) throw new Error('export | import failed')
   return result()
 }
 
-export async function hashOfExport(from: Cluster): Promise<Exported> {
-  const reader = spawn(process.execPath, [holdfast, 'export', ...endpoints(from)], {
+/** Runs `holdfast export`, and returns the row count and hash of its output. */
+export async function hashOfExport(from: Cluster): Promise<ExportSummary> {
+  const exporter = spawn(process.execPath, [CLI_PATH, 'export', ...endpoints(from)], {
     stdio: ['ignore', 'pipe', 'inherit'],
   })
-  const end = once(reader, 'close')
-  const { through, result } = hashing()
-  await pipeline(reader.stdout, through.resume())
-  if ((await end)[0] !== 0) throw new Error('export failed')
+  const exit = once(exporter, 'close')
+  const { through, result } = createHashingStream()
+  await pipeline(exporter.stdout, through.resume())
+  if ((await exit)[0] !== 0) throw new Error('export failed')
   return result()
 }
 
-/** Passes everything through, and counts the lines and computes the hash. */
-function hashing() {
+/** Creates a pass-through stream that hashes its data and counts the lines. */
+function createHashingStream() {
   const hash = createHash('sha256')
   let rows = 0
   const through = new Transform({
@@ -56,5 +61,5 @@ function hashing() {
       done(null, chunk)
     },
   })
-  return { through, result: (): Exported => ({ rows, sha256: hash.digest('hex') }) }
+  return { through, result: (): ExportSummary => ({ rows, sha256: hash.digest('hex') }) }
 }

@@ -4,17 +4,20 @@ import type { Scope } from '../../jepsen-like-tests/runner/command.js'
 import { type App, createApp } from '../../src/app/index.js'
 import type { Holdfast } from '../../src/client/index.js'
 
-/** Starts a host in a process of its own, and opens its app here as a caller. */
+/**
+ * Starts a host process that serves a module of bench/lib/apps. Returns its pid, and an app through which this process
+ * can call it.
+ */
 export async function startHost(
   db: Holdfast,
   scope: Scope,
-  { name, runs, execArgv = [] }: { name: string; runs: 'betting' | 'flows' | 'flux'; execArgv?: string[] },
+  { name, module }: { name: string; module: 'betting' | 'workflows' | 'flux' },
 ): Promise<{ app: App; pid: number }> {
   const endpoints = (await db.cluster.status()).nodes.map(({ address }) => address).join()
-  const child = fork(new URL('./host-program.js', import.meta.url), [endpoints, name, runs], { execArgv })
+  const child = fork(new URL('./apps/host-main.js', import.meta.url), [endpoints, name, module], { execArgv: [] })
   scope.defer('a host', () => child.kill('SIGKILL'))
   await once(child, 'message')
   const app = await createApp(db, { name, timeout: 60_000 })
-  scope.defer('a caller', () => app.close())
+  scope.defer('the app client', () => app.close())
   return { app, pid: child.pid! }
 }

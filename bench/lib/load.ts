@@ -1,101 +1,102 @@
-import { build, type Histogram } from 'hdr-histogram-js'
+import { createHistogram, type RecordableHistogram } from 'node:perf_hooks'
 
-export interface KeyValue {
+export interface KeyValueClient {
   put(key: string, value: Uint8Array): PromiseLike<unknown>
   get(key: string): PromiseLike<unknown>
 }
 
-export interface Measured {
+export interface Measurement {
   readonly perSecond: number
   readonly p50Ms: number
   readonly p99Ms: number
 }
 
 export const KEY_COUNT = 20_000
+/** Stepping by a prime scatters consecutive operations over all keys. */
+export const KEY_STRIDE = 7_919
 export const VALUE = new Uint8Array(256).fill(7)
-/** 16 bytes. */
+/** Returns one of KEY_COUNT keys of 16 bytes. */
 export const keyAt = (n: number): string => `key${String(n % KEY_COUNT).padStart(13, '0')}`
 
 export interface Load {
-  readonly callers: number
-  /** Gets a number from which it chooses its key. If it resolves with false it is repeated, and counts as one call. */
+  readonly concurrency: number
+  /**
+   * Performs one operation, on a key derived from `n`. If it resolves to false it is retried, and all attempts count as
+   * one operation.
+   */
   call(n: number): PromiseLike<unknown>
 }
 
-export function measure(
-  client: KeyValue,
-  { op, callers, seconds }: { op: 'put' | 'get'; callers: number; seconds: number },
-): Promise<Measured> {
+export function measureOperation(
+  client: KeyValueClient,
+  { op, concurrency, seconds }: { op: 'put' | 'get'; concurrency: number; seconds: number },
+): Promise<Measurement> {
   const call = op === 'put' ? (n: number) => client.put(keyAt(n), VALUE) : (n: number) => client.get(keyAt(n))
-  return measureLoad({ callers, call }, seconds)
+  return measureLoad({ concurrency, call }, seconds)
 }
 
-/** Runs a loop for each caller in this process, each with one call in flight. */
-export async function measureLoad({ callers, call }: Load, forSeconds: number): Promise<Measured> {
-  const histogram = build({
-    lowestDiscernibleValue: 1,
-    highestTrackableValue: 60_000_000,
-    numberOfSignificantValueDigits: 3,
-  })
-  await drive(call, { callers, seconds: WARM_UP_SECONDS }, null)
-  const { calls, seconds } = await drive(call, { callers, seconds: forSeconds }, histogram)
-  const at = (percentile: number): number => Math.round(histogram.getValueAtPercentile(percentile) / 10) / 100
-  return { perSecond: Math.round(calls / seconds), p50Ms: at(50), p99Ms: at(99) }
+/** Warms up, then measures a closed-loop load: each worker starts its next operation when the previous one finishes. */
+export async function measureLoad({ concurrency, call }: Load, durationSeconds: number): Promise<Measurement> {
+  const histogram = createHistogram()
+  await runWorkers(call, { concurrency, seconds: WARM_UP_SECONDS }, null)
+  const { calls, seconds } = await runWorkers(call, { concurrency, seconds: durationSeconds }, histogram)
+  const percentileMs = (percentile: number): number => Math.round(histogram.percentile(percentile) / 10) / 100
+  return { perSecond: Math.round(calls / seconds), p50Ms: percentileMs(50), p99Ms: percentileMs(99) }
 }
 
-/** Before each row: code that has just run with many callers at once is not optimized for one. */
+/** Every measurement has its own warm-up, because V8 optimizes different code at different concurrencies. */
 const WARM_UP_SECONDS = 2
-/** Of calls that were never made before, without the first hundred. */
-const FIRST_FROM = 100
-const FIRST_TO = 1_100
+/** The cold-start measurement covers puts 101 to 1,100. */
+const COLD_START_SKIPPED_PUTS = 100
+const COLD_START_PUTS = 1_100
 
-/** One caller of a system that has just been started. */
-export async function measureFirst(client: KeyValue): Promise<Measured> {
-  const times: number[] = []
-  for (let at = 0; at < FIRST_TO; at++) {
-    const began = performance.now()
-    await client.put(keyAt(at * 7_919), VALUE)
-    if (at >= FIRST_FROM) times.push(performance.now() - began)
+/** Measures sequential puts on a system that has just started, before its code is optimized. */
+export async function measureColdStart(client: KeyValueClient): Promise<Measurement> {
+  const latenciesMs: number[] = []
+  for (let at = 0; at < COLD_START_PUTS; at++) {
+    const startMs = performance.now()
+    await client.put(keyAt(at * KEY_STRIDE), VALUE)
+    if (at >= COLD_START_SKIPPED_PUTS) latenciesMs.push(performance.now() - startMs)
   }
-  const seconds = times.reduce((sum, time) => sum + time, 0) / 1_000
-  times.sort((a, b) => a - b)
-  const at = (share: number): number => Math.round(times[Math.floor(times.length * share)]! * 100) / 100
-  return { perSecond: Math.round(times.length / seconds), p50Ms: at(0.5), p99Ms: at(0.99) }
+  const seconds = latenciesMs.reduce((sum, time) => sum + time, 0) / 1_000
+  latenciesMs.sort((a, b) => a - b)
+  const quantileMs = (quantile: number): number => Math.round(latenciesMs[Math.floor(latenciesMs.length * quantile)]! * 100) / 100
+  return { perSecond: Math.round(latenciesMs.length / seconds), p50Ms: quantileMs(0.5), p99Ms: quantileMs(0.99) }
 }
 
-async function drive(
+async function runWorkers(
   call: Load['call'],
-  load: { callers: number; seconds: number },
-  histogram: Histogram | null,
+  load: { concurrency: number; seconds: number },
+  histogram: RecordableHistogram | null,
 ): Promise<{ calls: number; seconds: number }> {
-  const begin = performance.now()
-  const until = begin + load.seconds * 1_000
+  const startMs = performance.now()
+  const endMs = startMs + load.seconds * 1_000
   let calls = 0
   let next = 0
-  const caller = async (): Promise<void> => {
-    for (let now = performance.now(); now < until; ) {
-      const n = next++ * 7_919
-      while ((await call(n)) === false) if (performance.now() >= until) return
+  const worker = async (): Promise<void> => {
+    for (let now = performance.now(); now < endMs; ) {
+      const n = next++ * KEY_STRIDE
+      while ((await call(n)) === false) if (performance.now() >= endMs) return
       const after = performance.now()
-      histogram?.recordValue(Math.max(1, Math.round((after - now) * 1_000)))
+      histogram?.record(Math.max(1, Math.round((after - now) * 1_000)))
       calls++
       now = after
     }
   }
-  await Promise.all(Array.from({ length: load.callers }, caller))
-  return { calls, seconds: (performance.now() - begin) / 1_000 }
+  await Promise.all(Array.from({ length: load.concurrency }, worker))
+  return { calls, seconds: (performance.now() - startMs) / 1_000 }
 }
 
 /** Writes every key, so that all gets find a value. */
-export function fill(client: KeyValue): Promise<void> {
-  return forEachNumber(KEY_COUNT, (n) => client.put(keyAt(n), VALUE))
+export function fill(client: KeyValueClient): Promise<void> {
+  return forEachConcurrently(KEY_COUNT, (n) => client.put(keyAt(n), VALUE))
 }
 
-/** Makes a call for each number below `count`, many at a time. */
-export async function forEachNumber(count: number, call: Load['call']): Promise<void> {
+/** Calls `call` for each number from 0 to `count` - 1, with 256 calls in flight. */
+export async function forEachConcurrently(count: number, call: Load['call']): Promise<void> {
   let next = 0
-  const caller = async (): Promise<void> => {
+  const worker = async (): Promise<void> => {
     while (next < count) await call(next++)
   }
-  await Promise.all(Array.from({ length: 256 }, caller))
+  await Promise.all(Array.from({ length: 256 }, worker))
 }

@@ -1,5 +1,11 @@
-/** A snapshot of a node's metrics. */
-export class Page {
+/** The snapshots that a node has received since it started. */
+export interface SnapshotCounters {
+  readonly done: number
+  readonly bytes: number
+}
+
+/** One scrape of a node's Prometheus metrics. */
+export class NodeMetrics {
   readonly #values = new Map<string, number>()
 
   private constructor(text: string) {
@@ -9,18 +15,20 @@ export class Page {
     }
   }
 
-  static async of(httpAddress: string): Promise<Page> {
-    const answer = await fetch(`http://${httpAddress}/metrics`)
-    return new Page(await answer.text())
+  static async scrape(httpAddress: string): Promise<NodeMetrics> {
+    const response = await fetch(`http://${httpAddress}/metrics`)
+    return new NodeMetrics(await response.text())
   }
 
-  /** NaN: there is no metric of this name. */
+  /** Returns the value of a sample, and throws if the node does not export it. */
   value(sample: string): number {
-    return this.#values.get(sample) ?? Number.NaN
+    const value = this.#values.get(sample)
+    if (value === undefined) throw new Error(`the node does not export the metric ${sample}`)
+    return value
   }
 
-  /** Number of requests answered with this code, of any kind. */
-  answered(code: string): number {
+  /** Returns the number of requests, of any kind, that ended with this status code. */
+  requestCount(code: string): number {
     let sum = 0
     for (const [sample, value] of this.#values) {
       if (sample.startsWith('holdfast_requests_total{') && sample.includes(`code="${code}"`)) sum += value
@@ -28,15 +36,11 @@ export class Page {
     return sum
   }
 
-  get snapshotsIn(): { readonly done: number; readonly bytes: number } {
+  get snapshotsReceived(): SnapshotCounters {
     return {
       done: this.#values.get('holdfast_snapshots_total{direction="in",outcome="done"}') ?? 0,
       bytes: this.#values.get('holdfast_snapshot_bytes_total{direction="in"}') ?? 0,
     }
   }
 
-  /** Memory not backed by files, or all memory if the system does not provide that. */
-  get memoryBytes(): number {
-    return this.value('holdfast_anonymous_memory_bytes')
   }
-}

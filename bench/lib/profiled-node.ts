@@ -1,4 +1,5 @@
-// Loaded into each node before its own code: SIGUSR2 starts a profile of its main thread, the next one writes it.
+// The profile benchmark preloads this module into each node. The first SIGUSR2 starts a CPU profile of the main thread,
+// and the second writes it to the directory named by BENCH_PROFILES.
 import { writeFileSync } from 'node:fs'
 import { type Profiler, Session } from 'node:inspector'
 import { join } from 'node:path'

@@ -2,13 +2,12 @@ import http2 from 'node:http2'
 import { streamMethods } from '../../src/common/grpc/methods.js'
 
 /**
- * A client stream without the grpc library, which would read ahead by itself: it sends what it is given, and reads
- * replies only on request.
+ * A client stream over plain HTTP/2, which reads responses only after `read()`. grpc-js would read ahead, so it cannot
+ * play a stalled client.
  */
 export class RawStream {
   readonly #session: http2.ClientHttp2Session
   readonly #stream: http2.ClientHttp2Stream
-  isClosed = false
 
   constructor(address: string) {
     this.#session = http2.connect(`http://${address}`).on('error', () => {})
@@ -19,19 +18,16 @@ export class RawStream {
       te: 'trailers',
     }
     this.#stream = this.#session.request(headers).on('error', () => {})
-    this.#session.once('close', () => {
-      this.isClosed = true
-    })
   }
 
-  /** Reads and discards replies. */
+  /** Reads and discards responses. */
   read(): void {
     this.#stream.resume()
   }
 
-  /** `framed`: a result of `framed()`, which may be sent on many streams. */
-  send(framed: Buffer): Promise<void> {
-    return new Promise((resolve) => this.#stream.write(framed, () => resolve()))
+  /** Sends one or more messages encoded by `grpcFrame`. */
+  send(frames: Buffer): Promise<void> {
+    return new Promise((resolve) => this.#stream.write(frames, () => resolve()))
   }
 
   close(): void {
@@ -39,9 +35,9 @@ export class RawStream {
   }
 }
 
-/** A gRPC message: uncompressed, with its length in front. */
-export function framed(message: Buffer): Buffer {
-  const head = Buffer.alloc(5)
-  head.writeUInt32BE(message.length, 1)
-  return Buffer.concat([head, message])
+/** Adds gRPC's five-byte prefix to a message: a compression flag of 0, and the length. */
+export function grpcFrame(message: Buffer): Buffer {
+  const prefix = Buffer.alloc(5)
+  prefix.writeUInt32BE(message.length, 1)
+  return Buffer.concat([prefix, message])
 }

@@ -5,7 +5,7 @@ import { realClock } from '../../src/server/node/real-ports.js'
 import { openStateDb } from '../../src/store/storage/leveldb/open.js'
 import { openStateStore } from '../../src/store/storage/state/state-store.js'
 
-/** A new state store over LevelDB, without a node. */
+/** Opens a state store on LevelDB, without a node. */
 export async function openState(path: string) {
   const { db } = await openStateDb(path, { directoryToken: 'bench', marker: 0, verifyAll: false, nextStorage: 100 as StorageId })
   const store = openStateStore({

@@ -10,52 +10,53 @@ import { UsageError } from '../../jepsen-like-tests/runner/command.js'
 import { freePorts } from '../../src/common/process/free-ports.js'
 import { eventually, ProcessCluster } from '../../jepsen-like-tests/cluster/processes.js'
 import type { Holdfast } from '../../src/client/index.js'
-import { connectLimit } from './limit-client.js'
-import { KEY_COUNT, type KeyValue, keyAt } from './load.js'
+import { connectBaseline } from './baseline/client.js'
+import { KEY_COUNT, type KeyValueClient, keyAt } from './load.js'
 
 export interface RunningSystem {
-  readonly client: KeyValue
+  readonly client: KeyValueClient
   stop(): Promise<void>
 }
 
+/** A replicated store that bench/main.ts can measure. */
 export interface System {
-  readonly name: 'holdfast' | 'holdfast-tls' | 'etcd3' | 'limit'
-  /** Numbers of callers with which the system is measured. */
-  readonly callers: readonly number[]
+  readonly name: 'holdfast' | 'holdfast-tls' | 'etcd' | 'baseline'
+  /** The concurrency levels to measure. */
+  readonly concurrencyLevels: readonly number[]
   readonly hasRanges?: true
-  /** `ranges`: the keys are cut into so many, if the system has ranges. Default 1. */
+  /** Starts three new nodes. A system that has ranges splits the keys into `ranges` of them (default 1). */
   start(ranges?: number): Promise<RunningSystem>
 }
 
-const CALLERS = [1, 64, 512]
+const CONCURRENCY_LEVELS = [1, 64, 512]
 
 const holdfast: System = {
   name: 'holdfast',
-  callers: CALLERS,
+  concurrencyLevels: CONCURRENCY_LEVELS,
   hasRanges: true,
   async start(ranges = 1) {
     const cluster = await ProcessCluster.start()
     const db = await cluster.connect()
-    for (let at = 1; at < ranges; at++) await db.cluster.split(keyAt(Math.floor((at * KEY_COUNT) / ranges)))
-    return running(cluster, db)
+    for (let index = 1; index < ranges; index++) await db.cluster.split(keyAt(Math.floor((index * KEY_COUNT) / ranges)))
+    return toRunningSystem(cluster, db)
   },
 }
 
-/** With TLS on all connections, and a user whose rights are checked. */
+/** Holdfast with TLS on all connections, and a user whose permissions are checked. */
 const holdfastTls: System = {
   name: 'holdfast-tls',
-  callers: CALLERS,
+  concurrencyLevels: CONCURRENCY_LEVELS,
   async start() {
     const cluster = await ProcessCluster.start({ hasTls: true })
     const [root, password] = [await cluster.connect(), randomUUID()]
     await root.auth.putRole('data', ['read:*', 'write:*'])
     await root.auth.putUser('bench', { roles: ['data'], password })
     await root.close()
-    return running(cluster, await cluster.connect({ user: 'bench', password }))
+    return toRunningSystem(cluster, await cluster.connect({ user: 'bench', password }))
   },
 }
 
-function running(cluster: ProcessCluster, db: Holdfast): RunningSystem {
+function toRunningSystem(cluster: ProcessCluster, db: Holdfast): RunningSystem {
   return {
     client: { put: (key, value) => db.put(key, value, { codec: 'bytes' }), get: (key) => db.get(key) },
     async stop() {
@@ -66,24 +67,24 @@ function running(cluster: ProcessCluster, db: Holdfast): RunningSystem {
 }
 
 const etcd: System = {
-  name: 'etcd3',
-  callers: [1, 64, 256, 512],
+  name: 'etcd',
+  concurrencyLevels: [1, 64, 256, 512],
   async start() {
     if (spawnSync('etcd', ['--version']).error !== undefined) {
-      throw new UsageError('etcd is not in the path: install it, or add --systems holdfast,limit')
+      throw new UsageError('etcd is not on the PATH: install it, or pass --systems holdfast,baseline')
     }
     const directory = await mkdtemp(join(tmpdir(), 'etcd-'))
     const ports = await freePorts(6)
-    const cluster = [0, 1, 2].map((at) => `n${at}=http://127.0.0.1:${ports[3 + at]}`).join(',')
-    const processes = [0, 1, 2].map((at) => {
-      const client = `http://127.0.0.1:${ports[at]}`
-      const peer = `http://127.0.0.1:${ports[3 + at]}`
+    const cluster = [0, 1, 2].map((index) => `n${index}=http://127.0.0.1:${ports[3 + index]}`).join(',')
+    const processes = [0, 1, 2].map((index) => {
+      const client = `http://127.0.0.1:${ports[index]}`
+      const peer = `http://127.0.0.1:${ports[3 + index]}`
       const urls = ['--listen-client-urls', client, '--advertise-client-urls', client]
       const peers = ['--listen-peer-urls', peer, '--initial-advertise-peer-urls', peer, '--initial-cluster', cluster]
-      const args = ['--name', `n${at}`, '--data-dir', join(directory, `n${at}`), ...urls, ...peers]
+      const args = ['--name', `n${index}`, '--data-dir', join(directory, `n${index}`), ...urls, ...peers]
       return spawn('etcd', [...args, '--initial-cluster-state', 'new'], { stdio: 'ignore' })
     })
-    const client = new Etcd3({ hosts: [0, 1, 2].map((at) => `http://127.0.0.1:${ports[at]}`) })
+    const client = new Etcd3({ hosts: [0, 1, 2].map((index) => `http://127.0.0.1:${ports[index]}`) })
     await eventually('etcd serves', 30_000, async () => client.put('ready').value('1'))
     return {
       client: {
@@ -92,47 +93,47 @@ const etcd: System = {
       },
       async stop() {
         client.close()
-        await endAll(processes)
+        await killAll(processes)
         await rm(directory, { recursive: true, force: true })
       },
     }
   },
 }
 
-const limit: System = {
-  name: 'limit',
-  callers: CALLERS,
+const baseline: System = {
+  name: 'baseline',
+  concurrencyLevels: CONCURRENCY_LEVELS,
   async start() {
-    const directory = await mkdtemp(join(tmpdir(), 'limit-'))
-    const file = fileURLToPath(new URL('./limit-node.js', import.meta.url))
-    const begin = async (args: string[]): Promise<{ child: ChildProcess; port: number }> => {
+    const directory = await mkdtemp(join(tmpdir(), 'baseline-'))
+    const file = fileURLToPath(new URL('./baseline/node.js', import.meta.url))
+    const startNode = async (args: string[]): Promise<{ child: ChildProcess; port: number }> => {
       const child = fork(file, args)
       const [{ port }] = (await once(child, 'message')) as [{ port: number }]
       return { child, port }
     }
-    const followers = await Promise.all([1, 2].map((at) => begin([join(directory, `follower-${at}`)])))
-    const leader = await begin([join(directory, 'leader'), ...followers.map(({ port }) => String(port))])
-    const connection = connectLimit(leader.port)
+    const followers = await Promise.all([1, 2].map((index) => startNode([join(directory, `follower-${index}`)])))
+    const leader = await startNode([join(directory, 'leader'), ...followers.map(({ port }) => String(port))])
+    const connection = connectBaseline(leader.port)
     return {
       client: connection,
       async stop() {
         connection.close()
-        await endAll([leader, ...followers].map(({ child }) => child))
+        await killAll([leader, ...followers].map(({ child }) => child))
         await rm(directory, { recursive: true, force: true })
       },
     }
   },
 }
 
-async function endAll(processes: readonly ChildProcess[]): Promise<void> {
+async function killAll(processes: readonly ChildProcess[]): Promise<void> {
   await Promise.all(
     processes.map(async (child) => {
       if (child.exitCode !== null || child.signalCode !== null) return
-      const gone = once(child, 'exit')
+      const exited = once(child, 'exit')
       child.kill('SIGKILL')
-      await gone
+      await exited
     }),
   )
 }
 
-export const systems: readonly System[] = [holdfast, holdfastTls, etcd, limit]
+export const systems: readonly System[] = [holdfast, holdfastTls, etcd, baseline]

@@ -16,7 +16,7 @@ async function ledgerOf(db: Holdfast): Promise<Ledger> {
   const changes = []
   for await (const entry of db.scan({ keyType: 'tuple', includeInternal: true })) changes.push({ ...entry, deleted: false as const })
   const ledger = new Ledger()
-  ledger.take(changes)
+  ledger.apply(changes)
   return ledger
 }
 

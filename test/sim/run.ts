@@ -2,7 +2,6 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { dirname } from 'node:path'
 import { parseArgs } from 'node:util'
-import { tuneForBatchRun } from '../../src/testing/simulator/batch-run.js'
 import { describePlan } from '../../src/testing/simulator/plans/fault-plan.js'
 import { formatPlanFile, parsePlanFile } from './runner/plan-file.js'
 import { planForSeed } from '../../src/testing/simulator/simulation.js'
@@ -65,8 +64,6 @@ async function main(): Promise<number> {
 }
 
 async function runOne(job: SimJob): Promise<number> {
-  // V8's default optimisation settings only pay off over many seeds.
-  tuneForBatchRun()
   const outcome = await runJob(job)
   printOutcome(outcome)
   return finish([outcome])

@@ -8,58 +8,64 @@ type State = TableState | { chips: number }
 
 const definitions = definitionsIn([Table, Wallet])
 
-/** Follows all changes of a game from its start, and counts the chips after every write. */
+/**
+ * Replays the changes of a game from its start. After every write it checks that each issued chip is in a wallet, on a
+ * table or in a message.
+ */
 export class Ledger {
   readonly chips = { issued: 0, held: 0, messages: 0 }
-  looks = 0
-  /** Looks that found chips in messages. */
+  checks = 0
+  /** The number of checks that found chips in undelivered messages. */
   inTransit = 0
-  /** The first one only: all later looks would repeat it. */
+  /** The first violation. Later checks would only repeat it. */
   violation: string | null = null
   readonly #states = new Map<string, State>()
   readonly #messages = new Map<string, number>()
 
-  /** Takes whole writes. */
-  take(changes: readonly Change[]): void {
+  /** Applies changes. All changes of one atomic write must be passed in the same call. */
+  apply(changes: readonly Change[]): void {
     const commits = changes.flatMap((change) => {
-      const [[, , kind], id, minusN, ...rest] = change.key as [['$app', ...ShardKey], unknown, number?, ...unknown[]]
-      const isCommit = definitions.has(kind) && typeof id === 'string' && minusN !== undefined && rest.length === 0
-      return isCommit && !change.deleted ? [{ ...change, kind, id, n: -minusN }] : []
+      const [[, , entityType], id, negatedRevision, ...rest] = change.key as [['$app', ...ShardKey], unknown, number?, ...unknown[]]
+      const isCommit = definitions.has(entityType) && typeof id === 'string' && negatedRevision !== undefined && rest.length === 0
+      return isCommit && !change.deleted ? [{ ...change, entityType, id, revision: -negatedRevision }] : []
     })
-    commits.sort((a, b) => a.version - b.version || a.n - b.n)
-    for (const [at, { kind, id, value, version }] of commits.entries()) {
-      this.#fold(kind, id, value as Commit)
-      this.#carry(value as Commit)
-      if (commits[at + 1]?.version !== version) this.#look(version)
+    commits.sort((a, b) => a.version - b.version || a.revision - b.revision)
+    for (const [index, { entityType, id, value, version }] of commits.entries()) {
+      this.#applyEvents(entityType, id, value as Commit)
+      this.#trackMessages(value as Commit)
+      if (commits[index + 1]?.version !== version) this.#checkTotal(version)
     }
   }
 
-  #fold(kind: string, id: string, { events = [] }: Commit): void {
-    const definition = definitions.get(kind)!
-    const known = this.#states.get(`${kind}/${id}`)
-    if (known !== undefined) this.chips.held -= chipsIn(known)
-    else if (kind === 'wallet') this.chips.issued += FIRST_CHIPS
-    const state = known ?? (definition.initialState(id) as State)
+  #applyEvents(entityType: string, id: string, { events = [] }: Commit): void {
+    const definition = definitions.get(entityType)!
+    const previous = this.#states.get(`${entityType}/${id}`)
+    if (previous !== undefined) this.chips.held -= chipsIn(previous)
+    else if (entityType === 'wallet') this.chips.issued += FIRST_CHIPS
+    const state = previous ?? (definition.initialState(id) as State)
     for (const [name, data] of events) definition.events.get(name)!(state, data)
-    this.#states.set(`${kind}/${id}`, state)
+    this.#states.set(`${entityType}/${id}`, state)
     this.chips.held += chipsIn(state)
   }
 
-  /** A message holds its chips until its receiver accepts it, or its sender strikes it out. */
-  #carry({ sends = [], call, outcome = {}, settled }: Commit): void {
+  /**
+   * Tracks chips in transit. A message holds its chips until the receiver accepts it or the sender records it as
+   * settled.
+   */
+  #trackMessages({ sends = [], call, outcome = {}, settled }: Commit): void {
     for (const { id, args } of sends.filter(({ type }) => definitions.has(type))) {
       this.#messages.set(id, args.at(-1) as number)
       this.chips.messages += args.at(-1) as number
     }
-    const arrived = 'rejected' in outcome || 'failed' in outcome ? undefined : (call?.id ?? settled)
-    if (arrived === undefined) return
-    this.chips.messages -= this.#messages.get(arrived) ?? 0
-    this.#messages.delete(arrived)
+    const deliveredId = 'rejected' in outcome || 'failed' in outcome ? undefined : (call?.id ?? settled)
+    if (deliveredId === undefined) return
+    this.chips.messages -= this.#messages.get(deliveredId) ?? 0
+    this.#messages.delete(deliveredId)
   }
 
-  #look(version: number): void {
+  #checkTotal(version: number): void {
     const { issued, held, messages } = this.chips
-    this.looks++
+    this.checks++
     if (messages > 0) this.inTransit++
     if (held + messages === issued) return
     this.violation ??= `the chips don't add up at version ${version}: ${JSON.stringify(this.chips)}`

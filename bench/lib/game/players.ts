@@ -1,4 +1,4 @@
-/** A thread with all bots. Each watches its own view of its table, like a person. */
+/** A worker thread that runs all bots. Each bot watches its own view of its table, as a browser would. */
 import { on } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parentPort, workerData } from 'node:worker_threads'
@@ -8,25 +8,26 @@ import { eventually } from '../../../jepsen-like-tests/cluster/processes.js'
 import { createApp } from '../../../src/app/index.js'
 import { connect } from '../../../src/client/index.js'
 import { Referee } from './referee.js'
-import type { Period, PlayersData, PlayersReport } from './types.js'
+import type { PeriodStats, PlayersOptions, PlayersReport } from './types.js'
 
-const OPENING_MS_PER_TABLE = 8
-const DEADLINE_MS = 60_000
+const TABLE_START_INTERVAL_MS = 8
+const TIMEOUT_MS = 60_000
 
-const { endpoints, tables: count, thinkMs } = workerData as PlayersData
-const db = await connect({ endpoints, timeout: DEADLINE_MS })
-const app = await createApp(db, { name: 'cards', timeout: DEADLINE_MS })
+const { endpoints, tables: count, thinkMs } = workerData as PlayersOptions
+const db = await connect({ endpoints, timeout: TIMEOUT_MS })
+const app = await createApp(db, { name: 'cards', timeout: TIMEOUT_MS })
 const referee = new Referee()
-const newPeriod = () => ({ startMs: performance.now(), longestMs: 0, moves: 0 })
+const newPeriod = () => ({ startMs: performance.now(), longestPauseMs: 0, moves: 0 })
 let period = newPeriod()
 
 /**
- * A pause lasts from a bot's move until the next bot sees that it is in turn, without the break between rounds. So it
- * covers the call, the timer that deals, and the watcher.
+ * Runs three bots at one table and measures its pauses. A pause lasts from one bot's move until the next bot sees that
+ * it is its turn, minus the break between rounds. It therefore includes the command, the timer that deals, and the view
+ * update.
  */
-class PlayedTable {
-  /** When the last pause ended. */
-  turnMs = 0
+class BotTable {
+  /** When a bot last saw that it was its turn. */
+  lastTurnMs = 0
   #lastMove: { round: number; atMs: number } | null = null
   readonly #stop = new AbortController()
   readonly #bots: Promise<void>[]
@@ -50,9 +51,9 @@ class PlayedTable {
 
   async #think(round: number): Promise<void> {
     const last = this.#lastMove
-    this.turnMs = performance.now()
+    this.lastTurnMs = performance.now()
     if (last !== null) {
-      period.longestMs = Math.max(period.longestMs, this.turnMs - last.atMs - (round > last.round ? BREAK_MS : 0))
+      period.longestPauseMs = Math.max(period.longestPauseMs, this.lastTurnMs - last.atMs - (round > last.round ? BREAK_MS : 0))
     }
     await sleep(thinkMs * (0.5 + Math.random()))
     this.#lastMove = { round, atMs: performance.now() }
@@ -60,25 +61,25 @@ class PlayedTable {
   }
 }
 
-const tables: PlayedTable[] = []
+const tables: BotTable[] = []
 while (tables.length < count) {
-  tables.push(new PlayedTable(`t-${tables.length}`))
-  await sleep(OPENING_MS_PER_TABLE)
+  tables.push(new BotTable(`t-${tables.length}`))
+  await sleep(TABLE_START_INTERVAL_MS)
 }
-for await (const [question] of on(parentPort!, 'message')) {
-  parentPort!.postMessage(await (question === 'period' ? endPeriod() : endGame()))
+for await (const [request] of on(parentPort!, 'message')) {
+  parentPort!.postMessage(await (request === 'stats' ? endPeriod() : endGame()))
 }
 
-async function endPeriod(): Promise<Period> {
-  const askedMs = performance.now()
+async function endPeriod(): Promise<PeriodStats> {
+  const requestedMs = performance.now()
   await eventually(
     'a turn at every table',
-    DEADLINE_MS,
-    async () => tables.every(({ turnMs }) => turnMs > askedMs) || null,
+    TIMEOUT_MS,
+    async () => tables.every(({ lastTurnMs }) => lastTurnMs > requestedMs) || null,
   )
-  const { startMs, longestMs, moves } = period
+  const { startMs, longestPauseMs: longestPauseMs, moves } = period
   period = newPeriod()
-  return { longestMs: Math.round(longestMs), movesPerSecond: Math.round((1_000 * moves) / (period.startMs - startMs)) }
+  return { longestPauseMs: Math.round(longestPauseMs), movesPerSecond: Math.round((1_000 * moves) / (period.startMs - startMs)) }
 }
 
 async function endGame(): Promise<PlayersReport> {

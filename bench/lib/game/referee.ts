@@ -8,7 +8,10 @@ interface Bet {
   readonly pot: number
 }
 
-/** Compares what players were told with the stored logs of the tables, without the code of the game or of a host. */
+/**
+ * Checks the stored event logs of the tables against the bets that were acknowledged to players. It shares no code with
+ * the game or the host, so that their bugs cannot hide from it.
+ */
 export class Referee {
   readonly #acknowledged: string[] = []
 
@@ -17,19 +20,19 @@ export class Referee {
   }
 
   acknowledge(table: string, bet: Bet): void {
-    this.#acknowledged.push(textOf(table, bet))
+    this.#acknowledged.push(formatBet(table, bet))
   }
 
-  /** For when all calls have been answered. */
+  /** Finds lost bets, unacknowledged bets and moves out of turn. Call it only when no commands are in flight. */
   async violations(db: Holdfast): Promise<string[]> {
-    const tables = new Map<string, Replay>()
+    const tables = new Map<string, TableReplay>()
     const span = { start: [['$app', 'cards', 'table', 0]], end: [['$app', 'cards', 'table', 65_536]] }
     for await (const { key, value } of db.scan({ ...span, reverse: true })) {
       const [, id, ...rest] = key as unknown[]
       if (typeof id !== 'string' || rest.length !== 1) continue
-      if (!tables.has(id)) tables.set(id, new Replay(id))
+      if (!tables.has(id)) tables.set(id, new TableReplay(id))
       const { events = [], call } = value as Commit
-      for (const [name, data] of events) tables.get(id)!.take(name, data as EventData, call?.caller)
+      for (const [name, data] of events) tables.get(id)!.apply(name, data as EventData, call?.caller)
     }
     const stored = new Set([...tables.values()].flatMap(({ bets }) => bets))
     const missing = this.#acknowledged.filter((bet) => !stored.delete(bet))
@@ -41,7 +44,7 @@ export class Referee {
   }
 }
 
-/** Each event has some of these. */
+/** The fields of all event types together. Each event has only some of them. */
 interface EventData {
   readonly player: string
   readonly amount: number
@@ -49,12 +52,13 @@ interface EventData {
   readonly shown: string | null
 }
 
-class Replay {
+/** Replays the events of one table, collecting its bets and any moves made out of turn. */
+class TableReplay {
   readonly bets: string[] = []
   readonly outOfTurn: string[] = []
   readonly #table: string
   #seated: string[] = []
-  /** Who has cards, beginning with the one in turn. */
+  /** The players still in the round, starting with the one whose turn it is. */
   #queue: string[] = []
   #round = 0
   #pot = 0
@@ -63,8 +67,8 @@ class Replay {
     this.#table = table
   }
 
-  /** `caller` is undefined for a timer. */
-  take(event: string, { player, amount, ante, shown }: EventData, caller: string | null = player): void {
+  /** Applies one event. An event caused by a timer has no caller, and counts as the player's own move. */
+  apply(event: string, { player, amount, ante, shown }: EventData, caller: string | null = player): void {
     if (event === 'sat') this.#seated.push(player)
     if (event === 'left') this.#seated = this.#seated.filter((other) => other !== player)
     if (event === 'dealt') {
@@ -78,14 +82,14 @@ class Replay {
     if (event === 'bet') {
       this.#queue.push(player)
       this.#pot += amount
-      this.bets.push(textOf(this.#table, { player, amount, round: this.#round, pot: this.#pot }))
+      this.bets.push(formatBet(this.#table, { player, amount, round: this.#round, pot: this.#pot }))
     }
     if (event === 'won') this.#queue = []
-    // The price of a show was no call of `bet`.
+    // Paying for a showdown emits a `bet` event, but is not a `bet` command, so it has no acknowledgement.
     if (event === 'won' && shown !== null) this.bets.pop()
   }
 }
 
-function textOf(table: string, { player, amount, round, pot }: Bet): string {
-  return `${amount} of ${player} at ${table}, round ${round}, pot ${pot}`
+function formatBet(table: string, { player, amount, round, pot }: Bet): string {
+  return `bet of ${amount} by ${player} at ${table}, round ${round}, pot ${pot}`
 }

@@ -1,12 +1,15 @@
-export interface PlayersData {
+export interface PlayersOptions {
   readonly endpoints: readonly string[]
   readonly tables: number
   readonly thinkMs: number
 }
 
-/** The time since the last period, until every table has moved on after the question. */
-export interface Period {
-  readonly longestMs: number
+/**
+ * Statistics since the previous report. The players thread responds once every table has made progress, so that ongoing
+ * pauses are included.
+ */
+export interface PeriodStats {
+  readonly longestPauseMs: number
   readonly movesPerSecond: number
 }
 
@@ -16,10 +19,10 @@ export interface PlayersReport {
 }
 
 export interface AuditorReport {
-  readonly looks: number
-  /** Looks that found chips in messages. */
+  readonly checks: number
+  /** The number of checks that found chips in undelivered messages. */
   readonly inTransit: number
-  /** At the last look. */
+  /** The chips issued by the end of the game. */
   readonly chips: number
   readonly commits: number
   readonly violations: string[]

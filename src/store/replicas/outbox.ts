@@ -4,7 +4,7 @@ import type { PeerMessage, PeerTransport } from './ports.js'
 
 /**
  * Collects what the node sends at the end of a loop iteration: one frame per peer, and one message per client
- * connection. The maps are replaced instead of cleared (docs/reference/performance.md, "Code that runs per entry").
+ * connection. The maps are replaced instead of cleared (bench/README.md, "Hot paths").
  */
 export class StoreOutbox {
   #messages = new Map<NodeId, PeerMessage[]>()

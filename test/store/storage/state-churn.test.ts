@@ -2,15 +2,12 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { churn } from '../../../bench/lib/churn.js'
+import { churn } from './churn.js'
 import { isFullVolume } from '../../support/volume.js'
 
 const BATCHES = isFullVolume ? 100_000 : 10_000
 
-/**
- * A stress test of the read barrier on real LevelDB; gc.test.ts tests its rule directly. For three million batches, run
- * the churn benchmark.
- */
+/** A stress test of the read barrier on real LevelDB; gc.test.ts tests its rule directly. */
 test(`garbage-collecting ${BATCHES} batches under constant reads neither loses nor resurrects a key`, async () => {
   const directory = await mkdtemp(join(tmpdir(), 'holdfast-churn-'))
   try {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { defineBenchmark, expectedValues } from '../../../../bench/lib/flux.js'
+import { defineBenchmark, expectedValues } from '../../../../bench/lib/apps/flux.js'
 import type { App, Run, TaskStatus, Workflow } from '../../../../src/app/index.js'
 import { type SimulatedCluster, simulate } from '../../../../src/testing/index.js'
 import { isFullVolume } from '../../../support/volume.js'
@@ -162,7 +162,7 @@ describe("Flux's example workflows, with and without host and leader crashes", (
     ['PaymentGatewayWF', 25],
   ] as const)('%s: %i tasks, each counted once', (name, tasks) =>
     withAndWithoutCrashes(
-      (work) => defineBenchmark(name, work, { slowOneIn: 13, groups: 2 }),
+      (work) => defineBenchmark(name, work, { slowOneIn: 13, shards: 2 }),
       async ({ app }) => {
         const runs = await Promise.all(upTo(isFullVolume ? 8 : 2).map((n) => app.start(name, n, { id: `${n}` })))
         for (const run of runs) expect(Object.values(await valuesOf(run))).toEqual(expectedValues(name, Number(run.id)))

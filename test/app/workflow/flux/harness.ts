@@ -1,5 +1,5 @@
 import { deepStrictEqual, ok } from 'node:assert'
-import type { Work } from '../../../../bench/lib/flux.js'
+import type { Work } from '../../../../bench/lib/apps/flux.js'
 import type { App, Run } from '../../../../src/app/index.js'
 import { type SimulatedCluster, type SimulatedHost, simulate } from '../../../../src/testing/index.js'
 import { isFullVolume } from '../../../support/volume.js'

@@ -1,6 +1,6 @@
-// One piece of game logic, as an entity and written statelessly. A table takes 1 KiB when stored.
-import { entity, type Immutable, RejectedError } from '../../src/app/index.js'
-import { ConditionFailedError, type Holdfast } from '../../src/client/index.js'
+// The same betting logic, implemented as an entity and as stateless functions. A card table takes 1 KiB when stored.
+import { entity, type Immutable, RejectedError } from '../../../src/app/index.js'
+import { ConditionFailedError, type Holdfast } from '../../../src/client/index.js'
 
 interface State {
   seats: { player: string; avatar: string; chips: number; hand: string[]; isIn: boolean }[]
@@ -32,17 +32,20 @@ export const Table = entity(
   { initialState: newTable, events: { bet: applyBet } },
   {
     commands: {
-      bet(t, amount: number) {
-        checkBet(t.state, amount)
-        t.emit('bet', { amount })
-        return { pot: t.state.pot }
+      bet(ctx, amount: number) {
+        checkBet(ctx.state, amount)
+        ctx.emit('bet', { amount })
+        return { pot: ctx.state.pot }
       },
     },
     views: { round: ({ pot, turn }) => ({ pot, turn }) },
   },
 )
 
-/** Read, compute, put if nobody came between. Returns whether the bet was made; if not, it has to be repeated. */
+/**
+ * Places a bet by read-modify-write. Returns false if another writer changed the table first; the caller must then
+ * retry.
+ */
 export async function tryBetStatelessly(db: Holdfast, id: string, amount: number): Promise<boolean> {
   const entry = await db.getEntry<State>(['table', id])
   const state = entry?.value ?? newTable(id)
@@ -57,7 +60,7 @@ export async function tryBetStatelessly(db: Holdfast, id: string, amount: number
   }
 }
 
-export async function lookStatelessly(db: Holdfast, id: string): Promise<{ pot: number; turn: number }> {
+export async function queryStatelessly(db: Holdfast, id: string): Promise<{ pot: number; turn: number }> {
   const { pot, turn } = (await db.get<State>(['table', id])) ?? newTable(id)
   return { pot, turn }
 }

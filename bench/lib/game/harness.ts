@@ -18,24 +18,24 @@ import type { Holdfast } from '../../../src/client/index.js'
 
 const NODES = 3
 const HOSTS = 3
-/** Longer than the bar and a break between rounds, so that no pause adds up the failure and the return. */
+/** A fault outlasts a failover plus the break between rounds, so that failure and recovery cause separate pauses. */
 const FAULT_MS = 7_000
-const READY_MS = 60_000
+const READY_TIMEOUT_MS = 60_000
 
 type Victim = NodeProcess | HostProcess
 
-/** Each causes the fault, and ends it. */
+/** Each function injects a fault and then heals it. */
 export const faults = {
   none: () => sleep(FAULT_MS),
-  'host-kill': (stage) => restart(stage.anyHost(), 'SIGKILL'),
-  'node-kill': async (stage) => restart(await stage.leader(), 'SIGKILL'),
-  'host-stop': (stage) => pause(stage.anyHost()),
-  'node-stop': async (stage) => pause(await stage.leader()),
-  'host-cut': (stage) => stage.cutOff(stage.anyHost()),
-  'node-cut': async (stage) => stage.cutOff(await stage.leader()),
-  'host-term': (stage) => restart(stage.anyHost(), 'SIGTERM'),
-  'node-term': async (stage) => restart(await stage.leader(), 'SIGTERM'),
-} satisfies Record<string, (stage: Stage) => Promise<void>>
+  'host-kill': (harness) => restart(harness.randomHost(), 'SIGKILL'),
+  'node-kill': async (harness) => restart(await harness.leader(), 'SIGKILL'),
+  'host-pause': (harness) => pause(harness.randomHost()),
+  'node-pause': async (harness) => pause(await harness.leader()),
+  'host-partition': (harness) => harness.isolate(harness.randomHost()),
+  'node-partition': async (harness) => harness.isolate(await harness.leader()),
+  'host-term': (harness) => restart(harness.randomHost(), 'SIGTERM'),
+  'node-term': async (harness) => restart(await harness.leader(), 'SIGTERM'),
+} satisfies Record<string, (harness: GameHarness) => Promise<void>>
 
 export type Fault = keyof typeof faults
 
@@ -47,7 +47,7 @@ async function restart(victim: Victim, signal: 'SIGKILL' | 'SIGTERM'): Promise<v
 
 async function start(victim: Victim): Promise<void> {
   victim.start()
-  await eventually('the start of a process', READY_MS, async () => (await victim.isReady()) || null)
+  await eventually('the process is ready', READY_TIMEOUT_MS, async () => (await victim.isReady()) || null)
 }
 
 async function pause({ pid }: Victim): Promise<void> {
@@ -56,64 +56,64 @@ async function pause({ pid }: Victim): Promise<void> {
   process.kill(pid, 'SIGCONT')
 }
 
-/** Nodes and hosts in processes of their own, each behind proxies. */
-export class Stage {
+/** Runs the game's nodes and hosts as separate processes, behind proxies that can partition the network. */
+export class GameHarness {
   readonly cluster: ProcessCluster
   readonly #network: ProxyNetwork
   readonly #db: Holdfast
   readonly #hosts: readonly HostProcess[]
-  /** In the order of their numbers in the network. */
-  readonly #all: readonly Victim[]
+  /** All processes, ordered by their number in the proxy network. */
+  readonly #processes: readonly Victim[]
 
-  static async start(scope: Scope): Promise<Stage> {
+  static async start(scope: Scope): Promise<GameHarness> {
     const out = await mkdtemp(join(tmpdir(), 'holdfast-game-'))
     scope.defer(out, () => rm(out, { recursive: true, force: true }))
     const { random } = Math
     const network = await ProxyNetwork.create({ scope, nodes: NODES + HOSTS, random })
     const cluster = await startTestCluster({ scope, out, nodes: NODES, network, nemeses: [], splitAt: [], random })
-    const stage = new Stage(cluster, network, await cluster.connect())
-    scope.defer('the hosts', () => Promise.all(stage.#hosts.map((host) => host.kill('SIGKILL'))))
-    await Promise.all(stage.#hosts.map(start))
-    return stage
+    const harness = new GameHarness(cluster, network, await cluster.connect())
+    scope.defer('the hosts', () => Promise.all(harness.#hosts.map((host) => host.kill('SIGKILL'))))
+    await Promise.all(harness.#hosts.map(start))
+    return harness
   }
 
   private constructor(cluster: ProcessCluster, network: ProxyNetwork, db: Holdfast) {
     this.cluster = cluster
     this.#network = network
     this.#db = db
-    this.#hosts = Array.from({ length: HOSTS }, (_, at) => new HostProcess(network.addresses(NODES + at + 1), cluster))
-    this.#all = [...cluster.nodes, ...this.#hosts]
+    this.#hosts = Array.from({ length: HOSTS }, (_, index) => new HostProcess(network.addresses(NODES + index + 1), cluster))
+    this.#processes = [...cluster.nodes, ...this.#hosts]
     network.attachClients(this.#hosts)
   }
 
-  /** Ends of processes that no fault has caused. */
+  /** Describes the process exits that were not caused by an injected fault. */
   get unexpectedExits(): string[] {
-    return this.#all.flatMap(({ unexpectedExits }, at) =>
-      unexpectedExits.map(({ description }) => `a ${at < NODES ? 'node' : 'host'} ${description}`),
+    return this.#processes.flatMap(({ unexpectedExits }, index) =>
+      unexpectedExits.map(({ description }) => `a ${index < NODES ? 'node' : 'host'} ${description}`),
     )
   }
 
-  anyHost(): HostProcess {
+  randomHost(): HostProcess {
     return this.#hosts[Math.floor(Math.random() * HOSTS)]!
   }
 
-  /** Of the one range that has all data. */
+  /** Returns the leader of the range that holds the game's data. */
   leader(): Promise<NodeProcess> {
-    return eventually('a leader', READY_MS, async () => {
+    return eventually('a leader', READY_TIMEOUT_MS, async () => {
       const [{ nodes }, ranges] = await Promise.all([this.#db.cluster.status(), this.#db.cluster.ranges()])
       const address = nodes.find(({ id }) => id === ranges.at(-1)!.leader)?.address
       return this.cluster.nodes.find(({ clientAddress }) => clientAddress === address) ?? null
     })
   }
 
-  /** From all nodes, hosts and bots, in both directions. */
-  async cutOff(victim: Victim): Promise<void> {
+  /** Partitions the victim from all nodes, hosts and bots, and heals the partition after FAULT_MS. */
+  async isolate(victim: Victim): Promise<void> {
     if (this.#network.whyNoPartitions !== null) throw new SkipError(this.#network.whyNoPartitions)
-    const own = this.#all.indexOf(victim) + 1
-    const others = ['clients' as const, ...this.#all.map((_, at) => at + 1)].filter((other) => other !== own)
+    const victimNumber = this.#processes.indexOf(victim) + 1
+    const others = ['clients' as const, ...this.#processes.map((_, index) => index + 1)].filter((other) => other !== victimNumber)
     const blocks = others.flatMap((other) => [
-      { from: own, to: other },
-      { from: other, to: own },
+      { from: victimNumber, to: other },
+      { from: other, to: victimNumber },
     ])
     await this.#network.setFaults({ ...noFaults, blocks })
     await sleep(FAULT_MS)
@@ -121,6 +121,7 @@ export class Stage {
   }
 }
 
+/** A child process that runs the host of examples/cards. */
 class HostProcess {
   readonly unexpectedExits: { description: string }[] = []
   readonly #args: string[]
@@ -155,7 +156,7 @@ class HostProcess {
     })
     child.on('exit', (code, signal) => {
       this.#child = null
-      if (!child.killed) this.unexpectedExits.push({ description: `ended by itself: ${signal ?? code}` })
+      if (!child.killed) this.unexpectedExits.push({ description: `exited unexpectedly: ${signal ?? code}` })
     })
   }
 

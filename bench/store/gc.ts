@@ -1,4 +1,5 @@
-// npm run bench -- collection [--rows N] [--changed N] [--writes N]
+// Measures MVCC garbage collection and the deletion of a removed replica's data, on a state store without a node around
+// it.
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -17,16 +18,16 @@ const span = { start: '' as Key, end: null }
 
 await runCommand(
   {
-    name: 'bench -- collection',
-    about: 'What it costs to delete the old versions of a range, and the whole range once it has left the node.',
+    name: 'bench -- gc',
+    about: 'Measures the cost of deleting old versions of a range, and of deleting the whole range.',
     settings: {
-      rows: { value: 300_000, min: 10_000, max: 10_000_000, about: 'keys of the range' },
-      changed: { value: 300, min: 1, max: 10_000, about: 'keys overwritten between two collections' },
-      writes: { value: 0, min: 0, max: 20_000, about: 'records per second written to another range meanwhile' },
+      rows: { value: 300_000, min: 10_000, max: 10_000_000, about: 'keys in the range' },
+      changed: { value: 300, min: 1, max: 10_000, about: 'keys overwritten before each garbage collection' },
+      'write-rate': { value: 0, min: 0, max: 20_000, about: 'records per second written to another range meanwhile' },
     },
     secondsMax: ({ rows }) => 120 + rows / 1_000,
   },
-  async ({ rows, changed, writes }, scope) => {
+  async ({ rows, changed, 'write-rate': writeRate }, scope) => {
     const path = await mkdtemp(join(tmpdir(), 'holdfast-bench-'))
     scope.defer('data', () => rm(path, { recursive: true, force: true }))
     const { db, store: state } = await openState(path)
@@ -42,24 +43,25 @@ await runCommand(
     }
     await write(rows)
     const writer = setInterval(() => {
-      for (let n = 0; n < writes / 10; n++) {
+      for (let n = 0; n < writeRate / 10; n++) {
         const record = { key: String(n) as Key, version: ++clock as Version, codec: 'bytes', value: VALUE } as const
         state.write({ records: [{ storage: otherStorage, record }], changeLogs: [] }, 0)
       }
     }, 100)
     scope.defer('writes', () => clearInterval(writer))
     let last: SweepBaseline | null = null
-    for (const what of ['collection over all keys', 'collection by the journal']) {
+    for (const label of ['full GC (scans all keys)', 'incremental GC (reads the change log)']) {
       await write(changed)
       const durable = { ...placeholderBookkeeping(range, span), clock, gcThreshold: clock }
-      await timed(what, (done) =>
-        sweep({ state, limits }, { replica: { storages: [{ storage, span }] }, durable, gcThreshold: clock, last }, (end) => {
-          last = end.baseline
+      await timed(label, (done) =>
+        sweep({ state, limits }, { replica: { storages: [{ storage, span }] }, durable, gcThreshold: clock, last }, (result) => {
+          last = result.baseline
           done()
         }),
       )
     }
     await timed('deletion of the range', (done) => {
+      // dropStorage has no completion callback, but it calls markRepaired when it has deleted everything.
       db.markRepaired = done
       state.dropStorage(storage)
     })
@@ -67,10 +69,12 @@ await runCommand(
   },
 )
 
-async function timed(what: string, action: (done: () => void) => void): Promise<void> {
-  const [loop, cpu] = [performance.eventLoopUtilization(), process.cpuUsage()]
+async function timed(label: string, action: (done: () => void) => void): Promise<void> {
+  const loopBefore = performance.eventLoopUtilization()
+  const cpuBefore = process.cpuUsage()
   await new Promise<void>(action)
-  const [{ active, idle }, { user, system }] = [performance.eventLoopUtilization(loop), process.cpuUsage(cpu)]
+  const { active, idle } = performance.eventLoopUtilization(loopBefore)
+  const { user, system } = process.cpuUsage(cpuBefore)
   const [loopMs, cpuMs, wallMs] = [active, (user + system) / 1_000, active + idle].map(Math.round)
-  console.log(`${what}: ${loopMs} ms of the event loop, ${cpuMs} ms of all threads, within ${wallMs} ms`)
+  console.log(`${label}: ${loopMs} ms on the event loop, ${cpuMs} ms of CPU in all threads, ${wallMs} ms elapsed`)
 }

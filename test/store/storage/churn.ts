@@ -1,19 +1,19 @@
-import type { Key, RangeId, StorageId, Version } from '../../src/common/base/ids.js'
-import { limits } from '../../src/common/base/limits.js'
-import { silentLogger } from '../../src/common/base/ports.js'
-import type { StoredValue } from '../../src/store/kv/types.js'
-import { realClock } from '../../src/server/node/real-ports.js'
-import { openStateDb } from '../../src/store/storage/leveldb/open.js'
-import { openStateStore } from '../../src/store/storage/state/state-store.js'
-import type { StateStore } from '../../src/store/storage/types.js'
+import type { Key, RangeId, StorageId, Version } from '../../../src/common/base/ids.js'
+import { limits } from '../../../src/common/base/limits.js'
+import { silentLogger } from '../../../src/common/base/ports.js'
+import type { StoredValue } from '../../../src/store/kv/types.js'
+import { realClock } from '../../../src/server/node/real-ports.js'
+import { openStateDb } from '../../../src/store/storage/leveldb/open.js'
+import { openStateStore } from '../../../src/store/storage/state/state-store.js'
+import type { StateStore } from '../../../src/store/storage/types.js'
 
 const RANGE = 1 as RangeId
 const STORAGE = 1 as StorageId
 const SPAN = { start: '' as Key, end: null }
 const VALUE_BYTES_MIN = 1_000
-const READS_OPEN = 8
-/** Versions older than this many entries are collected. */
-const HISTORY = 2_000
+const CONCURRENT_READS = 8
+/** Garbage collection keeps this many of the newest versions. */
+const RETAINED_VERSIONS = 2_000
 
 export interface ChurnOptions {
   readonly directory: string
@@ -24,14 +24,14 @@ export interface ChurnOptions {
   readonly onCheck: (checked: { batches: number; lost: number; collected: number; reads: number }) => void
 }
 
-interface Latest {
+interface ExpectedValue {
   readonly version: number
   readonly bytes: number
 }
 
 /**
- * Repeatedly writes and deletes a few keys and collects old versions, with reads open at all times, and compares the
- * results with a model. Returns the number of keys that differ from it: missing, returned, or outdated.
+ * Repeatedly writes and deletes a few keys and garbage-collects old versions, with reads in progress at all times.
+ * Returns how often a key differed from an in-memory model, by being lost, resurrected or stale.
  */
 export async function churn(options: ChurnOptions): Promise<number> {
   const { db } = await openStateDb(options.directory, {
@@ -62,14 +62,14 @@ export async function churn(options: ChurnOptions): Promise<number> {
 class Churn {
   readonly #store: StateStore
   readonly #options: ChurnOptions
-  readonly #model = new Map<string, Latest | null>()
+  readonly #model = new Map<string, ExpectedValue | null>()
   readonly #value = Buffer.alloc(2 * VALUE_BYTES_MIN, 0x78)
   #seed = 7
   #version = 0
-  #durable = 0
+  #durableVersion = 0
   #collected = 0
   #reads = 0
-  #ended = false
+  #isStopped = false
 
   constructor(store: StateStore, options: ChurnOptions) {
     this.#store = store
@@ -78,32 +78,32 @@ class Churn {
 
   async run(): Promise<number> {
     const { batches, checkEvery, onCheck } = this.#options
-    for (let i = 0; i < READS_OPEN; i++) this.#read()
-    const collecting = this.#collectAlways()
+    for (let i = 0; i < CONCURRENT_READS; i++) this.#read()
+    const collecting = this.#runGcLoop()
     let lost = 0
     for (let i = 1; i <= batches; i++) {
       this.#write()
-      if (this.#store.writeBufferBytes > 1024 * 1024) await drained(this.#store)
+      if (this.#store.writeBufferBytes > 1024 * 1024) await waitForFlush(this.#store)
       if (i % 500 === 0) await this.#sync()
       if (i % checkEvery !== 0 && i !== batches) continue
-      lost += await this.#wrong()
+      lost += await this.#countMismatches()
       onCheck({ batches: i, lost, collected: this.#collected, reads: this.#reads })
     }
-    this.#ended = true
+    this.#isStopped = true
     await collecting
     return lost
   }
 
-  #below(bound: number): number {
+  #randomInt(bound: number): number {
     this.#seed = (Math.imul(this.#seed, 1664525) + 1013904223) >>> 0
     return Math.floor((this.#seed / 2 ** 32) * bound)
   }
 
   #write(): void {
-    const key = `k${this.#below(this.#options.keys)}` as Key
+    const key = `k${this.#randomInt(this.#options.keys)}` as Key
     const version = ++this.#version as Version
-    const isDelete = (this.#model.get(key) ?? null) !== null && this.#below(2) === 0
-    const bytes = VALUE_BYTES_MIN + this.#below(VALUE_BYTES_MIN)
+    const isDelete = (this.#model.get(key) ?? null) !== null && this.#randomInt(2) === 0
+    const bytes = VALUE_BYTES_MIN + this.#randomInt(VALUE_BYTES_MIN)
     const value = isDelete ? null : this.#value.subarray(0, bytes)
     this.#model.set(key, isDelete ? null : { version, bytes })
     const records = [{ storage: STORAGE, record: { key, version, codec: 'bytes' as const, value } }]
@@ -111,36 +111,36 @@ class Churn {
     this.#store.write({ records, changeLogs }, 0)
   }
 
-  /** One of the reads that are always open: alternately pages and lookups. */
+  /** Reads continuously, choosing at random between scans and point lookups. */
   #read(): void {
-    if (this.#ended) return
+    if (this.#isStopped) return
     this.#reads++
     const at = this.#version as Version
-    const start = `k${this.#below(this.#options.keys)}` as Key
-    const again = (): void => void setImmediate(() => this.#read())
-    if (this.#below(2) === 0) {
+    const start = `k${this.#randomInt(this.#options.keys)}` as Key
+    const readNext = (): void => void setImmediate(() => this.#read())
+    if (this.#randomInt(2) === 0) {
       const span = { start, end: null }
       this.#store.scan(
         { storage: STORAGE, span, at, reverse: false, limit: 50, bytesMax: 100_000, keysOnly: false },
-        again,
+        readNext,
       )
-    } else this.#store.fetch([{ storage: STORAGE, key: start, upTo: at }], again)
+    } else this.#store.fetch([{ storage: STORAGE, key: start, upTo: at }], readNext)
   }
 
   async #sync(): Promise<void> {
     const version = this.#version
     await new Promise<void>((resolve) => this.#store.sync(resolve))
-    this.#durable = version
+    this.#durableVersion = version
   }
 
-  async #collectAlways(): Promise<void> {
-    while (!this.#ended) {
-      const floor = Math.max(0, this.#durable - HISTORY) as Version
-      const durable = this.#durable as Version
+  async #runGcLoop(): Promise<void> {
+    while (!this.#isStopped) {
+      const gcThreshold = Math.max(0, this.#durableVersion - RETAINED_VERSIONS) as Version
+      const durable = this.#durableVersion as Version
       let start: Key | null = SPAN.start
-      while (start !== null && !this.#ended) start = await this.#collect({ start, end: null }, floor, durable)
+      while (start !== null && !this.#isStopped) start = await this.#gcPage({ start, end: null }, gcThreshold, durable)
       await new Promise<void>((resolve) =>
-        this.#store.gcChangeLog({ range: RANGE, upTo: floor, canDelete: () => true }, (deleted) => {
+        this.#store.gcChangeLog({ range: RANGE, upTo: gcThreshold, canDelete: () => true }, (deleted) => {
           this.#collected += deleted
           resolve()
         }),
@@ -149,7 +149,7 @@ class Churn {
     }
   }
 
-  #collect(span: { start: Key; end: null }, gcThreshold: Version, checkpointVersion: Version): Promise<Key | null> {
+  #gcPage(span: { start: Key; end: null }, gcThreshold: Version, checkpointVersion: Version): Promise<Key | null> {
     return new Promise((resolve) =>
       this.#store.gc({ storage: STORAGE, span, gcThreshold, checkpointVersion }, ({ deleted, next }) => {
         this.#collected += deleted
@@ -158,30 +158,30 @@ class Churn {
     )
   }
 
-  async #wrong(): Promise<number> {
-    let wrong = 0
+  async #countMismatches(): Promise<number> {
+    let mismatches = 0
     const upTo = this.#version as Version
     const keys = [...this.#model.keys()] as Key[]
     for (let from = 0; from < keys.length; from += 100) {
-      const some = keys.slice(from, from + 100)
-      const lookups = some.map((key) => ({ storage: STORAGE, key, upTo }))
+      const batch = keys.slice(from, from + 100)
+      const lookups = batch.map((key) => ({ storage: STORAGE, key, upTo }))
       const found = await new Promise<readonly (StoredValue | null)[] | null>((resolve) =>
         this.#store.fetch(lookups, resolve),
       )
-      for (const [i, key] of some.entries()) if (!isSame(found![i] ?? null, this.#model.get(key)!)) wrong++
+      for (const [i, key] of batch.entries()) if (!isSame(found![i] ?? null, this.#model.get(key)!)) mismatches++
     }
-    return wrong
+    return mismatches
   }
 }
 
-function isSame(found: StoredValue | null, expected: Latest | null): boolean {
+function isSame(found: StoredValue | null, expected: ExpectedValue | null): boolean {
   if (expected === null) return found === null || found.value === null
   return found?.version === expected.version && found.value?.length === expected.bytes
 }
 
-function drained(store: StateStore): Promise<void> {
+function waitForFlush(store: StateStore): Promise<void> {
   return new Promise((resolve) => {
-    const look = (): void => (store.writeBufferBytes < 256 * 1024 ? resolve() : void setImmediate(look))
-    look()
+    const poll = (): void => (store.writeBufferBytes < 256 * 1024 ? resolve() : void setImmediate(poll))
+    poll()
   })
 }

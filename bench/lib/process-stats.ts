@@ -1,0 +1,52 @@
+import { readFileSync } from 'node:fs'
+
+/**
+ * Returns the anonymous memory of a process in bytes: heap, stacks and buffers, without mapped files. Returns 0 if the
+ * process has exited. Linux only.
+ */
+export function anonymousBytes(pid: number): number {
+  try {
+    const line = /^RssAnon:\s+(\d+) kB$/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))
+    return line === null ? 0 : Number(line[1]) * 1024
+  } catch (error) {
+    if (['ENOENT', 'ESRCH'].includes((error as NodeJS.ErrnoException).code ?? '')) return 0
+    throw error
+  }
+}
+
+/** Returns the CPU time that a process has used since it started, in seconds. Linux only. */
+export function cpuSeconds(pid: number): number {
+  const text = readFileSync(`/proc/${pid}/stat`, 'utf8')
+  // Skip the process name, which is in parentheses and may contain spaces. The two fields are utime and stime, in ticks
+  // of 10 ms.
+  const fields = text.slice(text.lastIndexOf(')') + 2).split(' ')
+  return (Number(fields[11]) + Number(fields[12])) / 100
+}
+
+/** Samples the anonymous memory of processes periodically, to find its peak. */
+export class MemorySampler {
+  readonly #pids: () => readonly number[]
+  readonly #peaks = new Map<number, number>()
+  readonly #timer: NodeJS.Timeout
+
+  constructor(pids: () => readonly number[], intervalMs = 200) {
+    this.#pids = pids
+    this.#timer = setInterval(() => this.#sample(), intervalMs)
+  }
+
+  /** Returns the largest sample of any process since the previous call, in bytes. */
+  takePeak(): number {
+    this.#sample()
+    const peak = Math.max(...this.#peaks.values())
+    this.#peaks.clear()
+    return peak
+  }
+
+  stop(): void {
+    clearInterval(this.#timer)
+  }
+
+  #sample(): void {
+    for (const pid of this.#pids()) this.#peaks.set(pid, Math.max(this.#peaks.get(pid) ?? 0, anonymousBytes(pid)))
+  }
+}
