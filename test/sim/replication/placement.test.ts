@@ -167,7 +167,7 @@ describe('decommission', () => {
   it('can be cancelled', () =>
     withPlacementFixture({ ranges: 12, nodes: 4, replicas: 3 }, async ({ db, until, untilBalanced }) => {
       await db.cluster.decommission(1)
-      await expect(db.cluster.decommission(2)).rejects.toThrow('node 1 is leaving')
+      await expect(db.cluster.decommission(2)).rejects.toThrow('node 1 is decommissioning')
       await until(({ nodes }) => nodes[0]!.replicas < 7)
       await db.cluster.recommission(1)
       expect((await untilBalanced()).nodes[0]!.replicas).toBeGreaterThan(7)
