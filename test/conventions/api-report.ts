@@ -46,7 +46,9 @@ for (const { name, folder, includeUnexported } of ENTRIES) {
   })
   if (!apiReportChanged) continue
   changed = true
-  console.log(`docs/reference/api-reports/${name}.api.md ${update ? 'was updated' : `differs from dist/api/${name}.api.md`}`)
+  console.log(
+    `docs/reference/api-reports/${name}.api.md ${update ? 'was updated' : `differs from dist/api/${name}.api.md`}`,
+  )
 }
 if (changed && !update) {
   console.log('If the API change is intended, run "npm run verify -- --update-api" and describe it in CHANGELOG.md')

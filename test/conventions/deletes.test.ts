@@ -13,8 +13,16 @@ const banned: readonly { readonly pattern: RegExp; readonly permittedIn: string 
     permittedIn: 'src/store/storage/state/delete-scheduler.ts',
     instead: 'use the delete scheduler, which holds the read barrier',
   },
-  { pattern: /\blevel\.clear\(|\bdb\.clear\(/, permittedIn: null, instead: 'delete individual keys through the delete scheduler' },
-  { pattern: /\b(level|db)\.snapshot\(|compactRange\(/, permittedIn: null, instead: 'records are written once: read them by version' },
+  {
+    pattern: /\blevel\.clear\(|\bdb\.clear\(/,
+    permittedIn: null,
+    instead: 'delete individual keys through the delete scheduler',
+  },
+  {
+    pattern: /\b(level|db)\.snapshot\(|compactRange\(/,
+    permittedIn: null,
+    instead: 'records are written once: read them by version',
+  },
 ]
 
 describe('LevelDB deletes', () => {
@@ -27,6 +35,7 @@ describe('LevelDB deletes', () => {
 
   it('each pattern matches its permitted use, so it has not gone stale', () => {
     const sources = new Map(readSources('src/store/storage').map(({ path, tree }) => [path, tree.text]))
-    for (const { pattern, permittedIn } of banned) if (permittedIn !== null) expect(sources.get(permittedIn)).toMatch(pattern)
+    for (const { pattern, permittedIn } of banned)
+      if (permittedIn !== null) expect(sources.get(permittedIn)).toMatch(pattern)
   })
 })

@@ -24,7 +24,9 @@ describe('the documentation', () => {
       })),
     )
     expect(blocks.length).toBeGreaterThan(3)
-    expect(blocks.filter(({ code }) => !examples.some((example) => unindent(example).includes(unindent(code))))).toEqual([])
+    expect(
+      blocks.filter(({ code }) => !examples.some((example) => unindent(example).includes(unindent(code)))),
+    ).toEqual([])
   })
 
   it('has no links to missing files', () => {

@@ -76,7 +76,9 @@ describe('imports between folders', () => {
   it('the checks detect a type import that points upwards and closes a cycle', () => {
     const lower = parseSource({ path: 'src/common/a.ts', text: "import type { B } from '../client/b.js'" })
     const upper = parseSource({ path: 'src/client/b.ts', text: "import { a } from '../common/a.js'" })
-    expect([lower, upper].flatMap(forbiddenImports)).toEqual(['src/common/a.ts:1: src/common may not import src/client/b.ts'])
+    expect([lower, upper].flatMap(forbiddenImports)).toEqual([
+      'src/common/a.ts:1: src/common may not import src/client/b.ts',
+    ])
     expect(findCycles([lower, upper])).toEqual(['src/common/a.ts -> src/client/b.ts -> src/common/a.ts'])
   })
 })
@@ -91,8 +93,22 @@ const restrictedPackages: readonly {
   readonly permittedIn: readonly string[]
   readonly instead: string
 }[] = [
-  { pattern: /^(@grpc\/|grpc-)/, permittedIn: ['src/common/grpc/', 'src/client/grpc/', 'src/server/api/', 'src/server/peers/', 'src/app/host-network.ts'], instead: 'go through src/common/grpc' },
-  { pattern: /^(classic-level|abstract-level)/, permittedIn: ['src/store/storage/'], instead: 'go through the StateDb port' },
+  {
+    pattern: /^(@grpc\/|grpc-)/,
+    permittedIn: [
+      'src/common/grpc/',
+      'src/client/grpc/',
+      'src/server/api/',
+      'src/server/peers/',
+      'src/app/host-network.ts',
+    ],
+    instead: 'go through src/common/grpc',
+  },
+  {
+    pattern: /^(classic-level|abstract-level)/,
+    permittedIn: ['src/store/storage/'],
+    instead: 'go through the StateDb port',
+  },
   {
     pattern: /^node:fs/,
     permittedIn: [
@@ -151,16 +167,22 @@ describe('a real and a simulated node differ only in their ports', () => {
 
   it('only the server uses the real ports', () => {
     const onlyServer = [...server].filter((path) => !testing.has(path))
-    const real = ['src/server/', 'src/common/access/', 'src/common/security/', 'src/common/grpc/', 'src/common/process/', 'src/client/grpc/', 'src/store/storage/leveldb/']
+    const real = [
+      'src/server/',
+      'src/common/access/',
+      'src/common/security/',
+      'src/common/grpc/',
+      'src/common/process/',
+      'src/client/grpc/',
+      'src/store/storage/leveldb/',
+    ]
     const others = onlyServer.filter((path) => !real.some((place) => path.startsWith(place)))
     expect(others.sort()).toEqual(SERVER_PORTS.toSorted())
   })
 
   it('only the simulator uses the simulated ones', () => {
     const onlyTesting = [...testing].filter((path) => !server.has(path))
-    expect(
-      onlyTesting.filter((path) => !/^src\/(testing|app|common\/base|server\/backup)\//.test(path)),
-    ).toEqual([])
+    expect(onlyTesting.filter((path) => !/^src\/(testing|app|common\/base|server\/backup)\//.test(path))).toEqual([])
   })
 
   it('both run the same log, state, consensus, store and client', () => {
@@ -208,9 +230,7 @@ const SERVER_PORTS: readonly string[] = [
 function graphOf(files: readonly SourceFile[], counts: (each: Import) => boolean): Map<string, string[]> {
   const graph = new Map<string, string[]>()
   for (const file of files) {
-    const targets = file.imports
-      .filter(counts)
-      .map((each) => resolveImport(file.path, each.specifier))
+    const targets = file.imports.filter(counts).map((each) => resolveImport(file.path, each.specifier))
     graph.set(
       file.path,
       targets.filter((target): target is string => target !== null),

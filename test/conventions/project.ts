@@ -37,7 +37,10 @@ export function filesUnder(folder: string, ending: string): string[] {
 }
 
 export function readSources(...folders: readonly string[]): SourceFile[] {
-  return folders.flatMap((folder) => filesUnder(folder, '.ts')).filter((path) => !path.includes('/generated/')).map(readSource)
+  return folders
+    .flatMap((folder) => filesUnder(folder, '.ts'))
+    .filter((path) => !path.includes('/generated/'))
+    .map(readSource)
 }
 
 /** Each file is read and parsed once for all rules. */

@@ -6,7 +6,8 @@ const PURE_MODULES = [
   'src/common/base',
   'src/common/access',
   'src/store/raft',
-  'src/store/kv', 'src/store/placement',
+  'src/store/kv',
+  'src/store/placement',
   'src/common/range',
   'src/app/entity',
   'src/app/workflow',
@@ -140,6 +141,8 @@ describe('the rule itself', () => {
   })
 
   it('names the replacement', () => {
-    expect(findBanned(source, bannedEverywhere)).toContain('src/store/raft/example.ts:1 Date.now: use the injected Clock')
+    expect(findBanned(source, bannedEverywhere)).toContain(
+      'src/store/raft/example.ts:1 Date.now: use the injected Clock',
+    )
   })
 })

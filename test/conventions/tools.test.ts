@@ -105,8 +105,8 @@ describe('a command started by the tools', () => {
 describe('tools', () => {
   it('import no packages, because they run before the packages are installed', () => {
     // The code generator is imported lazily, after the installation.
-const scripts = filesUnder('tools', '.mjs').filter((path) => path !== 'tools/lib/emit-codecs.mjs')
-const violations = scripts.flatMap((path) =>
+    const scripts = filesUnder('tools', '.mjs').filter((path) => path !== 'tools/lib/emit-codecs.mjs')
+    const violations = scripts.flatMap((path) =>
       [...readFileSync(join(root, path), 'utf8').matchAll(/(?:from|import\()\s*'([^']+)'/g)]
         .map(([, specifier]) => specifier!)
         .filter((specifier) => !specifier.startsWith('node:') && !specifier.startsWith('.'))

@@ -53,7 +53,8 @@ export class AuditLog {
   flush(): void {
     this.#cancelTimer?.()
     this.#cancelTimer = null
-    for (const { actor, outcome, writes } of this.#writeCounts.values()) this.logChange(actor, 'write', outcome, { writes })
+    for (const { actor, outcome, writes } of this.#writeCounts.values())
+      this.logChange(actor, 'write', outcome, { writes })
     this.#writeCounts.clear()
   }
 }

@@ -3,7 +3,7 @@ import { formatArgument, invalidArgument } from '../base/arguments.js'
 import type { Span } from '../base/descriptor.js'
 import type { Key } from '../base/ids.js'
 import { DATA_SPAN, KEYSPACES, storedKey } from '../base/keyspace.js'
-import { prefixEnd, compareEnds, contains, mergeSpans } from '../base/span.js'
+import { compareEnds, contains, mergeSpans, prefixEnd } from '../base/span.js'
 import { utf8FromText } from '../base/text.js'
 import { encodeTuple, type TupleElement } from '../base/tuple.js'
 
@@ -58,7 +58,10 @@ export class Permissions {
   allowsApp(verb: AppVerb, app: string, type: string): boolean {
     const granted = this.#appPermissions
     return (
-      this.has('admin') || granted.has(`host:${app}`) || granted.has(`${verb}:${app}/*`) || granted.has(`${verb}:${app}/${type}`)
+      this.has('admin') ||
+      granted.has(`host:${app}`) ||
+      granted.has(`${verb}:${app}/*`) ||
+      granted.has(`${verb}:${app}/${type}`)
     )
   }
 
@@ -94,7 +97,8 @@ export class Permissions {
     if (verb === 'call' || verb === 'view') return
     const rows = keyGroupPrefix(type === '*' ? [APP_KEY_TAG, app] : [APP_KEY_TAG, app, type])
     this.#addKeys('read', rows)
-    if (verb === 'host') this.#addKeys('write', rows, singleKeySpan(storedKey(KEYSPACES.tuple, encodeTuple([[APP_KEY_TAG], app]))))
+    if (verb === 'host')
+      this.#addKeys('write', rows, singleKeySpan(storedKey(KEYSPACES.tuple, encodeTuple([[APP_KEY_TAG], app]))))
   }
 
   #addKeys(verb: KeyVerb, ...spans: Span[]): void {
@@ -127,7 +131,9 @@ function tupleSpanOf(keys: string): Span | null {
   try {
     const tuple = JSON.parse(head + tail) as TupleElement[]
     if (tail === ']]') return tuple.length === 1 ? keyGroupPrefix(tuple[0] as TupleElement[]) : null
-    return tail === ']' ? tuplePrefix(encodeTuple(tuple)) : singleKeySpan(storedKey(KEYSPACES.tuple, encodeTuple(tuple)))
+    return tail === ']'
+      ? tuplePrefix(encodeTuple(tuple))
+      : singleKeySpan(storedKey(KEYSPACES.tuple, encodeTuple(tuple)))
   } catch {
     return null
   }

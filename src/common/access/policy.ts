@@ -56,10 +56,16 @@ export function checkPolicy({ users, roles }: Policy): void {
     expectOptions({ ...user, hash: user?.hash === null ? '' : user?.hash }, { ...texts, roles: 'an array of strings' })
     expectAccessName('the name of a user', user.name)
     if (user.name === ROOT)
-      throw invalid('root is built in and authenticates only by certificate; give another user a role with the admin permission')
+      throw invalid(
+        'root is built in and authenticates only by certificate; give another user a role with the admin permission',
+      )
     const missing = user.roles.find((role) => !known.has(role))
     if (missing !== undefined) {
-      throw invalidArgument(`a role of ${user.name}`, missing, [...known].join(', ') || 'one made by `holdfast role put`')
+      throw invalidArgument(
+        `a role of ${user.name}`,
+        missing,
+        [...known].join(', ') || 'one made by `holdfast role put`',
+      )
     }
   }
   if (known.size + new Set(users.map(({ name }) => name)).size < roles.length + users.length) {
@@ -68,13 +74,19 @@ export function checkPolicy({ users, roles }: Policy): void {
 }
 
 export function permissionsOf({ roles }: Policy, user: User): Permissions {
-  return new Permissions([...new Set(roles.flatMap(({ name, permissions }) => (user.roles.includes(name) ? permissions : [])))])
+  return new Permissions([
+    ...new Set(roles.flatMap(({ name, permissions }) => (user.roles.includes(name) ? permissions : []))),
+  ])
 }
 
 /**
  * Returns a sorted copy of the list in which `item` replaces the entry called `name`. A null `item` removes the entry.
  */
-export function replaceByName<Item extends User | Role>(items: readonly Item[], name: string, item: Item | null): Item[] {
+export function replaceByName<Item extends User | Role>(
+  items: readonly Item[],
+  name: string,
+  item: Item | null,
+): Item[] {
   const others = items.filter((each) => each.name !== name)
   return item === null ? others : [...others, item].sort((a, b) => (a.name < b.name ? -1 : 1))
 }

@@ -2,8 +2,8 @@ import type { Span } from '../base/descriptor.js'
 import { HoldfastError } from '../base/errors.js'
 import type { Key } from '../base/ids.js'
 import type { WriteBody } from '../protocol/write.js'
-import type { Actor, AuditLog, AuditFields } from './audit.js'
-import { type AppVerb, type KeyVerb, Permissions, formatAppPermission, type Verb } from './permissions.js'
+import type { Actor, AuditFields, AuditLog } from './audit.js'
+import { type AppVerb, formatAppPermission, type KeyVerb, Permissions, type Verb } from './permissions.js'
 
 /** The result of authentication: who the caller is, and how to look up their current permissions. */
 export interface Identity {

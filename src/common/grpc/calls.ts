@@ -1,11 +1,11 @@
 import type grpc from '@grpc/grpc-js'
 import { HoldfastError } from '../base/errors.js'
-import { WireError } from '../protocol/wire/reader.js'
-import { type Dialer, plainDialer } from './dialer.js'
-import { errorFromStatus } from './statuses.js'
-import { asIs } from './methods.js'
 import { decodeMessage, encodeMessage } from '../protocol/wire/frames.js'
+import { WireError } from '../protocol/wire/reader.js'
 import type { MethodCodecs } from '../protocol/wire/runtime.js'
+import { type Dialer, plainDialer } from './dialer.js'
+import { asIs } from './methods.js'
+import { errorFromStatus } from './statuses.js'
 
 interface UnaryCall<Request, Response> {
   /** A method of a generated service. */
@@ -24,7 +24,11 @@ export async function callOnce<Request, Response>(
 }
 
 /** Like `callOnce`, on an existing client. */
-export function callOn<Request, Response>(client: grpc.Client, address: string, call: UnaryCall<Request, Response>): Promise<Response> {
+export function callOn<Request, Response>(
+  client: grpc.Client,
+  address: string,
+  call: UnaryCall<Request, Response>,
+): Promise<Response> {
   const request = encodeMessage(call.method.request, call.request)
   const deadline = Date.now() + call.timeoutMs
   return new Promise<Response>((resolve, reject) => {

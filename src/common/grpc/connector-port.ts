@@ -1,4 +1,4 @@
-import type { AuthRequest, AuthMethod, AuthResponse } from '../protocol/auth.js'
+import type { AuthMethod, AuthRequest, AuthResponse } from '../protocol/auth.js'
 import type { Reply, Request, ServerHello } from '../protocol/requests.js'
 
 /** One long-lived stream to one node. */

@@ -43,7 +43,10 @@ export function parsePermissions(proto: string): [string, RequiredPermission][] 
         parseAnnotation(`/${name}.${/^\w+/.exec(service)}/${call}`, rest!),
       ),
     )
-  return [...calls, ...[...requests.matchAll(/(\w+)\s*=[^;]*;(.*)/g)].map(([, kind, rest]) => parseAnnotation(kind!, rest!))]
+  return [
+    ...calls,
+    ...[...requests.matchAll(/(\w+)\s*=[^;]*;(.*)/g)].map(([, kind, rest]) => parseAnnotation(kind!, rest!)),
+  ]
 }
 
 function parseAnnotation(call: string, rest: string): [string, RequiredPermission] {

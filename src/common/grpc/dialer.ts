@@ -2,7 +2,7 @@ import { X509Certificate } from 'node:crypto'
 import { isIP } from 'node:net'
 import type { PeerCertificate, TLSSocket } from 'node:tls'
 import grpc from '@grpc/grpc-js'
-import { type Certificates, type CertificateSubject, hostMismatch } from '../security/certificates.js'
+import { type CertificateSubject, type Certificates, hostMismatch } from '../security/certificates.js'
 import { channelOptions } from './methods.js'
 import { targetOf } from './name-resolver.js'
 
@@ -49,9 +49,12 @@ export class Dialer {
       return new grpc.Client(targetOf(address), grpc.credentials.createInsecure(), options)
     const host = address.replace(/:\d+$/, '').replace(/^\[(.*)\]$/, '$1')
     const checkServerIdentity = (_: string, presented: PeerCertificate) => {
-      const mismatch = this.#options.isOwnAddress?.(address) ? null : hostMismatch(new X509Certificate(presented.raw), host)
+      const mismatch = this.#options.isOwnAddress?.(address)
+        ? null
+        : hostMismatch(new X509Certificate(presented.raw), host)
       const reason =
-        certificates.rejectionReason(presented, this.#options.expectedHolders ?? ['node']) ?? (mismatch && `its certificate ${mismatch}`)
+        certificates.rejectionReason(presented, this.#options.expectedHolders ?? ['node']) ??
+        (mismatch && `its certificate ${mismatch}`)
       return reason === null ? undefined : new Error(reason)
     }
     const tls = new RotatingCredentials(certificates, { checkServerIdentity, rejectUnauthorized: true })

@@ -1,9 +1,9 @@
 import { HoldfastError } from '../base/errors.js'
 import type { Key } from '../base/ids.js'
+import { Admin, type InitResponse } from '../protocol/generated/holdfast.js'
 import { callOnce } from './calls.js'
 import type { Dialer } from './dialer.js'
 import { failureSource } from './statuses.js'
-import { Admin, type InitResponse } from '../protocol/generated/holdfast.js'
 
 const INIT_TIMEOUT_MS = 30_000
 

@@ -47,7 +47,10 @@ export async function listen(options: {
     unauthenticated.delete(credentials.from)
     return principal
   }
-  const server = new grpc.Server({ ...serverOptions, interceptors: admit === undefined ? [] : [authInterceptor(admitted)] })
+  const server = new grpc.Server({
+    ...serverOptions,
+    interceptors: admit === undefined ? [] : [authInterceptor(admitted)],
+  })
   options.addServices(server)
   const injector = server.createConnectionInjector(grpc.ServerCredentials.createInsecure())
   const sockets = new Map<string, net.Socket>()

@@ -15,7 +15,12 @@ type MethodInfo = Pick<Method, 'path' | 'requestStream' | 'responseStream'>
 
 /** Converts a generated service into the method definitions that grpc-js expects. */
 function methodsOf<Name extends string>(service: Record<Name, MethodInfo>): Readonly<Record<Name, Method>> {
-  const serializers = { requestSerialize: asIs, requestDeserialize: asIs, responseSerialize: asIs, responseDeserialize: asIs }
+  const serializers = {
+    requestSerialize: asIs,
+    requestDeserialize: asIs,
+    responseSerialize: asIs,
+    responseDeserialize: asIs,
+  }
   const entries = Object.entries<MethodInfo>(service).map(([name, method]) => [name, { ...method, ...serializers }])
   return Object.fromEntries(entries)
 }

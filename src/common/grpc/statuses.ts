@@ -77,7 +77,10 @@ export function simplifyDetails(details: string): string {
       /^(self-signed certificate in|unable to verify the first|unable to get local issuer) .*/,
       'its certificate is not signed by any CA in ca.crt',
     )
-    .replace(/^The server does not implement the method .*/, 'a node answers here, but this is the wrong port: check the client and peer addresses')
+    .replace(
+      /^The server does not implement the method .*/,
+      'a node answers here, but this is the wrong port: check the client and peer addresses',
+    )
     .replace(/\. Resolution note: $/, '')
     .replace(/ \(\d{4}-\d\d-\d\dT[\d:.]+Z\)/g, '')
 }

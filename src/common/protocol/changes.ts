@@ -1,8 +1,8 @@
 import type { Key, Version } from '../base/ids.js'
 import { checkCount, checkSpan, invalid } from './checks.js'
-import { type Codec } from './codecs.js'
-import type { Operation } from './operation.js'
+import type { Codec } from './codecs.js'
 import * as proto from './generated/holdfast.js'
+import type { Operation } from './operation.js'
 
 /** Requests the changes of a span with versions above `after`, from any replica of one range. */
 export interface ChangesBody {
@@ -67,7 +67,8 @@ export const changes: Operation<ChangesBody, ChangesReplyBody> = {
   writeRequest: proto.Request_Changes.write,
   readRequest: (reader) => ({ kind: 'changes', ...proto.Request_Changes.read(reader) }),
   bytesOfReply: (reply) => bytesOfChanges(reply.changes),
-  writeReply: (writer, reply) => proto.Reply_Changes.write(writer, { ...reply, changes: reply.changes.map(toProtoChange) }),
+  writeReply: (writer, reply) =>
+    proto.Reply_Changes.write(writer, { ...reply, changes: reply.changes.map(toProtoChange) }),
   readReply(reader) {
     const reply = proto.Reply_Changes.read(reader)
     return { kind: 'changed', ...reply, changes: reply.changes.map(fromProtoChange) }

@@ -1,14 +1,14 @@
 import { HoldfastError } from '../base/errors.js'
 import type { Generation, RangeId, Version } from '../base/ids.js'
 import { limits } from '../base/limits.js'
-import { keyToHex, invalid } from './checks.js'
+import { invalid, keyToHex } from './checks.js'
+import * as proto from './generated/holdfast.js'
 import type { Operation } from './operation.js'
-import { type ReplyBody, type RequestBody, operationOf, operations } from './operations.js'
+import { operationOf, operations, type ReplyBody, type RequestBody } from './operations.js'
 import { type RangeRequestHeader, type Request, rangeRequest } from './requests.js'
 import { encode, encodeFrames } from './wire/frames.js'
 import { Reader, WireError } from './wire/reader.js'
-import { type Writer } from './wire/writer.js'
-import * as proto from './generated/holdfast.js'
+import type { Writer } from './wire/writer.js'
 
 /** Codecs of the frames that the SDK sends to a node: the protobuf messages ClientFrame and Request. */
 

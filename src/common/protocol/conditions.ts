@@ -1,12 +1,12 @@
 import type { Key, Version } from '../base/ids.js'
 import { checkValue } from './checks.js'
 import { type Codec, codecNumber, storedCodecOf } from './codecs.js'
+import * as proto from './generated/holdfast.js'
 import type { ByteReader, ByteWriter } from './log/bytes.js'
 import { UnknownFormatError } from './log/errors.js'
 import type { CheckContext } from './operation.js'
 import { type Reader, WireError } from './wire/reader.js'
-import { type Writer } from './wire/writer.js'
-import * as proto from './generated/holdfast.js'
+import type { Writer } from './wire/writer.js'
 
 /** A precondition on one key. If one does not hold, nothing is written. */
 export type Condition =

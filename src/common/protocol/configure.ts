@@ -1,7 +1,7 @@
 import { DEAD_AFTER_MS, type NodeMembership, REPLICAS_MAX } from '../base/placement.js'
 import { checkCount, invalid } from './checks.js'
-import type { Operation } from './operation.js'
 import * as proto from './generated/holdfast.js'
+import type { Operation } from './operation.js'
 
 interface MembershipChange {
   readonly id: number
@@ -36,7 +36,8 @@ export const configure: Operation<ConfigureBody, ConfigureReplyBody> = {
     if (deadAfterMs !== null && deadAfterMs < DEAD_AFTER_MS.min) {
       invalid(`a node would count as dead after ${deadAfterMs} ms, expected ${DEAD_AFTER_MS.min} or more`)
     }
-    if (node?.membership === 'decommissioned') invalid(`node ${node.id} cannot be set to decommissioned, expected active, draining or decommissioning`)
+    if (node?.membership === 'decommissioned')
+      invalid(`node ${node.id} cannot be set to decommissioned, expected active, draining or decommissioning`)
   },
   writeRequest: proto.Request_Configure.write,
   readRequest: (reader) => ({ kind: 'configure', ...proto.Request_Configure.read(reader) }),

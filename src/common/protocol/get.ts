@@ -1,9 +1,9 @@
 import type { Key } from '../base/ids.js'
 import { checkKey, invalid, tooLarge } from './checks.js'
+import * as proto from './generated/holdfast.js'
 import type { Operation } from './operation.js'
 import { bytesOfRows, type Row, readRow, writeRow } from './rows.js'
 import { readWeak, type WeakRead, writeWeak } from './weak-read.js'
-import * as proto from './generated/holdfast.js'
 
 /** Requests the current values of keys that all lie in one range. */
 export interface GetBody {

@@ -16,8 +16,10 @@ import { write } from './write.js'
 export const operations = { get, scan, changes, write, split, transfer, placement, configure, routes, status, recover }
 
 export type OperationKind = keyof typeof operations
-export type RequestBodyOf<K extends OperationKind> = (typeof operations)[K] extends Operation<infer RequestBody, infer _> ? RequestBody : never
-export type ReplyBodyOf<K extends OperationKind> = (typeof operations)[K] extends Operation<infer _, infer ReplyBody> ? ReplyBody : never
+export type RequestBodyOf<K extends OperationKind> =
+  (typeof operations)[K] extends Operation<infer RequestBody, infer _> ? RequestBody : never
+export type ReplyBodyOf<K extends OperationKind> =
+  (typeof operations)[K] extends Operation<infer _, infer ReplyBody> ? ReplyBody : never
 /** The body of a request. */
 export type RequestBody = { [K in OperationKind]: RequestBodyOf<K> }[OperationKind]
 /** The body of a successful reply. */

@@ -1,8 +1,8 @@
 import type { SessionId, Version } from '../base/ids.js'
 import { invalid } from './checks.js'
-import type { Reader } from './wire/reader.js'
-import { type Writer } from './wire/writer.js'
 import * as proto from './generated/holdfast.js'
+import type { Reader } from './wire/reader.js'
+import type { Writer } from './wire/writer.js'
 
 /**
  * Identifies a write within a client session, so that it is applied at most once however often it is retried. A write

@@ -1,7 +1,13 @@
-import type { NodeHealth, NodeMembership, PlacementOperationKind, PlacementRule, PlacementSettings } from '../base/placement.js'
+import type {
+  NodeHealth,
+  NodeMembership,
+  PlacementOperationKind,
+  PlacementRule,
+  PlacementSettings,
+} from '../base/placement.js'
 import { checkCount } from './checks.js'
-import type { Operation } from './operation.js'
 import * as proto from './generated/holdfast.js'
+import type { Operation } from './operation.js'
 
 /** The state of one node, as seen by the allocator. */
 export interface NodePlacement {

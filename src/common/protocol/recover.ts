@@ -1,6 +1,6 @@
 import type { RecoveryCommand } from '../base/recovery.js'
-import type { Operation } from './operation.js'
 import * as proto from './generated/holdfast.js'
+import type { Operation } from './operation.js'
 
 /**
  * A command to one node during recovery from loss of quorum. The reply only says that the command was accepted. The node

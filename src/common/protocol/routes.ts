@@ -1,8 +1,8 @@
 import type { Descriptor, NodeInfo } from '../base/descriptor.js'
 import type { Key, NodeId } from '../base/ids.js'
 import { checkBound } from './checks.js'
-import type { Operation } from './operation.js'
 import * as proto from './generated/holdfast.js'
+import type { Operation } from './operation.js'
 
 /**
  * Requests the routes that a node knows, starting with the range that contains `from`. They may be stale; NOT_LEADER

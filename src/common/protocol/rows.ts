@@ -1,9 +1,9 @@
 import type { Key, Version } from '../base/ids.js'
 import { type Codec, codecNumber, codecOf } from './codecs.js'
-import type { Reader } from './wire/reader.js'
-import { type Writer } from './wire/writer.js'
 import * as proto from './generated/holdfast.js'
+import type { Reader } from './wire/reader.js'
 import { EMPTY_BYTES } from './wire/runtime.js'
+import type { Writer } from './wire/writer.js'
 
 /** A key with its value and the version that wrote it. */
 export interface Row {

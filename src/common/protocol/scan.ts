@@ -1,10 +1,10 @@
 import type { Key, Version } from '../base/ids.js'
 import { checkCount, checkSpan } from './checks.js'
+import * as proto from './generated/holdfast.js'
 import type { Operation } from './operation.js'
 import { bytesOfRows, type Row, readRow, writeRow } from './rows.js'
 import { readWeak, type WeakRead, writeWeak } from './weak-read.js'
 import { WireError } from './wire/reader.js'
-import * as proto from './generated/holdfast.js'
 
 /** Requests one page of a span at one version, from one range: the caller splits its span at the ranges' bounds. */
 export interface ScanBody {

@@ -1,12 +1,12 @@
 import type { Version } from '../base/ids.js'
 import { limits } from '../base/limits.js'
+import * as proto from './generated/holdfast.js'
 import type { Operation } from './operation.js'
-import { type ReplyBody, type RequestBody, operations } from './operations.js'
+import { operations, type ReplyBody, type RequestBody } from './operations.js'
 import type { ErrorBody, Reply, ReplyError, ServerHello } from './requests.js'
 import { encode, encodeFrames } from './wire/frames.js'
 import { Reader, WireError } from './wire/reader.js'
-import { type Writer } from './wire/writer.js'
-import * as proto from './generated/holdfast.js'
+import type { Writer } from './wire/writer.js'
 
 /** Codecs of the frames that a node sends to the SDK: the protobuf messages ServerFrame and Reply. */
 

@@ -1,9 +1,9 @@
 import type { Key, RangeId } from '../base/ids.js'
 import { checkWritable } from './checks.js'
+import * as proto from './generated/holdfast.js'
 import type { ByteReader, ByteWriter } from './log/bytes.js'
 import type { Operation } from './operation.js'
 import { checkOrigin, type Origin } from './origin.js'
-import * as proto from './generated/holdfast.js'
 
 /** Splits a range in two. The node chooses the new range's id. */
 export interface SplitBody {

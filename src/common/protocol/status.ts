@@ -1,7 +1,7 @@
 import type { Descriptor, NodeInfo } from '../base/descriptor.js'
 import type { ClusterId, LogIndex, NodeId, ReplicaId, Term } from '../base/ids.js'
-import type { Operation } from './operation.js'
 import * as proto from './generated/holdfast.js'
+import type { Operation } from './operation.js'
 
 /** Requests the state of a node and its replicas. */
 export interface StatusBody {

@@ -1,7 +1,7 @@
 import type { NodeId } from '../base/ids.js'
 import { invalid } from './checks.js'
-import type { Operation } from './operation.js'
 import * as proto from './generated/holdfast.js'
+import type { Operation } from './operation.js'
 
 /**
  * Transfers the leadership of a range to its voter on node `to`, and succeeds immediately if that voter is already the

@@ -1,6 +1,6 @@
-import { type Reader } from './wire/reader.js'
-import { type Writer } from './wire/writer.js'
 import * as proto from './generated/holdfast.js'
+import type { Reader } from './wire/reader.js'
+import type { Writer } from './wire/writer.js'
 
 /**
  * A read that skips the round trip to the followers which a linearizable read needs.

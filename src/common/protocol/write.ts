@@ -6,11 +6,12 @@ import {
   bytesOfCondition,
   type Condition,
   checkCondition,
-  encodeLogCondition,
   decodeLogCondition,
+  encodeLogCondition,
   readCondition,
   writeCondition,
 } from './conditions.js'
+import * as proto from './generated/holdfast.js'
 import type { ByteReader, ByteWriter } from './log/bytes.js'
 import { UnknownFormatError } from './log/errors.js'
 import type { CheckContext, Operation } from './operation.js'
@@ -18,15 +19,14 @@ import { checkOrigin, type Origin, readOrigin, writeOrigin } from './origin.js'
 import {
   decodeLogWrite,
   encodeLogWrite,
-  type WriteResults,
-  readResults,
   readMutation,
-  writeResults,
-  writeMutation,
+  readResults,
   type Write,
+  type WriteResults,
   writeKind,
+  writeMutation,
+  writeResults,
 } from './writes.js'
-import * as proto from './generated/holdfast.js'
 
 /** An atomic batch: if every condition holds, all writes are applied by one command, else none. */
 export interface WriteBody {
@@ -143,8 +143,10 @@ export function encodeLogBatch(log: ByteWriter, { order, conditions, writes, ret
 
 export function decodeLogBatch(log: ByteReader): LoggedBatch {
   const bits = log.uint8()
-  if ((bits & ~(RETURN_CURRENT | HAS_ORDER)) !== 0) throw new UnknownFormatError(`a batch with bits 0x${bits.toString(16)}`)
-  const order = (bits & HAS_ORDER) === 0 ? undefined : { after: decodeLogSequences(log), abandoned: decodeLogSequences(log) }
+  if ((bits & ~(RETURN_CURRENT | HAS_ORDER)) !== 0)
+    throw new UnknownFormatError(`a batch with bits 0x${bits.toString(16)}`)
+  const order =
+    (bits & HAS_ORDER) === 0 ? undefined : { after: decodeLogSequences(log), abandoned: decodeLogSequences(log) }
   const conditions: Condition[] = []
   for (let left = log.count(); left > 0; left--) conditions.push(decodeLogCondition(log))
   const writes: Write[] = []

@@ -1,12 +1,12 @@
 import type { Key } from '../base/ids.js'
 import { checkValue } from './checks.js'
 import { type Codec, codecNumber, codecOf, storedCodecOf } from './codecs.js'
+import * as proto from './generated/holdfast.js'
 import type { ByteReader, ByteWriter } from './log/bytes.js'
 import { UnknownFormatError } from './log/errors.js'
 import type { CheckContext } from './operation.js'
 import { type Reader, WireError } from './wire/reader.js'
-import { type Writer } from './wire/writer.js'
-import * as proto from './generated/holdfast.js'
+import type { Writer } from './wire/writer.js'
 
 /** A change of one key. */
 export type Write = Put | Delete | Increment
@@ -94,7 +94,12 @@ const writeKinds: { readonly [Kind in Write['kind']]: WriteKind<Extract<Write, {
       writer.uint8(codecNumber(codec))
       encodeLogSigned(writer, by)
     },
-    decodeLog: (reader, key) => ({ kind: 'increment', key, codec: storedCodecOf(reader.uint8()), by: decodeLogSigned(reader) }),
+    decodeLog: (reader, key) => ({
+      kind: 'increment',
+      key,
+      codec: storedCodecOf(reader.uint8()),
+      by: decodeLogSigned(reader),
+    }),
   },
 }
 

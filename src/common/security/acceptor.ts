@@ -2,7 +2,7 @@ import { constants } from 'node:crypto'
 import type { Socket } from 'node:net'
 import { createServer, type PeerCertificate, type Server, type TLSSocket } from 'node:tls'
 import type { AuditLog } from '../access/audit.js'
-import { type Certificates, CERTIFICATE_KINDS, type LoadedCertificates } from './certificates.js'
+import { CERTIFICATE_KINDS, type Certificates, type LoadedCertificates } from './certificates.js'
 
 const HANDSHAKE_MS_MAX = 10_000
 /** Above this many pending handshakes, the oldest is closed. A legitimate handshake takes only milliseconds. */

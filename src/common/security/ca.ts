@@ -39,7 +39,11 @@ export async function createCa(cluster: string, untilMs: number): Promise<KeyPai
 }
 
 /** Issues a certificate for a new private key. It expires no later than the CA. */
-export async function issueCertificate(ca: KeyPair, { kind, name, hosts }: CertificateRequest, untilMs: number): Promise<KeyPair> {
+export async function issueCertificate(
+  ca: KeyPair,
+  { kind, name, hosts }: CertificateRequest,
+  untilMs: number,
+): Promise<KeyPair> {
   const { subjectName: issuer, publicKey, notAfter } = new x509.X509Certificate(ca.cert)
   const keys = await newKeys()
   const privateKey = createPrivateKey(ca.key).export({ type: 'pkcs8', format: 'der' })
@@ -63,12 +67,20 @@ export async function issueCertificate(ca: KeyPair, { kind, name, hosts }: Certi
 }
 
 /** Reads the subject, hosts and expiry of a certificate made by `issueCertificate` or `createCa`. */
-export function parseCertificate(cert: string): CertificateRequest & { readonly cluster: string; readonly until: Date } {
+export function parseCertificate(
+  cert: string,
+): CertificateRequest & { readonly cluster: string; readonly until: Date } {
   const certificate = new x509.X509Certificate(cert)
   const [cluster, kind, name] = ['O', 'OU', 'CN'].map((field) => certificate.subjectName.getField(field)[0])
   const hosts =
     certificate.getExtension(x509.SubjectAlternativeNameExtension)?.names.items.map(({ value }) => value) ?? []
-  return { cluster: cluster!, kind: kind as CertificateSubject['kind'], name: name!, hosts, until: certificate.notAfter }
+  return {
+    cluster: cluster!,
+    kind: kind as CertificateSubject['kind'],
+    name: name!,
+    hosts,
+    until: certificate.notAfter,
+  }
 }
 
 function newKeys(): Promise<webcrypto.CryptoKeyPair> {

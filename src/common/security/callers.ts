@@ -1,5 +1,5 @@
-import type { Identity } from '../access/principal.js'
 import { Permissions } from '../access/permissions.js'
+import type { Identity } from '../access/principal.js'
 import { HoldfastError } from '../base/errors.js'
 import type { Clock } from '../base/ports.js'
 import { type Claim, parseAuthorization, unauthenticated } from './credentials.js'

@@ -6,7 +6,7 @@ import { createSecureContext, type PeerCertificate, type SecureContext, type Sec
 import { isOneOf } from '../access/permissions.js'
 import { HoldfastError } from '../base/errors.js'
 import { type Logger, silentLogger } from '../base/ports.js'
-import { PeerCertificateMonitor, expiryOf } from './certificate-monitor.js'
+import { expiryOf, PeerCertificateMonitor } from './certificate-monitor.js'
 
 /** The file names in a certificate directory. They match a Kubernetes TLS secret. */
 export const CERTIFICATE_FILES = { ca: 'ca.crt', cert: 'tls.crt', key: 'tls.key' } as const
@@ -49,7 +49,12 @@ export class Certificates {
   readonly #requirements: ListenerRequirements | undefined
   readonly #logger: Logger
 
-  private constructor(folder: string, loaded: LoadedCertificates, requirements: ListenerRequirements | undefined, logger: Logger) {
+  private constructor(
+    folder: string,
+    loaded: LoadedCertificates,
+    requirements: ListenerRequirements | undefined,
+    logger: Logger,
+  ) {
     this.folder = folder
     this.#loaded = loaded
     this.#requirements = requirements
@@ -69,10 +74,7 @@ export class Certificates {
   /** Wall time at which this process's certificate or the longest-lived CA expires, whichever is first. */
   get expiresMs(): number {
     const { own, cas } = this.current
-    return Math.min(
-      Math.max(...cas.map(expiryOf)),
-      own === null ? Number.POSITIVE_INFINITY : expiryOf(own.certificate),
-    )
+    return Math.min(Math.max(...cas.map(expiryOf)), own === null ? Number.POSITIVE_INFINITY : expiryOf(own.certificate))
   }
 
   /** Checks the subject of a peer's correctly signed certificate. Returns the reason to reject it, or null. */
@@ -81,7 +83,9 @@ export class Certificates {
     if (subject === null) return `its certificate has no subject of the form ${SUBJECT}`
     const { cluster } = this.#loaded.own ?? subject
     if (subject.cluster !== cluster) return `its certificate is for the cluster ${subject.cluster}, expected ${cluster}`
-    return kinds.includes(subject.kind) ? null : `it has a ${subject.kind} certificate, expected a ${kinds[0]} certificate`
+    return kinds.includes(subject.kind)
+      ? null
+      : `it has a ${subject.kind} certificate, expected a ${kinds[0]} certificate`
   }
 
   async #reread(): Promise<void> {
@@ -116,9 +120,15 @@ export function hostMismatch(certificate: X509Certificate, host: string): string
   return found === undefined ? `is for ${certificate.subjectAltName ?? 'no address'}, not for ${host}` : null
 }
 
-async function load(folder: string, requirements: ListenerRequirements | undefined, before: LoadedCertificates | null): Promise<LoadedCertificates> {
+async function load(
+  folder: string,
+  requirements: ListenerRequirements | undefined,
+  before: LoadedCertificates | null,
+): Promise<LoadedCertificates> {
   try {
-    const [ca, cert, key] = await Promise.all(Object.values(CERTIFICATE_FILES).map((name) => readIfExists(join(folder, name))))
+    const [ca, cert, key] = await Promise.all(
+      Object.values(CERTIFICATE_FILES).map((name) => readIfExists(join(folder, name))),
+    )
     const { options: old } = before ?? {}
     if (before !== null && ca === old?.ca && cert === old?.cert && key === old?.key) return before
     const cas = parseAll(ca)
@@ -128,7 +138,8 @@ async function load(folder: string, requirements: ListenerRequirements | undefin
       )
     }
     const hasOwn = cert !== undefined || key !== undefined || requirements !== undefined || before?.own != null
-    if (hasOwn && !(cert && key)) throw new Error(`${cert ? CERTIFICATE_FILES.key : CERTIFICATE_FILES.cert} is missing or empty`)
+    if (hasOwn && !(cert && key))
+      throw new Error(`${cert ? CERTIFICATE_FILES.key : CERTIFICATE_FILES.cert} is missing or empty`)
     const own = hasOwn ? validateOwnCertificate(parseAll(cert), cas, requirements) : null
     const options = { ca, cert, key, minVersion: 'TLSv1.3' } as const
     return { options, context: createSecureContext(options), cas, own }
@@ -142,7 +153,11 @@ async function load(folder: string, requirements: ListenerRequirements | undefin
 }
 
 /** Validates this process's own certificate. Peers make the same checks, but disconnect without giving a reason. */
-function validateOwnCertificate(chain: X509Certificate[], cas: X509Certificate[], requirements?: ListenerRequirements): LoadedCertificates['own'] {
+function validateOwnCertificate(
+  chain: X509Certificate[],
+  cas: X509Certificate[],
+  requirements?: ListenerRequirements,
+): LoadedCertificates['own'] {
   const [certificate] = chain
   const subject = certificate && subjectOf(certificate.toLegacyObject())
   if (!subject) throw new Error(`${CERTIFICATE_FILES.cert} has no certificate with a subject of the form ${SUBJECT}`)
@@ -150,7 +165,8 @@ function validateOwnCertificate(chain: X509Certificate[], cas: X509Certificate[]
   const problem = [
     expiryOf(certificate) <= Date.now() && `expired on ${validTo}; see \`holdfast cert renew\``,
     Date.parse(validFrom) > Date.now() && `is not valid before ${validFrom}`,
-    !cas.some(({ publicKey }) => chain.at(-1)!.verify(publicKey)) && `is not signed by any CA in ${CERTIFICATE_FILES.ca}`,
+    !cas.some(({ publicKey }) => chain.at(-1)!.verify(publicKey)) &&
+      `is not signed by any CA in ${CERTIFICATE_FILES.ca}`,
     requirements?.kinds.includes(subject.kind) === false &&
       `is a ${subject.kind} certificate; expected one from \`holdfast cert create --${requirements.kinds[0]}\``,
     ...(requirements?.hosts ?? []).map((host) => hostMismatch(certificate, host)),

@@ -48,7 +48,8 @@ export function authenticator(deps: {
     try {
       return new Principal(await identityOf(credentials), credentials, audit)
     } catch (error) {
-      if ((error as HoldfastError).code === 'UNAUTHENTICATED') audit.logRejection(credentials.from, (error as Error).message)
+      if ((error as HoldfastError).code === 'UNAUTHENTICATED')
+        audit.logRejection(credentials.from, (error as Error).message)
       throw error
     }
   }
@@ -77,5 +78,7 @@ export function parseAuthorization(authorization: string): Login {
   if (scheme?.toLowerCase() === 'bearer') return { token: text }
   const [, user, password] = /^([^:]+):(.+)$/s.exec(Buffer.from(text, 'base64').toString()) ?? []
   if (user !== undefined && password !== undefined) return { user, password }
-  throw unauthenticated('malformed Authorization header; expected Basic with a user and a password, or Bearer with a token')
+  throw unauthenticated(
+    'malformed Authorization header; expected Basic with a user and a password, or Bearer with a token',
+  )
 }

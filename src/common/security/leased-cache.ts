@@ -38,10 +38,7 @@ export class LeasedCache<Value> {
     const nowMs = this.#clock.monotonicMs()
     if (nowMs - this.#requestedAtMs >= RENEW_MS) void this.#renew()
     if (nowMs < this.#untilMs) return this.last!
-    throw new HoldfastError(
-      'UNAVAILABLE',
-      `user permissions could not be read within the last second${this.#problem}`,
-    )
+    throw new HoldfastError('UNAVAILABLE', `user permissions could not be read within the last second${this.#problem}`)
   }
 
   /** Like `current`, but first waits for a renewal if less than `remainingMs` of the lease remains. */

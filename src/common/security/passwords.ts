@@ -34,7 +34,10 @@ export class PasswordHasher {
   hash(password: string): Promise<string> {
     const { min, max } = PASSWORD_LENGTH
     if (password.length >= min && password.length <= max) return this.#derive(password, randomText(), '')
-    throw new HoldfastError('INVALID_ARGUMENT', `the password has ${password.length} characters, expected ${min} to ${max}`)
+    throw new HoldfastError(
+      'INVALID_ARGUMENT',
+      `the password has ${password.length} characters, expected ${min} to ${max}`,
+    )
   }
 
   /**

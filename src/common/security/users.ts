@@ -1,17 +1,17 @@
-import type { WriteBody } from '../protocol/write.js'
-import type { Row } from '../protocol/rows.js'
+import type { Permissions } from '../access/permissions.js'
 import { checkPolicy, type Policy, permissionsOf, type User } from '../access/policy.js'
 import type { Identity } from '../access/principal.js'
-import type { Permissions } from '../access/permissions.js'
 import { HoldfastError } from '../base/errors.js'
 import { type Key, NO_VERSION, type Version } from '../base/ids.js'
 import { POLICY_KEY } from '../base/keyspace.js'
 import type { Clock } from '../base/ports.js'
 import type { Condition } from '../protocol/conditions.js'
+import type { Row } from '../protocol/rows.js'
+import type { WriteBody } from '../protocol/write.js'
 import { type Claim, parseAuthorization, unauthenticated } from './credentials.js'
 import { LEASE_MS, LeasedCache } from './leased-cache.js'
-import { randomText, PasswordHasher } from './passwords.js'
-import { verifyToken, signToken, TOKEN_LIFETIME_MS } from './tokens.js'
+import { PasswordHasher, randomText } from './passwords.js'
+import { signToken, TOKEN_LIFETIME_MS, verifyToken } from './tokens.js'
 
 const VERSION_ONLY = { start: POLICY_KEY, end: `${POLICY_KEY}\0` as Key, reverse: false, limit: 1, keysOnly: true }
 
@@ -167,7 +167,12 @@ export class UserStore {
     }
   }
 
-  async #verify({ byName, key }: StoredPolicy, claim: Claim, from: string, app: string | undefined): Promise<VerifiedClaim> {
+  async #verify(
+    { byName, key }: StoredPolicy,
+    claim: Claim,
+    from: string,
+    app: string | undefined,
+  ): Promise<VerifiedClaim> {
     if (claim.user !== null) return { user: claim.user, stamp: byName.get(claim.user)?.user.stamp ?? '' }
     const login = parseAuthorization(claim.authorization ?? '')
     if ('token' in login) {

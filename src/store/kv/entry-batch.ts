@@ -2,7 +2,7 @@ import type { Key, Version } from '../../common/base/ids.js'
 import type { Limits } from '../../common/base/limits.js'
 import type { Codec } from '../../common/protocol/codecs.js'
 import { keysRead } from './command-keys.js'
-import type { Command, ApplyReader, StateRecord, StoredValue } from './types.js'
+import type { ApplyReader, Command, StateRecord, StoredValue } from './types.js'
 
 /**
  * Limits the total size of the current values that an entry's failed conditions return, as a multiple of

@@ -1,5 +1,5 @@
 import type { RangeId } from '../../common/base/ids.js'
-import type { Bookkeeping, Lineage, Ancestor } from './types.js'
+import type { Ancestor, Bookkeeping, Lineage } from './types.js'
 
 type Thresholds = Pick<Bookkeeping, 'expiryThreshold' | 'gcThreshold'>
 
@@ -9,14 +9,25 @@ export function isObsoleteAncestor({ to }: Ancestor, { expiryThreshold, gcThresh
 }
 
 /** The ancestors whose change logs the range still needs, oldest first. */
-export function neededAncestors({ lineage, ...thresholds }: Thresholds & Pick<Bookkeeping, 'lineage'>): readonly Ancestor[] {
+export function neededAncestors({
+  lineage,
+  ...thresholds
+}: Thresholds & Pick<Bookkeeping, 'lineage'>): readonly Ancestor[] {
   const ancestors: Ancestor[] = []
-  for (let ancestor = lineage; ancestor !== null && !isObsoleteAncestor(ancestor, thresholds); ancestor = ancestor.before) ancestors.push(ancestor)
+  for (
+    let ancestor = lineage;
+    ancestor !== null && !isObsoleteAncestor(ancestor, thresholds);
+    ancestor = ancestor.before
+  )
+    ancestors.push(ancestor)
   return ancestors.reverse()
 }
 
 export function withoutObsoleteAncestors(bookkeeping: Bookkeeping): Bookkeeping {
-  const lineage = neededAncestors(bookkeeping).reduce<Lineage | null>((before, { range, to }) => ({ range, to, before }), null)
+  const lineage = neededAncestors(bookkeeping).reduce<Lineage | null>(
+    (before, { range, to }) => ({ range, to, before }),
+    null,
+  )
   return { ...bookkeeping, lineage }
 }
 

@@ -16,7 +16,10 @@ import {
 } from './meta.js'
 import type { AllocateCommand, Outcome, PublishCommand } from './types.js'
 
-const NOT_META_RANGE: Outcome = { kind: 'invalid', reason: 'publish and allocate commands are valid only in the meta range' }
+const NOT_META_RANGE: Outcome = {
+  kind: 'invalid',
+  reason: 'publish and allocate commands are valid only in the meta range',
+}
 
 /**
  * Updates the meta range's index of ranges and nodes, and its id counters.
@@ -109,7 +112,11 @@ function highestNode({ descriptors, nodes }: PublishCommand): NodeId {
   return mentioned.reduce((highest, { node }) => (node > highest ? node : highest), 0 as NodeId)
 }
 
-function raiseCounter(counter: Counter, next: number, from: { complete: boolean; batch: EntryBatch; version: Version }): void {
+function raiseCounter(
+  counter: Counter,
+  next: number,
+  from: { complete: boolean; batch: EntryBatch; version: Version },
+): void {
   const { complete, batch, version } = from
   const key = counterKey(counter)
   if (batch.isLost(key)) return

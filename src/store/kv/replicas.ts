@@ -7,7 +7,11 @@ import type { Outcome, ReplicasCommand } from './types.js'
  * configuration as soon as it is in the log, so a rejection at apply time would leave Raft and the descriptor in
  * disagreement.
  */
-export function validateReplicaChange(command: ReplicasCommand, descriptor: Descriptor, isAlone: boolean): Outcome | null {
+export function validateReplicaChange(
+  command: ReplicasCommand,
+  descriptor: Descriptor,
+  isAlone: boolean,
+): Outcome | null {
   if (!isAlone) return invalid('a membership change must be the only command in its entry')
   if (command.epoch !== descriptor.epoch + 1) {
     return invalid(`a membership change to epoch ${command.epoch} cannot follow epoch ${descriptor.epoch}`)

@@ -49,7 +49,8 @@ export class Session {
   /** The version of the oldest outcome or watermark. A session in a table is never empty. */
   get oldest(): Version {
     const watermarks = this.#watermarks[0]!.version
-    for (const compact of this.#outcomes.values()) return versionOf(compact) < watermarks ? versionOf(compact) : watermarks
+    for (const compact of this.#outcomes.values())
+      return versionOf(compact) < watermarks ? versionOf(compact) : watermarks
     return watermarks
   }
 
@@ -69,7 +70,8 @@ export class Session {
     const { version } = outcome
     assert(!this.#outcomes.has(sequence), 'outcome is already recorded', sequence)
     const before = this.#watermarks[0]?.lowestPending ?? 0
-    while (this.#watermarks.length > 0 && this.#watermarks.at(-1)!.lowestPending <= lowestPending) this.#watermarks.pop()
+    while (this.#watermarks.length > 0 && this.#watermarks.at(-1)!.lowestPending <= lowestPending)
+      this.#watermarks.pop()
     this.#watermarks.push({ lowestPending, version })
     this.#outcomes.set(sequence, isPlain(outcome) ? version : outcome)
     if (lowestPending > before) this.#discardBelow({ from: before, below: lowestPending })

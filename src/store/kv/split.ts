@@ -1,8 +1,8 @@
 import type { Descriptor, ReplicaDescriptor } from '../../common/base/descriptor.js'
 import { isJoint } from '../../common/base/descriptor.js'
-import { splitsKeyGroup } from '../../common/base/key-group.js'
 import type { Generation, NodeId, ReplicaId } from '../../common/base/ids.js'
 import { META_RANGE } from '../../common/base/ids.js'
+import { splitsKeyGroup } from '../../common/base/key-group.js'
 import { contains } from '../../common/base/span.js'
 import type { Outcome, SplitCommand } from './types.js'
 

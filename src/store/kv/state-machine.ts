@@ -6,16 +6,27 @@ import { checkRangeVersion } from '../../common/base/range-version.js'
 import { maxVersion } from '../../common/base/version.js'
 import type { Origin } from '../../common/protocol/origin.js'
 import type { WriteOrder } from '../../common/protocol/write.js'
+import { keysRead } from './command-keys.js'
 import { addToDigest } from './digest.js'
 import { EntryBatch } from './entry-batch.js'
 import { isObsoleteAncestor } from './lineage.js'
-import { keysRead } from './command-keys.js'
 import { isRecordable, withoutValues } from './outcomes.js'
 import { applyAllocate, applyPublish } from './publish.js'
 import { validateReplicaChange, withReplicas } from './replicas.js'
 import { SessionTable } from './sessions.js'
 import { splitDescriptor, validateSplit } from './split.js'
-import type { Bookkeeping, GcThresholdCommand, Command, ChangeLogRecord, Outcome, RangeVersionCommand, ApplyReader, ExpiryThresholdCommand, SplitCommand, StateRecord } from './types.js'
+import type {
+  ApplyReader,
+  Bookkeeping,
+  ChangeLogRecord,
+  Command,
+  ExpiryThresholdCommand,
+  GcThresholdCommand,
+  Outcome,
+  RangeVersionCommand,
+  SplitCommand,
+  StateRecord,
+} from './types.js'
 import { applyWrite } from './writes.js'
 
 export interface StateMachinePorts {
@@ -73,12 +84,21 @@ export class RangeStateMachine {
    * table starts empty, and must be restored from the change log before the first entry is applied.
    */
   constructor(range: RangeId, bookkeeping: Bookkeeping, ports: StateMachinePorts, sessions?: SessionTable) {
-    assert(bookkeeping.descriptor.range === range, 'bookkeeping belongs to another range', bookkeeping.descriptor.range, range)
+    assert(
+      bookkeeping.descriptor.range === range,
+      'bookkeeping belongs to another range',
+      bookkeeping.descriptor.range,
+      range,
+    )
     checkRangeVersion(bookkeeping.rangeVersion, { known: ports.rangeVersion, range })
     this.#bookkeeping = bookkeeping
     this.#ports = ports
     this.#sessions = sessions ?? new SessionTable(bookkeeping.expiryThreshold)
-    assert(this.#sessions.threshold === bookkeeping.expiryThreshold, 'session table has a different expiry threshold', this.#sessions.threshold)
+    assert(
+      this.#sessions.threshold === bookkeeping.expiryThreshold,
+      'session table has a different expiry threshold',
+      this.#sessions.threshold,
+    )
   }
 
   /** The state after the last applied entry. Immutable: references to it stay valid. */
@@ -100,13 +120,21 @@ export class RangeStateMachine {
    * and its ancestors. Records below the expiry threshold may be omitted.
    */
   restore(changeLog: ChangeLogRecord): void {
-    assert(changeLog.timestamp <= this.#bookkeeping.clock, "change log record is newer than the range's clock", changeLog.timestamp)
+    assert(
+      changeLog.timestamp <= this.#bookkeeping.clock,
+      "change log record is newer than the range's clock",
+      changeLog.timestamp,
+    )
     for (const { origin, outcome } of changeLog.outcomes) this.#sessions.record(origin, outcome)
   }
 
   /** Like `restore`, but copies an already rebuilt table, whose threshold must not exceed this range's. */
   restoreFrom(sessions: SessionTable): void {
-    assert(sessions.threshold <= this.#bookkeeping.expiryThreshold, 'session table has a higher expiry threshold', sessions.threshold)
+    assert(
+      sessions.threshold <= this.#bookkeeping.expiryThreshold,
+      'session table has a higher expiry threshold',
+      sessions.threshold,
+    )
     this.#sessions = sessions.clone()
     this.#sessions.raiseThreshold(this.#bookkeeping.expiryThreshold)
   }
@@ -135,7 +163,14 @@ export class RangeStateMachine {
     const split = this.#maybeSplit(entry, outcomes)
     const { records } = batch
     const digest = entry.commands.some(({ kind }) => kind === 'digest') ? this.#bookkeeping.digest : null
-    return { records, changeLog: toChangeLogRecord(entry.timestamp, recordedOutcomes, records), outcomes, split, replicas, digest }
+    return {
+      records,
+      changeLog: toChangeLogRecord(entry.timestamp, recordedOutcomes, records),
+      outcomes,
+      split,
+      replicas,
+      digest,
+    }
   }
 
   /**
@@ -152,7 +187,13 @@ export class RangeStateMachine {
     let last = this.#bookkeeping.clock
     assert(timestamp > last, 'entry timestamps must increase', timestamp, last)
     for (const { version } of commands) {
-      assert(version > last && version <= timestamp, 'command versions must increase and not exceed the entry timestamp', version, last, timestamp)
+      assert(
+        version > last && version <= timestamp,
+        'command versions must increase and not exceed the entry timestamp',
+        version,
+        last,
+        timestamp,
+      )
       last = version
     }
   }
@@ -163,7 +204,8 @@ export class RangeStateMachine {
     if (known !== null) return known
     if (this.#sessions.isExpired(origin)) return { kind: 'sessionExpired', version }
     if (!isWellFormed(origin, version)) {
-      const reason = 'invalid request: expected 1 <= lowestPending <= sequence, and firstSent below the assigned version'
+      const reason =
+        'invalid request: expected 1 <= lowestPending <= sequence, and firstSent below the assigned version'
       return { kind: 'invalid', reason }
     }
     return order === undefined || this.#arePredecessorsApplied(origin, order) ? null : { kind: 'outOfOrder' }
@@ -196,7 +238,10 @@ export class RangeStateMachine {
     return overtaken
   }
 
-  #execute(command: Command, { batch, at, commandCount }: { batch: EntryBatch; at: number; commandCount: number }): Outcome {
+  #execute(
+    command: Command,
+    { batch, at, commandCount }: { batch: EntryBatch; at: number; commandCount: number },
+  ): Outcome {
     const { descriptor } = this.#bookkeeping
     switch (command.kind) {
       case 'write':
@@ -212,7 +257,9 @@ export class RangeStateMachine {
       case 'allocate':
         return applyAllocate(command, descriptor.range, batch)
       case 'replicas':
-        return validateReplicaChange(command, descriptor, commandCount === 1) ?? { kind: 'done', version: command.version }
+        return (
+          validateReplicaChange(command, descriptor, commandCount === 1) ?? { kind: 'done', version: command.version }
+        )
       case 'gcThreshold':
         return this.#raiseGcThreshold(command)
       case 'digest':

@@ -4,7 +4,7 @@ import type { Codec } from '../../common/protocol/codecs.js'
 import type { Condition, FailedCondition } from '../../common/protocol/conditions.js'
 import type { Origin } from '../../common/protocol/origin.js'
 import type { WriteOrder } from '../../common/protocol/write.js'
-import type { WriteResults, Write } from '../../common/protocol/writes.js'
+import type { Write, WriteResults } from '../../common/protocol/writes.js'
 
 /**
  * An atomic batch: if every condition holds, all writes are applied, else none. Single puts and deletes are batches of

@@ -1,10 +1,10 @@
 import { META_RANGE, type NodeId, type RangeId } from '../../common/base/ids.js'
 import { describeOperation, formatMebibytes } from '../../common/base/placement.js'
-import { CONCURRENCY_LIMITS, previewOperations, planUntilBalanced } from './plan.js'
-import { Projection, type ProjectedNode } from './projection.js'
+import { type ClusterView, isBeingRemoved, type RangeView } from './cluster-view.js'
 import { drain, transferTargets } from './leader-rules.js'
-import { isBeingRemoved, type ClusterView, type RangeView } from './cluster-view.js'
-import { describeVoterCount, repair, rebalanceThreshold } from './replica-rules.js'
+import { CONCURRENCY_LIMITS, planUntilBalanced, previewOperations } from './plan.js'
+import { type ProjectedNode, Projection } from './projection.js'
+import { describeVoterCount, rebalanceThreshold, repair } from './replica-rules.js'
 
 const LISTED_RANGES_MAX = 5
 
@@ -27,17 +27,26 @@ function findProblem(range: RangeView, projection: Projection): string | null {
   if (live < projection.replicas) {
     if (live < voters.length) return `${live} of ${voters.length} voters are live${hasTarget ? '' : noTarget}`
     const hasDecommissioned = projection.nodes.some(({ membership }) => membership === 'decommissioned')
-    const hint = hasDecommissioned ? '; to reuse a decommissioned node, run `holdfast node decommission N --cancel`' : ''
+    const hint = hasDecommissioned
+      ? '; to reuse a decommissioned node, run `holdfast node decommission N --cancel`'
+      : ''
     return `${describeVoterCount(range, projection)}${hasTarget ? '' : noTarget + hint}`
   }
   const leaving = voters.find((node) => isBeingRemoved(projection.node(node)))
   if (leaving !== undefined && !hasTarget) return `a voter must move off node ${leaving}${noTarget}`
-  const isStuck = leader !== null && projection.node(leader).membership === 'draining' && transferTargets(range, projection).length === 0
+  const isStuck =
+    leader !== null &&
+    projection.node(leader).membership === 'draining' &&
+    transferTargets(range, projection).length === 0
   return isStuck ? `node ${leader} is draining, and no other voter can lead` : null
 }
 
 /** Explains why the node cannot shed all its leaderships (draining) or replicas (decommissioning); null if it can. */
-export function whyCannotVacate(view: ClusterView, node: NodeId, membership: 'draining' | 'decommissioning'): string | null {
+export function whyCannotVacate(
+  view: ClusterView,
+  node: NodeId,
+  membership: 'draining' | 'decommissioning',
+): string | null {
   const nodes = view.nodes.map((each) => (each.node === node ? { ...each, membership } : each))
   const { end } = planUntilBalanced(
     { ...view, nodes, ranges: view.ranges.map((range) => ({ ...range, excludedNodes: [] })) },
@@ -55,7 +64,8 @@ export function whyCannotVacate(view: ClusterView, node: NodeId, membership: 'dr
   const ids = stuck.slice(0, LISTED_RANGES_MAX).map(({ range }) => range)
   const rangeList = `${stuck.length === 1 ? 'range' : 'ranges'} ${ids.join(', ')}${more}`
   if (membership === 'draining') return `no other voter could lead ${rangeList}`
-  if (!projection.canOperateOn(first)) return `${rangeList} could not move. Range ${first.range}: ${findProblem(first, projection)}`
+  if (!projection.canOperateOn(first))
+    return `${rangeList} could not move. Range ${first.range}: ${findProblem(first, projection)}`
   const others = projection.nodes.filter((each) => each.node !== node && each.membership !== 'decommissioned')
   const obstacles = others.map((each) => `node ${each.node} ${projection.whyNotTarget(first, each)}`).join(', ')
   const reason = `Range ${first.range} needs ${end.replicas}, but ${obstacles || 'there is no other node'}`
@@ -65,12 +75,18 @@ export function whyCannotVacate(view: ClusterView, node: NodeId, membership: 'dr
 /** The lines of `holdfast range explain`: where the range is, where it is moving, and why not to the other nodes. */
 export function explainPlacement(view: ClusterView, range: RangeView): string[] {
   const projection = new Projection({ ...view, running: [] }, CONCURRENCY_LIMITS)
-  const [open, planned] = [view.running, previewOperations(view)].map((all) => all.filter((each) => each.range === range.range))
+  const [open, planned] = [view.running, previewOperations(view)].map((all) =>
+    all.filter((each) => each.range === range.range),
+  )
   const size = range.bytes === null ? 'size not measured' : formatMebibytes(range.bytes)
   const problem = findProblem(range, projection)
   const operations = [
-    ...open!.map((operation) => `running: ${describeOperation(operation)}: ${operation.reason} (rule: ${operation.rule})`),
-    ...planned!.map((operation) => `planned: ${describeOperation(operation)}: ${operation.reason} (rule: ${operation.rule})`),
+    ...open!.map(
+      (operation) => `running: ${describeOperation(operation)}: ${operation.reason} (rule: ${operation.rule})`,
+    ),
+    ...planned!.map(
+      (operation) => `planned: ${describeOperation(operation)}: ${operation.reason} (rule: ${operation.rule})`,
+    ),
   ]
   const targets = [...open!, ...planned!].map(({ to }) => to)
   const nodes = projection.nodes.filter(({ membership }) => membership !== 'decommissioned')
@@ -87,9 +103,13 @@ export function explainPlacement(view: ClusterView, range: RangeView): string[] 
 }
 
 function describeVoter({ leader, isLeaderPinned, pinnedNodes }: RangeView, { node, health }: ProjectedNode): string {
-  if (health === 'suspect') return 'has a voter but is not responding; the voter stays until the node is declared dead (--dead-after)'
+  if (health === 'suspect')
+    return 'has a voter but is not responding; the voter stays until the node is declared dead (--dead-after)'
   if (health === 'dead') return 'has a voter but is dead'
-  if (node === leader) return isLeaderPinned ? 'is the leader and will not be rebalanced: it was chosen manually or recently' : 'is the leader'
+  if (node === leader)
+    return isLeaderPinned
+      ? 'is the leader and will not be rebalanced: it was chosen manually or recently'
+      : 'is the leader'
   return pinnedNodes.includes(node) ? 'has a voter that arrived recently and will not be rebalanced yet' : 'has a voter'
 }
 

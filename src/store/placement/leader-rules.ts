@@ -1,6 +1,12 @@
 import { META_RANGE } from '../../common/base/ids.js'
-import { type Projection, minByScores, type ProjectedNode, type NodePair, type ProposedOperation } from './projection.js'
 import { isLive, type RangeView } from './cluster-view.js'
+import {
+  minByScores,
+  type NodePair,
+  type ProjectedNode,
+  type Projection,
+  type ProposedOperation,
+} from './projection.js'
 
 /** Only nodes busier than this shed leaderships for load, because leaders on the same node share their fsyncs. */
 export const BUSY_PERCENT = 50
@@ -11,7 +17,9 @@ const HOT_RANGE_FRACTION = 1 / 5
 
 /** The voters that could take over the leadership. */
 export function transferTargets({ voters, leader, excludedNodes }: RangeView, projection: Projection): ProjectedNode[] {
-  return projection.eligibleNodes.filter(({ node }) => node !== leader && voters.includes(node) && !excludedNodes.includes(node))
+  return projection.eligibleNodes.filter(
+    ({ node }) => node !== leader && voters.includes(node) && !excludedNodes.includes(node),
+  )
 }
 
 /** Transfers the leadership away from a draining or decommissioning node. */
@@ -33,7 +41,8 @@ export function drain(range: RangeView, projection: Projection): ProposedOperati
 /** Transfers the leadership from a busy node to a less loaded host, if that clearly narrows the gap between them. */
 export function balanceLoad(range: RangeView, projection: Projection): ProposedOperation | null {
   const pair = findLoadTransfer(range, projection)
-  if (pair === null || pair.from.host.load - pair.to.host.load <= 1.5 * range.load + projection.mean.load / 10) return null
+  if (pair === null || pair.from.host.load - pair.to.host.load <= 1.5 * range.load + projection.mean.load / 10)
+    return null
   return transfer(pair, { rule: 'load', reason: () => describeLoads(pair) })
 }
 
@@ -58,7 +67,8 @@ export function splitHotRange(range: RangeView, projection: Projection): Propose
   if (pair === null) return null
   const { from, to } = pair
   if (from.host.load <= 2 * to.host.load || range.load < HOT_RANGE_FRACTION * from.host.load) return null
-  const reason = () => `${describeLoads(pair)}; this range's load of ${range.load}/s is too high to move without a split`
+  const reason = () =>
+    `${describeLoads(pair)}; this range's load of ${range.load}/s is too high to move without a split`
   return { kind: 'split', from: from.node, to: null, rule: 'load', reason }
 }
 

@@ -1,13 +1,23 @@
-import { type ConcurrencyLimits, Projection } from './projection.js'
+import { type AllocatorOperation, type ClusterView, rangeAfter } from './cluster-view.js'
 import { balanceLeaderCount, balanceLoad, drain, splitHotRange } from './leader-rules.js'
-import { rangeAfter, type AllocatorOperation, type ClusterView } from './cluster-view.js'
-import { balanceBytes, resolveLearners, relieveFullDisks, repair, spread } from './replica-rules.js'
+import { type ConcurrencyLimits, Projection } from './projection.js'
+import { balanceBytes, relieveFullDisks, repair, resolveLearners, spread } from './replica-rules.js'
 
 /** The limits on moves match the number of snapshots that a node receives and sends concurrently. */
 export const CONCURRENCY_LIMITS: ConcurrencyLimits = { movesIn: 2, movesOut: 4, leaderOperations: 16 }
 const PLANNED_MAX = 1_000
 
-const RULES = [repair, spread, resolveLearners, relieveFullDisks, drain, balanceLoad, balanceLeaderCount, balanceBytes, splitHotRange]
+const RULES = [
+  repair,
+  spread,
+  resolveLearners,
+  relieveFullDisks,
+  drain,
+  balanceLoad,
+  balanceLeaderCount,
+  balanceBytes,
+  splitHotRange,
+]
 
 /**
  * The allocator's decision function. Applies the rules in priority order and returns the operations to start, at most
@@ -22,7 +32,10 @@ const RULES = [repair, spread, resolveLearners, relieveFullDisks, drain, balance
  * 6. leaderships on draining nodes
  * 7. the sum of squared host loads, then of squared leadership counts
  */
-export function planPlacement(view: ClusterView, { limits = CONCURRENCY_LIMITS, rules = RULES } = {}): readonly AllocatorOperation[] {
+export function planPlacement(
+  view: ClusterView,
+  { limits = CONCURRENCY_LIMITS, rules = RULES } = {},
+): readonly AllocatorOperation[] {
   const projection = new Projection(view, limits)
   // Ranges with the fewest live voters get the free slots first.
   let candidates = view.ranges

@@ -1,6 +1,14 @@
 import { META_RANGE, type NodeId, type RangeId } from '../../common/base/ids.js'
 import { isUnderReplicated } from '../../common/base/placement.js'
-import { rangeAfter, isLive, type NodeView, type AllocatorOperation, type ClusterView, type RangeView, whyIneligible } from './cluster-view.js'
+import {
+  type AllocatorOperation,
+  type ClusterView,
+  isLive,
+  type NodeView,
+  type RangeView,
+  rangeAfter,
+  whyIneligible,
+} from './cluster-view.js'
 
 /** A replica's weight is its size in bytes plus this constant, so that empty ranges are balanced by count. */
 const RANGE_BASE_WEIGHT = 2 ** 20
@@ -49,7 +57,10 @@ export function weightOf({ range, bytes }: RangeView): number {
   return range === META_RANGE ? 0 : RANGE_BASE_WEIGHT + (bytes ?? 0)
 }
 
-export function votersAfterMove(voters: readonly NodeId[], { from, to }: Pick<AllocatorOperation, 'from' | 'to'>): NodeId[] {
+export function votersAfterMove(
+  voters: readonly NodeId[],
+  { from, to }: Pick<AllocatorOperation, 'from' | 'to'>,
+): NodeId[] {
   return [...voters.filter((node) => node !== from), ...(to === null ? [] : [to])]
 }
 
@@ -77,7 +88,8 @@ function isLower(a: readonly number[], b: readonly number[]): boolean {
  */
 function localityOverlapOf(a: readonly string[], b: readonly string[], levels: number): number {
   let localityOverlap = 0
-  for (let level = 0; level < a.length && a[level] === b[level]; level++) localityOverlap += PAIRS_MAX ** (levels - 1 - level)
+  for (let level = 0; level < a.length && a[level] === b[level]; level++)
+    localityOverlap += PAIRS_MAX ** (levels - 1 - level)
   return localityOverlap
 }
 
@@ -161,7 +173,11 @@ export class Projection {
   }
 
   /** The node's total locality overlap with the other voters, except the one that it would replace. */
-  overlapWithVoters({ localityOverlap }: ProjectedNode, voters: readonly NodeId[], replaced: NodeId | null = null): number {
+  overlapWithVoters(
+    { localityOverlap }: ProjectedNode,
+    voters: readonly NodeId[],
+    replaced: NodeId | null = null,
+  ): number {
     let overlapWithVoters = 0
     for (const voter of voters) if (voter !== replaced) overlapWithVoters += localityOverlap[voter]!
     return overlapWithVoters
@@ -179,7 +195,9 @@ export class Projection {
     if (range.voters.includes(node.node)) return 'already has a replica'
     if (range.excludedNodes.includes(node.node)) return 'recently failed to take the replica or its leadership'
     const { capacityBytes, weight } = node
-    return capacityBytes !== null && weight + weightOf(range) > TARGET_DISK_FRACTION_MAX * capacityBytes ? 'has too little free disk space' : null
+    return capacityBytes !== null && weight + weightOf(range) > TARGET_DISK_FRACTION_MAX * capacityBytes
+      ? 'has too little free disk space'
+      : null
   }
 
   targets(range: RangeView): ProjectedNode[] {
@@ -201,7 +219,11 @@ export class Projection {
     const { leaderOperations, movesIn, movesOut } = this.#limits
     if (kind !== 'move') return this.#leaderOperations < leaderOperations
     if (from !== null && this.node(from).movesOut >= movesOut) return false
-    return to === null || this.node(to).movesIn < movesIn || (this.#isUnderReplicated(range) && !this.node(to).hasIncomingRepair)
+    return (
+      to === null ||
+      this.node(to).movesIn < movesIn ||
+      (this.#isUnderReplicated(range) && !this.node(to).hasIncomingRepair)
+    )
   }
 
   #isUnderReplicated({ voters }: RangeView): boolean {
@@ -222,7 +244,8 @@ export class Projection {
 
   #addToTotals(range: RangeView, sign: 1 | -1): void {
     for (const node of range.voters) this.node(node).weight += sign * weightOf(range)
-    if (range.bytes === null) for (const node of range.voters) this.node(node).unmeasuredWeight += sign * this.#largestBytes
+    if (range.bytes === null)
+      for (const node of range.voters) this.node(node).unmeasuredWeight += sign * this.#largestBytes
     if (range.leader === null) return
     const leader = this.node(range.leader)
     leader.leaderships += sign

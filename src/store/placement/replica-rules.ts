@@ -1,6 +1,13 @@
-import { pluralize, formatMebibytes } from '../../common/base/placement.js'
-import { type Projection, minByScores, type ProjectedNode, type NodePair, type ProposedOperation, weightOf } from './projection.js'
+import { formatMebibytes, pluralize } from '../../common/base/placement.js'
 import { isBeingRemoved, isLive, type RangeView } from './cluster-view.js'
+import {
+  minByScores,
+  type NodePair,
+  type ProjectedNode,
+  type Projection,
+  type ProposedOperation,
+  weightOf,
+} from './projection.js'
 
 /** A node sheds replicas once they fill more than this fraction of its disk. */
 const SHED_DISK_FRACTION = 0.85
@@ -48,14 +55,20 @@ export function resolveLearners(range: RangeView, projection: Projection): Propo
   const isGain = (from: ProjectedNode, to: ProjectedNode) => from.weight - to.weight >= weightOf(range)
   const swap = bestSwap(range, projection, (from, to) => range.learners.includes(to.node) && isGain(from, to))
   const reason = () => `an interrupted move left a learner on node ${range.learners.join(', ')}`
-  return swap === null ? { kind: 'move', from: null, to: null, rule: 'unfinished', reason } : move(swap, 'unfinished', reason)
+  return swap === null
+    ? { kind: 'move', from: null, to: null, rule: 'unfinished', reason }
+    : move(swap, 'unfinished', reason)
 }
 
 /** Moves a voter to a node that shares fewer failure domains with the other voters. */
 export function spread(range: RangeView, projection: Projection): ProposedOperation | null {
   const { voters } = range
   if (voters.every((node) => projection.overlapWithVoters(projection.node(node), voters) === 0)) return null
-  const swap = bestSwap(range, projection, (from, to) => from.host !== to.host && projection.overlapChange(voters, from, to) < 0)
+  const swap = bestSwap(
+    range,
+    projection,
+    (from, to) => from.host !== to.host && projection.overlapChange(voters, from, to) < 0,
+  )
   return swap && move(swap, 'spread', () => `node ${swap.to.node} shares fewer failure domains with the other voters`)
 }
 
@@ -63,7 +76,14 @@ export function spread(range: RangeView, projection: Projection): ProposedOperat
 export function relieveFullDisks(range: RangeView, projection: Projection): ProposedOperation | null {
   if (weightOf(range) === 0 || !projection.nodes.some(isNearlyFull)) return null
   const swap = bestSwap(range, projection, isNearlyFull)
-  return swap && move(swap, 'capacity', () => `${describeWeight(swap.from)} on a disk of ${formatMebibytes(swap.from.capacityBytes!)}`)
+  return (
+    swap &&
+    move(
+      swap,
+      'capacity',
+      () => `${describeWeight(swap.from)} on a disk of ${formatMebibytes(swap.from.capacityBytes!)}`,
+    )
+  )
 }
 
 function isNearlyFull({ weight, capacityBytes }: ProjectedNode): boolean {
@@ -85,8 +105,13 @@ export function rebalanceThreshold(range: RangeView, projection: Projection): nu
 export function balanceBytes(range: RangeView, projection: Projection): ProposedOperation | null {
   if (range.bytes === null || weightOf(range) === 0) return null
   const threshold = rebalanceThreshold(range, projection)
-  const exceedsThreshold = (from: ProjectedNode, to: ProjectedNode) => from.weight - to.weight - to.unmeasuredWeight > threshold
-  const swap = bestSwap(range, projection, (from, to) => exceedsThreshold(from, to) && !range.pinnedNodes.includes(from.node))
+  const exceedsThreshold = (from: ProjectedNode, to: ProjectedNode) =>
+    from.weight - to.weight - to.unmeasuredWeight > threshold
+  const swap = bestSwap(
+    range,
+    projection,
+    (from, to) => exceedsThreshold(from, to) && !range.pinnedNodes.includes(from.node),
+  )
   return swap && move(swap, 'bytes', () => `${describeWeight(swap.from)}, ${describeWeight(swap.to)}`)
 }
 
@@ -103,7 +128,11 @@ function bestSwap(
   for (const to of projection.eligibleNodes) {
     for (const voter of voters) {
       const from = projection.node(voter)
-      if (isWanted(from, to) && projection.whyNotTarget(range, to) === null && projection.overlapChange(voters, from, to) <= 0)
+      if (
+        isWanted(from, to) &&
+        projection.whyNotTarget(range, to) === null &&
+        projection.overlapChange(voters, from, to) <= 0
+      )
         swaps.push({ from, to })
     }
   }
@@ -116,6 +145,10 @@ function bestSwap(
   ])!
 }
 
-function move({ from, to }: NodePair, rule: ProposedOperation['rule'], reason: ProposedOperation['reason']): ProposedOperation {
+function move(
+  { from, to }: NodePair,
+  rule: ProposedOperation['rule'],
+  reason: ProposedOperation['reason'],
+): ProposedOperation {
   return { kind: 'move', from: from.node, to: to.node, rule, reason }
 }

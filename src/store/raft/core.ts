@@ -16,8 +16,8 @@ import { isVoter } from './quorum.js'
 import type { RoleState } from './roles.js'
 import type {
   Configuration,
-  Entry,
   Eligibility,
+  Entry,
   HardState,
   InitialState,
   Leadership,
@@ -85,7 +85,10 @@ export class RaftCore {
   constructor(config: RaftConfig, initial: InitialState, reader: LogReader, ports: RaftPorts) {
     assert(config.electionTicksMin > config.heartbeatTicks, 'electionTicksMin must exceed heartbeatTicks')
     assert(config.electionTicksMax > config.electionTicksMin, 'electionTicksMax must exceed electionTicksMin')
-    assert(config.appendMessagesInFlightMax > 0 && config.appendBytesInFlightMax > 0, 'in-flight append limits must be positive')
+    assert(
+      config.appendMessagesInFlightMax > 0 && config.appendBytesInFlightMax > 0,
+      'in-flight append limits must be positive',
+    )
     assert(initial.lastTerm <= initial.hardState.term, 'last log term exceeds the current term', initial.lastTerm)
     this.config = config
     this.clock = initial.tick ?? 0
@@ -102,14 +105,19 @@ export class RaftCore {
     this.writes = new WriteTracker(initial, this.#commit)
     this.configurations = new ConfigurationHistory(initial.configuration)
     for (const index of initial.configurationEntries) {
-      assert(index > initial.applied && index <= initial.lastIndex, 'configuration index is outside the unapplied log', index)
+      assert(
+        index > initial.applied && index <= initial.lastIndex,
+        'configuration index is outside the unapplied log',
+        index,
+      )
       this.#learnConfiguration(this.log.read({ from: index, to: index, bytesMax: 0 })[0]!)
     }
     this.configurations.committed(this.#commit)
     const { start } = initial
     this.#startupUntilTick = start.kind === 'follow' ? this.clock + config.electionTicksMin : this.clock
     this.#inLeaseUntilTick = this.#startupUntilTick
-    this.#voteRestriction = start.kind === 'yield' ? { to: start.to, untilTick: this.clock + config.electionTicksMin } : null
+    this.#voteRestriction =
+      start.kind === 'yield' ? { to: start.to, untilTick: this.clock + config.electionTicksMin } : null
     this.#electionTimeout = this.#randomElectionTimeout()
   }
 
@@ -224,7 +232,11 @@ export class RaftCore {
   }
 
   mayVoteFor(candidate: ReplicaId): boolean {
-    return this.#voteRestriction === null || this.clock >= this.#voteRestriction.untilTick || this.#voteRestriction.to === candidate
+    return (
+      this.#voteRestriction === null ||
+      this.clock >= this.#voteRestriction.untilTick ||
+      this.#voteRestriction.to === candidate
+    )
   }
 
   /** Restarts the election timer with a new random timeout, so that a split vote is unlikely to repeat. */
@@ -243,7 +255,10 @@ export class RaftCore {
     if (!mayCampaign) this.assistedVoter = candidate
     this.isQuiescent = false
     const rivals = Math.max(1, this.configuration.voters.length - 2)
-    this.#electionTimeout = Math.min(this.#electionTimeout, this.electionElapsed + afterTicks + 1 + randomBelow(this.#ports.random, rivals))
+    this.#electionTimeout = Math.min(
+      this.#electionTimeout,
+      this.electionElapsed + afterTicks + 1 + randomBelow(this.#ports.random, rivals),
+    )
   }
 
   /**
@@ -296,7 +311,8 @@ export class RaftCore {
     if (this.state.role === 'leader') this.outbox.failReads(this.state.reads.abandon())
     if (term !== this.#term) this.moveToTerm(term)
     else if (this.state.role === 'leader') {
-      for (const { replica, quiesceRound } of this.state.peers.values()) if (quiesceRound > 0) this.sendUnquiesce(replica)
+      for (const { replica, quiesceRound } of this.state.peers.values())
+        if (quiesceRound > 0) this.sendUnquiesce(replica)
     }
     this.isQuiescent = false
     this.quiescedLeaderIncarnation = null

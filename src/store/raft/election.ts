@@ -2,17 +2,21 @@ import { assert } from '../../common/base/assert.js'
 import type { ReplicaId, Term } from '../../common/base/ids.js'
 import type { RaftCore } from './core.js'
 import { becomeLeader } from './leader.js'
-import { recordLeaderlessPeer, isPreferredCandidate, isLeaderless } from './leaderless.js'
-import { allVoters, isVoter, voteResult } from './quorum.js'
+import { isLeaderless, isPreferredCandidate, recordLeaderlessPeer } from './leaderless.js'
 import { isInContact, isMajorityInContact, ticksUntilUnquiesceRetry } from './quiescence.js'
+import { allVoters, isVoter, voteResult } from './quorum.js'
 import type { Candidate, Leader, PreCandidate, RoleState } from './roles.js'
 import type { PreVote, PreVoteReply, TimeoutNow, Vote, VoteReply } from './types.js'
 
 /** Ticks until a non-leader's election timeout, or until it must resend a request if that is sooner. */
 export function ticksUntilElectionEvent(core: RaftCore, state: NonLeader): number {
-  if (state.role === 'follower' && !core.isStartingUp) return Math.min(core.ticksUntilElectionTimeout, ticksUntilUnquiesceRetry(core))
+  if (state.role === 'follower' && !core.isStartingUp)
+    return Math.min(core.ticksUntilElectionTimeout, ticksUntilUnquiesceRetry(core))
   const interval = voteRequestInterval(core, state)
-  return Math.min(core.ticksUntilElectionTimeout, interval - ((core.electionElapsed + interval - firstVoteRequestTick(state)) % interval))
+  return Math.min(
+    core.ticksUntilElectionTimeout,
+    interval - ((core.electionElapsed + interval - firstVoteRequestTick(state)) % interval),
+  )
 }
 
 /**

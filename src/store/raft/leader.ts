@@ -4,12 +4,12 @@ import { isValidTransition } from './configurations.js'
 import type { RaftCore } from './core.js'
 import { sendDeferred } from './deferred-appends.js'
 import { Progress } from './progress.js'
+import { maybeOfferQuiescence, mayLeaderQuiesce, unquiesceLeader } from './quiescence.js'
 import { allReplicas, isVoter, majorityValue } from './quorum.js'
 import { ReadRounds } from './reads.js'
 import { retryLostAppends, sendAppends } from './replication.js'
-import { maybeOfferQuiescence, mayLeaderQuiesce, unquiesceLeader } from './quiescence.js'
 import type { Leader } from './roles.js'
-import { maybeSendTimeoutNow, maybeAbortTransfer, transferLeadership } from './transfer.js'
+import { maybeAbortTransfer, maybeSendTimeoutNow, transferLeadership } from './transfer.js'
 import type { Configuration, EntryKind, HeartbeatReply } from './types.js'
 
 const NO_PAYLOAD = new Uint8Array(0)
@@ -19,7 +19,11 @@ const NO_PAYLOAD = new Uint8Array(0)
  * 6.4).
  */
 export function becomeLeader(core: RaftCore): void {
-  assert(core.state.role === 'candidate' && core.isHardStateDurable, 'only a candidate with a durable vote may become leader', core.state.role)
+  assert(
+    core.state.role === 'candidate' && core.isHardStateDurable,
+    'only a candidate with a durable vote may become leader',
+    core.state.role,
+  )
   const leader: Leader = {
     role: 'leader',
     peers: new Map(),
@@ -182,7 +186,18 @@ function broadcastHeartbeat(core: RaftCore, leader: Leader, canRead: boolean): v
     // Past its match index a follower may hold entries from another leader, which it must not commit.
     const known = Math.min(progress.match, commit) as LogIndex
     const { range, from, to, incarnation, term } = core.envelope(progress.replica)
-    core.outbox.sendNow({ type: 'heartbeat', range, from, to, incarnation, term, commit: known, allPersisted, round, quiesce })
+    core.outbox.sendNow({
+      type: 'heartbeat',
+      range,
+      from,
+      to,
+      incarnation,
+      term,
+      commit: known,
+      allPersisted,
+      round,
+      quiesce,
+    })
   }
   if (leader.reads.hasUnconfirmed) confirmReads(core, leader)
 }

@@ -44,7 +44,12 @@ export class RaftLog implements CachedLog {
     this.#stableIndex = initial.applied
     assert(initial.truncated.index <= initial.applied, 'applied index is before the start of the log', initial.applied)
     assert(initial.applied <= initial.lastIndex, 'applied index is past the end of the log', initial.applied)
-    assert(initial.truncated.term <= initial.lastTerm, 'log terms must not decrease', initial.truncated.term, initial.lastTerm)
+    assert(
+      initial.truncated.term <= initial.lastTerm,
+      'log terms must not decrease',
+      initial.truncated.term,
+      initial.lastTerm,
+    )
   }
 
   get lastIndex(): LogIndex {

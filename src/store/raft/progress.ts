@@ -204,7 +204,12 @@ export class Progress {
 
   /** Restarts probing just after `matchGuess`, which must not be below the match index. */
   onAppendRejected(matchGuess: LogIndex): void {
-    assert(matchGuess >= this.#match && matchGuess + 1 <= this.#next, 'match guess is out of bounds', matchGuess, this.#next)
+    assert(
+      matchGuess >= this.#match && matchGuess + 1 <= this.#next,
+      'match guess is out of bounds',
+      matchGuess,
+      this.#next,
+    )
     this.becomeProbe()
     this.#next = (matchGuess + 1) as LogIndex
     this.#unansweredIntervals = 0

@@ -44,7 +44,8 @@ export function mayLeaderQuiesce(core: RaftCore, leader: Leader): boolean {
   if (!isOfferCurrent(core, leader) || reads.hasWaiting || reads.hasUnconfirmed || !isIdle(core, leader)) return false
   for (const { replica, incarnation, quiesceRound } of peers.values()) {
     const liveIncarnation = core.liveness.incarnationOf(replica)
-    if (liveIncarnation !== null && (liveIncarnation !== incarnation || quiesceRound < quiesceOffer!.round)) return false
+    if (liveIncarnation !== null && (liveIncarnation !== incarnation || quiesceRound < quiesceOffer!.round))
+      return false
   }
   return isMajorityInContact(core)
 }
@@ -93,7 +94,13 @@ export function silentTicksOf(core: RaftCore, { replica, lastActiveTick }: Progr
  * match index, so if it equals the last index, this log has no entries that the leader lacks.
  */
 export function maybeQuiesceFollower(core: RaftCore, { quiesce, commit, incarnation, from }: Heartbeat): void {
-  if (!quiesce || commit !== core.log.lastIndex || core.needsSnapshot || core.liveness.incarnationOf(from) !== incarnation) return
+  if (
+    !quiesce ||
+    commit !== core.log.lastIndex ||
+    core.needsSnapshot ||
+    core.liveness.incarnationOf(from) !== incarnation
+  )
+    return
   core.isQuiescent = true
   core.quiescedLeaderIncarnation = incarnation
 }
@@ -177,7 +184,8 @@ export function maySkipPreVote(core: RaftCore): boolean {
   const { leader, liveness, self, config } = core
   if (leader === null || core.isInLease || !core.mayCampaign || isInContact(core, leader)) return false
   if (liveness.silentTicks(leader) > config.electionTicksMin + 2 * config.heartbeatTicks) return false
-  const hasLost = (voter: ReplicaId) => voter === self || (isInContact(core, voter) && !liveness.canReach(voter, leader))
+  const hasLost = (voter: ReplicaId) =>
+    voter === self || (isInContact(core, voter) && !liveness.canReach(voter, leader))
   return isMajority(core, hasLost) && isSuccessor(core)
 }
 

@@ -2,7 +2,13 @@ import { assert } from '../../common/base/assert.js'
 import type { LogIndex, ReplicaId, Term, Version } from '../../common/base/ids.js'
 import { RaftCore } from './core.js'
 import { sendDeferred } from './deferred-appends.js'
-import { becomeCandidate, maybeCountOwnVote, maybeResendVoteRequest, ticksUntilElectionEvent, tickElection } from './election.js'
+import {
+  becomeCandidate,
+  maybeCountOwnVote,
+  maybeResendVoteRequest,
+  tickElection,
+  ticksUntilElectionEvent,
+} from './election.js'
 import {
   appendAsLeader,
   canChangeConfiguration,
@@ -10,21 +16,29 @@ import {
   confirmedRound,
   flushLeaderMessages,
   isReadyToServe,
-  tickHeartbeat,
   mayChangeTo,
+  tickHeartbeat,
   ticksUntilHeartbeat,
 } from './leader.js'
+import {
+  awaitsSuccessor,
+  maySkipPreVote,
+  mayStayQuiescent,
+  needsFailover,
+  scheduleFailover,
+  silentTicksOf,
+  unquiesceFollower,
+} from './quiescence.js'
 import { commitsWhenPersisted, onMatchAdvanced } from './replication.js'
-import { awaitsSuccessor, needsFailover, scheduleFailover, mayStayQuiescent, maySkipPreVote, silentTicksOf, unquiesceFollower } from './quiescence.js'
 import { restore } from './restore.js'
 import { step } from './step.js'
 import { transferLeadership } from './transfer.js'
 import type {
   AppendAccepted,
   Configuration,
+  Eligibility,
   Entry,
   EntryKind,
-  Eligibility,
   InitialState,
   Leadership,
   LogReader,
@@ -218,7 +232,9 @@ export class Raft {
   get ticksUntilDue(): number {
     const core = this.#core
     if (core.isQuiescent) return Number.POSITIVE_INFINITY
-    return core.state.role === 'leader' ? ticksUntilHeartbeat(core, core.state) : ticksUntilElectionEvent(core, core.state)
+    return core.state.role === 'leader'
+      ? ticksUntilHeartbeat(core, core.state)
+      : ticksUntilElectionEvent(core, core.state)
   }
 
   /**
@@ -250,7 +266,11 @@ export class Raft {
     if (proposal.kind === 'configuration') {
       if (!mayChangeTo(core, core.decodeConfiguration(proposal.payload))) return null
     } else {
-      assert(canPropose(core), 'cannot propose above the uncommitted limit or during a leadership transfer', state.uncommittedBytes)
+      assert(
+        canPropose(core),
+        'cannot propose above the uncommitted limit or during a leadership transfer',
+        state.uncommittedBytes,
+      )
     }
     assert(proposal.timestamp > log.lastTimestamp, 'timestamps must increase', proposal.timestamp, log.lastTimestamp)
     return appendAsLeader(core, state, proposal)
@@ -328,7 +348,8 @@ export class Raft {
     const mustResetTimer = eligibility.campaignsLate !== core.eligibility.campaignsLate
     core.eligibility = eligibility
     // An assisting replica campaigned without state machine data, so it also steps down when it regains that data.
-    const mustStepDown = core.assistedVoter === null ? !eligibility.mayCampaign : eligibility.mayCampaign || !eligibility.mayAssist
+    const mustStepDown =
+      core.assistedVoter === null ? !eligibility.mayCampaign : eligibility.mayCampaign || !eligibility.mayAssist
     if (mustStepDown && core.state.role !== 'follower') core.becomeFollower({ term: core.term, leader: null })
     else if (mustResetTimer && core.state.role === 'follower') core.resetElectionTimer()
     if (eligibility.mayCampaign) core.assistedVoter = null
@@ -397,7 +418,15 @@ export class Raft {
     if (acknowledgement !== null) {
       const { to, matchIndex } = acknowledgement
       const { range, incarnation } = core.config
-      const message = { type: 'appendAccepted', range, from: core.self, to, incarnation, term: core.term, matchIndex } as const
+      const message = {
+        type: 'appendAccepted',
+        range,
+        from: core.self,
+        to,
+        incarnation,
+        term: core.term,
+        matchIndex,
+      } as const
       if (isDurable && matchIndex <= core.writes.persistedIndex) core.outbox.sendNow(message)
       else core.outbox.sendAfterPersist(message)
     }

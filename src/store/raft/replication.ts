@@ -1,7 +1,7 @@
 import { assert } from '../../common/base/assert.js'
 import { type LogIndex, NO_INDEX, type ReplicaId } from '../../common/base/ids.js'
 import type { RaftCore } from './core.js'
-import { mayDefer, updatePreferredPeers, sendsToAll } from './deferred-appends.js'
+import { mayDefer, sendsToAll, updatePreferredPeers } from './deferred-appends.js'
 import type { Progress } from './progress.js'
 import { majorityValue } from './quorum.js'
 import type { Leader } from './roles.js'

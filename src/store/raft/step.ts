@@ -1,10 +1,10 @@
 import { assertNever } from '../../common/base/assert.js'
 import type { RaftCore } from './core.js'
-import { onPreVote, onPreVoteReply, onTimeoutNow, onVote, onVoteReply, onLeaderlessPeer } from './election.js'
-import { replyToStaleLeader, onAppend, onHeartbeat } from './follower.js'
+import { onLeaderlessPeer, onPreVote, onPreVoteReply, onTimeoutNow, onVote, onVoteReply } from './election.js'
+import { onAppend, onHeartbeat, replyToStaleLeader } from './follower.js'
 import { onHeartbeatReply } from './leader.js'
-import { onAppendAccepted, onAppendRejected } from './replication.js'
 import { unquiesceOnMessage } from './quiescence.js'
+import { onAppendAccepted, onAppendRejected } from './replication.js'
 import type { AppendAccepted, AppendRejected, HeartbeatReply, Message, Unquiesce } from './types.js'
 
 /**
@@ -80,7 +80,8 @@ function onPeerReply(core: RaftCore, message: AppendAccepted | AppendRejected | 
   if (message.type === 'appendAccepted') onAppendAccepted(core, core.state, progress, message)
   else if (message.type === 'appendRejected') onAppendRejected(core, core.state, progress, message)
   else onHeartbeatReply(core, core.state, progress, message)
-  if (core.state.role === 'leader' && progress.maybeStartSnapshot(core.clock)) core.outbox.requestSnapshot(progress.replica)
+  if (core.state.role === 'leader' && progress.maybeStartSnapshot(core.clock))
+    core.outbox.requestSnapshot(progress.replica)
 }
 
 /** A pre-vote and its grant carry a term that no replica has entered yet. */

@@ -9,7 +9,10 @@ const BUFFER_MS = 200
  * because to Raft it looks like network delay.
  */
 export class EarlyVotes {
-  readonly #requests = new Map<RangeId, { readonly from: NodeId; readonly message: Message; readonly expiresAtMs: number }>()
+  readonly #requests = new Map<
+    RangeId,
+    { readonly from: NodeId; readonly message: Message; readonly expiresAtMs: number }
+  >()
   readonly #monotonicMs: () => number
 
   constructor(monotonicMs: () => number) {

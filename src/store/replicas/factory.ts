@@ -1,21 +1,30 @@
 import { assert } from '../../common/base/assert.js'
 import type { Descriptor, NodeInfo, ReplicaDescriptor, Span } from '../../common/base/descriptor.js'
-import type { IncarnationId, Generation, Key, LogIndex, RangeId, ReplicaId, Term, Version } from '../../common/base/ids.js'
+import type {
+  Generation,
+  IncarnationId,
+  Key,
+  LogIndex,
+  RangeId,
+  ReplicaId,
+  Term,
+  Version,
+} from '../../common/base/ids.js'
 import { NO_INDEX, NO_TERM, NO_VERSION } from '../../common/base/ids.js'
 import type { Random } from '../../common/base/ports.js'
 import { maxVersion, nextVersion } from '../../common/base/version.js'
 import type { SessionTable } from '../kv/sessions.js'
-import type { Bookkeeping, Command } from '../kv/types.js'
 import type { SplitEffect } from '../kv/state-machine.js'
-import { Raft } from '../raft/raft.js'
+import type { Bookkeeping, Command } from '../kv/types.js'
 import { EntryCache } from '../raft/entry-cache.js'
+import { Raft } from '../raft/raft.js'
 import type { HardState, InitialState, LogReader } from '../raft/types.js'
-import type { Checkpoint, Wal, RecoveredRange } from '../storage/types.js'
+import type { Checkpoint, RecoveredRange, Wal } from '../storage/types.js'
 import { configurationOf } from './configuration.js'
 import { AddressBook } from './index/address-book.js'
+import { RangeLiveness, type Reachability } from './quiescence/reachability.js'
 import { Replica } from './replica.js'
 import type { ReplicaHost } from './replica-types.js'
-import { type Reachability, RangeLiveness } from './quiescence/reachability.js'
 
 /** The nodes and ranges that a new cluster starts with. */
 export interface BootstrapConfig {
@@ -67,7 +76,9 @@ export class ReplicaFactory {
       raftState,
       bookkeeping: checkpoint.bookkeeping,
       sessions: null,
-      ...(checkpoint.isInvalidated ? { storages: [], invalidatedStorages: checkpoint.storages } : { storages: checkpoint.storages }),
+      ...(checkpoint.isInvalidated
+        ? { storages: [], invalidatedStorages: checkpoint.storages }
+        : { storages: checkpoint.storages }),
       // If the whole state store was lost after the corruption was found, nothing is left to repair.
       isRepairable: checkpoint.isRepairable === true && checkpoint.storages.length > 0,
       applied: checkpoint.applied,
@@ -247,6 +258,10 @@ export function initialBookkeeping(descriptor: Descriptor): Bookkeeping {
 }
 
 function replicasIn([command, ...others]: readonly Command[]): readonly ReplicaDescriptor[] {
-  assert(command?.kind === 'replicas' && others.length === 0, 'a configuration entry must hold exactly one membership command', command?.kind)
+  assert(
+    command?.kind === 'replicas' && others.length === 0,
+    'a configuration entry must hold exactly one membership command',
+    command?.kind,
+  )
   return command.replicas
 }

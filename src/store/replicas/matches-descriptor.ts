@@ -1,7 +1,7 @@
 import type { Key } from '../../common/base/ids.js'
+import { contains } from '../../common/base/span.js'
 import { requestKeys } from '../../common/protocol/operations.js'
 import type { RangeRequest } from '../../common/protocol/requests.js'
-import { contains } from '../../common/base/span.js'
 import type { Replica } from './replica.js'
 
 /**

@@ -4,18 +4,18 @@ import type { PlacementAgent } from './allocator/placement-agent.js'
 import { EarlyVotes } from './early-votes.js'
 import type { KnownNodes } from './index/known-nodes.js'
 import type { MetaPublisher } from './index/meta-publisher.js'
-import type { ReplicaCreator } from './membership/replica-creator.js'
+import type { ConsistencyChecker } from './maintenance/consistency-checker.js'
+import type { DiskSpace } from './maintenance/disk-space.js'
+import type { EntryRepair } from './maintenance/entry-repair.js'
+import type { StateRepair } from './maintenance/state-repair.js'
 import type { MembershipChanger } from './membership/membership-changer.js'
-import { removalNotice, type OrphanedReplicas } from './membership/orphaned-replicas.js'
+import { type OrphanedReplicas, removalNotice } from './membership/orphaned-replicas.js'
+import type { ReplicaCreator } from './membership/replica-creator.js'
 import type { AdvanceMessage, PeerMessage } from './ports.js'
 import type { RecoveryHandler } from './recovery/recovery.js'
 import type { Replica } from './replica.js'
 import type { SnapshotReceiver } from './snapshots/receiver.js'
 import type { SnapshotSender } from './snapshots/sender.js'
-import type { ConsistencyChecker } from './maintenance/consistency-checker.js'
-import type { DiskSpace } from './maintenance/disk-space.js'
-import type { EntryRepair } from './maintenance/entry-repair.js'
-import type { StateRepair } from './maintenance/state-repair.js'
 import type { RangeIdPool } from './writes/range-id-pool.js'
 
 export interface PeerDispatcherDeps {
@@ -57,8 +57,19 @@ export class PeerDispatcher {
   }
 
   dispatch(from: NodeId, message: PeerMessage): void {
-    const { metaPublisher, ids, diskSpace, nodes, creator, membership, sender, receiver, repair, stateRepair, consistency } =
-      this.#deps
+    const {
+      metaPublisher,
+      ids,
+      diskSpace,
+      nodes,
+      creator,
+      membership,
+      sender,
+      receiver,
+      repair,
+      stateRepair,
+      consistency,
+    } = this.#deps
     switch (message.type) {
       case 'report':
         for (const node of message.nodes) nodes.onAnnounced(node)

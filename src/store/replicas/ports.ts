@@ -1,5 +1,15 @@
 import type { Descriptor, NodeInfo } from '../../common/base/descriptor.js'
-import type { IncarnationId, Generation, Key, LogIndex, NodeId, RangeId, ReplicaId, Term, Version } from '../../common/base/ids.js'
+import type {
+  Generation,
+  IncarnationId,
+  Key,
+  LogIndex,
+  NodeId,
+  RangeId,
+  ReplicaId,
+  Term,
+  Version,
+} from '../../common/base/ids.js'
 import type { PlacementOperationKind, PlacementRule } from '../../common/base/placement.js'
 import type { PeerInventory, RecoveryRecord } from '../../common/base/recovery.js'
 import type { Bookkeeping } from '../kv/types.js'
@@ -300,7 +310,11 @@ export type AllocatorMessage = StatsRequestMessage | StatsResponseMessage | Plac
 
 export type MoveMessage = AllocatorMessage | InviteMessage | InviteAcceptedMessage | RemovalCheckMessage
 
-export type SnapshotMessage = SnapshotOfferMessage | SnapshotPullMessage | SnapshotChunkMessage | SnapshotRejectedMessage
+export type SnapshotMessage =
+  | SnapshotOfferMessage
+  | SnapshotPullMessage
+  | SnapshotChunkMessage
+  | SnapshotRejectedMessage
 
 export type ReplicaMessage =
   | AdvanceMessage

@@ -25,7 +25,8 @@ export function queueUsages(deps: {
   readonly state: Pick<StateStore, 'writeBufferBytes'>
 }): readonly QueueUsage[] {
   const all = [...deps.replicas]
-  const maxOverReplicas = (value: (replica: Replica) => number) => all.reduce((max, each) => Math.max(max, value(each)), 0)
+  const maxOverReplicas = (value: (replica: Replica) => number) =>
+    all.reduce((max, each) => Math.max(max, value(each)), 0)
   const {
     rangeProposalBytesMax,
     rangeReadBytesMax,

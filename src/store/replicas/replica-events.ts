@@ -2,14 +2,14 @@ import { META_RANGE } from '../../common/base/ids.js'
 import type { Logger } from '../../common/base/ports.js'
 import type { AppliedEntry } from '../kv/state-machine.js'
 import type { KnownNodes } from './index/known-nodes.js'
-import type { MetaPublisher } from './index/meta-publisher.js'
 import type { MetaIndex } from './index/meta-index.js'
+import type { MetaPublisher } from './index/meta-publisher.js'
+import type { Maintenance } from './maintenance/maintenance.js'
 import { isRemovedFrom } from './membership/replica-creator.js'
 import type { StoreOutbox } from './outbox.js'
 import type { Replica } from './replica.js'
 import type { ReplicaHost } from './replica-types.js'
 import type { RequestHandler } from './request-handler.js'
-import type { Maintenance } from './maintenance/maintenance.js'
 
 /** The callbacks by which replicas report events during a loop iteration. */
 export type ReplicaEvents = Pick<

@@ -1,18 +1,18 @@
 import type { Descriptor, ReplicaDescriptor } from '../../common/base/descriptor.js'
 import type { Key, LogIndex, NodeId, RangeId, ReplicaId, StorageId, Term, Version } from '../../common/base/ids.js'
+import { overlaps } from '../../common/base/span.js'
+import type { ReplicaStatus } from '../../common/protocol/status.js'
 import { neededChangeLogs } from '../kv/lineage.js'
 import type { RangeStateMachine } from '../kv/state-machine.js'
 import type { Bookkeeping, Command, Lineage } from '../kv/types.js'
-import type { ReplicaStatus } from '../../common/protocol/status.js'
 import type { Raft } from '../raft/raft.js'
 import type { Entry, Message, Ready } from '../raft/types.js'
 import type { PersistedWrite } from '../raft/write-tracker.js'
-import { overlaps } from '../../common/base/span.js'
 import type { Checkpoint, VacatedSpan } from '../storage/types.js'
-import type { Schedulable } from './timer-wheel.js'
 import type { AddressBook } from './index/address-book.js'
 import { RangeLoad } from './load/range-load.js'
 import type { WalClient } from './log/wal-writer.js'
+import { Retention } from './maintenance/retention.js'
 import { vacatedBy } from './membership/skipped-splits.js'
 import type { SnapshotOfferMessage } from './ports.js'
 import { Lease, leaseMsOf } from './reads/lease.js'
@@ -20,7 +20,7 @@ import { ReadIndexQueue } from './reads/read-index-queue.js'
 import type { ReplicaHost, ReplicaInit, StagedState } from './replica-types.js'
 import { AppliedState } from './state/applied-state.js'
 import { Checkpoints } from './state/checkpoints.js'
-import { Retention } from './maintenance/retention.js'
+import type { Schedulable } from './timer-wheel.js'
 import { Proposals, settleAll } from './writes/proposals.js'
 import { Proposer } from './writes/proposer.js'
 
@@ -459,7 +459,9 @@ export class Replica implements WalClient, Schedulable {
       applied,
       bookkeeping: this.machine.bookkeeping,
       truncated: this.#checkpoints.truncation(truncateTo, applied, (index) => this.raft.termAt(index)),
-      ...(this.hasState || invalidatedStorages.length === 0 ? { storages } : { storages: invalidatedStorages, ...this.#invalidationFlags }),
+      ...(this.hasState || invalidatedStorages.length === 0
+        ? { storages }
+        : { storages: invalidatedStorages, ...this.#invalidationFlags }),
       ...(this.vacated === null ? {} : { vacated: this.vacated }),
     }
   }

@@ -1,12 +1,12 @@
 import { assertNever } from '../../common/base/assert.js'
 import type { ErrorCode } from '../../common/base/errors.js'
+import { formatKey } from '../../common/base/format-key.js'
 import type { Version } from '../../common/base/ids.js'
 import { NO_VERSION } from '../../common/base/ids.js'
-import { formatKey } from '../../common/base/format-key.js'
-import type { Outcome } from '../kv/types.js'
 import type { FailedCondition } from '../../common/protocol/conditions.js'
 import type { Reply, ReplyError } from '../../common/protocol/requests.js'
 import type { Route } from '../../common/protocol/routes.js'
+import type { Outcome } from '../kv/types.js'
 
 /** The result of a proposal: an outcome of apply, or an error. */
 export type ProposalResult = Outcome | { readonly kind: 'failed'; readonly error: ReplyError }
@@ -60,21 +60,35 @@ export function outcomeReply(id: number, result: ProposalResult, movedRoutes: ()
     case 'rangeMoved':
       return errorReply(
         id,
-        failure('RANGE_MOVED', 'the range was split after the client cached its route; retry with the new route', { routes: movedRoutes() }),
+        failure('RANGE_MOVED', 'the range was split after the client cached its route; retry with the new route', {
+          routes: movedRoutes(),
+        }),
       )
     case 'outOfOrder':
-      return errorReply(id, failure('OUT_OF_ORDER', 'an earlier write to this key from the same client has not been executed yet'))
+      return errorReply(
+        id,
+        failure('OUT_OF_ORDER', 'an earlier write to this key from the same client has not been executed yet'),
+      )
     case 'overtaken':
     case 'sessionExpired':
       return errorReply(
         id,
-        failure('SESSION_EXPIRED', 'the session has expired, so the range cannot tell whether this request was already executed'),
+        failure(
+          'SESSION_EXPIRED',
+          'the session has expired, so the range cannot tell whether this request was already executed',
+        ),
         result.version,
       )
     case 'retryLater':
       return errorReply(id, failure('UNAVAILABLE', result.reason))
     case 'lost':
-      return errorReply(id, failure('DATA_LOSS', 'the write depends on corrupt data that has no other copy; overwrite the key or restore from a backup'))
+      return errorReply(
+        id,
+        failure(
+          'DATA_LOSS',
+          'the write depends on corrupt data that has no other copy; overwrite the key or restore from a backup',
+        ),
+      )
     case 'invalid':
       return errorReply(id, failure('INVALID_ARGUMENT', result.reason))
     case 'failed':

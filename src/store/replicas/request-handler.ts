@@ -1,8 +1,8 @@
 import { assertNever } from '../../common/base/assert.js'
 import { isJoint } from '../../common/base/descriptor.js'
-import { splitPoint } from '../../common/base/key-group.js'
 import type { RangeId, Version } from '../../common/base/ids.js'
 import { META_RANGE, NO_VERSION } from '../../common/base/ids.js'
+import { splitPoint } from '../../common/base/key-group.js'
 import type { Limits } from '../../common/base/limits.js'
 import type { Buggify } from '../../common/base/ports.js'
 import { maxVersion, versionAt } from '../../common/base/version.js'
@@ -29,21 +29,21 @@ import { writeKind } from '../../common/protocol/writes.js'
 import type { StateStore } from '../storage/types.js'
 import type { Watches } from './changes/watches.js'
 import type { Routes } from './index/routes.js'
+import type { DiskSpace } from './maintenance/disk-space.js'
+import { policyWriteRejection } from './maintenance/range-versions.js'
 import { matchesDescriptor } from './matches-descriptor.js'
 import type { StoreOutbox } from './outbox.js'
 import type { QueueUsage } from './queues.js'
+import type { FollowerReads } from './reads/follower-reads.js'
 import { ReadExecutor } from './reads/read-executor.js'
 import type { PendingRead } from './reads/read-index-queue.js'
-import type { FollowerReads } from './reads/follower-reads.js'
 import type { Replica } from './replica.js'
 import { errorReply, failed, failure, outcomeReply, overloaded, type ProposalResult } from './replies.js'
 import type { SnapshotThrottle } from './snapshots/throttle.js'
 import { noStateError } from './state/lost-state.js'
-import type { DiskSpace } from './maintenance/disk-space.js'
-import { policyWriteRejection } from './maintenance/range-versions.js'
-import type { RangeIdPool } from './writes/range-id-pool.js'
-import type { Proposal } from './writes/proposals.js'
 import type { LeaderTransfers } from './writes/leader-transfers.js'
+import type { Proposal } from './writes/proposals.js'
+import type { RangeIdPool } from './writes/range-id-pool.js'
 
 export interface RequestHandlerDeps {
   readonly limits: Limits
@@ -135,7 +135,9 @@ export class RequestHandler {
     const routes = this.#deps.routes.of(replica)
     proposals.onLeadershipLost(
       failed(failure('NOT_LEADER', `range ${range} has another leader`, { routes })),
-      failed(failure('OUTCOME_UNKNOWN', `range ${range} lost its leader while the write was being replicated`, { routes })),
+      failed(
+        failure('OUTCOME_UNKNOWN', `range ${range} lost its leader while the write was being replicated`, { routes }),
+      ),
     )
   }
 
@@ -197,7 +199,10 @@ export class RequestHandler {
       this.reject(
         request,
         sink,
-        failure('UNAVAILABLE', "this node has not observed enough peer clocks yet to validate the request's version; retry shortly"),
+        failure(
+          'UNAVAILABLE',
+          "this node has not observed enough peer clocks yet to validate the request's version; retry shortly",
+        ),
       )
       return true
     }
@@ -236,7 +241,8 @@ export class RequestHandler {
     if (weak.kind === 'stale') {
       const nowMs = this.#deps.clusterMs()
       if (nowMs === null) {
-        const message = 'this node cannot bound the staleness of its data until it has observed the clocks of a majority; retry shortly'
+        const message =
+          'this node cannot bound the staleness of its data until it has observed the clocks of a majority; retry shortly'
         return this.reject(request, sink, failure('UNAVAILABLE', message))
       }
       minVersion = maxVersion(minVersion, versionAt(Math.max(0, Math.floor(nowMs) - weak.maxStaleMs)))
@@ -280,7 +286,8 @@ export class RequestHandler {
   #rejectIfDiskFull(replica: Replica, request: WriteRequest, sink: ReplySink): boolean {
     const { diskSpace } = this.#deps
     const quorumHasSpace = diskSpace.quorumHasSpace(replica)
-    if ((quorumHasSpace && !diskSpace.isLocalDiskFull) || request.writes.every((write) => writeKind(write).freesSpace)) return false
+    if ((quorumHasSpace && !diskSpace.isLocalDiskFull) || request.writes.every((write) => writeKind(write).freesSpace))
+      return false
     const error = quorumHasSpace
       ? failure(
           'UNAVAILABLE',

@@ -1,9 +1,9 @@
 import type { NodeInfo } from '../../common/base/descriptor.js'
 import type { ClusterId, RangeId } from '../../common/base/ids.js'
 import type { NodeStatus } from '../../common/protocol/status.js'
-import type { Wal, StateStore } from '../storage/types.js'
-import type { Replica } from './replica.js'
+import type { StateStore, Wal } from '../storage/types.js'
 import type { Lag, ReplicaCounters } from './quiescence/replica-counters.js'
+import type { Replica } from './replica.js'
 
 /** The load and health of a node at one moment. */
 export interface StoreStats {

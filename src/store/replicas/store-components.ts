@@ -4,37 +4,37 @@ import { neverBuggify } from '../../common/base/ports.js'
 import type { NodeStatus } from '../../common/protocol/status.js'
 import { PlacementAgent } from './allocator/placement-agent.js'
 import { Watches } from './changes/watches.js'
-import { TimerWheel } from './timer-wheel.js'
 import { ReplicaFactory } from './factory.js'
-import { nodeStatus } from './stats.js'
 import { KnownNodes } from './index/known-nodes.js'
-import { MetaPublisher } from './index/meta-publisher.js'
 import { MetaIndex } from './index/meta-index.js'
+import { MetaPublisher } from './index/meta-publisher.js'
 import { ReplicaMap } from './index/replica-map.js'
 import { Routes } from './index/routes.js'
 import { BusyMeter } from './load/busy-meter.js'
 import { LogTime } from './log/log-time.js'
 import { WalWriter } from './log/wal-writer.js'
+import { DiskSpace } from './maintenance/disk-space.js'
+import { Maintenance } from './maintenance/maintenance.js'
 import { StoreOutbox } from './outbox.js'
 import { PeerDispatcher } from './peer-dispatcher.js'
 import type { PeerMessage } from './ports.js'
+import { NodeHeartbeats } from './quiescence/node-heartbeats.js'
+import { RecentReplicas } from './quiescence/recent-replicas.js'
 import { FollowerReads } from './reads/follower-reads.js'
 import { RecoveryHandler } from './recovery/recovery.js'
 import type { Replica } from './replica.js'
+import { replicaEventHandlers } from './replica-events.js'
 import type { ReplicaHost } from './replica-types.js'
 import { failure } from './replies.js'
-import { replicaEventHandlers } from './replica-events.js'
 import { RequestHandler } from './request-handler.js'
-import { NodeHeartbeats } from './quiescence/node-heartbeats.js'
-import { RecentReplicas } from './quiescence/recent-replicas.js'
 import { SnapshotThrottle } from './snapshots/throttle.js'
 import { StateSync } from './state/state-sync.js'
+import { nodeStatus } from './stats.js'
 import type { StoreOptions } from './store-options.js'
 import { Ticker } from './ticker.js'
-import { DiskSpace } from './maintenance/disk-space.js'
-import { Maintenance } from './maintenance/maintenance.js'
-import { RangeIdPool } from './writes/range-id-pool.js'
+import { TimerWheel } from './timer-wheel.js'
 import { LeaderTransfers } from './writes/leader-transfers.js'
+import { RangeIdPool } from './writes/range-id-pool.js'
 
 const REMOVED = failure('UNAVAILABLE', 'this node no longer has a replica of the range')
 
@@ -179,7 +179,13 @@ export class StoreComponents {
       others: () => nodes.others,
       wake,
     })
-    this.factory = new ReplicaFactory({ host, incarnation, random, wal, reachability: this.nodeHeartbeats.reachability })
+    this.factory = new ReplicaFactory({
+      host,
+      incarnation,
+      random,
+      wal,
+      reachability: this.nodeHeartbeats.reachability,
+    })
     const { factory } = this
     this.maintenance = new Maintenance({
       ...options,

@@ -5,16 +5,16 @@ import { type Buggify, neverBuggify } from '../../common/base/ports.js'
 import type { ReplySink, Request, ServerHello } from '../../common/protocol/requests.js'
 import type { NodeStatus } from '../../common/protocol/status.js'
 import type { StateCorruption } from '../storage/types.js'
-import { storeStats, type StoreStats } from './stats.js'
 import type { JoinResult } from './index/meta-publisher.js'
+import { transferTargetsOf } from './maintenance/drain.js'
 import type { PeerFrame, PeerMessage } from './ports.js'
 import { type QueueUsage, queueUsages } from './queues.js'
 import type { Replica } from './replica.js'
 import { failure } from './replies.js'
 import { openReplicas } from './state/open-replicas.js'
-import type { StoreOptions } from './store-options.js'
+import { type StoreStats, storeStats } from './stats.js'
 import { StoreComponents } from './store-components.js'
-import { transferTargetsOf } from './maintenance/drain.js'
+import type { StoreOptions } from './store-options.js'
 import { DeferredAppends } from './writes/deferred-appends.js'
 
 /** The longest delay before a loop iteration that has no urgent work. */
@@ -116,7 +116,8 @@ export class Store {
     const { nodeHeartbeats, ticker, time } = this.#components
     ticker.catchUp()
     const monotonicMs = this.#options.clock.monotonicMs()
-    if (!nodeHeartbeats.onFrame(frame) && time.isReliable) return time.observePeerClock(frame.from, { wallMs: frame.wallMs, monotonicMs })
+    if (!nodeHeartbeats.onFrame(frame) && time.isReliable)
+      return time.observePeerClock(frame.from, { wallMs: frame.wallMs, monotonicMs })
     this.#frames.push({ frame, monotonicMs })
     if (frame.messages.every((message) => this.#canWait(message))) this.#wakeSoon()
     else this.#wake()
@@ -150,7 +151,8 @@ export class Store {
     for (const replica of this.#components.replicas.values()) {
       // A quiescent replica has no messages in flight.
       if (replica.raft.isQuiescent) continue
-      for (const peer of replica.descriptor.replicas) if (peer.node === node) replica.raft.reportUnreachable(peer.replica)
+      for (const peer of replica.descriptor.replicas)
+        if (peer.node === node) replica.raft.reportUnreachable(peer.replica)
     }
   }
 
@@ -218,7 +220,9 @@ export class Store {
   }
 
   #canWait(message: PeerMessage): boolean {
-    return message.type === 'appendAccepted' && !!this.#components.replicas.get(message.range)?.raft.isRedundantAck(message)
+    return (
+      message.type === 'appendAccepted' && !!this.#components.replicas.get(message.range)?.raft.isRedundantAck(message)
+    )
   }
 
   #markActive(replica: Replica): void {
@@ -328,7 +332,8 @@ export class Store {
     const ready = replica.raft.takeReady()
     if (ready !== null) {
       replica.handleReady(ready)
-      for (const context of ready.failedReads) this.#components.requests.rejectReads(replica.reads.fail(context), replica)
+      for (const context of ready.failedReads)
+        this.#components.requests.rejectReads(replica.reads.fail(context), replica)
       if (ready.restored !== null) this.#components.maintenance.lifecycle.persistSwitch(replica, ready.restored)
       this.#components.writer.add(replica.range, replica, ready)
       if (replica.raft.hasMoreToSend) this.#markActive(replica)
@@ -341,7 +346,8 @@ export class Store {
   }
 
   #handleCorruptions(): void {
-    for (const corruption of this.#corruptions.splice(0)) this.#components.maintenance.lifecycle.onCorruption(corruption)
+    for (const corruption of this.#corruptions.splice(0))
+      this.#components.maintenance.lifecycle.onCorruption(corruption)
   }
 
   #handleFrames(): void {
@@ -359,7 +365,8 @@ export class Store {
     if (this.#incomingRequests.length === 0) return
     const arrived = this.#incomingRequests
     this.#incomingRequests = []
-    for (const { requests, sink } of arrived) for (const request of requests) this.#components.requests.handle(request, sink)
+    for (const { requests, sink } of arrived)
+      for (const request of requests) this.#components.requests.handle(request, sink)
   }
 
   #rejectIncomingRequests(): void {
@@ -369,7 +376,8 @@ export class Store {
   }
 
   #tick(now: number): void {
-    const { timerWheel, applyBlocked, maintenance, metaPublisher, ids, followerReads, watches, transfers } = this.#components
+    const { timerWheel, applyBlocked, maintenance, metaPublisher, ids, followerReads, watches, transfers } =
+      this.#components
     for (const replica of [...timerWheel.take(now), ...applyBlocked]) this.#active.add(replica)
     applyBlocked.clear()
     this.#components.recent.tick(now)

@@ -117,7 +117,8 @@ export class Ticker {
       this.#wake()
     } else if (!this.#due && this.#isIdle(this.#now + 1)) {
       this.#count()
-      while (this.#coalescedTicks < this.#limits.heartbeatTicks && this.#isIdle(this.#now + this.#coalescedTicks + 1)) this.#coalescedTicks++
+      while (this.#coalescedTicks < this.#limits.heartbeatTicks && this.#isIdle(this.#now + this.#coalescedTicks + 1))
+        this.#coalescedTicks++
     } else {
       this.#due = true
       this.#wake()

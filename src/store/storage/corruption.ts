@@ -1,9 +1,20 @@
 import type { RangeId, StorageId } from '../../common/base/ids.js'
-import { CHANGE_LOG_STORAGE, changeLogKey, rangeOfChangeLogKey, STORAGE_LIMIT, startOfStorage, storageOf } from './state/keys.js'
-import type { KeyBounds, StateGap, CorruptionRepair, StateCorruption, StateExtent } from './types.js'
+import {
+  CHANGE_LOG_STORAGE,
+  changeLogKey,
+  rangeOfChangeLogKey,
+  STORAGE_LIMIT,
+  startOfStorage,
+  storageOf,
+} from './state/keys.js'
+import type { CorruptionRepair, KeyBounds, StateCorruption, StateExtent, StateGap } from './types.js'
 
 /** Describes a gap in terms of the storage ids and change logs that may have lost records in it. */
-export function corruptionFromGap(gap: StateGap, reason: string, { highestStorage, changeLogs }: StateExtent): StateCorruption {
+export function corruptionFromGap(
+  gap: StateGap,
+  reason: string,
+  { highestStorage, changeLogs }: StateExtent,
+): StateCorruption {
   const end = startOfStorage(Math.min(highestStorage + 1, STORAGE_LIMIT))
   const { from, to, upTo } = Buffer.compare(gap.to, end) < 0 ? gap : { ...gap, to: end }
   const storages: StorageId[] = []
@@ -32,7 +43,10 @@ export function overlapsGap({ gte, lt }: KeyBounds, { from, to }: Pick<StateGap,
 }
 
 /** Returns the corruption that remains after a repair, or null if none does. */
-export function corruptionAfterRepair({ reason, ...corruption }: StateCorruption, repair: CorruptionRepair): StateCorruption | null {
+export function corruptionAfterRepair(
+  { reason, ...corruption }: StateCorruption,
+  repair: CorruptionRepair,
+): StateCorruption | null {
   if ('filled' in repair) return afterFill({ reason, ...corruption }, repair)
   const storages = corruption.storages.filter((id) => !('storage' in repair) || id !== repair.storage)
   const changeLogs = corruption.changeLogs.filter((id) => !('changeLog' in repair) || id !== repair.changeLog)
@@ -87,5 +101,7 @@ function startsBefore(storage: number, key: Uint8Array): boolean {
 }
 
 function overlapsChangeLog({ from, to }: Pick<StateGap, 'from' | 'to'>, range: RangeId): boolean {
-  return Buffer.compare(changeLogKey(range, 0), to) < 0 && Buffer.compare(changeLogKey((range + 1) as RangeId, 0), from) > 0
+  return (
+    Buffer.compare(changeLogKey(range, 0), to) < 0 && Buffer.compare(changeLogKey((range + 1) as RangeId, 0), from) > 0
+  )
 }

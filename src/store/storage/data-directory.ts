@@ -57,7 +57,10 @@ export async function restoreDataDirectory<T>(path: string, fill: (files: Files)
   try {
     const names = (await files.list('.')).filter((name) => NODE_FILES.test(name))
     if (names.length > 0 && (await files.read(RESTORING_FILE)) === null)
-      throw unusableError(resolve(path), `it already contains a node's files (${names.join(', ')}); expected an empty or a new directory`)
+      throw unusableError(
+        resolve(path),
+        `it already contains a node's files (${names.join(', ')}); expected an empty or a new directory`,
+      )
     await files.replace(RESTORING_FILE, new Uint8Array())
     for (const name of names) await rm(join(path, name), { recursive: true })
     const result = await fill(files)
@@ -140,7 +143,9 @@ async function openUnlocked(directory: string, repair: boolean, metrics?: Metric
     if (error instanceof HoldfastError) throw error
     if (code === 'EEXIST' || code === 'ENOTDIR') throw notADirectory(directory)
     const problem = `the data directory ${directory} cannot be created or opened: ${message}`
-    throw new HoldfastError('PERMISSION_DENIED', `${problem}. Use a directory that belongs to this user`, { cause: error })
+    throw new HoldfastError('PERMISSION_DENIED', `${problem}. Use a directory that belongs to this user`, {
+      cause: error,
+    })
   }
 }
 

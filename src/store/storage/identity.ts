@@ -2,8 +2,8 @@ import { type AcceptorState, INITIAL_ACCEPTOR_STATE } from '../../common/base/ac
 import { assert } from '../../common/base/assert.js'
 import type { Descriptor, NodeInfo } from '../../common/base/descriptor.js'
 import { HoldfastError } from '../../common/base/errors.js'
-import type { IncarnationId, ClusterId, Key, NodeId } from '../../common/base/ids.js'
-import { decodeChecksummedJson, parseObject, encodeChecksummedJson } from './checksummed-json.js'
+import type { ClusterId, IncarnationId, Key, NodeId } from '../../common/base/ids.js'
+import { decodeChecksummedJson, encodeChecksummedJson, parseObject } from './checksummed-json.js'
 import type { Files } from './files.js'
 import { WAL_DIRECTORY } from './wal/segments.js'
 
@@ -76,7 +76,9 @@ export async function readIdentity(files: Files): Promise<NodeIdentity | null> {
   const json = parseObject(bytes)
   if (json instanceof Error) throw corruptIdentity(json.message)
   if (typeof json.format === 'number' && json.format !== DIRECTORY_FORMAT) {
-    throw corruptIdentity(`it has format ${json.format}, but this version of Holdfast reads only format ${DIRECTORY_FORMAT}`)
+    throw corruptIdentity(
+      `it has format ${json.format}, but this version of Holdfast reads only format ${DIRECTORY_FORMAT}`,
+    )
   }
   const contents = decodeChecksummedJson(bytes)
   if (contents === null) throw corruptIdentity('its checksum does not match its contents')
@@ -88,7 +90,11 @@ export async function readIdentity(files: Files): Promise<NodeIdentity | null> {
 
 /** Replaces node.json atomically and durably. */
 export async function writeIdentity(files: Files, identity: NodeIdentity): Promise<void> {
-  assert((identity.cluster === null) === (identity.node === null), 'node id and cluster id must be set together', identity.node)
+  assert(
+    (identity.cluster === null) === (identity.node === null),
+    'node id and cluster id must be set together',
+    identity.node,
+  )
   await files.replace(FILE, encodeChecksummedJson(toJson(identity)))
 }
 
@@ -115,7 +121,10 @@ export function nextIncarnationCounter({ incarnations }: NodeIdentity): number {
  * Appends an incarnation to the history. It must be durable, first in the WAL (member-wal.ts) and then in node.json,
  * before the node sends anything (decision 0009).
  */
-export function withIncarnation(identity: NodeIdentity, incarnation: { readonly id: IncarnationId; readonly batch: number }): NodeIdentity {
+export function withIncarnation(
+  identity: NodeIdentity,
+  incarnation: { readonly id: IncarnationId; readonly batch: number },
+): NodeIdentity {
   const counter = nextIncarnationCounter(identity)
   return { ...identity, incarnations: [...identity.incarnations, { counter, ...incarnation }], hasWal: true }
 }
@@ -125,7 +134,10 @@ export function withIncarnation(identity: NodeIdentity, incarnation: { readonly 
  * because their ids may have voted; each range assigns a new id instead. The new token exposes the old WAL if someone
  * puts it back. The new mark makes peers accept the node regardless of the incarnation and WAL position they last saw.
  */
-export function withRejoin(identity: NodeIdentity, { token, mark }: { token: string; mark: IncarnationId }): NodeIdentity {
+export function withRejoin(
+  identity: NodeIdentity,
+  { token, mark }: { token: string; mark: IncarnationId },
+): NodeIdentity {
   const bootstrap = identity.bootstrap === null ? null : { ...identity.bootstrap, ranges: [] }
   return { ...identity, bootstrap, hasWal: false, token, rejoins: [...identity.rejoins, mark] }
 }

@@ -36,7 +36,9 @@ export async function takeLock(directory: string): Promise<() => Promise<void>> 
     return () => rm(name, { force: true }).finally(release)
   } catch (error) {
     await release()
-    throw isLocked(error as Error) ? inUseError(directory, await subjectOf(name)) : cannotLockError(directory, error as Error)
+    throw isLocked(error as Error)
+      ? inUseError(directory, await subjectOf(name))
+      : cannotLockError(directory, error as Error)
   }
 }
 

@@ -4,11 +4,18 @@ import type { Limits } from '../../common/base/limits.js'
 import type { Buggify, Clock, Fatal, Logger } from '../../common/base/ports.js'
 import type { DataDirectory } from './data-directory.js'
 import type { Files } from './files.js'
-import { type NodeIdentity, holdsOnlyCopy, nextIncarnationCounter, withRejoin, withIncarnation, writeIdentity } from './identity.js'
+import {
+  holdsOnlyCopy,
+  type NodeIdentity,
+  nextIncarnationCounter,
+  withIncarnation,
+  withRejoin,
+  writeIdentity,
+} from './identity.js'
+import { rejoinMark } from './rejoin-mark.js'
+import type { NodeRecord, Wal } from './types.js'
 import { WalDataLossError } from './wal/data-loss-error.js'
 import { openWal } from './wal/wal.js'
-import { rejoinMark } from './rejoin-mark.js'
-import type { Wal, NodeRecord } from './types.js'
 
 export interface MemberWalDeps {
   readonly dataDir: string
@@ -92,7 +99,10 @@ function unrecoverableRangeLoss({ recovered }: Wal, deps: MemberWalDeps): string
  * Returns null if the WAL belongs to this directory and is up to date, a reason if it may have lost data, or an error
  * if the operator must decide.
  */
-function checkAgainstIdentity({ directoryToken, incarnationCounter }: NodeRecord, deps: MemberWalDeps): string | HoldfastError | null {
+function checkAgainstIdentity(
+  { directoryToken, incarnationCounter }: NodeRecord,
+  deps: MemberWalDeps,
+): string | HoldfastError | null {
   const { identity } = deps
   const last = nextIncarnationCounter(identity) - 1
   if (directoryToken === '') return identity.hasWal ? 'wal/ is empty, but node.json says that a WAL was created' : null
@@ -100,9 +110,14 @@ function checkAgainstIdentity({ directoryToken, incarnationCounter }: NodeRecord
     return mismatchError(deps, 'wal/ belongs to a different data directory than node.json, or was moved aside earlier')
   }
   if (incarnationCounter > last + 1) {
-    return mismatchError(deps, `node.json is older than wal/: it records ${last} starts, the WAL records ${incarnationCounter}`)
+    return mismatchError(
+      deps,
+      `node.json is older than wal/: it records ${last} starts, the WAL records ${incarnationCounter}`,
+    )
   }
-  return incarnationCounter < last ? `wal/ is an older copy: it records ${incarnationCounter} starts, node.json records ${last}` : null
+  return incarnationCounter < last
+    ? `wal/ is an older copy: it records ${incarnationCounter} starts, node.json records ${last}`
+    : null
 }
 
 function mismatchError(deps: MemberWalDeps, problem: string): HoldfastError {

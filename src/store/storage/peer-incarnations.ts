@@ -194,7 +194,8 @@ export class PeerIncarnations {
     if (rival !== null) this.#rejectDuplicate({ node, incarnation, rival })
     const known = this.#peers.get(node)
     if (known !== undefined) rejectRollback(known, { node, incarnation, history })
-    const hasChanged = known?.incarnation !== incarnation || history.rejoins.some((mark) => !known.rejoins.includes(mark))
+    const hasChanged =
+      known?.incarnation !== incarnation || history.rejoins.some((mark) => !known.rejoins.includes(mark))
     if (hasChanged) {
       const rejoins = [...new Set([...(known?.rejoins ?? []), ...history.rejoins])]
       this.#peers.set(node, { incarnation, rejoins, batch: history.batches.at(-1)! })
@@ -207,7 +208,15 @@ export class PeerIncarnations {
   }
 
   /** Throws if the incarnation that is already connected may still be running. */
-  #rejectDuplicate({ node, incarnation, rival }: { node: NodeId; incarnation: IncarnationId; rival: IncarnationId }): void {
+  #rejectDuplicate({
+    node,
+    incarnation,
+    rival,
+  }: {
+    node: NodeId
+    incarnation: IncarnationId
+    rival: IncarnationId
+  }): void {
     const lastFrame = this.#lastFrames.get(node)
     const nowMs = this.#clock.monotonicMs()
     if (lastFrame === undefined || lastFrame.incarnation !== rival || nowMs - lastFrame.atMs >= SILENT_MS_MAX) return
@@ -284,7 +293,10 @@ function rejectRollback(known: PeerRecord, { node, history: { incarnations, batc
   // reaches high batch numbers too.
   const next = batches[at + 1]
   if (next === undefined || next > known.batch) return
-  throw rollbackError(node, `with a WAL that reached batch ${known.batch}, but its next start was recorded in batch ${next}`)
+  throw rollbackError(
+    node,
+    `with a WAL that reached batch ${known.batch}, but its next start was recorded in batch ${next}`,
+  )
 }
 
 export function declaredLostError(node: NodeId): HoldfastError {

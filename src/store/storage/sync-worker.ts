@@ -1,6 +1,6 @@
 import { fdatasyncSync, writeSync } from 'node:fs'
 import { receiveMessageOnPort, workerData } from 'node:worker_threads'
-import { RESPONSES, REQUESTS, type SyncFailure, type SyncChannel } from './sync-thread.js'
+import { REQUESTS, RESPONSES, type SyncChannel, type SyncFailure } from './sync-thread.js'
 
 /**
  * Entry point of the WAL sync thread (see sync-thread.ts). Writes, syncs and responds in a loop until it is terminated.

@@ -1,7 +1,7 @@
 import type { Span } from '../../common/base/descriptor.js'
 import type { Generation, Key, LogIndex, RangeId, ReplicaId, StorageId, Term, Version } from '../../common/base/ids.js'
-import type { Bookkeeping, ChangeLogRecord, StateRecord, StoredValue } from '../kv/types.js'
 import type { Row } from '../../common/protocol/rows.js'
+import type { Bookkeeping, ChangeLogRecord, StateRecord, StoredValue } from '../kv/types.js'
 import type { Entry, HardState, LogReader } from '../raft/types.js'
 
 // A node stores its data in two places. The write-ahead log (`Wal`) holds the Raft logs and checkpoints of all its
@@ -58,7 +58,10 @@ export interface StateDb {
    * An error that satisfies `isDiskFull` means that there is not enough space yet; the database stays open for reads.
    * If the disk fills up while the database is closed, `done` is delayed until space is available.
    */
-  reopen(extent: Omit<StateExtent, 'highestStorage'>, done: (error: Error | null, corruption: StateCorruption | null) => void): void
+  reopen(
+    extent: Omit<StateExtent, 'highestStorage'>,
+    done: (error: Error | null, corruption: StateCorruption | null) => void,
+  ): void
   /** After a read hit corruption within the bounds, finds the table responsible so that `reopen` can repair it. */
   findCorruptTable(bounds: { gte: Uint8Array; lt: Uint8Array }, done: (isFound: boolean) => void): void
   /** Called when the scrub finds a corrupt table. */
@@ -200,7 +203,12 @@ export type WalItem =
    * replica id allowed from now on. A later checkpoint with an allowed id creates a new replica. The range's first
    * `vacated` span is kept too.
    */
-  | { readonly kind: 'tombstone'; readonly range: RangeId; readonly minReplicaId: ReplicaId; readonly vacated?: VacatedSpan }
+  | {
+      readonly kind: 'tombstone'
+      readonly range: RangeId
+      readonly minReplicaId: ReplicaId
+      readonly vacated?: VacatedSpan
+    }
   /** Replaces the corrupt payload of the entry with the same index and term. Later entries are kept. */
   | { readonly kind: 'repair'; readonly range: RangeId; readonly entry: Entry }
   | ({ readonly kind: 'node' } & NodeRecord)
@@ -497,7 +505,10 @@ export interface StateStore {
    * Estimates the size of a span, and finds a split key if it exceeds `aboveBytes`. Yields null if the database cannot
    * be read.
    */
-  estimateSplit(work: { storage: StorageId; span: Span; aboveBytes: number }, done: (estimate: SplitEstimate | null) => void): void
+  estimateSplit(
+    work: { storage: StorageId; span: Span; aboveBytes: number },
+    done: (estimate: SplitEstimate | null) => void,
+  ): void
   /** The ranges that may have change log records on this node. */
   readonly changeLogs: ReadonlySet<RangeId>
   /** Adds to `changeLogs` the ranges whose records were written before this process started. */

@@ -1,11 +1,11 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { checkPolicy, withoutRole } from '../../../src/common/access/policy.js'
-import { Permissions } from '../../../src/common/access/permissions.js'
-import { POLICY_KEY } from '../../../src/common/base/keyspace.js'
+import { keys } from '../../../src/app/entity/rows.js'
 import { encodeKey } from '../../../src/client/data/keys.js'
 import { storedSpan } from '../../../src/client/scans/spans.js'
-import { keys } from '../../../src/app/entity/rows.js'
+import { Permissions } from '../../../src/common/access/permissions.js'
+import { checkPolicy, withoutRole } from '../../../src/common/access/policy.js'
+import { POLICY_KEY } from '../../../src/common/base/keyspace.js'
 import { parsePermissions } from '../../../src/common/grpc/declared-permissions.js'
 
 const word = fc.string({ unit: fc.constantFrom('a', 'b', '\0', 'ÿ'), minLength: 1, maxLength: 2 })
@@ -58,7 +58,10 @@ it('an app permission covers the rows that it needs, and no others', () => {
   const reach = (permission: string, verb: 'read' | 'write') =>
     rows.map((key) => Number(new Permissions([permission]).allowsKey(verb, encodeKey(key)))).join('')
   expect(
-    ['call:a/k', 'inspect:a/k', 'repair:a/*', 'host:a'].map((permission) => [reach(permission, 'read'), reach(permission, 'write')]),
+    ['call:a/k', 'inspect:a/k', 'repair:a/*', 'host:a'].map((permission) => [
+      reach(permission, 'read'),
+      reach(permission, 'write'),
+    ]),
   ).toEqual([
     ['10001', '00000'],
     ['11001', '00000'],
@@ -93,4 +96,6 @@ it.each([
   'service S {\n  rpc A(B)\n    returns (C) {}\n}',
   'service S {\n  rpc A(B) returns (C); // permission: reed\n}',
   'message Request {\n  oneof kind {\n    Get get = 6; // permission: read\n    Put put = 7;\n  }\n}',
-])('an RPC that declares no valid permission is rejected: %j', (proto) => expect(() => parsePermissions(proto)).toThrow('declares no permission'))
+])('an RPC that declares no valid permission is rejected: %j', (proto) =>
+  expect(() => parsePermissions(proto)).toThrow('declares no permission'),
+)

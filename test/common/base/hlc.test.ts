@@ -122,7 +122,8 @@ describe('log time', () => {
 })
 
 describe('the highest version accepted from clients', () => {
-  const versionMaxMs = (clock: LogClock, own: { wallMs: number; monotonicMs: number }) => versionMs(clock.versionMax(own))
+  const versionMaxMs = (clock: LogClock, own: { wallMs: number; monotonicMs: number }) =>
+    versionMs(clock.versionMax(own))
 
   test('is ahead of the upper median by the allowed time', () => {
     expect(versionMaxMs(clockWithPeers({ b: 300, c: -HOUR }), at(0))).toBe(START + limits.versionAheadMsMax)

@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { splitsKeyGroup, keyGroupOf, splitPoint } from '../../../src/common/base/key-group.js'
 import type { ClusterId, Key } from '../../../src/common/base/ids.js'
+import { keyGroupOf, splitPoint, splitsKeyGroup } from '../../../src/common/base/key-group.js'
 import { DATA_SPAN, KEYSPACES, storedKey } from '../../../src/common/base/keyspace.js'
 import { encodeTuple, type TupleElement } from '../../../src/common/base/tuple.js'
 import { createBootstrapConfig } from '../../../src/server/membership/bootstrap-config.js'

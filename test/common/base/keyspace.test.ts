@@ -1,5 +1,12 @@
 import { describe, expect, test } from 'vitest'
-import { DATA_SPAN, KEYSPACES, keyspaceSpan, META_SPAN, splitStoredKey, storedKey } from '../../../src/common/base/keyspace.js'
+import {
+  DATA_SPAN,
+  KEYSPACES,
+  keyspaceSpan,
+  META_SPAN,
+  splitStoredKey,
+  storedKey,
+} from '../../../src/common/base/keyspace.js'
 import { contains } from '../../../src/common/base/span.js'
 
 describe('stored keys', () => {

@@ -5,7 +5,9 @@ import { OverloadDetector } from '../../../src/common/base/overload.js'
 function ticking() {
   let nowMs = 0
   const counted = { seconds: 0 }
-  const overload = new OverloadDetector({ monotonicMs: () => nowMs }, limits, { count: (_, by) => (counted.seconds += by) })
+  const overload = new OverloadDetector({ monotonicMs: () => nowMs }, limits, {
+    count: (_, by) => (counted.seconds += by),
+  })
   /** Lets time pass with late timers. Returns the number of seconds that background work backed off. */
   const pass = (seconds: number, lateMs: number): number => {
     const stepMs = limits.tickMs + lateMs

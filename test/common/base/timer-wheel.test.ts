@@ -1,8 +1,8 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { WheelTimer, TimerWheel } from '../../../src/common/base/timer-wheel.js'
-import { times } from '../../support/property.js'
+import { TimerWheel, WheelTimer } from '../../../src/common/base/timer-wheel.js'
 import { FakeClock } from '../../client/fake-clock.js'
+import { times } from '../../support/property.js'
 
 class Alarm extends WheelTimer {
   readonly firedAt: number[] = []

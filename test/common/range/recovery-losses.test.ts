@@ -9,7 +9,11 @@ it('merging losses keeps the lower version for each key', () => {
   const later = [loss('b', 'c', 0), loss('d', 'h', 7)]
   const worst = mergeLosses(known, later)
   expect(worst).toEqual([loss('a', 'b', 5), later[0], loss('c', 'e', 5), loss('e', 'g', 7), known[1]])
-  expect([coversLosses(known, later), coversLosses(worst, later), coversLosses(worst, known)]).toEqual([false, true, true])
+  expect([coversLosses(known, later), coversLosses(worst, later), coversLosses(worst, known)]).toEqual([
+    false,
+    true,
+    true,
+  ])
 })
 
 it('the losses of 10,000 ranges are compared in one pass', () => {

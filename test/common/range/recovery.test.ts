@@ -3,14 +3,19 @@ import { describe, expect, it } from 'vitest'
 import type { Span } from '../../../src/common/base/descriptor.js'
 import type { Key, Version } from '../../../src/common/base/ids.js'
 import { DATA_SPAN, META_SPAN } from '../../../src/common/base/keyspace.js'
-import { knownLostNodes, type NodeInventory, type RecoveryRecord, type ReplicaInventory } from '../../../src/common/base/recovery.js'
+import {
+  knownLostNodes,
+  type NodeInventory,
+  type RecoveryRecord,
+  type ReplicaInventory,
+} from '../../../src/common/base/recovery.js'
 import { contains } from '../../../src/common/base/span.js'
+import * as proto from '../../../src/common/protocol/generated/holdfast.js'
+import { decodeMessage, encodeMessage } from '../../../src/common/protocol/wire/frames.js'
 import { planRecovery } from '../../../src/common/range/recovery/plan.js'
 import { canElect } from '../../../src/common/range/recovery/quorum.js'
 import { createRecoveryRecord } from '../../../src/common/range/recovery/record.js'
 import { times } from '../../support/property.js'
-import * as proto from '../../../src/common/protocol/generated/holdfast.js'
-import { decodeMessage, encodeMessage } from '../../../src/common/protocol/wire/frames.js'
 
 const key = (name: string) => (DATA_SPAN.start + name) as Key
 const span = (start: string, end?: string): Span => ({ start: key(start), end: end === undefined ? null : key(end) })
@@ -70,7 +75,11 @@ it('each recovery reserves more node ids, does not report them as lost, and allo
     return [{ node: 1, replicas: [], highest: { node: 3 }, peers, records }] as unknown as NodeInventory[]
   }
   for (const next of [13, 22]) {
-    const record = createRecoveryRecord(inventories(), { nowMs: 1, lost: [], losses: planRecovery(inventories()).losses })
+    const record = createRecoveryRecord(inventories(), {
+      nowMs: 1,
+      lost: [],
+      losses: planRecovery(inventories()).losses,
+    })
     records.push(record)
     expect(record.lost).toHaveLength(next - 2)
     expect(knownLostNodes(record.lost)).toEqual([2, 3])
@@ -106,7 +115,9 @@ describe('planRecovery', () => {
     expect(planOf(replicaOn(1, { index: 20, unapplied: 15 }), replicaOn(2, { term: 2, unapplied: 6 })).brief).toEqual([
       'replay 2 on 2',
     ])
-    expect(planOf(replicaOn(1, { index: 20, unapplied: 15 }), replicaOn(2, { term: 2 })).brief).toEqual(['discard 2 on 1'])
+    expect(planOf(replicaOn(1, { index: 20, unapplied: 15 }), replicaOn(2, { term: 2 })).brief).toEqual([
+      'discard 2 on 1',
+    ])
     expect(planOf(replicaOn(2, { term: 2 })).brief).toEqual(['forceQuorum 2 on 2'])
   })
 
@@ -136,7 +147,9 @@ describe('planRecovery', () => {
 
   it('gives every key to exactly one source, of the highest generation that has it', () => {
     const bounds = fc.subarray([...'abcdef'], { minLength: 1, maxLength: 2 }).map(([start, end]) => span(start!, end))
-    const randomRanges = fc.array(fc.record({ span: bounds, generation: fc.integer({ min: 1, max: 4 }), index: fc.nat(9) }))
+    const randomRanges = fc.array(
+      fc.record({ span: bounds, generation: fc.integer({ min: 1, max: 4 }), index: fc.nat(9) }),
+    )
     const holds = fc.property(randomRanges, (ranges) => {
       const { losses } = planOf(...ranges.map((each, at) => replicaOn(1 + (at % 3), { ...each, range: at + 2 })))
       for (const each of ['', ...'abcdef'].map(key)) {

@@ -5,11 +5,11 @@ import { join } from 'node:path'
 import type grpc from '@grpc/grpc-js'
 import { afterAll, afterEach, expect, it, vi } from 'vitest'
 import { silentLogger } from '../../../src/common/base/ports.js'
-import { issueCertificate, type KeyPair, createCa } from '../../../src/common/security/ca.js'
-import { Certificates } from '../../../src/common/security/certificates.js'
 import { Dialer } from '../../../src/common/grpc/dialer.js'
 import { listen } from '../../../src/common/grpc/listener.js'
 import { streamMethods } from '../../../src/common/grpc/methods.js'
+import { createCa, issueCertificate, type KeyPair } from '../../../src/common/security/ca.js'
+import { Certificates } from '../../../src/common/security/certificates.js'
 import { ServerFixture } from '../../server/support.js'
 
 const x509 = await import('@peculiar/x509')
@@ -64,7 +64,10 @@ const UNAVAILABLE = [{ code: 14 }]
 it.concurrent('a client disconnects once it no longer trusts the CA of the server', async () => {
   const both = old.cert + next.cert
   const client = await certificatesOf(await issueCertificate(next, NODE, UNTIL_MS), both)
-  const { cut: closed } = await connection(await certificatesOf(await issueCertificate(old, NODE, UNTIL_MS), both), client)
+  const { cut: closed } = await connection(
+    await certificatesOf(await issueCertificate(old, NODE, UNTIL_MS), both),
+    client,
+  )
   await writeFile(join(client.folder, 'ca.crt'), next.cert)
   expect(await closed).toMatchObject(UNAVAILABLE)
 })

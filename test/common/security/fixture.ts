@@ -4,12 +4,12 @@ import { request } from 'node:https'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { issueCertificates } from '../../../cli/admin/cert-folder.js'
-import { entity, NonRetryableError, type CreateAppOptions, createApp, task, workflow } from '../../../src/app/index.js'
+import { type CreateAppOptions, createApp, entity, NonRetryableError, task, workflow } from '../../../src/app/index.js'
 import { dialerOptionsFor } from '../../../src/client/credentials.js'
 import { type ConnectOptions, connect, type Holdfast, initCluster } from '../../../src/client/index.js'
 import { Dialer } from '../../../src/common/grpc/dialer.js'
 import { CliHarness } from '../../cli/harness.js'
-import { ServerFixture, eventually, RecordingLogger, waitUntilServing } from '../../server/support.js'
+import { eventually, RecordingLogger, ServerFixture, waitUntilServing } from '../../server/support.js'
 
 export const PASSWORD = 'a secret that is long enough'
 export const DEADLINE_MS = 120_000
@@ -92,11 +92,20 @@ export class TlsFixture extends ServerFixture {
   }
 
   async dialer(certName: string, options: ConnectOptions = {}): Promise<Dialer> {
-    return new Dialer({ ...(await dialerOptionsFor({ certs: this.certs(certName), ...options })), expectedHolders: ['node', 'host'] })
+    return new Dialer({
+      ...(await dialerOptionsFor({ certs: this.certs(certName), ...options })),
+      expectedHolders: ['node', 'host'],
+    })
   }
 
   async open(db: Holdfast, options: Partial<CreateAppOptions> = {}) {
-    const app = await createApp(db, { name: 'app', logger: this.hostLines, timeout: 60_000, watchdogTimeout: 0, ...options })
+    const app = await createApp(db, {
+      name: 'app',
+      logger: this.hostLines,
+      timeout: 60_000,
+      watchdogTimeout: 0,
+      ...options,
+    })
     this.onCleanup(() => app.close())
     return app
   }

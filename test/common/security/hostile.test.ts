@@ -4,14 +4,14 @@ import { text } from 'node:stream/consumers'
 import tls from 'node:tls'
 import { Packr } from 'msgpackr'
 import { afterAll, beforeAll, expect, it, vi } from 'vitest'
+import { encode } from '../../../src/app/entity/values.js'
 import { task, workflow } from '../../../src/app/index.js'
 import { encodeKey } from '../../../src/client/data/keys.js'
-import { encode } from '../../../src/app/entity/values.js'
-import { parseAddress } from '../../../src/common/process/addresses.js'
 import type { Dialer } from '../../../src/common/grpc/dialer.js'
+import { parseAddress } from '../../../src/common/process/addresses.js'
 import { eventually, freeAddress } from '../../server/support.js'
 import { Box, TlsFixture, waiting } from './fixture.js'
-import { frameFor, DISCONNECTED, methods, STREAM, send, sendToHost } from './wire.js'
+import { DISCONNECTED, frameFor, methods, STREAM, send, sendToHost } from './wire.js'
 
 const fixture = new TlsFixture()
 const ran: string[] = []
@@ -64,10 +64,16 @@ it.each<[string, () => Buffer]>([
   [
     'more than one host can pass to another',
     () =>
-      requestFrame({ ...callRequest({}), calls: Array(3).fill(callRequest({ args: encode([new Uint8Array(900_000)]) }).calls[0]) }),
+      requestFrame({
+        ...callRequest({}),
+        calls: Array(3).fill(callRequest({ args: encode([new Uint8Array(900_000)]) }).calls[0]),
+      }),
   ],
   ['a field that no request has', () => requestFrame({ ...QUERY, padding: [] })],
-  ['an id that is too long for the messages of its entity', () => requestFrame({ ...callRequest({}), id: 'x'.repeat(1_024) })],
+  [
+    'an id that is too long for the messages of its entity',
+    () => requestFrame({ ...callRequest({}), id: 'x'.repeat(1_024) }),
+  ],
   ['a million items', () => frameFor(host.host, ['ping', Array(1_000_000).fill([])])],
   ['trailing bytes', () => Buffer.concat([requestFrame(QUERY), Buffer.of(0)])],
 ])('a host disconnects on a frame with %s, logs one line, and keeps serving', async (_, frame) => {

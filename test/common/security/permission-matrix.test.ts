@@ -1,19 +1,19 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { serveConsole } from '../../../cli/admin/apps.js'
-import { encodeKey } from '../../../src/client/data/keys.js'
 import { routes } from '../../../src/app/console/console.js'
 import { consumer } from '../../../src/app/consumer/consumer.js'
 import { encode } from '../../../src/app/entity/values.js'
-import { GATEWAY_PERMISSIONS } from '../../../src/app/http/guard.js'
 import type { HostRequest } from '../../../src/app/host/messages.js'
+import { GATEWAY_PERMISSIONS } from '../../../src/app/http/guard.js'
+import { encodeKey } from '../../../src/client/data/keys.js'
+import { declaredPermissions } from '../../../src/common/grpc/declared-permissions.js'
 import { operations } from '../../../src/common/protocol/operations.js'
 import { Certificates } from '../../../src/common/security/certificates.js'
 import { MONITORING_PERMISSIONS } from '../../../src/server/monitoring/http.js'
-import { declaredPermissions } from '../../../src/common/grpc/declared-permissions.js'
 import { eventually, freeAddress } from '../../server/support.js'
 import { Box, fails, TlsFixture, waiting } from './fixture.js'
-import { frameFor, DISCONNECTED, methods, STREAM, send, sendToHost } from './wire.js'
+import { DISCONNECTED, frameFor, methods, STREAM, send, sendToHost } from './wire.js'
 
 const DOCUMENT = new URL('../../../../docs/reference/permissions.md', import.meta.url)
 const KINDS = ['box', 'waiting', 'sums']
@@ -32,8 +32,16 @@ const VERBS: Readonly<Record<string, { required: string[]; narrow?: string[]; im
   'read-all': { required: ['read:*'], narrow: ['read:k*'], impliedBy: ['backup'] },
   call: { required: overKinds('call'), narrow: overKinds('call', 's'), impliedBy: ['host'] },
   view: { required: overKinds('view'), narrow: overKinds('view', 's'), impliedBy: ['host'] },
-  inspect: { required: overKinds('inspect'), narrow: overKinds('inspect', 's'), impliedBy: ['host', 'repair', 'backup'] },
-  repair: { required: overKinds('repair'), narrow: [...overKinds('repair', 's'), 'inspect:app/*'], impliedBy: ['host'] },
+  inspect: {
+    required: overKinds('inspect'),
+    narrow: overKinds('inspect', 's'),
+    impliedBy: ['host', 'repair', 'backup'],
+  },
+  repair: {
+    required: overKinds('repair'),
+    narrow: [...overKinds('repair', 's'), 'inspect:app/*'],
+    impliedBy: ['host'],
+  },
   'any-of-app': {
     required: ['view:app/box'],
     narrow: ['view:apps/box'],
@@ -84,7 +92,10 @@ beforeAll(async () => {
     allowsPlaintext: false,
     audit: { logRejection() {} },
   }
-  const served = await serveConsole(fixture.root, '127.0.0.1:0', { tls, connect: (login) => fixture.as('client', login) })
+  const served = await serveConsole(fixture.root, '127.0.0.1:0', {
+    tls,
+    connect: (login) => fixture.as('client', login),
+  })
   fixture.onCleanup(async () => served.close())
   consoleUrl = served.url
 })
@@ -208,7 +219,8 @@ function consoleRows(): Row[] {
     const row = (method: string, verb: string): Row => ({
       call: `console: ${method} ${path}`,
       verb,
-      attempt: (certName) => visit(certName, method, path.replace(':app/:type', `app/${kinds[section]}`).replace(':id', '1') + query),
+      attempt: (certName) =>
+        visit(certName, method, path.replace(':app/:type', `app/${kinds[section]}`).replace(':id', '1') + query),
     })
     // The list of entity types reads only the app's registry, which every caller of the app needs for routing.
     if (path === '/entities') return [row('GET', 'any-of-app')]

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { encodeKey } from '../../../src/client/data/keys.js'
-import { formatAuthorization } from '../../../src/common/security/credentials.js'
 import { AuthConnection } from '../../../src/client/grpc/auth-connection.js'
+import { formatAuthorization } from '../../../src/common/security/credentials.js'
 import { eventually } from '../../server/support.js'
 import { Box, PASSWORD, TlsFixture, waiting } from './fixture.js'
 import { STREAM, send } from './wire.js'

@@ -40,7 +40,9 @@ export function send<Message>(
       const code = codeOf(answer)
       if (code !== undefined) resolve(code)
     })
-    call.on('error', ({ metadata }: grpc.ServiceError) => resolve(String(metadata.get('holdfast-code')[0] ?? DISCONNECTED)))
+    call.on('error', ({ metadata }: grpc.ServiceError) =>
+      resolve(String(metadata.get('holdfast-code')[0] ?? DISCONNECTED)),
+    )
     call.on('end', () => setImmediate(resolve, DISCONNECTED))
   }).finally(() => {
     call.cancel()

@@ -13,14 +13,14 @@ import type {
 import { META_RANGE } from '../../../src/common/base/ids.js'
 import { KEYSPACES, META_SPAN, storedKey } from '../../../src/common/base/keyspace.js'
 import { limits } from '../../../src/common/base/limits.js'
-import { type CommittedEntry, type StateMachinePorts, RangeStateMachine } from '../../../src/store/kv/state-machine.js'
-import type { SessionTable } from '../../../src/store/kv/sessions.js'
-import type { Bookkeeping, Command, ChangeLogRecord, StoredValue, WriteCommand } from '../../../src/store/kv/types.js'
-import type { AppliedEntry } from '../../../src/store/kv/state-machine.js'
 import type { Condition } from '../../../src/common/protocol/conditions.js'
 import type { Origin } from '../../../src/common/protocol/origin.js'
 import type { WriteOrder } from '../../../src/common/protocol/write.js'
 import type { Write } from '../../../src/common/protocol/writes.js'
+import type { SessionTable } from '../../../src/store/kv/sessions.js'
+import type { AppliedEntry } from '../../../src/store/kv/state-machine.js'
+import { type CommittedEntry, RangeStateMachine, type StateMachinePorts } from '../../../src/store/kv/state-machine.js'
+import type { Bookkeeping, ChangeLogRecord, Command, StoredValue, WriteCommand } from '../../../src/store/kv/types.js'
 
 export const RANGE = 2 as RangeId
 export const v = (version: number) => version as Version

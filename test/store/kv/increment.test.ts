@@ -7,7 +7,12 @@ import { times } from '../../support/property.js'
 import { Harness, k, put, writeAt } from './helpers.js'
 
 const MAX = Number.MAX_SAFE_INTEGER
-const increment = (key: string, by: number, codec: Codec = 'msgpack'): Write => ({ kind: 'increment', key: k(key), by, codec })
+const increment = (key: string, by: number, codec: Codec = 'msgpack'): Write => ({
+  kind: 'increment',
+  key: k(key),
+  by,
+  codec,
+})
 const putValue = (value: unknown, codec: Codec): Write => ({
   kind: 'put',
   key: k('n'),

@@ -4,6 +4,7 @@ import type { Descriptor, NodeInfo } from '../../../src/common/base/descriptor.j
 import type { Generation, Key, NodeId, RangeId } from '../../../src/common/base/ids.js'
 import { META_RANGE } from '../../../src/common/base/ids.js'
 import { DATA_SPAN, META_SPAN } from '../../../src/common/base/keyspace.js'
+import { contains } from '../../../src/common/base/span.js'
 import {
   DESCRIPTOR_SPAN,
   decodeDescriptor,
@@ -14,7 +15,6 @@ import {
   nodeKey,
 } from '../../../src/store/kv/meta.js'
 import type { AllocateCommand, Command } from '../../../src/store/kv/types.js'
-import { contains } from '../../../src/common/base/span.js'
 import { descriptor, Harness, k, put, span, v, writeAt } from './helpers.js'
 
 const node = (id: number, port = 7400): NodeInfo => ({

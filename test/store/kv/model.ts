@@ -1,9 +1,9 @@
 import type { ReplicaDescriptor, Span } from '../../../src/common/base/descriptor.js'
 import type { Key, ReplicaId, Version } from '../../../src/common/base/ids.js'
-import type { Command, Outcome, SplitCommand, WriteCommand } from '../../../src/store/kv/types.js'
 import type { Codec } from '../../../src/common/protocol/codecs.js'
 import type { Condition } from '../../../src/common/protocol/conditions.js'
 import type { Origin } from '../../../src/common/protocol/origin.js'
+import type { Command, Outcome, SplitCommand, WriteCommand } from '../../../src/store/kv/types.js'
 
 interface Value {
   readonly version: Version
@@ -59,7 +59,9 @@ export class ModelRange {
     const { outcome, child } = this.#run(command, endsEntry, isAlone)
     if ('version' in outcome) {
       const { version } = command
-      const overtaken = order.abandoned.filter((each) => this.#retryOutcomeKind({ ...origin!, sequence: each }, command) === null)
+      const overtaken = order.abandoned.filter(
+        (each) => this.#retryOutcomeKind({ ...origin!, sequence: each }, command) === null,
+      )
       for (const sequence of new Set(overtaken)) {
         if (sequence === origin!.sequence) continue
         this.#done.push({ origin: { ...origin!, sequence }, outcome: { kind: 'overtaken', version } })
@@ -170,7 +172,9 @@ export class ModelRange {
     const current = this.#values.get(condition.key)
     if (condition.kind === 'absent') return current === undefined
     if (condition.kind === 'version') return (current?.version ?? 0) === condition.version
-    return current !== undefined && current.codec === condition.codec && Buffer.compare(current.value, condition.value) === 0
+    return (
+      current !== undefined && current.codec === condition.codec && Buffer.compare(current.value, condition.value) === 0
+    )
   }
 }
 

@@ -1,9 +1,9 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import type { Version } from '../../../src/common/base/ids.js'
+import type { Origin } from '../../../src/common/protocol/origin.js'
 import { type SessionDump, SessionTable } from '../../../src/store/kv/sessions.js'
 import type { Outcome } from '../../../src/store/kv/types.js'
-import type { Origin } from '../../../src/common/protocol/origin.js'
 import { origin, v } from './helpers.js'
 
 type Recorded = { readonly origin: Origin; readonly outcome: Outcome & { readonly version: Version } }
@@ -65,7 +65,10 @@ const steps = fc.array(
         outcome: fc.integer({ min: 0, max: 3 }),
       }),
     },
-    { weight: 1, arbitrary: fc.record({ kind: fc.constant('expiryThreshold' as const), age: fc.integer({ min: 0, max: 40 }) }) },
+    {
+      weight: 1,
+      arbitrary: fc.record({ kind: fc.constant('expiryThreshold' as const), age: fc.integer({ min: 0, max: 40 }) }),
+    },
     { weight: 1, arbitrary: fc.record({ kind: fc.constant('clone' as const), follow: fc.boolean() }) },
   ),
   { maxLength: 60, size: 'max' },
@@ -91,7 +94,10 @@ describe('session table', () => {
             table = step.follow ? copy : table
           } else {
             const lowestPending = Math.max(1, step.sequence - step.back)
-            const from = origin(step.session, step.sequence, { lowestPending, firstSent: v(Math.max(0, version - step.age)) })
+            const from = origin(step.session, step.sequence, {
+              lowestPending,
+              firstSent: v(Math.max(0, version - step.age)),
+            })
             expect(table.lookup(from)).toEqual(model.lookup(from))
             expect(table.isExpired(from)).toBe(model.isExpired(from))
             if (table.lookup(from) !== null || table.isExpired(from)) continue
@@ -142,7 +148,9 @@ describe('session table', () => {
   test('throws on recording a rejection or a duplicate outcome', () => {
     const table = new SessionTable()
     expect(() => table.record(origin('s', 1), { kind: 'rangeMoved' })).toThrow('cannot record a rejection')
-    expect(() => table.record(origin('s', 1), { kind: 'sessionExpired', version: v(1) })).toThrow('cannot record a rejection')
+    expect(() => table.record(origin('s', 1), { kind: 'sessionExpired', version: v(1) })).toThrow(
+      'cannot record a rejection',
+    )
     table.record(origin('s', 1), { kind: 'done', version: v(1) })
     expect(() => table.record(origin('s', 1), { kind: 'done', version: v(2) })).toThrow('already recorded')
   })

@@ -1,14 +1,23 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import type { ReplicaRole } from '../../../src/common/base/descriptor.js'
-import type { Generation, Key, LogIndex, NodeId, RangeId, ReplicaId, Term, Version } from '../../../src/common/base/ids.js'
-import { neededAncestors } from '../../../src/store/kv/lineage.js'
-import { type CommittedEntry, RangeStateMachine } from '../../../src/store/kv/state-machine.js'
-import type { Bookkeeping, Command, ChangeLogRecord, Outcome, StateRecord } from '../../../src/store/kv/types.js'
-import type { AppliedEntry } from '../../../src/store/kv/state-machine.js'
+import type {
+  Generation,
+  Key,
+  LogIndex,
+  NodeId,
+  RangeId,
+  ReplicaId,
+  Term,
+  Version,
+} from '../../../src/common/base/ids.js'
 import type { Condition } from '../../../src/common/protocol/conditions.js'
 import type { Origin } from '../../../src/common/protocol/origin.js'
 import type { Write } from '../../../src/common/protocol/writes.js'
+import { neededAncestors } from '../../../src/store/kv/lineage.js'
+import type { AppliedEntry } from '../../../src/store/kv/state-machine.js'
+import { type CommittedEntry, RangeStateMachine } from '../../../src/store/kv/state-machine.js'
+import type { Bookkeeping, ChangeLogRecord, Command, Outcome, StateRecord } from '../../../src/store/kv/types.js'
 import { times } from '../../support/property.js'
 import { bookkeeping, bytes, k, origin, PORTS, RANGE, span, v } from './helpers.js'
 import { ModelRange } from './model.js'
@@ -44,7 +53,10 @@ const action = fc.oneof(
     weight: 1,
     arbitrary: fc.record({ kind: fc.constant('split' as const), key: keyNames, session: fc.constantFrom(null, 's') }),
   },
-  { weight: 1, arbitrary: fc.record({ kind: fc.constant('expiryThreshold' as const), age: fc.integer({ min: 0, max: 60 }) }) },
+  {
+    weight: 1,
+    arbitrary: fc.record({ kind: fc.constant('expiryThreshold' as const), age: fc.integer({ min: 0, max: 60 }) }),
+  },
   {
     weight: 1,
     arbitrary: fc.record({ kind: fc.constant('gcThreshold' as const), age: fc.integer({ min: 0, max: 60 }) }),
@@ -219,7 +231,10 @@ class ModelHarness {
   #origin(session: string, lagging: number): Origin {
     const sequence = (this.#sequences.get(session) ?? 0) + 1
     this.#sequences.set(session, sequence)
-    return origin(session, sequence, { lowestPending: Math.max(1, sequence - lagging), firstSent: v(this.#version - 9) })
+    return origin(session, sequence, {
+      lowestPending: Math.max(1, sequence - lagging),
+      firstSent: v(this.#version - 9),
+    })
   }
 
   #condition({ kind, key, current, value }: typeof condition extends fc.Arbitrary<infer T> ? T : never): Condition {
@@ -247,7 +262,9 @@ function restart(harness: ModelHarness, { history, machine }: RangeUnderTest, pl
   const again = newMachine(start)
   let after = 0
   for (const { range, to } of [...neededAncestors(start), { range: start.descriptor.range, to: start.clock }]) {
-    const records = (harness.changeLogs.get(range) ?? []).filter(({ timestamp }) => timestamp > after && timestamp <= to)
+    const records = (harness.changeLogs.get(range) ?? []).filter(
+      ({ timestamp }) => timestamp > after && timestamp <= to,
+    )
     for (const record of records) again.restore(record)
     after = to
   }
@@ -272,7 +289,8 @@ describe('RangeStateMachine', () => {
       fc.property(scripts, ({ entries, restarts }) => {
         const harness = new ModelHarness()
         for (const entry of entries) harness.run(entry)
-        for (const [at, place] of restarts.entries()) restart(harness, harness.ranges[at % harness.ranges.length]!, place)
+        for (const [at, place] of restarts.entries())
+          restart(harness, harness.ranges[at % harness.ranges.length]!, place)
         seen.children += harness.ranges.length - 1
         for (const { entry, applied } of harness.ranges.flatMap(({ history }) => history)) {
           if (applied !== null && applied.replicas !== null) seen.changes += 1

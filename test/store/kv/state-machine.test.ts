@@ -3,9 +3,9 @@ import type { Generation, Key, NodeId, RangeId, ReplicaId, SessionId } from '../
 import { KEYSPACES, storedKey } from '../../../src/common/base/keyspace.js'
 import { limits } from '../../../src/common/base/limits.js'
 import { encodeTuple } from '../../../src/common/base/tuple.js'
+import type { Condition } from '../../../src/common/protocol/conditions.js'
 import { neededAncestors } from '../../../src/store/kv/lineage.js'
 import type { Command, Lineage } from '../../../src/store/kv/types.js'
-import type { Condition } from '../../../src/common/protocol/conditions.js'
 import {
   bookkeeping,
   bytes,
@@ -304,7 +304,12 @@ describe('at most once', () => {
 })
 
 describe('the requests of one session for one key', () => {
-  const orderedWrite = (version: number, sequence: number, keys: string, order: { after?: number[]; abandoned?: number[] }) =>
+  const orderedWrite = (
+    version: number,
+    sequence: number,
+    keys: string,
+    order: { after?: number[]; abandoned?: number[] },
+  ) =>
     writeAt(
       version,
       [...keys].map((key) => put(key, `${sequence}`)),
@@ -516,12 +521,16 @@ describe('split', () => {
 describe('restore', () => {
   test('a record newer than the bookkeeping fails an assertion', () => {
     const range = new Harness(bookkeeping({ clock: v(5) }))
-    expect(() => range.machine.restore({ timestamp: v(6), outcomes: [], changes: [] })).toThrow("newer than the range's clock")
+    expect(() => range.machine.restore({ timestamp: v(6), outcomes: [], changes: [] })).toThrow(
+      "newer than the range's clock",
+    )
   })
 
   test('the session table must have the expiry threshold of the bookkeeping', () => {
     const table = new Harness().machine.sessions
-    expect(() => new Harness(bookkeeping({ expiryThreshold: v(3) }), new Map(), table)).toThrow('different expiry threshold')
+    expect(() => new Harness(bookkeeping({ expiryThreshold: v(3) }), new Map(), table)).toThrow(
+      'different expiry threshold',
+    )
     expect(table.lookup(origin('nobody' as SessionId, 1))).toBeNull()
   })
 })

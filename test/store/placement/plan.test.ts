@@ -3,16 +3,21 @@ import { describe, expect, it } from 'vitest'
 import type { Generation, NodeId, RangeId } from '../../../src/common/base/ids.js'
 import { describeOperation, isRepair } from '../../../src/common/base/placement.js'
 import { silentLogger } from '../../../src/common/base/ports.js'
-import { planPlacement, CONCURRENCY_LIMITS, withOperationsCompleted, planUntilBalanced } from '../../../src/store/placement/plan.js'
-import { findPlacementProblems, whyCannotVacate } from '../../../src/store/placement/explain.js'
 import {
-  isLive,
-  type NodeView,
   type AllocatorOperation,
   type ClusterView,
+  isLive,
+  type NodeView,
   type RangeView,
   whyIneligible,
 } from '../../../src/store/placement/cluster-view.js'
+import { findPlacementProblems, whyCannotVacate } from '../../../src/store/placement/explain.js'
+import {
+  CONCURRENCY_LIMITS,
+  planPlacement,
+  planUntilBalanced,
+  withOperationsCompleted,
+} from '../../../src/store/placement/plan.js'
 import { OperationTracker } from '../../../src/store/replicas/allocator/operation-tracker.js'
 import { times } from '../../support/property.js'
 
@@ -20,11 +25,7 @@ const MiB = 2 ** 20
 const ids = (...nodes: number[]) => nodes as NodeId[]
 const many = <T>(length: number, item: T): T[] => Array(length).fill(item)
 
-function viewOf(
-  nodes: readonly Partial<NodeView>[],
-  ranges: readonly Partial<RangeView>[],
-  replicas = 3,
-): ClusterView {
+function viewOf(nodes: readonly Partial<NodeView>[], ranges: readonly Partial<RangeView>[], replicas = 3): ClusterView {
   const node = { health: 'up', membership: 'active', capacityBytes: null, isFull: false, busyPercent: 0 } as const
   const range = {
     voters: ids(1, 2, 3),
@@ -89,7 +90,10 @@ function forAllRuns(check: (operation: AllocatorOperation, range: RangeView, vie
       const running = [...view.running, ...started]
       for (const operation of started) check(operation, view.ranges[operation.range - 2]!, { ...view, running })
       if (running.length === 0) return
-      view = { ...withOperationsCompleted({ ...view, running: running.splice(picks.next().value % running.length, 1) }), running }
+      view = {
+        ...withOperationsCompleted({ ...view, running: running.splice(picks.next().value % running.length, 1) }),
+        running,
+      }
     }
   })
   fc.assert(property, times(100, 17))
@@ -112,7 +116,9 @@ describe('planPlacement', () => {
       const target = order.to === null ? null : nodes[order.to - 1]!
       const kept = order.voters.filter((node) => node !== order.to)
       const choices = nodes
-        .filter((each) => whyIneligible(each) === null && each.capacityBytes === null && !range.voters.includes(each.node))
+        .filter(
+          (each) => whyIneligible(each) === null && each.capacityBytes === null && !range.voters.includes(each.node),
+        )
         .map(({ node }) => [...kept, node])
       const rivals = isRepair(order.rule) && target !== null ? choices : [range.voters]
       const into = running.filter(({ kind, to }) => kind === 'move' && to === order.to)
@@ -138,7 +144,8 @@ describe('planPlacement', () => {
     fc.assert(property, times(100, 17))
   })
 
-  const planned = (view: ClusterView) => planUntilBalanced(view).operations.map((order) => `${order.rule}: ${describeOperation(order)}`)
+  const planned = (view: ClusterView) =>
+    planUntilBalanced(view).operations.map((order) => `${order.rule}: ${describeOperation(order)}`)
 
   it('fills two new nodes, moves no replica twice, and ignores sizes that differ a little', () => {
     const { operations, end } = planUntilBalanced(viewOf(many(5, {}), many(64, { isLeaderPinned: true })))
@@ -164,16 +171,25 @@ describe('planPlacement', () => {
     expect(planned(onLeaving)).toEqual(['unfinished: drop a learner'])
   })
 
-  it.each(['active', 'decommissioning'] as const)('uses one extra slot to replace a replica on a dead, %s node', (membership) => {
-    const ranges = many(10, { voters: ids(1, 2, 4) })
-    const running = planPlacement(viewOf([{}, {}, { health: 'suspect' }, {}, {}], ranges)).filter(({ kind }) => kind === 'move')
-    expect(running.map(({ to }) => to)).toEqual([5, 5])
-    const later = viewOf([{}, {}, { health: 'dead', membership }, {}, {}], [...ranges, {}, {}])
-    expect(planPlacement({ ...later, running }).filter(({ kind }) => kind === 'move')).toMatchObject([{ from: 3, to: 5 }])
-  })
+  it.each(['active', 'decommissioning'] as const)(
+    'uses one extra slot to replace a replica on a dead, %s node',
+    (membership) => {
+      const ranges = many(10, { voters: ids(1, 2, 4) })
+      const running = planPlacement(viewOf([{}, {}, { health: 'suspect' }, {}, {}], ranges)).filter(
+        ({ kind }) => kind === 'move',
+      )
+      expect(running.map(({ to }) => to)).toEqual([5, 5])
+      const later = viewOf([{}, {}, { health: 'dead', membership }, {}, {}], [...ranges, {}, {}])
+      expect(planPlacement({ ...later, running }).filter(({ kind }) => kind === 'move')).toMatchObject([
+        { from: 3, to: 5 },
+      ])
+    },
+  )
 
   it('rejects decommissioning a node that an under-replicated range needs', () => {
-    expect(whyCannotVacate(viewOf(many(3, {}), [{ voters: ids(1, 2) }]), 1 as NodeId, 'decommissioning')).toMatch('needs 3')
+    expect(whyCannotVacate(viewOf(many(3, {}), [{ voters: ids(1, 2) }]), 1 as NodeId, 'decommissioning')).toMatch(
+      'needs 3',
+    )
   })
 
   it('spreads over zones before hosts', () => {
@@ -189,20 +205,25 @@ describe('planPlacement', () => {
       )
     expect(planned(disks(99, 74, 99, 86))).toEqual(['capacity: move the replica from node 2 to node 4'])
     expect([...planned(disks(99, 76, 99, 86)), ...planned(disks(99, 74, 99, 85))]).toEqual([])
-    expect(whyCannotVacate(disks(99, 99, 99, 85), 1 as NodeId, 'decommissioning')).toContain('node 4 has too little free disk space')
+    expect(whyCannotVacate(disks(99, 99, 99, 85), 1 as NodeId, 'decommissioning')).toContain(
+      'node 4 has too little free disk space',
+    )
   })
 
   it('transfers leaderships for load only from a busy node to another host, and splits a range too hot to move', () => {
     const loaded = (node: Partial<NodeView>, ranges: number) =>
       planned(viewOf(many(3, node), many(ranges, { load: 900 })))
-    expect(loaded({ busyPercent: 60 }, 3)).toEqual([2, 3].map((to) => `load: move the leadership from node 1 to node ${to}`))
+    expect(loaded({ busyPercent: 60 }, 3)).toEqual(
+      [2, 3].map((to) => `load: move the leadership from node 1 to node ${to}`),
+    )
     expect(loaded({ busyPercent: 60 }, 1)).toEqual(['load: split by load'])
     expect([...loaded({ busyPercent: 40 }, 3), ...loaded({ busyPercent: 99, locality: ['host=a'] }, 50)]).toEqual([])
   })
 })
 
 it('problem reports distinguish missing voters from unresponsive ones', () => {
-  const reasonFor = (voters: NodeId[]) => findPlacementProblems(viewOf([{}, {}, { health: 'suspect' }], [{ voters }]))[0]!.reason
+  const reasonFor = (voters: NodeId[]) =>
+    findPlacementProblems(viewOf([{}, {}, { health: 'suspect' }], [{ voters }]))[0]!.reason
   expect(reasonFor(ids(1))).toBe('the range has 1 voter but should have 3')
   expect(reasonFor(ids(1, 2, 3))).toMatch(/^2 of 3 voters are live/)
 })

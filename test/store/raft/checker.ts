@@ -144,7 +144,8 @@ export class SafetyChecker implements ClusterEvents {
         assert(copies * 2 > set.length, 'committed without a majority on disk', entry.index, copies)
       }
     }
-    for (const other of this.cluster!.leaders) if (other.raft.term > node.raft.term) this.#checkCompleteness(other, from)
+    for (const other of this.cluster!.leaders)
+      if (other.raft.term > node.raft.term) this.#checkCompleteness(other, from)
   }
 
   /**

@@ -44,7 +44,11 @@ export class Disk implements LogReader {
   /** `state` is the staged snapshot if `restored` is set. An uninitialized replica stores nothing. */
   write({ hardState, restored, entries }: Pick<Ready, 'hardState' | 'restored' | 'entries'>, state?: State): void {
     if (restored !== null) {
-      assert(hardState !== null && state?.applied.length === restored.index, 'restored a snapshot that was not staged', restored)
+      assert(
+        hardState !== null && state?.applied.length === restored.index,
+        'restored a snapshot that was not staged',
+        restored,
+      )
       this.#switch(restored, state)
     }
     if (this.state === null) return

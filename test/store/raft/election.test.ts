@@ -324,7 +324,11 @@ test('9.6: a replica with a higher term than its leader reports it instead of ig
 
 test('messages to another range, to another replica id or from itself are ignored', () => {
   const raft = new Replica({ configuration: three })
-  raft.receive({ ...vote(2, 3), range: 99 } as unknown as TestMessage, { ...vote(2, 3), to: 2 } as unknown as TestMessage, vote(1, 3))
+  raft.receive(
+    { ...vote(2, 3), range: 99 } as unknown as TestMessage,
+    { ...vote(2, 3), to: 2 } as unknown as TestMessage,
+    vote(1, 3),
+  )
   expect(raft.raft.term).toBe(0)
   expect(raft.drain()).toEqual([])
 })

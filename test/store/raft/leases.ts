@@ -36,7 +36,8 @@ export class LeaseChecker {
   elected(node: Node, leaders: readonly Node[]): void {
     if (this.now < (this.#startedAt.get(node.raft) ?? 0) + testConfig.electionTicksMin) this.early += 1
     for (const { maybeRaft, id } of leaders) {
-      if (maybeRaft === null || maybeRaft === node.maybeRaft || maybeRaft.term > node.raft.term || !maybeRaft.mayLease) continue
+      if (maybeRaft === null || maybeRaft === node.maybeRaft || maybeRaft.term > node.raft.term || !maybeRaft.mayLease)
+        continue
       assert(this.now >= this.#of(maybeRaft).until, 'elected within a lease', node.id, id, this.now)
     }
   }

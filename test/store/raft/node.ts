@@ -1,8 +1,8 @@
 import type { IncarnationId, LogIndex, RangeId, ReplicaId, Version } from '../../../src/common/base/ids.js'
 import { limits } from '../../../src/common/base/limits.js'
 import type { Random } from '../../../src/common/base/ports.js'
-import { Raft } from '../../../src/store/raft/raft.js'
 import { EntryCache } from '../../../src/store/raft/entry-cache.js'
+import { Raft } from '../../../src/store/raft/raft.js'
 import type {
   Configuration,
   Entry,
@@ -71,7 +71,12 @@ export class Node {
   maybeRaft: Raft | null = null
   starts = 0
   /** By default no peer is in contact, so a group of several replicas never quiesces. */
-  liveness: Liveness = { incarnationOf: () => null, silentTicks: () => 0, isLeaseOver: () => false, canReach: () => false }
+  liveness: Liveness = {
+    incarnationOf: () => null,
+    silentTicks: () => 0,
+    isLeaseOver: () => false,
+    canReach: () => false,
+  }
 
   /** Without an initial configuration, the replica is uninitialized and waits for a snapshot. */
   constructor(

@@ -106,7 +106,13 @@ export class Replica extends Node {
 
   #envelope(drain: Omit<TestMessage, 'incarnation'>, incarnation: number | undefined): Message {
     const answers = drain.type === 'appendRejected' || drain.type === 'heartbeatReply' ? { needsSnapshot: false } : {}
-    return { range: RANGE, to: this.id, incarnation: (incarnation ?? drain.from) as IncarnationId, ...answers, ...drain } as Message
+    return {
+      range: RANGE,
+      to: this.id,
+      incarnation: (incarnation ?? drain.from) as IncarnationId,
+      ...answers,
+      ...drain,
+    } as Message
   }
 }
 

@@ -107,7 +107,10 @@ test('3.8: a follower acknowledges only written entries', () => {
 
 test('appends received before one Ready share an acknowledgement', () => {
   const raft = new Replica({ configuration: three, term: 1 })
-  raft.receive(append(2, { term: 1, previous: [0, 0], terms: [1] }), append(2, { term: 1, previous: [1, 1], terms: [1] }))
+  raft.receive(
+    append(2, { term: 1, previous: [0, 0], terms: [1] }),
+    append(2, { term: 1, previous: [1, 1], terms: [1] }),
+  )
   expect(raft.drain()).toMatchObject([{ type: 'appendAccepted', matchIndex: 2 }])
 })
 
@@ -468,7 +471,9 @@ test('3.4: two leaders in one term fail an assertion', () => {
 
 test('an entry that does not follow the last one in index, term and timestamp fails an assertion', () => {
   const raft = new Replica({ configuration: three, log: [3] })
-  expect(() => raft.receive(append(2, { term: 3, previous: [1, 3], terms: [2] }))).toThrow('log terms must not decrease')
+  expect(() => raft.receive(append(2, { term: 3, previous: [1, 3], terms: [2] }))).toThrow(
+    'log terms must not decrease',
+  )
   const gap = { ...append(2, { term: 3, previous: [1, 3] }), entries: entries(3, [3]) } as TestMessage
   expect(() => raft.receive(gap)).toThrow('a gap in the log')
 })

@@ -125,7 +125,11 @@ export class ScheduleRunner {
       if (n === 300) term = Math.max(...cluster.leaders.map(({ raft }) => raft.term))
     }
     const [leader, ...others] = cluster.leaders
-    assert(leader !== undefined && others.length === 0, 'expected exactly one leader after healing', cluster.leaders.length)
+    assert(
+      leader !== undefined && others.length === 0,
+      'expected exactly one leader after healing',
+      cluster.leaders.length,
+    )
     const { lastIndex, configuration } = leader.raft
     // Replicas that were removed or have no state must not disturb the others.
     assert(leader.raft.term === term, 'an election happened without any fault', term, leader.raft.term)

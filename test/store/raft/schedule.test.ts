@@ -1,8 +1,8 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { times } from '../../support/property.js'
-import { ScheduleRunner } from './schedule-runner.js'
 import { type Action, actionKinds, actions, membershipActions, powerActions } from './schedule.js'
+import { ScheduleRunner } from './schedule-runner.js'
 
 interface Totals {
   reads: number

@@ -5,7 +5,11 @@ import { AddressBook } from '../../../src/store/replicas/index/address-book.js'
 
 test('messages from a replica are ignored once its removal is applied', () => {
   const voter = { replica: 1 as ReplicaId, node: 7 as NodeId, role: 'voter' } as const
-  let descriptor = { ...placeholderBookkeeping(2 as RangeId).descriptor, replicas: [voter], nextReplica: 2 as ReplicaId }
+  let descriptor = {
+    ...placeholderBookkeeping(2 as RangeId).descriptor,
+    replicas: [voter],
+    nextReplica: 2 as ReplicaId,
+  }
   const book = new AddressBook(() => descriptor)
   expect(book.acceptSender(voter.replica, voter.node)).toBe(true)
   descriptor = { ...descriptor, replicas: [] }

@@ -16,7 +16,13 @@ interface Fake {
   readonly hasState?: boolean
 }
 
-function bookkeepingOf({ range, ancestors = [], clock = 99, expiryThreshold = 10, gcThreshold = 10 }: Fake): Bookkeeping {
+function bookkeepingOf({
+  range,
+  ancestors = [],
+  clock = 99,
+  expiryThreshold = 10,
+  gcThreshold = 10,
+}: Fake): Bookkeeping {
   const lineage = ancestors.reduce<Lineage | null>(
     (before, [from, to]) => ({ range: from as RangeId, to: v(to), before }),
     null,
@@ -87,7 +93,11 @@ describe("the ancestors' change logs that a snapshot can omit", () => {
       ],
     ],
     ['end at the clock of a lagging local ancestor', 15, [{ range: 2, clock: 15 }]],
-    ['are determined by the closest local relative', 30, [{ range: 2 }, { range: 3, ancestors: [[2, 20]] }, { range: 8 }]],
+    [
+      'are determined by the closest local relative',
+      30,
+      [{ range: 2 }, { range: 3, ancestors: [[2, 20]] }, { range: 8 }],
+    ],
     ['are none if the local ranges are unrelated', 0, [{ range: 8, ancestors: [[9, 50]] }]],
     [
       'are none if the local relative has no state',

@@ -1,7 +1,7 @@
 import { expect, it, vi } from 'vitest'
 import { limits } from '../../../src/common/base/limits.js'
-import { StoreHarness } from './harness.js'
 import { append, entry } from './followers.js'
+import { StoreHarness } from './harness.js'
 import { Client, DATA, k, put, write } from './requests.js'
 
 it('a range whose entry waits for LevelDB continues, although other ranges fill the write buffer meanwhile', async () => {

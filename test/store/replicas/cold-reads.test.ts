@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest'
 import type { Key, Version } from '../../../src/common/base/ids.js'
 import { limits } from '../../../src/common/base/limits.js'
-import type { StoredValue } from '../../../src/store/kv/types.js'
 import type { Row } from '../../../src/common/protocol/rows.js'
-import { ColdReads, type ColdReadResult } from '../../../src/store/replicas/reads/cold-reads.js'
+import type { StoredValue } from '../../../src/store/kv/types.js'
+import { type ColdReadResult, ColdReads } from '../../../src/store/replicas/reads/cold-reads.js'
 import type { KeyLookup, PreparedFetch, StateStore } from '../../../src/store/storage/types.js'
 
 type Page = Parameters<StateStore['scan']>[0]
@@ -61,7 +61,12 @@ function lookups(count: number, first = 1): KeyLookup[] {
   return Array.from({ length: count }, (_, i) => ({ storage: 1, key: 'k', upTo: (first + i) as Version }) as KeyLookup)
 }
 
-function fetch(cold: ColdReads, lookups: readonly KeyLookup[], done: (found: ColdReadResult) => void, isAwaited = () => true) {
+function fetch(
+  cold: ColdReads,
+  lookups: readonly KeyLookup[],
+  done: (found: ColdReadResult) => void,
+  isAwaited = () => true,
+) {
   return cold.fetch({ lookups, done, isAwaited })
 }
 

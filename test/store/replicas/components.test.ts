@@ -3,16 +3,16 @@ import type { Descriptor, NodeInfo } from '../../../src/common/base/descriptor.j
 import type { Generation, NodeId, RangeId, ReplicaId } from '../../../src/common/base/ids.js'
 import { type LimitValues, limits } from '../../../src/common/base/limits.js'
 import { descriptorKey, encodeMeta, nodeKey } from '../../../src/store/kv/meta.js'
-import type { JoinResult } from '../../../src/store/replicas/index/meta-publisher.js'
 import { MetaIndex } from '../../../src/store/replicas/index/meta-index.js'
+import type { JoinResult } from '../../../src/store/replicas/index/meta-publisher.js'
 import { failure } from '../../../src/store/replicas/replies.js'
 import { Ticker } from '../../../src/store/replicas/ticker.js'
 import { RangeIdPool } from '../../../src/store/replicas/writes/range-id-pool.js'
 import { SimProcess } from '../../../src/testing/simulator/world/process.js'
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import { Scheduler } from '../../../src/testing/simulator/world/scheduler.js'
-import { StoreHarness } from './harness.js'
 import { Followers } from './followers.js'
+import { StoreHarness } from './harness.js'
 import { Client, DATA, k } from './requests.js'
 
 function process() {

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import { limits } from '../../../src/common/base/limits.js'
 import { SimCluster } from '../../../src/testing/simulator/cluster.js'
-import { StoreHarness } from './harness.js'
 import { append, entry, heartbeat, preVote, vote } from './followers.js'
+import { StoreHarness } from './harness.js'
 import { DATA } from './requests.js'
 
 describe('acknowledges only what is synced', () => {

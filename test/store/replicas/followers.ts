@@ -2,7 +2,7 @@ import type { LogIndex, NodeId, RangeId, ReplicaId, Term } from '../../../src/co
 import type { Append, Entry, Message, PreVote, Vote } from '../../../src/store/raft/types.js'
 import type { PeerMessage } from '../../../src/store/replicas/ports.js'
 import { encodeCommands } from '../../../src/store/storage/codec/entry.js'
-import { type StoreHarness, BOOT } from './harness.js'
+import { BOOT, type StoreHarness } from './harness.js'
 import { DATA, v } from './requests.js'
 
 const SELF = 1 as ReplicaId

@@ -3,8 +3,8 @@ import type { RangeId } from '../../../src/common/base/ids.js'
 import { limits as usual } from '../../../src/common/base/limits.js'
 import { LAST_VERSION } from '../../../src/common/base/version.js'
 import type { Bookkeeping } from '../../../src/store/kv/types.js'
-import type { Replica } from '../../../src/store/replicas/replica.js'
 import { GarbageCollector } from '../../../src/store/replicas/maintenance/garbage-collector.js'
+import type { Replica } from '../../../src/store/replicas/replica.js'
 import { k, v } from './requests.js'
 
 const range = 2 as RangeId
@@ -247,7 +247,13 @@ describe('garbage collection', () => {
     )
     hasMore.value = true
     collector.poll()
-    expect(changeLogs.splice(0)).toEqual(['3 up to 29', '5 up to 29', '4 up to 29', '7 up to the end', '9 up to the end'])
+    expect(changeLogs.splice(0)).toEqual([
+      '3 up to 29',
+      '5 up to 29',
+      '4 up to 29',
+      '7 up to the end',
+      '9 up to the end',
+    ])
     hasMore.value = false
     collector.poll()
     collector.poll()

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import type { Term } from '../../../src/common/base/ids.js'
 import { type LimitValues, limits } from '../../../src/common/base/limits.js'
-import { StoreHarness } from './harness.js'
 import { Followers, heartbeat, vote } from './followers.js'
+import { StoreHarness } from './harness.js'
 import { Client, DATA, put, transfer } from './requests.js'
 
 const ELECTION_MS = limits.electionTicksMin * limits.tickMs
@@ -107,16 +107,19 @@ describe('a requested leadership transfer', () => {
     expect(replica.isLeader).toBe(true)
   })
 
-  it.each([0, 1, 2, 3, 4])('gives the target a full election timeout when started %i ticks into a heartbeat interval', async (ticks) => {
-    const { harness, client } = await startLeader()
-    await harness.runFor(ticks * limits.tickMs)
-    const request = transfer(2)
-    harness.submit(client, request)
-    await harness.runFor(ELECTION_MS - limits.tickMs)
-    expect(client.outcome(request)).toBe('nothing')
-    await harness.runWhile(() => client.outcome(request) === 'nothing')
-    expect(client.outcome(request)).toBe('OUTCOME_UNKNOWN')
-  })
+  it.each([0, 1, 2, 3, 4])(
+    'gives the target a full election timeout when started %i ticks into a heartbeat interval',
+    async (ticks) => {
+      const { harness, client } = await startLeader()
+      await harness.runFor(ticks * limits.tickMs)
+      const request = transfer(2)
+      harness.submit(client, request)
+      await harness.runFor(ELECTION_MS - limits.tickMs)
+      expect(client.outcome(request)).toBe('nothing')
+      await harness.runWhile(() => client.outcome(request) === 'nothing')
+      expect(client.outcome(request)).toBe('OUTCOME_UNKNOWN')
+    },
+  )
 
   it("can't have two targets: the second one is rejected as retryable, a repetition of the first waits with it", async () => {
     const fixture = await startLeader()

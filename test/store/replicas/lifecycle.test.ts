@@ -8,7 +8,7 @@ import { ReplicaLifecycle, type ReplicaLifecycleDeps } from '../../../src/store/
 import { corruptionAfterRepair } from '../../../src/store/storage/corruption.js'
 import { boundsOf } from '../../../src/store/storage/state/bounds.js'
 import { changeLogKey } from '../../../src/store/storage/state/keys.js'
-import type { Checkpoint, StateGap, StateCorruption, StateSlice } from '../../../src/store/storage/types.js'
+import type { Checkpoint, StateCorruption, StateGap, StateSlice } from '../../../src/store/storage/types.js'
 import { k, v } from './requests.js'
 
 const range = 2 as RangeId
@@ -78,7 +78,10 @@ function replicaOf(options: FakeOptions = {}) {
       fake.storages = []
     },
     invalidatedCheckpoint: () =>
-      ({ storages: fake.checkpointed.map((storage) => ({ span, storage })), isInvalidated: true }) as unknown as Checkpoint,
+      ({
+        storages: fake.checkpointed.map((storage) => ({ span, storage })),
+        isInvalidated: true,
+      }) as unknown as Checkpoint,
     checkpoint: () =>
       ({
         storages: fake.storages,

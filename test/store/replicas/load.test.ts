@@ -13,7 +13,9 @@ const scattered = (n: number) => String(100 + ((n * 37) % 100))
 const tuple = (...options: Parameters<typeof encodeTuple>[0]) => storedKey(KEYSPACES.tuple, encodeTuple(options))
 
 async function open(ranges = 1) {
-  const harness = await StoreHarness.open({ splitAt: Array.from({ length: ranges - 1 }, (_, at) => String(1_000 + at)) })
+  const harness = await StoreHarness.open({
+    splitAt: Array.from({ length: ranges - 1 }, (_, at) => String(1_000 + at)),
+  })
   const replica = await harness.waitForLeadership(DATA)
   const warnings: unknown[] = []
   const disk = { bytes: 0, estimates: 0 }

@@ -2,8 +2,8 @@ import { describe, expect, it } from 'vitest'
 import type { RangeId } from '../../../src/common/base/ids.js'
 import { META_RANGE } from '../../../src/common/base/ids.js'
 import { type LimitValues, limits } from '../../../src/common/base/limits.js'
-import { StoreHarness } from './harness.js'
 import { Followers, heartbeat } from './followers.js'
+import { StoreHarness } from './harness.js'
 import { Client, DATA, put } from './requests.js'
 
 const RANGES = [DATA, 3, 4] as RangeId[]
@@ -93,7 +93,8 @@ describe('a loop iteration', () => {
     await harness.runFor(limits.tickMs * limits.heartbeatTicks * 3)
     const heartbeats = harness.sent.slice(before).filter(({ message }) => message.type === 'heartbeat')
     const frames = new Map<string, number>()
-    for (const { iteration, to } of heartbeats) frames.set(`${iteration}/${to}`, (frames.get(`${iteration}/${to}`) ?? 0) + 1)
+    for (const { iteration, to } of heartbeats)
+      frames.set(`${iteration}/${to}`, (frames.get(`${iteration}/${to}`) ?? 0) + 1)
     expect([...frames.values()]).toEqual(new Array(6).fill(RANGES.length + 1))
   })
 

@@ -4,8 +4,8 @@ import type { Generation, NodeId, RangeId, ReplicaId } from '../../../src/common
 import { META_RANGE } from '../../../src/common/base/ids.js'
 import { limits } from '../../../src/common/base/limits.js'
 import type { PublishCommand } from '../../../src/store/kv/types.js'
-import { MetaPublisher } from '../../../src/store/replicas/index/meta-publisher.js'
 import { MetaIndex } from '../../../src/store/replicas/index/meta-index.js'
+import { MetaPublisher } from '../../../src/store/replicas/index/meta-publisher.js'
 import type { Replica } from '../../../src/store/replicas/replica.js'
 import type { Proposal } from '../../../src/store/replicas/writes/proposals.js'
 import { replicaCodec } from '../../../src/store/storage/codec/replica-codec.js'
@@ -73,7 +73,15 @@ describe('a meta index that was unreadable at startup', () => {
       proposals: { offer: (proposal: Proposal) => settle.push(() => proposal.settle({ kind: 'done', version: v(9) })) },
     }))
     const publisher = new MetaPublisher({
-      ...{ limits, bootstrap, self: () => node, index: new MetaIndex(), others: () => [], send: () => {}, markActive: () => {} },
+      ...{
+        limits,
+        bootstrap,
+        self: () => node,
+        index: new MetaIndex(),
+        others: () => [],
+        send: () => {},
+        markActive: () => {},
+      },
       isFenced: () => false,
       replicas: new Map(replicas.map((each) => [each.descriptor.range, each as unknown as Replica])),
     })

@@ -3,9 +3,9 @@ import type { IncarnationId, RangeId } from '../../../src/common/base/ids.js'
 import { limits } from '../../../src/common/base/limits.js'
 import { silentLogger } from '../../../src/common/base/ports.js'
 import type { Lineage } from '../../../src/store/kv/types.js'
+import { StateRepair, type StateRepairDeps } from '../../../src/store/replicas/maintenance/state-repair.js'
 import type { Replica } from '../../../src/store/replicas/replica.js'
 import { slicesNeededBy } from '../../../src/store/replicas/state/needed-slices.js'
-import { StateRepair, type StateRepairDeps } from '../../../src/store/replicas/maintenance/state-repair.js'
 import { v } from './requests.js'
 
 /** Each range was split from the one before. */
@@ -14,9 +14,21 @@ function chain(count: number): readonly Replica[] {
   return Array.from({ length: count }, (_, at) => {
     const range = (at + 2) as RangeId
     const threshold = v(10 - at)
-    const bookkeeping = { descriptor: { range }, clock: v(99), expiryThreshold: threshold, gcThreshold: threshold, lineage }
+    const bookkeeping = {
+      descriptor: { range },
+      clock: v(99),
+      expiryThreshold: threshold,
+      gcThreshold: threshold,
+      lineage,
+    }
     lineage = { range, to: v(20 + at), before: lineage }
-    const rest = { referencedStorages: [], readableStorages: [], durable: null, isRepairable: true, isCheckpointed: false }
+    const rest = {
+      referencedStorages: [],
+      readableStorages: [],
+      durable: null,
+      isRepairable: true,
+      isCheckpointed: false,
+    }
     return { range, machine: { bookkeeping }, ...rest } as unknown as Replica
   })
 }

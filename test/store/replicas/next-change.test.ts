@@ -160,15 +160,18 @@ describe('the next step of a move', () => {
     ['dead', [1, 2, 4], [1, 2, 3, 4], false],
     ['dead', [1, 2, 4], [1, 4], false],
     ['replication', [1, 2], [1, 3], false],
-  ] as const)('with rule %s, target %j and responsive replicas %j, enters a joint configuration: %s', (rule, voters, live, isJoined) => {
-    const isResponsive = (id: number) => live.some((each) => each === id)
-    const view = {
-      descriptor: descriptorOf([...three, replica(4, 4, 'learner')], 5),
-      isResponsive,
-      isCaughtUp: isResponsive,
-      acceptedInvite: isResponsive,
-    }
-    const change = nextMove(view, { rule, voters: voters.map((node) => node as NodeId), standbys: [] })
-    expect(change !== null && isJoint(change)).toBe(isJoined)
-  })
+  ] as const)(
+    'with rule %s, target %j and responsive replicas %j, enters a joint configuration: %s',
+    (rule, voters, live, isJoined) => {
+      const isResponsive = (id: number) => live.some((each) => each === id)
+      const view = {
+        descriptor: descriptorOf([...three, replica(4, 4, 'learner')], 5),
+        isResponsive,
+        isCaughtUp: isResponsive,
+        acceptedInvite: isResponsive,
+      }
+      const change = nextMove(view, { rule, voters: voters.map((node) => node as NodeId), standbys: [] })
+      expect(change !== null && isJoint(change)).toBe(isJoined)
+    },
+  )
 })

@@ -24,7 +24,11 @@ it('a heartbeat that reports a reachability change is sent before the replicas a
   const outbox = { message: () => sent.push(scanned.size) }
   const deps = { self: 1, limits, replicas, outbox, tick: () => 0, monotonicMs: () => 0, others: () => [2] }
   const watch = new NodeHeartbeats({ ...deps, wake: () => iterations++ } as unknown as NodeHeartbeatsDeps)
-  watch.onFrame({ from: 2, incarnation: 1, messages: [{ type: 'nodeHeartbeat', reachable: [1] }] } as unknown as PeerFrame)
+  watch.onFrame({
+    from: 2,
+    incarnation: 1,
+    messages: [{ type: 'nodeHeartbeat', reachable: [1] }],
+  } as unknown as PeerFrame)
   while (iterations-- > 0) watch.onIteration()
   expect([sent, scanned.size]).toEqual([[0], 2_500])
 })

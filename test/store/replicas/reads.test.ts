@@ -2,8 +2,8 @@ import { describe, expect, it } from 'vitest'
 import type { LogIndex } from '../../../src/common/base/ids.js'
 import { limits } from '../../../src/common/base/limits.js'
 import { type PendingRead, ReadIndexQueue } from '../../../src/store/replicas/reads/read-index-queue.js'
-import { StoreHarness } from './harness.js'
 import { Followers, heartbeat } from './followers.js'
+import { StoreHarness } from './harness.js'
 import { bytes, Client, DATA, get, k, put, putWrite, scan, split, v, write } from './requests.js'
 
 async function startLeader() {
@@ -56,10 +56,20 @@ describe('a read', () => {
     const { range, from, to, term } = round
     const { lastIndex } = harness.replica(DATA).raft
     const answer = { range, from: to, to: from, term, lastIndex, needsSnapshot: false }
-    harness.receive(2, { type: 'heartbeatReply', incarnation: heartbeat(2, 1).incarnation, ...answer, round: round.round })
+    harness.receive(2, {
+      type: 'heartbeatReply',
+      incarnation: heartbeat(2, 1).incarnation,
+      ...answer,
+      round: round.round,
+    })
     await harness.runFor(1)
     expect([client.outcome(early), client.outcome(late)]).toEqual(['rows', 'nothing'])
-    harness.receive(2, { type: 'heartbeatReply', incarnation: heartbeat(2, 1).incarnation, ...answer, round: round.round + 1 })
+    harness.receive(2, {
+      type: 'heartbeatReply',
+      incarnation: heartbeat(2, 1).incarnation,
+      ...answer,
+      round: round.round + 1,
+    })
     await harness.runFor(1)
     expect(client.outcome(late)).toBe('rows')
   })
@@ -91,7 +101,11 @@ describe('a read', () => {
     const harness = await StoreHarness.open({ limits: { latestCacheBytes: 600 } })
     const client = new Client()
     await harness.waitForLeadership(DATA)
-    await harness.submitAndWait(client, ...['cold', 'a', 'b', 'c', 'd'].map((key) => put(key, 'x'.repeat(60))), put('a', '1'))
+    await harness.submitAndWait(
+      client,
+      ...['cold', 'a', 'b', 'c', 'd'].map((key) => put(key, 'x'.repeat(60))),
+      put('a', '1'),
+    )
     await harness.runFor(100)
     harness.stateGate.close()
     const ifCold = { kind: 'value', key: k('cold'), codec: 'utf8', value: bytes('x'.repeat(60)) } as const
@@ -229,7 +243,13 @@ describe('the reads of a range', () => {
     const reads = [1, 2, 3, 4, 5].map(() => get(keys))
     harness.submit(client, ...reads)
     await harness.runFor(1)
-    expect(reads.map((read) => client.outcome(read))).toEqual(['nothing', 'nothing', 'nothing', 'nothing', 'OVERLOADED'])
+    expect(reads.map((read) => client.outcome(read))).toEqual([
+      'nothing',
+      'nothing',
+      'nothing',
+      'nothing',
+      'OVERLOADED',
+    ])
     expect(client.reply(reads[4]!)).toMatchObject({ error: { retryAfterMs: 20 } })
   })
 

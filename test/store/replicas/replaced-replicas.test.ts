@@ -5,8 +5,8 @@ import type { Entry } from '../../../src/store/raft/types.js'
 import type { PlaceMessage, VacantMessage } from '../../../src/store/replicas/ports.js'
 import { replicaCodec } from '../../../src/store/storage/codec/replica-codec.js'
 import type { WalItem } from '../../../src/store/storage/types.js'
-import { StoreHarness } from './harness.js'
 import { append, Followers, heartbeat } from './followers.js'
+import { StoreHarness } from './harness.js'
 import { Client, DATA, origin, put, putWrite, v } from './requests.js'
 import { sendSnapshot } from './snapshots.js'
 
@@ -156,7 +156,10 @@ describe('a replica whose state is invalidated', () => {
     harness.store.reportCorruption(EVERYTHING)
     await harness.runFor(100)
     expect(harness.replica(DATA).hasState).toBe(false)
-    expect(itemsOf(harness, 'checkpoint').at(-1)!.checkpoint).toMatchObject({ applied: { index: 20 }, isInvalidated: true })
+    expect(itemsOf(harness, 'checkpoint').at(-1)!.checkpoint).toMatchObject({
+      applied: { index: 20 },
+      isInvalidated: true,
+    })
     expect(harness.failures).toEqual([])
   })
 })

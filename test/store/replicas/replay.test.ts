@@ -3,8 +3,8 @@ import type { LogIndex, Term } from '../../../src/common/base/ids.js'
 import type { Entry } from '../../../src/store/raft/types.js'
 import { encodeCommands } from '../../../src/store/storage/codec/entry.js'
 import type { Checkpoint } from '../../../src/store/storage/types.js'
-import { StoreHarness } from './harness.js'
 import { append, Followers } from './followers.js'
+import { StoreHarness } from './harness.js'
 import { Client, DATA, get, k, origin, put, v, write } from './requests.js'
 
 /** The checkpoints of the data range in the log, and whether their batch is durable. */

@@ -63,7 +63,11 @@ export const get = (keys: readonly string[], options: RequestOptions = {}): GetR
   keys: keys.map(k),
 })
 
-export const scan = (start: string, end: string | null, options: RequestOptions & { at?: Version } = {}): ScanRequest => ({
+export const scan = (
+  start: string,
+  end: string | null,
+  options: RequestOptions & { at?: Version } = {},
+): ScanRequest => ({
   kind: 'scan',
   ...header(options),
   start: k(start),

@@ -8,7 +8,11 @@ import { StoreHarness } from './harness.js'
 import { Client, DATA, get, origin, put, split, v } from './requests.js'
 
 /** Sends the request to the leader of the range. */
-async function submitToLeader(cluster: SimCluster, client: Client, request: Request & { range: number }): Promise<void> {
+async function submitToLeader(
+  cluster: SimCluster,
+  client: Client,
+  request: Request & { range: number },
+): Promise<void> {
   const led = await cluster.runWhile(() => cluster.leaderOf(request.range) === null, 10_000)
   if (!led) throw new Error(`range ${request.range} has no leader`)
   cluster.node(cluster.leaderOf(request.range)!).store!.submit([request], client)
@@ -90,7 +94,8 @@ describe('a retry gets the original outcome and is not applied again', () => {
       const leader = cluster.leaderOf(at.range)
       if (leader !== null) cluster.node(leader).store?.submit([request], client)
     }
-    const isWritten = (sequence: number) => sent.get(sequence)?.some((each) => client.outcome(each) === 'written') ?? false
+    const isWritten = (sequence: number) =>
+      sent.get(sequence)?.some((each) => client.outcome(each) === 'written') ?? false
     // 7 and 300 have no common divisor, so this contains every sequence once, and no two in their natural order.
     const order = Array.from({ length: 300 }, (_, at) => ((at * 7) % 300) + 1)
     for (const [at, sequence] of order.entries()) {
@@ -149,7 +154,10 @@ describe('a retry gets the original outcome and is not applied again', () => {
     const reply = client.reply(splitRequest)
     if (reply?.kind !== 'split') throw new Error(`the split was answered by ${client.outcome(splitRequest)}`)
     await harness.waitForLeadership(reply.child)
-    await harness.submitAndWait(client, put('q', 'y', { origin: origin('writer', 3), range: reply.child, generation: 2 }))
+    await harness.submitAndWait(
+      client,
+      put('q', 'y', { origin: origin('writer', 3), range: reply.child, generation: 2 }),
+    )
     const images = [DATA, reply.child].map((range) => harness.replica(range).machine.sessions.dump())
     await harness.stop()
     await harness.start()
@@ -168,7 +176,10 @@ describe('a retry gets the original outcome and is not applied again', () => {
     await submitToLeader(cluster, client, first)
     await cluster.runFor(500)
     const follower = cluster.nodes.find(({ id }) => id !== cluster.leaderOf(DATA))!
-    const [second, unknown] = [retryOf(first), put('a', 'y', { origin: origin('writer', 2, { firstSent: v(2 ** 52) }) })]
+    const [second, unknown] = [
+      retryOf(first),
+      put('a', 'y', { origin: origin('writer', 2, { firstSent: v(2 ** 52) }) }),
+    ]
     follower.store!.submit([second, unknown], client)
     await cluster.runWhile(() => client.outcome(unknown) === 'nothing', 1_000)
     expect(client.reply(second)).toEqual({ ...client.reply(first), id: second.id })

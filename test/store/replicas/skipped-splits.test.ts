@@ -4,8 +4,8 @@ import type { Generation, LogIndex, RangeId, ReplicaId, Term } from '../../../sr
 import { SkippedSplits, vacatedBy, vacatedByRemoval } from '../../../src/store/replicas/membership/skipped-splits.js'
 import type { Replica } from '../../../src/store/replicas/replica.js'
 import type { RecoveredRange, VacatedSpan } from '../../../src/store/storage/types.js'
-import { StoreHarness } from './harness.js'
 import { append, heartbeat, preVote, vote } from './followers.js'
+import { StoreHarness } from './harness.js'
 import { DATA, k } from './requests.js'
 import { sendSnapshot } from './snapshots.js'
 
@@ -166,7 +166,9 @@ describe('the voter of a range that a skipped split has created', () => {
     const harness = await placed()
     harness.receive(2, append(2, 1, [], of), heartbeat(2, 1, CHILD))
     await harness.runFor(20)
-    expect(harness.messagesTo(2, 'appendAccepted').filter((each) => 'range' in each && each.range === CHILD)).toEqual([])
+    expect(harness.messagesTo(2, 'appendAccepted').filter((each) => 'range' in each && each.range === CHILD)).toEqual(
+      [],
+    )
     expect(harness.messagesTo(2, 'appendRejected')).toMatchObject([{ range: CHILD, needsSnapshot: true }])
     expect(harness.messagesTo(2, 'heartbeatReply').at(-1)).toMatchObject({ range: CHILD, needsSnapshot: true })
   })

@@ -1,16 +1,29 @@
 import { describe, expect, it } from 'vitest'
 import type { Span } from '../../../src/common/base/descriptor.js'
-import type { IncarnationId, LogIndex, NodeId, RangeId, ReplicaId, StorageId, Term } from '../../../src/common/base/ids.js'
+import type {
+  IncarnationId,
+  LogIndex,
+  NodeId,
+  RangeId,
+  ReplicaId,
+  StorageId,
+  Term,
+} from '../../../src/common/base/ids.js'
 import { limits } from '../../../src/common/base/limits.js'
 import { noBackoff } from '../../../src/common/base/overload.js'
 import { neverBuggify, silentLogger } from '../../../src/common/base/ports.js'
 import type { ChangeLogRecord, StateRecord } from '../../../src/store/kv/types.js'
-import type { SnapshotProgress, PeerMessage, SnapshotChunkMessage, SnapshotOfferMessage } from '../../../src/store/replicas/ports.js'
+import type {
+  PeerMessage,
+  SnapshotChunkMessage,
+  SnapshotOfferMessage,
+  SnapshotProgress,
+} from '../../../src/store/replicas/ports.js'
 import type { Replica } from '../../../src/store/replicas/replica.js'
-import { SnapshotThrottle } from '../../../src/store/replicas/snapshots/throttle.js'
 import { NO_PROGRESS } from '../../../src/store/replicas/snapshots/plan.js'
 import { SnapshotReceiver } from '../../../src/store/replicas/snapshots/receiver.js'
 import { SnapshotSender } from '../../../src/store/replicas/snapshots/sender.js'
+import { SnapshotThrottle } from '../../../src/store/replicas/snapshots/throttle.js'
 import { hasSlot, URGENCY } from '../../../src/store/replicas/snapshots/urgency.js'
 import type { RecordId, StateBatch, StateStore } from '../../../src/store/storage/types.js'
 import { k, v } from './requests.js'
@@ -444,7 +457,14 @@ function receiverFixture() {
   const disk = { isFull: false }
   const next = { cost: 0, pauseMs: 0 }
   const throttle = new SnapshotThrottle(limits, () => 0, next)
-  const fake = { range, id: learner, hasState: false, referencedStorages: [], applied: 0, mustApplyLogBefore: () => false }
+  const fake = {
+    range,
+    id: learner,
+    hasState: false,
+    referencedStorages: [],
+    applied: 0,
+    mustApplyLogBefore: () => false,
+  }
   const replica = { ...fake, descriptor: bookkeeping.descriptor } as unknown as Replica
   const replicas = new Map([[range, replica]])
   const diverged: Replica[] = []

@@ -1,13 +1,13 @@
 import { describe, expect, it } from 'vitest'
 import { type Descriptor, isJoint } from '../../../src/common/base/descriptor.js'
 import { type LogIndex, META_RANGE, type RangeId } from '../../../src/common/base/ids.js'
-import { DESCRIPTOR_SPAN, decodeDescriptor } from '../../../src/store/kv/meta.js'
 import type { Route } from '../../../src/common/protocol/routes.js'
+import { DESCRIPTOR_SPAN, decodeDescriptor } from '../../../src/store/kv/meta.js'
 import type { Raft } from '../../../src/store/raft/raft.js'
 import type { Entry } from '../../../src/store/raft/types.js'
 import { SimCluster } from '../../../src/testing/simulator/cluster.js'
-import { StoreHarness } from './harness.js'
 import { append, Followers, heartbeat, vote } from './followers.js'
+import { StoreHarness } from './harness.js'
 import { Client, DATA, get, k, put, putWrite, scan, split, write } from './requests.js'
 
 async function startLeader(seed = 1) {

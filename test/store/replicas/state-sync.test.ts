@@ -5,7 +5,7 @@ import { neverBuggify } from '../../../src/common/base/ports.js'
 import type { WalWriter } from '../../../src/store/replicas/log/wal-writer.js'
 import type { Replica } from '../../../src/store/replicas/replica.js'
 import { StateSync } from '../../../src/store/replicas/state/state-sync.js'
-import type { Wal, StateStore } from '../../../src/store/storage/types.js'
+import type { StateStore, Wal } from '../../../src/store/storage/types.js'
 
 function replicaOf(range: number) {
   return {

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import { StoreHarness } from './harness.js'
 import { Followers, heartbeat } from './followers.js'
+import { StoreHarness } from './harness.js'
 import { Client, DATA, get, put, split } from './requests.js'
 
 async function startLeader() {

@@ -24,7 +24,12 @@ function secondSweep({ keys, ancestors = 0, pages = 1 }: { keys: string[]; ances
     },
   }
   const upTo = (gcThreshold: number) => {
-    const durable = { descriptor: { range: 2, span }, lineage, gcThreshold: gcThreshold, clock: gcThreshold } as Bookkeeping
+    const durable = {
+      descriptor: { range: 2, span },
+      lineage,
+      gcThreshold: gcThreshold,
+      clock: gcThreshold,
+    } as Bookkeeping
     return { replica, durable, gcThreshold: v(gcThreshold) }
   }
   sweep({ state, limits }, { ...upTo(1), last: null }, ({ baseline }) =>

@@ -2,8 +2,8 @@ import { describe, expect, it } from 'vitest'
 import { limits } from '../../../src/common/base/limits.js'
 import { VERSION_TICKS_PER_MS, versionAt, versionMs } from '../../../src/common/base/version.js'
 import { SimCluster } from '../../../src/testing/simulator/cluster.js'
-import { StoreHarness } from './harness.js'
 import { Followers } from './followers.js'
+import { StoreHarness } from './harness.js'
 import { Client, DATA, get, origin, put, v } from './requests.js'
 
 const HOUR_MS = 3_600_000

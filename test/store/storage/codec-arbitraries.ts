@@ -1,9 +1,9 @@
 import fc from 'fast-check'
 import type { Descriptor } from '../../../src/common/base/descriptor.js'
 import type { Key, SessionId, Version } from '../../../src/common/base/ids.js'
-import type { Command, ChangeLogRecord, Outcome, StateRecord } from '../../../src/store/kv/types.js'
 import { codecs } from '../../../src/common/protocol/codecs.js'
 import type { Origin } from '../../../src/common/protocol/origin.js'
+import type { ChangeLogRecord, Command, Outcome, StateRecord } from '../../../src/store/kv/types.js'
 
 export const anyVersion = fc.maxSafeNat() as fc.Arbitrary<Version>
 /** Prefers bytes that must be escaped, and long keys. */

@@ -2,8 +2,8 @@ import { crc32 } from 'node:zlib'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import type { Key, RangeId, SessionId, StorageId, Version } from '../../../src/common/base/ids.js'
-import type { StateRecord } from '../../../src/store/kv/types.js'
 import { CorruptionError, UnknownFormatError } from '../../../src/common/protocol/log/errors.js'
+import type { StateRecord } from '../../../src/store/kv/types.js'
 import { decodeChangeLogRecord, encodeChangeLogRecord } from '../../../src/store/storage/codec/change-log.js'
 import { decodeRecordValue, recordValueLength, writeRecordValue } from '../../../src/store/storage/codec/record.js'
 import { changeLogKey, recordKeyLength, writeRecordKey } from '../../../src/store/storage/state/keys.js'
@@ -101,7 +101,9 @@ test('a change log record is rejected if it has a flipped byte or is stored unde
     fc.property(anyChangeLogRecord, fc.nat(), fc.integer({ min: 1, max: 255 }), (original, position, flip) => {
       const key = changeLogKey(3 as RangeId, original.timestamp)
       const bytes = encodeChangeLogRecord(key, original)
-      expect(() => decodeChangeLogRecord(changeLogKey(4 as RangeId, original.timestamp), bytes)).toThrow(CorruptionError)
+      expect(() => decodeChangeLogRecord(changeLogKey(4 as RangeId, original.timestamp), bytes)).toThrow(
+        CorruptionError,
+      )
       const at = position % bytes.length
       bytes[at] = bytes[at]! ^ flip
       expect(() => decodeChangeLogRecord(key, bytes)).toThrow(CorruptionError)

@@ -14,7 +14,12 @@ afterEach(() => rm(directory, { recursive: true }))
 
 test('a flipped bit in the corruption file is detected, and then all data counts as corrupt', async () => {
   const gap = { from: Buffer.from(startOfStorage(3)), to: Buffer.from(startOfStorage(5)), upTo: 7 as Version }
-  const corruption = { reason: 'table 5: gone', storages: [3, 4] as StorageId[], changeLogs: [2 as RangeId], gaps: [gap] }
+  const corruption = {
+    reason: 'table 5: gone',
+    storages: [3, 4] as StorageId[],
+    changeLogs: [2 as RangeId],
+    gaps: [gap],
+  }
   await (await CorruptionFile.open(directory)).add(corruption)
   expect((await CorruptionFile.open(directory)).corruption).toEqual(corruption)
   const path = join(directory, 'CORRUPTION.json')

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import type { RangeId, StorageId, Version } from '../../../src/common/base/ids.js'
-import { corruptionFromGap, corruptionAfterRepair, mergeCorruption } from '../../../src/store/storage/corruption.js'
-import { maskedCrc32c, correctBitFlip } from '../../../src/store/storage/leveldb/crc32c.js'
+import { corruptionAfterRepair, corruptionFromGap, mergeCorruption } from '../../../src/store/storage/corruption.js'
+import { correctBitFlip, maskedCrc32c } from '../../../src/store/storage/leveldb/crc32c.js'
 import { changeLogKey, recordKey, startOfStorage } from '../../../src/store/storage/state/keys.js'
 import { seededRandom } from './step-scheduler.js'
 

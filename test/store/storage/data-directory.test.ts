@@ -7,8 +7,8 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { encodeChecksummedJson } from '../../../src/store/storage/checksummed-json.js'
 import { openDataDirectory } from '../../../src/store/storage/data-directory.js'
 import { newIdentity, writeIdentity } from '../../../src/store/storage/identity.js'
-import { canUsePidNamespace, PID_NAMESPACE_PREFIX } from '../../support/pid-namespace.js'
 import { eventually } from '../../support/eventually.js'
+import { canUsePidNamespace, PID_NAMESPACE_PREFIX } from '../../support/pid-namespace.js'
 
 let parent: string
 let path: string
@@ -135,7 +135,9 @@ describe('a data directory', () => {
     }
     for (const text of ['', 'x']) {
       await writeFile(join(path, 'LOCK'), text)
-      await expect(openDataDirectory(path)).rejects.toEqual(rejection('PERMISSION_DENIED', 'in use by another process:'))
+      await expect(openDataDirectory(path)).rejects.toEqual(
+        rejection('PERMISSION_DENIED', 'in use by another process:'),
+      )
     }
     await rm(join(path, 'LOCK'))
     await expect(openDataDirectory(path)).rejects.toEqual(rejection('PERMISSION_DENIED', 'in use by another process:'))
@@ -186,7 +188,9 @@ describe('a data directory', () => {
   it('fails to open while its lock cannot be created, and opens afterwards', async () => {
     await mkdir(path, { recursive: true })
     await writeFile(join(path, 'lock.db'), '')
-    await expect(openDataDirectory(path)).rejects.toEqual(rejection('PERMISSION_DENIED', path, 'written or locked: EEXIST'))
+    await expect(openDataDirectory(path)).rejects.toEqual(
+      rejection('PERMISSION_DENIED', path, 'written or locked: EEXIST'),
+    )
     await rm(join(path, 'lock.db'))
     await (await openDataDirectory(path)).release()
   })
@@ -215,7 +219,9 @@ describe('a data directory', () => {
   it('is rejected if its format is newer, with both versions in the error', async () => {
     await mkdir(path, { recursive: true })
     await writeFile(join(path, 'FORMAT'), 'holdfast 3\n')
-    await expect(openDataDirectory(path)).rejects.toEqual(rejection('INVALID_ARGUMENT', path, 'format 3', 'only format 2'))
+    await expect(openDataDirectory(path)).rejects.toEqual(
+      rejection('INVALID_ARGUMENT', path, 'format 3', 'only format 2'),
+    )
   })
 
   it('reports FORMAT as corrupt rather than newer if node.json has the current format, and can repair it', async () => {

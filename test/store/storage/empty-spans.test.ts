@@ -4,7 +4,7 @@ import type { Span } from '../../../src/common/base/descriptor.js'
 import type { Key, StorageId, Version } from '../../../src/common/base/ids.js'
 import { limits } from '../../../src/common/base/limits.js'
 import { contains } from '../../../src/common/base/span.js'
-import { nextKey, EmptySpans, type TrackedScan } from '../../../src/store/storage/state/empty-spans.js'
+import { EmptySpans, nextKey, type TrackedScan } from '../../../src/store/storage/state/empty-spans.js'
 import { times } from '../../support/property.js'
 
 const storage = 1 as StorageId
@@ -68,7 +68,9 @@ test('never hides a visible key from a scan, however writes and scans interleave
         const shown = visible(at, requested)
         const first = reverse ? shown.at(-1) : shown[0]
         const found = first === undefined ? null : reverse ? nextKey(first) : first
-        const skipped = reverse ? { ...requested, start: found ?? requested.start } : { ...requested, end: found ?? requested.end }
+        const skipped = reverse
+          ? { ...requested, start: found ?? requested.start }
+          : { ...requested, end: found ?? requested.end }
         const hasNewer = records
           .slice(0, read ?? records.length)
           .some(({ key, version }) => version > at && contains(skipped, key))

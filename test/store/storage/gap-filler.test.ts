@@ -4,11 +4,11 @@ import { limits } from '../../../src/common/base/limits.js'
 import { silentLogger } from '../../../src/common/base/ports.js'
 import { LAST_VERSION } from '../../../src/common/base/version.js'
 import type { StateRecord } from '../../../src/store/kv/types.js'
-import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
-import { MemoryStateDb } from '../../../src/testing/simulator/world/state-db.js'
 import { keyAt, versionOf } from '../../../src/store/storage/state/keys.js'
 import { openStateStore } from '../../../src/store/storage/state/state-store.js'
 import type { StateSlice } from '../../../src/store/storage/types.js'
+import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
+import { MemoryStateDb } from '../../../src/testing/simulator/world/state-db.js'
 import { StepScheduler } from './step-scheduler.js'
 
 const storage = 3 as StorageId
@@ -38,7 +38,15 @@ function storeWithGap(records: readonly StateRecord[], lost: number) {
     throw new Error(reason)
   }
   const open = () =>
-    openStateStore({ db, limits, newestVersion: newest, clock: steps.clock, onCorruption: () => {}, fatal, logger: silentLogger })
+    openStateStore({
+      db,
+      limits,
+      newestVersion: newest,
+      clock: steps.clock,
+      onCorruption: () => {},
+      fatal,
+      logger: silentLogger,
+    })
   const written = { newestVersion: newest, changeLogs: [range] }
   db.open({ disk: 'test', marker: 0, written })
   const changeLogs = records.map(({ key, version }) => ({

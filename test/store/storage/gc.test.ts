@@ -3,16 +3,16 @@ import { describe, expect, test, vi } from 'vitest'
 import type { Key, RangeId, StorageId, Version } from '../../../src/common/base/ids.js'
 import { type LimitValues, limits } from '../../../src/common/base/limits.js'
 import { silentLogger } from '../../../src/common/base/ports.js'
-import type { StateRecord, StoredValue } from '../../../src/store/kv/types.js'
 import type { Row } from '../../../src/common/protocol/rows.js'
-import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
-import { MemoryStateDb } from '../../../src/testing/simulator/world/state-db.js'
+import type { StateRecord, StoredValue } from '../../../src/store/kv/types.js'
 import { decodeChunk, encodeChunk } from '../../../src/store/storage/codec/chunk.js'
 import { GcThrottle } from '../../../src/store/storage/state/gc-throttle.js'
 import { timestampOfChangeLogKey } from '../../../src/store/storage/state/keys.js'
 import { openStateStore } from '../../../src/store/storage/state/state-store.js'
 import { UnsyncedDeletes } from '../../../src/store/storage/state/unsynced-deletes.js'
 import type { SnapshotPosition, StateBatch, StateChunk, StateStore } from '../../../src/store/storage/types.js'
+import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
+import { MemoryStateDb } from '../../../src/testing/simulator/world/state-db.js'
 import { PROPERTY_MS_MAX, times } from '../../support/property.js'
 import { RANGE } from './state-model.js'
 import { StepScheduler, seededRandom } from './step-scheduler.js'
@@ -66,7 +66,12 @@ class Fixture {
   collect(gcThreshold: number, checkpointVersion = gcThreshold, span: { start: Key; end: Key | null } = ALL): number {
     let deleted = 0
     for (let start: Key | null = span.start; start !== null; ) {
-      const work = { storage, span: { start, end: span.end }, gcThreshold: v(gcThreshold), checkpointVersion: v(checkpointVersion) }
+      const work = {
+        storage,
+        span: { start, end: span.end },
+        gcThreshold: v(gcThreshold),
+        checkpointVersion: v(checkpointVersion),
+      }
       start = this.run<Key | null>((done) =>
         this.store.gc(work, (collected) => {
           deleted += collected.deleted
@@ -202,7 +207,8 @@ describe('MVCC garbage collection', () => {
             else {
               fixture.crash()
               // Replay from the last checkpoint.
-              for (const { key, version, value } of written) if (version > checkpointVersion) fixture.put(key, version, value)
+              for (const { key, version, value } of written)
+                if (version > checkpointVersion) fixture.put(key, version, value)
             }
           }
           fixture.steps.runAll()
@@ -277,7 +283,9 @@ describe('MVCC garbage collection', () => {
     expect([pass(), pass()]).toEqual([true, false])
     const left: number[] = []
     const slice = { range: RANGE, from: v(0), to: v(999) }
-    expect(fixture.run<boolean>((done) => fixture.store.forEachChangeLogRecord(slice, (r) => left.push(r.timestamp), done))).toBe(true)
+    expect(
+      fixture.run<boolean>((done) => fixture.store.forEachChangeLogRecord(slice, (r) => left.push(r.timestamp), done)),
+    ).toBe(true)
     expect(left).toEqual(Array.from({ length: 100 }, (_, i) => 601 + i))
   })
 
@@ -396,8 +404,9 @@ describe('the GC throttle', () => {
     'old versions': ({ store }, done) => {
       const pass = (start: Key | null): void => {
         if (start === null) return done()
-        store.gc({ storage, span: { start, end: null }, gcThreshold: v(ROWS), checkpointVersion: v(ROWS) }, ({ next }) =>
-          pass(next),
+        store.gc(
+          { storage, span: { start, end: null }, gcThreshold: v(ROWS), checkpointVersion: v(ROWS) },
+          ({ next }) => pass(next),
         )
       }
       pass(ALL.start)
@@ -448,11 +457,14 @@ describe('the GC throttle', () => {
     return (1_000 * ROWS) / (endedMs! - beginsMs)
   }
 
-  test.each(Object.keys(jobs))('slows the deletion of %s under light writes, and speeds it up under heavy ones', (job) => {
-    expect(rowsPerSecond(job, { record: 10 })).toBeGreaterThan(15_000)
-    expect(rowsPerSecond(job, { record: 100 })).toBeLessThan(5_500)
-    expect(rowsPerSecond(job, { record: 2_000 })).toBeGreaterThan(4 * 2_000)
-  })
+  test.each(Object.keys(jobs))(
+    'slows the deletion of %s under light writes, and speeds it up under heavy ones',
+    (job) => {
+      expect(rowsPerSecond(job, { record: 10 })).toBeGreaterThan(15_000)
+      expect(rowsPerSecond(job, { record: 100 })).toBeLessThan(5_500)
+      expect(rowsPerSecond(job, { record: 2_000 })).toBeGreaterThan(4 * 2_000)
+    },
+  )
 
   test('keeps up with commands that write only their outcome, and with snapshots', () => {
     expect(rowsPerSecond('a change log', { record: 50, outcome: 6_000 })).toBeGreaterThan(6_000)
@@ -568,7 +580,10 @@ describe('a snapshot', () => {
     const records = fixture.run((done) => fixture.store.readChangeLog(slice, done))
     expect((records as { timestamp: number }[]).map(({ timestamp }) => timestamp)).toEqual([3, 4, 5, 6])
     fixture.run((done) => fixture.store.gcChangeLog({ range: RANGE, upTo: v(9), canDelete }, done))
-    const changeLogs = (records as StateChunk['changeLogs'][number]['record'][]).map((record) => ({ range: RANGE, record }))
+    const changeLogs = (records as StateChunk['changeLogs'][number]['record'][]).map((record) => ({
+      range: RANGE,
+      record,
+    }))
     const chunk = decodeChunk(encodeChunk({ records: [], changeLogs }))
     expect(chunk.changeLogs).toEqual(changeLogs)
     fixture.run<null>((done) => fixture.store.ingest(batchFor(storage, chunk), () => done(null)))
@@ -601,7 +616,10 @@ describe('a snapshot', () => {
     for (const version of [1, 3, 4, 9]) fixture.put('a', version, 'x')
     fixture.steps.runAll()
     const range = vi.spyOn(fixture.db, 'range')
-    const changeLogs = [2, 4, 6].map((at) => ({ range: RANGE, record: { timestamp: v(at), outcomes: [], changes: [] } }))
+    const changeLogs = [2, 4, 6].map((at) => ({
+      range: RANGE,
+      record: { timestamp: v(at), outcomes: [], changes: [] },
+    }))
     const replaces = { range: RANGE, from: v(1), to: v(6) }
     fixture.run<null>((done) => fixture.store.ingest({ records: [], changeLogs, replaces }, () => done(null)))
     expect(range.mock.calls.map(([{ lt }]) => timestampOfChangeLogKey(lt))).toEqual([6])

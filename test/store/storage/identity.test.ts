@@ -1,13 +1,21 @@
 import { describe, expect, it } from 'vitest'
-import type { IncarnationId, ClusterId, Generation, Key, NodeId, RangeId, ReplicaId } from '../../../src/common/base/ids.js'
+import type {
+  ClusterId,
+  Generation,
+  IncarnationId,
+  Key,
+  NodeId,
+  RangeId,
+  ReplicaId,
+} from '../../../src/common/base/ids.js'
 import {
   incarnationHistoryOf,
   type NodeIdentity,
   newIdentity,
   nextIncarnationCounter,
   readIdentity,
-  withRejoin,
   withIncarnation,
+  withRejoin,
   writeIdentity,
 } from '../../../src/store/storage/identity.js'
 import { memoryFiles } from './wal/support.js'
@@ -62,13 +70,21 @@ describe('the identity of a node', () => {
     files.crash()
     const found = (await readIdentity(files))!
     expect(found.incarnations.map(({ counter }) => counter)).toEqual([1, 2, 3])
-    expect(incarnationHistoryOf(found)).toEqual({ incarnations: [7, 3, Number.MAX_SAFE_INTEGER], batches: [1, 11, 21], rejoins: [] })
+    expect(incarnationHistoryOf(found)).toEqual({
+      incarnations: [7, 3, Number.MAX_SAFE_INTEGER],
+      batches: [1, 11, 21],
+      rejoins: [],
+    })
     expect([nextIncarnationCounter(found), found.hasWal]).toEqual([4, true])
   })
 
   it('keeps its ids but drops its bootstrap ranges after a rejoin', () => {
     const rejoined = { ...member, token: 'new', hasWal: false, bootstrap: { ...member.bootstrap, ranges: [] } }
-    expect(withRejoin(fresh, { token: 'new', mark: 6 as IncarnationId })).toEqual({ ...fresh, token: 'new', rejoins: [6] })
+    expect(withRejoin(fresh, { token: 'new', mark: 6 as IncarnationId })).toEqual({
+      ...fresh,
+      token: 'new',
+      rejoins: [6],
+    })
     expect(withRejoin(member, { token: 'new', mark: 6 as IncarnationId })).toEqual({ ...rejoined, rejoins: [5, 6] })
   })
 
@@ -94,6 +110,8 @@ describe('the identity of a node', () => {
   it('is rejected if its format is newer, with both versions in the error', async () => {
     const files = memoryFiles()
     await files.replace('node.json', new Uint8Array(Buffer.from('{ "format": 3 }')))
-    await expect(readIdentity(files)).rejects.toThrow('it has format 3, but this version of Holdfast reads only format 2')
+    await expect(readIdentity(files)).rejects.toThrow(
+      'it has format 3, but this version of Holdfast reads only format 2',
+    )
   })
 })

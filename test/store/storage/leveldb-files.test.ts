@@ -10,7 +10,7 @@ import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
 import type { Key, NodeId, RangeId, StorageId, Version } from '../../../src/common/base/ids.js'
 import { LAST_VERSION } from '../../../src/common/base/version.js'
 import { crc32c } from '../../../src/store/storage/leveldb/crc32c.js'
-import { openLevel, MEMTABLE_BYTES, memtableBytesOf } from '../../../src/store/storage/leveldb/database.js'
+import { MEMTABLE_BYTES, memtableBytesOf, openLevel } from '../../../src/store/storage/leveldb/database.js'
 import { ManifestTail, readManifest } from '../../../src/store/storage/leveldb/manifest.js'
 import { openStateDb } from '../../../src/store/storage/leveldb/open.js'
 import { markerKey } from '../../../src/store/storage/leveldb/reserved-keys.js'
@@ -42,7 +42,10 @@ interface Options {
   readonly directoryToken?: string
 }
 
-function openDb(at = directory, { marker = 0, verifyAll = true, directoryToken = TOKEN }: Options = {}): Promise<OpenedStateDb> {
+function openDb(
+  at = directory,
+  { marker = 0, verifyAll = true, directoryToken = TOKEN }: Options = {},
+): Promise<OpenedStateDb> {
   const options = { directoryToken, marker, verifyAll, nextStorage: 4 as StorageId, memtableBytes: 64 * 1024 }
   return openStateDb(at, { ...options, ...EXTENT })
 }
@@ -146,7 +149,10 @@ describe('the files of a state database', () => {
     await db.close()
   })
 
-  async function openCorrupted(name: string, corrupt: (bytes: Buffer) => Buffer): Promise<{ health: string; missing: number }> {
+  async function openCorrupted(
+    name: string,
+    corrupt: (bytes: Buffer) => Buffer,
+  ): Promise<{ health: string; missing: number }> {
     const copy = join(root, 'copy')
     await cp(directory, copy, { recursive: true })
     const bytes = await readFile(join(copy, name))
@@ -349,29 +355,26 @@ describe('the files of a state database', () => {
     expect(await countMissing(found, expected)).toBeLessThan((4 * 4096) / VALUE_BYTES)
   })
 
-  test.each(['MANIFEST-', '.log'])(
-    'an unreadable %s file loses the database, but the node can start',
-    async (name) => {
-      const { readFile: read } = promises
-      const { createReadStream: stream } = fs
-      const error = Object.assign(new Error('i/o error'), { code: 'EIO' })
-      // Files that are created again can be read.
-      const isBad = (path: unknown) => String(path).includes(name) && !existsSync(`${directory}.lost`)
-      vi.spyOn(promises, 'readFile').mockImplementation((path, ...options) =>
-        isBad(path) ? Promise.reject(error) : read(path, ...options),
-      )
-      vi.spyOn(fs, 'createReadStream').mockImplementation((path, options) =>
-        isBad(path) ? stream(path).destroy(error) : stream(path, options),
-      )
-      syncBuiltinESMExports()
-      const { db, health } = await openDb(directory, { marker })
-      vi.restoreAllMocks()
-      syncBuiltinESMExports()
-      expect(health).toMatchObject({ kind: 'lost', reason: expect.stringMatching(/cannot be read$/) })
-      expect(readdirSync(`${directory}.lost`)).toContain('CURRENT')
-      await db.close()
-    },
-  )
+  test.each(['MANIFEST-', '.log'])('an unreadable %s file loses the database, but the node can start', async (name) => {
+    const { readFile: read } = promises
+    const { createReadStream: stream } = fs
+    const error = Object.assign(new Error('i/o error'), { code: 'EIO' })
+    // Files that are created again can be read.
+    const isBad = (path: unknown) => String(path).includes(name) && !existsSync(`${directory}.lost`)
+    vi.spyOn(promises, 'readFile').mockImplementation((path, ...options) =>
+      isBad(path) ? Promise.reject(error) : read(path, ...options),
+    )
+    vi.spyOn(fs, 'createReadStream').mockImplementation((path, options) =>
+      isBad(path) ? stream(path).destroy(error) : stream(path, options),
+    )
+    syncBuiltinESMExports()
+    const { db, health } = await openDb(directory, { marker })
+    vi.restoreAllMocks()
+    syncBuiltinESMExports()
+    expect(health).toMatchObject({ kind: 'lost', reason: expect.stringMatching(/cannot be read$/) })
+    expect(readdirSync(`${directory}.lost`)).toContain('CURRENT')
+    await db.close()
+  })
 
   test('the database is busy while it reopens, so that no delete begins', async () => {
     const { db } = await openDb(directory, { marker })
@@ -418,7 +421,13 @@ describe('the files of a state database', () => {
     const at = join(root, 'new', 'state')
     const syncer = { syncData: realSyncer.syncData, syncDirectory }
     await mkdir(join(root, 'new'))
-    const { db } = await openStateDb(at, { directoryToken: TOKEN, marker: 0, verifyAll: false, nextStorage: 1 as StorageId, syncer })
+    const { db } = await openStateDb(at, {
+      directoryToken: TOKEN,
+      marker: 0,
+      verifyAll: false,
+      nextStorage: 1 as StorageId,
+      syncer,
+    })
     expect(syncedPaths[0]).toBe(join(root, 'new'))
     await db.close()
   })
@@ -446,7 +455,9 @@ describe('the files of a state database', () => {
     expect(reported).toEqual([victim!.number])
     const all = { gte: new Uint8Array(), lt: Uint8Array.of(0xff) }
     expect(await new Promise((resolve) => db.findCorruptTable(all, resolve))).toBe(true)
-    const corruption = await new Promise<StateCorruption | null>((resolve) => db.reopen(EXTENT, (_, lost) => resolve(lost)))
+    const corruption = await new Promise<StateCorruption | null>((resolve) =>
+      db.reopen(EXTENT, (_, lost) => resolve(lost)),
+    )
     expect(corruption?.storages).toContain(victim!.smallest[3])
     const missing = await countMissing({ db, health: { kind: 'corrupt', corruption: corruption! } }, expected)
     expect(missing).toBeGreaterThan(0)
@@ -482,13 +493,26 @@ describe('the scrub of a table of 4 MiB', () => {
   test('pauses for longer on an overloaded node', async () => {
     const sleep = vi.fn(async () => {})
     const manifest = new ManifestTail(directory)
-    await new Scrub({ directory, manifest, verifiedTables: [], onCorruptTable: () => {}, backoff: { pauseMs: 700 }, sleep }).tick()
+    await new Scrub({
+      directory,
+      manifest,
+      verifiedTables: [],
+      onCorruptTable: () => {},
+      backoff: { pauseMs: 700 },
+      sleep,
+    }).tick()
     expect(sleep).toHaveBeenCalledWith(700)
   })
 
   test('stops pausing once it is told to stop', async () => {
     const sleep = vi.fn((): Promise<void> => scrub.stop())
-    const scrub = new Scrub({ directory, manifest: new ManifestTail(directory), verifiedTables: [], onCorruptTable: () => {}, sleep })
+    const scrub = new Scrub({
+      directory,
+      manifest: new ManifestTail(directory),
+      verifiedTables: [],
+      onCorruptTable: () => {},
+      sleep,
+    })
     await scrub.tick()
     expect(sleep).toHaveBeenCalledOnce()
   })
@@ -503,7 +527,12 @@ test.each([1, 4, 1_000])('five consecutive nodes from id %i have different memta
 
 describe("LevelDB's log files", () => {
   async function opening(rows: number): Promise<{ db: StateDb; path: string; marker: number }> {
-    const { db } = await openStateDb(directory, { directoryToken: TOKEN, marker: 0, verifyAll: false, nextStorage: 4 as StorageId })
+    const { db } = await openStateDb(directory, {
+      directoryToken: TOKEN,
+      marker: 0,
+      verifyAll: false,
+      nextStorage: 4 as StorageId,
+    })
     let marker = 0
     for (let i = 0; i < rows; i++) {
       await writeRows(db, [put(1 as StorageId, i)])

@@ -2,9 +2,9 @@ import { appendFile, cp, mkdtemp, readFile, rm, truncate, writeFile } from 'node
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest'
-import { openLevel, MEMTABLE_BYTES } from '../../../src/store/storage/leveldb/database.js'
+import { MEMTABLE_BYTES, openLevel } from '../../../src/store/storage/leveldb/database.js'
 import { BLOCK_BYTES, writeLogFile } from '../../../src/store/storage/leveldb/log-format.js'
-import { ManifestTail, CHUNK_BYTES, readManifest, Tag } from '../../../src/store/storage/leveldb/manifest.js'
+import { CHUNK_BYTES, ManifestTail, readManifest, Tag } from '../../../src/store/storage/leveldb/manifest.js'
 import { repairLogs } from '../../../src/store/storage/leveldb/repair-logs.js'
 import { Scrub } from '../../../src/store/storage/leveldb/scrub.js'
 

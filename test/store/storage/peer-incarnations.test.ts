@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import type { IncarnationId, NodeId } from '../../../src/common/base/ids.js'
 import { type Logger, silentLogger } from '../../../src/common/base/ports.js'
-import { PeerIncarnations, type PeerClaim } from '../../../src/store/storage/peer-incarnations.js'
 import type { Files } from '../../../src/store/storage/files.js'
+import { type PeerClaim, PeerIncarnations } from '../../../src/store/storage/peer-incarnations.js'
 import { rejoinMark } from '../../../src/store/storage/rejoin-mark.js'
 import { FakeClock } from '../../client/fake-clock.js'
 import { eventually } from '../../support/eventually.js'
@@ -28,7 +28,10 @@ const NODE = 2 as NodeId
 const INCARNATION = 8 as IncarnationId
 /** The error for a stale copy whose WAL ends before the position that the node had reported. */
 const rolledBack = { code: 'PERMISSION_DENIED', message: expect.stringContaining('with a WAL that reached batch') }
-const rejected = { code: 'PERMISSION_DENIED', message: expect.stringContaining('node 2 was seen here in an incarnation that') }
+const rejected = {
+  code: 'PERMISSION_DENIED',
+  message: expect.stringContaining('node 2 was seen here in an incarnation that'),
+}
 
 describe('PeerIncarnations', () => {
   it('accepts a history that contains the last known incarnation, even after unseen restarts', async () => {
@@ -186,29 +189,33 @@ describe('PeerIncarnations', () => {
       ...claim([1, 2, 9], rejoins),
       rival: rival as IncarnationId | null,
     })
-    const sendFrame = (peers: PeerIncarnations) => peers.onFrame({ node: NODE, incarnation: 2 as IncarnationId, batch: 20 })
+    const sendFrame = (peers: PeerIncarnations) =>
+      peers.onFrame({ node: NODE, incarnation: 2 as IncarnationId, batch: 20 })
 
     it.each([
       ['has its incarnation in its history', [2], []],
       ['rejoined', [], [100]],
-    ])('keeps the connected process while it sends frames, even if the other one %s', async (_, incarnations, rejoins) => {
-      const clock = new FakeClock()
-      const peers = await openPeers(memoryFiles(), silentLogger, clock)
-      await peers.admit(claim([1, 2]))
-      sendFrame(peers)
-      const other = { ...claim([1, ...incarnations, 9], rejoins), rival: 2 as IncarnationId }
-      await expect(peers.admit(other)).rejects.toMatchObject({ code: 'UNAVAILABLE' })
-      for (let ms = 0; ms < 10_500; ms += 250) {
-        clock.advance(250)
+    ])(
+      'keeps the connected process while it sends frames, even if the other one %s',
+      async (_, incarnations, rejoins) => {
+        const clock = new FakeClock()
+        const peers = await openPeers(memoryFiles(), silentLogger, clock)
+        await peers.admit(claim([1, 2]))
         sendFrame(peers)
-      }
-      await expect(peers.admit(other)).rejects.toMatchObject({
-        code: 'PERMISSION_DENIED',
-        message: expect.stringContaining('node 2 already runs in another process'),
-      })
-      // The first process was not replaced.
-      await peers.admit(claim([1, 2]))
-    })
+        const other = { ...claim([1, ...incarnations, 9], rejoins), rival: 2 as IncarnationId }
+        await expect(peers.admit(other)).rejects.toMatchObject({ code: 'UNAVAILABLE' })
+        for (let ms = 0; ms < 10_500; ms += 250) {
+          clock.advance(250)
+          sendFrame(peers)
+        }
+        await expect(peers.admit(other)).rejects.toMatchObject({
+          code: 'PERMISSION_DENIED',
+          message: expect.stringContaining('node 2 already runs in another process'),
+        })
+        // The first process was not replaced.
+        await peers.admit(claim([1, 2]))
+      },
+    )
 
     it('replaces the connected process once it falls silent', async () => {
       const clock = new FakeClock()

@@ -2,8 +2,8 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { churn } from './churn.js'
 import { isFullVolume } from '../../support/volume.js'
+import { churn } from './churn.js'
 
 const BATCHES = isFullVolume ? 100_000 : 10_000
 

@@ -7,13 +7,13 @@ import { ClassicLevel } from 'classic-level'
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
 import type { Key, RangeId, StorageId, Version } from '../../../src/common/base/ids.js'
 import { LAST_VERSION } from '../../../src/common/base/version.js'
-import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
-import { MemoryStateDb } from '../../../src/testing/simulator/world/state-db.js'
 import { openStateDb } from '../../../src/store/storage/leveldb/open.js'
 import { encodeBatch } from '../../../src/store/storage/state/encode-batch.js'
-import { estimateSplit } from '../../../src/store/storage/state/split-key.js'
 import { changeLogKey } from '../../../src/store/storage/state/keys.js'
+import { estimateSplit } from '../../../src/store/storage/state/split-key.js'
 import type { DbRow, SplitEstimate, StateDb } from '../../../src/store/storage/types.js'
+import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
+import { MemoryStateDb } from '../../../src/testing/simulator/world/state-db.js'
 import { StepScheduler, seededRandom } from './step-scheduler.js'
 
 const put = (key: string, value = key): DbRow => ({
@@ -65,7 +65,9 @@ beforeEach(async () => {
 afterEach(() => rm(directory, { recursive: true, force: true }))
 
 async function openLevelDb(path: string): Promise<StateDb> {
-  return (await openStateDb(path, { directoryToken: 'test', marker: 0, verifyAll: false, nextStorage: 100 as StorageId })).db
+  return (
+    await openStateDb(path, { directoryToken: 'test', marker: 0, verifyAll: false, nextStorage: 100 as StorageId })
+  ).db
 }
 
 const memory = new Map<string, MemoryStateDb>()
@@ -297,7 +299,8 @@ describe('power loss in the simulated database', () => {
       db.crash()
       expect(db[corrupt](new SeededRandom(1))).toBe(true)
       const health = db.open({ disk: 'd', marker: 1, written: EXTENT })
-      if (corrupt === 'hide') expect(health).toMatchObject({ kind: 'corrupt', corruption: { storages: [7], changeLogs: [] } })
+      if (corrupt === 'hide')
+        expect(health).toMatchObject({ kind: 'corrupt', corruption: { storages: [7], changeLogs: [] } })
       else expect(health).toEqual({ kind: 'intact' })
       expect(db.hasCorruption).toBe(corrupt === 'corrupt')
     }

@@ -3,10 +3,10 @@ import { expect, test } from 'vitest'
 import type { Key, RangeId, StorageId, Version } from '../../../src/common/base/ids.js'
 import { CorruptionError } from '../../../src/common/protocol/log/errors.js'
 import {
+  changeLogKey,
   decodeRecordKey,
   endOfKey,
   endOfStorage,
-  changeLogKey,
   recordKey,
   startOfKey,
 } from '../../../src/store/storage/state/keys.js'

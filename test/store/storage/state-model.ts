@@ -1,6 +1,6 @@
 import type { Key, RangeId, StorageId, Version } from '../../../src/common/base/ids.js'
-import type { ChangeLogRecord, StateRecord, StoredValue } from '../../../src/store/kv/types.js'
 import type { Row } from '../../../src/common/protocol/rows.js'
+import type { ChangeLogRecord, StateRecord, StoredValue } from '../../../src/store/kv/types.js'
 import type { ScanPageRequest } from '../../../src/store/storage/state/page-scan.js'
 import type { StateBatch } from '../../../src/store/storage/types.js'
 
@@ -26,7 +26,10 @@ export class StateModel {
   }
 
   /** Considers only the first `count` batches. */
-  latest({ storage, key, upTo }: { storage: StorageId; key: string; upTo: Version }, count: number): StoredValue | null {
+  latest(
+    { storage, key, upTo }: { storage: StorageId; key: string; upTo: Version },
+    count: number,
+  ): StoredValue | null {
     let newest: StateRecord | null = null
     for (const { batch } of this.batches.slice(0, count)) {
       for (const one of batch.records) {

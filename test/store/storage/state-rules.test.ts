@@ -8,15 +8,23 @@ import type { Key, RangeId, StorageId, Version } from '../../../src/common/base/
 import { limits } from '../../../src/common/base/limits.js'
 import { silentLogger } from '../../../src/common/base/ports.js'
 import { LAST_VERSION } from '../../../src/common/base/version.js'
-import type { StoredValue } from '../../../src/store/kv/types.js'
 import type { Row } from '../../../src/common/protocol/rows.js'
-import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
-import { MemoryStateDb } from '../../../src/testing/simulator/world/state-db.js'
+import type { StoredValue } from '../../../src/store/kv/types.js'
 import { openStateDb } from '../../../src/store/storage/leveldb/open.js'
 import { changeLogKey, startOfStorage } from '../../../src/store/storage/state/keys.js'
-import { WriteBuffer } from '../../../src/store/storage/state/write-buffer.js'
 import { openStateStore, type StateStoreOptions } from '../../../src/store/storage/state/state-store.js'
-import type { DbRow, StateGap, ScrubStatus, StateBatch, StateCorruption, StateDb, StateStore } from '../../../src/store/storage/types.js'
+import { WriteBuffer } from '../../../src/store/storage/state/write-buffer.js'
+import type {
+  DbRow,
+  ScrubStatus,
+  StateBatch,
+  StateCorruption,
+  StateDb,
+  StateGap,
+  StateStore,
+} from '../../../src/store/storage/types.js'
+import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
+import { MemoryStateDb } from '../../../src/testing/simulator/world/state-db.js'
 import { RANGE } from './state-model.js'
 import { StepScheduler, seededRandom } from './step-scheduler.js'
 
@@ -151,7 +159,10 @@ beforeEach(() => {
 
 function openWith(
   db: StateDb,
-  { cacheBytes = 0, onCorruption = () => {} }: Partial<Pick<StateStoreOptions, 'onCorruption'>> & { cacheBytes?: number } = {},
+  {
+    cacheBytes = 0,
+    onCorruption = () => {},
+  }: Partial<Pick<StateStoreOptions, 'onCorruption'>> & { cacheBytes?: number } = {},
 ): StateStore {
   return openStateStore({
     clock: steps.clock,
@@ -423,15 +434,18 @@ describe('the state store', () => {
     }
   })
 
-  test.each([true, false])('reports a missing record as corruption only if it should have been retained (%s)', (isRetained) => {
-    const reported: StateCorruption[] = []
-    const answered: unknown[] = []
-    store = openWith(db, { onCorruption: (found) => reported.push(found) })
-    const name = { storage, key: 'a' as Key, version: 1 as Version }
-    store.readRecordsById([name], { bytesMax: 999, isRetained: () => isRetained }, (found) => answered.push(found))
-    steps.runAll()
-    expect([answered, reported.length]).toEqual(isRetained ? [[null], 1] : [[[]], 0])
-  })
+  test.each([true, false])(
+    'reports a missing record as corruption only if it should have been retained (%s)',
+    (isRetained) => {
+      const reported: StateCorruption[] = []
+      const answered: unknown[] = []
+      store = openWith(db, { onCorruption: (found) => reported.push(found) })
+      const name = { storage, key: 'a' as Key, version: 1 as Version }
+      store.readRecordsById([name], { bytesMax: 999, isRetained: () => isRetained }, (found) => answered.push(found))
+      steps.runAll()
+      expect([answered, reported.length]).toEqual(isRetained ? [[null], 1] : [[[]], 0])
+    },
+  )
 
   test.each([
     ['the value', (put: DbRow): DbRow => ({ ...put, value: flipped(put.value, put.value.length - 5) })],
@@ -493,7 +507,8 @@ describe('the state store', () => {
     for (const [at, key] of ['a', 'b', 'c'].entries()) store.write(batchOf(key, at + 1, key), 0)
     steps.runAll()
     const bad = new Set<string>()
-    db.corruptRow = (put) => (bad.has(String.fromCharCode(put.key[4]!)) ? { ...put, value: flipped(put.value, 5) } : put)
+    db.corruptRow = (put) =>
+      bad.has(String.fromCharCode(put.key[4]!)) ? { ...put, value: flipped(put.value, 5) } : put
     const lookups = ['a', 'b', 'c'].map((key) => ({ storage, key, upTo: 9 as Version }))
     const fetched = (): string => {
       let summary = ''

@@ -1,7 +1,7 @@
 import { limits } from '../../base/limits.js'
-import { Writer } from './writer.js'
 import { Reader } from './reader.js'
 import type { MessageCodec } from './runtime.js'
+import { Writer } from './writer.js'
 
 /** All encoders share this writer. They are synchronous, so they never overlap. */
 const scratch = new Writer()

@@ -212,7 +212,8 @@ export class Reader {
 
   #bigVarint(start: number): bigint {
     let value = 0n
-    for (let i = 0; start + i < this.#offset; i++) value |= BigInt((this.#buffer[start + i] ?? 0) & 0x7f) << BigInt(7 * i)
+    for (let i = 0; start + i < this.#offset; i++)
+      value |= BigInt((this.#buffer[start + i] ?? 0) & 0x7f) << BigInt(7 * i)
     return BigInt.asUintN(64, value)
   }
 

@@ -66,7 +66,9 @@ export function clusterId(value: string, field: string): ids.ClusterId {
 }
 
 export function address(value: string, field: string): string {
-  return value.length <= ADDRESS_CHARACTERS_MAX && /^\S+:\d{1,5}$/.test(value) ? value : reject(field, value, 'host:port')
+  return value.length <= ADDRESS_CHARACTERS_MAX && /^\S+:\d{1,5}$/.test(value)
+    ? value
+    : reject(field, value, 'host:port')
 }
 
 export function nodeToken(value: string, field: string): string {
@@ -128,7 +130,9 @@ export function history<Message extends { incarnations: unknown[]; batches: unkn
   return reject('the number of IncarnationHistory.batches', batches.length, `${incarnations.length}`)
 }
 
-export function fetchedEntry<Message extends { index: number; entry: { index: number } | null }>(message: Message): Message {
+export function fetchedEntry<Message extends { index: number; entry: { index: number } | null }>(
+  message: Message,
+): Message {
   if (message.entry === null || message.entry.index === message.index) return message
   return reject('FetchedEntry.entry.index', message.entry.index, `${message.index}`)
 }

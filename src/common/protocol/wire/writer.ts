@@ -96,7 +96,12 @@ export class Writer {
   }
 
   /** Writes a nested message. `expected` is as in `open`. */
-  message<Message>(tag: number, codec: { write(writer: Writer, message: Message): void }, message: NoInfer<Message>, expected = 0): void {
+  message<Message>(
+    tag: number,
+    codec: { write(writer: Writer, message: Message): void },
+    message: NoInfer<Message>,
+    expected = 0,
+  ): void {
     this.open(tag, expected)
     codec.write(this, message)
     this.close()
@@ -137,7 +142,8 @@ export class Writer {
     this.#buffer.copy(taken, 0, 0, end)
     this.#buffer.copyWithin(0, end, this.#offset)
     this.#offset -= end
-    if (this.#offset === 0 && this.#buffer.length > RETAINED_CAPACITY_MAX) this.#buffer = Buffer.allocUnsafeSlow(64 * 1024)
+    if (this.#offset === 0 && this.#buffer.length > RETAINED_CAPACITY_MAX)
+      this.#buffer = Buffer.allocUnsafeSlow(64 * 1024)
     return taken
   }
 

@@ -2,7 +2,14 @@ import type { Span } from '../../base/descriptor.js'
 import type { Generation, NodeId, RangeId, ReplicaId } from '../../base/ids.js'
 import { NO_VERSION } from '../../base/ids.js'
 import { DATA_SPAN, META_SPAN } from '../../base/keyspace.js'
-import type { IdCounters, PossibleLoss, NodeInventory, RecoveryStep, ReplicaInventory, ReplicaRef } from '../../base/recovery.js'
+import type {
+  IdCounters,
+  NodeInventory,
+  PossibleLoss,
+  RecoveryStep,
+  ReplicaInventory,
+  ReplicaRef,
+} from '../../base/recovery.js'
 import { compareEnds, overlaps } from '../../base/span.js'
 import { type RangeExtent, RangeMap } from '../range-map.js'
 import { canElect, compareLogPositions } from './quorum.js'
@@ -73,7 +80,9 @@ export function planRecovery(inventories: readonly NodeInventory[]): RecoveryPas
     return parent !== undefined
   }
   const stuck = ranges.filter((replicas) => !viable.has(replicas))
-  const recoverable = new Set(stuck.filter(([each]) => !mustWait(each!.descriptor.span, each!.descriptor.generation)).flat())
+  const recoverable = new Set(
+    stuck.filter(([each]) => !mustWait(each!.descriptor.span, each!.descriptor.generation)).flat(),
+  )
   const claims = stuck
     .flat()
     .sort(newestFirst)
@@ -83,7 +92,9 @@ export function planRecovery(inventories: readonly NodeInventory[]): RecoveryPas
 
   const losses = [...claims.flatMap(lossesOf), ...gaps.map((span) => ({ span, after: NO_VERSION, source: null }))]
   const first = Math.min(...inventories.map(({ node }) => node)) as NodeId
-  const empty = gaps.map((span): NodeStep => ({ node: first, step: { kind: 'forceQuorum', source: null, spans: [span] } }))
+  const empty = gaps.map(
+    (span): NodeStep => ({ node: first, step: { kind: 'forceQuorum', source: null, spans: [span] } }),
+  )
   return {
     losses: losses.sort((a, b) => compareEnds(a.span.start, b.span.start)),
     steps: losses.length === 0 ? [] : nextSteps(claims, empty),
@@ -107,7 +118,9 @@ function nextSteps(claims: readonly Claim[], empty: readonly NodeStep[]): readon
     return { node: source.node, step: { kind, source: toReplicaRef(source) } }
   }
   const intact = claims.filter(({ source }) => source.state === 'intact')
-  const longest = firstOfEachRange(intact.toSorted((a, b) => compareLogPositions(b.source.replayLimit, a.source.replayLimit)))
+  const longest = firstOfEachRange(
+    intact.toSorted((a, b) => compareLogPositions(b.source.replayLimit, a.source.replayLimit)),
+  )
   const replays = longest.filter(({ source }) => source.applied < source.replayLimit.index)
   if (replays.length > 0) return replays.map((claim) => stepFor('replay', claim))
 

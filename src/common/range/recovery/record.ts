@@ -1,6 +1,12 @@
 import type { NodeId, Version } from '../../base/ids.js'
 import { META_SPAN } from '../../base/keyspace.js'
-import { knownLostNodes, type PossibleLoss, type NodeInventory, type RecoveryRecord, RESERVED_ID_MARKER } from '../../base/recovery.js'
+import {
+  knownLostNodes,
+  type NodeInventory,
+  type PossibleLoss,
+  RESERVED_ID_MARKER,
+  type RecoveryRecord,
+} from '../../base/recovery.js'
 import { overlaps } from '../../base/span.js'
 
 /** Limits the size of a recovery record, which must fit into one peer message. */

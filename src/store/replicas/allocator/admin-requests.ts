@@ -1,11 +1,16 @@
 import { NO_VERSION, type NodeId } from '../../../common/base/ids.js'
 import { PROBLEMS_MAX } from '../../../common/base/placement.js'
-import type { ClusterSettings } from '../../kv/meta.js'
 import type { NodePlacement, PlacementOperation } from '../../../common/protocol/placement.js'
 import type { ConfigureRequest, PlacementRequest, Reply, ReplyError } from '../../../common/protocol/requests.js'
-import { planPlacement, previewOperations } from '../../placement/plan.js'
+import type { ClusterSettings } from '../../kv/meta.js'
+import {
+  type AllocatorOperation,
+  type ClusterView,
+  isBeingRemoved,
+  type NodeView,
+} from '../../placement/cluster-view.js'
 import { explainPlacement, findPlacementProblems, whyCannotVacate } from '../../placement/explain.js'
-import { isBeingRemoved, type NodeView, type AllocatorOperation, type ClusterView } from '../../placement/cluster-view.js'
+import { planPlacement, previewOperations } from '../../placement/plan.js'
 import { errorReply, failure, outcomeReply, type ProposalResult } from '../replies.js'
 import type { Allocator } from './allocator.js'
 
@@ -17,7 +22,10 @@ export function placementReply(allocator: Allocator, self: NodeId, request: Plac
   if (request.explain !== null && explained === undefined) {
     return errorReply(
       id,
-      failure('INVALID_ARGUMENT', `the allocator does not know range ${request.explain}. List the ranges with \`holdfast range list\``),
+      failure(
+        'INVALID_ARGUMENT',
+        `the allocator does not know range ${request.explain}. List the ranges with \`holdfast range list\``,
+      ),
     )
   }
   const { memberships: _, localities: __, ...settings } = allocator.settings
@@ -43,7 +51,10 @@ function operationRow({ range, kind, from, to, bytes, rule, reason }: AllocatorO
   return { range, kind, from, to, bytes, rule, reason }
 }
 
-function nodeRow({ node: id, health, membership, locality, busyPercent }: NodeView, { ranges }: ClusterView): NodePlacement {
+function nodeRow(
+  { node: id, health, membership, locality, busyPercent }: NodeView,
+  { ranges }: ClusterView,
+): NodePlacement {
   const hosted = ranges.filter(({ voters }) => voters.includes(id))
   const led = hosted.filter(({ leader }) => leader === id)
   const bytes = hosted.reduce((sum, each) => sum + (each.bytes ?? 0), 0)
@@ -65,9 +76,13 @@ export function configuredReply(id: number, result: ProposalResult): Reply {
   return isDone ? { kind: 'configured', id, version: NO_VERSION } : outcomeReply(id, result, () => [])
 }
 
-function applyChange(settings: ClusterSettings, { replicas, deadAfterMs, paused, node }: ConfigureRequest): ClusterSettings {
+function applyChange(
+  settings: ClusterSettings,
+  { replicas, deadAfterMs, paused, node }: ConfigureRequest,
+): ClusterSettings {
   const { memberships } = settings
-  const keepsMembership = node === null || (node.membership === 'decommissioning' && memberships[node.id] === 'decommissioned')
+  const keepsMembership =
+    node === null || (node.membership === 'decommissioning' && memberships[node.id] === 'decommissioned')
   return {
     ...settings,
     replicas: replicas ?? settings.replicas,
@@ -80,7 +95,10 @@ function applyChange(settings: ClusterSettings, { replicas, deadAfterMs, paused,
 function validateChange(view: ClusterView, { replicas, node: change }: ConfigureRequest): ReplyError | null {
   const members = view.nodes.filter((each) => !isBeingRemoved(each)).map(({ node }) => node)
   if (replicas !== null && replicas > members.length) {
-    return failure('PERMISSION_DENIED', `${replicas} replicas require ${replicas} nodes, but the cluster has ${members.length}. Add nodes first`)
+    return failure(
+      'PERMISSION_DENIED',
+      `${replicas} replicas require ${replicas} nodes, but the cluster has ${members.length}. Add nodes first`,
+    )
   }
   if (change === null) return null
   const { id, membership } = change
@@ -89,10 +107,18 @@ function validateChange(view: ClusterView, { replicas, node: change }: Configure
     return failure('INVALID_ARGUMENT', `there is no node ${id}; expected one of ${members.join(', ')}`)
   if (membership === 'active' || membership === 'decommissioned' || membership === node.membership) return null
   if (isBeingRemoved(node)) {
-    return membership === 'decommissioning' ? null : failure('PERMISSION_DENIED', `node ${id} is ${node.membership}. Run \`holdfast node decommission ${id} --cancel\` first`)
+    return membership === 'decommissioning'
+      ? null
+      : failure(
+          'PERMISSION_DENIED',
+          `node ${id} is ${node.membership}. Run \`holdfast node decommission ${id} --cancel\` first`,
+        )
   }
   const reason = whyCannotVacate(view, node.node, membership)
   return reason === null
     ? null
-    : failure('PERMISSION_DENIED', `cannot ${membership === 'decommissioning' ? 'decommission' : 'drain'} node ${id}: ${reason}`)
+    : failure(
+        'PERMISSION_DENIED',
+        `cannot ${membership === 'decommissioning' ? 'decommission' : 'drain'} node ${id}: ${reason}`,
+      )
 }

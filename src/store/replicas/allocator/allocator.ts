@@ -3,17 +3,23 @@ import { META_RANGE, NO_VERSION, type NodeId, type RangeId, type Term } from '..
 import type { Limits } from '../../../common/base/limits.js'
 import { DEAD_AFTER_MS } from '../../../common/base/placement.js'
 import type { Logger } from '../../../common/base/ports.js'
-import { encodeSettings, SETTINGS_KEY, type ClusterSettings } from '../../kv/meta.js'
-import { planPlacement } from '../../placement/plan.js'
+import { type ClusterSettings, encodeSettings, SETTINGS_KEY } from '../../kv/meta.js'
+import {
+  type AllocatorOperation,
+  type ClusterView,
+  isLive,
+  type NodeView,
+  type RangeView,
+} from '../../placement/cluster-view.js'
 import { BUSY_PERCENT } from '../../placement/leader-rules.js'
-import { isLive, type NodeView, type AllocatorOperation, type ClusterView, type RangeView } from '../../placement/cluster-view.js'
+import { planPlacement } from '../../placement/plan.js'
 import type { BootstrapConfig } from '../factory.js'
 import type { MetaIndex } from '../index/meta-index.js'
 import type { PlacementOperationMessage, StatsRequestMessage } from '../ports.js'
 import type { Replica } from '../replica.js'
 import { failed, overloaded, type ProposalResult } from '../replies.js'
-import { StatsPoller } from './stats-poller.js'
 import { OperationTracker, type RangeObservation } from './operation-tracker.js'
+import { StatsPoller } from './stats-poller.js'
 
 export const ALLOCATOR_CYCLE_TICKS = 10
 const POLL_CYCLES = 5
@@ -75,7 +81,8 @@ export class Allocator {
 
   /** Whether the health of every node is known, and no write of the settings is in flight. */
   get isReady(): boolean {
-    const isKnown = ({ node, membership }: NodeView) => membership === 'decommissioned' || this.poller.isHealthKnown(node)
+    const isKnown = ({ node, membership }: NodeView) =>
+      membership === 'decommissioned' || this.poller.isHealthKnown(node)
     return !this.#isSaving && this.#nodes.every(isKnown)
   }
 
@@ -185,7 +192,8 @@ export class Allocator {
   #settingsToSave({ nodes, ranges, running }: ClusterView): ClusterSettings | null {
     const { settings } = this
     const members = nodes.filter(({ membership }) => membership !== 'decommissioned')
-    const hasNewLocality = ({ node, locality }: NodeView) => locality.join() !== (settings.localities?.[node] ?? []).join()
+    const hasNewLocality = ({ node, locality }: NodeView) =>
+      locality.join() !== (settings.localities?.[node] ?? []).join()
     if (this.#deps.index.settings === null || members.some(hasNewLocality))
       return { ...settings, localities: Object.fromEntries(members.map(({ node, locality }) => [node, locality])) }
     const changed = nodes.find((each) => {
@@ -206,7 +214,8 @@ export class Allocator {
    */
   #isVacated(view: NodeView): boolean {
     const { node, membership } = view
-    if (membership !== 'decommissioning' || this.#cycles < (this.#activeAt.get(node) ?? 0) + DECOMMISSION_CYCLES_MIN) return false
+    if (membership !== 'decommissioning' || this.#cycles < (this.#activeAt.get(node) ?? 0) + DECOMMISSION_CYCLES_MIN)
+      return false
     return !(isLive(view) && this.poller.hasData(node))
   }
 

@@ -2,10 +2,10 @@ import type { Generation, NodeId, RangeId } from '../../../common/base/ids.js'
 import { describeOperation, isRepair } from '../../../common/base/placement.js'
 import type { Logger } from '../../../common/base/ports.js'
 import {
+  type AllocatorOperation,
   isBeingRemoved,
   isLive,
   type NodeView,
-  type AllocatorOperation,
   type RangeView,
   whyIneligible,
 } from '../../placement/cluster-view.js'
@@ -70,7 +70,11 @@ export class OperationTracker {
     const cooldowns = this.#cooldowns.get(range)
     if (cooldowns === undefined) return NO_COOLDOWNS
     const nodes = (of: Cooldown['kind']) => cooldowns.filter(({ kind }) => kind === of).map(({ node }) => node)
-    return { pinnedNodes: nodes('replicaPinned'), isLeaderPinned: nodes('leaderPinned').length > 0, excludedNodes: nodes('excluded') }
+    return {
+      pinnedNodes: nodes('replicaPinned'),
+      isLeaderPinned: nodes('leaderPinned').length > 0,
+      excludedNodes: nodes('excluded'),
+    }
   }
 
   start(operation: AllocatorOperation, before: RangeObservation): void {
@@ -104,7 +108,11 @@ export class OperationTracker {
     const lateMs = TIMEOUT_MS[kind] + Math.max(bytes, range.bytes ?? 0) / STARTED_MOVE.bytesPerMs
     if (ageMs > (hasBegun ? STARTED_MOVE.abortFactor * lateMs : TIMEOUT_MS[kind])) return this.#abort(running.operation)
     if (isLate || ageMs <= lateMs) return
-    const operation = { ...running.operation, isLate: true, reason: `${reason}; running late: check the logs of the range's leader and the target node` }
+    const operation = {
+      ...running.operation,
+      isLate: true,
+      reason: `${reason}; running late: check the logs of the range's leader and the target node`,
+    }
     this.#running.set(operation.range, { ...running, operation })
     this.revision++
     this.#log('placement operation late', operation)
@@ -136,7 +144,11 @@ export class OperationTracker {
   }
 
   #log(message: string, operation: AllocatorOperation): void {
-    this.#logger.log('info', message, { range: operation.range, operation: describeOperation(operation), reason: operation.reason })
+    this.#logger.log('info', message, {
+      range: operation.range,
+      operation: describeOperation(operation),
+      reason: operation.reason,
+    })
   }
 }
 

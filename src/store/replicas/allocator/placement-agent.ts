@@ -2,11 +2,11 @@ import { META_RANGE, type NodeId, type Term } from '../../../common/base/ids.js'
 import { SETTINGS_VERSION } from '../../../common/base/range-version.js'
 import type { ConfigureRequest, PlacementRequest, Reply } from '../../../common/protocol/requests.js'
 import type { MembershipChanger } from '../membership/membership-changer.js'
-import type { AllocatorMessage, PlacementOperationMessage, PeerMessage } from '../ports.js'
+import type { AllocatorMessage, PeerMessage, PlacementOperationMessage } from '../ports.js'
 import type { Replica } from '../replica.js'
 import { errorReply, failure, type ProposalResult } from '../replies.js'
 import { configure, configuredReply, placementReply } from './admin-requests.js'
-import { Allocator, type AllocatorDeps, ALLOCATOR_CYCLE_TICKS } from './allocator.js'
+import { ALLOCATOR_CYCLE_TICKS, Allocator, type AllocatorDeps } from './allocator.js'
 import { StatsReporter, type StatsReporterDeps } from './stats-reporter.js'
 
 export interface PlacementAgentDeps extends StatsReporterDeps, Omit<AllocatorDeps, 'setMetaStandbys'> {
@@ -33,7 +33,10 @@ export class PlacementAgent {
   }
 
   isDue(tick: number): boolean {
-    return tick % ALLOCATOR_CYCLE_TICKS === 0 && (this.#allocator !== null || this.#deps.replicas.get(META_RANGE)?.isLeader === true)
+    return (
+      tick % ALLOCATOR_CYCLE_TICKS === 0 &&
+      (this.#allocator !== null || this.#deps.replicas.get(META_RANGE)?.isLeader === true)
+    )
   }
 
   runCycle(): void {
@@ -94,7 +97,8 @@ export class PlacementAgent {
     if (operation.kind === 'move') return this.#deps.membership.setGoal(replica, operation)
     if (!replica.isLeader || (operation.rule !== 'drain' && this.stats.isPinned(replica))) return
     if (operation.kind === 'split') this.#deps.splitByLoad(replica)
-    else if (operation.to !== null && operation.to !== this.#deps.node) this.#deps.transferLeadership(replica, operation.to)
+    else if (operation.to !== null && operation.to !== this.#deps.node)
+      this.#deps.transferLeadership(replica, operation.to)
   }
 
   #send(to: NodeId, message: AllocatorMessage): void {

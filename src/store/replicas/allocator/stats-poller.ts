@@ -1,7 +1,7 @@
 import type { NodeId, RangeId } from '../../../common/base/ids.js'
 import type { NodeHealth } from '../../../common/base/placement.js'
 import type { NodeView } from '../../placement/cluster-view.js'
-import type { StatsResponseMessage, RangeStats, StatsRequestMessage } from '../ports.js'
+import type { RangeStats, StatsRequestMessage, StatsResponseMessage } from '../ports.js'
 import { differsSignificantly } from './stats-reporter.js'
 
 const SUSPECT_AFTER_POLLS = 3

@@ -1,8 +1,8 @@
 import { META_RANGE, type NodeId, type RangeId, type Term } from '../../../common/base/ids.js'
-import type { StatsResponseMessage, RangeStats, StatsRequestMessage } from '../ports.js'
+import { scanIntervalFactor } from '../maintenance/jobs.js'
+import type { RangeStats, StatsRequestMessage, StatsResponseMessage } from '../ports.js'
 import type { Replica } from '../replica.js'
 import type { Site } from '../store-options.js'
-import { scanIntervalFactor } from '../maintenance/jobs.js'
 
 const RANGES_PER_MESSAGE = 2_000
 const FULL_SCAN_POLLS = 5
@@ -85,6 +85,11 @@ export class StatsReporter {
 }
 
 function hasChanged(now: RangeStats, reported: RangeStats | undefined): boolean {
-  if (reported?.term !== now.term || reported.isPinned !== now.isPinned || differsSignificantly(reported.load, now.load)) return true
+  if (
+    reported?.term !== now.term ||
+    reported.isPinned !== now.isPinned ||
+    differsSignificantly(reported.load, now.load)
+  )
+    return true
   return now.bytes !== null && (reported.bytes === null || differsSignificantly(reported.bytes, now.bytes))
 }

@@ -21,7 +21,8 @@ export function pageOf(
   for (const change of all) {
     if (change.version !== changes.at(-1)?.version) completeCount = changes.length
     bytes += bytesOfChange(change)
-    if (bytes > bytesMax && completeCount > 0) return { changes: changes.slice(0, completeCount), upTo: changes[completeCount - 1]!.version }
+    if (bytes > bytesMax && completeCount > 0)
+      return { changes: changes.slice(0, completeCount), upTo: changes[completeCount - 1]!.version }
     changes.push(change)
   }
   return { changes, upTo }

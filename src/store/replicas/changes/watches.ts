@@ -1,17 +1,22 @@
 import { NO_VERSION, type Version } from '../../../common/base/ids.js'
 import { LAST_VERSION, maxVersion, nextVersion } from '../../../common/base/version.js'
-import type { AppliedEntry } from '../../kv/state-machine.js'
 import type { StoredChange } from '../../../common/protocol/changes.js'
 import type { ChangesRequest, ReplyError, ReplySink } from '../../../common/protocol/requests.js'
+import type { AppliedEntry } from '../../kv/state-machine.js'
+import { isSoleVoter } from '../configuration.js'
 import type { Routes } from '../index/routes.js'
 import { matchesDescriptor } from '../matches-descriptor.js'
 import type { StoreOutbox } from '../outbox.js'
 import type { QueueUsage } from '../queues.js'
 import type { Replica } from '../replica.js'
 import { errorReply, failure } from '../replies.js'
-import { isSoleVoter } from '../configuration.js'
 import { noStateError } from '../state/lost-state.js'
-import { hasChangeLogAbove, type ChangeLogPageResult, type ChangeLogPageDeps, readChangeLogPage } from './change-log-page.js'
+import {
+  type ChangeLogPageDeps,
+  type ChangeLogPageResult,
+  hasChangeLogAbove,
+  readChangeLogPage,
+} from './change-log-page.js'
 import { type ChangePage, pageOf } from './page.js'
 import { RecentChanges } from './recent.js'
 

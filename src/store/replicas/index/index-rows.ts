@@ -1,9 +1,9 @@
 import type { Span } from '../../../common/base/descriptor.js'
 import type { StorageId, Version } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
-import { DESCRIPTOR_SPAN, NODE_SPAN, SETTINGS_SPAN } from '../../kv/meta.js'
-import type { Row } from '../../../common/protocol/rows.js'
 import { intersection, isValid } from '../../../common/base/span.js'
+import type { Row } from '../../../common/protocol/rows.js'
+import { DESCRIPTOR_SPAN, NODE_SPAN, SETTINGS_SPAN } from '../../kv/meta.js'
 import type { StateStore } from '../../storage/types.js'
 
 /**

@@ -1,17 +1,17 @@
 import type { Descriptor, NodeInfo } from '../../../common/base/descriptor.js'
 import type { Key, NodeId, RangeId } from '../../../common/base/ids.js'
+import { contains } from '../../../common/base/span.js'
+import { RangeMap } from '../../../common/range/range-map.js'
 import {
+  type ClusterSettings,
   DESCRIPTOR_SPAN,
   decodeDescriptor,
   decodeNode,
   decodeSettings,
   NODE_SPAN,
   SETTINGS_KEY,
-  type ClusterSettings,
 } from '../../kv/meta.js'
 import type { StateRecord } from '../../kv/types.js'
-import { RangeMap } from '../../../common/range/range-map.js'
-import { contains } from '../../../common/base/span.js'
 
 /**
  * The content of the meta range in memory, on the nodes that have a replica of it. Updated when its state machine
@@ -53,7 +53,13 @@ export class MetaIndex {
    * meta range is corrupt, some records cannot be read at startup, and publishing them again writes nothing. Without
    * this method, they would be republished forever.
    */
-  onPublished({ ranges, nodes }: { readonly ranges: readonly Descriptor[]; readonly nodes: readonly NodeInfo[] }): void {
+  onPublished({
+    ranges,
+    nodes,
+  }: {
+    readonly ranges: readonly Descriptor[]
+    readonly nodes: readonly NodeInfo[]
+  }): void {
     for (const descriptor of ranges) if (!this.has(descriptor)) this.#add(descriptor)
     for (const node of nodes) if (!this.#nodes.has(node.node)) this.#nodes.set(node.node, node)
   }

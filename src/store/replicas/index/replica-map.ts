@@ -1,8 +1,8 @@
 import type { Span } from '../../../common/base/descriptor.js'
 import type { Key, RangeId } from '../../../common/base/ids.js'
 import { isBefore, overlaps } from '../../../common/base/span.js'
-import type { Replica } from '../replica.js'
 import { ReplicaCounters } from '../quiescence/replica-counters.js'
+import type { Replica } from '../replica.js'
 
 /**
  * A node's replicas, indexed by range id and by start key. Only a snapshot changes a start key, so call `set` again

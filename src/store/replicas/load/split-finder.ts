@@ -1,5 +1,5 @@
-import { keyGroupOf } from '../../../common/base/key-group.js'
 import type { Key } from '../../../common/base/ids.js'
+import { keyGroupOf } from '../../../common/base/key-group.js'
 import { type RequestBody, requestKeys } from '../../../common/protocol/operations.js'
 
 const CANDIDATES = 32

@@ -62,7 +62,10 @@ export interface RetainedLogLimits {
  */
 export function truncationPoints(ranges: readonly Truncatable[], max: RetainedLogLimits): readonly LogIndex[] {
   const points = ranges.map(({ applied, allPersisted }) => Math.min(applied, allPersisted) as LogIndex)
-  truncateLargest(ranges, points, { bytesMax: max.forSlow, pointOf: ({ applied, pinned }) => Math.min(applied, pinned ?? applied) })
+  truncateLargest(ranges, points, {
+    bytesMax: max.forSlow,
+    pointOf: ({ applied, pinned }) => Math.min(applied, pinned ?? applied),
+  })
   truncateLargest(ranges, points, { bytesMax: max.forSnapshots, pointOf: ({ applied }) => applied })
   return points
 }

@@ -2,7 +2,7 @@ import type { RangeId, StorageId } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
 import type { Entry, Message, Ready } from '../../raft/types.js'
 import type { PersistedWrite } from '../../raft/write-tracker.js'
-import type { Checkpoint, WalItem, Wal, NodeRecord } from '../../storage/types.js'
+import type { Checkpoint, NodeRecord, Wal, WalItem } from '../../storage/types.js'
 
 /**
  * A replica as `WalWriter` sees it. Once a batch is durable, `persisted` reports what was written and `release` sends
@@ -156,7 +156,9 @@ export class WalWriter {
 
   /** Whether the entry still needs its repair. The previous batch may have overwritten or truncated it. */
   #isCorrupt({ range, entry }: { range: RangeId; entry: Entry }): boolean {
-    return this.#wal.corruptIndexes(range).includes(entry.index) && this.#wal.reader(range).term(entry.index) === entry.term
+    return (
+      this.#wal.corruptIndexes(range).includes(entry.index) && this.#wal.reader(range).term(entry.index) === entry.term
+    )
   }
 
   /**

@@ -82,6 +82,7 @@ export class DiskSpace {
     if (targets.length === 0) return
     replica.syncTicks()
     // Choose at random, so that retries do not keep picking a dead voter.
-    if (replica.raft.transferLeadership(targets[randomBelow(this.#deps.random, targets.length)]!)) this.#deps.markActive(replica)
+    if (replica.raft.transferLeadership(targets[randomBelow(this.#deps.random, targets.length)]!))
+      this.#deps.markActive(replica)
   }
 }

@@ -124,7 +124,12 @@ export class EntryRepair {
 }
 
 /** Replicas that may have the entry: those of the applied descriptor on other nodes, and the leader. */
-export function repairSources({ id, descriptor, raft, leaderNode }: Replica): Pick<ReplicaDescriptor, 'replica' | 'node'>[] {
+export function repairSources({
+  id,
+  descriptor,
+  raft,
+  leaderNode,
+}: Replica): Pick<ReplicaDescriptor, 'replica' | 'node'>[] {
   const own = descriptor.replicas.find(({ replica }) => replica === id)?.node
   const others = descriptor.replicas.filter(({ node }) => node !== own)
   const { leader } = raft

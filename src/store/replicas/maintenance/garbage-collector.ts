@@ -1,12 +1,12 @@
 import type { RangeId, Version } from '../../../common/base/ids.js'
 import { NO_VERSION } from '../../../common/base/ids.js'
+import { overlaps } from '../../../common/base/span.js'
 import { LAST_VERSION } from '../../../common/base/version.js'
 import type { Bookkeeping, Lineage } from '../../kv/types.js'
-import { overlaps } from '../../../common/base/span.js'
 import type { StateStore } from '../../storage/types.js'
 import type { Replica } from '../replica.js'
 import type { ReplicaLifecycle } from '../state/lifecycle.js'
-import { type SweepDeps, type SweepBaseline, sweep } from './sweep.js'
+import { type SweepBaseline, type SweepDeps, sweep } from './sweep.js'
 
 /**
  * After a sweep, a range cools down for this long per pass. Sweeping costs about 9 µs of event loop time per record,
@@ -96,7 +96,11 @@ export class GarbageCollector {
   #sweepNextReplica(remaining: Replica[]): void {
     while (remaining.length > 0) if (this.#maybeSweep(remaining.pop()!, () => this.#sweepNextReplica(remaining))) return
     this.#replicaPinCache = null
-    const ranges = new Set([...this.#replicaPins().keys(), ...this.#snapshotPins().keys(), ...this.#deps.state.changeLogs])
+    const ranges = new Set([
+      ...this.#replicaPins().keys(),
+      ...this.#snapshotPins().keys(),
+      ...this.#deps.state.changeLogs,
+    ])
     this.#collectNextChangeLog([...ranges].reverse())
   }
 
@@ -106,14 +110,24 @@ export class GarbageCollector {
     const { monotonicMs } = this.#deps
     const lastSweep = this.#lastSweepOf(replica)
     const doneUpTo = lastSweep?.gcThreshold ?? NO_VERSION
-    if (durable.gcThreshold <= doneUpTo || (lastSweep !== null && monotonicMs() < lastSweep.cooldownUntilMs)) return false
+    if (durable.gcThreshold <= doneUpTo || (lastSweep !== null && monotonicMs() < lastSweep.cooldownUntilMs))
+      return false
     const gcThreshold = this.#effectiveThreshold(durable)
     if (gcThreshold <= doneUpTo) return false
-    sweep(this.#deps, { replica, durable, gcThreshold, last: lastSweep?.baseline ?? null }, ({ passes, hasDeferred, baseline }) => {
-      if (hasDeferred) this.#awaitingSync.add(replica)
-      this.#lastSweeps.set(replica, { stateEpoch, gcThreshold, baseline, cooldownUntilMs: monotonicMs() + passes * COOLDOWN_MS_PER_PASS })
-      then()
-    })
+    sweep(
+      this.#deps,
+      { replica, durable, gcThreshold, last: lastSweep?.baseline ?? null },
+      ({ passes, hasDeferred, baseline }) => {
+        if (hasDeferred) this.#awaitingSync.add(replica)
+        this.#lastSweeps.set(replica, {
+          stateEpoch,
+          gcThreshold,
+          baseline,
+          cooldownUntilMs: monotonicMs() + passes * COOLDOWN_MS_PER_PASS,
+        })
+        then()
+      },
+    )
     return true
   }
 

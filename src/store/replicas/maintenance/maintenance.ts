@@ -2,35 +2,35 @@ import type { IncarnationId, NodeId, RangeId, Version } from '../../../common/ba
 import type { Limits } from '../../../common/base/limits.js'
 import type { Buggify, Clock, Logger, Metrics, Random } from '../../../common/base/ports.js'
 import { neverBuggify, silentMetrics } from '../../../common/base/ports.js'
-import type { Wal, StateStore } from '../../storage/types.js'
+import type { StateStore, Wal } from '../../storage/types.js'
 import type { ReplicaFactory } from '../factory.js'
 import type { MetaIndex } from '../index/meta-index.js'
 import type { WalWriter } from '../log/wal-writer.js'
-import { ReplicaCreator } from '../membership/replica-creator.js'
 import { MembershipChanger } from '../membership/membership-changer.js'
-import { SkippedSplits } from '../membership/skipped-splits.js'
 import { OrphanedReplicas } from '../membership/orphaned-replicas.js'
+import { ReplicaCreator } from '../membership/replica-creator.js'
+import { SkippedSplits } from '../membership/skipped-splits.js'
 import type { PeerMessage } from '../ports.js'
+import { PERIOD_TICKS, type RecentReplicas } from '../quiescence/recent-replicas.js'
 import type { Replica } from '../replica.js'
 import type { EntryCodec } from '../replica-types.js'
-import { PERIOD_TICKS, type RecentReplicas } from '../quiescence/recent-replicas.js'
-import type { SnapshotThrottle } from '../snapshots/throttle.js'
 import { SnapshotReceiver } from '../snapshots/receiver.js'
 import { SnapshotSender } from '../snapshots/sender.js'
+import type { SnapshotThrottle } from '../snapshots/throttle.js'
 import { ReplicaLifecycle } from '../state/lifecycle.js'
 import { RepairFinalizer } from '../state/repair-finalizer.js'
 import type { StateSync } from '../state/state-sync.js'
 import type { RangeIdPool } from '../writes/range-id-pool.js'
-import { GarbageCollector } from './garbage-collector.js'
 import { ConsistencyChecker } from './consistency-checker.js'
 import type { DiskSpace } from './disk-space.js'
 import { Drain } from './drain.js'
 import { EntryRepair } from './entry-repair.js'
-import { ThresholdAdvancer, hasUncheckpointedThresholds } from './threshold-advancer.js'
-import { type PeriodicJob, scanIntervalFactor, JobScheduler } from './jobs.js'
+import { GarbageCollector } from './garbage-collector.js'
+import { JobScheduler, type PeriodicJob, scanIntervalFactor } from './jobs.js'
 import { RangeVersions } from './range-versions.js'
 import { Splitter } from './splitter.js'
 import { StateRepair } from './state-repair.js'
+import { hasUncheckpointedThresholds, ThresholdAdvancer } from './threshold-advancer.js'
 
 export interface MaintenanceDeps {
   readonly replicas: Map<RangeId, Replica>
@@ -130,7 +130,13 @@ export class Maintenance {
       inUse,
     })
     const supportedBy = deps.maxRangeVersionOf
-    this.versions = new RangeVersions({ replicas: deps.recent, supported: codec.rangeVersion, supportedBy, markActive, logger })
+    this.versions = new RangeVersions({
+      replicas: deps.recent,
+      supported: codec.rangeVersion,
+      supportedBy,
+      markActive,
+      logger,
+    })
     const { lifecycle } = this
     const minReplicaId = (range: RangeId) => lifecycle.minReplicaId(range)
     const skippedSplits = new SkippedSplits({ replicas, wal, minReplicaId })
@@ -223,7 +229,11 @@ export class Maintenance {
     })
     return new JobScheduler([
       { everyTicks: INTERVAL_TICKS.chunks, isWaiting: () => sender.isThrottled, run: () => sender.resumeThrottled() },
-      { everyTicks: INTERVAL_TICKS.chunks, isWaiting: () => receiver.isThrottled, run: () => receiver.resumeThrottled() },
+      {
+        everyTicks: INTERVAL_TICKS.chunks,
+        isWaiting: () => receiver.isThrottled,
+        run: () => receiver.resumeThrottled(),
+      },
       { everyTicks: INTERVAL_TICKS.snapshots, isWaiting: () => sender.isWaiting, run: () => sender.poll() },
       { everyTicks: INTERVAL_TICKS.snapshots, isWaiting: () => receiver.isWaiting, run: () => receiver.poll() },
       { everyTicks: INTERVAL_TICKS.repair, isWaiting: () => repair.isWaiting, run: () => repair.poll() },

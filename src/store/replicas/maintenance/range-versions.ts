@@ -55,7 +55,9 @@ export class RangeVersions {
     if (old === undefined) this.#raise(meta, POLICY_VERSION, done)
     else
       done(
-        failed(failure('PERMISSION_DENIED', `node ${old.node} runs an older release, or is down: upgrade all nodes first`)),
+        failed(
+          failure('PERMISSION_DENIED', `node ${old.node} runs an older release, or is down: upgrade all nodes first`),
+        ),
       )
   }
 

@@ -2,8 +2,8 @@ import type { Version } from '../../../common/base/ids.js'
 import { NO_VERSION } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
 import { maxVersion, nextVersion, VERSION_TICKS_PER_MS } from '../../../common/base/version.js'
-import { WriteTimeline } from './write-timeline.js'
 import { OldestReadTracker } from '../reads/oldest-read-tracker.js'
+import { WriteTimeline } from './write-timeline.js'
 
 /**
  * Computes how far a range's GC threshold and session expiry threshold may advance. `ThresholdAdvancer` proposes the

@@ -1,5 +1,12 @@
 import { isJoint } from '../../../common/base/descriptor.js'
-import { type Generation, type Key, type LogIndex, META_RANGE, NO_VERSION, type RangeId } from '../../../common/base/ids.js'
+import {
+  type Generation,
+  type Key,
+  type LogIndex,
+  META_RANGE,
+  NO_VERSION,
+  type RangeId,
+} from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
 import type { Clock, Logger } from '../../../common/base/ports.js'
 import type { SplitEstimate, StateStore } from '../../storage/types.js'
@@ -78,11 +85,14 @@ export class Splitter {
         this.#changed.delete(replica)
         continue
       }
-      return this.#deps.state.estimateSplit({ ...replica.storages[0]!, aboveBytes: Number.POSITIVE_INFINITY }, (halving) => {
-        if (halving !== null) this.#measured.set(replica, { bytes: halving.bytes, settledAt: null })
-        this.#changed.delete(replica)
-        this.#measureChanged()
-      })
+      return this.#deps.state.estimateSplit(
+        { ...replica.storages[0]!, aboveBytes: Number.POSITIVE_INFINITY },
+        (halving) => {
+          if (halving !== null) this.#measured.set(replica, { bytes: halving.bytes, settledAt: null })
+          this.#changed.delete(replica)
+          this.#measureChanged()
+        },
+      )
     }
   }
 
@@ -103,7 +113,9 @@ export class Splitter {
     const leaders = [...this.#deps.replicas.values()].filter(({ isLeader }) => isLeader)
     const every = Math.ceil(leaders.length / IDLE_PER_ROUND)
     const offset = this.#rounds++ % every
-    this.#round = leaders.filter((each, at) => at % every === offset || each.applied !== this.#measured.get(each)?.settledAt)
+    this.#round = leaders.filter(
+      (each, at) => at % every === offset || each.applied !== this.#measured.get(each)?.settledAt,
+    )
     this.#measureNext(this.#round)
   }
 

@@ -142,7 +142,11 @@ export class StateRepair {
   }
 
   #isCurrent({ replica, storages }: Repair): boolean {
-    return this.#deps.replicas.get(replica.range) === replica && replica.isRepairable && replica.readableStorages === storages
+    return (
+      this.#deps.replicas.get(replica.range) === replica &&
+      replica.isRepairable &&
+      replica.readableStorages === storages
+    )
   }
 
   #fallBackToSnapshot(replica: Replica): void {
@@ -251,7 +255,8 @@ export class StateRepair {
     if (found === null || chunk === null || !isEnough(found, repair, slice)) {
       repair.failures++
       // Try the next replica immediately. Once all have declined, wait for the next poll.
-      if (++repair.rejections % repairSources(repair.replica).length !== 0) this.#fetchNext(repair, repair.request?.timeoutMs)
+      if (++repair.rejections % repairSources(repair.replica).length !== 0)
+        this.#fetchNext(repair, repair.request?.timeoutMs)
       else repair.request = null
       return
     }

@@ -1,7 +1,7 @@
 import type { Key, Version } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
-import type { Bookkeeping } from '../../kv/types.js'
 import { contains, isValid } from '../../../common/base/span.js'
+import type { Bookkeeping } from '../../kv/types.js'
 import type { Checkpoint, StateStore } from '../../storage/types.js'
 import { changeLogAbove } from '../snapshots/plan.js'
 
@@ -34,7 +34,11 @@ interface Sweep {
  * `hasDeferred` means that some tombstones can only be deleted after a sync. `baseline` is null if the next sweep must
  * be a full scan.
  */
-type Done = (result: { readonly passes: number; readonly hasDeferred: boolean; readonly baseline: SweepBaseline | null }) => void
+type Done = (result: {
+  readonly passes: number
+  readonly hasDeferred: boolean
+  readonly baseline: SweepBaseline | null
+}) => void
 
 /**
  * Garbage collects a range's MVCC records up to a threshold. A record becomes garbage only when its key is written
@@ -57,7 +61,9 @@ function changedKeys(
   done: (keys: readonly Key[] | null) => void,
 ): void {
   const keys = new Set(last.deferred)
-  const slices = changeLogAbove({ ...last.at, clock: gcThreshold }, last.at.gcThreshold).filter(({ from }) => from < gcThreshold)
+  const slices = changeLogAbove({ ...last.at, clock: gcThreshold }, last.at.gcThreshold).filter(
+    ({ from }) => from < gcThreshold,
+  )
   const bytesMax = Math.min(limits.stateReadBytesMax, last.keysMax * CHANGE_LOG_BYTES_PER_SEEK)
   let seeks = 0
   const next = (): void => {
@@ -96,7 +102,11 @@ function visit(
     // If a snapshot held the sweep below the range's own threshold, the change log in between may be gone by the next
     // sweep.
     const isValidBaseline = keysMax > 0 && tracksAllDeferred && gcThreshold === durable.gcThreshold
-    done({ passes, hasDeferred: deferred.length > 0, baseline: isValidBaseline ? { at: durable, deferred, keysMax } : null })
+    done({
+      passes,
+      hasDeferred: deferred.length > 0,
+      baseline: isValidBaseline ? { at: durable, deferred, keysMax } : null,
+    })
   }
   const next = (): void => {
     const pass = toVisit.shift()
@@ -125,6 +135,10 @@ function passesOver(keys: readonly Key[], storages: Checkpoint['storages'], { gc
   return storages.flatMap(({ storage, span }): (Checkpoint['storages'][number] & { keys?: readonly Key[] })[] => {
     const own = keys.filter((key) => contains(span, key))
     const length = Math.ceil(own.length / keysPerPass)
-    return Array.from({ length }, (_, at) => ({ storage, span, keys: own.slice(at * keysPerPass, (at + 1) * keysPerPass) }))
+    return Array.from({ length }, (_, at) => ({
+      storage,
+      span,
+      keys: own.slice(at * keysPerPass, (at + 1) * keysPerPass),
+    }))
   })
 }

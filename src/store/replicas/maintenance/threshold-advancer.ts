@@ -2,8 +2,8 @@ import type { Version } from '../../../common/base/ids.js'
 import type { LimitName, Limits } from '../../../common/base/limits.js'
 import type { Command } from '../../kv/types.js'
 import type { Replica } from '../replica.js'
-import type { DiskSpace } from './disk-space.js'
 import { INTERNAL_PROPOSAL } from '../writes/proposals.js'
+import type { DiskSpace } from './disk-space.js'
 
 /** A session table with too many outcomes is trimmed to this fraction of the limit. */
 const TRIM_TARGET_FRACTION = 0.75
@@ -67,10 +67,12 @@ export class ThresholdAdvancer {
     const { sessions } = replica.machine
     if (sessions.size > sessionOutcomesMax) {
       const threshold = sessions.thresholdToKeep(Math.ceil(sessionOutcomesMax * TRIM_TARGET_FRACTION))
-      if (threshold !== null) return this.#propose(replica, { kind: 'expiryThreshold', threshold, trigger: 'sessionOutcomesMax' })
+      if (threshold !== null)
+        return this.#propose(replica, { kind: 'expiryThreshold', threshold, trigger: 'sessionOutcomesMax' })
     }
     const threshold = replica.retention.sessionExpiryTarget
-    if (threshold > sessions.threshold) this.#propose(replica, { kind: 'expiryThreshold', threshold, trigger: 'sessionRetentionMs' })
+    if (threshold > sessions.threshold)
+      this.#propose(replica, { kind: 'expiryThreshold', threshold, trigger: 'sessionRetentionMs' })
   }
 
   #advanceGcThreshold(replica: Replica): void {
@@ -80,7 +82,10 @@ export class ThresholdAdvancer {
     this.#propose(replica, { kind: 'gcThreshold', threshold, trigger: 'historyRetentionMs' })
   }
 
-  #propose(replica: Replica, { kind, threshold, trigger }: { kind: Kind; threshold: Version; trigger: LimitName }): void {
+  #propose(
+    replica: Replica,
+    { kind, threshold, trigger }: { kind: Kind; threshold: Version; trigger: LimitName },
+  ): void {
     const inFlight = this.#inFlight[kind]
     if (inFlight.has(replica)) return
     inFlight.add(replica)

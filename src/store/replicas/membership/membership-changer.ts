@@ -10,11 +10,11 @@ import {
 } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
 import type { Logger } from '../../../common/base/ports.js'
-import type { AbsentMessage, PeerMessage, VacantMessage, InviteAcceptedMessage } from '../ports.js'
-import type { Replica } from '../replica.js'
 import { transferTargetsOf } from '../maintenance/drain.js'
+import type { AbsentMessage, InviteAcceptedMessage, PeerMessage, VacantMessage } from '../ports.js'
+import type { Replica } from '../replica.js'
 import { type MembershipView, nextChange, type ReplicasChange } from './next-change.js'
-import { type PlacementGoal, type MoveView, nodesToAdd, nextMove } from './next-move.js'
+import { type MoveView, nextMove, nodesToAdd, type PlacementGoal } from './next-move.js'
 import { removalNotice } from './orphaned-replicas.js'
 import { Vacancies } from './vacancies.js'
 
@@ -79,7 +79,8 @@ export class MembershipChanger {
 
   /** Call this when the replica becomes the leader or applies a membership change. */
   onRangeChanged(replica: Replica): void {
-    if (replica.isLeader && (hasChangeInProgress(replica.descriptor) || this.#leaderStates.has(replica))) this.#watch(replica)
+    if (replica.isLeader && (hasChangeInProgress(replica.descriptor) || this.#leaderStates.has(replica)))
+      this.#watch(replica)
   }
 
   /** Sets the range's target voters. Followers store the goal too, because one of them may be the next leader. */
@@ -172,7 +173,8 @@ export class MembershipChanger {
     }
     leaderState.descriptor = descriptor
     replica.syncTicks()
-    if (replica.mayChangeReplicas && !raft.configuration.voters.includes(replica.id)) this.#transferLeadership(replica, leaderState)
+    if (replica.mayChangeReplicas && !raft.configuration.voters.includes(replica.id))
+      this.#transferLeadership(replica, leaderState)
     else if (replica.mayChangeReplicas) {
       const view = this.#viewOf(replica, leaderState)
       const goal = this.#goalOf(replica)
@@ -182,10 +184,14 @@ export class MembershipChanger {
         for (const node of goal === null ? [] : nodesToAdd(descriptor, goal)) send(node, { type: 'invite', descriptor })
     }
     leaderState.inviteNonces.clear()
-    if (this.#polls >= leaderState.catchUpTarget.poll + LAG_POLLS_MAX) leaderState.catchUpTarget = { commit: raft.commit, poll: this.#polls }
+    if (this.#polls >= leaderState.catchUpTarget.poll + LAG_POLLS_MAX)
+      leaderState.catchUpTarget = { commit: raft.commit, poll: this.#polls }
   }
 
-  #viewOf({ id: own, descriptor, raft }: Replica, { vacancies, inviteNonces, catchUpTarget }: LeaderState): MembershipView & MoveView {
+  #viewOf(
+    { id: own, descriptor, raft }: Replica,
+    { vacancies, inviteNonces, catchUpTarget }: LeaderState,
+  ): MembershipView & MoveView {
     const quietTicksMax = MISSED_HEARTBEATS_MAX * this.#deps.limits.heartbeatTicks
     // `match` starts at 0 in each term, so a higher value proves that the replica has acknowledged something to this
     // leader. After quiescence, `silentTicks` reflects only the node, which may have restarted without the replica. Such
@@ -195,7 +201,9 @@ export class MembershipChanger {
       .progress.filter(
         ({ match, state, silentTicks }) => match > NO_INDEX && state !== 'probe' && silentTicks <= quietTicksMax,
       )
-    const caughtUp = live.filter((each) => each.match >= catchUpTarget.commit && each.state !== 'snapshot' && !each.needsSnapshot)
+    const caughtUp = live.filter(
+      (each) => each.match >= catchUpTarget.commit && each.state !== 'snapshot' && !each.needsSnapshot,
+    )
     return {
       descriptor,
       isGone: (id) => vacancies.isGone(id, this.#deps.monotonicMs()),
@@ -210,7 +218,9 @@ export class MembershipChanger {
     if (standbys === null) return null
     const goal = this.#goals.get(replica)
     if (goal !== undefined && this.#polls <= goal.untilPoll) return { ...goal, standbys }
-    return replica.range === META_RANGE ? { voters: voterNodes(replica.descriptor), rule: 'replication', standbys } : null
+    return replica.range === META_RANGE
+      ? { voters: voterNodes(replica.descriptor), rule: 'replication', standbys }
+      : null
   }
 
   /**

@@ -1,6 +1,6 @@
 import type { NodeId, RangeId, ReplicaId } from '../../../common/base/ids.js'
 import type { MetaIndex } from '../index/meta-index.js'
-import type { RemovalCheckMessage, PeerMessage, RemovedMessage } from '../ports.js'
+import type { PeerMessage, RemovalCheckMessage, RemovedMessage } from '../ports.js'
 import type { Replica } from '../replica.js'
 import { isRemovedFrom } from './replica-creator.js'
 

@@ -119,6 +119,9 @@ export class ReplicaCreator {
  * Whether an applied descriptor proves that the replica was removed. Ids are assigned in ascending order and never
  * reused, so a descriptor that predates the id proves nothing (test/sim/seeds/added-after-its-state.json).
  */
-export function isRemovedFrom(local: Pick<Replica, 'id'>, { replicas, nextReplica }: PlaceMessage['descriptor']): boolean {
+export function isRemovedFrom(
+  local: Pick<Replica, 'id'>,
+  { replicas, nextReplica }: PlaceMessage['descriptor'],
+): boolean {
   return local.id < nextReplica && !replicas.some(({ replica }) => replica === local.id)
 }

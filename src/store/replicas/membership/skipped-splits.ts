@@ -1,7 +1,7 @@
 import type { Descriptor } from '../../../common/base/descriptor.js'
 import type { RangeId, ReplicaId } from '../../../common/base/ids.js'
 import { overlaps } from '../../../common/base/span.js'
-import type { Wal, VacatedSpan } from '../../storage/types.js'
+import type { VacatedSpan, Wal } from '../../storage/types.js'
 
 interface LocalReplica {
   readonly id: ReplicaId
@@ -13,7 +13,10 @@ interface LocalReplica {
  * The span and generation that a replica had before a snapshot, if that may have skipped splits of its range; else
  * null.
  */
-export function vacatedBy(id: ReplicaId, { before, after }: { before: Descriptor; after: Descriptor }): VacatedSpan | null {
+export function vacatedBy(
+  id: ReplicaId,
+  { before, after }: { before: Descriptor; after: Descriptor },
+): VacatedSpan | null {
   return after.generation === before.generation ? null : spanIfMember(id, before)
 }
 

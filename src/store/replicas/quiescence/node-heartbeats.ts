@@ -57,7 +57,9 @@ export class NodeHeartbeats {
 
   isDue(tick: number): boolean {
     const { limits, monotonicMs } = this.#deps
-    return tick % limits.heartbeatTicks === 0 || monotonicMs() >= this.#nextHeartbeatMs || this.reachability.hasSilent(tick)
+    return (
+      tick % limits.heartbeatTicks === 0 || monotonicMs() >= this.#nextHeartbeatMs || this.reachability.hasSilent(tick)
+    )
   }
 
   tick(tick: number): void {

@@ -73,11 +73,16 @@ export class Reachability {
     if (reachable.includes(this.#self)) this.#lastContact.set(node, tick)
     this.#markSeen(node, tick)
     for (const other of reachable) this.#markSeen(other, tick)
-    return last?.incarnation !== incarnation || last.reachable.length !== reachable.length || reachable.some((id) => !last.reachable.includes(id))
+    return (
+      last?.incarnation !== incarnation ||
+      last.reachable.length !== reachable.length ||
+      reachable.some((id) => !last.reachable.includes(id))
+    )
   }
 
   #markSeen(node: NodeId, tick: number): void {
-    if (tick - (this.#lastSeenByAnyNode.get(node) ?? 0) > PARTITION_TIMEOUTS * this.#silentTicks) this.#rejoinedTick = tick
+    if (tick - (this.#lastSeenByAnyNode.get(node) ?? 0) > PARTITION_TIMEOUTS * this.#silentTicks)
+      this.#rejoinedTick = tick
     this.#lastSeenByAnyNode.set(node, tick)
   }
 
@@ -108,7 +113,8 @@ export class Reachability {
     const { size } = this.#heartbeats
     for (const [node, heartbeat] of this.#heartbeats) {
       const ticksAreSlow = this.#nowMs() - this.#lastFrameMs.get(node)! >= SLOWDOWN * this.#silentMs
-      if (this.#tick() - heartbeat.tick >= this.#silentTicks / (ticksAreSlow ? SLOWDOWN : 1)) this.#heartbeats.delete(node)
+      if (this.#tick() - heartbeat.tick >= this.#silentTicks / (ticksAreSlow ? SLOWDOWN : 1))
+        this.#heartbeats.delete(node)
     }
     return this.#heartbeats.size < size
   }
@@ -162,6 +168,9 @@ export class RangeLiveness implements Liveness {
 
   canReach(witness: ReplicaId, replica: ReplicaId): boolean {
     const node = this.#addressBook.nodeOf(replica)
-    return node !== null && this.#reachability.mutualHeartbeat(this.#addressBook.nodeOf(witness))?.reachable.includes(node) === true
+    return (
+      node !== null &&
+      this.#reachability.mutualHeartbeat(this.#addressBook.nodeOf(witness))?.reachable.includes(node) === true
+    )
   }
 }

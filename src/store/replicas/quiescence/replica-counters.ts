@@ -24,7 +24,8 @@ export class ReplicaCounters {
   /** Call this for a new replica, and at the end of each loop iteration in which it was active. */
   update(replica: Replica): void {
     const { raft, isLeader } = replica
-    const hasWork = (isLeader && replica.retention.readers.mayPinHistory) || (!isIdle(replica) && hasPendingWork(replica))
+    const hasWork =
+      (isLeader && replica.retention.readers.mayPinHistory) || (!isIdle(replica) && hasPendingWork(replica))
     const role = (isLeader ? IS_LEADER : 0) | (raft.leader === null ? IS_LEADERLESS : 0)
     this.#set(replica, role | (raft.isQuiescent ? IS_QUIESCENT : 0) | (hasWork ? HAS_WORK : 0))
   }

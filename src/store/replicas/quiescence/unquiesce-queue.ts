@@ -171,7 +171,8 @@ export class UnquiesceQueue {
       const replica = replicas.get(range)
       if (!replica?.raft.isQuiescent || replica.raft.mustUnquiesce) continue
       // Skip a follower that cannot reach its leader, because it could not quiesce again.
-      if (replica.isLeader || this.#reachability.mutualHeartbeat(replica.leaderNode) !== undefined) this.#unquiesce(replica)
+      if (replica.isLeader || this.#reachability.mutualHeartbeat(replica.leaderNode) !== undefined)
+        this.#unquiesce(replica)
     }
   }
 

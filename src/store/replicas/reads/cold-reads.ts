@@ -1,7 +1,7 @@
 import type { Key } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
-import type { StoredValue } from '../../kv/types.js'
 import type { Row } from '../../../common/protocol/rows.js'
+import type { StoredValue } from '../../kv/types.js'
 import type { KeyLookup, PreparedFetch, StateStore } from '../../storage/types.js'
 import type { QueueUsage } from '../queues.js'
 

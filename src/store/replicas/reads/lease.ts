@@ -57,7 +57,8 @@ export class Lease {
       const { lastRound: round } = leading
       this.#unconfirmed.push({ round, monotonicMs: this.#clocks.monotonicMs(), wallMs: this.#clocks.wallMs() })
     }
-    while (this.#unconfirmed.length > 0 && this.#unconfirmed[0]!.round <= leading.confirmedRound) this.#lastConfirmed = this.#unconfirmed.shift()!
+    while (this.#unconfirmed.length > 0 && this.#unconfirmed[0]!.round <= leading.confirmedRound)
+      this.#lastConfirmed = this.#unconfirmed.shift()!
   }
 
   /** Whether the lease is valid right now. Call it after the read has arrived, and never cache the result. */

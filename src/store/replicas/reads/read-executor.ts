@@ -1,21 +1,21 @@
-import type { Key, Version } from '../../../common/base/ids.js'
 import { formatKey } from '../../../common/base/format-key.js'
+import type { Key, Version } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
 import type { Buggify } from '../../../common/base/ports.js'
-import type { StoredValue } from '../../kv/types.js'
 import { requestKeys } from '../../../common/protocol/operations.js'
 import type { GetRequest, RangeRequest, ReplyError, ReplySink, ScanRequest } from '../../../common/protocol/requests.js'
 import type { Row } from '../../../common/protocol/rows.js'
+import type { StoredValue } from '../../kv/types.js'
 import type { StateStore } from '../../storage/types.js'
+import { isSoleVoter } from '../configuration.js'
 import type { Routes } from '../index/routes.js'
 import { matchesDescriptor } from '../matches-descriptor.js'
 import type { StoreOutbox } from '../outbox.js'
 import type { QueueUsage } from '../queues.js'
 import type { Replica } from '../replica.js'
 import { errorReply, failure, overloaded } from '../replies.js'
-import { isSoleVoter } from '../configuration.js'
 import { noStateError } from '../state/lost-state.js'
-import { ColdReads, type ColdReadResult } from './cold-reads.js'
+import { type ColdReadResult, ColdReads } from './cold-reads.js'
 import type { PendingRead } from './read-index-queue.js'
 
 /** Estimated bytes of a row in a reply besides its key and value. */
@@ -110,7 +110,8 @@ export class ReadExecutor {
     const isAwaited = (): boolean => sink.isAwaited(request.id)
     const done = (found: ColdReadResult): void => {
       if (!validateOrRetry()) return
-      if (found === 'corrupt' || (found === 'lost' && !isSoleVoter(replica))) return this.#rejectCorrupt(replica, request, sink)
+      if (found === 'corrupt' || (found === 'lost' && !isSoleVoter(replica)))
+        return this.#rejectCorrupt(replica, request, sink)
       if (found === 'lost') return this.#rejectDataLoss(replica, request, { sink, what: 'one of these keys' })
       if (this.#rejectIfCompacted(replica, { request, at: version, sink })) return
       answer(found)
@@ -148,7 +149,14 @@ export class ReadExecutor {
    * take over as leader.
    */
   #rejectCorrupt(replica: Replica, request: RangeRequest, sink: ReplySink): void {
-    this.#reject(request, sink, failure('UNAVAILABLE', `the replica of range ${replica.range} on this node is corrupt; retry after it has been repaired`))
+    this.#reject(
+      request,
+      sink,
+      failure(
+        'UNAVAILABLE',
+        `the replica of range ${replica.range} on this node is corrupt; retry after it has been repaired`,
+      ),
+    )
     this.#deps.markActive(replica)
   }
 

@@ -8,7 +8,7 @@ import { counterKey, encodeMeta } from '../../kv/meta.js'
 import type { Bookkeeping } from '../../kv/types.js'
 import type { Entry } from '../../raft/types.js'
 import type { Checkpoint, WalItem } from '../../storage/types.js'
-import { EMPTY_RAFT_STATE, LOG_START, initialBookkeeping } from '../factory.js'
+import { EMPTY_RAFT_STATE, initialBookkeeping, LOG_START } from '../factory.js'
 import type { Replica } from '../replica.js'
 import { clipStorages } from '../state/storages.js'
 import type { RecoveryDeps } from './deps.js'
@@ -26,7 +26,11 @@ export interface ReplacementRange {
  */
 export function forceQuorum(
   deps: RecoveryDeps,
-  { source, replacements, next }: { source: Replica | null; replacements: readonly ReplacementRange[]; next: IdCounters },
+  {
+    source,
+    replacements,
+    next,
+  }: { source: Replica | null; replacements: readonly ReplacementRange[]; next: IdCounters },
   done: () => void,
 ): void {
   const { writer, state, factory, logger } = deps
@@ -95,7 +99,11 @@ function countersEntry({ codec }: RecoveryDeps, { clock, descriptor }: Bookkeepi
 }
 
 /** The WAL items that create the new range, and the Raft state that a restart would read back from them. */
-function initialLog(range: RangeId, checkpoint: Checkpoint, entry: Entry | null): { items: WalItem[]; raftState: typeof EMPTY_RAFT_STATE } {
+function initialLog(
+  range: RangeId,
+  checkpoint: Checkpoint,
+  entry: Entry | null,
+): { items: WalItem[]; raftState: typeof EMPTY_RAFT_STATE } {
   const items: WalItem[] = [{ kind: 'checkpoint', range, checkpoint }]
   if (entry === null) return { items, raftState: EMPTY_RAFT_STATE }
   const hardState = { ...EMPTY_RAFT_STATE.hardState, term: entry.term }
@@ -107,6 +115,12 @@ function initialLog(range: RangeId, checkpoint: Checkpoint, entry: Entry | null)
       { kind: 'hardState', range, hardState },
       { kind: 'entries', range, entries: [entry] },
     ],
-    raftState: { ...EMPTY_RAFT_STATE, hardState, lastIndex: entry.index, lastTerm: entry.term, lastTimestamp: entry.timestamp },
+    raftState: {
+      ...EMPTY_RAFT_STATE,
+      hardState,
+      lastIndex: entry.index,
+      lastTerm: entry.term,
+      lastTimestamp: entry.timestamp,
+    },
   }
 }

@@ -2,17 +2,17 @@ import { voterNodes } from '../../../common/base/descriptor.js'
 import type { NodeId } from '../../../common/base/ids.js'
 import { NO_VERSION } from '../../../common/base/ids.js'
 import {
+  INVENTORY_PAGE_CHARACTERS,
   knownLostNodes,
   type NodeInventory,
   type RecoveryCommand,
   type RecoveryRecord,
-  INVENTORY_PAGE_CHARACTERS,
 } from '../../../common/base/recovery.js'
 import type { RecoverRequest, Reply, ReplyError } from '../../../common/protocol/requests.js'
 import { errorReply, failure } from '../replies.js'
 import type { RecoveryDeps } from './deps.js'
-import { runRecoverySteps } from './steps.js'
 import { highestIds, inventoryOf } from './inventory.js'
+import { runRecoverySteps } from './steps.js'
 
 /**
  * The node side of loss-of-quorum recovery (decision 0038). It reports this node's inventory, stores recovery records
@@ -54,7 +54,10 @@ export class RecoveryHandler {
     roster.keep(record, done)
     if (isKnown) return
     const lost = knownLostNodes(record.lost)
-    logger.log('warn', 'recovering from a lost majority: acknowledged writes may be missing', { atMs: record.atMs, lost })
+    logger.log('warn', 'recovering from a lost majority: acknowledged writes may be missing', {
+      atMs: record.atMs,
+      lost,
+    })
     for (const node of nodes.others) send(node, { type: 'recovered', record })
     this.updateClockQuorum()
   }
@@ -85,7 +88,8 @@ export class RecoveryHandler {
     if (command.kind === 'inventory') return this.#page(command)
     const { roster, self, wake } = this.#deps
     const reachable = [self, ...roster.peers.filter(({ isReachable }) => isReachable)].map(({ node }) => node)
-    const alive = command.kind === 'record' ? command.record.lost.find(({ node }) => reachable.includes(node)) : undefined
+    const alive =
+      command.kind === 'record' ? command.record.lost.find(({ node }) => reachable.includes(node)) : undefined
     if (alive !== undefined)
       return failure('PERMISSION_DENIED', `node ${alive.node} is not lost: it is reachable from node ${self.node}`)
     if (command.kind === 'steps' && roster.records.length === 0) {
@@ -104,7 +108,10 @@ export class RecoveryHandler {
   #page({ reader, offset }: RecoveryCommand & { kind: 'inventory' }): string | ReplyError {
     if (offset === 0) this.#inventory = { reader, text: JSON.stringify(this.#takeInventory()) }
     if (this.#inventory?.reader !== reader)
-      return failure('PERMISSION_DENIED', "another recovery is reading this node's inventory: run only one recovery at a time")
+      return failure(
+        'PERMISSION_DENIED',
+        "another recovery is reading this node's inventory: run only one recovery at a time",
+      )
     const page = this.#inventory.text.slice(offset, offset + INVENTORY_PAGE_CHARACTERS)
     if (page.length < INVENTORY_PAGE_CHARACTERS) this.#inventory = null
     return page

@@ -6,7 +6,7 @@ import { difference, overlaps } from '../../../common/base/span.js'
 import { compareLogPositions } from '../../../common/range/recovery/quorum.js'
 import type { Replica } from '../replica.js'
 import type { RecoveryDeps } from './deps.js'
-import { type ReplacementRange, forceQuorum } from './force-quorum.js'
+import { forceQuorum, type ReplacementRange } from './force-quorum.js'
 import { highestIds, replayLimitOf } from './inventory.js'
 
 const IDS_WAIT_MS = 3_000
@@ -33,21 +33,25 @@ export function runRecoverySteps(
       return finishOne()
     }
     for (const replacement of replacements) {
-      if (created.some((span) => overlaps(span, replacement.span)) || !canReplace(deps, { source, replacement, next })) return finishOne()
+      if (created.some((span) => overlaps(span, replacement.span)) || !canReplace(deps, { source, replacement, next }))
+        return finishOne()
       created.push(replacement.span)
     }
     forceQuorum(deps, { source, replacements, next }, finishOne)
   }
   // Checkpoint first. If a source has just split, a restart would otherwise find it overlapping its child.
   deps.stateSync.start(() => {
-    for (const step of steps) allocateRangeIds(deps, step.kind === 'forceQuorum' ? step.spans : [], (replacements) => run(step, replacements))
+    for (const step of steps)
+      allocateRangeIds(deps, step.kind === 'forceQuorum' ? step.spans : [], (replacements) => run(step, replacements))
     finishOne()
   })
 }
 
 function findIfUnchanged(deps: RecoveryDeps, { range, replica: id, replayLimit }: ReplicaRef): Replica | undefined {
   const replica = deps.replicas.get(range)
-  return replica?.id === id && compareLogPositions(replayLimitOf(replica, deps), replayLimit) === 0 ? replica : undefined
+  return replica?.id === id && compareLogPositions(replayLimitOf(replica, deps), replayLimit) === 0
+    ? replica
+    : undefined
 }
 
 function replay(deps: RecoveryDeps, replica: Replica, { replayLimit }: ReplicaRef): void {
@@ -63,7 +67,8 @@ function canReplace(
   { source, replacement, next }: { source: Replica | null; replacement: ReplacementRange; next: IdCounters },
 ): boolean {
   const others = deps.lifecycle.all.filter((each) => each !== source)
-  if (others.some((each) => each.range === replacement.range || (each.hasState && each.overlaps(replacement.span)))) return false
+  if (others.some((each) => each.range === replacement.range || (each.hasState && each.overlaps(replacement.span))))
+    return false
   if (replacement.range === META_RANGE) {
     const isWhole = replacement.span.start === META_SPAN.start && replacement.span.end === META_SPAN.end
     if (!isWhole || next.metaReplica <= highestIds(deps).metaReplica) return false

@@ -3,7 +3,7 @@ import { contains, isBefore } from '../../../common/base/span.js'
 import type { Bookkeeping, ChangeLogRecord } from '../../kv/types.js'
 import type { Checkpoint, RecordId, SnapshotPosition, StateChunk, StateSlice, StateStore } from '../../storage/types.js'
 import type { SnapshotProgress } from '../ports.js'
-import { includesKeys, type ChangeLogSlice, snapshotSlices } from './plan.js'
+import { type ChangeLogSlice, includesKeys, snapshotSlices } from './plan.js'
 
 /** A position in a snapshot: a slice, and the last record or change log record that was read. */
 export interface SnapshotCursor {
@@ -54,7 +54,12 @@ export class SnapshotReader {
 
   constructor(
     state: Pick<StateStore, 'readSnapshot' | 'readChangeLog' | 'readRecordsById'>,
-    source: { bookkeeping: Bookkeeping; storages: Checkpoint['storages']; progress: SnapshotProgress; bytesMax(): number },
+    source: {
+      bookkeeping: Bookkeeping
+      storages: Checkpoint['storages']
+      progress: SnapshotProgress
+      bytesMax(): number
+    },
   ) {
     const { bookkeeping, storages, progress } = source
     this.#state = state
@@ -121,7 +126,8 @@ export class SnapshotReader {
         if (records === null) return done(null)
         let recordsRead = cursor.recordsRead + records.length
         let completeCount = 0
-        while (completeCount < found.length && recordsRead >= names[completeCount]!.length) recordsRead -= names[completeCount++]!.length
+        while (completeCount < found.length && recordsRead >= names[completeCount]!.length)
+          recordsRead -= names[completeCount++]!.length
         const changeLogs = found.slice(0, completeCount).map((record) => ({ range, record }))
         const afterChangeLog = changeLogs.at(-1)?.record.timestamp ?? cursor.afterChangeLog
         const position = { ...cursor, afterChangeLog, recordsRead }

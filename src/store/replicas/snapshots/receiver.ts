@@ -7,12 +7,18 @@ import { contains, overlaps } from '../../../common/base/span.js'
 import { maxVersion } from '../../../common/base/version.js'
 import type { Bookkeeping, StateRecord } from '../../kv/types.js'
 import type { ChangeLogSpan, StateBatch, StateChunk, StateStore } from '../../storage/types.js'
-import type { SnapshotProgress, PeerMessage, SnapshotChunkMessage, SnapshotOfferMessage, SnapshotRejectedMessage } from '../ports.js'
+import type {
+  PeerMessage,
+  SnapshotChunkMessage,
+  SnapshotOfferMessage,
+  SnapshotProgress,
+  SnapshotRejectedMessage,
+} from '../ports.js'
 import type { Replica } from '../replica.js'
-import { chunkCost, type SnapshotThrottle } from './throttle.js'
 import { localAncestorLogEnd } from './ancestor-logs.js'
-import { isSameProgress, changeLogStart, canResumeFrom, NO_PROGRESS } from './plan.js'
-import { type SnapshotTarget, type PartialSnapshot, withChunk, PartialSnapshots } from './partial-snapshots.js'
+import { type PartialSnapshot, PartialSnapshots, type SnapshotTarget, withChunk } from './partial-snapshots.js'
+import { canResumeFrom, changeLogStart, isSameProgress, NO_PROGRESS } from './plan.js'
+import { chunkCost, type SnapshotThrottle } from './throttle.js'
 import { hasSlot } from './urgency.js'
 
 /** A pull that gets no answer is repeated after this time. */
@@ -139,7 +145,8 @@ export class SnapshotReceiver {
 
   onOffer(from: NodeId, offer: SnapshotOfferMessage): void {
     const existing = this.#incoming.get(offer.range)
-    if (existing !== undefined && existing.node === from && existing.offer.id === offer.id) return this.#pullAgain(existing)
+    if (existing !== undefined && existing.node === from && existing.offer.id === offer.id)
+      return this.#pullAgain(existing)
     const rejection = this.#rejectionReason(offer, existing)
     if (rejection !== null) {
       this.#count('rejected')
@@ -195,7 +202,8 @@ export class SnapshotReceiver {
     if (this.#overlappingTransfers(offer).some((each) => !isEarlier(each, offer)))
       return 'an overlapping snapshot of another range is being received'
     const partial = existing?.partial ?? this.#partials.of(offer.range)
-    if (partial != null && partial.bookkeeping.clock > offer.bookkeeping.clock) return 'the receiver has part of a newer snapshot'
+    if (partial != null && partial.bookkeeping.clock > offer.bookkeeping.clock)
+      return 'the receiver has part of a newer snapshot'
     const other = this.#deps.overlapping(replica, offer)
     return other === null ? null : `the snapshot overlaps the receiver's replica of range ${other.range}`
   }
@@ -259,7 +267,16 @@ export class SnapshotReceiver {
     const { sequence, partial } = incoming
     const progress = sequence === 1 && partial !== null ? partial.progress : null
     const { hasClientLoad } = this.#deps.throttle
-    this.#deps.send(incoming.node, { type: 'snapshotPull', range, from: to, to: from, id, sequence, progress, hasClientLoad })
+    this.#deps.send(incoming.node, {
+      type: 'snapshotPull',
+      range,
+      from: to,
+      to: from,
+      id,
+      sequence,
+      progress,
+      hasClientLoad,
+    })
     this.#deps.markActive(incoming.replica)
   }
 
@@ -290,7 +307,11 @@ export class SnapshotReceiver {
     const replaces = completedChangeLogSpan(incoming.offer, partial, message.progress)
     this.#deps.state.ingest({ ...batchOf(chunk, partial.target), ...(replaces === null ? {} : { replaces }) }, () => {
       incoming.phase = 'pulling'
-      incoming.partial = withChunk(partial, { progress: message.progress, records: chunk.records }, this.#deps.recordDigest)
+      incoming.partial = withChunk(
+        partial,
+        { progress: message.progress, records: chunk.records },
+        this.#deps.recordDigest,
+      )
       if (incoming.isAborted) return this.#abort(incoming)
       incoming.lastActivityMs = this.#deps.monotonicMs()
       incoming.sequence++
@@ -393,7 +414,11 @@ function isSuperseded({ replica, target, progress }: PartialSnapshot): boolean {
  * The span of the range's own change log that a chunk of a full snapshot completes, or null. Other local records in
  * that span are deleted.
  */
-function completedChangeLogSpan({ range, bookkeeping }: SnapshotOfferMessage, partial: PartialSnapshot, { upTo }: SnapshotProgress): ChangeLogSpan | null {
+function completedChangeLogSpan(
+  { range, bookkeeping }: SnapshotOfferMessage,
+  partial: PartialSnapshot,
+  { upTo }: SnapshotProgress,
+): ChangeLogSpan | null {
   // History from before the range was split off is in its ancestors' change logs.
   const from = maxVersion(changeLogStart(bookkeeping, partial.progress), bookkeeping.lineage?.to ?? NO_VERSION)
   return partial.target.stateEpoch === null && from < upTo ? { range, from, to: upTo } : null

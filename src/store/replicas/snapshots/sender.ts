@@ -13,9 +13,9 @@ import type {
   SnapshotRejectedMessage,
 } from '../ports.js'
 import type { Replica } from '../replica.js'
-import { chunkCost, type SnapshotThrottle } from './throttle.js'
-import { isSameProgress, canResumeFrom, NO_PROGRESS } from './plan.js'
+import { canResumeFrom, isSameProgress, NO_PROGRESS } from './plan.js'
 import { type SnapshotCursor, SnapshotReader } from './reader.js'
+import { chunkCost, type SnapshotThrottle } from './throttle.js'
 import { TokenBucket } from './token-bucket.js'
 import { hasSlot, URGENCY, urgencyOf } from './urgency.js'
 
@@ -300,7 +300,10 @@ export class SnapshotSender {
     this.#end(message.id, 'rejected')
   }
 
-  #find(from: NodeId, message: { range: RangeId; from: ReplicaId; to: ReplicaId; id: number }): OutgoingSnapshot | null {
+  #find(
+    from: NodeId,
+    message: { range: RangeId; from: ReplicaId; to: ReplicaId; id: number },
+  ): OutgoingSnapshot | null {
     const found = this.#outgoing.get(message.id)
     if (found === undefined || found.node !== from || found.to !== message.from) return null
     return found.replica.range === message.range && found.replica.id === message.to ? found : null
@@ -313,7 +316,8 @@ export class SnapshotSender {
     if (!this.#bucket.hasTokens(monotonicMs())) return limits.hit('snapshotBytesPerSecond')
     const shouldThrottle = this.#shouldThrottle(outgoing)
     if (shouldThrottle && !throttle.out.hasTokens(monotonicMs())) return limits.hit('snapshotThrottledBytesPerSecond')
-    if (shouldThrottle && monotonicMs() - outgoing.servedMs < throttle.backoff.pauseMs && !this.#isRepair(outgoing)) return
+    if (shouldThrottle && monotonicMs() - outgoing.servedMs < throttle.backoff.pauseMs && !this.#isRepair(outgoing))
+      return
     outgoing.servedMs = monotonicMs()
     outgoing.pendingPull = null
     if (chunk !== null && pendingPull === chunk.sequence) return this.#send(outgoing, chunk)

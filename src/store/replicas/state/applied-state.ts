@@ -1,15 +1,15 @@
 import { assert } from '../../../common/base/assert.js'
 import type { Key, LogIndex, RangeId, StorageId, Term, Version } from '../../../common/base/ids.js'
 import { NO_VERSION } from '../../../common/base/ids.js'
-import { RangeStateMachine } from '../../kv/state-machine.js'
-import { keysRead, keysWritten } from '../../kv/command-keys.js'
-import type { Command, ChangeLogRecord, StoredValue } from '../../kv/types.js'
-import type { AppliedEntry, SplitEffect } from '../../kv/state-machine.js'
-import type { Entry } from '../../raft/types.js'
 import { contains } from '../../../common/base/span.js'
+import { keysRead, keysWritten } from '../../kv/command-keys.js'
+import type { AppliedEntry, SplitEffect } from '../../kv/state-machine.js'
+import { RangeStateMachine } from '../../kv/state-machine.js'
+import type { ChangeLogRecord, Command, StoredValue } from '../../kv/types.js'
+import type { Entry } from '../../raft/types.js'
 import type { Checkpoint } from '../../storage/types.js'
-import type { ReplicaHost, ReplicaInit, StagedState } from '../replica-types.js'
 import { isSoleVoter } from '../configuration.js'
+import type { ReplicaHost, ReplicaInit, StagedState } from '../replica-types.js'
 import { clipStorages } from './storages.js'
 
 const NONE: ReadonlyMap<Key, Version> = new Map()
@@ -146,7 +146,8 @@ export class AppliedState {
     )
     let { changeLog: changeLogRecord } = applied
     for (const [at, { kind }] of applied.outcomes.entries()) {
-      if (kind === 'lost') changeLogRecord = withChanges(changeLogRecord, entry.timestamp, this.#markWritesLost(commands[at]!))
+      if (kind === 'lost')
+        changeLogRecord = withChanges(changeLogRecord, entry.timestamp, this.#markWritesLost(commands[at]!))
     }
     this.#prefetched = null
     this.#lost = NONE
@@ -209,7 +210,11 @@ export class AppliedState {
   }
 
   install({ machine, storages, applied }: StagedState): void {
-    assert(machine.bookkeeping.descriptor.range === this.#range, 'cannot install the state of another range', this.#range)
+    assert(
+      machine.bookkeeping.descriptor.range === this.#range,
+      'cannot install the state of another range',
+      this.#range,
+    )
     this.#nextEpoch()
     this.#machine = machine
     this.#storages = storages

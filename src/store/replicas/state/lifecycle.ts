@@ -4,26 +4,26 @@ import type { RangeId, ReplicaId, StorageId } from '../../../common/base/ids.js'
 import { META_RANGE } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
 import type { Logger } from '../../../common/base/ports.js'
-import { descendsFrom, neededChangeLogs } from '../../kv/lineage.js'
-import { type StateMachinePorts, RangeStateMachine } from '../../kv/state-machine.js'
-import type { SplitEffect } from '../../kv/state-machine.js'
 import type { Row } from '../../../common/protocol/rows.js'
+import { descendsFrom, neededChangeLogs } from '../../kv/lineage.js'
+import type { SplitEffect } from '../../kv/state-machine.js'
+import { RangeStateMachine, type StateMachinePorts } from '../../kv/state-machine.js'
 import type { Ready } from '../../raft/types.js'
-import type { Checkpoint, WalItem, Wal, StateCorruption, StateSlice, StateStore } from '../../storage/types.js'
+import type { Checkpoint, StateCorruption, StateSlice, StateStore, Wal, WalItem } from '../../storage/types.js'
 import { configurationOf, isSoleVoter } from '../configuration.js'
-import { EMPTY_RAFT_STATE, LOG_START, type ReplicaFactory, placeholderBookkeeping } from '../factory.js'
+import { EMPTY_RAFT_STATE, LOG_START, placeholderBookkeeping, type ReplicaFactory } from '../factory.js'
 import { readIndex } from '../index/index-rows.js'
 import type { MetaIndex } from '../index/meta-index.js'
 import type { WalWriter } from '../log/wal-writer.js'
 import { vacatedByRemoval } from '../membership/skipped-splits.js'
 import type { SnapshotOfferMessage } from '../ports.js'
 import type { Replica } from '../replica.js'
-import { NO_PROGRESS, snapshotSlices } from '../snapshots/plan.js'
 import type { SnapshotTarget } from '../snapshots/partial-snapshots.js'
-import { OrphanedData } from './orphaned-data.js'
+import { NO_PROGRESS, snapshotSlices } from '../snapshots/plan.js'
 import { LostOutcomes } from './lost-outcomes.js'
-import { logUnrepairableState, logLostState } from './lost-state.js'
-import { slicesNeededBy, replayedChangeLog } from './needed-slices.js'
+import { logLostState, logUnrepairableState } from './lost-state.js'
+import { replayedChangeLog, slicesNeededBy } from './needed-slices.js'
+import { OrphanedData } from './orphaned-data.js'
 import { restoreSessions } from './sessions-restore.js'
 import type { StateSync } from './state-sync.js'
 
@@ -265,7 +265,11 @@ export class ReplicaLifecycle {
       replica.storages.some(({ storage }) => storages.includes(storage)) ||
       replica.changeLogs.some((range) => changeLogs.includes(range))
     const { state } = this.#deps
-    const used = new Set([...this.#deps.replicas.values()].flatMap(({ referencedStorages }) => referencedStorages.map((each) => each.storage)))
+    const used = new Set(
+      [...this.#deps.replicas.values()].flatMap(({ referencedStorages }) =>
+        referencedStorages.map((each) => each.storage),
+      ),
+    )
     for (const storage of storages) if (!used.has(storage)) this.#corruptStagingStorages.add(storage)
     for (const range of changeLogs) this.#corruptChangeLogs.set(range, this.#deps.writer.nextStorage)
     for (const replica of [...this.#deps.replicas.values()]) {
@@ -385,7 +389,11 @@ export class ReplicaLifecycle {
    */
   persistSwitch(replica: Replica, restored: NonNullable<Ready['restored']>): void {
     const pending = this.#switches.get(replica)
-    assert(pending?.checkpoint.applied.index === restored.index, 'the Raft core was restored without a matching snapshot switch', restored.index)
+    assert(
+      pending?.checkpoint.applied.index === restored.index,
+      'the Raft core was restored without a matching snapshot switch',
+      restored.index,
+    )
     this.#switches.delete(replica)
     const { checkpoint, done } = pending
     replica.beginCheckpointWrite(checkpoint)

@@ -1,8 +1,8 @@
 import type { RangeId } from '../../../common/base/ids.js'
 import type { StateStore } from '../../storage/types.js'
 import type { Replica } from '../replica.js'
-import type { StateSync } from './state-sync.js'
 import { INTERNAL_PROPOSAL } from '../writes/proposals.js'
+import type { StateSync } from './state-sync.js'
 
 interface LostOutcomesDeps {
   readonly replicas: ReadonlyMap<RangeId, Replica>

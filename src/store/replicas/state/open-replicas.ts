@@ -5,14 +5,20 @@ import type { Limits } from '../../../common/base/limits.js'
 import type { Logger } from '../../../common/base/ports.js'
 import { checkRangeVersion } from '../../../common/base/range-version.js'
 import { neededChangeLogs } from '../../kv/lineage.js'
-import type { Checkpoint, Wal, RecoveredRange, StateStore, StateDbHealth } from '../../storage/types.js'
-import { type BootstrapConfig, EMPTY_RAFT_STATE, LOG_START, type ReplicaFactory, initialBookkeeping } from '../factory.js'
+import type { Checkpoint, RecoveredRange, StateDbHealth, StateStore, Wal } from '../../storage/types.js'
+import {
+  type BootstrapConfig,
+  EMPTY_RAFT_STATE,
+  initialBookkeeping,
+  LOG_START,
+  type ReplicaFactory,
+} from '../factory.js'
 import { readIndex } from '../index/index-rows.js'
 import type { MetaIndex } from '../index/meta-index.js'
 import type { WalWriter } from '../log/wal-writer.js'
 import type { Replica } from '../replica.js'
 import type { EntryCodec } from '../replica-types.js'
-import { isSoleVoterIn, logUnrepairableState, logLostState } from './lost-state.js'
+import { isSoleVoterIn, logLostState, logUnrepairableState } from './lost-state.js'
 import { restoreAllSessions } from './sessions-restore.js'
 
 interface OpenReplicasDeps {
@@ -60,7 +66,8 @@ export function openReplicas(
   done: (opened: { replicas: readonly Replica[]; broken: readonly Replica[] }) => void,
 ): void {
   for (const [range, { checkpoint }] of deps.wal.recovered) {
-    if (checkpoint !== null) checkRangeVersion(checkpoint.bookkeeping.rangeVersion, { known: deps.codec.rangeVersion, range })
+    if (checkpoint !== null)
+      checkRangeVersion(checkpoint.bookkeeping.rangeVersion, { known: deps.codec.rangeVersion, range })
   }
   const found = new Map<RangeId, RecoveredReplica>()
   const toWrite: { range: RangeId; checkpoint: Checkpoint }[] = []
@@ -109,7 +116,10 @@ function isAffected(verdict: StateDbHealth, { storages, bookkeeping }: Checkpoin
 }
 
 function isChangeLogAffected(verdict: StateDbHealth, { bookkeeping }: Pick<Checkpoint, 'bookkeeping'>): boolean {
-  return verdict.kind === 'corrupt' && neededChangeLogs(bookkeeping).some((each) => verdict.corruption.changeLogs.includes(each))
+  return (
+    verdict.kind === 'corrupt' &&
+    neededChangeLogs(bookkeeping).some((each) => verdict.corruption.changeLogs.includes(each))
+  )
 }
 
 function restoreAll(
@@ -123,7 +133,8 @@ function restoreAll(
     replicas.push(replica)
     const wasInitialized = replica.descriptor.replicas.length > 0
     const reason = describeLoss(deps.stateVerdict)
-    if (!replica.hasState && wasInitialized) logLostState(deps.logger, replica, { reason, isRepairable: replica.isRepairable })
+    if (!replica.hasState && wasInitialized)
+      logLostState(deps.logger, replica, { reason, isRepairable: replica.isRepairable })
     else if (isAffected(deps.stateVerdict, checkpoint)) logUnrepairableState(deps.logger, replica, reason)
   }
   const withState = replicas.filter(({ hasState }) => hasState)

@@ -1,12 +1,12 @@
 import type { Version } from '../../../common/base/ids.js'
 import { META_RANGE } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
-import { maxVersion } from '../../../common/base/version.js'
-import { descendsFrom } from '../../kv/lineage.js'
-import { type StateMachinePorts, RangeStateMachine } from '../../kv/state-machine.js'
-import type { Bookkeeping } from '../../kv/types.js'
-import type { Row } from '../../../common/protocol/rows.js'
 import { overlaps } from '../../../common/base/span.js'
+import { maxVersion } from '../../../common/base/version.js'
+import type { Row } from '../../../common/protocol/rows.js'
+import { descendsFrom } from '../../kv/lineage.js'
+import { RangeStateMachine, type StateMachinePorts } from '../../kv/state-machine.js'
+import type { Bookkeeping } from '../../kv/types.js'
 import type { Checkpoint, StateSlice, StateStore } from '../../storage/types.js'
 import { readIndex } from '../index/index-rows.js'
 import type { MetaIndex } from '../index/meta-index.js'
@@ -63,7 +63,9 @@ export class RepairFinalizer {
 
   /** The slices that are missing from the replica's invalidated state. */
   missing(replica: Replica): readonly StateSlice[] {
-    return this.#deps.state.gaps.missing(snapshotSlices(replica.machine.bookkeeping, replica.readableStorages, NO_PROGRESS))
+    return this.#deps.state.gaps.missing(
+      snapshotSlices(replica.machine.bookkeeping, replica.readableStorages, NO_PROGRESS),
+    )
   }
 
   /**

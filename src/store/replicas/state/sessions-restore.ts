@@ -1,6 +1,6 @@
 import type { RangeId, Version } from '../../../common/base/ids.js'
-import type { RangeStateMachine } from '../../kv/state-machine.js'
 import type { SessionTable } from '../../kv/sessions.js'
+import type { RangeStateMachine } from '../../kv/state-machine.js'
 import type { ChangeLogRecord } from '../../kv/types.js'
 import type { ChangeLogSpan, StateStore } from '../../storage/types.js'
 import { sessionChangeLog } from '../snapshots/plan.js'
@@ -20,7 +20,11 @@ interface Reader {
  * Rebuilds a state machine's session table from the change log. Calls `done(false)` if part of the change log is
  * corrupt. The table is then incomplete, and the caller must not apply entries on top of it.
  */
-export function restoreSessions(state: ChangeLogSource, machine: RangeStateMachine, done: (isIntact: boolean) => void): void {
+export function restoreSessions(
+  state: ChangeLogSource,
+  machine: RangeStateMachine,
+  done: (isIntact: boolean) => void,
+): void {
   restoreAllSessions(state, [machine], (incomplete) => done(incomplete.size === 0))
 }
 

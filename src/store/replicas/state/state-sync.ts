@@ -1,7 +1,7 @@
 import type { LogIndex, RangeId } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
 import type { Buggify } from '../../../common/base/ports.js'
-import type { Checkpoint, Wal, StateStore } from '../../storage/types.js'
+import type { Checkpoint, StateStore, Wal } from '../../storage/types.js'
 import { truncationPoints } from '../log/truncation.js'
 import type { WalWriter } from '../log/wal-writer.js'
 import type { Replica } from '../replica.js'

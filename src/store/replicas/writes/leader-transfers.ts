@@ -3,10 +3,10 @@ import { NO_VERSION } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
 import type { Reply, ReplyError, ReplySink, TransferRequest } from '../../../common/protocol/requests.js'
 import type { Routes } from '../index/routes.js'
+import type { DiskSpace } from '../maintenance/disk-space.js'
 import type { QueueUsage } from '../queues.js'
 import type { Replica } from '../replica.js'
 import { errorReply, failure, overloaded } from '../replies.js'
-import type { DiskSpace } from '../maintenance/disk-space.js'
 
 /**
  * A voter that has missed this many heartbeats would probably not take over, and during the attempt the range accepts
@@ -76,7 +76,10 @@ export class LeaderTransfers {
     const target = voters.find((id) => replica.nodeOf(id) === to)
     if (target === undefined) {
       const nodes = voters.map((id) => replica.nodeOf(id)).join(', ')
-      return failure('INVALID_ARGUMENT', `node ${to} holds no voter of range ${range}; its voters are on nodes ${nodes}`)
+      return failure(
+        'INVALID_ARGUMENT',
+        `node ${to} holds no voter of range ${range}; its voters are on nodes ${nodes}`,
+      )
     }
     replica.syncTicks()
     if (!replica.isLeader) return this.#deps.routes.notLeader(replica)

@@ -1,5 +1,5 @@
 import { assert } from '../../../common/base/assert.js'
-import { NO_VERSION, type LogIndex, type Term, type Version } from '../../../common/base/ids.js'
+import { type LogIndex, NO_VERSION, type Term, type Version } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
 import { maxVersion, nextVersion } from '../../../common/base/version.js'
 import type { Command } from '../../kv/types.js'
@@ -98,7 +98,9 @@ export class Proposals {
       taken++
       if (proposal.expiresAt <= bounds.monotonicMs) {
         this.#bytes -= proposal.bytes
-        proposal.settle(failed(failure('DEADLINE_EXCEEDED', 'the deadline passed while the write waited to be proposed')))
+        proposal.settle(
+          failed(failure('DEADLINE_EXCEEDED', 'the deadline passed while the write waited to be proposed')),
+        )
         continue
       }
       last = maxVersion(maxVersion(nextVersion(last), bounds.now), nextVersion(proposal.seen))

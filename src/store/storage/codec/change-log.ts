@@ -1,14 +1,14 @@
 import { crc32 } from 'node:zlib'
 import { assertNever } from '../../../common/base/assert.js'
 import type { Key, RangeId, SessionId, Version } from '../../../common/base/ids.js'
-import type { ChangeLogRecord, Outcome } from '../../kv/types.js'
 import { codecNumber, storedCodecOf } from '../../../common/protocol/codecs.js'
 import type { FailedCondition } from '../../../common/protocol/conditions.js'
 import { ByteReader, ByteWriter } from '../../../common/protocol/log/bytes.js'
 import { CorruptionError, UnknownFormatError } from '../../../common/protocol/log/errors.js'
 import { decodeLogResults, encodeLogResults } from '../../../common/protocol/writes.js'
-import { readPayloadHeader, writePayloadHeader } from './header.js'
+import type { ChangeLogRecord, Outcome } from '../../kv/types.js'
 import { readOrigin, SessionIdEncoder, writeOrigin } from './fields.js'
+import { readPayloadHeader, writePayloadHeader } from './header.js'
 
 // Layout of a change log record's value: header (see header.ts), timestamp, request outcomes, changed keys, and a
 // CRC-32 that covers the physical key and all of the above.
@@ -68,7 +68,8 @@ export function decodeChangeLogRecord(physicalKey: Uint8Array, stored: Uint8Arra
   const end = stored.length - CHECKSUM_BYTES
   if (end < 0) throw new CorruptionError(`a change log record is too short: ${stored.length} bytes`)
   const actual = crc32(stored.subarray(0, end), crc32(physicalKey))
-  if (new ByteReader(stored, end).uint32() !== actual) throw new CorruptionError('a change log record has a wrong checksum')
+  if (new ByteReader(stored, end).uint32() !== actual)
+    throw new CorruptionError('a change log record has a wrong checksum')
   const reader = new ByteReader(stored, 0, end)
   readPayloadHeader(reader, 'a change log record', 0)
   const timestamp = reader.uint56() as Version

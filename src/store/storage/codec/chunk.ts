@@ -1,13 +1,13 @@
 import { crc32 } from 'node:zlib'
 import type { Key, RangeId, Version } from '../../../common/base/ids.js'
-import type { StateRecord } from '../../kv/types.js'
 import { codecNumber, storedCodecOf } from '../../../common/protocol/codecs.js'
 import { ByteReader, ByteWriter } from '../../../common/protocol/log/bytes.js'
 import { CorruptionError } from '../../../common/protocol/log/errors.js'
+import type { StateRecord } from '../../kv/types.js'
 import { changeLogKey } from '../state/keys.js'
 import type { StateChunk } from '../types.js'
-import { FORMAT, readFlags, readFormat, writeFlags } from './header.js'
 import { decodeChangeLogRecord, encodeChangeLogRecord } from './change-log.js'
+import { FORMAT, readFlags, readFormat, writeFlags } from './header.js'
 
 // Layout of a snapshot chunk:
 //   format (1 byte), CRC-32 of the rest (4 bytes), flags (see header.ts)
@@ -64,7 +64,8 @@ export function decodeChunk(bytes: Uint8Array): StateChunk {
     const range = reader.uint56() as RangeId
     const timestamp = reader.uint56() as Version
     const record = decodeChangeLogRecord(changeLogKey(range, timestamp), reader.blobView())
-    if (record.timestamp !== timestamp) throw new CorruptionError('the timestamp of a change log record does not match its key')
+    if (record.timestamp !== timestamp)
+      throw new CorruptionError('the timestamp of a change log record does not match its key')
     changeLogs.push({ range, record })
   }
   if (reader.remaining > 0) throw new CorruptionError(`a snapshot chunk has ${reader.remaining} trailing bytes`)

@@ -1,7 +1,7 @@
 import { crc32 } from 'node:zlib'
-import type { StateRecord } from '../../kv/types.js'
 import { codecNumber } from '../../../common/protocol/codecs.js'
 import { ByteWriter } from '../../../common/protocol/log/bytes.js'
+import type { StateRecord } from '../../kv/types.js'
 
 const TOMBSTONE = 0xff
 

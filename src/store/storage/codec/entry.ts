@@ -1,6 +1,10 @@
 import { crc32 } from 'node:zlib'
 import { assertNever } from '../../../common/base/assert.js'
 import type { Generation, ReplicaId, SessionId, Version } from '../../../common/base/ids.js'
+import { ByteReader, ByteWriter } from '../../../common/protocol/log/bytes.js'
+import { CorruptionError, UnknownFormatError } from '../../../common/protocol/log/errors.js'
+import { decodeLogSplit, encodeLogSplit } from '../../../common/protocol/split.js'
+import { decodeLogBatch, encodeLogBatch } from '../../../common/protocol/write.js'
 import type {
   AllocateCommand,
   Command,
@@ -9,11 +13,6 @@ import type {
   SplitCommand,
   WriteCommand,
 } from '../../kv/types.js'
-import { ByteReader, ByteWriter } from '../../../common/protocol/log/bytes.js'
-import { CorruptionError, UnknownFormatError } from '../../../common/protocol/log/errors.js'
-import { decodeLogSplit, encodeLogSplit } from '../../../common/protocol/split.js'
-import { encodeLogBatch, decodeLogBatch } from '../../../common/protocol/write.js'
-import { FORMAT, readFlags, readFormat, writeFlags } from './header.js'
 import {
   readDescriptor,
   readNode,
@@ -25,6 +24,7 @@ import {
   writeOrigin,
   writeReplicas,
 } from './fields.js'
+import { FORMAT, readFlags, readFormat, writeFlags } from './header.js'
 
 // Layout of a Raft entry's payload: format (1 byte), CRC-32 of the rest (4 bytes), flags and optional fields (see
 // header.ts), command count, commands. The codec is hand-written because it runs for every write on every replica
@@ -151,7 +151,8 @@ function readCommand(reader: ByteReader, sessionIds: SessionId[]): Command {
   const flags = reader.uint8()
   const version = reader.uint56() as Version
   const known = kind === Kind.write || kind === Kind.split ? HAS_ORIGIN : 0
-  if ((flags & ~known) !== 0) throw new UnknownFormatError(`a command of kind ${kind} has unknown flags 0x${flags.toString(16)}`)
+  if ((flags & ~known) !== 0)
+    throw new UnknownFormatError(`a command of kind ${kind} has unknown flags 0x${flags.toString(16)}`)
   switch (kind) {
     case Kind.write:
       return readWrite(reader, sessionIds, { version, hasOrigin: flags !== 0 })

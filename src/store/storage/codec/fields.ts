@@ -40,7 +40,8 @@ function readSession(reader: ByteReader, sessionIds: SessionId[]): SessionId {
   const number = reader.varint()
   if (number === sessionIds.length) sessionIds.push(reader.binary() as SessionId)
   const name = sessionIds[number]
-  if (name === undefined) throw new CorruptionError(`session index ${number} is out of bounds: ${sessionIds.length} sessions are defined`)
+  if (name === undefined)
+    throw new CorruptionError(`session index ${number} is out of bounds: ${sessionIds.length} sessions are defined`)
   return name
 }
 

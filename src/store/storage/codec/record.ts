@@ -1,9 +1,9 @@
 import { crc32 } from 'node:zlib'
-import type { StateRecord } from '../../kv/types.js'
 import type { Codec } from '../../../common/protocol/codecs.js'
 import { codecNumber, storedCodecOf } from '../../../common/protocol/codecs.js'
 import { ByteReader } from '../../../common/protocol/log/bytes.js'
 import { CorruptionError } from '../../../common/protocol/log/errors.js'
+import type { StateRecord } from '../../kv/types.js'
 import { FORMAT, readPayloadHeader } from './header.js'
 
 // Layout of an MVCC record's value: header (see header.ts; required flag 1 marks a tombstone), codec tag (1 byte), user

@@ -2,8 +2,8 @@ import { open, readFile, rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Version } from '../../../common/base/ids.js'
 import { decodeChecksummedJson, encodeChecksummedJson } from '../checksummed-json.js'
-import { corruptionFromGap, corruptionAfterRepair, mergeCorruption } from '../corruption.js'
-import type { StateExtent, StateGap, CorruptionRepair, StateCorruption } from '../types.js'
+import { corruptionAfterRepair, corruptionFromGap, mergeCorruption } from '../corruption.js'
+import type { CorruptionRepair, StateCorruption, StateExtent, StateGap } from '../types.js'
 import { isUnreadable } from '../unreadable.js'
 import { syncDirectory } from './sync-files.js'
 
@@ -76,7 +76,8 @@ export class CorruptionFile {
     }
     if (found !== null) await this.add(found)
     const needed = new Set(extent.changeLogs)
-    for (const changeLog of knownCorruption(this.#corruption)?.changeLogs ?? []) if (!needed.has(changeLog)) await this.markRepaired({ changeLog })
+    for (const changeLog of knownCorruption(this.#corruption)?.changeLogs ?? [])
+      if (!needed.has(changeLog)) await this.markRepaired({ changeLog })
     return knownCorruption(this.#corruption)
   }
 

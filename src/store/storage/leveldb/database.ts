@@ -6,7 +6,16 @@ import type { Backoff } from '../../../common/base/overload.js'
 import { CorruptionError } from '../../../common/protocol/log/errors.js'
 import { isDiskFull } from '../disk-full.js'
 import { storageOf } from '../state/keys.js'
-import type { StateExtent, KeyBounds, DbRow, StateGap, CorruptionRepair, ScrubStatus, StateCorruption, StateDb } from '../types.js'
+import type {
+  CorruptionRepair,
+  DbRow,
+  KeyBounds,
+  ScrubStatus,
+  StateCorruption,
+  StateDb,
+  StateExtent,
+  StateGap,
+} from '../types.js'
 import type { CorruptionFile } from './corruption-file.js'
 import { inspectDatabase } from './inspect.js'
 import { ManifestTail, userKey } from './manifest.js'
@@ -211,7 +220,10 @@ export class LevelDb implements StateDb {
     )
   }
 
-  reopen(extent: Omit<StateExtent, 'highestStorage'>, done: (error: Error | null, corruption: StateCorruption | null) => void): void {
+  reopen(
+    extent: Omit<StateExtent, 'highestStorage'>,
+    done: (error: Error | null, corruption: StateCorruption | null) => void,
+  ): void {
     toCallbacks(
       this.#reopen(extent),
       (corruption) => done(null, corruption),
@@ -362,7 +374,8 @@ export class LevelDb implements StateDb {
     const { directory, memtableBytes } = this.#deps
     const { bavail, bsize } = await statfs(directory)
     // Opening writes both memtables to tables and starts a new log.
-    if (bavail * bsize < 3 * memtableBytes) throw Object.assign(new Error('not enough disk space to reopen the state database'), { code: 'ENOSPC' })
+    if (bavail * bsize < 3 * memtableBytes)
+      throw Object.assign(new Error('not enough disk space to reopen the state database'), { code: 'ENOSPC' })
     await this.#level.close()
     const { lossReason, corruption, repair } = await inspectDatabase(directory, {
       sentinelKey: this.#lastWrittenKey,

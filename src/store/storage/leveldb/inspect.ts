@@ -1,7 +1,7 @@
 import { CorruptionError } from '../../../common/protocol/log/errors.js'
-import type { StateExtent, StateCorruption } from '../types.js'
+import type { StateCorruption, StateExtent } from '../types.js'
 import { checkLogs } from './log-check.js'
-import { type LiveTable, type Manifest, listNumberedFiles, readManifest } from './manifest.js'
+import { type LiveTable, listNumberedFiles, type Manifest, readManifest } from './manifest.js'
 import { repairLogs } from './repair-logs.js'
 import { repairTables } from './repair-tables.js'
 import { TableFile } from './table-file.js'
@@ -38,7 +38,8 @@ export async function inspectDatabase(directory: string, options: InspectOptions
   try {
     if (!(await areLogsIntact(directory, sentinelKey))) await repairLogs(directory)
     const manifest = await readManifest(directory)
-    if (manifest === null) return emptyInspection((await listNumberedFiles(directory, '.ldb')).length > 0 ? 'CURRENT is missing' : null)
+    if (manifest === null)
+      return emptyInspection((await listNumberedFiles(directory, '.ldb')).length > 0 ? 'CURRENT is missing' : null)
     const { hasSentinel, holes } = await checkLogs(directory, manifest, sentinelKey)
     if (holes.length > 0) return emptyInspection(`${hasSentinel ? '' : 'perhaps '}${holes.slice(0, 3).join(', ')}`)
     const { corruptTables, verifiedTables } = await verifyTables(directory, manifest, bytesMax)

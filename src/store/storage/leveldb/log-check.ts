@@ -1,6 +1,6 @@
 import { CorruptionError } from '../../../common/protocol/log/errors.js'
 import { readLogFile } from './log-format.js'
-import { type Manifest, listNumberedFiles, readWholeFile } from './manifest.js'
+import { listNumberedFiles, type Manifest, readWholeFile } from './manifest.js'
 import { readBytes, readUint32 } from './varint.js'
 
 const SEQUENCE_BYTES = 8
@@ -31,7 +31,11 @@ export interface LogCheck {
  * @throws CorruptionError if any part of a log file is unreadable, since it is unknown how much of the file LevelDB would
  * use.
  */
-export async function checkLogs(directory: string, manifest: Manifest, sentinelKey: Uint8Array | null): Promise<LogCheck> {
+export async function checkLogs(
+  directory: string,
+  manifest: Manifest,
+  sentinelKey: Uint8Array | null,
+): Promise<LogCheck> {
   const logs = (await listNumberedFiles(directory, '.log')).filter(({ number }) => number >= manifest.logNumber)
   const problems: string[] = []
   // LevelDB syncs the directory before it relies on a new log file.
@@ -59,10 +63,17 @@ export async function checkLogs(directory: string, manifest: Manifest, sentinelK
       }
     }
   }
-  return { hasSentinel: problemsBeforeSentinel !== null, holes: problems.slice(0, problemsBeforeSentinel ?? 0), isIntact: problems.length === 0 }
+  return {
+    hasSentinel: problemsBeforeSentinel !== null,
+    holes: problems.slice(0, problemsBeforeSentinel ?? 0),
+    isIntact: problems.length === 0,
+  }
 }
 
-function readBatch(bytes: Uint8Array, sentinelKey: Uint8Array | null): { sequence: number; count: number; containsSentinel: boolean } {
+function readBatch(
+  bytes: Uint8Array,
+  sentinelKey: Uint8Array | null,
+): { sequence: number; count: number; containsSentinel: boolean } {
   if (bytes.length < HEADER_BYTES) throw new CorruptionError('a batch is truncated')
   const sequence = readUint32(bytes, 0) + readUint32(bytes, 4) * 0x1_0000_0000
   const count = readUint32(bytes, SEQUENCE_BYTES)

@@ -1,4 +1,4 @@
-import { maskedCrc32c, correctBitFlip } from './crc32c.js'
+import { correctBitFlip, maskedCrc32c } from './crc32c.js'
 import { readUint32 } from './varint.js'
 
 // The format of LevelDB's log files and MANIFEST (its doc/log_format.md): blocks of 32 KiB with fragments. Each

@@ -108,7 +108,9 @@ export function readWholeFile(path: string): Promise<Buffer> {
 
 /** Reads `bytes` bytes from `start`, or fewer at the end of the file. Throws CorruptionError for an unreadable sector. */
 export async function readChunk(path: string, start: number, bytes: number): Promise<Buffer> {
-  return Buffer.concat(await unreadableAsCorrupt(path, createReadStream(path, { start, end: start + bytes - 1 }).toArray()))
+  return Buffer.concat(
+    await unreadableAsCorrupt(path, createReadStream(path, { start, end: start + bytes - 1 }).toArray()),
+  )
 }
 
 async function unreadableAsCorrupt<T>(path: string, read: Promise<T>): Promise<T> {
@@ -121,7 +123,10 @@ async function unreadableAsCorrupt<T>(path: string, read: Promise<T>): Promise<T
 }
 
 /** Lists LevelDB's numbered files with the given extension, in ascending order. */
-export async function listNumberedFiles(directory: string, extension: string): Promise<{ number: number; path: string }[]> {
+export async function listNumberedFiles(
+  directory: string,
+  extension: string,
+): Promise<{ number: number; path: string }[]> {
   const names = await readdir(directory)
   return names
     .filter((name) => name.endsWith(extension) && /^\d+$/.test(name.slice(0, -extension.length)))

@@ -6,7 +6,7 @@ import { type Logger, silentLogger } from '../../../common/base/ports.js'
 import { LAST_VERSION } from '../../../common/base/version.js'
 import type { OpenedStateDb } from '../types.js'
 import { CorruptionFile, quarantineDirectory } from './corruption-file.js'
-import { type Level, LevelDb, openLevel, MEMTABLE_BYTES } from './database.js'
+import { type Level, LevelDb, MEMTABLE_BYTES, openLevel } from './database.js'
 import { inspectDatabase } from './inspect.js'
 import { MARKERS_END, markerKey, tokenKey, tokenOf } from './reserved-keys.js'
 import { type LevelSyncer, realSyncer, syncDirectory, syncLogFiles } from './sync-files.js'
@@ -141,7 +141,10 @@ class StateDbOpener {
     const { directoryToken, marker } = this.#options
     const tokens = (await level.keys({ gte: MARKERS_END }).all()).map(tokenOf)
     if (directoryToken !== '' && tokens.length > 0 && !tokens.includes(directoryToken)) {
-      return { problem: `it belongs to the data directory with token ${tokens.join()}, not ${directoryToken}`, isEmpty: false }
+      return {
+        problem: `it belongs to the data directory with token ${tokens.join()}, not ${directoryToken}`,
+        isEmpty: false,
+      }
     }
     const [first] = await level.keys({ limit: 1 }).all()
     const isStale = marker > 0 && (await level.getMany([markerKey(marker)]))[0] === undefined

@@ -1,17 +1,17 @@
 import { CorruptionError } from '../../../common/protocol/log/errors.js'
 import { singleKeyBounds } from '../state/bounds.js'
 import type { StateGap } from '../types.js'
-import { findBlockEnd, maskedCrc32c, correctBitFlip } from './crc32c.js'
+import { correctBitFlip, findBlockEnd, maskedCrc32c } from './crc32c.js'
 import { type LiveTable, userKey } from './manifest.js'
 import {
-  type BlockHandle,
-  blocksOf,
   type BlockEntry,
+  type BlockHandle,
+  blockContents,
+  blocksOf,
   entriesOf,
   FOOTER_BYTES,
   readFooter,
   TRAILER_BYTES,
-  blockContents,
   writeFooter,
 } from './table-format.js'
 import { writeVarint } from './varint.js'

@@ -15,7 +15,8 @@ import { writeCurrent } from './write-manifest.js'
 export async function repairLogs(directory: string): Promise<void> {
   const names = await readdir(directory)
   const manifests = names.filter((name) => /^MANIFEST-\d{6,}$/.test(name))
-  for (const name of [...manifests, ...names.filter((each) => /^\d+\.log$/.test(each))]) await repairLog(directory, name)
+  for (const name of [...manifests, ...names.filter((each) => /^\d+\.log$/.test(each))])
+    await repairLog(directory, name)
   const [manifest, ...others] = manifests
   if (manifest === undefined || others.length > 0) return
   const current = await maybeRead(join(directory, 'CURRENT'))

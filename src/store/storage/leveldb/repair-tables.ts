@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { UnknownFormatError } from '../../../common/protocol/log/errors.js'
 import { corruptionFromGap, mergeCorruption } from '../corruption.js'
 import { readChangeLogRecord, readRecord } from '../state/read-record.js'
-import type { StateExtent, StateGap, StateCorruption } from '../types.js'
+import type { StateCorruption, StateExtent, StateGap } from '../types.js'
 import { isUnreadable } from '../unreadable.js'
 import { quarantineDirectory } from './corruption-file.js'
 import { type LiveTable, type Manifest, tableName, userKey } from './manifest.js'
@@ -63,7 +63,11 @@ export async function repairTables(
     missing.push(...gaps)
     if (gaps.length > 0 && file !== null) await quarantine(directory, tableName(table.number))
     for (const gap of gaps) {
-      const corruption = corruptionFromGap({ ...gap, upTo: extent.newestVersion }, `table ${table.number}: ${problem}`, extent)
+      const corruption = corruptionFromGap(
+        { ...gap, upTo: extent.newestVersion },
+        `table ${table.number}: ${problem}`,
+        extent,
+      )
       if (corruption.gaps.length > 0) corruptions.push(corruption)
     }
   }
@@ -98,7 +102,8 @@ function isIntact({ key, value }: BlockEntry): boolean {
   const physical = userKey(key)
   if (key[physical.length] === DELETION || isReservedKey(physical)) return true
   try {
-    if (CHANGE_LOG_PREFIX.equals(physical.subarray(0, CHANGE_LOG_PREFIX.length))) readChangeLogRecord({ key: physical, value })
+    if (CHANGE_LOG_PREFIX.equals(physical.subarray(0, CHANGE_LOG_PREFIX.length)))
+      readChangeLogRecord({ key: physical, value })
     else readRecord({ key: physical, value })
     return true
   } catch (error) {

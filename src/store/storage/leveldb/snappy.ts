@@ -4,8 +4,7 @@ import { readVarint } from './varint.js'
 /** Decompresses a block compressed by LevelDB (format: google/snappy, format_description.txt). Throws CorruptionError. */
 export function uncompress(bytes: Uint8Array): Uint8Array {
   const head = readVarint(bytes, 0)
-  if (head.value > 64 * bytes.length)
-    throw new CorruptionError('a compressed block declares an impossible length')
+  if (head.value > 64 * bytes.length) throw new CorruptionError('a compressed block declares an impossible length')
   const out = new Uint8Array(head.value)
   let at = head.end
   let end = 0
@@ -28,7 +27,8 @@ export function uncompress(bytes: Uint8Array): Uint8Array {
       continue
     }
     const length = kind === 1 ? ((tag >>> 2) & 7) + 4 : (tag >>> 2) + 1
-    const offset = kind === 1 ? ((tag >>> 5) << 8) | readLittleEndian(bytes, at, 1) : readLittleEndian(bytes, at, kind === 2 ? 2 : 4)
+    const offset =
+      kind === 1 ? ((tag >>> 5) << 8) | readLittleEndian(bytes, at, 1) : readLittleEndian(bytes, at, kind === 2 ? 2 : 4)
     at += kind === 1 ? 1 : kind === 2 ? 2 : 4
     if (offset === 0 || offset > end || end + length > out.length)
       throw new CorruptionError('a Snappy copy is out of bounds')

@@ -31,8 +31,10 @@ export function readFooter(footer: Uint8Array, fileBytes: number): { metaindex: 
   const metaindex = handleAt(footer, 0)
   const index = handleAt(footer, metaindex.end)
   const { offset, size } = index.block
-  if (offset + size + TRAILER_BYTES !== fileBytes - FOOTER_BYTES) throw new CorruptionError('the footer has an invalid index handle')
-  if (footer.subarray(index.end, MAGIC_AT).some((byte) => byte !== 0)) throw new CorruptionError('the footer has non-zero padding')
+  if (offset + size + TRAILER_BYTES !== fileBytes - FOOTER_BYTES)
+    throw new CorruptionError('the footer has an invalid index handle')
+  if (footer.subarray(index.end, MAGIC_AT).some((byte) => byte !== 0))
+    throw new CorruptionError('the footer has non-zero padding')
   return { metaindex: metaindex.block, index: index.block }
 }
 
@@ -66,7 +68,8 @@ export function* entriesOf(block: Uint8Array): Generator<BlockEntry> {
     const unshared = readVarint(block, shared.end)
     const { value: length, end: keyAt } = readVarint(block, unshared.end)
     const valueAt = keyAt + unshared.value
-    if (shared.value > previousKey.length || valueAt + length > end) throw new CorruptionError('an entry overruns its block')
+    if (shared.value > previousKey.length || valueAt + length > end)
+      throw new CorruptionError('an entry overruns its block')
     const key = Buffer.concat([previousKey.subarray(0, shared.value), block.subarray(keyAt, valueAt)])
     yield { key, value: block.subarray(valueAt, valueAt + length) }
     previousKey = key

@@ -2,7 +2,7 @@ import { CorruptionError } from '../../../common/protocol/log/errors.js'
 import { maskedCrc32c } from './crc32c.js'
 import type { LiveTable } from './manifest.js'
 import type { TableFile } from './table-file.js'
-import { type BlockHandle, blocksOf, FOOTER_BYTES, readFooter, blockContents } from './table-format.js'
+import { type BlockHandle, blockContents, blocksOf, FOOTER_BYTES, readFooter } from './table-format.js'
 import { readUint32 } from './varint.js'
 
 /**
@@ -26,7 +26,8 @@ export async function verifyTable(table: LiveTable, file: TableFile): Promise<st
 /** Returns the block with its compression byte, as a view that the next read overwrites. */
 async function check(file: TableFile, { offset, size }: BlockHandle, kind: string): Promise<Buffer> {
   const end = size + 1
-  if (offset + end + 4 > file.bytes) throw new CorruptionError(`the ${kind} block at ${offset} extends past the end of the file`)
+  if (offset + end + 4 > file.bytes)
+    throw new CorruptionError(`the ${kind} block at ${offset} extends past the end of the file`)
   const bytes = await file.read(offset, offset + end + 4)
   if (maskedCrc32c(bytes, 0, end) !== readUint32(bytes, end)) {
     throw new CorruptionError(`the ${kind} block at ${offset} has a wrong checksum`)

@@ -1,7 +1,7 @@
 import type { Span } from '../../../common/base/descriptor.js'
 import type { StorageId } from '../../../common/base/ids.js'
-import type { KeyBounds, ChangeLogSpan, StateSlice } from '../types.js'
-import { endOfStorage, changeLogKey, startOfKey } from './keys.js'
+import type { ChangeLogSpan, KeyBounds, StateSlice } from '../types.js'
+import { changeLogKey, endOfStorage, startOfKey } from './keys.js'
 
 export type { KeyBounds }
 

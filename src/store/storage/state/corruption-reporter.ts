@@ -32,7 +32,8 @@ export class CorruptionReporter {
 
   /** Pass `isPersisted` if the database found the corruption itself and has already recorded it. */
   report(corruption: StateCorruption, { isPersisted = false } = {}): void {
-    const isNew = isPersisted || corruption.gaps.some((gap) => !this.#db.gaps.some((known) => hasSameBounds(gap, known)))
+    const isNew =
+      isPersisted || corruption.gaps.some((gap) => !this.#db.gaps.some((known) => hasSameBounds(gap, known)))
     if (!isNew) return
     if (!isPersisted) {
       this.#db.markCorrupt(corruption, (error) => {

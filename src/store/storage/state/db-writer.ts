@@ -1,7 +1,7 @@
 import type { Clock, Fatal, Logger } from '../../../common/base/ports.js'
 import { CorruptionError } from '../../../common/protocol/log/errors.js'
 import { isDiskFull } from '../disk-full.js'
-import type { StateExtent, StateCorruption, StateDb } from '../types.js'
+import type { StateCorruption, StateDb, StateExtent } from '../types.js'
 import type { ReadBarrier } from './read-barrier.js'
 
 /** Interval between attempts on a full disk. */

@@ -58,14 +58,19 @@ export class DeleteScheduler {
    */
   remove(keys: readonly Uint8Array[], done: (deleted: boolean) => void, canDelete: () => boolean = () => true): void {
     this.#queue.runBetweenFlushes((release) => {
-      this.#removeWhenReady({ keys, done, canDelete, requestedAtMs: this.#clock.monotonicMs() }, release, BUSY_ATTEMPTS_MAX)
+      this.#removeWhenReady(
+        { keys, done, canDelete, requestedAtMs: this.#clock.monotonicMs() },
+        release,
+        BUSY_ATTEMPTS_MAX,
+      )
     })
   }
 
   #removeWhenReady(deletion: Deletion, release: () => void, attemptsLeft: number): void {
     const nowMs = this.#clock.monotonicMs()
     const isCoolingDown = nowMs < this.#noWaitUntilMs
-    const mayWait = attemptsLeft > 0 && !isCoolingDown && !this.#queue.hasWaiters && this.#queue.bytes < this.#heldBytesMax
+    const mayWait =
+      attemptsLeft > 0 && !isCoolingDown && !this.#queue.hasWaiters && this.#queue.bytes < this.#heldBytesMax
     if (!mayWait || !this.#db.isBusy) {
       if (!isCoolingDown) this.#noWaitUntilMs = nowMs + (nowMs - deletion.requestedAtMs)
       return this.#remove(deletion, release)

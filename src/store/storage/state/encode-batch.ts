@@ -2,7 +2,7 @@ import { encodeChangeLogRecord } from '../codec/change-log.js'
 import { recordValueLength, writeRecordValue } from '../codec/record.js'
 import type { DbRow, StateBatch } from '../types.js'
 import { CHANGE_LOG_KEY_BYTES, recordKeyLength, writeChangeLogKey, writeRecordKey } from './keys.js'
-import type { WriteBuffer, BufferedRecord } from './write-buffer.js'
+import type { BufferedRecord, WriteBuffer } from './write-buffer.js'
 
 const VALUE_HEADER_BYTES = 4
 

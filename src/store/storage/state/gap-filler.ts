@@ -2,8 +2,8 @@ import type { StorageId } from '../../../common/base/ids.js'
 import { isBefore } from '../../../common/base/span.js'
 import type { GapFill, GapFiller, StateDb, StateSlice } from '../types.js'
 import { boundsOf, recordBounds } from './bounds.js'
-import type { GarbageCollector } from './garbage-collector.js'
 import type { GapIndex } from './gaps.js'
+import type { GarbageCollector } from './garbage-collector.js'
 import type { SnapshotIngester } from './ingest.js'
 import { afterVersion, recordKey, startOfStorage, versionOf } from './keys.js'
 
@@ -18,7 +18,12 @@ export class StateGapFiller implements GapFiller {
   readonly #collector: GarbageCollector
   readonly #ingester: SnapshotIngester
 
-  constructor(deps: { db: Pick<StateDb, 'gaps' | 'markRepaired'>; gaps: GapIndex; collector: GarbageCollector; ingest: SnapshotIngester }) {
+  constructor(deps: {
+    db: Pick<StateDb, 'gaps' | 'markRepaired'>
+    gaps: GapIndex
+    collector: GarbageCollector
+    ingest: SnapshotIngester
+  }) {
     this.#db = deps.db
     this.#gaps = deps.gaps
     this.#collector = deps.collector

@@ -4,9 +4,9 @@ import { isValid } from '../../../common/base/span.js'
 import { maxVersion } from '../../../common/base/version.js'
 import type { StoredValue } from '../../kv/types.js'
 import { overlapsGap } from '../corruption.js'
-import type { StateGap, KeyLookup, StateDb, StateSlice } from '../types.js'
-import { type KeyBounds, changeLogBounds, recordBounds } from './bounds.js'
-import { endOfKey, changeLogKey, keyAt, recordKey, startOfStorage, timestampOfChangeLogKey } from './keys.js'
+import type { KeyLookup, StateDb, StateGap, StateSlice } from '../types.js'
+import { changeLogBounds, type KeyBounds, recordBounds } from './bounds.js'
+import { changeLogKey, endOfKey, keyAt, recordKey, startOfStorage, timestampOfChangeLogKey } from './keys.js'
 
 interface Page {
   readonly storage: StorageId
@@ -42,7 +42,9 @@ export class GapIndex {
       const stored = found[at] ?? null
       const lt = stored === null ? endOfKey(storage, key) : recordKey(storage, key, stored.version)
       const bounds = { gte: recordKey(storage, key, upTo), lt }
-      const gaps = this.#db.gaps.filter((gap) => overlapsGap(bounds, gap) && (stored === null || stored.version <= gap.upTo))
+      const gaps = this.#db.gaps.filter(
+        (gap) => overlapsGap(bounds, gap) && (stored === null || stored.version <= gap.upTo),
+      )
       return gaps.length === 0 ? [] : [{ ...lookup, upTo: gaps.map((gap) => gap.upTo).reduce(maxVersion) }]
     })
   }
@@ -84,7 +86,9 @@ export class GapIndex {
 
   /** Returns the parts of the slices in which records may be missing, one for each overlapping gap. */
   within(slices: readonly StateSlice[]): readonly StateSlice[] {
-    return slices.flatMap((slice) => this.#db.gaps.flatMap((gap): StateSlice | readonly [] => intersect(slice, gap) ?? []))
+    return slices.flatMap((slice) =>
+      this.#db.gaps.flatMap((gap): StateSlice | readonly [] => intersect(slice, gap) ?? []),
+    )
   }
 
   /** For a page that begins in a gap, returns the key at which reading can resume, limited to the page's span. */
@@ -93,7 +97,9 @@ export class GapIndex {
     let at = reverse ? (span.end ?? MAX_KEY) : span.start
     const gaps = this.#db.gaps.map((gap) => userKeysOf(gap, storage))
     for (let isInGap = true; isInGap && at !== end; ) {
-      const gap = gaps.find(({ first, afterLast }) => (reverse ? first < at && at <= afterLast : first <= at && at < afterLast))
+      const gap = gaps.find(({ first, afterLast }) =>
+        reverse ? first < at && at <= afterLast : first <= at && at < afterLast,
+      )
       isInGap = gap !== undefined
       if (gap !== undefined) at = reverse ? max(gap.first, end) : min(gap.afterLast, end)
     }

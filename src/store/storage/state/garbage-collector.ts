@@ -1,13 +1,13 @@
 import type { Span } from '../../../common/base/descriptor.js'
 import type { Key, RangeId, StorageId, Version } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
-import type { GcResult, DbRow, ChangeLogSpan, StateDb, StateStore } from '../types.js'
-import { type KeyBounds, changeLogBounds, singleKeyBounds, recordBounds } from './bounds.js'
-import { GcPass, type GcWork, isChunkFull, type StoredRow } from './gc-pass.js'
-import type { GcThrottle } from './gc-throttle.js'
+import type { ChangeLogSpan, DbRow, GcResult, StateDb, StateStore } from '../types.js'
+import { changeLogBounds, type KeyBounds, recordBounds, singleKeyBounds } from './bounds.js'
 import type { DbReader } from './db-reader.js'
 import type { DeleteScheduler } from './delete-scheduler.js'
 import type { GapIndex } from './gaps.js'
+import { GcPass, type GcWork, isChunkFull, type StoredRow } from './gc-pass.js'
+import type { GcThrottle } from './gc-throttle.js'
 import { CHANGE_LOGS_END, changeLogKey, rangeOfChangeLogKey, timestampOfChangeLogKey } from './keys.js'
 import { readRecord } from './read-record.js'
 import { UnsyncedDeletes } from './unsynced-deletes.js'
@@ -76,7 +76,8 @@ export class GarbageCollector {
     const garbage: Uint8Array[] = []
     let read = 0
     let deleted = 0
-    const end = (next: Key | null) => done({ read, deleted, next, deferredKeys: passes.flatMap(({ deferredKeys }) => deferredKeys) })
+    const end = (next: Key | null) =>
+      done({ read, deleted, next, deferredKeys: passes.flatMap(({ deferredKeys }) => deferredKeys) })
     const next = (at: number): void => {
       const pass = passes[at]
       if (pass === undefined) return end(passes.at(-1)?.next ?? null)
@@ -146,7 +147,8 @@ export class GarbageCollector {
       this.#range({ gte, lt }, (found) => {
         const last = found?.at(-1)
         if (found === null || last === undefined) return done()
-        const proceed = (): void => (isChunkFull(found, this.#limits) ? next({ gte: singleKeyBounds(last.key).lt, lt }) : done())
+        const proceed = (): void =>
+          isChunkFull(found, this.#limits) ? next({ gte: singleKeyBounds(last.key).lt, lt }) : done()
         const others = found.filter(({ key }) => !shouldKeep(key))
         if (others.length === 0) proceed()
         else this.#deletions.remove(keysOf(others), proceed)
@@ -224,7 +226,10 @@ export class GarbageCollector {
   }
 }
 
-function tryDecode<T>(rows: readonly DbRow[], decode: (row: DbRow) => T): { decodeError: Error | null; found: readonly T[] } {
+function tryDecode<T>(
+  rows: readonly DbRow[],
+  decode: (row: DbRow) => T,
+): { decodeError: Error | null; found: readonly T[] } {
   try {
     return { decodeError: null, found: rows.map(decode) }
   } catch (decodeError) {

@@ -106,7 +106,12 @@ export class GcPass {
     return end !== null && next >= end ? null : next
   }
 
-  #advance(chunk: readonly StoredRow[], lastVersion: Version | null, deletedOfKey: number, garbage: Uint8Array[]): boolean {
+  #advance(
+    chunk: readonly StoredRow[],
+    lastVersion: Version | null,
+    deletedOfKey: number,
+    garbage: Uint8Array[],
+  ): boolean {
     if (
       !isChunkFull(
         chunk.map(({ row }) => row),

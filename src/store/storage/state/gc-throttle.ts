@@ -49,7 +49,8 @@ export class GcThrottle {
     this.#advance()
     const writes = Math.max(this.#writes, this.#previousWrites)
     if (rows === 0 || writes < WRITES_PER_SECOND_MIN) return
-    this.#pendingPauseMs += (WINDOW_MS * Math.max(rows, ROWS_PER_READ_MIN)) / (ROWS_PER_SECOND + ROWS_PER_WRITE * writes)
+    this.#pendingPauseMs +=
+      (WINDOW_MS * Math.max(rows, ROWS_PER_READ_MIN)) / (ROWS_PER_SECOND + ROWS_PER_WRITE * writes)
     if (this.#backoffExemptRows > 0) this.#backoffExemptRows -= rows
     else this.#pendingPauseMs = Math.max(this.#pendingPauseMs, this.#backoff.pauseMs)
   }

@@ -1,8 +1,8 @@
 import { assert } from '../../../common/base/assert.js'
 import type { StorageId, Version } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
-import type { StoredValue } from '../../kv/types.js'
 import { codecNumber, storedCodecOf } from '../../../common/protocol/codecs.js'
+import type { StoredValue } from '../../kv/types.js'
 
 const WORD = 4
 const TWO_32 = 0x1_0000_0000

@@ -1,5 +1,5 @@
-import type { ChangeLogRecord, StateRecord, StoredValue } from '../../kv/types.js'
 import { CorruptionError } from '../../../common/protocol/log/errors.js'
+import type { ChangeLogRecord, StateRecord, StoredValue } from '../../kv/types.js'
 import { decodeChangeLogRecord } from '../codec/change-log.js'
 import { decodeRecordValue } from '../codec/record.js'
 import type { DbRow } from '../types.js'

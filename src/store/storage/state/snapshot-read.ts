@@ -1,11 +1,11 @@
 import type { Span } from '../../../common/base/descriptor.js'
 import type { RangeId, StorageId, Version } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
-import type { ChangeLogRecord, StateRecord } from '../../kv/types.js'
 import { CorruptionError } from '../../../common/protocol/log/errors.js'
+import type { ChangeLogRecord, StateRecord } from '../../kv/types.js'
 import type { DbRow, RecordId, SnapshotPosition, StateDb } from '../types.js'
 import { singleKeyBounds } from './bounds.js'
-import { afterVersion, endOfStorage, changeLogKey, recordKey, startOfKey } from './keys.js'
+import { afterVersion, changeLogKey, endOfStorage, recordKey, startOfKey } from './keys.js'
 import { readChangeLogRecord, readRecord } from './read-record.js'
 
 interface Source {
@@ -70,7 +70,8 @@ export function readRecordsById(
       for (const [at, { gte }] of seeks.entries()) {
         const row = found[at] ?? null
         if (row === null && isRetained?.() === false) return done(null, records, null)
-        if (row === null) return done(new CorruptionError('a record that the change log refers to is missing', gte), [], null)
+        if (row === null)
+          return done(new CorruptionError('a record that the change log refers to is missing', gte), [], null)
         const size = row.key.length + row.value.length
         if (records.length > 0 && bytes + size > bytesMax) return done(null, records, null)
         try {

@@ -1,6 +1,6 @@
 import type { Span } from '../../../common/base/descriptor.js'
-import { keyGroupOf, nextKeyGroup } from '../../../common/base/key-group.js'
 import type { Key, StorageId } from '../../../common/base/ids.js'
+import { keyGroupOf, nextKeyGroup } from '../../../common/base/key-group.js'
 import type { DbRow, SplitEstimate, StateDb } from '../types.js'
 import { recordBounds } from './bounds.js'
 import type { DbReader } from './db-reader.js'

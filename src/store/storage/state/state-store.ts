@@ -5,15 +5,15 @@ import type { Limits } from '../../../common/base/limits.js'
 import type { Backoff } from '../../../common/base/overload.js'
 import type { Clock, Fatal, Logger } from '../../../common/base/ports.js'
 import { LAST_VERSION, maxVersion } from '../../../common/base/version.js'
-import type { ChangeLogRecord, StateRecord, StoredValue } from '../../kv/types.js'
 import { CorruptionError } from '../../../common/protocol/log/errors.js'
 import type { Row } from '../../../common/protocol/rows.js'
+import type { ChangeLogRecord, StateRecord, StoredValue } from '../../kv/types.js'
 import { corruptionFromGap, mergeCorruption } from '../corruption.js'
-import type { StateExtent,
-  Checkpoint,
-  GcResult,
-  FetchCallback,
+import type {
   ChangeLogSpan,
+  Checkpoint,
+  FetchCallback,
+  GcResult,
   KeyLookup,
   PreparedFetch,
   RecordId,
@@ -21,12 +21,10 @@ import type { StateExtent,
   StateBatch,
   StateCorruption,
   StateDb,
+  StateExtent,
   StateStore,
 } from '../types.js'
-import { type KeyBounds, enclosingBounds, changeLogBounds, singleKeyBounds, recordBounds } from './bounds.js'
-import type { GcWork } from './gc-pass.js'
-import { GcThrottle } from './gc-throttle.js'
-import { GarbageCollector } from './garbage-collector.js'
+import { changeLogBounds, enclosingBounds, type KeyBounds, recordBounds, singleKeyBounds } from './bounds.js'
 import { CorruptionReporter } from './corruption-reporter.js'
 import { DbReader } from './db-reader.js'
 import { DbWriter } from './db-writer.js'
@@ -35,17 +33,20 @@ import { boundaryOf, EmptySpans, type TrackedScan } from './empty-spans.js'
 import { encodeBatch } from './encode-batch.js'
 import { StateGapFiller } from './gap-filler.js'
 import { GapIndex } from './gaps.js'
-import { estimateSplit } from './split-key.js'
+import { GarbageCollector } from './garbage-collector.js'
+import type { GcWork } from './gc-pass.js'
+import { GcThrottle } from './gc-throttle.js'
 import { SnapshotIngester } from './ingest.js'
 import { endOfKey, recordKey } from './keys.js'
 import { LatestCache } from './latest-cache.js'
+import { PageScan, type ScanPageRequest } from './page-scan.js'
 import { type PendingFetch, PendingFetches } from './pending-fetches.js'
-import { WriteBuffer } from './write-buffer.js'
-import { type ScanPageRequest, PageScan } from './page-scan.js'
 import { ReadBarrier } from './read-barrier.js'
 import { readStored } from './read-record.js'
-import { readChangeLog, readRecordsById, readRecords, type SnapshotPage } from './snapshot-read.js'
+import { readChangeLog, readRecords, readRecordsById, type SnapshotPage } from './snapshot-read.js'
 import { digestOf } from './span-digest.js'
+import { estimateSplit } from './split-key.js'
+import { WriteBuffer } from './write-buffer.js'
 import { WriteQueue } from './write-queue.js'
 
 export interface StateStoreOptions {
@@ -103,7 +104,16 @@ class LevelStateStore implements StateStore {
   /** An upper bound on the versions of all records. */
   #newestVersion: Version
 
-  constructor({ db, limits, newestVersion = NO_VERSION, clock, backoff, onCorruption, fatal, logger }: StateStoreOptions) {
+  constructor({
+    db,
+    limits,
+    newestVersion = NO_VERSION,
+    clock,
+    backoff,
+    onCorruption,
+    fatal,
+    logger,
+  }: StateStoreOptions) {
     this.#db = db
     this.#limits = limits
     this.#fatal = fatal
@@ -276,7 +286,8 @@ class LevelStateStore implements StateStore {
         scan.start()
       },
       (rows, next) => {
-        if (rows !== null && scan.hasSkippedMany) this.#emptySpans.markEmpty(tracked, boundaryOf(rows[0], page.reverse) ?? next)
+        if (rows !== null && scan.hasSkippedMany)
+          this.#emptySpans.markEmpty(tracked, boundaryOf(rows[0], page.reverse) ?? next)
         else this.#emptySpans.end(tracked)
         done(rows, rows === null ? null : next)
       },
@@ -377,7 +388,8 @@ class LevelStateStore implements StateStore {
     this.#collector.collect(work, done)
   }
 
-  readonly estimateSplit: StateStore['estimateSplit'] = (work, done) => estimateSplit({ db: this.#db, reader: this.#reader }, work, done)
+  readonly estimateSplit: StateStore['estimateSplit'] = (work, done) =>
+    estimateSplit({ db: this.#db, reader: this.#reader }, work, done)
 
   get changeLogs(): ReadonlySet<RangeId> {
     return this.#corruption.changeLogs
@@ -486,13 +498,21 @@ class LevelStateStore implements StateStore {
     if (!(error instanceof CorruptionError)) return this.#fail(`${operation} failed`, error)
     const affected = error.key === null ? bounds : [singleKeyBounds(error.key)]
     const corruptions = affected.map(({ gte, lt }) =>
-      corruptionFromGap({ from: gte, to: lt, upTo: this.#newestVersion }, `${operation}: ${error.message}`, this.#extent),
+      corruptionFromGap(
+        { from: gte, to: lt, upTo: this.#newestVersion },
+        `${operation}: ${error.message}`,
+        this.#extent,
+      ),
     )
     this.#corruption.report(corruptions.reduce(mergeCorruption))
   }
 
   get #extent(): StateExtent {
-    return { highestStorage: Number.POSITIVE_INFINITY, newestVersion: this.#newestVersion, changeLogs: this.#corruption.changeLogs }
+    return {
+      highestStorage: Number.POSITIVE_INFINITY,
+      newestVersion: this.#newestVersion,
+      changeLogs: this.#corruption.changeLogs,
+    }
   }
 
   #fail(operation: string, error: Error): never {

@@ -23,7 +23,10 @@ export class UnsyncedDeletes {
 
   add(storage: StorageId, span: DeletedSpan): void {
     const spans = appendMerging(this.#sinceLastSync.get(storage) ?? [], span)
-    this.#sinceLastSync.set(storage, this.#limits.exceeds('unsyncedSpansMax', spans.length) ? [enclosingSpan(spans)] : spans)
+    this.#sinceLastSync.set(
+      storage,
+      this.#limits.exceeds('unsyncedSpansMax', spans.length) ? [enclosingSpan(spans)] : spans,
+    )
   }
 
   /** Returns a predicate that tells whether a key had unsynced deletes at the time of this call. */

@@ -184,6 +184,7 @@ export class WriteQueue {
       this.#flushedCount++
     }
     this.#maybeFlush()
-    while (this.#flushWaiters.length > 0 && this.#flushWaiters[0]!.batchCount <= this.#flushedCount) this.#flushWaiters.shift()!.callback()
+    while (this.#flushWaiters.length > 0 && this.#flushWaiters[0]!.batchCount <= this.#flushedCount)
+      this.#flushWaiters.shift()!.callback()
   }
 }

@@ -6,13 +6,13 @@ import type { Checkpoint, WalItem } from '../types.js'
 import { packCheckpoint } from './bodies.js'
 import type { WalContents } from './contents.js'
 import {
-  lineageRecord,
   checkpointRecord,
   entryRecord,
   hardStateRecord,
-  type WalRecord,
+  lineageRecord,
   nodeRecord,
   tombstoneRecord,
+  type WalRecord,
 } from './records.js'
 
 /** The bounds of a range's Raft log, including the items added to this batch so far. */
@@ -66,7 +66,13 @@ class BatchBuilder {
 
   #addEntry(range: RangeId, entry: Entry): void {
     const pending = this.#pendingLog(range)
-    assert(entry.index > pending.truncated, 'entry is at or below the truncation point', range, entry.index, pending.truncated)
+    assert(
+      entry.index > pending.truncated,
+      'entry is at or below the truncation point',
+      range,
+      entry.index,
+      pending.truncated,
+    )
     assert(entry.index <= pending.last + 1, 'entry would leave a gap in the Raft log', range, pending.last, entry.index)
     pending.last = entry.index
     pending.added.push(entry)
@@ -76,7 +82,13 @@ class BatchBuilder {
   #addCheckpoint(range: RangeId, checkpoint: Checkpoint): void {
     const { truncated, replica } = checkpoint
     const pending = this.#pendingLog(range)
-    assert(truncated.index >= pending.truncated, 'truncation point must not decrease', range, pending.truncated, truncated.index)
+    assert(
+      truncated.index >= pending.truncated,
+      'truncation point must not decrease',
+      range,
+      pending.truncated,
+      truncated.index,
+    )
     const minReplicaId = this.#tombstones.get(range) ?? this.#contents.tombstones.get(range) ?? 0
     assert(replica >= minReplicaId, 'replica id is below the tombstone of its range', range, replica, minReplicaId)
     const hasEntry = truncated.index <= pending.last && this.#term(range, pending, truncated.index) === truncated.term

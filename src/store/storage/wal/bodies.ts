@@ -36,7 +36,10 @@ export function unpackCheckpoint(body: Uint8Array, ancestryOf: (range: RangeId) 
   const { bookkeeping } = checkpoint
   const lineageRef = lineageRefOf(body)
   if (lineageRef === null || bookkeeping.lineage === null) return checkpoint
-  return { ...checkpoint, bookkeeping: { ...bookkeeping, lineage: { ...bookkeeping.lineage, before: ancestryOf(lineageRef) } } }
+  return {
+    ...checkpoint,
+    bookkeeping: { ...bookkeeping, lineage: { ...bookkeeping.lineage, before: ancestryOf(lineageRef) } },
+  }
 }
 
 export function packVacated(vacated: VacatedSpan): Uint8Array {

@@ -1,9 +1,9 @@
 import { assert } from '../../../common/base/assert.js'
 import type { LogIndex, RangeId } from '../../../common/base/ids.js'
 import type { Entry } from '../../raft/types.js'
+import type { WalContents } from './contents.js'
 import { RECORD_HEADER_BYTES } from './layout.js'
 import type { RangeLog } from './range-log.js'
-import type { WalContents } from './contents.js'
 import { entryRecord, type WalRecord } from './records.js'
 
 /** Compaction starts when the WAL exceeds this many segments plus GARBAGE_FACTOR times its live data. */

@@ -1,11 +1,11 @@
 import type { LogIndex, RangeId, ReplicaId, StorageId, Term } from '../../../common/base/ids.js'
-import type { Lineage, Ancestor } from '../../kv/types.js'
+import type { Ancestor, Lineage } from '../../kv/types.js'
 import type { NodeRecord, RecoveredRange, VacatedSpan } from '../types.js'
 import { lineageRefOf, unpackVacated } from './bodies.js'
-import type { TocRow } from './layout.js'
 import type { EntryLocation } from './entry-locations.js'
+import type { TocRow } from './layout.js'
 import { RangeLog, type RecordLocation, type SegmentRefs } from './range-log.js'
-import { lineageLinkOf, lineageRecord, isDrop, type WalRecord, nodeOf, nodeRecord, tombstoneRecord } from './records.js'
+import { isDrop, lineageLinkOf, lineageRecord, nodeOf, nodeRecord, tombstoneRecord, type WalRecord } from './records.js'
 
 /** The in-memory index of everything that is live in the WAL. Recovery builds it, and each synced batch updates it. */
 export class WalContents {
@@ -176,7 +176,11 @@ export class WalContents {
   #ancestryOf(range: RangeId, cache: Map<RangeId, Lineage>): Lineage | null {
     const links: (readonly [RangeId, Ancestor])[] = []
     let at = range
-    for (let link = this.#lineageLinks.get(at); link !== undefined && !cache.has(at); link = this.#lineageLinks.get(at)) {
+    for (
+      let link = this.#lineageLinks.get(at);
+      link !== undefined && !cache.has(at);
+      link = this.#lineageLinks.get(at)
+    ) {
       links.push([at, link])
       at = link.range
     }

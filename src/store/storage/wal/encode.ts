@@ -2,9 +2,9 @@ import { assert } from '../../../common/base/assert.js'
 import {
   BLOCK_BYTES,
   dataView,
-  PADDING,
   HEADER_BYTES,
   isSparse,
+  PADDING,
   RECORD_HEADER_BYTES,
   ROW_BYTES,
   recordCrc,

@@ -7,12 +7,11 @@ import {
   BLOCK_BYTES,
   checksum,
   dataView,
-  PADDING,
   FRONT,
   HEADER_BYTES,
   isZero,
-  WAL_FORMAT,
   type LocatedTocRow,
+  PADDING,
   RECORD_HEADER_BYTES,
   ROW_BYTES,
   readHeader,
@@ -20,6 +19,7 @@ import {
   recordCrc,
   SECTOR_BYTES,
   SPARSE_RUN_BYTES,
+  WAL_FORMAT,
   writeRow,
 } from './layout.js'
 
@@ -94,7 +94,13 @@ export function hasSuccessor(image: SegmentImage, at: number): boolean {
   return false
 }
 
-function batchAt(image: SegmentImage, at: number, header: BatchHeader, tocAt: number, hasBackToc: boolean): InspectedBatch {
+function batchAt(
+  image: SegmentImage,
+  at: number,
+  header: BatchHeader,
+  tocAt: number,
+  hasBackToc: boolean,
+): InspectedBatch {
   const rows = rowsAt(image, tocAt, header)
   const { fault, corruptRows } = checkRecords(image, at, rows)
   const first = unreadableIn(image, at, header) ?? framingFault(image, at, { header, tocAt, hasBackToc }) ?? fault
@@ -140,7 +146,8 @@ function framingFault(
   if (!isPadding(bytes, at + header.recordsEnd, backAt)) {
     return { at: at + header.recordsEnd, problem: 'has corrupt padding after the last record' }
   }
-  if (!isPadding(bytes, backEnd, at + header.length)) return { at: backEnd, problem: 'has corrupt padding at the end of a batch' }
+  if (!isPadding(bytes, backEnd, at + header.length))
+    return { at: backEnd, problem: 'has corrupt padding at the end of a batch' }
   return null
 }
 

@@ -56,7 +56,15 @@ export interface BatchHeader {
 }
 
 export type RecordType = 'entry' | 'hardState' | 'checkpoint' | 'node' | 'tombstone' | 'repair' | 'lineage'
-const recordTypes: readonly RecordType[] = ['entry', 'hardState', 'checkpoint', 'node', 'tombstone', 'repair', 'lineage']
+const recordTypes: readonly RecordType[] = [
+  'entry',
+  'hardState',
+  'checkpoint',
+  'node',
+  'tombstone',
+  'repair',
+  'lineage',
+]
 const entryKinds: readonly EntryKind[] = ['noop', 'commands', 'configuration']
 
 /**
@@ -90,7 +98,12 @@ export function roundUp(value: number, step: number): number {
 /** The fields in which the two headers of a batch differ. */
 type PerCopyFields = Pick<BatchHeader, 'copy' | 'contentsCrc'>
 
-function writeHeader(view: DataView, at: number, header: Omit<BatchHeader, keyof PerCopyFields>, perCopy: PerCopyFields): void {
+function writeHeader(
+  view: DataView,
+  at: number,
+  header: Omit<BatchHeader, keyof PerCopyFields>,
+  perCopy: PerCopyFields,
+): void {
   view.setUint32(at, MAGIC, true)
   view.setUint16(at + 4, WAL_FORMAT, true)
   view.setUint8(at + 6, perCopy.copy)

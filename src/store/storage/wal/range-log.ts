@@ -4,9 +4,9 @@ import type { Lineage } from '../../kv/types.js'
 import type { HardState } from '../../raft/types.js'
 import type { Checkpoint, RecoveredRange } from '../types.js'
 import { lineageRefOf, unpackCheckpoint } from './bodies.js'
-import { RECORD_HEADER_BYTES, type TocRow } from './layout.js'
 import { EntryLocationTable } from './entry-locations.js'
-import { checkpointRecord, LOST_CHECKPOINT, hardStateOf, hardStateRecord, type WalRecord } from './records.js'
+import { RECORD_HEADER_BYTES, type TocRow } from './layout.js'
+import { checkpointRecord, hardStateOf, hardStateRecord, LOST_CHECKPOINT, type WalRecord } from './records.js'
 
 /** Where a record is stored in the WAL. */
 export interface RecordLocation {
@@ -119,7 +119,12 @@ export class RangeLog {
   applyEntry(row: TocRow, location: RecordLocation, isCorrupt: boolean): void {
     this.#removeFrom(row.index)
     if (row.index > this.last + 1) this.#removeFrom(0)
-    this.#locations.push(row.index, { segment: location.segment, offset: location.offset, length: row.length, term: row.term })
+    this.#locations.push(row.index, {
+      segment: location.segment,
+      offset: location.offset,
+      length: row.length,
+      term: row.term,
+    })
     this.#segmentRefs.retain(location.segment, RECORD_HEADER_BYTES + row.length)
     if (isCorrupt) this.#corruptIndexes = (this.#corruptIndexes ?? new Set<number>()).add(row.index)
     if (row.kind === 'configuration') this.#configurations.push(row.index)
@@ -178,7 +183,8 @@ export class RangeLog {
   /** Summarizes the range for startup. `ancestryOf` returns the lineage that a range had when it was created. */
   recovered(ancestryOf: (range: RangeId) => Lineage | null): RecoveredRange {
     const isEmpty = this.#locations.size === 0
-    const checkpoint: Checkpoint | null = this.#checkpoint === null ? null : unpackCheckpoint(this.#checkpoint, ancestryOf)
+    const checkpoint: Checkpoint | null =
+      this.#checkpoint === null ? null : unpackCheckpoint(this.#checkpoint, ancestryOf)
     return {
       hardState: this.#hardState ?? initialHardState,
       checkpoint,

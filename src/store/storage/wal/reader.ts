@@ -1,9 +1,9 @@
 import { assert } from '../../../common/base/assert.js'
 import type { LogIndex, RangeId, Term, Version } from '../../../common/base/ids.js'
 import type { Entry, LogReader } from '../../raft/types.js'
-import { dataView, RECORD_HEADER_BYTES, readRow, recordCrc } from './layout.js'
-import type { EntryLocation } from './entry-locations.js'
 import type { WalContents } from './contents.js'
+import type { EntryLocation } from './entry-locations.js'
+import { dataView, RECORD_HEADER_BYTES, readRow, recordCrc } from './layout.js'
 import type { WalOptions, WalSegments } from './segments.js'
 
 /**

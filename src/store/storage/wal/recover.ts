@@ -1,18 +1,18 @@
 import { assert } from '../../../common/base/assert.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import type { WalFile } from '../files.js'
-import { WalDataLossError } from './data-loss-error.js'
-import { UNLIMITED_SIZE_LOG2, BATCH_BYTES_MIN, BLOCK_BYTES } from './layout.js'
 import { WalContents } from './contents.js'
+import { WalDataLossError } from './data-loss-error.js'
+import { BATCH_BYTES_MIN, BLOCK_BYTES, UNLIMITED_SIZE_LOG2 } from './layout.js'
 import { WalScanner } from './scan.js'
 import {
   failureMessage,
-  WAL_DIRECTORY,
-  type WalOptions,
   type Segment,
-  WalSegments,
   segmentPath,
   segmentSequence,
+  WAL_DIRECTORY,
+  type WalOptions,
+  WalSegments,
 } from './segments.js'
 
 /** The result of recovery: the WAL's contents, and where to write the next batch. */
@@ -44,7 +44,11 @@ export interface WalRecovery {
 export async function recoverWal(options: WalOptions): Promise<WalRecovery> {
   const { files, limits } = options
   const { walSegmentBytes: segmentBytes } = limits
-  assert(segmentBytes % BLOCK_BYTES === 0 && segmentBytes >= BATCH_BYTES_MIN, 'segment size must be a multiple of the block size, and fit a batch', segmentBytes)
+  assert(
+    segmentBytes % BLOCK_BYTES === 0 && segmentBytes >= BATCH_BYTES_MIN,
+    'segment size must be a multiple of the block size, and fit a batch',
+    segmentBytes,
+  )
   await files.makeDirectory(WAL_DIRECTORY)
   const names = await files.list(WAL_DIRECTORY)
   // Delete segments that were still being created when the process stopped.
@@ -82,8 +86,17 @@ async function prepareForAppend(options: WalOptions, scan: WalScanner): Promise<
   const { segment, nextSizeLog2 } = last
   // Restore a truncated file to its original length.
   const hasFullSize = segment.file.size >= segment.bytes
-  await zeroFill(segment, { from: nextAt, to: hasFullSize ? Math.min(segment.bytes, nextAt + 2 ** nextSizeLog2) : segment.bytes })
-  return { contents, segments: new WalSegments(options, kept, spare), nextNumber: last.number + 1, nextAt, nextSizeLog2 }
+  await zeroFill(segment, {
+    from: nextAt,
+    to: hasFullSize ? Math.min(segment.bytes, nextAt + 2 ** nextSizeLog2) : segment.bytes,
+  })
+  return {
+    contents,
+    segments: new WalSegments(options, kept, spare),
+    nextNumber: last.number + 1,
+    nextAt,
+    nextSizeLog2,
+  }
 }
 
 function lostTokenError(path: string): WalDataLossError {
@@ -98,7 +111,11 @@ function lostTokenError(path: string): WalDataLossError {
  * Deletes the segments after the last batch. If the first of them is empty and large enough, it is kept and returned as
  * the spare.
  */
-async function removeUnused(options: WalOptions, scan: WalScanner, unused: readonly Segment[]): Promise<Segment | null> {
+async function removeUnused(
+  options: WalOptions,
+  scan: WalScanner,
+  unused: readonly Segment[],
+): Promise<Segment | null> {
   const { files } = options
   const first = unused[0]
   const isSpare = first?.sequence === (scan.last?.segment.sequence ?? 0) + 1 && scan.isEmpty(first)

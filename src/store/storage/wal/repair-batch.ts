@@ -1,8 +1,8 @@
 import type { InspectedBatch, SegmentImage } from './inspect.js'
 import {
   dataView,
-  PADDING,
   HEADER_BYTES,
+  PADDING,
   RECORD_HEADER_BYTES,
   ROW_BYTES,
   recordCrc,

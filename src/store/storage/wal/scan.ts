@@ -1,18 +1,18 @@
 import type { Logger } from '../../../common/base/ports.js'
 import type { WalFile } from '../files.js'
+import { WalContents } from './contents.js'
 import { WalDataLossError } from './data-loss-error.js'
 import {
-  type InvalidBatch,
-  type InspectedBatch,
   fitsAnotherBatch,
   hasSuccessor,
+  type InspectedBatch,
+  type InvalidBatch,
   inspectBatch,
   type SegmentImage,
 } from './inspect.js'
-import { UNLIMITED_SIZE_LOG2, BLOCK_BYTES, isZero, RECORD_HEADER_BYTES, readHeader } from './layout.js'
-import { repairBatch } from './repair-batch.js'
-import { WalContents } from './contents.js'
+import { BLOCK_BYTES, isZero, RECORD_HEADER_BYTES, readHeader, UNLIMITED_SIZE_LOG2 } from './layout.js'
 import { SegmentReader } from './read-segment.js'
+import { repairBatch } from './repair-batch.js'
 import type { Segment } from './segments.js'
 
 interface LocatedBatch {
@@ -108,7 +108,8 @@ export class WalScanner {
    */
   checkEnd(): string | null {
     const oldest = this.segments[0]
-    for (const { path, invalid } of this.#invalidBatches) if (!invalid.isTorn) throw dataLoss(path, invalid.at, invalid.problem)
+    for (const { path, invalid } of this.#invalidBatches)
+      if (!invalid.isTorn) throw dataLoss(path, invalid.at, invalid.problem)
     // An older segment is deleted only when a later one has a batch.
     if (this.last === null && oldest !== undefined && oldest.sequence > 1) {
       throw dataLoss(oldest.path, 0, 'is empty, although older segments were deleted')
@@ -150,7 +151,12 @@ export class WalScanner {
     if (batch.fault === null) return
     const { problem } = batch.fault
     const lost = batch.corruptRows.size
-    this.#logger.log('warn', 'found corruption in the WAL', { path: segment.path, at: batch.fault.at, problem, recordsLost: lost })
+    this.#logger.log('warn', 'found corruption in the WAL', {
+      path: segment.path,
+      at: batch.fault.at,
+      problem,
+      recordsLost: lost,
+    })
     this.repairs.push({ segment, at, bytes: repairBatch(image, at, batch) })
   }
 

@@ -1,16 +1,16 @@
 import { assert } from '../../../common/base/assert.js'
 import type { LogIndex, RangeId, ReplicaId } from '../../../common/base/ids.js'
 import type { LogReader } from '../../raft/types.js'
-import type { WalItem, Wal, NodeRecord, RecoveredRange } from '../types.js'
+import type { NodeRecord, RecoveredRange, Wal, WalItem } from '../types.js'
 import { buildRecords } from './batch-builder.js'
 import { WalCompactor } from './compactor.js'
-import { BatchEncoder, type EncodedWalBatch } from './encode.js'
-import { UNLIMITED_SIZE_LOG2, BATCH_BYTES_MIN, BLOCK_BYTES, RECORD_HEADER_BYTES, ROW_BYTES, roundUp } from './layout.js'
 import type { WalContents } from './contents.js'
+import { BatchEncoder, type EncodedWalBatch } from './encode.js'
+import { BATCH_BYTES_MIN, BLOCK_BYTES, RECORD_HEADER_BYTES, ROW_BYTES, roundUp, UNLIMITED_SIZE_LOG2 } from './layout.js'
 import { RangeReader } from './reader.js'
 import type { WalRecord } from './records.js'
-import { type WalRecovery, recoverWal } from './recover.js'
-import { failureMessage, type WalOptions, type Segment, type WalSegments } from './segments.js'
+import { recoverWal, type WalRecovery } from './recover.js'
+import { failureMessage, type Segment, type WalOptions, type WalSegments } from './segments.js'
 
 /**
  * Opens the node's write-ahead log in `wal/`, creating an empty one if necessary. By the time this resolves, the whole
@@ -119,7 +119,8 @@ class SegmentedWal implements Wal {
     const batch = this.#encoder.encode(records)
     const { current } = this.#segments
     if (this.#offset + batch.length > current.bytes) return this.#roll(records, done)
-    if (batch.length > this.#nextBatchBytesMax) return this.#raiseSizeLimit(batch.length, () => this.#appendRecords(records, done))
+    if (batch.length > this.#nextBatchBytesMax)
+      return this.#raiseSizeLimit(batch.length, () => this.#appendRecords(records, done))
     this.#write(current, batch, { done })
   }
 
@@ -165,7 +166,8 @@ class SegmentedWal implements Wal {
     const preamble = this.#contents.preamble(records)
     this.#preambleBytes = preamble.reduce((sum, record) => sum + ROW_BYTES * 2 + RECORD_HEADER_BYTES + record.length, 0)
     const batch = this.#encoder.encode([...preamble, ...records])
-    if (batch.length > this.#nextBatchBytesMax) return this.#raiseSizeLimit(batch.length, () => this.#roll(records, done))
+    if (batch.length > this.#nextBatchBytesMax)
+      return this.#raiseSizeLimit(batch.length, () => this.#roll(records, done))
     this.#segments.advance(batch.length, (segment) => {
       this.#offset = 0
       this.#write(segment, batch, { done })
@@ -173,12 +175,23 @@ class SegmentedWal implements Wal {
   }
 
   /** `nextBytes` is the size of the following batch, if known. */
-  #write(segment: Segment, batch: EncodedWalBatch, { nextBytes = 0, done }: { nextBytes?: number; done: () => void }): void {
+  #write(
+    segment: Segment,
+    batch: EncodedWalBatch,
+    { nextBytes = 0, done }: { nextBytes?: number; done: () => void },
+  ): void {
     const at = this.#offset
     const nextSizeLog2 = this.#sizeLimitAfter(batch, segment, nextBytes)
-    const location = { number: this.#nextBatchNumber, segment: segment.sequence, offset: at, segmentBytes: segment.bytes, nextSizeLog2 }
+    const location = {
+      number: this.#nextBatchNumber,
+      segment: segment.sequence,
+      offset: at,
+      segmentBytes: segment.bytes,
+      nextSizeLog2,
+    }
     segment.file.writeAndSync({ bytes: this.#encoder.seal(batch, location), at }, (error) => {
-      if (error !== null) this.#options.fatal(failureMessage(`cannot write the WAL segment ${segment.path}`, error), error)
+      if (error !== null)
+        this.#options.fatal(failureMessage(`cannot write the WAL segment ${segment.path}`, error), error)
       this.#nextBatchBytesMax = 2 ** nextSizeLog2
       this.#onSynced(segment, batch, at)
       done()
@@ -211,7 +224,10 @@ class SegmentedWal implements Wal {
 
   /** With many ranges the preamble is large, so segments grow to keep its overhead bounded. */
   get #nextSegmentBytes(): number {
-    return Math.max(this.#options.limits.walSegmentBytes, roundUp(this.#preambleBytes * SEGMENT_TO_PREAMBLE_RATIO, BLOCK_BYTES))
+    return Math.max(
+      this.#options.limits.walSegmentBytes,
+      roundUp(this.#preambleBytes * SEGMENT_TO_PREAMBLE_RATIO, BLOCK_BYTES),
+    )
   }
 
   #deleteUnusedSegments(): void {

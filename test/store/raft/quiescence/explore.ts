@@ -40,7 +40,8 @@ export function explore({ size, depth, faults }: Bounds): number {
     let next: Step[]
     try {
       for (const step of path) step.take(harness)
-      next = left === 0 ? [] : [...deliveries(harness), interval, timeout, write, ...(pastFaults.length > 0 ? [heal] : [])]
+      next =
+        left === 0 ? [] : [...deliveries(harness), interval, timeout, write, ...(pastFaults.length > 0 ? [heal] : [])]
       if (left > 0 && pastFaults.length < faults) next.push(...faultsOf(harness))
       checkConvergence(harness, path)
     } catch (cause) {
@@ -79,7 +80,7 @@ const nodeFaults: Record<string, (harness: QuiescenceHarness, member: Member) =>
 
 const linkFaults: Record<string, (harness: QuiescenceHarness, from: Member, to: Member) => void> = {
   cut: (harness, from, to) => harness.cut(from, to),
-  'disconnect': (harness, from, to) => harness.disconnect(from, to),
+  disconnect: (harness, from, to) => harness.disconnect(from, to),
 }
 
 function* faultsOf({ liveMembers, leader }: QuiescenceHarness): Generator<Step> {
@@ -92,7 +93,8 @@ function* faultsOf({ liveMembers, leader }: QuiescenceHarness): Generator<Step> 
       for (const [name, take] of Object.entries(linkFaults)) {
         yield { name: `${name} ${id}>${to}`, terms: 0, take: (w) => take(w, own(w), w.members[to - 1]!) }
       }
-      if (id === leader?.id) yield { name: `transfer to ${to}`, terms: 2, take: (w) => own(w).raft.transferLeadership(to) }
+      if (id === leader?.id)
+        yield { name: `transfer to ${to}`, terms: 2, take: (w) => own(w).raft.transferLeadership(to) }
     }
   }
 }
@@ -126,7 +128,8 @@ function checkConvergence(harness: QuiescenceHarness, path: readonly Step[]): vo
  */
 function checkLeaderElected(harness: QuiescenceHarness, when: string): void {
   const { liveMembers, members } = harness
-  const reachableFrom = (one: Member) => liveMembers.filter((other) => harness.isOpen(one, other) && harness.isOpen(other, one))
+  const reachableFrom = (one: Member) =>
+    liveMembers.filter((other) => harness.isOpen(one, other) && harness.isOpen(other, one))
   const mayLead = (one: Member) => !one.isStateLost && 2 * reachableFrom(one).length > members.length
   const follows = (leader: Member, { raft, isStateLost }: Member) =>
     raft.leader === leader.id && raft.commit === leader.raft.lastIndex && !(isStateLost && leader.raft.isQuiescent)

@@ -1,7 +1,7 @@
 import { assert } from '../../../../src/common/base/assert.js'
 import type { IncarnationId, NodeId, Version } from '../../../../src/common/base/ids.js'
 import type { Message } from '../../../../src/store/raft/types.js'
-import { Reachability, RangeLiveness } from '../../../../src/store/replicas/quiescence/reachability.js'
+import { RangeLiveness, Reachability } from '../../../../src/store/replicas/quiescence/reachability.js'
 import { voters } from '../configuration.js'
 import { Node, seededRandom, testConfig } from '../node.js'
 
@@ -147,7 +147,14 @@ export class QuiescenceHarness {
         if (from === to || from.process !== 'running' || !this.isOpen(from, to)) continue
         to.reachability.connected(from.node)
         to.reachability.onFrame(from.node)
-        if (to.reachability.onHeartbeat(from.node, (from.id * 1000 + from.starts) as IncarnationId, from.reachability.heartbeat)) this.iterate(to)
+        if (
+          to.reachability.onHeartbeat(
+            from.node,
+            (from.id * 1000 + from.starts) as IncarnationId,
+            from.reachability.heartbeat,
+          )
+        )
+          this.iterate(to)
       }
     }
   }
@@ -169,7 +176,8 @@ export class QuiescenceHarness {
 
   #checkLeases(leader: Member): void {
     for (const { maybeRaft, rounds, id, process } of this.members) {
-      if (id === leader.id || process === 'killed' || !maybeRaft?.mayLease || maybeRaft.term > leader.raft.term) continue
+      if (id === leader.id || process === 'killed' || !maybeRaft?.mayLease || maybeRaft.term > leader.raft.term)
+        continue
       assert(maybeRaft.term < leader.raft.term, 'two leaders in one term')
       const sent = rounds.get(`${maybeRaft.term} ${maybeRaft.readRounds.confirmed}`)
       assert(sent === undefined || this.#ticks - sent >= electionTicksMin, 'a leader is elected within a lease', id)

@@ -4,7 +4,8 @@ import { explore } from './explore.js'
 await runCommand(
   {
     name: 'sim -- quiescence',
-    about: 'Explores every interleaving of messages, timeouts and faults in a quiescent range with two or three replicas.',
+    about:
+      'Explores every interleaving of messages, timeouts and faults in a quiescent range with two or three replicas.',
     settings: {
       depth: { value: 4, min: 1, max: 8, about: 'steps after each starting state' },
       faults: { value: 2, min: 0, max: 4, about: 'how many of them may be faults' },

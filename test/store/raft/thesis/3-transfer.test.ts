@@ -37,7 +37,11 @@ test('3.10: TimeoutNow is sent as soon as the transfer target has caught up', ()
 test('3.10: during a transfer no proposals are accepted, and no other transfer begins', () => {
   const raft = leader()
   raft.raft.transferLeadership(replica(2))
-  expect([raft.raft.isTransferring, raft.raft.canPropose(), raft.raft.canChangeConfiguration()]).toEqual([true, false, false])
+  expect([raft.raft.isTransferring, raft.raft.canPropose(), raft.raft.canChangeConfiguration()]).toEqual([
+    true,
+    false,
+    false,
+  ])
   expect(() => raft.propose()).toThrow('during a leadership transfer')
   expect(raft.raft.transferLeadership(replica(3))).toBe(false)
   expect(raft.raft.transferLeadership(replica(2))).toBe(true)

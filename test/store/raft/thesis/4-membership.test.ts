@@ -13,7 +13,12 @@ function configurationEntry(at: { index: number; term: number }, next: Configura
   return { ...entry(at), kind: 'configuration', payload: encodeConfiguration(next) }
 }
 
-function append(previous: readonly [number, number], inTerm: number, entries: readonly Entry[], commit = 0): TestMessage {
+function append(
+  previous: readonly [number, number],
+  inTerm: number,
+  entries: readonly Entry[],
+  commit = 0,
+): TestMessage {
   const [previousIndex, previousTerm] = [index(previous[0]), term(previous[1])]
   const place = { previousIndex, previousTerm, commit: index(commit), allPersisted: index(0) }
   return { type: 'append', from: 2, term: term(inTerm), ...place, entries }
@@ -114,7 +119,12 @@ test.each([
   ['rejects a duplicate voter', three, voters(1, 2, 2), false],
   ['rejects a voter that is also a learner', three, configuration({ voters: [1, 2, 3], learners: [3] }), false],
   ['allows entering a joint configuration', three, configuration({ voters: [1, 4], outgoing: [1, 2, 3] }), true],
-  ['rejects a joint configuration with the wrong outgoing voters', three, configuration({ voters: [1, 2], outgoing: [1, 2] }), false],
+  [
+    'rejects a joint configuration with the wrong outgoing voters',
+    three,
+    configuration({ voters: [1, 2], outgoing: [1, 2] }),
+    false,
+  ],
   ['allows leaving a joint configuration', configuration({ voters: [1, 4], outgoing: [1, 2, 3] }), voters(1, 4), true],
   ['rejects reverting to the outgoing voters', configuration({ voters: [1, 4], outgoing: [1, 2, 3] }), three, false],
   [

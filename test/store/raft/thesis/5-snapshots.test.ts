@@ -2,13 +2,18 @@ import { expect, test } from 'vitest'
 import type { Version } from '../../../../src/common/base/ids.js'
 import type { Entry, Message, SnapshotPoint } from '../../../../src/store/raft/types.js'
 import { Cluster } from '../cluster.js'
-import { configuration, encodeConfiguration, EMPTY_CONFIGURATION, replica, voters } from '../configuration.js'
+import { configuration, EMPTY_CONFIGURATION, encodeConfiguration, replica, voters } from '../configuration.js'
 import { testConfig } from '../node.js'
 import { entries, entry, index, ofType, Replica, type TestMessage, term } from '../replica.js'
 
 const three = voters(1, 2, 3)
 
-const append = (previous: readonly [number, number], inTerm: number, sent: readonly Entry[], commit = 0): TestMessage => ({
+const append = (
+  previous: readonly [number, number],
+  inTerm: number,
+  sent: readonly Entry[],
+  commit = 0,
+): TestMessage => ({
   type: 'append',
   from: 2,
   term: term(inTerm),
@@ -18,7 +23,10 @@ const append = (previous: readonly [number, number], inTerm: number, sent: reado
   commit: index(commit),
   allPersisted: index(0),
 })
-const reply = (from: number, fields: { round?: number; last: number; needs?: boolean; incarnation?: number }): TestMessage => ({
+const reply = (
+  from: number,
+  fields: { round?: number; last: number; needs?: boolean; incarnation?: number },
+): TestMessage => ({
   type: 'heartbeatReply',
   from,
   incarnation: fields.incarnation ?? from,

@@ -92,7 +92,8 @@ describe('6.4.1: no lease exists if it is certain that nobody leads', () => {
       node.raft.takeReady()
     }
     for (const node of cluster.nodes.values()) {
-      for (const { id } of cluster.nodes.values()) if (id !== node.id) expect(node.raft.maybeResendVoteRequest(id)).toBe(true)
+      for (const { id } of cluster.nodes.values())
+        if (id !== node.id) expect(node.raft.maybeResendVoteRequest(id)).toBe(true)
     }
     cluster.settle()
     expect(cluster.leaders).toHaveLength(1)

@@ -1,6 +1,6 @@
-import type { MemoryFiles } from '../../../../src/testing/simulator/world/files.js'
 import type { Files, WalFile } from '../../../../src/store/storage/files.js'
 import { BLOCK_BYTES } from '../../../../src/store/storage/wal/layout.js'
+import type { MemoryFiles } from '../../../../src/testing/simulator/world/files.js'
 
 /** A block of a segment. */
 export interface Block {

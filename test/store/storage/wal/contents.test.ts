@@ -124,7 +124,9 @@ describe('the contents of the WAL', () => {
     const files = memoryFiles()
     const wal = await openTestWal(files)
     await append(wal, [nodeItem({ nextStorage: 4, directoryToken: 'a token', incarnationCounter: 1 })])
-    await append(wal, [nodeItem({ nextStorage: 5, directoryToken: 'a token', incarnationCounter: 2, stateMarker: 2 ** 40 })])
+    await append(wal, [
+      nodeItem({ nextStorage: 5, directoryToken: 'a token', incarnationCounter: 2, stateMarker: 2 ** 40 }),
+    ])
     const expected = { nextStorage: 5, directoryToken: 'a token', incarnationCounter: 2, stateMarker: 2 ** 40 }
     expect(wal.node).toEqual(expected)
     expect((await openTestWal(files)).node).toEqual(expected)

@@ -2,8 +2,8 @@ import { beforeAll, describe, expect, it, vi } from 'vitest'
 import type { Generation } from '../../../../src/common/base/ids.js'
 import type { Entry } from '../../../../src/store/raft/types.js'
 import type { WalItem } from '../../../../src/store/storage/types.js'
-import { k } from '../../replicas/requests.js'
 import { isFullVolume } from '../../../support/volume.js'
+import { k } from '../../replicas/requests.js'
 import {
   type Contents,
   change,
@@ -59,7 +59,10 @@ const batches: WalItem[][] = [
     hardStateItem(7, hardState(3, 2, 0)),
     tombstoneItem(7, 3, { span: { start: k('a'.repeat(40)), end: null }, generation: 2 as Generation }),
   ],
-  [entriesItem(3, [noop, entry(2, 1, 'z'.repeat(2000))]), nodeItem({ nextStorage: 9, incarnationCounter: 2, stateMarker: 5 })],
+  [
+    entriesItem(3, [noop, entry(2, 1, 'z'.repeat(2000))]),
+    nodeItem({ nextStorage: 9, incarnationCounter: 2, stateMarker: 5 }),
+  ],
   [entriesItem(1, [entry(4, 2)]), repairItem(1, entry(2, 2, 'y'.repeat(700))), hardStateItem(1, hardState(2, null, 2))],
 ]
 const THIRD_BATCH = 16_384
@@ -192,7 +195,12 @@ describe('a corrupt or torn WAL', () => {
     const at = Buffer.from(image.get(FIRST)!).indexOf('z'.repeat(2000)) + 1000
     const files = filesOf(flip(image, FIRST, at))
     const wal = await openTestWal(files, SEGMENT_BYTES)
-    expect(wal.recovered.get(rangeId(3))).toMatchObject({ corruptIndexes: [2], lastIndex: 2, lastTerm: 1, hasLostData: false })
+    expect(wal.recovered.get(rangeId(3))).toMatchObject({
+      corruptIndexes: [2],
+      lastIndex: 2,
+      lastTerm: 1,
+      hasLostData: false,
+    })
     expect(readAll(wal, 3, 1, 2)).toHaveLength(1)
     expect(() => readAll(wal, 3, 2, 2)).toThrow('must not start at a corrupt entry')
     await expect(append(wal, [repairItem(3, entry(2, 1))])).rejects.toThrow('differs in length')
@@ -303,8 +311,7 @@ describe('a corrupt or torn WAL', () => {
       const isPastData = length >= end + SECTOR_BYTES || (last === 3 && path === FIRST && length >= end)
       if (isPastData) expect(found, `${length} bytes`).toBe('same')
       // The batch number in the next segment can prove that no whole batch is missing.
-      else if (path === FIRST && last === 3)
-        expect(found, `${length} bytes`).toMatch(/^(same|corrupt|lost|WAL lost)/)
+      else if (path === FIRST && last === 3) expect(found, `${length} bytes`).toMatch(/^(same|corrupt|lost|WAL lost)/)
       else expect(found, `${length} bytes`).toBe('WAL lost')
     }
   })

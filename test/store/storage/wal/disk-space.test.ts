@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import { silentLogger } from '../../../../src/common/base/ports.js'
-import type { MemoryFiles } from '../../../../src/testing/simulator/world/files.js'
+import type { Wal, WalItem } from '../../../../src/store/storage/types.js'
 import { openWal } from '../../../../src/store/storage/wal/wal.js'
-import type { WalItem, Wal } from '../../../../src/store/storage/types.js'
+import type { MemoryFiles } from '../../../../src/testing/simulator/world/files.js'
 import {
   append,
   checkpointItem,

@@ -1,7 +1,7 @@
-import type { MemoryFiles } from '../../../../src/testing/simulator/world/files.js'
 import type { Files } from '../../../../src/store/storage/files.js'
-import { WalDataLossError } from '../../../../src/store/storage/wal/data-loss-error.js'
 import type { WalItem } from '../../../../src/store/storage/types.js'
+import { WalDataLossError } from '../../../../src/store/storage/wal/data-loss-error.js'
+import type { MemoryFiles } from '../../../../src/testing/simulator/world/files.js'
 import { append, contentsOf, memoryFiles, openTestWal } from './support.js'
 
 export const SEGMENT_BYTES = 24 * 1024
@@ -99,7 +99,9 @@ export async function outcomeOn(files: Files, expected: { intact: Contents; befo
 function lossOf(found: Contents, intact: Contents): string | null {
   const lost = found.ranges.filter((range) => range.hasLostData).map(({ range }) => range)
   const known = ({ ranges }: Contents) => ranges.filter(({ range }) => !lost.includes(range))
-  const corrupted = known(found).flatMap(({ range, corruptIndexes }) => corruptIndexes.map((index) => `${range}/${index}`))
+  const corrupted = known(found).flatMap(({ range, corruptIndexes }) =>
+    corruptIndexes.map((index) => `${range}/${index}`),
+  )
   const ranges = known(found).map((range) => {
     const intactEntries = intact.ranges.find((each) => each.range === range.range)?.entries ?? []
     const entries = range.entries.map((entry, n) => (entry.payload === null ? intactEntries[n] : entry))

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import type { MemoryFiles } from '../../../../src/testing/simulator/world/files.js'
 import type { Files, WalFile } from '../../../../src/store/storage/files.js'
+import type { MemoryFiles } from '../../../../src/testing/simulator/world/files.js'
 import { FIRST, SECTOR_BYTES } from './images.js'
 import { append, contentsOf, entriesItem, entry, memoryFiles, nodeItem, openTestWal, withSegments } from './support.js'
 

@@ -1,8 +1,8 @@
 import fc from 'fast-check'
 import { describe, expect, it, vi } from 'vitest'
 import type { Entry, HardState } from '../../../../src/store/raft/types.js'
+import type { Wal, WalItem } from '../../../../src/store/storage/types.js'
 import type { MemoryFiles } from '../../../../src/testing/simulator/world/files.js'
-import type { WalItem, Wal } from '../../../../src/store/storage/types.js'
 import { PROPERTY_MS_MAX, times } from '../../../support/property.js'
 import {
   append,

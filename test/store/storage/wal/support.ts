@@ -1,11 +1,20 @@
-import type { Generation, Key, LogIndex, RangeId, ReplicaId, StorageId, Term, Version } from '../../../../src/common/base/ids.js'
+import type {
+  Generation,
+  Key,
+  LogIndex,
+  RangeId,
+  ReplicaId,
+  StorageId,
+  Term,
+  Version,
+} from '../../../../src/common/base/ids.js'
 import { type Limits, limits } from '../../../../src/common/base/limits.js'
 import { type Fatal, type Logger, type Random, silentLogger } from '../../../../src/common/base/ports.js'
 import type { Entry, HardState } from '../../../../src/store/raft/types.js'
-import { MemoryFiles } from '../../../../src/testing/simulator/world/files.js'
 import type { Files } from '../../../../src/store/storage/files.js'
+import type { Checkpoint, RecoveredRange, VacatedSpan, Wal, WalItem } from '../../../../src/store/storage/types.js'
 import { openWal } from '../../../../src/store/storage/wal/wal.js'
-import type { Checkpoint, WalItem, Wal, RecoveredRange, VacatedSpan } from '../../../../src/store/storage/types.js'
+import { MemoryFiles } from '../../../../src/testing/simulator/world/files.js'
 
 /** mulberry32 (Tommy Ettinger), public domain: good enough for tests. */
 export function seeded(seed: number): Random {
@@ -43,7 +52,13 @@ export function openTestWal(
   fatal: Fatal = throwing,
   logger: Logger = silentLogger,
 ): Promise<Wal> {
-  return openWal({ files, limits: typeof sizeOrLimits === 'number' ? withSegments(sizeOrLimits) : sizeOrLimits, clock, fatal, logger })
+  return openWal({
+    files,
+    limits: typeof sizeOrLimits === 'number' ? withSegments(sizeOrLimits) : sizeOrLimits,
+    clock,
+    fatal,
+    logger,
+  })
 }
 
 export function append(wal: Wal, items: readonly WalItem[]): Promise<void> {
@@ -119,7 +134,12 @@ export function checkpointItem(range: number, truncated: { index: number; term: 
   return { kind: 'checkpoint', range: rangeId(range), checkpoint: checkpoint(range, truncated, replica) }
 }
 
-export function nodeItem(node: { nextStorage?: number; directoryToken?: string; incarnationCounter?: number; stateMarker?: number }): WalItem {
+export function nodeItem(node: {
+  nextStorage?: number
+  directoryToken?: string
+  incarnationCounter?: number
+  stateMarker?: number
+}): WalItem {
   const { nextStorage = 1, directoryToken = 'disk', incarnationCounter = 1, stateMarker = 0 } = node
   return { kind: 'node', nextStorage: nextStorage as StorageId, directoryToken, incarnationCounter, stateMarker }
 }

@@ -1,7 +1,7 @@
 import { beforeAll, describe, expect, it } from 'vitest'
-import type { MemoryFiles } from '../../../../src/testing/simulator/world/files.js'
-import { BLOCK_BYTES } from '../../../../src/store/storage/wal/layout.js'
 import type { WalItem } from '../../../../src/store/storage/types.js'
+import { BLOCK_BYTES } from '../../../../src/store/storage/wal/layout.js'
+import type { MemoryFiles } from '../../../../src/testing/simulator/world/files.js'
 import { BadBlocks, type Block } from './bad-blocks.js'
 import {
   type Contents,

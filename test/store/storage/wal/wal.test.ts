@@ -4,11 +4,11 @@ import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import type { LogIndex } from '../../../../src/common/base/ids.js'
 import { silentLogger } from '../../../../src/common/base/ports.js'
-import { MemoryFiles } from '../../../../src/testing/simulator/world/files.js'
 import type { Files } from '../../../../src/store/storage/files.js'
 import { openNodeFiles } from '../../../../src/store/storage/files-node.js'
-import { openWal } from '../../../../src/store/storage/wal/wal.js'
 import type { Wal } from '../../../../src/store/storage/types.js'
+import { openWal } from '../../../../src/store/storage/wal/wal.js'
+import { MemoryFiles } from '../../../../src/testing/simulator/world/files.js'
 import {
   append,
   checkpoint,
