@@ -176,5 +176,5 @@ it('an unauthenticated client cannot pipeline metrics requests on one connection
   const request = (connection: string) =>
     `GET /metrics HTTP/1.1\r\nHost: n\r\nAuthorization: Bearer x\r\nConnection: ${connection}\r\n\r\n`
   socket.write(request('keep-alive') + request('close'))
-  expect(await text(socket)).toContain('the answer to the last request is not out yet')
+  expect(await text(socket)).toContain('pipelining is not supported')
 })

@@ -176,7 +176,7 @@ describe('a backup', () => {
     const repository = backups.store.snapshotRepository()
     expect((await planRestore(repository, { ms: versionMs(to) })).version).toBe(to)
     const times = [first, versionMs(to)].map((ms) => new Date(ms).toISOString())
-    await expect(planRestore(repository, { ms: first + 5 })).rejects.toThrow(`next to it: ${times.join(' and ')}`)
+    await expect(planRestore(repository, { ms: first + 5 })).rejects.toThrow(`nearest restorable times: ${times.join(' and ')}`)
     await expect(repository.catalog('0'.repeat(32))).rejects.toMatchObject({ code: 'WRONG_CLUSTER' })
   })
 })
