@@ -28,7 +28,7 @@ import { verifyTable } from './verify-table.js'
 
 export type Level = ClassicLevel<Uint8Array, Uint8Array>
 
-/** The size of LevelDB's memtable. For measurements and reasons see docs/internals/decisions/0003-state-keys.md. */
+/** The size of LevelDB's memtable. For measurements and reasons see docs/internals/decisions/0003-state-store-format.md. */
 export const MEMTABLE_BYTES = 16 * 1024 * 1024
 const GOLDEN_RATIO = (1 + Math.sqrt(5)) / 2
 const BLOCK_CACHE_BYTES = 32 * 1024 * 1024

@@ -3,7 +3,7 @@ import type { Key, RangeId, StorageId, Version } from '../../../common/base/ids.
 import { readUint56, writeUint56 } from '../../../common/protocol/log/bytes.js'
 import { CorruptionError } from '../../../common/protocol/log/errors.js'
 
-// Physical keys in LevelDB (docs/internals/decisions/0003-state-keys.md). Integers are big-endian.
+// Physical keys in LevelDB (docs/internals/decisions/0003-state-store-format.md). Integers are big-endian.
 //
 // MVCC record: storage id (4 bytes), user key with each 00 escaped as 00 FF, terminator 00 01, and 2^53-1 minus the
 // version (7 bytes). Records therefore sort by user key, and then from newest to oldest.

@@ -1,0 +1,23 @@
+import { setTimeout as sleep } from 'node:timers/promises'
+import { connect } from 'holdfast'
+import { createApp, RejectedError } from 'holdfast/app'
+import { Product } from './product.js'
+
+const name = process.argv[2] ?? 'lamp'
+const db = await connect()
+const shop = await createApp(db, { name: 'shop' }) // Hosts nothing, and only makes calls.
+
+try {
+  const price = await db.get<number>(['price', name])
+  if (price === undefined) throw new Error(`${name} has no price`)
+  for (;;) {
+    console.log('ordered', await shop.entity(Product, name).buy(price))
+    await sleep(500)
+  }
+} catch (error) {
+  if (!(error instanceof RejectedError)) throw error
+  console.log(error.code)
+} finally {
+  await shop.close()
+  await db.close()
+}

@@ -1,0 +1,35 @@
+import { entity, RejectedError } from 'holdfast/app'
+import { order } from './order.js'
+
+export const Product = entity(
+  'product',
+  {
+    initialState: () => ({ stock: 0, sales: 0 }),
+    events: {
+      restocked(state, count: number) {
+        state.stock += count
+      },
+      sold(state) {
+        state.stock -= 1
+        state.sales += 1
+      },
+    },
+  },
+  {
+    commands: {
+      restock(ctx, count: number) {
+        if (!Number.isInteger(count) || count < 1) throw new RejectedError('INVALID_COUNT')
+        ctx.emit('restocked', count)
+        return ctx.state.stock
+      },
+      buy(ctx, price: number) {
+        if (ctx.state.stock === 0) throw new RejectedError('SOLD_OUT')
+        ctx.emit('sold')
+        const orderId = `${ctx.id}-${ctx.state.sales}`
+        ctx.send(order, orderId).start(price)
+        return orderId
+      },
+    },
+    views: { stock: (state) => state.stock },
+  },
+)
