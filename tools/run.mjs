@@ -86,7 +86,7 @@ const tasks = {
       rot: { about: 'real nodes with a damaged file of each kind', program: `${BLACK_BOXES}/rot.js` },
       'retry-storm': { about: 'replies lost between nodes and clients', program: `${BLACK_BOXES}/retry-storm.js` },
       'rolling-restart': { about: 'orderly restarts under load', program: `${BLACK_BOXES}/rolling-restart.js` },
-      upgrade: { about: 'from the last release and back, under load', program: `${BLACK_BOXES}/upgrade.js` },
+      upgrade: { about: 'a rolling upgrade and rollback under load', program: `${BLACK_BOXES}/upgrade.js` },
     },
   },
 }

@@ -1,31 +1,19 @@
-import { Option } from 'commander'
 import type { AuthApi } from '../../src/client/index.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
 import { type Context, withCluster } from '../context.js'
 import type { ClusterOptions } from '../input/arguments.js'
 import { writeJson, writeLine } from '../output/terminal.js'
 
-export interface AuthChangeOptions extends ClusterOptions {
-  readonly finalizeUpgrade?: true
-}
-
-export const finalizeUpgradeOption = () =>
-  new Option(
-    '--finalize-upgrade',
-    'in a cluster created by an older release: accept that it can no longer be downgraded',
-  )
-
 /** Applies a change to the users or roles, then prints `message`, and the `password` if one was generated for the change. */
 export function changeAuth(
   context: Context,
-  options: AuthChangeOptions,
+  options: ClusterOptions,
   { message, password }: { message: string; password?: string | undefined },
   change: (auth: AuthApi) => Promise<{ changed: boolean }>,
 ): Promise<void> {
   const { terminal } = context
   return withCluster(context, options, async ({ auth }) => {
     const { user } = await auth.whoAmI()
-    if (options.finalizeUpgrade) await auth.finalizeUpgrade()
     const { changed } = await change(auth)
     if (user === '-')
       terminal.note('permissions are enforced only by nodes that run with --certs and without --insecure\n')

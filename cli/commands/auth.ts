@@ -1,6 +1,6 @@
 import { buffer } from 'node:stream/consumers'
 import type { Command } from 'commander'
-import { type AuthChangeOptions, changeAuth, finalizeUpgradeOption } from '../admin/auth.js'
+import { changeAuth } from '../admin/auth.js'
 import { clusterCommand, commandGroup } from '../command.js'
 import { type Context, withCluster } from '../context.js'
 import type { ClusterOptions } from '../input/arguments.js'
@@ -46,8 +46,7 @@ export function authCommand(context: Context): Command {
     summary: 'replace all users and roles with an export read from standard input',
     examples: ['holdfast auth import < auth.json'],
   })
-    .addOption(finalizeUpgradeOption())
-    .action(async (options: AuthChangeOptions) => {
+    .action(async (options: ClusterOptions) => {
       const bytes = await buffer(inputOf(terminal))
       await changeAuth(context, options, { message: 'replaced all users and roles' }, (auth) => auth.load(bytes))
     })

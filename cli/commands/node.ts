@@ -10,11 +10,7 @@ import { writeJson, writeResult } from '../output/terminal.js'
 
 export function nodeCommand(context: Context): Command {
   return commandGroup('node', { summary: 'list, drain, decommission and repair nodes' }, [
-    listCommand(context),
-    drainCommand(context),
-    decommissionCommand(context),
-    rejoinCommand(context),
-    forkCommand(context),
+    listCommand(context), drainCommand(context), decommissionCommand(context), finalizeUpgradeCommand(context), rejoinCommand(context), forkCommand(context),
   ])
 }
 
@@ -49,6 +45,21 @@ Under client load, moves are throttled; see "holdfast placement --help".`,
     examples: ['holdfast node decommission 1', 'holdfast node decommission 1 --cancel'],
   })
   return withEvacuation(context, DECOMMISSION, command)
+}
+
+function finalizeUpgradeCommand(context: Context): Command {
+  return clusterCommand('finalize-upgrade', {
+    summary: 'complete a rolling upgrade, after which nodes cannot be downgraded',
+    details: `
+Upgraded nodes keep using the previous release's replicated data format until you run this command.
+It fails while a node runs an older release, and does nothing if the format has not changed.`,
+    examples: ['holdfast node finalize-upgrade'],
+  }).action((options: ClusterOptions) =>
+    withCluster(context, options, async (db) => {
+      await db.cluster.finalizeUpgrade()
+      await writeResult(context.terminal, options, { finalized: true }, 'the upgrade is finalized')
+    }),
+  )
 }
 
 interface RejoinFlags {

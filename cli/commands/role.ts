@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import { type AuthChangeOptions, changeAuth, deleteUserOrRole, finalizeUpgradeOption } from '../admin/auth.js'
+import { changeAuth, deleteUserOrRole } from '../admin/auth.js'
 import { clusterCommand, commandGroup } from '../command.js'
 import { type Context, withCluster } from '../context.js'
 import type { ClusterOptions } from '../input/arguments.js'
@@ -40,8 +40,7 @@ export function roleCommand(context: Context): Command {
   })
     .argument('<name>', 'the role')
     .argument('<permissions...>', 'all of its permissions')
-    .addOption(finalizeUpgradeOption())
-    .action((name: string, permissions: string[], options: AuthChangeOptions) =>
+    .action((name: string, permissions: string[], options: ClusterOptions) =>
       changeAuth(context, options, { message: `saved role ${name}` }, (auth) => auth.putRole(name, permissions)),
     )
 

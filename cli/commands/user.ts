@@ -1,14 +1,14 @@
 import { text } from 'node:stream/consumers'
 import { type Command, Option } from 'commander'
 import { randomText } from '../../src/common/security/passwords.js'
-import { type AuthChangeOptions, changeAuth, deleteUserOrRole, finalizeUpgradeOption } from '../admin/auth.js'
+import { changeAuth, deleteUserOrRole } from '../admin/auth.js'
 import { clusterCommand, commandGroup } from '../command.js'
 import { type Context, withCluster } from '../context.js'
 import { type ClusterOptions, commaList } from '../input/arguments.js'
 import { table } from '../output/tables.js'
 import { inputOf, writeResult } from '../output/terminal.js'
 
-interface PutFlags extends AuthChangeOptions {
+interface PutFlags extends ClusterOptions {
   readonly role?: string[] | false
   readonly password?: 'generate' | 'stdin' | 'none'
 }
@@ -59,7 +59,6 @@ function putCommand(context: Context): Command {
         'generate and print a password, read one from standard input, or remove it',
       ).choices(['generate', 'stdin', 'none']),
     )
-    .addOption(finalizeUpgradeOption())
     .action(async (name: string, flags: PutFlags) => {
       const generated = flags.password === 'generate' ? randomText() : undefined
       const fromInput =

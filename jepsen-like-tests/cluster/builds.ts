@@ -1,6 +1,7 @@
 import { execFile } from 'node:child_process'
 import { existsSync } from 'node:fs'
-import { mkdir, mkdtemp, readFile, rename, rm, symlink } from 'node:fs/promises'
+import { cp, mkdir, mkdtemp, readFile, rename, rm, symlink, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
@@ -64,6 +65,25 @@ export async function buildCommit(commit: string, scope: Scope): Promise<Build> 
   // A concurrent run may have finished the same build first.
   if (!existsSync(build.root)) await rename(cwd, build.root)
   return build
+}
+
+/**
+ * Bundles this checkout's command line tool with `RANGE_VERSION` incremented, as if this release changed the replicated
+ * format. Otherwise finalizing an upgrade would usually do nothing, and could not be tested. The result has no SDK.
+ */
+export async function buildWithNextRangeVersion(scope: Scope): Promise<Build> {
+  const root = await mkdtemp(join(tmpdir(), 'holdfast-build-'))
+  scope.defer(root, () => rm(root, { recursive: true, force: true }))
+  for (const name of ['src', 'cli', 'proto', 'package.json', 'tsconfig.json', 'rolldown.config.js'])
+    await cp(join(THIS_BUILD.root, name), join(root, name), { recursive: true })
+  await symlink(join(THIS_BUILD.root, 'node_modules'), join(root, 'node_modules'))
+  const file = join(root, 'src/common/base/range-version.ts')
+  const source = await readFile(file, 'utf8')
+  const patched = source.replace('const RANGE_VERSION = ', '$&1 + ')
+  if (patched === source) throw new Error(`RANGE_VERSION is not declared in ${file}`)
+  await writeFile(file, patched)
+  await run(process.execPath, ['node_modules/rolldown/bin/cli.mjs', '-c'], { cwd: root })
+  return new Build(THIS_BUILD.name, root)
 }
 
 /** Whether this checkout has every package of `lockFile` in the same version, so that a slow install can be skipped. */

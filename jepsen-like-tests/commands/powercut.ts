@@ -10,8 +10,8 @@ await runCommand(
     about: 'Cuts the power of one node, of a majority, and of all nodes of a cluster of three, under load. Needs root.',
     settings: {
       one: { value: 20, min: 0, max: 1_000, about: 'cuts of one node' },
-      majority: { value: 20, min: 0, max: 1_000, about: 'cuts of two of the three nodes at once' },
-      all: { value: 20, min: 0, max: 1_000, about: 'cuts of all nodes at once' },
+      majority: { value: 20, min: 0, max: 1_000, about: 'cuts of two of the three nodes together' },
+      all: { value: 20, min: 0, max: 1_000, about: 'cuts of all nodes together' },
       seed: { value: 1, min: 1, max: 2 ** 31, about: 'determines the nodes and times' },
       'image-mib': { value: 1_024, min: 256, max: 65_536, about: 'size of each disk' },
     },

@@ -1,32 +1,31 @@
 // npm run jepsen -- upgrade [--from COMMIT] [--ci]
-import { buildCommit } from '../cluster/builds.js'
+import { buildCommit, buildWithNextRangeVersion } from '../cluster/builds.js'
 import { runCommand } from '../runner/command.js'
-import { upgrade } from '../runs/upgrade.js'
+import { runUpgrade } from '../runs/upgrade.js'
 
-/** 0.1.0, see CHANGELOG.md. */
-const LAST_RELEASE = '636d1bf'
+/** The oldest commit from which a rolling upgrade must work. Set it to the latest release after each release. */
+const BASELINE_COMMIT = 'HEAD'
 
 await runCommand(
   {
     name: 'jepsen -- upgrade',
     about:
-      'Upgrades three nodes of an older build one by one, takes them back, and upgrades them again, under clients and hosts of ' +
-      'both builds: no call may fail. Then closes the way back, and sees the older build refuse to start.',
+      'Upgrades three nodes one by one, rolls them back, and upgrades them again, while clients and hosts of both builds ' +
+      'run. No call may fail. Then finalizes the upgrade, and checks that the old build no longer starts.',
     settings: {
-      from: { value: LAST_RELEASE, about: 'commit of the older build, which must know no users' },
+      from: { value: BASELINE_COMMIT, about: 'the commit to upgrade from' },
       calls: { value: 1_000, min: 1, max: 1_000_000, about: 'checked calls after each restart' },
-      'deadline-ms': { value: 5_000, min: 100, max: 60_000, about: 'of each call' },
-      ci: 'a short form: a tenth of the calls, deadlines of a minute, one node goes back, no snapshots',
+      'timeout-ms': { value: 5_000, min: 100, max: 60_000, about: 'timeout of each call' },
+      ci: 'short form: a tenth of the calls, one-minute timeouts, rollback of one node, no snapshots',
     },
     secondsMax: ({ calls }) => 1_200 + calls / 10,
   },
-  async ({ from, calls, 'deadline-ms': timeoutMs, ci }, scope) => {
-    const old = await buildCommit(from, scope)
-    return upgrade({
+  async ({ from, calls, 'timeout-ms': timeoutMs, ci }, scope) =>
+    runUpgrade({
       scope,
-      old,
+      oldBuild: await buildCommit(from, scope),
+      newBuild: await buildWithNextRangeVersion(scope),
       isShort: ci,
       ...(ci ? { calls: calls / 10, timeoutMs: 60_000 } : { calls, timeoutMs }),
-    })
-  },
+    }),
 )

@@ -20,7 +20,7 @@ const FILE_KINDS: readonly { readonly kind: string; readonly pattern: RegExp }[]
   { kind: 'LevelDB info log', pattern: /^(state|lock\.db)\/LOG(\.old)?$/ },
   { kind: 'LevelDB lock', pattern: /^(state|lock\.db)\/LOCK$/ },
   // Left by a process that was killed before it could rename the file.
-  { kind: 'temporary file', pattern: /\.(tmp|dbtmp|new|stale)$/ },
+  { kind: 'temporary file', pattern: /\.(tmp|dbtmp|new)$/ },
 ]
 
 /** Files moved aside by `holdfast node rejoin`, or by a node that has lost its state. They are not read again. */

@@ -58,7 +58,7 @@ export interface ActiveFault {
    * By default, any exit is a violation.
    */
   readonly mayExit?: { readonly nodes: readonly NodeProcess[]; readonly pattern: RegExp }
-  /** Ends the fault. Afterwards every node is running without restrictions. Called once. */
+  /** Heals the fault. Afterwards every node is running without restrictions. Called once. */
   heal(): Promise<void>
 }
 

@@ -19,14 +19,14 @@ const Counter = entity(
   },
   {
     commands: {
-      add(t) {
-        t.emit('added')
-        return { count: t.state.count, host: name }
+      add(ctx) {
+        ctx.emit('added')
+        return { count: ctx.state.count, host: name }
       },
     },
   },
 )
 
 // Disable the watchdog, which could mistake a slow machine for a command in an infinite loop.
-await createApp(await connect({ endpoints, timeout: 60_000 }), { name: app, modules: [Counter], watchdogTimeout: 0 })
+await createApp(await connect({ endpoints, timeout: 60_000 }), { name: app, entities: [Counter], watchdogTimeout: 0 })
 process.send!('ready')

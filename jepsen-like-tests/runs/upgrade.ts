@@ -7,133 +7,133 @@ import { RollingRestart } from './rolling-restart.js'
 import { MixedLoad, WORKLOADS } from './upgrade-load.js'
 
 const META_RANGE = 1
-const SLOWLY = { timeout: 60_000 }
+const LONG_TIMEOUT = { timeout: 60_000 }
 
-interface Options {
+interface UpgradeOptions {
   readonly scope: Scope
-  readonly old: Build
-  /** Checked calls after each restart. */
+  readonly oldBuild: Build
+  /** The build that the nodes are upgraded to. It must support a newer range version than `oldBuild`. */
+  readonly newBuild: Build
+  /** How many calls must succeed after each restart. */
   readonly calls: number
   readonly timeoutMs: number
-  /** Only one node goes back, and none gets snapshots. */
+  /** Rolls back only one node, and skips the snapshot transfers between builds. */
   readonly isShort: boolean
 }
 
-/** A rolling upgrade, the way back, and the step that closes it, all under load. Returns the violations. */
-export async function upgrade(options: Options): Promise<string[]> {
-  const { scope, old, timeoutMs } = options
+/** Tests a rolling upgrade, a rollback, a second upgrade and its finalization, all under load. Returns the violations. */
+export async function runUpgrade(options: UpgradeOptions): Promise<string[]> {
+  const { scope, oldBuild, timeoutMs } = options
   const splitAt = WORKLOADS.flatMap((workload) => workload.splitAt)
-  const rolling = await RollingRestart.create({ scope, build: old, splitAt, timeoutMs, callers: 8, thinkMs: 10 })
-  const load = new MixedLoad({ scope, timeoutMs, builds: [old, THIS_BUILD], endpoints: rolling.cluster.endpoints })
+  const rolling = await RollingRestart.create({ scope, build: oldBuild, splitAt, timeoutMs, callers: 8, thinkMs: 10 })
+  const load = new MixedLoad({ scope, timeoutMs, builds: [oldBuild, THIS_BUILD], endpoints: rolling.cluster.endpoints })
   await load.start()
-  const violations = await new Upgrade(options, rolling, load).run()
+  const violations = await new UpgradeRun(options, rolling, load).run()
   return [...violations, ...(await load.finish()), ...(await rolling.finish(timeoutMs))]
 }
 
-class Upgrade {
-  readonly #options: Options
+class UpgradeRun {
+  readonly #options: UpgradeOptions
   readonly #rolling: RollingRestart
   readonly #load: MixedLoad
   readonly #random = seeded(1)
   readonly #violations: string[] = []
 
-  constructor(options: Options, rolling: RollingRestart, load: MixedLoad) {
+  constructor(options: UpgradeOptions, rolling: RollingRestart, load: MixedLoad) {
     this.#options = options
     this.#rolling = rolling
     this.#load = load
   }
 
   async run(): Promise<string[]> {
-    const { old, calls, isShort } = this.#options
+    const { oldBuild, newBuild, calls, isShort } = this.#options
     const { cluster, db } = this.#rolling
     const [first, second, last] = cluster.nodes as [NodeProcess, NodeProcess, NodeProcess]
+    await this.#runCli(['user', 'put', 'ann'], oldBuild)
     await this.#load.waitForProgress(calls)
 
-    await this.#replace(first, THIS_BUILD)
-    if (!isShort) await this.#refill(first)
-    await this.#replace(second, THIS_BUILD)
-    await this.#isRefused(['--finalize-upgrade'], /runs an older release/)
-    await this.#replace(last, THIS_BUILD)
-    await this.#isRefused([], /can't go back to release .* Nothing was changed/)
-    await this.#load.restartHost(old)
+    await this.#switchBuild(first, newBuild)
+    if (!isShort) await this.#restoreFromSnapshots(first)
+    await this.#switchBuild(second, newBuild)
+    this.#expect(await this.#finalize().catch(messageOf), /runs an older release/)
+    await this.#switchBuild(last, newBuild)
+    await this.#load.restartHost(oldBuild)
 
-    // That this works shows that the refused steps have left the way back open.
+    // All nodes run the new build, but the upgrade is not finalized, so a rollback must still work.
     const others = isShort ? [] : [second, last]
-    await this.#replace(first, old)
-    if (!isShort) await this.#refill(first)
-    for (const node of others) await this.#replace(node, old)
+    await this.#switchBuild(first, oldBuild)
+    if (!isShort) await this.#restoreFromSnapshots(first)
+    for (const node of others) await this.#switchBuild(node, oldBuild)
     await this.#load.restartHost(THIS_BUILD)
-    for (const node of [first, ...others]) await this.#replace(node, THIS_BUILD)
+    for (const node of [first, ...others]) await this.#switchBuild(node, newBuild)
 
-    const replicas = await this.#replicas()
-    await this.#hasUsers('')
-    await this.#putUser(['--finalize-upgrade'])
-    await this.#whole()
-    // After a kill the step may be only in the log, after an orderly stop it is in a checkpoint.
-    await this.#refusesOld(first, 'SIGKILL')
-    await this.#refusesOld(second, 'SIGTERM')
+    const replicas = await this.#voters()
+    await this.#finalize()
+    await this.#waitUntilHealthy()
+    // After SIGKILL the new version may be only in the Raft log. After SIGTERM it is in a checkpoint.
+    await this.#expectDowngradeFails(first, 'SIGKILL')
+    await this.#expectDowngradeFails(second, 'SIGTERM')
     await this.#load.waitForProgress(calls)
-    await this.#hasUsers('ann')
+    this.#expect(`users: ${(await db.auth.list()).users.map(({ name }) => name).join()}`, /^users: ann$/)
 
-    const now = await this.#replicas()
-    for (const replica of replicas) if (!now.includes(replica)) this.#violations.push(`${replica} was replaced`)
-    const ends = cluster.nodes.flatMap(({ unexpectedExits }, index) => unexpectedExits.map(({ description }) => `node ${index + 1} ${description}`))
-    return [...this.#violations, ...ends, ...(await differingDigests(db))]
+    const finalReplicas = await this.#voters()
+    for (const replica of replicas) if (!finalReplicas.includes(replica)) this.#violations.push(`${replica} was replaced`)
+    const exits = cluster.nodes.flatMap(({ unexpectedExits }, index) => unexpectedExits.map(({ description }) => `node ${index + 1} ${description}`))
+    return [...this.#violations, ...exits, ...(await differingDigests(db))]
   }
 
-  /** The node then leads the meta range and a split, so that each build writes what the other one has to read. */
-  async #replace(node: NodeProcess, build: Build): Promise<void> {
+  /**
+   * Restarts a node with `build`, and makes it the leader of the meta range and of a newly split range, so that each
+   * build writes entries that the other has to apply.
+   */
+  async #switchBuild(node: NodeProcess, build: Build): Promise<void> {
     const { cluster } = this.#rolling.db
     const to = await this.#rolling.restart(node, build)
-    const lead = (range: number) =>
-      eventually(`a lead on node ${to}`, STUCK_AFTER_MS, () => cluster.transferLeader({ range, to }, SLOWLY).then(() => true))
-    await lead(META_RANGE)
-    const { range } = await cluster.split(`${WORKLOADS[0]!.splitKey(this.#random)}${this.#random()}`, SLOWLY)
-    await lead(range)
-    await cluster.configure({ deadAfter: 600_000 + to }, SLOWLY)
+    const makeLeader = (range: number) =>
+      eventually(`a leadership transfer to node ${to}`, STUCK_AFTER_MS, () => cluster.transferLeader({ range, to }, LONG_TIMEOUT).then(() => true))
+    await makeLeader(META_RANGE)
+    const { range } = await cluster.split(`${WORKLOADS[0]!.splitKey(this.#random)}${this.#random()}`, LONG_TIMEOUT)
+    await makeLeader(range)
+    await cluster.configure({ deadAfter: 600_000 + to }, LONG_TIMEOUT)
     await this.#load.waitForProgress(this.#options.calls)
     console.log(`node ${to} runs ${build.name}`)
   }
 
-  /** The node drops its replicas, and gets snapshots from the others. */
-  async #refill(node: NodeProcess): Promise<void> {
+  /** Discards a node's replicas, so that it receives snapshots from the nodes that run the other build. */
+  async #restoreFromSnapshots(node: NodeProcess): Promise<void> {
     const { cluster, db } = this.#rolling
-    const before = await this.#replicas()
+    const before = await this.#voters()
     await node.kill('SIGTERM')
     await runCli(['node', 'rejoin', '--data-dir', node.directory], node.build)
     node.start()
     await eventually('a new voter of each range', STUCK_AFTER_MS, async () => {
-      const added = (await this.#replicas()).filter((replica) => !before.includes(replica))
+      const added = (await this.#voters()).filter((replica) => !before.includes(replica))
       return added.length === before.length / cluster.nodes.length || null
     })
-    await this.#whole()
+    await this.#waitUntilHealthy()
     this.#violations.push(...(await differingDigests(db)))
-    console.log(`${node.build.name} has taken snapshots of the other build`)
+    console.log(`${node.build.name} has installed snapshots from the other build`)
   }
 
-  #putUser(flags: readonly string[]): Promise<string> {
-    const endpoint = ['--endpoint', this.#rolling.cluster.nodes[0]!.clientAddress]
-    return runCli(['user', 'put', 'ann', ...flags, ...endpoint, '--timeout', `${SLOWLY.timeout}`])
+  #finalize(): Promise<string> {
+    return this.#runCli(['node', 'finalize-upgrade'], this.#options.newBuild)
   }
 
-  async #isRefused(flags: readonly string[], why: RegExp): Promise<void> {
-    this.#expect(await this.#putUser(flags).catch(messageOf), why)
+  #runCli(args: readonly string[], build: Build): Promise<string> {
+    const endpoint = this.#rolling.cluster.nodes[0]!.clientAddress
+    return runCli([...args, '--endpoint', endpoint, '--timeout', `${LONG_TIMEOUT.timeout}`], build)
   }
 
-  async #hasUsers(expected: string): Promise<void> {
-    const names = (await this.#rolling.db.auth.list()).users.map(({ name }) => name).join()
-    if (names !== expected) this.#violations.push(`the users are "${names}", expected "${expected}"`)
-  }
-
-  async #refusesOld(node: NodeProcess, signal: 'SIGKILL' | 'SIGTERM'): Promise<void> {
+  /** Checks that the old build exits on this node's data, and that the new build then resumes with it. */
+  async #expectDowngradeFails(node: NodeProcess, signal: 'SIGKILL' | 'SIGTERM'): Promise<void> {
     await node.kill(signal)
-    node.build = this.#options.old
+    node.build = this.#options.oldBuild
     node.start()
-    await eventually('the refusal of the older build', STUCK_AFTER_MS, async () => !node.isUp || null)
+    await eventually('the old build to exit', STUCK_AFTER_MS, async () => !node.isUp || null)
     this.#expect(`after ${signal} the older build ${node.unexpectedExits.pop()?.description}`, /start a newer version on this node/)
-    node.build = THIS_BUILD
+    node.build = this.#options.newBuild
     node.start()
-    await this.#whole()
+    await this.#waitUntilHealthy()
   }
 
   #expect(message: string, expected: RegExp): void {
@@ -141,12 +141,12 @@ class Upgrade {
     if (!expected.test(message)) this.#violations.push(`got "${message}", expected ${expected}`)
   }
 
-  #whole(): Promise<void> {
+  #waitUntilHealthy(): Promise<void> {
     return waitUntilHealthy(this.#rolling.cluster, this.#rolling.db, STUCK_AFTER_MS)
   }
 
-  async #replicas(): Promise<string[]> {
-    const { ranges } = await this.#rolling.db.cluster.status(SLOWLY)
+  async #voters(): Promise<string[]> {
+    const { ranges } = await this.#rolling.db.cluster.status(LONG_TIMEOUT)
     return ranges.flatMap(({ id, members }) =>
       members.filter(({ role }) => role === 'voter').map(({ replica }) => `replica ${replica} of range ${id}`),
     )

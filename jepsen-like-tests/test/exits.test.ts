@@ -13,7 +13,7 @@ const ERROR = (msg: string, more: object = {}): string => JSON.stringify({ level
 
 let directory: string
 beforeEach(async () => {
-  directory = await mkdtemp(join(tmpdir(), 'holdfast-ends-'))
+  directory = await mkdtemp(join(tmpdir(), 'holdfast-exits-'))
 })
 afterEach(() => rm(directory, { recursive: true }))
 

@@ -76,8 +76,6 @@ export interface AuthApi {
   dump(): Promise<Uint8Array>
   /** Replaces all users and roles with the result of `dump`. */
   load(dump: Uint8Array): Promise<{ changed: boolean }>
-  /** Enables users in a cluster that was upgraded from a release without them. It cannot be downgraded afterwards. */
-  finalizeUpgrade(): Promise<void>
 }
 
 /** Implements `db.auth`. The port is null in a simulated cluster, which has no users. */
@@ -140,10 +138,6 @@ export class AuthClient implements AuthApi {
   async load(dump: Uint8Array) {
     if (!(dump instanceof Uint8Array)) throw invalidArgument('the dump', typeof dump, 'the bytes that dump() returns')
     return this.#call('load', { json: new TextDecoder().decode(dump) })
-  }
-
-  finalizeUpgrade(): Promise<void> {
-    return this.#core.configure({ finalizeUpgrade: true })
   }
 
   async #call<Name extends AuthMethod>(name: Name, request: AuthRequest<Name> & object): Promise<AuthResponse<Name>> {

@@ -70,6 +70,11 @@ class ClusterClient implements ClusterApi {
     return (await this.#core.placement({ dryRun: false, explain: range }, options)).explanation
   }
 
+  async finalizeUpgrade(options: CallOptions = {}): Promise<void> {
+    checkOptions('call', options)
+    await this.#core.configure({ finalizeUpgrade: true }, options)
+  }
+
   async configure(settings: ClusterSettings, options: CallOptions = {}): Promise<void> {
     checkOptions('call', options)
     const count = 'a positive integer or undefined'

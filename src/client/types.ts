@@ -306,6 +306,14 @@ export interface ClusterApi {
    */
   configure(settings: ClusterSettings, options?: CallOptions): Promise<void>
   /**
+   * Completes a rolling upgrade by activating the new release's replicated data format. Afterwards no node can be
+   * downgraded. Does nothing if the format has not changed. Requires the `admin` permission.
+   *
+   * @throws HoldfastError `PERMISSION_DENIED` if a node still runs an older release, or its release is unknown because
+   * it is down.
+   */
+  finalizeUpgrade(options?: CallOptions): Promise<void>
+  /**
    * Keeps all leaderships off a node, across restarts, until `recommission` is called. Resolves once the request is
    * stored; `placement` shows the progress.
    *

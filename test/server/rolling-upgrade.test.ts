@@ -75,6 +75,7 @@ test('during a rolling upgrade, replicas stay identical; the new range version a
   expect((await digests()).size).toBe(1)
 
   await restart(nodes[2]!, next)
+  await db.cluster.finalizeUpgrade()
   await eventually(async () => {
     await db.put('a', 'two')
     return (await db.get('a')) === 'another'

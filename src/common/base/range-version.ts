@@ -3,19 +3,14 @@ import { HoldfastError } from './errors.js'
 /**
  * The newest range version that this binary supports. How a command is applied depends on the version in the range's
  * replicated state, never on the binary, so that replicas on different releases stay identical. A Raft command raises
- * the version once the binaries of all replicas support the next one (decision 0015).
+ * the version after an operator has finalized the upgrade (decision 0015).
  *
  * To change how commands are applied, increment this number, list the change below, and make the code check the range's
  * version.
  *
  * - 1: the initial version.
- * - 2: the meta range accepts writes of cluster settings. Other ranges skip this version.
- * - 3: the meta range accepts writes of users and roles.
  */
-export const RANGE_VERSION = 3
-
-export const SETTINGS_VERSION = 2
-export const POLICY_VERSION = 3
+export const RANGE_VERSION = 1
 
 /**
  * Checks that this binary supports a range's version. Otherwise it would apply entries differently from the other

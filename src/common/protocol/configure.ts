@@ -15,7 +15,7 @@ export interface ConfigureBody {
   readonly deadAfterMs: number | null
   readonly paused: boolean | null
   readonly node: MembershipChange | null
-  /** See `AuthApi.finalizeUpgrade`. It cannot be combined with other settings. */
+  /** See `ClusterApi.finalizeUpgrade`. It cannot be combined with other settings. */
   readonly finalizeUpgrade: boolean | null
 }
 

@@ -1,9 +1,8 @@
 import type { Descriptor, Span } from '../../common/base/descriptor.js'
 import { HoldfastError } from '../../common/base/errors.js'
-import { type Key, META_RANGE, type NodeId, type StorageId, type Version } from '../../common/base/ids.js'
+import { type Key, type NodeId, type StorageId, type Version } from '../../common/base/ids.js'
 import { POLICY_KEY } from '../../common/base/keyspace.js'
 import type { Limits } from '../../common/base/limits.js'
-import { POLICY_VERSION } from '../../common/base/range-version.js'
 import { contains, overlaps } from '../../common/base/span.js'
 import { nextVersion, VERSION_TICKS_PER_MS, versionMs } from '../../common/base/version.js'
 import type { StateRecord } from '../../store/kv/types.js'
@@ -198,10 +197,9 @@ function hasUsers(policy: string): boolean {
 function checkpointOf({ descriptor, storage }: LocalRange, node: NodeId, clock: Version): WalItem {
   const { range, span, replicas } = descriptor
   const empty = initialBookkeeping(descriptor)
-  const rangeVersion = range === META_RANGE ? POLICY_VERSION : empty.rangeVersion
   const checkpoint = {
     replica: replicas.find((each) => each.node === node)!.replica,
-    bookkeeping: { ...empty, rangeVersion, clock, expiryThreshold: clock, gcThreshold: clock },
+    bookkeeping: { ...empty, clock, expiryThreshold: clock, gcThreshold: clock },
     storages: [{ span, storage }],
     applied: LOG_START,
     truncated: LOG_START,

@@ -1,7 +1,7 @@
 import { assertNever } from '../../common/base/assert.js'
 import { isJoint } from '../../common/base/descriptor.js'
 import type { RangeId, Version } from '../../common/base/ids.js'
-import { META_RANGE, NO_VERSION } from '../../common/base/ids.js'
+import { NO_VERSION } from '../../common/base/ids.js'
 import { splitPoint } from '../../common/base/key-group.js'
 import type { Limits } from '../../common/base/limits.js'
 import type { Buggify } from '../../common/base/ports.js'
@@ -30,7 +30,6 @@ import type { StateStore } from '../storage/types.js'
 import type { Watches } from './changes/watches.js'
 import type { Routes } from './index/routes.js'
 import type { DiskSpace } from './maintenance/disk-space.js'
-import { policyWriteRejection } from './maintenance/range-versions.js'
 import { matchesDescriptor } from './matches-descriptor.js'
 import type { StoreOutbox } from './outbox.js'
 import type { QueueUsage } from './queues.js'
@@ -266,8 +265,6 @@ export class RequestHandler {
     const replica = this.#admitWrite(request, sink)
     if (replica === null) return
     if (this.#rejectIfDiskFull(replica, request, sink)) return
-    const rejection = replica.range === META_RANGE && request.writes.length > 0 ? policyWriteRejection(replica) : null
-    if (rejection !== null) return this.reject(request, sink, rejection)
     const { origin, order, generation, conditions, writes, returnCurrent } = request
     const bytes = requestBytes(request)
     replica.load.add(request, bytes)

@@ -1,20 +1,19 @@
 import { describe, expect, it } from 'vitest'
-import { POLICY_KEY } from '../../../src/common/base/keyspace.js'
 import { RANGE_VERSION } from '../../../src/common/base/range-version.js'
 import { SimCluster } from '../../../src/testing/simulator/cluster.js'
 
 const NEXT = RANGE_VERSION + 1
 const WAIT_MS = 30_000
-/** Longer than the interval at which leaders check whether they may raise it. */
+/** Longer than the interval at which leaders check whether they may raise the range version. */
 const LONG_MS = 10_000
 
-/** The different range versions of all replicas. */
+/** The distinct range versions of all replicas. */
 function versionsOf(cluster: SimCluster): readonly number[] {
   const replicas = cluster.nodes.flatMap(({ store }) => [...(store?.replicas ?? [])])
   return [...new Set(replicas.map(({ machine }) => machine.bookkeeping.rangeVersion))]
 }
 
-/** Ends the node's process and starts another program on its disk. */
+/** Crashes a node and restarts it with a binary that supports `rangeVersion`. */
 async function restart(cluster: SimCluster, id: number, rangeVersion: number): Promise<void> {
   cluster.crash(id)
   cluster.node(id).rangeVersion = rangeVersion
@@ -22,62 +21,57 @@ async function restart(cluster: SimCluster, id: number, rangeVersion: number): P
   await cluster.runWhile(() => !cluster.node(id).isServing, WAIT_MS)
 }
 
+function finalize(cluster: SimCluster): Promise<void> {
+  return cluster.run(() => cluster.client().cluster.finalizeUpgrade({ timeout: WAIT_MS }))
+}
+
 describe('the range version', () => {
-  it('rises on all replicas when all of their programs support it; until then a node may return to its former program', async () => {
+  it('rises on all replicas only when the upgrade is finalized, and nodes can be rolled back until then', async () => {
     const cluster = new SimCluster({ seed: 5, nodes: 3 })
     await cluster.start()
-    await restart(cluster, 1, NEXT)
-    await restart(cluster, 2, NEXT)
+    for (const id of [1, 2, 3]) await restart(cluster, id, NEXT)
     await cluster.runFor(LONG_MS)
-    expect(Math.max(...versionsOf(cluster))).toBe(RANGE_VERSION)
+    expect(versionsOf(cluster)).toEqual([RANGE_VERSION])
     await restart(cluster, 1, RANGE_VERSION)
-    await restart(cluster, 3, NEXT)
     await cluster.runFor(LONG_MS)
-    expect(Math.max(...versionsOf(cluster))).toBe(RANGE_VERSION)
     await restart(cluster, 1, NEXT)
+    await cluster.runFor(LONG_MS)
+    await finalize(cluster)
     expect(await cluster.runWhile(() => `${versionsOf(cluster)}` !== `${NEXT}`, WAIT_MS)).toBe(true)
     expect(cluster.violations).toEqual([])
   })
 
-  it('keeps placement and its settings waiting for the last node of version 1', async () => {
-    const cluster = new SimCluster({ seed: 7, nodes: 3 })
-    cluster.node(3).rangeVersion = 1
-    await cluster.start()
-    const pause = () => cluster.run(() => cluster.client().cluster.configure({ paused: true }))
-    await expect(pause()).rejects.toMatchObject({ code: 'UNAVAILABLE' })
-    await restart(cluster, 3, RANGE_VERSION)
-    await pause()
-  })
-
-  it('of a cluster made by 0.1.0 rises only when an operator says so, and no user is stored before', async () => {
+  // One of the three nodes leads the meta range.
+  it.each([1, 2, 3])('cannot be finalized while node %i runs an older binary', async (outdated) => {
     const cluster = new SimCluster({ seed: 8, nodes: 3 })
-    for (const node of cluster.nodes) node.rangeVersion = 2
+    for (const id of [1, 2, 3]) if (id !== outdated) cluster.node(id).rangeVersion = NEXT
     await cluster.start()
     await cluster.runFor(LONG_MS)
-    const close = () => cluster.run(() => cluster.client().auth.finalizeUpgrade())
-    const writes = [{ kind: 'delete', key: POLICY_KEY }] as const
-    const store = () => cluster.run(() => cluster.clientCore().core.write({ conditions: [], writes, returnCurrent: false }))
-    for (const id of [1, 2]) await restart(cluster, id, 3)
-    await expect(close()).rejects.toThrow('node 3 runs an older release')
-    await restart(cluster, 3, 3)
+    await expect(finalize(cluster)).rejects.toThrow(`node ${outdated} runs an older release`)
     await cluster.runFor(LONG_MS)
-    await expect(store()).rejects.toThrow("can't go back to release 0.1.0")
-    expect(Math.max(...versionsOf(cluster))).toBe(2)
-    await close()
-    await store()
-    expect(Math.max(...versionsOf(cluster))).toBe(3)
+    expect(versionsOf(cluster)).toEqual([RANGE_VERSION])
   })
 
-  it('a program that is too old for it ends, and reports which version is needed', async () => {
+  it('is unchanged by finalizing if no binary supports a newer one', async () => {
+    const cluster = new SimCluster({ seed: 7, nodes: 3 })
+    await cluster.start()
+    await finalize(cluster)
+    await cluster.runFor(LONG_MS)
+    expect(versionsOf(cluster)).toEqual([RANGE_VERSION])
+  })
+
+  it('stops a binary that is too old, with an error that names the required version', async () => {
     const cluster = new SimCluster({ seed: 6, nodes: 3 })
     for (const node of cluster.nodes) node.rangeVersion = NEXT
     await cluster.start()
+    await cluster.runFor(LONG_MS)
+    await finalize(cluster)
     expect(await cluster.runWhile(() => `${versionsOf(cluster)}` !== `${NEXT}`, WAIT_MS)).toBe(true)
     cluster.crash(2)
     cluster.node(2).rangeVersion = RANGE_VERSION
     cluster.restart(2)
     await cluster.runFor(LONG_MS)
-    const knows = `at range version ${NEXT}, and this binary supports up to ${RANGE_VERSION}: start a newer version`
-    expect(cluster.violations.join('\n')).toContain(knows)
+    const message = `at range version ${NEXT}, and this binary supports up to ${RANGE_VERSION}: start a newer version`
+    expect(cluster.violations.join('\n')).toContain(message)
   })
 })

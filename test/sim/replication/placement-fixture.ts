@@ -39,7 +39,8 @@ export class PlacementFixture {
    * Bypasses the allocator: resends a move operation to the range's leader until the range is on exactly these nodes.
    */
   move = async (range: number, voters: readonly number[], leader = 1) => {
-    for (; ; await this.sleep(200)) {
+    // The allocator aborts unknown moves every 200 ms. Resending in step with it could lose that race forever.
+    for (; ; await this.sleep(170)) {
       const descriptor = this.replica(leader, range)?.descriptor
       if (descriptor === undefined || descriptor.replicas.map(({ node }) => node).join() === voters.join()) return
       const operation = { type: 'placementOperation', kind: 'move', rule: 'decommissioning', to: null, voters: voters as NodeId[] } as const

@@ -1,5 +1,4 @@
 import { META_RANGE, type NodeId, type Term } from '../../../common/base/ids.js'
-import { SETTINGS_VERSION } from '../../../common/base/range-version.js'
 import type { ConfigureRequest, PlacementRequest, Reply } from '../../../common/protocol/requests.js'
 import type { MembershipChanger } from '../membership/membership-changer.js'
 import type { AllocatorMessage, PeerMessage, PlacementOperationMessage } from '../ports.js'
@@ -47,8 +46,6 @@ export class PlacementAgent {
     }
     const meta = replicas.get(META_RANGE)
     if (!meta?.isLeader || meta.appliedTerm !== meta.raft.term || index.isEmpty) return
-    // An older program answers no surveys, and would count as dead.
-    if (meta.machine.bookkeeping.rangeVersion < SETTINGS_VERSION) return
     this.#allocator ??= new Allocator(meta, {
       ...this.#deps,
       send: (to, message) => this.#send(to, message),
@@ -65,7 +62,7 @@ export class PlacementAgent {
           request.id,
           failure(
             'UNAVAILABLE',
-            'the allocator is not ready: it is still polling the nodes or saving settings, or a node runs an older version',
+            'the allocator is not ready: it is still polling the nodes or saving settings',
           ),
         ),
       )

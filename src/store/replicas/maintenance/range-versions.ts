@@ -1,16 +1,13 @@
 import type { NodeId } from '../../../common/base/ids.js'
-import { META_RANGE } from '../../../common/base/ids.js'
 import type { Logger } from '../../../common/base/ports.js'
-import { POLICY_VERSION, SETTINGS_VERSION } from '../../../common/base/range-version.js'
-import type { ReplyError } from '../../../common/protocol/requests.js'
 import type { Replica } from '../replica.js'
 import { failed, failure, overloaded, type ProposalResult } from '../replies.js'
 import { INTERNAL_PROPOSAL } from '../writes/proposals.js'
 
 export interface RangeVersionsDeps {
   readonly replicas: { values(): Iterable<Replica> }
-  /** The newest range version that this binary supports. */
-  readonly supported: number
+  /** This node's replica of the meta range. Every node gets one, as a voter or a learner. */
+  meta(): Replica | undefined
   /**
    * The newest range version that the binary on a node supports; null if that node has not announced it since this one
    * started.
@@ -21,8 +18,9 @@ export interface RangeVersionsDeps {
 }
 
 /**
- * Raises the range version of locally led ranges to the newest one that the binaries of all their replicas support.
- * While any binary is older, entries keep their old semantics and every node can still be rolled back (decision 0015).
+ * Raises range versions after a rolling upgrade (decision 0015). The meta range's version serves as the cluster version,
+ * and only `finalizeUpgrade` raises it. The leaders of the other ranges then follow. Until that happens, entries keep
+ * their old semantics and every node can be rolled back.
  */
 export class RangeVersions {
   readonly #deps: RangeVersionsDeps
@@ -31,80 +29,54 @@ export class RangeVersions {
     this.#deps = deps
   }
 
-  /** Whether a range led by this node has a lower range version than this node's binary supports. */
+  /** Whether a range led by this node is behind the cluster version. */
   get isWaiting(): boolean {
-    for (const replica of this.#deps.replicas.values()) if (this.#canUpgrade(replica)) return true
+    for (const replica of this.#deps.replicas.values()) if (this.#isBehind(replica)) return true
     return false
   }
 
-  #canUpgrade(replica: Replica): boolean {
-    return replica.isLeader && replica.hasState && upgradeTarget(replica, this.#deps.supported) !== null
-  }
-
   poll(): void {
-    for (const replica of this.#deps.replicas.values()) if (this.#canUpgrade(replica)) this.#maybeRaise(replica)
+    const to = this.#clusterVersion
+    for (const replica of this.#deps.replicas.values()) {
+      if (this.#isBehind(replica) && this.#outdatedNode(replica, to) === undefined) this.#raise(replica, to, () => {})
+    }
   }
 
-  /**
-   * Finalizes an upgrade by raising the meta range to the version at which it can store users. This cannot be rolled
-   * back.
-   */
-  finalizeUpgrade(meta: Replica, done: (settled: ProposalResult) => void): void {
-    if (meta.machine.bookkeeping.rangeVersion >= POLICY_VERSION) return done({ kind: 'done', version: meta.clock })
-    const old = meta.descriptor.replicas.find(({ node }) => (this.#deps.supportedBy(node) ?? 0) < POLICY_VERSION)
-    if (old === undefined) this.#raise(meta, POLICY_VERSION, done)
-    else
-      done(
-        failed(
-          failure('PERMISSION_DENIED', `node ${old.node} runs an older release, or is down: upgrade all nodes first`),
-        ),
-      )
+  /** Irreversibly raises the cluster version to the newest one that any node supports. Fails unless all nodes do. */
+  finalizeUpgrade(meta: Replica, done: (result: ProposalResult) => void): void {
+    const to = Math.max(...meta.descriptor.replicas.map(({ node }) => this.#deps.supportedBy(node) ?? 0))
+    if (to <= this.#clusterVersion) return done({ kind: 'done', version: meta.clock })
+    const outdated = this.#outdatedNode(meta, to)
+    if (outdated === undefined) return this.#raise(meta, to, done)
+    done(failed(failure('PERMISSION_DENIED', `node ${outdated} runs an older release, or is down: upgrade all nodes first`)))
   }
 
-  #maybeRaise(replica: Replica): void {
-    const supported = Math.min(...replica.descriptor.replicas.map(({ node }) => this.#deps.supportedBy(node) ?? 0))
-    const to = upgradeTarget(replica, supported)
-    if (to !== null) this.#raise(replica, to, () => {})
+  /** 0 while this node has no state of the meta range. */
+  get #clusterVersion(): number {
+    const meta = this.#deps.meta()
+    return meta?.hasState ? meta.machine.bookkeeping.rangeVersion : 0
   }
 
-  #raise(replica: Replica, to: number, done: (settled: ProposalResult) => void): void {
+  #isBehind(replica: Replica): boolean {
+    return replica.isLeader && replica.hasState && replica.machine.bookkeeping.rangeVersion < this.#clusterVersion
+  }
+
+  /** A node of the range whose binary is not known to support `rangeVersion`. */
+  #outdatedNode({ descriptor }: Replica, rangeVersion: number): NodeId | undefined {
+    return descriptor.replicas.find(({ node }) => (this.#deps.supportedBy(node) ?? 0) < rangeVersion)?.node
+  }
+
+  #raise(replica: Replica, to: number, done: (result: ProposalResult) => void): void {
     const raised = { range: replica.range, from: replica.machine.bookkeeping.rangeVersion, to }
     const accepted = replica.proposals.offer({
       make: (version) => ({ kind: 'rangeVersion', version, to }),
-      settle: (settled) => {
-        if (settled.kind === 'done') this.#deps.logger.log('info', 'range version raised', raised)
-        done(settled)
+      settle: (result) => {
+        if (result.kind === 'done') this.#deps.logger.log('info', 'range version raised', raised)
+        done(result)
       },
       ...INTERNAL_PROPOSAL,
     })
     if (!accepted) done(failed(overloaded(`too many proposals are waiting for range ${replica.range}`)))
     this.#deps.markActive(replica)
   }
-}
-
-/**
- * The version to which a range upgrades automatically once all binaries support `supported`, or null if it stays as it
- * is.
- */
-function upgradeTarget({ range, machine, descriptor }: Replica, supported: number): number | null {
-  const { rangeVersion } = machine.bookkeeping
-  if (supported <= POLICY_VERSION && range !== META_RANGE) return null
-  // A cluster that is being bootstrapped has no earlier release to roll back to. Only a loss-of-quorum recovery raises
-  // the meta range's generation.
-  const isNew = rangeVersion < SETTINGS_VERSION && descriptor.generation === 1
-  const to = supported === POLICY_VERSION && !isNew ? SETTINGS_VERSION : supported
-  return to > rangeVersion ? to : null
-}
-
-/** The error for a write of users or roles if the meta range's version is too old to store them, and otherwise null. */
-export function policyWriteRejection({ machine }: Replica): ReplyError | null {
-  const { rangeVersion } = machine.bookkeeping
-  if (rangeVersion >= POLICY_VERSION) return null
-  if (rangeVersion < SETTINGS_VERSION)
-    return failure('UNAVAILABLE', 'the meta range has not heard from all its nodes yet')
-  const what = "once it stores users, this cluster can't go back to release 0.1.0"
-  return failure(
-    'PERMISSION_DENIED',
-    `${what}. Nothing was changed: to continue, add --finalize-upgrade, or call db.auth.finalizeUpgrade()`,
-  )
 }
