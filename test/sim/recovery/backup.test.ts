@@ -17,14 +17,14 @@ import { EPOCH_MS } from '../../../src/testing/simulator/world/process.js'
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import { errorOf, List, upTo } from '../../app/host/fixtures.js'
 
-async function started(options: Partial<SimClusterOptions> = {}) {
+async function startCluster(options: Partial<SimClusterOptions> = {}) {
   const cluster = new SimCluster({ seed: 'backup', splitAt: [rawKey('m')], ...options })
   await cluster.start()
   const db = cluster.client()
   const backups = new BackupWorkload(cluster, new SeededRandom(1))
   const put = (value: unknown, ...names: string[]) =>
     cluster.run(() => Promise.all(names.map((name) => db.put(name, value))))
-  const picture = (isFull = false) => cluster.run(() => backups.backup().snapshot({ isFull }), 600_000)
+  const snapshot = (isFull = false) => cluster.run(() => backups.backup().snapshot({ isFull }), 600_000)
   const check = async () => {
     await checkRestores(cluster, backups, new SeededRandom(2))
     expect(cluster.violations).toEqual([])
@@ -35,21 +35,21 @@ async function started(options: Partial<SimClusterOptions> = {}) {
     return cluster.run(() => backups.backup(stop.signal).follow(1, () => stop.abort()))
   }
   const kinds = async () => (await backups.store.snapshotRepository().catalog()).backups.map(({ kind }) => kind)
-  return { cluster, db, backups, put, picture, follow, kinds, check }
+  return { cluster, db, backups, put, snapshot, follow, kinds, check }
 }
 
-const GROUPS = 4
-const many = (prefix: string, count: number) => upTo(count).map((n) => `${prefix}${n}`)
+const SHARDS = 4
+const numberedKeys = (prefix: string, count: number) => upTo(count).map((n) => `${prefix}${n}`)
 
 describe('a backup', () => {
   it('after the first contains only the keys written or deleted since, even if that history was garbage-collected', async () => {
-    const { cluster, db, put, picture, follow, kinds, check } = await started({ limits: { historyRetentionMs: 1_000 } })
-    await put(1, ...many('a', 20), ...many('z', 20))
-    await picture()
+    const { cluster, db, put, snapshot, follow, kinds, check } = await startCluster({ limits: { historyRetentionMs: 1_000 } })
+    await put(1, ...numberedKeys('a', 20), ...numberedKeys('z', 20))
+    await snapshot()
     await put(2, 'a3', 'new')
-    await cluster.run(() => Promise.all([...many('z', 12).map((key) => db.delete(key)), db.cluster.split('a5')]))
+    await cluster.run(() => Promise.all([...numberedKeys('z', 12).map((key) => db.delete(key)), db.cluster.split('a5')]))
     await cluster.runFor(20_000)
-    const { chunks } = (await picture()).manifest
+    const { chunks } = (await snapshot()).manifest
     expect(chunks.reduce((sum, { records }) => sum + records, 0)).toBe(14)
     await put(3, 'z1', 'a1')
     await follow()
@@ -61,49 +61,49 @@ describe('a backup', () => {
   })
 
   it('does not retain the buffers of unchanged rows while changed rows wait for their chunk', async () => {
-    const { backups, put, picture } = await started()
-    await put(1, ...many('a', 20))
-    await picture()
+    const { backups, put, snapshot } = await startCluster()
+    await put(1, ...numberedKeys('a', 20))
+    await snapshot()
     await put(2, 'a3')
-    const writePart = vi.spyOn(backups.repository, 'writeChunk')
-    await picture()
-    expect(writePart.mock.calls.flatMap(([, , part]) => part.map(({ value }) => value!.buffer.byteLength))).toEqual([1])
+    const writeChunk = vi.spyOn(backups.repository, 'writeChunk')
+    await snapshot()
+    expect(writeChunk.mock.calls.flatMap(([, , chunk]) => chunk.map(({ value }) => value!.buffer.byteLength))).toEqual([1])
   })
 
   it('includes the writes of a range whose clock is ahead, and all later writes get higher versions', async () => {
-    const { cluster, db, put, picture, check } = await started()
+    const { cluster, db, put, snapshot, check } = await startCluster()
     const { core } = cluster.clientCore()
     await put(1, 'a')
     core.see(versionAt(versionMs((await cluster.run(() => db.put('z', 0))).version as Version) + 1_500))
     const writes = [{ kind: 'put', key: rawKey('z'), codec: 'bytes', value: new Uint8Array(1) } as const]
     const ahead = await cluster.run(() => core.write({ conditions: [], writes, returnCurrent: false }))
-    const { backup } = await picture()
+    const { backup } = await snapshot()
     const [after] = await put(2, 'a')
     expect([ahead.version <= backup.to, backup.to < after!.version]).toEqual([true, true])
     await check()
   })
 
   it('pins the history that it needs beyond the retention time', async () => {
-    const { cluster, db, backups, put, picture, check } = await started({
+    const { cluster, db, backups, put, snapshot, check } = await startCluster({
       limits: { historyRetentionMs: 2_000, readPinMs: 1_000 },
     })
     await put(1, 'a', 'z')
-    await picture()
+    await snapshot()
     const read = backups.store.read.bind(backups.store)
     backups.store.read = async (folder, name) => {
       for (const n of folder === 'manifests' ? upTo(500) : []) await db.put('z', n).then(() => sleep(cluster, 50))
       return read(folder, name)
     }
-    expect((await picture()).backup.kind).toBe('incremental')
+    expect((await snapshot()).backup.kind).toBe('incremental')
     await check()
   })
 
   it('is either complete or absent, wherever writing or pruning it is interrupted', async () => {
-    const { cluster, backups, put, picture, kinds, check } = await started()
+    const { cluster, backups, put, snapshot, kinds, check } = await startCluster()
     await put(0, 'a', 'z')
-    await picture()
+    await snapshot()
     const failures = { backup: 0, prune: 0 }
-    const stopAtEach = async (what: keyof typeof failures, action: () => Promise<unknown>) => {
+    const interruptAtEachStep = async (what: keyof typeof failures, action: () => Promise<unknown>) => {
       for (let isDone = false; !isDone; failures[what]++) {
         await put(failures[what], 'a', 'z')
         backups.store.operationsLeft = failures[what]
@@ -112,27 +112,27 @@ describe('a backup', () => {
       }
       backups.store.operationsLeft = Number.POSITIVE_INFINITY
     }
-    await stopAtEach('backup', picture)
+    await interruptAtEachStep('backup', snapshot)
     await check()
-    await picture(true)
-    await stopAtEach('prune', () => cluster.run(() => backups.repository.prune(0)))
+    await snapshot(true)
+    await interruptAtEachStep('prune', () => cluster.run(() => backups.repository.prune(0)))
     expect([await kinds(), failures.backup > 8, failures.prune > 1]).toEqual([['full'], true, true])
     await check()
   })
 
   it('with any corrupt or missing file fails to verify and to restore, and a missing key list forces a full backup', async () => {
-    const { cluster, backups, put, picture } = await started()
+    const { cluster, backups, put, snapshot } = await startCluster()
     await put(1, 'a', 'z')
-    await picture()
+    await snapshot()
     await put(2, 'a')
-    const { to: version } = (await picture()).backup
+    const { to: version } = (await snapshot()).backup
     const { files } = backups.store
     for (const [path, bytes] of [...files]) {
-      for (const damaged of [bytes.map((byte, at) => (at === bytes.length >> 1 ? byte ^ 1 : byte)), null]) {
+      for (const corrupt of [bytes.map((byte, at) => (at === bytes.length >> 1 ? byte ^ 1 : byte)), null]) {
         // Without its manifest, the newest backup simply does not exist, so there is nothing to detect.
-        if (damaged === null && path.startsWith(`manifests/${version}`)) continue
-        if (damaged === null) files.delete(path)
-        else files.set(path, damaged)
+        if (corrupt === null && path.startsWith(`manifests/${version}`)) continue
+        if (corrupt === null) files.delete(path)
+        else files.set(path, corrupt)
         expect((await backups.store.snapshotRepository().verify()).problems, path).toHaveLength(1)
         const restoring = startRestoredCluster(cluster, backups, { version, seed: 1 })
         expect(await restoring.then(({ violations }) => violations.join(), String), path).toMatch(/is corrupt|missing/)
@@ -140,17 +140,17 @@ describe('a backup', () => {
       }
     }
     files.delete([...files.keys()].find((path) => path.endsWith('.keys'))!)
-    expect((await picture()).backup.kind).toBe('full')
+    expect((await snapshot()).backup.kind).toBe('full')
   })
 
   it('is not pruned if the backup that supersedes it is corrupt', async () => {
-    const { cluster, backups, put, picture, kinds } = await started()
+    const { cluster, backups, put, snapshot, kinds } = await startCluster()
     await put(1, 'a')
-    await picture()
+    await snapshot()
     await cluster.runFor(10)
-    const { to } = (await picture(true)).backup
+    const { to } = (await snapshot(true)).backup
     await cluster.runFor(10)
-    await picture()
+    await snapshot()
     const { files } = backups.store
     files.delete([...files.keys()].find((path) => path.startsWith(`chunks/${to}`) && path.endsWith('values'))!)
     await expect(cluster.run(() => backups.repository.prune(0))).rejects.toThrow('nothing was deleted')
@@ -158,21 +158,21 @@ describe('a backup', () => {
   })
 
   it('fails to restore if the restored data does not match the recorded digest', async () => {
-    const { cluster, backups, put, picture } = await started()
+    const { cluster, backups, put, snapshot } = await startCluster()
     await put(1, 'a')
-    await picture()
+    await snapshot()
     await put(2, 'a')
-    const { backup, manifest } = await picture()
+    const { backup, manifest } = await snapshot()
     await cluster.run(() => backups.repository.commit(backup, { ...manifest, chunks: [] }))
     const { violations } = await startRestoredCluster(cluster, backups, { version: null, seed: 1 })
     expect(violations[0]).toMatch(/range 2 was restored as of .* with 1 records with digest \d+; expected 1 records/)
   })
 
   it('suggests the nearest points in time if the requested one is not covered, and is rejected for another cluster', async () => {
-    const { cluster, backups, picture } = await started()
-    const first = versionMs((await picture()).backup.to)
+    const { cluster, backups, snapshot } = await startCluster()
+    const first = versionMs((await snapshot()).backup.to)
     await cluster.runFor(1_000)
-    const { to } = (await picture()).backup
+    const { to } = (await snapshot()).backup
     const repository = backups.store.snapshotRepository()
     expect((await planRestore(repository, { ms: versionMs(to) })).version).toBe(to)
     const times = [first, versionMs(to)].map((ms) => new Date(ms).toISOString())
@@ -188,37 +188,42 @@ describe('continuous backup', () => {
    * Runs three rounds of continuous backup while writing to both ranges, and returns the kinds of the resulting
    * backups. `between` is called with the number of the round that has just finished.
    */
-  async function followed(stage: Awaited<ReturnType<typeof started>>, everyMs: number, between = (_: number) => {}) {
-    const { cluster, db, backups, kinds, check } = stage
+  async function runThreeRounds(fixture: Awaited<ReturnType<typeof startCluster>>, intervalMs: number, between = (_: number) => {}) {
+    const { cluster, db, backups, kinds, check } = fixture
     const stop = new AbortController()
     let rounds = 0
     const write = async () => {
       while (!stop.signal.aborted) await Promise.all([db.put('a', 1), db.put('z', 1), sleep(cluster, 1_000)])
     }
     const follow = () =>
-      backups.backup(stop.signal).follow(everyMs, () => (++rounds < 3 ? between(rounds) : stop.abort()))
+      backups.backup(stop.signal).follow(intervalMs, () => (++rounds < 3 ? between(rounds) : stop.abort()))
     await cluster.run(() => Promise.all([follow(), write()]), 600_000)
     await check()
     return kinds()
   }
 
   it('leaves no gap after a snapshot that took longer than the history retention', async () => {
-    const stage = await started(SHORT_HISTORY)
-    const { store } = stage.backups
+    const fixture = await startCluster(SHORT_HISTORY)
+    const { store } = fixture.backups
     const write = store.write.bind(store)
-    store.write = (folder, name, bytes) =>
-      sleep(stage.cluster, /-full-.*json/.test(name) ? 30_000 : 0).then(() => write(folder, name, bytes))
-    expect(await followed(stage, 10_000)).toEqual(['full', 'changes', 'changes'])
+    let wasDelayed = false
+    store.write = (folder, name, bytes) => {
+      const isFullManifest = folder === 'manifests' && name.includes('-full-')
+      wasDelayed ||= isFullManifest
+      return sleep(fixture.cluster, isFullManifest ? 30_000 : 0).then(() => write(folder, name, bytes))
+    }
+    expect(await runThreeRounds(fixture, 10_000)).toEqual(['full', 'changes', 'changes'])
+    expect(wasDelayed).toBe(true)
   })
 
   it('with a long interval leaves no gap if one round fails', async () => {
-    const stage = await started({ limits: { historyRetentionMs: 60_000, readPinMs: 1_000 } })
-    const { store } = stage.backups
+    const fixture = await startCluster({ limits: { historyRetentionMs: 60_000, readPinMs: 1_000 } })
+    const { store } = fixture.backups
     const fail = () => {
       store.operationsLeft = 0
-      void sleep(stage.cluster, 41_000).then(() => (store.operationsLeft = Number.POSITIVE_INFINITY))
+      void sleep(fixture.cluster, 41_000).then(() => (store.operationsLeft = Number.POSITIVE_INFINITY))
     }
-    expect(await followed(stage, 40_000, (round) => void (round === 1 && fail()))).toEqual([
+    expect(await runThreeRounds(fixture, 40_000, (round) => void (round === 1 && fail()))).toEqual([
       'full',
       'changes',
       'changes',
@@ -226,22 +231,22 @@ describe('continuous backup', () => {
   })
 
   it('starts over with a full backup if the earlier backups are deleted', async () => {
-    const stage = await started()
-    expect(await followed(stage, 500, (round) => void (round === 1 && stage.backups.store.files.clear()))).toEqual([
+    const fixture = await startCluster()
+    expect(await runThreeRounds(fixture, 500, (round) => void (round === 1 && fixture.backups.store.files.clear()))).toEqual([
       'full',
       'changes',
     ])
   })
 
   it('covers the time during which it was stopped, even if a snapshot was taken meanwhile', async () => {
-    const { backups, put, picture, follow, check } = await started()
-    for (const step of [follow, follow, picture, follow]) await put(1, 'a').then<unknown>(() => step())
+    const { backups, put, snapshot, follow, check } = await startCluster()
+    for (const step of [follow, follow, snapshot, follow]) await put(1, 'a').then<unknown>(() => step())
     expect((await backups.store.snapshotRepository().catalog()).restorable).toHaveLength(1)
     await check()
   })
 
   it('falls back to a snapshot if the only copy of some changes is corrupt', async () => {
-    const { backups, put, follow, kinds } = await started()
+    const { backups, put, follow, kinds } = await startCluster()
     await follow()
     await put(1, 'a')
     backups.core.changesPage = () => Promise.reject(new HoldfastError('DATA_LOSS', 'changes of range 2 are corrupt'))
@@ -252,48 +257,48 @@ describe('continuous backup', () => {
 
 describe('a restored cluster', () => {
   it('can split, replace a lost disk, garbage-collect the restored history, and be backed up again', async () => {
-    const { cluster, db, backups, put, follow } = await started()
-    await put(1, ...many('a', 9), 'z')
+    const { cluster, db, backups, put, follow } = await startCluster()
+    await put(1, ...numberedKeys('a', 9), 'z')
     await follow()
     await put(2, 'a1', 'z')
     await cluster.run(() => db.delete('a2'))
     await follow()
     const limits = { historyRetentionMs: 2_000, readPinMs: 1_000, sessionRetentionMs: 5_000 }
-    const second = await startRestoredCluster(cluster, backups, { version: null, seed: 2, limits })
-    const there = second.client()
-    second.wipe(2)
-    await second.run(() => there.cluster.split('a5', { timeout: 20_000 }))
-    await second.run(() => second.rejoin(2))
-    expect(await second.runWhile(() => second.whyNotRecovered !== null || !second.isCaughtUp, 60_000)).toBe(true)
-    await second.runWhile(() => second.uncollectedGarbage !== null, 60_000)
-    await second.checkStored()
-    expect(second.uncollectedGarbage).toBeNull()
-    const again = new BackupWorkload(second, new SeededRandom(3))
-    const { ranges } = (await second.run(() => again.backup().snapshot())).manifest
+    const restored = await startRestoredCluster(cluster, backups, { version: null, seed: 2, limits })
+    const restoredDb = restored.client()
+    restored.wipe(2)
+    await restored.run(() => restoredDb.cluster.split('a5', { timeout: 20_000 }))
+    await restored.run(() => restored.rejoin(2))
+    expect(await restored.runWhile(() => restored.whyNotRecovered !== null || !restored.isCaughtUp, 60_000)).toBe(true)
+    await restored.runWhile(() => restored.uncollectedGarbage !== null, 60_000)
+    await restored.checkStored()
+    expect(restored.uncollectedGarbage).toBeNull()
+    const secondBackups = new BackupWorkload(restored, new SeededRandom(3))
+    const { ranges } = (await restored.run(() => secondBackups.backup().snapshot())).manifest
     expect(ranges.map(({ rows }) => rows)).toEqual([3, 5, 1])
-    await checkRestores(second, again, new SeededRandom(4))
-    expect(second.violations).toEqual([])
+    await checkRestores(restored, secondBackups, new SeededRandom(4))
+    expect(restored.violations).toEqual([])
   })
 
   it('is rebuilt from changes alone once the manifest of a corrupt snapshot is deleted', async () => {
-    const { backups, put, picture, follow, check } = await started()
-    for (const step of [follow, follow, () => picture(true), picture, follow])
+    const { backups, put, snapshot, follow, check } = await startCluster()
+    for (const step of [follow, follow, () => snapshot(true), snapshot, follow])
       await put(1, 'a').then<unknown>(() => step())
     const { files } = backups.store
-    const { backups: layers, newest } = await backups.store.snapshotRepository().catalog()
-    for (const layer of layers.slice(2, 4)) files.delete(`manifests/${backupId(layer)}.json`)
+    const { backups: stored, newest } = await backups.store.snapshotRepository().catalog()
+    for (const backup of stored.slice(2, 4)) files.delete(`manifests/${backupId(backup)}.json`)
     expect((await planRestore(backups.store.snapshotRepository(), null)).version).toBe(newest)
     await check()
   })
 
   it('does not pause an app that was deleted before the restore point', async () => {
-    const { cluster, db, backups, follow } = await started()
+    const { cluster, db, backups, follow } = await startCluster()
     await cluster.run(() => db.put(keys.apps('gone'), null))
     await follow()
     await cluster.run(() => db.delete(keys.apps('gone')))
     await follow()
-    const second = await startRestoredCluster(cluster, backups, { version: null, seed: 2 })
-    expect(await second.run(() => second.client().get(keys.restored('gone')))).toBeUndefined()
+    const restored = await startRestoredCluster(cluster, backups, { version: null, seed: 2 })
+    expect(await restored.run(() => restored.client().get(keys.restored('gone')))).toBeUndefined()
   })
 })
 
@@ -312,7 +317,7 @@ describe('an app', () => {
       { partitions: 1, source: List },
       (batch) => void done.push(...batch.map(({ events }) => events[0]![1])),
     )
-    const { cluster, db, backups, picture } = await started()
+    const { cluster, db, backups, snapshot } = await startCluster()
     const hosts = new SimHosts(cluster)
     await cluster.run(async () => {
       const app = await hosts.add('host', { name: 'test', modules: [List, flow, slow] })
@@ -320,48 +325,48 @@ describe('an app', () => {
       await app.entity(List, 'a').add('consumed')
       await sleep(cluster, 2_000)
       reader.crash()
-      await Promise.all([app.entity(List, 'a').add('owed'), app.entity(List, 'b').ring('bell', 9_000)])
+      await Promise.all([app.entity(List, 'a').add('pending'), app.entity(List, 'b').ring('bell', 9_000)])
       await Promise.all([app.start(flow, undefined, { id: 'r' }), db.put(keys.hosts('no app', 'mine'), 1)])
     })
-    await picture()
+    await snapshot()
     expect(done.splice(0)).toEqual(['consumed'])
 
     isRestored = true
-    const second = await startRestoredCluster(cluster, backups, { version: null, seed: 2 })
-    const [others, there] = [new SimHosts(second), second.client()]
-    const open = () => others.add('host', { name: 'test', modules: [List, flow, slow, notes] })
-    await second.run(async () => {
-      expect([(await readAppRegistry(there, 'test')).hosts.size, await there.get(keys.hosts('no app', 'mine'))]).toEqual([
+    const restored = await startRestoredCluster(cluster, backups, { version: null, seed: 2 })
+    const [restoredHosts, restoredDb] = [new SimHosts(restored), restored.client()]
+    const open = () => restoredHosts.add('host', { name: 'test', modules: [List, flow, slow, notes] })
+    await restored.run(async () => {
+      expect([(await readAppRegistry(restoredDb, 'test')).hosts.size, await restoredDb.get(keys.hosts('no app', 'mine'))]).toEqual([
         0, 1,
       ])
       expect(await errorOf(open())).toMatch(/^PERMISSION_DENIED: .*holdfast app resume test/)
-      await there.delete(keys.restored('test'))
+      await restoredDb.delete(keys.restored('test'))
       const app = await open()
       await app.getRun(flow, 'r').result()
-      await sleep(second, 15_000)
+      await sleep(restored, 15_000)
       expect(done.map(String).sort()).toEqual([
         ...(await app.entity(List, 'b').query('items')).map(String),
-        'owed',
+        'pending',
         'task',
       ])
-      await others.check(there)
+      await restoredHosts.check(restoredDb)
     })
-    expect([done.length, second.violations]).toEqual([3, []])
+    expect([done.length, restored.violations]).toEqual([3, []])
   })
 
   it('commits the sending, delivery and acknowledgement of a message at increasing versions, despite clock skew', async () => {
-    const groups = upTo(GROUPS).map((n) => encodeKey(keys.shardRecord(['test', 'list', n - 1])))
-    const { cluster } = await started({ splitAt: groups })
+    const shardKeys = upTo(SHARDS).map((n) => encodeKey(keys.shardRecord(['test', 'list', n - 1])))
+    const { cluster } = await startCluster({ splitAt: shardKeys })
     const hosts = new SimHosts(cluster)
     const { core } = cluster.clientCore()
-    const ids = groups.map(
-      (_, group) =>
+    const ids = shardKeys.map(
+      (_, shard) =>
         upTo(99)
           .map(String)
-          .find((id) => shardNumber(id, GROUPS) === group)!,
+          .find((id) => shardNumber(id, SHARDS) === shard)!,
     )
     const commitOf = (id: string, back: number) => {
-      const key = encodeKey(keys.entity({ shard: ['test', 'list', shardNumber(id, GROUPS)], id }))
+      const key = encodeKey(keys.entity({ shard: ['test', 'list', shardNumber(id, SHARDS)], id }))
       const versions = cluster.records
         .keysWithPrefix(key)
         .flatMap((each) => cluster.records.recordsOf(each).map(({ version }) => version))
@@ -374,7 +379,7 @@ describe('an app', () => {
         for (const ahead of [from, to]) {
           await sleep(cluster, 2_000)
           core.see(versionAt(EPOCH_MS + Math.floor(cluster.nowMs) + 1_000))
-          await core.get([groups[ids.indexOf(ahead)]!], { weak: { kind: 'follower' } })
+          await core.get([shardKeys[ids.indexOf(ahead)]!], { weak: { kind: 'follower' } })
           await app.entity(List, from).tell(to, 'add', [1])
           await sleep(cluster, 500)
           const order = [commitOf(from, 2), commitOf(to, 1), commitOf(from, 1)]
