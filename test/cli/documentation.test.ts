@@ -15,7 +15,6 @@ const MENTION = /(?<=^[\s*#$]*|[`"'(]|[:|&;] +|npx |bin\/|-- |=\S+ )holdfast ([a
 // No command is run, so none needs a context.
 const program = await createProgram({} as Context)
 const read = (path: string) => readFileSync(join(root, path), 'utf8')
-const readme = read('README.md')
 
 /** Finds the command lines in a text, with each quoted argument replaced by a placeholder. */
 function mentionsIn(text: string): string[] {
@@ -82,7 +81,7 @@ describe('the documentation of the command line', () => {
   )
 })
 
-it('the README shows what npm start prints', () => {
+it('the tutorial shows what npm start prints', () => {
   const nodes = [1, 2, 3].map((number) => ({
     number,
     port: 7399 + number,
@@ -94,14 +93,14 @@ it('the README shows what npm start prints', () => {
       id,
       address: `127.0.0.1:${port}`,
       peerAddress: `127.0.0.1:${peerPort}`,
-      pid: 24_010 + id,
+      pid: 22_684 + id,
       up: true,
       replicas: 2,
-      leaders: id === 3 ? 0 : 1,
+      leaders: id === 1 ? 2 : 0,
     })),
     ranges: [{}, {}],
   } as unknown as ClusterStatus
-  expect(readme).toContain(
+  expect(read('docs/tutorial.md')).toContain(
     greeting(status, { nodes }, { command: 'npx holdfast', consoleUrl: 'http://127.0.0.1:7700' }).trim(),
   )
 })
