@@ -83,7 +83,7 @@ const tasks = {
         program: `${BLACK_BOXES}/jepsen-soak.js`,
       },
       powercut: { about: 'power cuts of real nodes on real file systems', program: `${BLACK_BOXES}/powercut.js` },
-      rot: { about: 'real nodes with a damaged file of each kind', program: `${BLACK_BOXES}/rot.js` },
+      rot: { about: 'real nodes with a corrupt file of each kind', program: `${BLACK_BOXES}/rot.js` },
       'retry-storm': { about: 'replies lost between nodes and clients', program: `${BLACK_BOXES}/retry-storm.js` },
       'rolling-restart': { about: 'orderly restarts under load', program: `${BLACK_BOXES}/rolling-restart.js` },
       upgrade: { about: 'a rolling upgrade and rollback under load', program: `${BLACK_BOXES}/upgrade.js` },

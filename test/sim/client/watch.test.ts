@@ -48,7 +48,7 @@ async function startCluster(options: Partial<SimClusterOptions> = {}) {
     abort.abort()
     return id
   }
-  return { cluster, db, put, watch, tokenNow: currentCursor, lengths: queueLengths, isolate, preferred: preferredNode }
+  return { cluster, db, put, watch, currentCursor, queueLengths, isolate, preferredNode }
 }
 
 function formatChanges({ changes }: ChangeBatch): string[] {
@@ -72,7 +72,7 @@ describe('a watcher', () => {
   })
 
   it('supports linger, coalesce and keysOnly', async () => {
-    const { put, watch, tokenNow: currentCursor } = await startCluster()
+    const { put, watch, currentCursor } = await startCluster()
     const from = await currentCursor()
     const watcher = watch({ from, coalesce: true, batch: { linger: 500 } })
     await watcher.next()
@@ -87,7 +87,7 @@ describe('a watcher', () => {
   })
 
   it('receives each write atomically and in order, even after splits have separated its keys and all nodes have restarted', async () => {
-    const { cluster, db, put, watch, tokenNow: currentCursor } = await startCluster({ limits: { changesBytesMax: 200 } })
+    const { cluster, db, put, watch, currentCursor } = await startCluster({ limits: { changesBytesMax: 200 } })
     const from = await currentCursor()
     await put(1, 'a', 'b', 'n', 'z')
     await put(2, 'z')
@@ -122,7 +122,7 @@ describe('a watcher', () => {
   })
 
   it('is served by a replica that was created after the changes', async () => {
-    const { cluster, put, watch, tokenNow: currentCursor, preferred: preferredNode } = await startCluster({ limits: { sessionRetentionMs: 1_000 } })
+    const { cluster, put, watch, currentCursor, preferredNode } = await startCluster({ limits: { sessionRetentionMs: 1_000 } })
     const from = await currentCursor()
     await put(1, 'a')
     await put(2, 'a')
@@ -137,7 +137,7 @@ describe('a watcher', () => {
   })
 
   it.each(['corrupt', 'missing'])('skips nothing if a change log record of its replica is %s', async (fault) => {
-    const { cluster, put, watch, tokenNow: currentCursor, preferred: preferredNode } = await startCluster({ limits: { stateSyncEveryBytes: 1 } })
+    const { cluster, put, watch, currentCursor, preferredNode } = await startCluster({ limits: { stateSyncEveryBytes: 1 } })
     const from = await currentCursor()
     for (const value of [1, 2, 3]) await put(value, 'a')
     const { id, disk } = cluster.node(await preferredNode())
@@ -155,7 +155,7 @@ describe('a watcher', () => {
   })
 
   it('switches away from a partitioned replica, and receives no old changes when it resumes there', async () => {
-    const { cluster, put, watch, isolate, preferred: preferredNode } = await startCluster()
+    const { cluster, put, watch, isolate, preferredNode } = await startCluster()
     const watcher = watch()
     await watcher.next()
     isolate(await preferredNode())
@@ -170,7 +170,7 @@ describe('a watcher', () => {
   })
 
   it('keeps its cursor valid while nothing changes, and an expired cursor fails instead of missing a delete', async () => {
-    const { cluster, db, put, watch, tokenNow: currentCursor } = await startCluster({ limits: { historyRetentionMs: 5_000 } })
+    const { cluster, db, put, watch, currentCursor } = await startCluster({ limits: { historyRetentionMs: 5_000 } })
     await put(1, 'a')
     const old = await currentCursor()
     await cluster.run(() => db.delete('a'))
@@ -187,7 +187,7 @@ describe('a watcher', () => {
   })
 
   it('can resume from a fresh cursor of an idle range whose last write is about to be garbage-collected', async () => {
-    const { cluster, put, watch, tokenNow: currentCursor } = await startCluster({ limits: { historyRetentionMs: 5_000 } })
+    const { cluster, put, watch, currentCursor } = await startCluster({ limits: { historyRetentionMs: 5_000 } })
     await put(1, 'a')
     await cluster.runFor(4_000)
     const from = await currentCursor()
@@ -200,7 +200,7 @@ describe('a watcher', () => {
   })
 
   it('does not linger while one of its ranges has enough changes for a batch', async () => {
-    const { cluster, put, watch, tokenNow: currentCursor } = await startCluster({ splitAt: ['b', 'c', 'd'].map(rawKey) })
+    const { cluster, put, watch, currentCursor } = await startCluster({ splitAt: ['b', 'c', 'd'].map(rawKey) })
     const from = await currentCursor()
     for (let count = 0; count < 20; count++) await put('x'.repeat(5_000), 'a')
     const beforeMs = cluster.nowMs
@@ -229,7 +229,7 @@ describe('a watcher', () => {
   })
 
   it('rejects invalid options with a helpful message', async () => {
-    const { watch, tokenNow: currentCursor } = await startCluster()
+    const { watch, currentCursor } = await startCluster()
     const cursor = await currentCursor()
     const invalid: [object, RegExp][] = [
       [{ from: undefined }, /from is undefined; say where to begin/],
@@ -251,7 +251,7 @@ describe('a watcher', () => {
 
 describe('the cost of watchers', () => {
   it('a watcher that stops reading fetches no pages, holds no memory on the nodes, and misses nothing', async () => {
-    const { cluster, put, watch, lengths: queueLengths } = await startCluster({ limits: { recentChangesBytesMax: 2_000 } })
+    const { cluster, put, watch, queueLengths } = await startCluster({ limits: { recentChangesBytesMax: 2_000 } })
     const watcher = watch()
     await watcher.next()
     await put('first', 'a')
@@ -270,7 +270,7 @@ describe('the cost of watchers', () => {
   })
 
   it('a thousand watchers share one copy of a change, and do not delay other calls of their client', async () => {
-    const { cluster, put, watch, tokenNow: currentCursor, lengths: queueLengths } = await startCluster({ limits: { clientRequestsInFlightMax: 8 } })
+    const { cluster, put, watch, currentCursor, queueLengths } = await startCluster({ limits: { clientRequestsInFlightMax: 8 } })
     // Let the meta range apply its initial entries, so that they are not counted below.
     await cluster.runFor(3_000)
     const from = await currentCursor()
@@ -290,7 +290,7 @@ describe('the cost of watchers', () => {
   })
 
   it('watchers beyond the limits on waiting requests and disk reads are all served eventually', async () => {
-    const { cluster, put, watch, tokenNow: currentCursor } = await startCluster({ limits: { changesWaitingMax: 5 } })
+    const { cluster, put, watch, currentCursor } = await startCluster({ limits: { changesWaitingMax: 5 } })
     const from = await currentCursor()
     await put(1, 'a')
     const watchers = Array.from({ length: 40 }, () => watch({ from }))
@@ -303,7 +303,7 @@ describe('the cost of watchers', () => {
 
   it('idle watchers that occupy every slot yield to a watcher that is behind', async () => {
     const limits = { changesWaitingMax: 2, recentChangesBytesMax: 0 }
-    const { cluster, put, watch, tokenNow: currentCursor, lengths: queueLengths } = await startCluster({ limits })
+    const { cluster, put, watch, currentCursor, queueLengths } = await startCluster({ limits })
     const from = await currentCursor()
     await put(1, 'a')
     for (let i = 0; i < 30; i++) {

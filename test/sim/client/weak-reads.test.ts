@@ -257,9 +257,9 @@ describe('a stale read', () => {
   })
 
   it.each([
-    { how: 'stopped', suspended: false, said: 'DEADLINE_EXCEEDED' },
-    { how: 'suspended along with its monotonic clock', suspended: true, said: 'UNAVAILABLE' },
-  ])('respects the staleness bound on a replica that was $how', async ({ suspended, said: outcome }) => {
+    { how: 'stopped', suspended: false, outcome: 'DEADLINE_EXCEEDED' },
+    { how: 'suspended along with its monotonic clock', suspended: true, outcome: 'UNAVAILABLE' },
+  ])('respects the staleness bound on a replica that was $how', async ({ suspended, outcome }) => {
     const fixture = await ReadFixture.open(13)
     const lagging = fixture.others[0]!
     fixture.isolate(lagging)

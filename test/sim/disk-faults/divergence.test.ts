@@ -19,7 +19,7 @@ async function startCluster(seed: string, limits: Partial<LimitValues> = {}) {
   const cluster = new SimCluster({ seed, syncMsMax: 2, limits, logger: { log } })
   await cluster.start()
   const invalidations = () => lines.filter(({ message }) => message.startsWith('a replica has lost its state'))
-  return { cluster, db: cluster.client(), givenUp: invalidations }
+  return { cluster, db: cluster.client(), invalidations }
 }
 
 /** Shuts a node down cleanly, so that it checkpoints everything that it has applied and truncates its Raft logs. */
@@ -45,7 +45,7 @@ function isHealthy(cluster: SimCluster): boolean {
  * outcome depends on that value.
  */
 async function divergeFollower(
-  { cluster, db, givenUp: invalidations }: Awaited<ReturnType<typeof startCluster>>,
+  { cluster, db, invalidations }: Awaited<ReturnType<typeof startCluster>>,
   { value, write }: { value: string; write(): Promise<unknown> } = {
     value: 'evil',
     write: () => db.put('k', 'new', { ifValue: 'old' }),
@@ -81,7 +81,7 @@ async function divergeFollower(
 describe('a replica whose state has diverged', () => {
   it('is detected by comparing digests, logs that its state is invalid, and receives a snapshot', async () => {
     const fixture = await startCluster('divergence')
-    const { cluster, db, givenUp: invalidations } = fixture
+    const { cluster, db, invalidations } = fixture
     const { victim, storage, replicas } = await divergeFollower(fixture)
     const leaderNode = cluster.node(cluster.leaderOf(DATA)!)
     leaderNode.listener!.process.enter(() => leaderNode.store!.compareDigests(DATA))
@@ -100,7 +100,7 @@ describe('a replica whose state has diverged', () => {
 
   it('forgets the outcome of a request that succeeded only there', async () => {
     const fixture = await startCluster('alone')
-    const { cluster, db, givenUp: invalidations } = fixture
+    const { cluster, db, invalidations } = fixture
     await divergeFollower(fixture, { value: '5', write: () => db.increment('k').catch(() => 'not a number') })
     const leaderNode = cluster.node(cluster.leaderOf(DATA)!)
     leaderNode.listener!.process.enter(() => leaderNode.store!.compareDigests(DATA))
@@ -112,7 +112,7 @@ describe('a replica whose state has diverged', () => {
 
   it('is detected by an incremental snapshot after downtime, and receives a full one', async () => {
     const fixture = await startCluster('away', { logRetainedForFollowersBytes: 0, stateSyncEveryBytes: 1 })
-    const { cluster, db, givenUp: invalidations } = fixture
+    const { cluster, db, invalidations } = fixture
     const { victim, storage } = await divergeFollower(fixture)
     cluster.crash(victim)
     for (const key of ['a', 'b']) await cluster.run(() => db.put(key, 'since'))
@@ -129,7 +129,7 @@ describe('a replica whose state has diverged', () => {
 
 describe('a corrupt entry that all other replicas have truncated', () => {
   it('invalidates the state of its replica, which is restored by a snapshot', async () => {
-    const { cluster, db, givenUp: invalidations } = await startCluster('nobody')
+    const { cluster, db, invalidations } = await startCluster('nobody')
     await cluster.run(() => db.put('b', 'FLIP THIS'))
     await cluster.run(() => db.put('c', 'behind'))
     await cluster.runWhile(() => !cluster.isCaughtUp, 5_000)

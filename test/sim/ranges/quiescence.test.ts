@@ -20,7 +20,7 @@ async function startQuiescentCluster(limits = { unquiescingMax: 4 }) {
   const activeCount = (...nodes: number[]) => rafts(...nodes).filter(({ isQuiescent }) => !isQuiescent).length
   const terms = () => rafts(2).map(({ term }) => term)
   expect(activeCount(1, 2, 3)).toBe(0)
-  return { cluster, rafts, awake: activeCount, terms }
+  return { cluster, rafts, activeCount, terms }
 }
 
 /**
@@ -39,7 +39,7 @@ async function starve(cluster: SimCluster, ids: number[], { everyMs, forMs }: { 
 
 describe('quiescent ranges', () => {
   it('send no heartbeats, serve requests immediately, and quiesce again', async () => {
-    const { cluster, rafts, awake: activeCount, terms } = await startQuiescentCluster()
+    const { cluster, rafts, activeCount, terms } = await startQuiescentCluster()
     const rounds = () => rafts(1, 2, 3).map(({ readRounds }) => readRounds.last)
     const before = { rounds: rounds(), terms: terms() }
     await cluster.runFor(2_000)
@@ -51,12 +51,12 @@ describe('quiescent ranges', () => {
   })
 
   it.each([
-    { fault: 'kill', cure: 'restart', withinMs: 100 },
-    { fault: 'pause', cure: 'resume', withinMs: 600 },
+    { fault: 'kill', heal: 'restart', withinMs: 100 },
+    { fault: 'pause', heal: 'resume', withinMs: 600 },
   ] as const)(
     'elect leaders in one term within $withinMs ms of a $fault, and quiesce both before and after the node returns',
-    async ({ fault, cure: heal, withinMs }) => {
-      const { cluster, rafts, awake: activeCount, terms } = await startQuiescentCluster()
+    async ({ fault, heal, withinMs }) => {
+      const { cluster, rafts, activeCount, terms } = await startQuiescentCluster()
       const expected = rafts(1).map(({ term, role }) => term + (role === 'leader' ? 1 : 0))
       expect(expected).not.toEqual(terms())
       cluster[fault](1)
@@ -73,7 +73,7 @@ describe('quiescent ranges', () => {
   it.each(['candidate', 'leader'])(
     'need six messages to fail over and quiesce again, even if a %s waits 150 ms for replies',
     async (waiting) => {
-      const { cluster, rafts, awake: activeCount } = await startQuiescentCluster({ unquiescingMax: 500 })
+      const { cluster, rafts, activeCount } = await startQuiescentCluster({ unquiescingMax: 500 })
       const lost = rafts(1).filter(({ role }) => role === 'leader').length
       const followers = rafts(2).filter(({ role }) => role === 'follower')
       const step = vi.spyOn(Raft.prototype, 'step')
@@ -93,9 +93,9 @@ describe('quiescent ranges', () => {
   )
 
   it.each([
-    { when: 'the write that unquiesced them', isCut: false },
-    { when: 'writes that did not reach one follower', isCut: true },
-  ])('fail over in one term if their leader is killed after $when', async ({ isCut: isPartitioned }) => {
+    { when: 'the write that unquiesced them', isPartitioned: false },
+    { when: 'writes that did not reach one follower', isPartitioned: true },
+  ])('fail over in one term if their leader is killed after $when', async ({ isPartitioned }) => {
     const { cluster, rafts, terms } = await startQuiescentCluster({ unquiescingMax: 500 })
     const db = cluster.client()
     await cluster.run(() => Promise.all(KEYS.map((key) => db.get(key))))
@@ -152,7 +152,7 @@ describe('quiescent ranges', () => {
   })
 
   it('stay quiescent during a one-way partition between two nodes', async () => {
-    const { cluster, awake: activeCount, terms } = await startQuiescentCluster()
+    const { cluster, activeCount, terms } = await startQuiescentCluster()
     const before = terms()
     cluster.network.block(cluster.node(1).endpoint, cluster.node(2).endpoint)
     await cluster.runFor(3_000)
@@ -163,7 +163,7 @@ describe('quiescent ranges', () => {
 })
 
 it('busy ranges elect leaders in one term as soon as the leases of a killed node expire', async () => {
-  const { cluster, rafts, awake: activeCount, terms } = await startQuiescentCluster()
+  const { cluster, rafts, activeCount, terms } = await startQuiescentCluster()
   const db = cluster.client()
   const expected = rafts(1).map(({ term, role }) => term + (role === 'leader' ? 1 : 0))
   await cluster.run(() => Promise.all(KEYS.map((key) => db.put(key, 1))))

@@ -27,7 +27,7 @@ async function splitWhileNodeIsDown(cluster: SimCluster, splitKeys: readonly str
   const written = await fill(cluster, 'b', 400, 500)
   for (const prefix of splitKeys) for (const [key, value] of await fill(cluster, prefix, 400, 500)) written.set(key, value)
   const others = [1, 2, 3].filter((id) => id !== lagging) as [number, number]
-  return { away: lagging, others, children, written }
+  return { lagging, others, children, written }
 }
 
 const replicaOn = (cluster: SimCluster, node: number, range: number) => cluster.node(node).store?.replica(range as RangeId)
@@ -35,7 +35,7 @@ const replicaOn = (cluster: SimCluster, node: number, range: number) => cluster.
 describe('a node that skips a split by receiving a later snapshot', () => {
   it('creates its voter of the child with the id from the split, before the child replaces that voter', async () => {
     const cluster = await startCluster('missed')
-    const { away: lagging, children, written } = await splitWhileNodeIsDown(cluster, ['m'])
+    const { lagging, children, written } = await splitWhileNodeIsDown(cluster, ['m'])
     const [child] = children as [number]
     const before = replicasOf(cluster, child)
     cluster.restart(lagging)
@@ -58,7 +58,7 @@ describe('a node that skips a split by receiving a later snapshot', () => {
     'restores the quorum of the children (split at %j) if another node has lost its disk meanwhile',
     async (splitKeys) => {
       const cluster = await startCluster(`stranded ${splitKeys}`)
-      const { away: lagging, others, written } = await splitWhileNodeIsDown(cluster, splitKeys)
+      const { lagging, others, written } = await splitWhileNodeIsDown(cluster, splitKeys)
       cluster.wipe(others[0])
       await cluster.runFor(1_000)
       cluster.restart(others[0])
@@ -76,7 +76,7 @@ describe('a node that skips a split by receiving a later snapshot', () => {
     async (seed) => {
       const cluster = await startCluster(`crashes ${seed}`)
       const random = cluster.random.fork('crashes')
-      const { away: lagging, others, written } = await splitWhileNodeIsDown(cluster, ['t', 'm'])
+      const { lagging, others, written } = await splitWhileNodeIsDown(cluster, ['t', 'm'])
       cluster.wipe(others[0])
       cluster.restart(others[0])
       cluster.restart(lagging)

@@ -25,7 +25,7 @@ async function startCluster(seed: string, splitAt: readonly string[] = []) {
     await cluster.runFor(3_000)
   }
   const recover = (lostNodes = lost) => cluster.run(() => db.cluster.recover({ lost: lostNodes }))
-  return { cluster, db, survivor, lost, lose: loseMajority, recover }
+  return { cluster, db, survivor, lost, loseMajority, recover }
 }
 
 describe('a recovery from a lost majority', () => {
@@ -52,7 +52,7 @@ describe('a recovery from a lost majority', () => {
   })
 
   it('keeps an acknowledged write that the survivor does not know to be committed', async () => {
-    const { cluster, survivor, lost, lose: loseMajority, recover } = await startCluster('tail')
+    const { cluster, survivor, lost, loseMajority, recover } = await startCluster('tail')
     cluster.crash(lost.find((id) => id !== cluster.leaderOf(DATA))!)
     const written = await fill(cluster, 'a', 3)
     await loseMajority()
@@ -63,7 +63,7 @@ describe('a recovery from a lost majority', () => {
   })
 
   it('records which writes may be missing, invalidates watch cursors, and reuses no range id', async () => {
-    const { cluster, db, survivor, lost, lose: loseMajority, recover } = await startCluster('lagging')
+    const { cluster, db, survivor, lost, loseMajority, recover } = await startCluster('lagging')
     const kept = await cluster.run(() => db.put('kept', 1))
     await cluster.runFor(500)
     cluster.kill(survivor)
@@ -85,7 +85,7 @@ describe('a recovery from a lost majority', () => {
   })
 
   it('does not execute a write again whose reply was lost with the leader', async () => {
-    const { cluster, db, survivor, lose: loseMajority, recover } = await startCluster('retry')
+    const { cluster, db, survivor, loseMajority, recover } = await startCluster('retry')
     await cluster.run(() => db.increment('n', 1))
     await cluster.runFor(500)
     for (const { endpoint } of cluster.nodes) cluster.network.block(endpoint, cluster.clientEndpoints[0]!)
@@ -101,7 +101,7 @@ describe('a recovery from a lost majority', () => {
   })
 
   it('serves the intact keys of a corrupt survivor, and reports DATA_LOSS for the others', async () => {
-    const { cluster, db, survivor, lose: loseMajority, recover } = await startCluster('damaged')
+    const { cluster, db, survivor, loseMajority, recover } = await startCluster('damaged')
     const written = await fill(cluster, 'key', 9)
     await cluster.runFor(500)
     await stop(cluster, survivor)
@@ -115,7 +115,7 @@ describe('a recovery from a lost majority', () => {
 
   it('handles more ranges than fit into one inventory page or one request', async () => {
     const splitKeys = Array.from({ length: 66 }, (_, at) => `${100 + at}`.padEnd(400, '\x01'))
-    const { lose: loseMajority, recover } = await startCluster('many', splitKeys)
+    const { loseMajority, recover } = await startCluster('many', splitKeys)
     await loseMajority()
     expect((await recover()).spans).toHaveLength(68)
   })
@@ -156,7 +156,7 @@ describe('a recovery from a lost majority', () => {
   )
 
   it('re-replicates intact ranges even though corrupt ranges can never be sent', async () => {
-    const { cluster, db, survivor, lost, lose: loseMajority, recover } = await startCluster('unsendable', ['b', 'c'])
+    const { cluster, db, survivor, lost, loseMajority, recover } = await startCluster('unsendable', ['b', 'c'])
     for (const prefix of ['akey', 'bkey', 'ckey']) await fill(cluster, prefix, 9)
     await cluster.runFor(500)
     await stop(cluster, survivor)
@@ -186,7 +186,7 @@ describe('a recovery from a lost majority', () => {
   })
 
   it('records the additional loss if the survivor loses its state during the recovery', async () => {
-    const { cluster, db, survivor, lost, lose: loseMajority } = await startCluster('worse')
+    const { cluster, db, survivor, lost, loseMajority } = await startCluster('worse')
     const { version } = await cluster.run(() => db.put('old', 1))
     await cluster.runFor(500)
     await stop(cluster, survivor)
@@ -239,7 +239,7 @@ describe('a recovery from a lost majority', () => {
         },
       },
     )
-    const { cluster, survivor, lose: loseMajority, recover } = await startCluster('host')
+    const { cluster, survivor, loseMajority, recover } = await startCluster('host')
     const host = await cluster.run(() => new SimHosts(cluster).add('host', { name: 'test', modules: [Counter] }))
     const add = () => cluster.run(() => host.entity(Counter, 'a').add())
     await add()

@@ -19,11 +19,11 @@ async function startWithFirstNodeDown(nodes: number) {
     await cluster.run(() => db.cluster.recover({ lost }))
     await cluster.run(() => db.put('key', 'after'))
   }
-  return { cluster, refused: rejected, recoverFromFirst }
+  return { cluster, rejected, recoverFromFirst }
 }
 
 it('after a recovery, a lost node is rejected even if it had rejoined while the survivor was down', async () => {
-  const { cluster, refused: rejected, recoverFromFirst } = await startWithFirstNodeDown(5)
+  const { cluster, rejected, recoverFromFirst } = await startWithFirstNodeDown(5)
   cluster.wipe(2)
   cluster.restart(2)
   await cluster.runFor(10_000)
@@ -34,7 +34,7 @@ it('after a recovery, a lost node is rejected even if it had rejoined while the 
 })
 
 it('after a recovery, lost nodes are rejected even if they had joined while the survivor was down', async () => {
-  const { cluster, refused: rejected, recoverFromFirst } = await startWithFirstNodeDown(3)
+  const { cluster, rejected, recoverFromFirst } = await startWithFirstNodeDown(3)
   const db = cluster.client()
   while (cluster.nodes.length < 5) {
     cluster.join()

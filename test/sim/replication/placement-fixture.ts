@@ -57,7 +57,7 @@ export class PlacementFixture {
 /** Runs `body` against a new cluster with `ranges` data ranges, and asserts that the checkers found no violation. */
 export async function withPlacementFixture(
   { ranges, ...options }: Partial<SimClusterOptions> & { ranges: number },
-  body: (stage: PlacementFixture) => Promise<void>,
+  body: (fixture: PlacementFixture) => Promise<void>,
 ) {
   const cluster = new SimCluster({ seed: 1, splitAt: rangeKeys(ranges).slice(1).map(rawKey), ...options })
   await cluster.start()

@@ -117,7 +117,7 @@ export class ReplicaCreator {
 
 /**
  * Whether an applied descriptor proves that the replica was removed. Ids are assigned in ascending order and never
- * reused, so a descriptor that predates the id proves nothing (test/sim/seeds/added-after-its-state.json).
+ * reused, so a descriptor that predates the id proves nothing (test/sim/seeds/snapshot-predates-replica.json).
  */
 export function isRemovedFrom(
   local: Pick<Replica, 'id'>,
