@@ -44,8 +44,8 @@ export async function fetchPage(
     if (!certificates) return void httpGet(`http://${address}${path}`, options, resolve).on('error', reject)
     // Accept any node certificate of the cluster: by default this port is on loopback, which no certificate names.
     const checkServerIdentity = (_: string, certificate: PeerCertificate) => {
-      const objection = certificates.rejectionReason(certificate, ['node'])
-      return objection === null ? undefined : new Error(objection)
+      const rejectionReason = certificates.rejectionReason(certificate, ['node'])
+      return rejectionReason === null ? undefined : new Error(rejectionReason)
     }
     const tls = { ...certificates.current.options, checkServerIdentity, rejectUnauthorized: true }
     httpsGet(`https://${address}${path}`, { ...options, ...tls, headers }, resolve).on('error', reject)

@@ -1,4 +1,4 @@
-import { writeSync, write as writeThen } from 'node:fs'
+import { writeSync, write as writeAsync } from 'node:fs'
 
 const STANDARD_OUTPUT = 1
 const WAITING_BYTES_MAX = 4 * 1024 * 1024
@@ -18,7 +18,7 @@ export interface OutputWriter {
 }
 
 const standardOutput: OutputWriter = {
-  write: (bytes, done) => writeThen(STANDARD_OUTPUT, bytes, done),
+  write: (bytes, done) => writeAsync(STANDARD_OUTPUT, bytes, done),
   writeSync: (bytes) => writeSync(STANDARD_OUTPUT, bytes),
 }
 

@@ -67,11 +67,11 @@ export async function initCluster(address: string | readonly string[], options: 
     ...expectedCredentials,
   })
   const { splitAt, timeout = '30s', ...rest } = options
-  const deadlineMs = timeoutMs('timeout', timeout)
+  const initTimeoutMs = timeoutMs('timeout', timeout)
   const dialing = await dialerOptionsFor(credentialsFrom(options))
   const { cluster, nodes, created } = await init(
     addresses,
-    { ...rest, timeoutMs: deadlineMs, splitAt: splitAt?.map(encodeKey) ?? [] },
+    { ...rest, timeoutMs: initTimeoutMs, splitAt: splitAt?.map(encodeKey) ?? [] },
     new Dialer(dialing),
   ).catch((error: unknown) => {
     throw dialing.certificates ? error : withTlsHint(error)

@@ -269,8 +269,8 @@ describe('a sample of keys', () => {
     const sample = new KeySample()
     const COUNT = 100_000
     for (let index = 0; index < COUNT; index += 1) sample.add([index])
-    const cuts = sample.splitKeys(4).map((key) => (key as [number])[0] / COUNT)
-    for (const [index, cut] of cuts.entries()) expect(Math.abs(cut - (index + 1) / 4)).toBeLessThan(0.02)
+    const splitPoints = sample.splitKeys(4).map((key) => (key as [number])[0] / COUNT)
+    for (const [index, cut] of splitPoints.entries()) expect(Math.abs(cut - (index + 1) / 4)).toBeLessThan(0.02)
   })
 
   it('gives no split keys if it is empty or all keys are equal', () => {

@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { Admission, type AdmissionItem } from '../../src/client/calls/admission.js'
-import { Sequences } from '../../src/client/calls/sequences.js'
+import { SequenceAllocator } from '../../src/client/calls/sequences.js'
 import { limits } from '../../src/common/base/limits.js'
 import { times } from '../support/property.js'
 
@@ -120,7 +120,7 @@ it('calls in flight and waiting calls are limited, and served in order', () => {
 it('the lowest open sequence is reported, or the next one if none is open', () => {
   fc.assert(
     fc.property(fc.array(fc.option(fc.nat(20)), { maxLength: 80 }), (steps) => {
-      const sequences = new Sequences()
+      const sequences = new SequenceAllocator()
       const open: number[] = []
       let next = 1
       for (const place of steps) {

@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { Admission } from '../../src/client/calls/admission.js'
-import { Sequences } from '../../src/client/calls/sequences.js'
+import { SequenceAllocator } from '../../src/client/calls/sequences.js'
 import type { HoldfastError } from '../../src/common/base/errors.js'
 import { limits } from '../../src/common/base/limits.js'
 import { times } from '../support/property.js'
@@ -11,7 +11,7 @@ describe('sequences', () => {
   it('lowest is the smallest open sequence, or the next sequence if none is open', () => {
     fc.assert(
       fc.property(fc.array(fc.nat({ max: 30 }), { maxLength: 200 }), (steps) => {
-        const sequences = new Sequences()
+        const sequences = new SequenceAllocator()
         const open: number[] = []
         let next = 1
         for (const step of steps) {
@@ -27,7 +27,7 @@ describe('sequences', () => {
   })
 
   it('settling a sequence twice fails an assertion', () => {
-    const sequences = new Sequences()
+    const sequences = new SequenceAllocator()
     sequences.settle(sequences.open())
     expect(() => sequences.settle(1)).toThrow(/settled once/)
   })

@@ -151,7 +151,7 @@ describe('a scan over several ranges', () => {
     await fc.assert(
       fc.asyncProperty(
         fc.record({
-          cuts: fc.array(fc.constantFrom(...letters), { maxLength: 5 }),
+          splitKeys: fc.array(fc.constantFrom(...letters), { maxLength: 5 }),
           present: fc.subarray(letters),
           start: fc.constantFrom('', ...letters),
           end: fc.constantFrom(null, ...letters),
@@ -159,7 +159,7 @@ describe('a scan over several ranges', () => {
           isStale: fc.boolean(),
           rowsPerPage: fc.integer({ min: 1, max: 4 }),
         }),
-        async ({ cuts: splitKeys, end, isStale, present, reverse, rowsPerPage, start }) => {
+        async ({ splitKeys, end, isStale, present, reverse, rowsPerPage, start }) => {
           fc.pre(end === null || start < end)
           const actualRoutes = routesSplitAt(splitKeys)
           const cluster = new ModelCluster(actualRoutes, isStale ? whole() : actualRoutes)
@@ -261,7 +261,7 @@ describe('a late answer of a node that had stopped answering', () => {
     cluster.clock.advance(600)
     cluster.nodes.flatMap((node) => node.arrived.splice(0))[0]!.reject('RANGE_MOVED', { routes: splitRoutes })
     cluster.runDeferred()
-    return { cluster, asked: requested, owed: unanswered! }
+    return { cluster, requested, unanswered: unanswered! }
   }
 
   const row = (name: string) =>
@@ -269,7 +269,7 @@ describe('a late answer of a node that had stopped answering', () => {
 
   it('is not used as a page of the new range', async () => {
     const page = { start: raw('a'), end: null, reverse: false, limit: 10, keysOnly: false }
-    const { asked: requested, cluster, owed: unanswered } = sentBeforeSplit((it) => it.core.scanPage(page))
+    const { requested, cluster, unanswered } = sentBeforeSplit((it) => it.core.scanPage(page))
     const version = 9 as Version
     unanswered.reply({ id: unanswered.request.id, version, kind: 'page', rows: [row('a'), row('z')], next: null })
     const now = cluster.node(2).takeOne('scan')
@@ -298,7 +298,7 @@ describe('a late answer of a node that had stopped answering', () => {
   })
 
   it('is not used for a part of the keys', async () => {
-    const { asked: requested, cluster, owed: unanswered } = sentBeforeSplit((it) => it.core.get([raw('z'), raw('a')]))
+    const { requested, cluster, unanswered } = sentBeforeSplit((it) => it.core.get([raw('z'), raw('a')]))
     const version = 9 as Version
     unanswered.reply({ id: unanswered.request.id, version, kind: 'rows', rows: [row('z'), row('a')] })
     for (const [node, name] of [

@@ -49,7 +49,7 @@ async function startService(name: string) {
     const response = await fetch(`${url}/${path}`, { method, ...options })
     return { status: response.status, body: await response.text(), cookie: response.headers.get('set-cookie') ?? '' }
   }
-  return { ask: request, end }
+  return { request, end }
 }
 
 describe('the examples', () => {
@@ -74,7 +74,7 @@ describe('the examples', () => {
   })
 
   it('counter', async () => {
-    const { ask: request, end } = await startService('counter')
+    const { request, end } = await startService('counter')
     const counted = await Promise.all(Array.from({ length: 20 }, () => request('POST', 'home')))
     expect(counted.map(({ body }) => Number(body)).sort((a, b) => a - b)).toEqual(counted.map((_, at) => at + 1))
     expect(await request('GET', 'home')).toMatchObject({ status: 200, body: '20' })
@@ -83,7 +83,7 @@ describe('the examples', () => {
   })
 
   it('entities/host', async () => {
-    const { ask: request, end } = await startService('entities/host')
+    const { request, end } = await startService('entities/host')
     expect(await request('POST', 'counter/page/add', { body: '[3]' })).toMatchObject({
       status: 200,
       body: expect.stringMatching(/^3\s*$/),
@@ -92,7 +92,7 @@ describe('the examples', () => {
   })
 
   it('cart', async () => {
-    const { ask: request, end } = await startService('cart')
+    const { request, end } = await startService('cart')
     await Promise.all(['apple/2', 'apple/3', 'pear'].map((what) => request('POST', `ann/${what}`)))
     expect(JSON.parse((await request('GET', 'ann')).body)).toEqual({ apple: 5, pear: 1 })
     expect(JSON.parse((await request('POST', 'ann/order')).body)).toEqual({ apple: 5, pear: 1 })
@@ -103,7 +103,7 @@ describe('the examples', () => {
   })
 
   it('sessions', async () => {
-    const { ask: request, end } = await startService('sessions')
+    const { request, end } = await startService('sessions')
     expect(await request('GET', '')).toMatchObject({ status: 401 })
     const { cookie } = await request('POST', 'login', { body: 'ann' })
     const known = { headers: { cookie } }

@@ -77,7 +77,7 @@ async function endPeriod(): Promise<PeriodStats> {
     TIMEOUT_MS,
     async () => tables.every(({ lastTurnMs }) => lastTurnMs > requestedMs) || null,
   )
-  const { startMs, longestPauseMs: longestPauseMs, moves } = period
+  const { startMs, longestPauseMs, moves } = period
   period = newPeriod()
   return { longestPauseMs: Math.round(longestPauseMs), movesPerSecond: Math.round((1_000 * moves) / (period.startMs - startMs)) }
 }

@@ -14,7 +14,7 @@ import { Admission } from './admission.js'
 import { Call, type CallBody, type CallOwner, type CallResult, type Completion, type CoreCallOptions } from './call.js'
 import { CallOrder } from './call-order.js'
 import type { SendContext } from './requests.js'
-import { Sequences } from './sequences.js'
+import { SequenceAllocator } from './sequences.js'
 
 export interface CallTrackerDeps extends CallOwner {
   readonly limits: Limits
@@ -36,7 +36,7 @@ export interface CallTrackerDeps extends CallOwner {
 export class CallTracker {
   readonly #deps: CallTrackerDeps
   readonly #open = new Set<Call>()
-  readonly #sequences = new Sequences()
+  readonly #sequences = new SequenceAllocator()
   readonly #admission: Admission<Call>
   readonly order = new CallOrder()
   #seen: Version = NO_VERSION
@@ -57,13 +57,13 @@ export class CallTracker {
   }
 
   start(body: CallBody, options: CoreCallOptions, completion: Completion): void {
-    const deadlineMs = parseDuration(options.timeout ?? this.#deps.defaultTimeoutMs)
-    const rejection = this.#checkStart(deadlineMs, options.signal)
+    const timeoutMs = parseDuration(options.timeout ?? this.#deps.defaultTimeoutMs)
+    const rejection = this.#checkStart(timeoutMs, options.signal)
     if (rejection !== null) {
       completion.reject(rejection)
       return
     }
-    const call = this.#create(body, this.#deps.clock.monotonicMs() + deadlineMs, completion)
+    const call = this.#create(body, this.#deps.clock.monotonicMs() + timeoutMs, completion)
     this.#listen(call, options.signal)
     if (
       body.kind === 'routes' ||
@@ -98,7 +98,7 @@ export class CallTracker {
     const { session } = this.#deps
     const { lowest } = this.#sequences
     const order = this.order.orderOf(call, lowest, (write) => this.#sequenceOf(write))
-    return { id, deadlineMs: Math.max(1, remainingMs), seen: this.#seen, session, lowest, order }
+    return { id, timeoutMs: Math.max(1, remainingMs), seen: this.#seen, session, lowest, order }
   }
 
   #sequenceOf(call: Call): number {
@@ -150,13 +150,13 @@ export class CallTracker {
     for (const call of [...this.#open]) this.fail(call, error)
   }
 
-  #checkStart(deadlineMs: number, signal: AbortSignal | undefined): HoldfastError | null {
+  #checkStart(timeoutMs: number, signal: AbortSignal | undefined): HoldfastError | null {
     if (this.#isClosed) return new HoldfastError('CANCELLED', 'the client is closed')
     if (signal?.aborted) return cancelled(signal)
     const { timeoutMsMax } = this.#deps.limits
-    if (deadlineMs > 0 && deadlineMs <= timeoutMsMax) return null
+    if (timeoutMs > 0 && timeoutMs <= timeoutMsMax) return null
     const expected = `expected above 0 and at most ${timeoutMsMax}`
-    return new HoldfastError('INVALID_ARGUMENT', `timeout is ${deadlineMs}; ${expected}`)
+    return new HoldfastError('INVALID_ARGUMENT', `timeout is ${timeoutMs}; ${expected}`)
   }
 
   #checkAbandonedLimit(body: CallBody): HoldfastError | null {

@@ -15,11 +15,11 @@ export function validateGet(keys: readonly Key[]): HoldfastError | null {
 }
 
 export function validatePage(page: ScanBody, limits: Limits): HoldfastError | null {
-  return rejection(() => scan.check(page, { limits, show }))
+  return rejection(() => scan.check(page, { limits, formatKey }))
 }
 
 export function validateWrite(write: Pick<WriteBody, 'conditions' | 'writes'>, limits: Limits): HoldfastError | null {
-  return rejection(() => checkOperations(write, { limits, show }))
+  return rejection(() => checkOperations(write, { limits, formatKey }))
 }
 
 function rejection(check: () => void): HoldfastError | null {
@@ -32,6 +32,6 @@ function rejection(check: () => void): HoldfastError | null {
   }
 }
 
-function show(key: Key): string {
+function formatKey(key: Key): string {
   return JSON.stringify(storedKeyToJson(key))
 }

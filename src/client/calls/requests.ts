@@ -11,7 +11,7 @@ import type { Call, RangeBody } from './call.js'
 /** Fields of a request that are known only when it is sent. */
 export interface SendContext {
   readonly id: number
-  readonly deadlineMs: number
+  readonly timeoutMs: number
   readonly seen: Version
   readonly session: SessionId
   /** Lowest sequence that the client still waits for. */
@@ -22,7 +22,7 @@ export interface SendContext {
 
 /** The request for a call, according to its route. */
 export function requestOf(call: Call, context: SendContext): Request {
-  const { id, deadlineMs: timeoutMs, seen } = context
+  const { id, timeoutMs, seen } = context
   const { body, route } = call
   if (body.kind === 'routes') return { kind: 'routes', id, timeoutMs, from: body.from, limit: body.limit }
   if (body.kind === 'recover') return { kind: 'recover', id, timeoutMs, command: body.command }

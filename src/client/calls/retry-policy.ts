@@ -17,10 +17,10 @@ export type RetryDecision =
   | { readonly kind: 'backoff'; readonly atLeastMs: number }
 
 /**
- * Decides how to handle an error reply, and counts the attempt as answered if the error is definite. `namesLeader`
+ * Decides how to handle an error reply, and counts the attempt as answered if the error is definite. `hasLeaderHint`
  * returns whether the reply names another, usable node as the leader.
  */
-export function decideRetry(attempt: Attempt, rejection: ReplyError, namesLeader: () => boolean): RetryDecision {
+export function decideRetry(attempt: Attempt, rejection: ReplyError, hasLeaderHint: () => boolean): RetryDecision {
   const { call } = attempt
   const { code } = rejection
   if (isDefinite(code)) call.unanswered--
@@ -30,7 +30,7 @@ export function decideRetry(attempt: Attempt, rejection: ReplyError, namesLeader
   if (!isRetried(code)) return { kind: 'fail' }
   if (attempt !== call.current) return { kind: 'wait' }
   if (code === 'OUT_OF_ORDER') return { kind: 'reorder' }
-  if (code === 'RANGE_MOVED' || (code === 'NOT_LEADER' && namesLeader())) return { kind: 'redirect' }
+  if (code === 'RANGE_MOVED' || (code === 'NOT_LEADER' && hasLeaderHint())) return { kind: 'redirect' }
   return { kind: 'backoff', atLeastMs: rejection.retryAfterMs ?? 0 }
 }
 

@@ -1,7 +1,7 @@
 import { assert } from '../../common/base/assert.js'
 
 /** Allocates the sequences of a session, and tracks the lowest one still in use: ranges discard outcomes below it. */
-export class Sequences {
+export class SequenceAllocator {
   #next = 1
   #lowest = 1
   readonly #settled = new Set<number>()

@@ -43,10 +43,10 @@ export class AuthConnection implements AuthPort {
   async call<Name extends AuthMethod>(
     name: Name,
     request: AuthRequest<Name>,
-    deadlineMs: number,
+    timeoutMs: number,
   ): Promise<AuthResponse<Name>> {
-    const call = { method: authService[name], request: request }
-    for (const untilMs = performance.now() + deadlineMs; !this.#isClosed; await sleep(PAUSE_MS)) {
+    const call = { method: authService[name], request }
+    for (const untilMs = performance.now() + timeoutMs; !this.#isClosed; await sleep(PAUSE_MS)) {
       const channel = this.#connection()
       const leftMs = Math.max(untilMs, channel.sinceMs + OPENING_MS) - performance.now()
       try {

@@ -344,7 +344,7 @@ export class Dispatcher implements CallOwner, LinkOwner {
   #onErrorReply(attempt: Attempt, rejection: ReplyError): void {
     const { call, link } = attempt
     const error = errorOf(rejection, call)
-    const decision = decideRetry(attempt, rejection, () => this.#namesLeader(rejection, link))
+    const decision = decideRetry(attempt, rejection, () => this.#hasLeaderHint(rejection, link))
     if (decision.kind === 'fail') {
       this.#calls.fail(call, error)
       return
@@ -374,7 +374,7 @@ export class Dispatcher implements CallOwner, LinkOwner {
     }
   }
 
-  #namesLeader(rejection: ReplyError, source: CallLink): boolean {
+  #hasLeaderHint(rejection: ReplyError, source: CallLink): boolean {
     const nowMs = this.#clock.monotonicMs()
     return rejection.routes.some(({ leader }) => {
       const link = leader === null ? undefined : this.#links.forNode(leader)

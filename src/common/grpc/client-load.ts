@@ -20,12 +20,12 @@ export class ClientLoad {
     return `${this.requestBytes + bytes} bytes of all clients are open, expected at most ${limits.nodeBytesInFlightMax}`
   }
 
-  opened(bytes: number): void {
+  addRequest(bytes: number): void {
     this.requests++
     this.requestBytes += bytes
   }
 
-  closed(requests: number, bytes: number): void {
+  removeRequests(requests: number, bytes: number): void {
     this.requests -= requests
     this.requestBytes -= bytes
   }

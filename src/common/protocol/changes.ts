@@ -58,8 +58,8 @@ export const changes: Operation<ChangesBody, ChangesReplyBody> = {
   replyKind: 'changed',
   keysOf: ({ start }) => [start],
   bytesOf: ({ start, end }) => start.length + (end?.length ?? 0),
-  check(body, { limits, show }) {
-    checkSpan(body, show)
+  check(body, { limits, formatKey }) {
+    checkSpan(body, formatKey)
     checkCount('bytesMax', body.bytesMax, limits.changesBytesMax)
     if (body.waitMs > limits.changesWaitMs)
       invalid(`waitMs is ${body.waitMs}, expected at most ${limits.changesWaitMs}`)

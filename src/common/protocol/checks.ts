@@ -34,11 +34,11 @@ export function checkBound(name: string, bound: Key): void {
   }
 }
 
-export function checkSpan({ start, end }: Span, show: CheckContext['show']): void {
+export function checkSpan({ start, end }: Span, formatKey: CheckContext['formatKey']): void {
   checkBound('start', start)
   if (end !== null) checkBound('end', end)
   if (end !== null && start >= end) {
-    invalid(`the span is reversed or empty: it starts at ${show(start)} and ends at ${show(end)}`)
+    invalid(`the span is reversed or empty: it starts at ${formatKey(start)} and ends at ${formatKey(end)}`)
   }
 }
 
@@ -52,9 +52,9 @@ export function checkWritable(key: Key): void {
   throw new HoldfastError('PERMISSION_DENIED', message)
 }
 
-export function checkValue(what: string, key: Key, value: Uint8Array, { limits: own, show }: CheckContext): void {
-  if (!own.exceeds('valueBytesMax', value.length)) return
-  tooLarge(`${what} ${show(key)} has ${value.length} bytes, expected at most ${own.valueBytesMax}`)
+export function checkValue(what: string, key: Key, value: Uint8Array, { limits: configured, formatKey }: CheckContext): void {
+  if (!configured.exceeds('valueBytesMax', value.length)) return
+  tooLarge(`${what} ${formatKey(key)} has ${value.length} bytes, expected at most ${configured.valueBytesMax}`)
 }
 
 /** Checks that `count` is an integer from 1 to `max`. */

@@ -155,7 +155,7 @@ export function validateRequest(request: Request): HoldfastError | null {
       invalid(`timeout is ${request.timeoutMs} ms, expected at most ${limits.timeoutMsMax}`)
     }
     if ('range' in request && request.range < 1) invalid(`range is ${request.range}, expected 1 or more`)
-    operationOf(request).check(request, { limits, show: keyToHex })
+    operationOf(request).check(request, { limits, formatKey: keyToHex })
     return null
   } catch (error) {
     if (error instanceof HoldfastError) return error

@@ -6,7 +6,7 @@ import type { Writer } from './wire/writer.js'
 /** The limits that a request is checked against, and how its keys are shown in error messages. */
 export interface CheckContext {
   readonly limits: Limits
-  readonly show: (key: Key) => string
+  readonly formatKey: (key: Key) => string
 }
 
 type Kind<Body> = Body extends { readonly kind: infer Name } ? Name : never

@@ -44,8 +44,8 @@ export const scan: Operation<ScanBody, ScanReplyBody> = {
   replyKind: 'page',
   keysOf: ({ start }) => [start],
   bytesOf: ({ start, end }) => start.length + (end?.length ?? 0),
-  check({ start, end, limit, bytesMax }, { limits, show }) {
-    checkSpan({ start, end }, show)
+  check({ start, end, limit, bytesMax }, { limits, formatKey }) {
+    checkSpan({ start, end }, formatKey)
     checkCount('limit', limit, limits.scanRowsMax)
     checkCount('bytesMax', bytesMax, limits.scanBytesMax)
   },

@@ -1,6 +1,6 @@
 import type { Key } from '../base/ids.js'
 import { POLICY_KEY } from '../base/keyspace.js'
-import { limits as constants } from '../base/limits.js'
+import { limits as defaultLimits } from '../base/limits.js'
 import { checkKey, checkWritable, invalid, tooLarge } from './checks.js'
 import {
   bytesOfCondition,
@@ -31,6 +31,7 @@ import {
 /** An atomic batch: if every condition holds, all writes are applied by one command, else none. */
 export interface WriteBody {
   readonly kind: 'write'
+  /** The client session and sequence number by which retries are deduplicated, or null if they are not. */
   readonly origin: Origin | null
   /** Ordering constraints, or undefined if no earlier write of the session affects this one. */
   readonly order?: WriteOrder | undefined
@@ -64,7 +65,7 @@ export interface WriteReplyBody extends WriteResults {
 const WRITE = proto.Request_WriteTags
 
 /** Allows for all writes that one client may have in flight, and as many abandoned ones. */
-const SEQUENCES_MAX = 2 * constants.clientRequestsInFlightMax
+const SEQUENCES_MAX = 2 * defaultLimits.clientRequestsInFlightMax
 
 export const write: Operation<WriteBody, WriteReplyBody> = {
   tags: { request: proto.RequestTags.write, reply: proto.ReplyTags.written },
@@ -179,7 +180,7 @@ function checkOrder({ order, origin }: WriteBody): void {
  */
 export function checkOperations(body: Pick<WriteBody, 'conditions' | 'writes'>, context: CheckContext): void {
   const { conditions, writes } = body
-  const { limits, show } = context
+  const { limits, formatKey } = context
   const count = conditions.length + writes.length
   if (count === 0) invalid('a batch has no operations, expected 1 or more')
   if (limits.exceeds('batchOperationsMax', count)) {
@@ -202,7 +203,7 @@ export function checkOperations(body: Pick<WriteBody, 'conditions' | 'writes'>, 
   if (writes.length < 2) return
   const seen = new Set<Key>()
   for (const { key } of writes) {
-    if (seen.has(key)) invalid(`a batch writes the key ${show(key)} twice, expected each key at most once`)
+    if (seen.has(key)) invalid(`a batch writes the key ${formatKey(key)} twice, expected each key at most once`)
     seen.add(key)
   }
 }

@@ -204,7 +204,7 @@ export class ClientSession implements ReplySink {
     this.#inFlight.set(request.id, { bytes, kind: request.kind })
     if (request.kind === 'changes') this.#inFlightPolls++
     this.#inFlightBytes += bytes
-    this.#load.opened(bytes)
+    this.#load.addRequest(bytes)
     return admitted
   }
 
@@ -225,9 +225,9 @@ export class ClientSession implements ReplySink {
     this.#inFlight.delete(reply.id)
     if (open.kind === 'changes') this.#inFlightPolls--
     this.#inFlightBytes -= open.bytes
-    this.#load.closed(1, open.bytes)
+    this.#load.removeRequests(1, open.bytes)
     const outcome = reply.kind === 'error' ? reply.error.code : 'OK'
-    this.#guard.answered(reply.id, outcome)
+    this.#guard.onReply(reply.id, outcome)
     this.#metrics.count('requests_total', 1, `${open.kind} ${outcome}`)
     return true
   }
@@ -280,7 +280,7 @@ export class ClientSession implements ReplySink {
     this.#isClosed = true
     this.#writer.flush()
     this.#guard.closed()
-    this.#load.closed(this.#inFlight.size, this.#inFlightBytes)
+    this.#load.removeRequests(this.#inFlight.size, this.#inFlightBytes)
     this.#inFlight.clear()
     this.#inFlightPolls = 0
     this.#inFlightBytes = 0

@@ -76,7 +76,7 @@ export class StreamGuard {
     }
   }
 
-  answered(id: number, outcome: ErrorCode | 'OK'): void {
+  onReply(id: number, outcome: ErrorCode | 'OK'): void {
     const audit = this.#audited.get(id)
     if (audit === undefined) return
     this.#audited.delete(id)
@@ -85,7 +85,7 @@ export class StreamGuard {
 
   /** Audits all unanswered requests, so that disconnecting early cannot hide a change from the audit log. */
   closed(): void {
-    for (const id of this.#audited.keys()) this.answered(id, 'OUTCOME_UNKNOWN')
+    for (const id of this.#audited.keys()) this.onReply(id, 'OUTCOME_UNKNOWN')
   }
 
   /**

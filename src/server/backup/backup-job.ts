@@ -8,7 +8,7 @@ import { BackupWriter, CHUNK_BYTES } from './backup-writer.js'
 import { type BackupCatalog, type BackupInfo, formatVersionTime } from './catalog.js'
 import { HistoryDivergedError, writeSnapshot } from './snapshot.js'
 import { CorruptBackupError, type Manifest, type RangeSummary, type BackupRepository, BACKUP_DURATION_MS_MAX } from './repository.js'
-import { closePointInTime, withPinnedHistory, isHistoryGone, type PointInTime, type BackupSource } from './source.js'
+import { closePointInTime, withPinnedHistory, isHistoryCompacted, type PointInTime, type BackupSource } from './source.js'
 
 /**
  * Maximum length of a chain of one full backup and its incrementals. Bounds the memory of a backup and the work of a
@@ -136,7 +136,7 @@ export class BackupJob {
     const fill = (writer: BackupWriter) => writeChanges(source, point, writer).then(() => [])
     const write = () => this.#write({ kind: 'changes', from, to: point.version }, fill)
     return withPinnedHistory(source, point, nextVersion(from), write).catch((error: unknown) => {
-      if (!isHistoryGone(error)) throw error
+      if (!isHistoryCompacted(error)) throw error
       note(`the changes since ${formatVersionTime(from)} are no longer kept: points in time between then and the next backup cannot be restored`)
       return null
     })

@@ -75,7 +75,7 @@ export async function withPinnedHistory<T>(source: BackupSource, point: PointInT
 }
 
 /** Whether an error means that the history was garbage-collected, or that its only copy is corrupt. */
-export function isHistoryGone(error: unknown): boolean {
+export function isHistoryCompacted(error: unknown): boolean {
   return error instanceof HoldfastError && ['COMPACTED', 'DATA_LOSS'].includes(error.code)
 }
 

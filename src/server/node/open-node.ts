@@ -7,7 +7,7 @@ import { OverloadDetector } from '../../common/base/overload.js'
 import type { Clock, Fatal, Logger, Metrics } from '../../common/base/ports.js'
 import { RANGE_VERSION } from '../../common/base/range-version.js'
 import type { NodeSecurity } from '../../common/protocol/status.js'
-import type { Roster } from '../../store/replicas/ports.js'
+import type { PeerRegistry } from '../../store/replicas/ports.js'
 import { knownState } from '../../store/replicas/state/known-state.js'
 import { Store } from '../../store/replicas/store.js'
 import type { Site } from '../../store/replicas/store-options.js'
@@ -36,7 +36,7 @@ export interface OpenNodeOptions {
   /** Returns the last known incarnation of another node. */
   readonly lastIncarnationOf: (node: NodeId) => IncarnationId | null
   readonly dialer: Dialer
-  readonly roster: Roster
+  readonly peerRegistry: PeerRegistry
   /** If true, the previous process did not shut down cleanly, and all LevelDB tables are verified before use. */
   readonly wasUnclean: boolean
   readonly limits: Limits
@@ -62,8 +62,8 @@ export interface OpenNode {
  */
 export async function openNode(options: OpenNodeOptions): Promise<OpenNode> {
   const { self, incarnation, lastIncarnationOf, limits, clock, logger, metrics, fatal, onRejected } = options
-  const hasPeers = options.roster.hasKnownPeers
-  const { log: wal, identity } = await openMemberWal({ ...options, hasPeers, clock: realClock, newToken })
+  const hasPeers = options.peerRegistry.hasKnownPeers
+  const { wal, identity } = await openMemberWal({ ...options, hasPeers, clock: realClock, newToken })
   const known = knownState(wal)
   const overload = new OverloadDetector(realClock, limits, metrics)
   const { db, health } = await openStateDb(join(options.dataDir, 'state'), {
@@ -120,7 +120,7 @@ export async function openNode(options: OpenNodeOptions): Promise<OpenNode> {
     state,
     codec: replicaCodec,
     transport: peers,
-    roster: options.roster,
+    peerRegistry: options.peerRegistry,
     clock,
     busyMs: () => performance.eventLoopUtilization().active,
     overload,

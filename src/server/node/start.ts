@@ -325,7 +325,7 @@ async function startComponents(
           incarnation,
           lastIncarnationOf: (peer) => peerIncarnations.lastIncarnationOf(peer),
           dialer,
-          roster: peerIncarnations,
+          peerRegistry: peerIncarnations,
           wasUnclean: shutdown.wasUnclean,
           limits: limitsOf(options),
           clock: monitor.clock,
@@ -356,9 +356,9 @@ async function startComponents(
     logger,
     handler: {
       identity: () => open?.peers.identity ?? null,
-      admit: async ({ info, incarnation: peerIncarnation, history, rival }) => {
+      admit: async ({ info, incarnation: peerIncarnation, history, duplicate }) => {
         await addressVerifier.check({ info, incarnation: peerIncarnation }, dialer)
-        await peerIncarnations.admit({ node: info.node, incarnation: peerIncarnation, history, rival: rival() })
+        await peerIncarnations.admit({ node: info.node, incarnation: peerIncarnation, history, duplicate: duplicate() })
       },
       walSynced: (position) => {
         if (peerIncarnations.isFenced(position.node)) throw declaredLostError(position.node)

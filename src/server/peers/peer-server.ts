@@ -44,10 +44,10 @@ export async function startPeerServer(options: {
     const report = (from: string, problem: string | null): void => {
       problems.maybeLog(`session from ${from}`, problem)
     }
-    const rivalOf = (who: PeerIncarnation): IncarnationId | null => {
+    const findDuplicate = (who: PeerIncarnation): IncarnationId | null => {
       for (const open of sessions) {
-        const rival = open.rivalOf(who)
-        if (rival !== null) return rival
+        const duplicate = open.findDuplicate(who)
+        if (duplicate !== null) return duplicate
       }
       return null
     }
@@ -57,7 +57,7 @@ export async function startPeerServer(options: {
     const onClosed = (closed: PeerSession): void => {
       sessions.delete(closed)
     }
-    sessions.add(new PeerSession({ call, handler, report, rivalOf, onEstablished, onClosed }))
+    sessions.add(new PeerSession({ call, handler, report, findDuplicate, onEstablished, onClosed }))
   }
 
   const listener = await listen({

@@ -28,7 +28,7 @@ export class PeerSession {
   readonly #call: grpc.ServerDuplexStream<Buffer, Buffer>
   readonly #handler: PeerHandler
   readonly #report: (from: string, problem: string | null) => void
-  readonly #rivalOf: (who: PeerIncarnation) => IncarnationId | null
+  readonly #findDuplicate: (who: PeerIncarnation) => IncarnationId | null
   readonly #onEstablished: (who: PeerIncarnation) => void
   readonly #onClosed: (session: PeerSession) => void
   /** The peer's hello, once it has been accepted. Frames are processed only after that. */
@@ -46,7 +46,7 @@ export class PeerSession {
     /** Called with the reason for each rejection, and with null when a session is established. */
     report: (from: string, problem: string | null) => void
     /** Returns another incarnation of the same node that has an open session, or null. */
-    rivalOf: (who: PeerIncarnation) => IncarnationId | null
+    findDuplicate: (who: PeerIncarnation) => IncarnationId | null
     /** The hello was accepted. */
     onEstablished: (who: PeerIncarnation) => void
     onClosed: (session: PeerSession) => void
@@ -54,7 +54,7 @@ export class PeerSession {
     this.#call = options.call
     this.#handler = options.handler
     this.#report = options.report
-    this.#rivalOf = options.rivalOf
+    this.#findDuplicate = options.findDuplicate
     this.#onEstablished = options.onEstablished
     this.#onClosed = options.onClosed
     this.#call.on('data', (frame: Buffer) => this.#onData(frame))
@@ -69,13 +69,13 @@ export class PeerSession {
   }
 
   /** Returns this session's incarnation if it is a different incarnation of the given node, and otherwise null. */
-  rivalOf({ node, incarnation }: PeerIncarnation): IncarnationId | null {
+  findDuplicate({ node, incarnation }: PeerIncarnation): IncarnationId | null {
     return this.#caller === null || this.#caller.node !== node || this.#caller.incarnation === incarnation ? null : this.#caller.incarnation
   }
 
   /** Ends this session if `who`, which has just established a session, is another incarnation of the same node. */
   closeIfSuperseded(who: PeerIncarnation): void {
-    if (this.#hello !== null && this.rivalOf(who) !== null)
+    if (this.#hello !== null && this.findDuplicate(who) !== null)
       this.#reject(new HoldfastError('UNAVAILABLE', 'the node was restarted'))
   }
 
@@ -108,7 +108,7 @@ export class PeerSession {
     this.#isAdmitting = true
     const caller = { node: hello.info.node, incarnation: hello.incarnation }
     this.#caller = caller
-    this.#handler.admit({ ...hello, rival: () => this.#rivalOf(caller) }).then(
+    this.#handler.admit({ ...hello, duplicate: () => this.#findDuplicate(caller) }).then(
       () => this.#establish(own, hello),
       (error: unknown) => this.#reject(admissionErrorFor(holdfastErrorOf(error), hello, own), hello),
     )

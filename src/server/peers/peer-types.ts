@@ -39,7 +39,7 @@ export interface IncarnationClaim {
   readonly incarnation: IncarnationId
   readonly history: IncarnationHistory
   /** Returns another incarnation of the same node that has an open session here, or null. */
-  rival(): IncarnationId | null
+  duplicate(): IncarnationId | null
 }
 
 /** The node's side of the peer API. Messages are validated before they reach it. */

@@ -322,8 +322,8 @@ export class RangeStateMachine {
     const command = commands.at(-1)
     if (command?.kind !== 'split' || !isFirstExecution(command, outcomes.at(-1))) return null
     const { parent, child } = splitDescriptor(command, this.#bookkeeping.descriptor)
-    const { lineage: past } = this.#bookkeeping
-    const before = past === null || isObsoleteAncestor(past, this.#bookkeeping) ? null : past
+    const { lineage: parentLineage } = this.#bookkeeping
+    const before = parentLineage === null || isObsoleteAncestor(parentLineage, this.#bookkeeping) ? null : parentLineage
     const lineage = { range: parent.range, to: timestamp, before }
     const bookkeeping = { ...this.#bookkeeping, descriptor: child, lineage, splits: [] }
     const splits = [...this.#bookkeeping.splits, { index, term }]

@@ -3,21 +3,21 @@ import { describeOperation, formatMebibytes } from '../../common/base/placement.
 import { type ClusterView, isBeingRemoved, type RangeView } from './cluster-view.js'
 import { drain, transferTargets } from './leader-rules.js'
 import { CONCURRENCY_LIMITS, planUntilBalanced, previewOperations } from './plan.js'
-import { type ProjectedNode, Projection } from './projection.js'
+import { type ProjectedNode, ProjectedCluster } from './projection.js'
 import { describeVoterCount, rebalanceThreshold, repair } from './replica-rules.js'
 
 const LISTED_RANGES_MAX = 5
 
 /** Lists the ranges that have too few live voters, or are stuck on a draining or decommissioning node. */
 export function findPlacementProblems(view: ClusterView): { range: RangeId; reason: string }[] {
-  const projection = new Projection(view, CONCURRENCY_LIMITS)
+  const projection = new ProjectedCluster(view, CONCURRENCY_LIMITS)
   return view.ranges.flatMap((range) => {
     const reason = findProblem(range, projection)
     return reason === null ? [] : [{ range: range.range, reason }]
   })
 }
 
-function findProblem(range: RangeView, projection: Projection): string | null {
+function findProblem(range: RangeView, projection: ProjectedCluster): string | null {
   const { voters, leader } = range
   const live = projection.countLive(voters)
   if (2 * live <= voters.length) return `only ${live} of ${voters.length} voters are live, so the range has no quorum`
@@ -52,7 +52,7 @@ export function whyCannotVacate(
     { ...view, nodes, ranges: view.ranges.map((range) => ({ ...range, excludedNodes: [] })) },
     { rules: [membership === 'decommissioning' ? repair : drain] },
   )
-  const projection = new Projection(end, CONCURRENCY_LIMITS)
+  const projection = new ProjectedCluster(end, CONCURRENCY_LIMITS)
   const stuck = end.ranges.filter(({ voters, leader }, at) => {
     if (membership === 'draining') return leader === node
     const isShort = voters.length < end.replicas && view.ranges[at]!.voters.includes(node)
@@ -74,7 +74,7 @@ export function whyCannotVacate(
 
 /** The lines of `holdfast range explain`: where the range is, where it is moving, and why not to the other nodes. */
 export function explainPlacement(view: ClusterView, range: RangeView): string[] {
-  const projection = new Projection({ ...view, running: [] }, CONCURRENCY_LIMITS)
+  const projection = new ProjectedCluster({ ...view, running: [] }, CONCURRENCY_LIMITS)
   const [open, planned] = [view.running, previewOperations(view)].map((all) =>
     all.filter((each) => each.range === range.range),
   )
@@ -113,7 +113,7 @@ function describeVoter({ leader, isLeaderPinned, pinnedNodes }: RangeView, { nod
   return pinnedNodes.includes(node) ? 'has a voter that arrived recently and will not be rebalanced yet' : 'has a voter'
 }
 
-function whyNoVoter(range: RangeView, node: ProjectedNode, projection: Projection): string {
+function whyNoVoter(range: RangeView, node: ProjectedNode, projection: ProjectedCluster): string {
   const whyNotTarget = projection.whyNotTarget(range, node)
   if (whyNotTarget !== null) return whyNotTarget
   const { voters } = range

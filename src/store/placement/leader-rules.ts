@@ -4,7 +4,7 @@ import {
   minByScores,
   type NodePair,
   type ProjectedNode,
-  type Projection,
+  type ProjectedCluster,
   type ProposedOperation,
 } from './projection.js'
 
@@ -16,14 +16,14 @@ const COUNT_TOLERANCE = { absolute: 8, fraction: 0.4 }
 const HOT_RANGE_FRACTION = 1 / 5
 
 /** The voters that could take over the leadership. */
-export function transferTargets({ voters, leader, excludedNodes }: RangeView, projection: Projection): ProjectedNode[] {
+export function transferTargets({ voters, leader, excludedNodes }: RangeView, projection: ProjectedCluster): ProjectedNode[] {
   return projection.eligibleNodes.filter(
     ({ node }) => node !== leader && voters.includes(node) && !excludedNodes.includes(node),
   )
 }
 
 /** Transfers the leadership away from a draining or decommissioning node. */
-export function drain(range: RangeView, projection: Projection): ProposedOperation | null {
+export function drain(range: RangeView, projection: ProjectedCluster): ProposedOperation | null {
   if (range.leader === null) return null
   const from = projection.node(range.leader)
   if (from.membership === 'active' || !isLive(from)) return null
@@ -39,7 +39,7 @@ export function drain(range: RangeView, projection: Projection): ProposedOperati
 }
 
 /** Transfers the leadership from a busy node to a less loaded host, if that clearly narrows the gap between them. */
-export function balanceLoad(range: RangeView, projection: Projection): ProposedOperation | null {
+export function balanceLoad(range: RangeView, projection: ProjectedCluster): ProposedOperation | null {
   const pair = findLoadTransfer(range, projection)
   if (pair === null || pair.from.host.load - pair.to.host.load <= 1.5 * range.load + projection.mean.load / 10)
     return null
@@ -47,7 +47,7 @@ export function balanceLoad(range: RangeView, projection: Projection): ProposedO
 }
 
 /** Evens out the number of leaderships per host. It never worsens the load balance, so it cannot undo `balanceLoad`. */
-export function balanceLeaderCount(range: RangeView, projection: Projection): ProposedOperation | null {
+export function balanceLeaderCount(range: RangeView, projection: ProjectedCluster): ProposedOperation | null {
   const tolerance = Math.max(COUNT_TOLERANCE.absolute, COUNT_TOLERANCE.fraction * projection.mean.leaderships)
   const leaderships = range.leader === null ? 0 : projection.node(range.leader).host.leaderships
   if (range.voters.every((node) => leaderships - projection.node(node).host.leaderships <= tolerance)) return null
@@ -62,7 +62,7 @@ export function balanceLeaderCount(range: RangeView, projection: Projection): Pr
 }
 
 /** Splits a range that overloads its host but is too hot for `balanceLoad`, which runs first, to move whole. */
-export function splitHotRange(range: RangeView, projection: Projection): ProposedOperation | null {
+export function splitHotRange(range: RangeView, projection: ProjectedCluster): ProposedOperation | null {
   const pair = findLoadTransfer(range, projection)
   if (pair === null) return null
   const { from, to } = pair
@@ -72,7 +72,7 @@ export function splitHotRange(range: RangeView, projection: Projection): Propose
   return { kind: 'split', from: from.node, to: null, rule: 'load', reason }
 }
 
-function findLoadTransfer(range: RangeView, projection: Projection): NodePair | null {
+function findLoadTransfer(range: RangeView, projection: ProjectedCluster): NodePair | null {
   const pair = range.load > 0 ? findTransfer(range, projection, 'load') : null
   return pair !== null && pair.from.busyPercent > BUSY_PERCENT ? pair : null
 }
@@ -81,7 +81,7 @@ function findLoadTransfer(range: RangeView, projection: Projection): NodePair | 
  * Returns the leader and the best transfer target on another host. The meta range is exempt, because the allocator runs
  * on its leader and would lose its in-memory state.
  */
-function findTransfer(range: RangeView, projection: Projection, by: 'load' | 'leaderships'): NodePair | null {
+function findTransfer(range: RangeView, projection: ProjectedCluster, by: 'load' | 'leaderships'): NodePair | null {
   if (range.leader === null || range.isLeaderPinned || range.range === META_RANGE) return null
   if (projection.countLive(range.voters) < range.voters.length) return null
   const from = projection.node(range.leader)

@@ -1,6 +1,6 @@
 import { type AllocatorOperation, type ClusterView, rangeAfter } from './cluster-view.js'
 import { balanceLeaderCount, balanceLoad, drain, splitHotRange } from './leader-rules.js'
-import { type ConcurrencyLimits, Projection } from './projection.js'
+import { type ConcurrencyLimits, ProjectedCluster } from './projection.js'
 import { balanceBytes, relieveFullDisks, repair, resolveLearners, spread } from './replica-rules.js'
 
 /** The limits on moves match the number of snapshots that a node receives and sends concurrently. */
@@ -36,7 +36,7 @@ export function planPlacement(
   view: ClusterView,
   { limits = CONCURRENCY_LIMITS, rules = RULES } = {},
 ): readonly AllocatorOperation[] {
-  const projection = new Projection(view, limits)
+  const projection = new ProjectedCluster(view, limits)
   // Ranges with the fewest live voters get the free slots first.
   let candidates = view.ranges
     .filter((range) => projection.canOperateOn(range))

@@ -97,7 +97,7 @@ function localityOverlapOf(a: readonly string[], b: readonly string[], levels: n
  * The working state of one planning pass: the weight, load and leaderships of each node and host, as they will be once
  * all running and newly planned operations have completed. Counting those keeps the rules from overshooting.
  */
-export class Projection {
+export class ProjectedCluster {
   readonly replicas: number
   /** Sorted by id. */
   readonly nodes: readonly ProjectedNode[]

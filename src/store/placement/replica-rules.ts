@@ -4,7 +4,7 @@ import {
   minByScores,
   type NodePair,
   type ProjectedNode,
-  type Projection,
+  type ProjectedCluster,
   type ProposedOperation,
   weightOf,
 } from './projection.js'
@@ -12,12 +12,12 @@ import {
 /** A node sheds replicas once they fill more than this fraction of its disk. */
 const SHED_DISK_FRACTION = 0.85
 
-export function describeVoterCount({ voters }: RangeView, { replicas }: Projection): string {
+export function describeVoterCount({ voters }: RangeView, { replicas }: ProjectedCluster): string {
   return `the range has ${pluralize(voters.length, 'voter')} but should have ${replicas}`
 }
 
 /** Replaces voters on dead or decommissioning nodes, and adds or removes voters to match the replication factor. */
-export function repair(range: RangeView, projection: Projection): ProposedOperation | null {
+export function repair(range: RangeView, projection: ProjectedCluster): ProposedOperation | null {
   const voters = range.voters.map((node) => projection.node(node))
   const count = () => describeVoterCount(range, projection)
   if (voters.length > projection.replicas) {
@@ -48,7 +48,7 @@ export function repair(range: RangeView, projection: Projection): ProposedOperat
  * not hurt the balance, and otherwise removes it. While a voter is suspect, the learner stays as a possible
  * replacement.
  */
-export function resolveLearners(range: RangeView, projection: Projection): ProposedOperation | null {
+export function resolveLearners(range: RangeView, projection: ProjectedCluster): ProposedOperation | null {
   if (range.learners.length === 0) return null
   const isAnySuspect = range.voters.some((node) => projection.node(node).health === 'suspect')
   if (isAnySuspect && !range.learners.some((node) => isBeingRemoved(projection.node(node)))) return null
@@ -61,7 +61,7 @@ export function resolveLearners(range: RangeView, projection: Projection): Propo
 }
 
 /** Moves a voter to a node that shares fewer failure domains with the other voters. */
-export function spread(range: RangeView, projection: Projection): ProposedOperation | null {
+export function spread(range: RangeView, projection: ProjectedCluster): ProposedOperation | null {
   const { voters } = range
   if (voters.every((node) => projection.overlapWithVoters(projection.node(node), voters) === 0)) return null
   const swap = bestSwap(
@@ -73,7 +73,7 @@ export function spread(range: RangeView, projection: Projection): ProposedOperat
 }
 
 /** Moves replicas off nearly full nodes. It uses replica sizes, because actual disk usage lags behind deletions. */
-export function relieveFullDisks(range: RangeView, projection: Projection): ProposedOperation | null {
+export function relieveFullDisks(range: RangeView, projection: ProjectedCluster): ProposedOperation | null {
   if (weightOf(range) === 0 || !projection.nodes.some(isNearlyFull)) return null
   const swap = bestSwap(range, projection, isNearlyFull)
   return (
@@ -97,12 +97,12 @@ function describeWeight({ node, weight }: ProjectedNode): string {
 /**
  * The weight difference between two nodes above which moving this range is worthwhile. The margin prevents thrashing.
  */
-export function rebalanceThreshold(range: RangeView, projection: Projection): number {
+export function rebalanceThreshold(range: RangeView, projection: ProjectedCluster): number {
   return 2 * weightOf(range) + projection.mean.weight / 10
 }
 
 /** Moves a replica to a node that stores significantly less. */
-export function balanceBytes(range: RangeView, projection: Projection): ProposedOperation | null {
+export function balanceBytes(range: RangeView, projection: ProjectedCluster): ProposedOperation | null {
   if (range.bytes === null || weightOf(range) === 0) return null
   const threshold = rebalanceThreshold(range, projection)
   const exceedsThreshold = (from: ProjectedNode, to: ProjectedNode) =>
@@ -120,7 +120,7 @@ export function balanceBytes(range: RangeView, projection: Projection): Proposed
  */
 function bestSwap(
   range: RangeView,
-  projection: Projection,
+  projection: ProjectedCluster,
   isWanted: (from: ProjectedNode, to: ProjectedNode) => boolean,
 ): NodePair | null {
   const { voters, leader, learners } = range

@@ -10,8 +10,8 @@ import type { PreVote } from './types.js'
  * A voter only has to honour leases of terms before the one it votes in (thesis 6.4.1). A replica that requests a
  * pre-vote for term T does not lead any term below T, and never will, because it would have to campaign in that term.
  * This holds however late the request arrives, and across restarts, since the request is sent only once the sender's
- * term is durable. So once every other possible leader has said this about all terms up to the current one, no lease
- * exists, whatever a voter has forgotten.
+ * term is durable. So once every other possible leader has requested a pre-vote for a term above the current one, no
+ * lease exists, whatever a voter has forgotten.
  *
  * `electable` covers all possible leaders. A leader uses its lease only after committing an entry of its term, which
  * also commits the configuration that elected it. A replica without that configuration cannot be elected. A replica

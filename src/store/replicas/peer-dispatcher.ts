@@ -117,7 +117,7 @@ export class PeerDispatcher {
       case 'fetchedEntry':
         return repair.onFetched(message)
       case 'fetchRecords':
-        return stateRepair.asked(from, message)
+        return stateRepair.onFetchRecords(from, message)
       case 'fetchedRecords':
         return stateRepair.onFetched(message)
       case 'digest':

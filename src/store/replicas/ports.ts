@@ -349,7 +349,7 @@ export interface PeerFrame {
 }
 
 /** Records which peers this node admits, and which ones loss-of-quorum recoveries have excluded. */
-export interface Roster {
+export interface PeerRegistry {
   readonly peers: readonly PeerInventory[]
   /** Whether any other node has ever connected. */
   readonly hasKnownPeers: boolean
@@ -357,7 +357,7 @@ export interface Roster {
   readonly durableRecords: readonly RecoveryRecord[]
   isFenced(node: NodeId): boolean
   /** Stores the record and excludes its lost nodes from now on. Calls `done` when the write has succeeded or failed. */
-  keep(record: RecoveryRecord, done: () => void): void
+  saveRecovery(record: RecoveryRecord, done: () => void): void
 }
 
 /**

@@ -75,7 +75,7 @@ export class Replica implements WalClient, Schedulable {
     this.#checkpoints = new Checkpoints(deps)
     this.#isBeingRepaired = deps.isRepairable
     this.#syncedTick = host.tick()
-    this.#updateFitness()
+    this.#updateEligibility()
   }
 
   get machine(): RangeStateMachine {
@@ -379,7 +379,7 @@ export class Replica implements WalClient, Schedulable {
     this.#proposer.raiseTo(this.clock)
     this.retention.recordWrite(this.clock)
     this.addressBook.onDescriptorApplied()
-    this.#fitnessChanged()
+    this.#onEligibilityChanged()
   }
 
   /** Stops using the state because it is corrupt. `isRepairable` means that it only has known gaps. */
@@ -403,7 +403,7 @@ export class Replica implements WalClient, Schedulable {
 
   set isBeingRepaired(isBeingRepaired: boolean) {
     this.#isBeingRepaired = isBeingRepaired
-    this.#fitnessChanged()
+    this.#onEligibilityChanged()
   }
 
   /** Shuts the replica down after it was removed from its range or discarded. */
@@ -417,32 +417,32 @@ export class Replica implements WalClient, Schedulable {
   setDraining(): void {
     if (this.#isDraining) return
     this.#isDraining = true
-    this.#fitnessChanged()
+    this.#onEligibilityChanged()
   }
 
   /** While the local disk is full, the replica campaigns late so that other nodes win elections. */
   set isFull(isFull: boolean) {
     if (this.#isFull === isFull) return
     this.#isFull = isFull
-    this.#fitnessChanged()
+    this.#onEligibilityChanged()
   }
 
   set firstCorruptIndex(index: LogIndex | null) {
     this.#firstCorruptIndex = index
-    this.#fitnessChanged()
+    this.#onEligibilityChanged()
   }
 
   /**
    * Tells the Raft core that its eligibility to lead has changed. This can move its next timeout, so ticks are synced
    * first and the store reschedules the replica afterwards.
    */
-  #fitnessChanged(): void {
+  #onEligibilityChanged(): void {
     this.syncTicks()
-    this.#updateFitness()
+    this.#updateEligibility()
     this.#host.markActive(this)
   }
 
-  #updateFitness(): void {
+  #updateEligibility(): void {
     const needsSnapshot = !this.hasState && !this.#isBeingRepaired
     const mayAssist = this.#firstCorruptIndex === null && !this.#isDraining
     const mayCampaign = this.hasState && mayAssist
@@ -478,7 +478,7 @@ export class Replica implements WalClient, Schedulable {
   }
 
   /** This replica's input to `truncationPoints`. */
-  get truncatable(): { applied: LogIndex; allPersisted: LogIndex; bytesAbove(index: LogIndex): number } {
+  get truncationBounds(): { applied: LogIndex; allPersisted: LogIndex; bytesAbove(index: LogIndex): number } {
     const { lastIndex: last, allPersisted } = this.raft
     return { applied: this.applied, ...this.#checkpoints.truncatable({ last, allPersisted }) }
   }

@@ -223,7 +223,7 @@ export class RequestHandler {
     replica.load.add(request, read.bytes)
     const isFull = this.#deps.buggify('reads full')
     if (!isFull && replica.reads.enqueue(read)) return this.#deps.markActive(replica)
-    this.#overloaded(request, sink, `too many reads are waiting for range ${replica.range}`)
+    this.#rejectOverloaded(request, sink, `too many reads are waiting for range ${replica.range}`)
   }
 
   /**
@@ -247,7 +247,7 @@ export class RequestHandler {
       minVersion = maxVersion(minVersion, versionAt(Math.max(0, Math.floor(nowMs) - weak.maxStaleMs)))
     }
     if (this.#deps.followerReads.enqueue(replica, read, minVersion)) return this.#deps.markActive(replica)
-    this.#overloaded(request, sink, `too many reads are waiting for range ${replica.range}`)
+    this.#rejectOverloaded(request, sink, `too many reads are waiting for range ${replica.range}`)
   }
 
   /** Only the leader rejects a cursor as too far ahead, because a follower may simply be lagging. */
@@ -257,7 +257,7 @@ export class RequestHandler {
     this.#deps.watches.enqueue(replica, request, sink)
   }
 
-  #overloaded(request: RangeRequest, sink: ReplySink, message: string): void {
+  #rejectOverloaded(request: RangeRequest, sink: ReplySink, message: string): void {
     this.reject(request, sink, overloaded(message))
   }
 
@@ -322,7 +322,7 @@ export class RequestHandler {
         }),
       reject: (error) => this.reject(request, sink, error),
     })
-    if (!accepted) this.#overloaded(request, sink, 'too many splits are waiting for a range id')
+    if (!accepted) this.#rejectOverloaded(request, sink, 'too many splits are waiting for a range id')
   }
 
   #placement(request: PlacementRequest | ConfigureRequest, sink: ReplySink): void {
@@ -381,7 +381,7 @@ export class RequestHandler {
     const message = isWriteBufferFull
       ? 'the write buffer is full because the disk cannot keep up with the writes'
       : `too many proposals are waiting for range ${replica.range}`
-    this.#overloaded(request, sink, message)
+    this.#rejectOverloaded(request, sink, message)
   }
 
   #settle(request: WriteRequest | SplitRequest, sink: ReplySink, result: ProposalResult): void {

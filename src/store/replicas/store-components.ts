@@ -121,7 +121,7 @@ export class StoreComponents {
     })
     const { stateSync } = this
     const self = () => options.self
-    const peers = { others: () => nodes.others, isFenced: (node: NodeId) => options.roster.isFenced(node) }
+    const peers = { others: () => nodes.others, isFenced: (node: NodeId) => options.peerRegistry.isFenced(node) }
     this.metaPublisher = new MetaPublisher({ limits, self, index, bootstrap, replicas, ...peers, send, markActive })
     const { metaPublisher } = this
     this.ids = new RangeIdPool(random, limits, (request, count) => metaPublisher.requestIds(this.ids, request, count))

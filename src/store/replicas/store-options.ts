@@ -7,7 +7,7 @@ import type { NodeSecurity } from '../../common/protocol/status.js'
 import type { AppliedEntry } from '../kv/state-machine.js'
 import type { StateDbHealth, StateStore, Wal } from '../storage/types.js'
 import type { BootstrapConfig } from './factory.js'
-import type { PeerTransport, Roster } from './ports.js'
+import type { PeerTransport, PeerRegistry } from './ports.js'
 import type { Replica } from './replica.js'
 import type { EntryCodec } from './replica-types.js'
 
@@ -34,7 +34,7 @@ export interface StoreOptions {
   readonly state: StateStore
   readonly codec: EntryCodec
   readonly transport: PeerTransport
-  readonly roster: Roster
+  readonly peerRegistry: PeerRegistry
   readonly clock: Clock
   /** The total time for which the process's event loop has been busy, inside or outside the store. */
   busyMs(): number

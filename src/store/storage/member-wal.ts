@@ -46,18 +46,18 @@ export interface MemberWalDeps {
  * up and the right ones may still exist, so the operator must decide.
  * @throws PERMISSION_DENIED if the WAL has lost data of which no other node has a copy. Nothing is moved in that case.
  */
-export async function openMemberWal(deps: MemberWalDeps): Promise<{ log: Wal; identity: NodeIdentity }> {
+export async function openMemberWal(deps: MemberWalDeps): Promise<{ wal: Wal; identity: NodeIdentity }> {
   const opened = await openVerified(deps)
   if (typeof opened === 'string' && holdsOnlyCopy(deps)) throw onlyCopyLostError(deps, opened)
-  const { log, identity } = typeof opened === 'string' ? await discardAndRejoin(deps, opened) : { ...deps, log: opened }
+  const { wal, identity } = typeof opened === 'string' ? await discardAndRejoin(deps, opened) : { ...deps, wal: opened }
   try {
-    const node = { ...log.node, directoryToken: identity.token, incarnationCounter: nextIncarnationCounter(identity) }
-    await new Promise<void>((resolve) => log.append([{ kind: 'node', ...node }], resolve))
-    const updated = withIncarnation(identity, { id: deps.incarnation, batch: log.lastBatch })
+    const node = { ...wal.node, directoryToken: identity.token, incarnationCounter: nextIncarnationCounter(identity) }
+    await new Promise<void>((resolve) => wal.append([{ kind: 'node', ...node }], resolve))
+    const updated = withIncarnation(identity, { id: deps.incarnation, batch: wal.lastBatch })
     await writeIdentity(deps.files, updated)
-    return { log, identity: updated }
+    return { wal, identity: updated }
   } catch (error) {
-    await log.close()
+    await wal.close()
     throw error
   }
 }
@@ -67,11 +67,11 @@ async function openVerified(deps: MemberWalDeps): Promise<Wal | string> {
   // Without a WAL there are no replicas. Move any old state database away, so that new replicas do not read its
   // records.
   if (!deps.identity.hasWal && (await deps.files.list('wal')).length === 0) await deps.moveAside(['state'])
-  const log = await tryOpenWal(deps)
-  if (typeof log === 'string') return log
-  const problem = checkAgainstIdentity(log.node, deps) ?? unrecoverableRangeLoss(log, deps)
-  if (problem === null) return log
-  await log.close()
+  const wal = await tryOpenWal(deps)
+  if (typeof wal === 'string') return wal
+  const problem = checkAgainstIdentity(wal.node, deps) ?? unrecoverableRangeLoss(wal, deps)
+  if (problem === null) return wal
+  await wal.close()
   if (problem instanceof HoldfastError) throw problem
   return problem
 }
@@ -141,7 +141,7 @@ function onlyCopyLostError({ dataDir, identity }: MemberWalDeps, reason: string)
   )
 }
 
-async function discardAndRejoin(deps: MemberWalDeps, reason: string): Promise<{ log: Wal; identity: NodeIdentity }> {
+async function discardAndRejoin(deps: MemberWalDeps, reason: string): Promise<{ wal: Wal; identity: NodeIdentity }> {
   const { files, logger } = deps
   const aside = await deps.moveAside(['wal', 'state'])
   const problem =
@@ -153,7 +153,7 @@ async function discardAndRejoin(deps: MemberWalDeps, reason: string): Promise<{ 
     mark: rejoinMark(deps.clock.wallMs(), deps.incarnation),
   })
   await writeIdentity(files, identity)
-  const log = await tryOpenWal(deps)
-  if (typeof log === 'string') throw new HoldfastError('INTERNAL', `the newly created WAL is corrupt: ${log}`)
-  return { log, identity }
+  const wal = await tryOpenWal(deps)
+  if (typeof wal === 'string') throw new HoldfastError('INTERNAL', `the newly created WAL is corrupt: ${wal}`)
+  return { wal, identity }
 }

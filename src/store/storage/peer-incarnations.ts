@@ -4,7 +4,7 @@ import type { Clock, Logger } from '../../common/base/ports.js'
 import type { NodeRejoins, PeerInventory, RecoveryRecord } from '../../common/base/recovery.js'
 import { decodeChecksummedJson, encodeChecksummedJson } from './checksummed-json.js'
 import type { Files } from './files.js'
-import { isMadeBefore } from './rejoin-mark.js'
+import { isCreatedBefore } from './rejoin-mark.js'
 
 const FILE = 'peers.json'
 const FORMAT = 1
@@ -31,7 +31,7 @@ export interface PeerClaim {
     readonly rejoins: readonly IncarnationId[]
   }
   /** Another incarnation of the same node that still has an open session here, if any. */
-  readonly rival?: IncarnationId | null
+  readonly duplicate?: IncarnationId | null
 }
 
 interface PeerRecord {
@@ -142,8 +142,8 @@ export class PeerIncarnations {
     const sinceMs = this.#clock.monotonicMs() - SILENT_MS_MAX
     return [...new Set([...this.#peers.keys(), ...lost])].map((node) => {
       const rejoins = this.#peers.get(node)?.rejoins ?? []
-      const isHeard = (this.#lastFrames.get(node)?.atMs ?? sinceMs) > sinceMs
-      return { node, rejoins, isReachable: isHeard, isFenced: this.isFenced(node) }
+      const isReachable = (this.#lastFrames.get(node)?.atMs ?? sinceMs) > sinceMs
+      return { node, rejoins, isReachable, isFenced: this.isFenced(node) }
     })
   }
 
@@ -151,7 +151,7 @@ export class PeerIncarnations {
    * Adds a recovery record and fences its lost nodes immediately. Calls `done` once the write to disk has succeeded or
    * failed.
    */
-  keep(record: RecoveryRecord, done: () => void): void {
+  saveRecovery(record: RecoveryRecord, done: () => void): void {
     if (!this.#records.some(({ atMs }) => atMs === record.atMs)) {
       this.#records = [...this.#records, record]
       this.#isDirty = true
@@ -176,7 +176,7 @@ export class PeerIncarnations {
   #isLost({ node, rejoins }: NodeRejoins): boolean {
     return this.#records.some(({ atMs, lost }) => {
       const known = lost.find((each) => each.node === node)?.rejoins
-      return known !== undefined && rejoins.every((mark) => known.includes(mark) || isMadeBefore(mark, atMs))
+      return known !== undefined && rejoins.every((mark) => known.includes(mark) || isCreatedBefore(mark, atMs))
     })
   }
 
@@ -189,9 +189,9 @@ export class PeerIncarnations {
    * Checks a peer's handshake, and resolves once its incarnation is durably recorded. Rejects with PERMISSION_DENIED if the
    * peer is fenced, and with UNAVAILABLE while another incarnation of it may still be running.
    */
-  async admit({ node, incarnation, history, rival = null }: PeerClaim): Promise<void> {
+  async admit({ node, incarnation, history, duplicate = null }: PeerClaim): Promise<void> {
     if (this.#isLost({ node, rejoins: history.rejoins })) throw declaredLostError(node)
-    if (rival !== null) this.#rejectDuplicate({ node, incarnation, rival })
+    if (duplicate !== null) this.#rejectDuplicate({ node, incarnation, duplicate })
     const known = this.#peers.get(node)
     if (known !== undefined) rejectRollback(known, { node, incarnation, history })
     const hasChanged =
@@ -211,15 +211,15 @@ export class PeerIncarnations {
   #rejectDuplicate({
     node,
     incarnation,
-    rival,
+    duplicate,
   }: {
     node: NodeId
     incarnation: IncarnationId
-    rival: IncarnationId
+    duplicate: IncarnationId
   }): void {
     const lastFrame = this.#lastFrames.get(node)
     const nowMs = this.#clock.monotonicMs()
-    if (lastFrame === undefined || lastFrame.incarnation !== rival || nowMs - lastFrame.atMs >= SILENT_MS_MAX) return
+    if (lastFrame === undefined || lastFrame.incarnation !== duplicate || nowMs - lastFrame.atMs >= SILENT_MS_MAX) return
     const known = this.#contenders.get(node)
     const claim = known?.incarnation === incarnation ? known : { incarnation, sinceMs: nowMs }
     this.#contenders.set(node, claim)

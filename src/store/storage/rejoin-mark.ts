@@ -13,6 +13,6 @@ export function rejoinMark(wallMs: number, random: number): IncarnationId {
 }
 
 /** Whether the mark was created before the given time. */
-export function isMadeBefore(mark: IncarnationId, wallMs: number): boolean {
+export function isCreatedBefore(mark: IncarnationId, wallMs: number): boolean {
   return mark / MARKS_PER_MS < wallMs
 }

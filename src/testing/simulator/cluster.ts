@@ -337,10 +337,10 @@ export class SimCluster {
 
   /** The running node that leads the most ranges; null if none leads any. */
   busiestNode(): NodeId | null {
-    let best: { node: NodeId; leads: number } | null = null
+    let best: { node: NodeId; leaderships: number } | null = null
     for (const node of this.#nodes) {
-      const leads = [...(node.store?.replicas ?? [])].filter((replica) => replica.isLeader).length
-      if (leads > (best?.leads ?? 0)) best = { node: node.id, leads }
+      const leaderships = [...(node.store?.replicas ?? [])].filter((replica) => replica.isLeader).length
+      if (leaderships > (best?.leaderships ?? 0)) best = { node: node.id, leaderships }
     }
     return best?.node ?? null
   }

@@ -147,7 +147,7 @@ export class SimNodeProcess<Node extends NodeMachine> {
       logger,
       writeIntervalMs: INCARNATIONS_FLUSH_MS,
     })
-    const { log: wal, identity } = await openMemberWal({
+    const { wal, identity } = await openMemberWal({
       dataDir: this.#node.endpoint,
       identity: found,
       hasPeers: peerIncarnations.hasKnownPeers,
@@ -198,7 +198,7 @@ export class SimNodeProcess<Node extends NodeMachine> {
     })
   }
 
-  #createStore(wal: Wal, bootstrap: BootstrapConfig, peers: PeerSessions, roster: PeerIncarnations): Store {
+  #createStore(wal: Wal, bootstrap: BootstrapConfig, peers: PeerSessions, peerRegistry: PeerIncarnations): Store {
     const { cluster, info, limits, observer, logger = silentLogger } = this.#options
     const { clock, fatal } = this.process
     const { directoryToken, stateMarker: marker } = wal.node
@@ -227,7 +227,7 @@ export class SimNodeProcess<Node extends NodeMachine> {
       wal: new ObservedWal(wal, (items) => observer.onWalWrite(this.#node, items)),
       state,
       stateVerdict,
-      roster,
+      peerRegistry,
       codec: { ...replicaCodec, rangeVersion: this.#node.rangeVersion },
       transport: {
         send: (to, messages) => {

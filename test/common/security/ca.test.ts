@@ -43,7 +43,7 @@ async function connection(server: Certificates, client: Certificates) {
   const dialled = new Dialer({ certificates: client }).client(`127.0.0.1:${listener.port}`)
   const call = dialled.makeBidiStreamRequest(path, requestSerialize, responseDeserialize)
   await once(call, 'data')
-  return { cut: once(call, 'error').finally(() => dialled.close()) }
+  return { closed: once(call, 'error').finally(() => dialled.close()) }
 }
 
 /** Forges a CA certificate with the given subject, public key and issuer name, signed by an untrusted key. */
@@ -64,7 +64,7 @@ const UNAVAILABLE = [{ code: 14 }]
 it.concurrent('a client disconnects once it no longer trusts the CA of the server', async () => {
   const both = old.cert + next.cert
   const client = await certificatesOf(await issueCertificate(next, NODE, UNTIL_MS), both)
-  const { cut: closed } = await connection(
+  const { closed } = await connection(
     await certificatesOf(await issueCertificate(old, NODE, UNTIL_MS), both),
     client,
   )
@@ -77,7 +77,7 @@ it.concurrent('a forged chain that names the new CA does not keep a connection f
   const server = await certificatesOf(await issueCertificate(next, NODE, UNTIL_MS), both)
   const stolen = await issueCertificate(old, NODE, UNTIL_MS)
   const cert = stolen.cert + (await lookalike(old, next, UNTIL_MS)) + old.cert
-  const { cut: closed } = await connection(server, await certificatesOf({ ...stolen, cert }, both))
+  const { closed } = await connection(server, await certificatesOf({ ...stolen, cert }, both))
   await writeFile(join(server.folder, 'ca.crt'), next.cert)
   expect(await closed).toMatchObject(UNAVAILABLE)
 })
@@ -88,7 +88,7 @@ it('a connection ends when its CA expires, even if its certificate is still vali
   const lasting = await issueCertificate({ ...brief, cert: await lookalike(brief, brief, UNTIL_MS) }, NODE, UNTIL_MS)
   const both = brief.cert + next.cert
   const server = await certificatesOf(await issueCertificate(next, NODE, UNTIL_MS), both)
-  const { cut: closed } = await connection(server, await certificatesOf(lasting, both))
+  const { closed } = await connection(server, await certificatesOf(lasting, both))
   vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + 2 * HOUR_MS })
   expect(await closed).toMatchObject(UNAVAILABLE)
 })

@@ -106,15 +106,15 @@ test('6.4: no read is confirmed by a minority, learners, unknown replicas or one
 
 test('a learner gets periodic heartbeats, but not rounds sent only for reads', () => {
   const raft = new Replica({ configuration: { ...three, learners: [replica(4)] } })
-  const asked = () => ofType(raft.drain(), 'heartbeat').map(({ to }) => to)
+  const heartbeatTargets = () => ofType(raft.drain(), 'heartbeat').map(({ to }) => to)
   raft.becomeLeader(2)
   raft.receiveAck(2, 1)
   raft.drain()
   raft.raft.readIndex(1)
-  expect(asked()).toEqual([2, 3])
+  expect(heartbeatTargets()).toEqual([2, 3])
   raft.raft.readIndex(2)
   raft.tick(testConfig.heartbeatTicks)
-  expect(asked()).toEqual([2, 3, 4])
+  expect(heartbeatTargets()).toEqual([2, 3, 4])
 })
 
 test('answers of an earlier term confirm nothing, as rounds are numbered per term', () => {

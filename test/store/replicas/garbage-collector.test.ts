@@ -144,9 +144,9 @@ describe('garbage collection', () => {
       lineage: null,
       storages: [{ span: { start: k('a'), end: k('z') }, storage: 2 }],
     }
-    let floor = 10
+    let threshold = 10
     const moving = Object.defineProperty(replica, 'durable', {
-      get: () => ({ gcThreshold: v(++floor), expiryThreshold: v(floor), clock: v(99) }),
+      get: () => ({ gcThreshold: v(++threshold), expiryThreshold: v(threshold), clock: v(99) }),
     }) as unknown as Replica
     const steps: string[] = []
     let nowMs = 0
@@ -158,7 +158,7 @@ describe('garbage collection', () => {
           if (steps.push('values') < 99) done({ read: 2, deleted: 1, next: null, deferredKeys: [] })
         },
         gcChangeLog: (_, done) => {
-          steps.push('journal')
+          steps.push('change log')
           done(1, false)
         },
       },
@@ -170,7 +170,7 @@ describe('garbage collection', () => {
     })
     collector.poll()
     collector.poll()
-    expect(steps).toEqual(['values', 'journal', 'values', 'journal'])
+    expect(steps).toEqual(['values', 'change log', 'values', 'change log'])
   })
 
   it('revisits deferred tombstones after a sync, even if the range is idle', () => {

@@ -214,10 +214,10 @@ export class StoreHarness {
       self: this.#options.router ? infoOf(this.#bootstrap.nodes.length + 1) : this.#bootstrap.nodes[0]!,
       incarnation: this.#random.id() as IncarnationId,
       bootstrap: this.#bootstrap,
-      roster: {
+      peerRegistry: {
         ...{ peers: [], hasKnownPeers: false, records: [], durableRecords: [] },
         isFenced: () => false,
-        keep: (_, done) => done(),
+        saveRecovery: (_, done) => done(),
       },
       wal,
       state,

@@ -33,7 +33,7 @@ function next(
   return nextChange({
     descriptor,
     isResponsive: (id) => answering.includes(id),
-    isGone: (id) => gone.includes(id),
+    isLost: (id) => gone.includes(id),
     isCaughtUp: (id) => caughtUp.includes(id),
   })
 }
@@ -47,7 +47,7 @@ describe('the next membership change', () => {
     const change = next(descriptorOf(three), [2])
     expect(change?.replicas).toEqual([...three, replica(4, 2, 'learner')])
     expect(change?.nextReplica).toBe(5)
-    expect(change?.placed).toEqual({ replica: 4, for: 2 })
+    expect(change?.replacement).toEqual({ replica: 4, for: 2 })
   })
 
   it('replaces the voter of a node by its learner when that has caught up, in a joint change', () => {
@@ -70,14 +70,14 @@ describe('the next membership change', () => {
     expect(next(descriptorOf(three), [2], [], [2])).toBeNull()
     const descriptor = descriptorOf([...three, replica(4, 2, 'learner')], 5)
     const change = next(descriptor, [2], [], [1, 2])
-    expect([change?.replicas, change?.nextReplica, change?.placed]).toEqual([three, 5, null])
+    expect([change?.replicas, change?.nextReplica, change?.replacement]).toEqual([three, 5, null])
     expect(next(descriptor, [2], [], [1, 3])).toBeNull()
   })
 
   it('replaces a learner that is gone by one with another id', () => {
     const change = next(descriptorOf([...three, replica(4, 2, 'learner')], 5), [2, 4])
     expect(change?.replicas).toEqual([...three, replica(5, 2, 'learner')])
-    expect(change?.placed).toEqual({ replica: 5, for: 4 })
+    expect(change?.replacement).toEqual({ replica: 5, for: 4 })
   })
 
   it('is always accepted, changes at most one voter, and in the end all replicas are voters again', () => {
@@ -126,25 +126,25 @@ describe('a lost replica', () => {
   it('counts as gone once its node has kept reporting it for a second', () => {
     const vacancies = new Vacancies()
     for (let nowMs = 0; nowMs <= 900; nowMs += 100) vacancies.record(id, { node, nonce: 5, nowMs })
-    expect(vacancies.isGone(id, 950)).toBe(false)
+    expect(vacancies.isLost(id, 950)).toBe(false)
     vacancies.record(id, { node, nonce: 5, nowMs: 1_000 })
-    expect(vacancies.isGone(id, 1_000)).toBe(true)
-    expect(vacancies.isGone(id, 2_001)).toBe(false)
+    expect(vacancies.isLost(id, 1_000)).toBe(true)
+    expect(vacancies.isLost(id, 2_001)).toBe(false)
   })
 
   it('does not count as gone because of delayed duplicates, or reports from two incarnations', () => {
     const vacancies = new Vacancies()
     vacancies.record(id, { node, nonce: 5, nowMs: 0 })
     vacancies.record(id, { node, nonce: 5, nowMs: 5_000 })
-    expect(vacancies.isGone(id, 5_000)).toBe(false)
+    expect(vacancies.isLost(id, 5_000)).toBe(false)
     vacancies.record(id, { node, nonce: 6, nowMs: 5_900 })
-    expect(vacancies.isGone(id, 6_100)).toBe(false)
+    expect(vacancies.isLost(id, 6_100)).toBe(false)
   })
 
   it('passes its nonce on to its replacement', () => {
     const vacancies = new Vacancies()
     vacancies.record(id, { node, nonce: 5, nowMs: 0 })
-    vacancies.placed({ replica: 4 as ReplicaId, for: id })
+    vacancies.recordReplacement({ replica: 4 as ReplicaId, for: id })
     expect(vacancies.nonceFor(4 as ReplicaId)).toBe(5)
     expect(vacancies.nonceFor(id)).toBeNull()
   })

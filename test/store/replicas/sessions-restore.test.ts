@@ -11,14 +11,14 @@ import type { StateStore } from '../../../src/store/storage/types.js'
 
 const step = fc.record({
   range: fc.nat(),
-  act: fc.constantFrom('write', 'write', 'write', 'split', 'split', 'floor', 'checkpoint', 'damage'),
+  act: fc.constantFrom('write', 'write', 'write', 'split', 'split', 'threshold', 'checkpoint', 'corrupt'),
   session: fc.constantFrom('a', 'b'),
   back: fc.nat(8),
 })
 
 /** Builds a history of writes and splits. Each range is left at its checkpoint, and some records are corrupt. */
 function historyOf(steps: readonly (typeof step extends fc.Arbitrary<infer Step> ? Step : never)[]) {
-  const first = { range: 2 as RangeId, lineage: null as Lineage | null, clock: 0, floor: 0, isFixed: false }
+  const first = { range: 2 as RangeId, lineage: null as Lineage | null, clock: 0, threshold: 0, isFixed: false }
   const ranges = [first]
   const records: (ChangeLogRecord & { range: RangeId; isCorrupt: boolean })[] = []
   const lowest = { a: 0, b: 0 }
@@ -28,9 +28,9 @@ function historyOf(steps: readonly (typeof step extends fc.Arbitrary<infer Step>
     lowest[session] = Math.max(lowest[session], version - back)
     const origin = { session, sequence: version, lowestPending: lowest[session], firstSent: at }
     const outcomes = [{ origin, outcome: { kind: 'written', version, results: [] } }] as never
-    records.push({ range, timestamp: version, outcomes, changes: [], isCorrupt: act === 'damage' && back < 2 })
+    records.push({ range, timestamp: version, outcomes, changes: [], isCorrupt: act === 'corrupt' && back < 2 })
     if (!own.isFixed) own.clock = version
-    if (!own.isFixed && act === 'floor') own.floor = Math.max(own.floor, version - back)
+    if (!own.isFixed && act === 'threshold') own.threshold = Math.max(own.threshold, version - back)
     own.isFixed ||= act === 'checkpoint'
     const lineage = { range, to: version, before: own.lineage }
     if (act === 'split') ranges.push({ ...own, range: (at + 3) as RangeId, lineage, clock: version, isFixed: false })
@@ -53,8 +53,8 @@ it('restoring ranges together gives the same sessions as restoring each alone, w
           done(true)
         })
       const restore = (some: typeof ranges) => {
-        const machines = some.map(({ range, lineage, clock, floor }) => {
-          const bookkeeping = { ...placeholderBookkeeping(range), lineage, clock, expiryThreshold: floor }
+        const machines = some.map(({ range, lineage, clock, threshold }) => {
+          const bookkeeping = { ...placeholderBookkeeping(range), lineage, clock, expiryThreshold: threshold }
           return new RangeStateMachine(range, bookkeeping as never, { limits, rangeVersion: RANGE_VERSION } as never)
         })
         const results: unknown[] = []

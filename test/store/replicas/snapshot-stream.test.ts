@@ -103,7 +103,7 @@ function counting() {
   return { counted, metrics }
 }
 
-function senderFixture({ bytesPerSecond = 1e9, boot = 0, progress = [] as object[], voters = [] as number[] } = {}) {
+function senderFixture({ bytesPerSecond = 1e9, incarnation = 0, progress = [] as object[], voters = [] as number[] } = {}) {
   const { counted, metrics } = counting()
   const state = new FakeState()
   const sent: PeerMessage[] = []
@@ -127,7 +127,7 @@ function senderFixture({ bytesPerSecond = 1e9, boot = 0, progress = [] as object
   } as unknown as Replica
   const sender = new SnapshotSender({
     throttle: new SnapshotThrottle(limits, () => 0, noBackoff),
-    incarnation: boot as IncarnationId,
+    incarnation: incarnation as IncarnationId,
     state: state as unknown as StateStore,
     encodeChunk: (chunk) => Uint8Array.from(Buffer.from(JSON.stringify(chunk.records.map(({ key }) => key)))),
     send: (_, message) => sent.push(message),
@@ -418,8 +418,8 @@ describe('a snapshot being sent', () => {
   })
 
   it('has an id that no earlier start of the node has used', () => {
-    const ids = [11, 12].flatMap((boot) => {
-      const { sender, replica, sent } = senderFixture({ boot })
+    const ids = [11, 12].flatMap((incarnation) => {
+      const { sender, replica, sent } = senderFixture({ incarnation })
       for (let n = 0; n < 3; n++) sender.start(replica, learner)
       return sent.map((message) => (message as SnapshotOfferMessage).id)
     })

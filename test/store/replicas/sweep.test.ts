@@ -27,7 +27,7 @@ function secondSweep({ keys, ancestors = 0, pages = 1 }: { keys: string[]; ances
     const durable = {
       descriptor: { range: 2, span },
       lineage,
-      gcThreshold: gcThreshold,
+      gcThreshold,
       clock: gcThreshold,
     } as Bookkeeping
     return { replica, durable, gcThreshold: v(gcThreshold) }

@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest'
 import type { LogIndex } from '../../../src/common/base/ids.js'
-import { RaftLogSize, type Truncatable, truncationPoints } from '../../../src/store/replicas/log/truncation.js'
+import { RaftLogSize, type TruncationBounds, truncationPoints } from '../../../src/store/replicas/log/truncation.js'
 
 const at = (index: number) => index as LogIndex
 
 /** A range with `bytes` per entry. */
-function range(options: { applied: number; all: number; bytes: number; pinned?: number }): Truncatable {
+function range(options: { applied: number; all: number; bytes: number; pinned?: number }): TruncationBounds {
   const { applied, all, bytes, pinned } = options
   return {
     applied: at(applied),
@@ -18,7 +18,7 @@ function range(options: { applied: number; all: number; bytes: number; pinned?: 
 describe('the log of a range is truncated', () => {
   it('up to what all its replicas have, and never beyond what is applied', () => {
     const ranges = [range({ applied: 100, all: 60, bytes: 1 }), range({ applied: 50, all: 90, bytes: 1 })]
-    expect(truncationPoints(ranges, { forSlow: 1_000, forSnapshots: 1_000 })).toEqual([60, 50])
+    expect(truncationPoints(ranges, { followerBytesMax: 1_000, snapshotBytesMax: 1_000 })).toEqual([60, 50])
   })
 
   it('up to what is applied if slow replicas would keep too much, beginning with the largest logs', () => {
@@ -27,15 +27,15 @@ describe('the log of a range is truncated', () => {
       range({ applied: 100, all: 0, bytes: 10 }),
       range({ applied: 100, all: 0, bytes: 5 }),
     ]
-    expect(truncationPoints(ranges, { forSlow: 700, forSnapshots: 1_000 })).toEqual([0, 100, 0])
-    expect(truncationPoints(ranges, { forSlow: 200, forSnapshots: 1_000 })).toEqual([0, 100, 100])
-    expect(truncationPoints(ranges, { forSlow: 0, forSnapshots: 1_000 })).toEqual([100, 100, 100])
+    expect(truncationPoints(ranges, { followerBytesMax: 700, snapshotBytesMax: 1_000 })).toEqual([0, 100, 0])
+    expect(truncationPoints(ranges, { followerBytesMax: 200, snapshotBytesMax: 1_000 })).toEqual([0, 100, 100])
+    expect(truncationPoints(ranges, { followerBytesMax: 0, snapshotBytesMax: 1_000 })).toEqual([100, 100, 100])
   })
 
   it('at most up to the index of a snapshot being sent, unless that keeps too much', () => {
     const ranges = [range({ applied: 100, all: 0, bytes: 10, pinned: 40 }), range({ applied: 100, all: 0, bytes: 1 })]
-    expect(truncationPoints(ranges, { forSlow: 0, forSnapshots: 1_000 })).toEqual([40, 100])
-    expect(truncationPoints(ranges, { forSlow: 0, forSnapshots: 599 })).toEqual([100, 100])
+    expect(truncationPoints(ranges, { followerBytesMax: 0, snapshotBytesMax: 1_000 })).toEqual([40, 100])
+    expect(truncationPoints(ranges, { followerBytesMax: 0, snapshotBytesMax: 599 })).toEqual([100, 100])
   })
 })
 

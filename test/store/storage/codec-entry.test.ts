@@ -19,7 +19,7 @@ function plain(value: unknown): unknown {
   return Object.fromEntries(Object.entries(value).map(([name, part]) => [name, plain(part)]))
 }
 
-const floor: Command = { kind: 'expiryThreshold', version: 7 as Version, threshold: 3 as Version }
+const expiry: Command = { kind: 'expiryThreshold', version: 7 as Version, threshold: 3 as Version }
 
 /** A payload whose body was changed by `edit`, with a correct checksum. */
 function edited(commands: readonly Command[], edit: (body: Uint8Array) => void): Uint8Array {
@@ -39,9 +39,9 @@ test('commands round-trip', () => {
 })
 
 test('a payload owns its memory and is not changed by the next encoding', () => {
-  const first = encodeCommands([floor])
+  const first = encodeCommands([expiry])
   const before = [...first]
-  encodeCommands([{ ...floor, version: 9 as Version }])
+  encodeCommands([{ ...expiry, version: 9 as Version }])
   expect([...first]).toEqual(before)
   expect(first.buffer.byteLength).toBe(first.length)
 })
@@ -81,17 +81,17 @@ test('every flipped byte and every truncation is rejected', () => {
 })
 
 test('an unknown command kind or flag is rejected, never skipped', () => {
-  expect(() => decodeCommands(edited([floor], (body) => body.fill(99, 8, 9)))).toThrow(/unknown command kind 99/)
-  expect(() => decodeCommands(edited([floor], (body) => body.fill(1, 9, 10)))).toThrow(UnknownFormatError)
-  expect(() => decodeCommands(edited([floor], (body) => body.fill(0x40, 5, 6)))).toThrow(/required flags 0x40/)
+  expect(() => decodeCommands(edited([expiry], (body) => body.fill(99, 8, 9)))).toThrow(/unknown command kind 99/)
+  expect(() => decodeCommands(edited([expiry], (body) => body.fill(1, 9, 10)))).toThrow(UnknownFormatError)
+  expect(() => decodeCommands(edited([expiry], (body) => body.fill(0x40, 5, 6)))).toThrow(/required flags 0x40/)
 })
 
 test('a count larger than the remaining bytes is rejected before memory is allocated', () => {
-  expect(() => decodeCommands(edited([floor], (body) => body.fill(0x7f, 7, 8)))).toThrow(CorruptionError)
+  expect(() => decodeCommands(edited([expiry], (body) => body.fill(0x7f, 7, 8)))).toThrow(CorruptionError)
 })
 
 test('bytes after the last command are rejected', () => {
-  expect(() => decodeCommands(edited([floor], (body) => body.fill(0, 7, 8)))).toThrow(/trailing bytes/)
+  expect(() => decodeCommands(edited([expiry], (body) => body.fill(0, 7, 8)))).toThrow(/trailing bytes/)
 })
 
 test('the digest is 32 bits, unsigned, and changes with every part of a record', () => {

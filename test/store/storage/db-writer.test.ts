@@ -12,7 +12,7 @@ it('repeats a write that succeeded after another failed on a full disk, before r
   const steps = new StepScheduler()
   const writer = new DbWriter({
     db: {
-      reopen: (_: unknown, done: (error: Error | null, damage: null) => void) => done(null, null),
+      reopen: (_: unknown, done: (error: Error | null, corruption: null) => void) => done(null, null),
     } as unknown as StateDb,
     barrier: new ReadBarrier(steps.clock),
     clock: steps.clock,

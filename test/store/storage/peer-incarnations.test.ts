@@ -185,9 +185,9 @@ describe('PeerIncarnations', () => {
   })
 
   describe('with two processes on copies of one directory', () => {
-    const second = (rival: number | null, rejoins: readonly number[] = []): PeerClaim => ({
+    const second = (duplicate: number | null, rejoins: readonly number[] = []): PeerClaim => ({
       ...claim([1, 2, 9], rejoins),
-      rival: rival as IncarnationId | null,
+      duplicate: duplicate as IncarnationId | null,
     })
     const sendFrame = (peers: PeerIncarnations) =>
       peers.onFrame({ node: NODE, incarnation: 2 as IncarnationId, batch: 20 })
@@ -202,7 +202,7 @@ describe('PeerIncarnations', () => {
         const peers = await openPeers(memoryFiles(), silentLogger, clock)
         await peers.admit(claim([1, 2]))
         sendFrame(peers)
-        const other = { ...claim([1, ...incarnations, 9], rejoins), rival: 2 as IncarnationId }
+        const other = { ...claim([1, ...incarnations, 9], rejoins), duplicate: 2 as IncarnationId }
         await expect(peers.admit(other)).rejects.toMatchObject({ code: 'UNAVAILABLE' })
         for (let ms = 0; ms < 10_500; ms += 250) {
           clock.advance(250)
@@ -257,7 +257,7 @@ it('a node declared lost is rejected until it has a new rejoin mark from after t
   const before = await openPeers(files)
   const ahead = rejoinMark(9_000, 1)
   const record = { atMs: 5_000, lost: [{ node: NODE, rejoins: [ahead] }], losses: [] }
-  await new Promise<void>((resolve) => before.keep(record, resolve))
+  await new Promise<void>((resolve) => before.saveRecovery(record, resolve))
   const peers = await openPeers(files)
   const old = [ahead, rejoinMark(4_999, 2 ** 48 - 1)]
   await expect(peers.admit(claim([1], old))).rejects.toThrow('was declared lost')

@@ -147,15 +147,15 @@ describe('no majority lacks an acknowledged entry', () => {
 describe("a session's requests are executed once", () => {
   const outcomesOf = (kind: string, session: string, ...sequences: number[]): ChangeLogRecord =>
     ({ outcomes: sequences.map((sequence) => ({ origin: { session, sequence }, outcome: { kind } })) }) as never
-  const journal = (session: string, ...sequences: number[]) => outcomesOf('written', session, ...sequences)
+  const changeLog = (session: string, ...sequences: number[]) => outcomesOf('written', session, ...sequences)
 
   it('reports a request that is executed by two entries, also of two ranges', () => {
     const violations = newViolations()
     const checker = new SessionChecker(violations)
-    checker.onApplied({ range: 2, index: 1 } as never, journal('s', 1, 2))
-    checker.onApplied({ range: 2, index: 2 } as never, journal('t', 1))
+    checker.onApplied({ range: 2, index: 1 } as never, changeLog('s', 1, 2))
+    checker.onApplied({ range: 2, index: 2 } as never, changeLog('t', 1))
     expect(violations.messages).toEqual([])
-    checker.onApplied({ range: 3, index: 2 } as never, journal('s', 2))
+    checker.onApplied({ range: 3, index: 2 } as never, changeLog('s', 2))
     expect(violations.messages).toEqual([
       'request 2 of session s was executed by entry 1 of range 2 and by entry 2 of range 3',
     ])
@@ -164,11 +164,11 @@ describe("a session's requests are executed once", () => {
   it('reports a request that is executed, in any range, after it was rejected as overtaken', () => {
     const violations = newViolations()
     const checker = new SessionChecker(violations)
-    checker.onApplied({ range: 2, index: 1 } as never, journal('s', 1))
+    checker.onApplied({ range: 2, index: 1 } as never, changeLog('s', 1))
     checker.onApplied({ range: 2, index: 2 } as never, outcomesOf('overtaken', 's', 1, 2))
     checker.onApplied({ range: 3, index: 2 } as never, outcomesOf('overtaken', 's', 2))
     expect(violations.messages).toEqual([])
-    checker.onApplied({ range: 3, index: 3 } as never, journal('s', 2))
+    checker.onApplied({ range: 3, index: 3 } as never, changeLog('s', 2))
     expect(violations.messages).toEqual([
       'request 2 of session s was executed by no entry (it was rejected as overtaken) and by entry 3 of range 3',
     ])

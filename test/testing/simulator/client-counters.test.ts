@@ -9,22 +9,22 @@ const rejection = (code: string) => ({ kind: 'error', error: { code } }) as neve
 
 describe('the client counters', () => {
   it('count a write with a repeated session and sequence number as a retry', () => {
-    const tally = new ClientCounters()
-    tally.countRequests([write('a', 1), get, write('b', 1)])
-    expect(tally.counts).toEqual({})
-    tally.countRequests([write('a', 2), write('b', 1)])
-    tally.countRequests([write('a', 1), get])
-    expect(tally.counts).toEqual({ retried: 2 })
+    const counters = new ClientCounters()
+    counters.countRequests([write('a', 1), get, write('b', 1)])
+    expect(counters.counts).toEqual({})
+    counters.countRequests([write('a', 2), write('b', 1)])
+    counters.countRequests([write('a', 1), get])
+    expect(counters.counts).toEqual({ retried: 2 })
   })
 
   it('count error replies by code', () => {
-    const tally = new ClientCounters()
-    tally.countReplies([
+    const counters = new ClientCounters()
+    counters.countReplies([
       rejection('NOT_LEADER'),
       { kind: 'rows' } as Reply,
       rejection('NOT_LEADER'),
       rejection('SESSION_EXPIRED'),
     ])
-    expect(tally.counts).toEqual({ 'rejected NOT_LEADER': 2, 'rejected SESSION_EXPIRED': 1 })
+    expect(counters.counts).toEqual({ 'rejected NOT_LEADER': 2, 'rejected SESSION_EXPIRED': 1 })
   })
 })

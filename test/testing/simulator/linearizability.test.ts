@@ -242,11 +242,11 @@ function sequentialRun(maxLength: number, overlap = 40): fc.Arbitrary<Operation[
     after: fc.nat(overlap),
     unknown: fc.nat(9).map((n) => n === 0),
     hit: fc.boolean(),
-    told: fc.boolean(),
+    reportsFound: fc.boolean(),
   })
   return fc.array(part, { maxLength }).map((parts) => {
     let state: string | null = null
-    return parts.map(({ kind, before, after, unknown, hit, told: reportsFound }, at): Operation => {
+    return parts.map(({ kind, before, after, unknown, hit, reportsFound }, at): Operation => {
       const moment = at * 10
       const timed = {
         client: at,

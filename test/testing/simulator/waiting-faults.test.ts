@@ -21,7 +21,7 @@ function setUp(tryInject: (fault: Fault, phases: Set<Phase>) => boolean) {
     scheduler.schedule(atMs, () => phases.add(phase))
     scheduler.schedule(atMs + forMs, () => phases.delete(phase))
   }
-  return { scheduler, waiting, struck: injected, enter }
+  return { scheduler, waiting, injected, enter }
 }
 
 /** `forMs` distinguishes the faults. */
@@ -31,7 +31,7 @@ function fault(forMs: number, during?: Phase): Fault {
 
 describe('a fault that waits for a phase', () => {
   it('starts once, when its phase begins, even if that begins again', async () => {
-    const { scheduler, waiting, struck: injected, enter } = setUp(() => true)
+    const { scheduler, waiting, injected, enter } = setUp(() => true)
     waiting.add(fault(1, 'split'), 100)
     enter('split', { atMs: 11, forMs: 5 })
     enter('split', { atMs: 51, forMs: 5 })
@@ -41,7 +41,7 @@ describe('a fault that waits for a phase', () => {
 
   it('is retried in the same phase, and in the next one, until it takes effect', async () => {
     let tries = 0
-    const { scheduler, waiting, struck: injected, enter } = setUp(() => ++tries > 3)
+    const { scheduler, waiting, injected, enter } = setUp(() => ++tries > 3)
     waiting.add(fault(1, 'split'), 100)
     enter('split', { atMs: 11, forMs: 5 })
     enter('split', { atMs: 51, forMs: 5 })
@@ -50,7 +50,7 @@ describe('a fault that waits for a phase', () => {
   })
 
   it('is dropped after its deadline', async () => {
-    const { scheduler, waiting, struck: injected, enter } = setUp(() => true)
+    const { scheduler, waiting, injected, enter } = setUp(() => true)
     waiting.add(fault(1, 'split'), 10)
     enter('split', { atMs: 11, forMs: 5 })
     await scheduler.runUntil(200)
@@ -58,7 +58,7 @@ describe('a fault that waits for a phase', () => {
   })
 
   it('checks the phase again if an earlier fault has ended it', async () => {
-    const { scheduler, waiting, struck: injected, enter } = setUp((_, phases) => phases.delete('split'))
+    const { scheduler, waiting, injected, enter } = setUp((_, phases) => phases.delete('split'))
     waiting.add(fault(1, 'split'), 100)
     waiting.add(fault(2, 'split'), 100)
     enter('split', { atMs: 11, forMs: 5 })
@@ -68,7 +68,7 @@ describe('a fault that waits for a phase', () => {
 
   it('without a phase is retried until it takes effect', async () => {
     let isRecovered = false
-    const { scheduler, waiting, struck: injected } = setUp(() => isRecovered)
+    const { scheduler, waiting, injected } = setUp(() => isRecovered)
     waiting.add(fault(1), 100)
     scheduler.schedule(31, () => {
       isRecovered = true

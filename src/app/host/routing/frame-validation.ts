@@ -3,7 +3,7 @@
  * again, and forwarded to another host.
  */
 
-import { anyOf, type Check, exactly, isCount, listOf, objectOf, tupleOf } from '../../../common/base/checks.js'
+import { anyOf, type Validator, exactly, isCount, listOf, objectOf, tupleOf } from '../../../common/base/checks.js'
 import { isSafeMsgpack } from '../../../common/base/msgpack.js'
 import { isId } from '../../entity/definition.js'
 import { appLimits } from '../../entity/limits.js'
@@ -13,16 +13,16 @@ export const TEXT_LENGTH_MAX = 1_024
 /** Senders stop adding calls once a request has reached the target size, so it can exceed the target by one call. */
 const REQUEST_BYTES_MAX = appLimits.messageBytesTarget + appLimits.rowBytesMax + 16 * TEXT_LENGTH_MAX
 
-const orNull = (check: Check) => anyOf(exactly(null), check)
-const isFlag: Check = (value) => typeof value === 'boolean'
-const isText: Check = (value) => typeof value === 'string' && value.length <= TEXT_LENGTH_MAX && value.isWellFormed()
+const orNull = (check: Validator) => anyOf(exactly(null), check)
+const isFlag: Validator = (value) => typeof value === 'boolean'
+const isText: Validator = (value) => typeof value === 'string' && value.length <= TEXT_LENGTH_MAX && value.isWellFormed()
 const isBytes = (value: unknown) => value instanceof Uint8Array
 const isValue = (value: unknown): value is Uint8Array =>
   isBytes(value) && value.length <= appLimits.rowBytesMax && isSafeMsgpack(value, 'value')
-const isArguments: Check = (value) => isValue(value) && (value[0]! >> 4 === 0x9 || value[0]! >> 1 === 0x6e)
+const isArguments: Validator = (value) => isValue(value) && (value[0]! >> 4 === 0x9 || value[0]! >> 1 === 0x6e)
 
 /** Builds a check for a union of objects that is discriminated by the field `op`. */
-function byOp(all: Readonly<Record<string, Record<string, Check>>>, common: Record<string, Check> = {}): Check {
+function byOp(all: Readonly<Record<string, Record<string, Validator>>>, common: Record<string, Validator> = {}): Validator {
   const checks = new Map(
     Object.entries(all).map(([op, fields]) => [op, objectOf({ op: isText, ...common, ...fields })]),
   )
@@ -56,7 +56,7 @@ const hasFieldsOfRequest = byOp(
   } satisfies Record<HostRequest['op'], object>,
   { type: isText, id: isId },
 )
-const isRequest: Check = (value) => hasFieldsOfRequest(value) && requestBytes(value as HostRequest) <= REQUEST_BYTES_MAX
+const isRequest: Validator = (value) => hasFieldsOfRequest(value) && requestBytes(value as HostRequest) <= REQUEST_BYTES_MAX
 
 const isJob = objectOf({
   ...{ type: isText, id: isId, name: isText, shard: isCount, task: isText, attempt: isCount, args: isBytes },
@@ -78,7 +78,7 @@ const envelopes = {
   ping: [],
   release: [isCount, isText, isCount],
   hello: [isCount, isText, orNull(isText)],
-} satisfies Record<Exclude<Envelope[0], 'reply' | 'pong' | 'released' | 'leaving'>, Check[]>
+} satisfies Record<Exclude<Envelope[0], 'reply' | 'pong' | 'released' | 'leaving'>, Validator[]>
 
 /** Returns whether a decoded value is a valid envelope of a type that hosts accept. */
 export const isEnvelopeForHost = anyOf(

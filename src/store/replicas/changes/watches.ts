@@ -238,7 +238,7 @@ export class Watches {
   }
 
   #wait(watched: WatchedRange, poll: Poll): void {
-    if (this.#isFull()) return this.#overloaded(poll)
+    if (this.#isFull()) return this.#rejectOverloaded(poll)
     poll.after = maxVersion(poll.after, poll.replica.clock)
     watched.waiting.push(poll)
     this.#waiting++
@@ -257,7 +257,7 @@ export class Watches {
     return this.#deps.limits.exceeds('changesWaitingMax', this.#waiting + this.#queued.length + 1)
   }
 
-  #overloaded(poll: Poll): void {
+  #rejectOverloaded(poll: Poll): void {
     const message = `${this.#deps.limits.changesWaitingMax} watch requests are waiting at this node, which is the maximum`
     this.#reject(poll, failure('OVERLOADED', message, { retryAfterMs: RETRY_AFTER_MS }))
   }
@@ -271,7 +271,7 @@ export class Watches {
   #queueDiskRead(poll: Poll): void {
     if (this.#isFull()) {
       const idle = [...this.#watched.values()].find(({ waiting }) => waiting.length > 0)?.waiting.pop()
-      this.#overloaded(idle ?? poll)
+      this.#rejectOverloaded(idle ?? poll)
       if (idle === undefined) return
       this.#waiting--
     }

@@ -34,7 +34,7 @@ export class RaftLogSize {
 }
 
 /** What limits the truncation of a range's log. */
-export interface Truncatable {
+export interface TruncationBounds {
   /** Entries up to here are applied, and durable in the state store once the checkpoint being written is. */
   readonly applied: LogIndex
   /** Every replica has the log on disk up to here. */
@@ -46,34 +46,34 @@ export interface Truncatable {
 
 /** Limits on the Raft log that a node retains for lagging replicas, in bytes over all ranges. */
 export interface RetainedLogLimits {
-  readonly forSlow: number
-  /** The higher limit that applies to entries which snapshot receivers need. It includes `forSlow`. */
-  readonly forSnapshots: number
+  readonly followerBytesMax: number
+  /** The higher limit that applies to entries which snapshot receivers need. It includes `followerBytesMax`. */
+  readonly snapshotBytesMax: number
 }
 
 /**
  * Chooses the index up to which each range's Raft log is truncated. Normally that is the last index that all its
  * replicas have persisted.
  *
- * A dead replica must not fill the disk. So if the retained log exceeds `forSlow`, the ranges that retain the most are
+ * A dead replica must not fill the disk. So if the retained log exceeds `followerBytesMax`, the ranges that retain the most are
  * truncated up to their applied index, and their lagging replicas will need a snapshot. Entries that follow a snapshot
- * in progress are spared unless the total exceeds `forSnapshots`. In that case the receiver will need a second,
+ * in progress are spared unless the total exceeds `snapshotBytesMax`. In that case the receiver will need a second,
  * incremental snapshot.
  */
-export function truncationPoints(ranges: readonly Truncatable[], max: RetainedLogLimits): readonly LogIndex[] {
+export function truncationPoints(ranges: readonly TruncationBounds[], max: RetainedLogLimits): readonly LogIndex[] {
   const points = ranges.map(({ applied, allPersisted }) => Math.min(applied, allPersisted) as LogIndex)
   truncateLargest(ranges, points, {
-    bytesMax: max.forSlow,
+    bytesMax: max.followerBytesMax,
     pointOf: ({ applied, pinned }) => Math.min(applied, pinned ?? applied),
   })
-  truncateLargest(ranges, points, { bytesMax: max.forSnapshots, pointOf: ({ applied }) => applied })
+  truncateLargest(ranges, points, { bytesMax: max.snapshotBytesMax, pointOf: ({ applied }) => applied })
   return points
 }
 
 function truncateLargest(
-  ranges: readonly Truncatable[],
+  ranges: readonly TruncationBounds[],
   points: LogIndex[],
-  { bytesMax, pointOf }: { bytesMax: number; pointOf(range: Truncatable): number },
+  { bytesMax, pointOf }: { bytesMax: number; pointOf(range: TruncationBounds): number },
 ): void {
   const kept = ranges.map((range, at) => range.bytesAbove(points[at]!))
   let total = kept.reduce((sum, bytes) => sum + bytes, 0)

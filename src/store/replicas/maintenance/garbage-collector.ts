@@ -203,7 +203,7 @@ export class GarbageCollector {
   #pinsOf(replica: Replica): readonly ChangeLogPin[] {
     const { range, durable, lineage } = replica
     const own = { range, lineage, below: durable === null ? NO_VERSION : collectable(durable) }
-    const baseline = this.#lastSweepOf(replica)?.baseline?.at
+    const baseline = this.#lastSweepOf(replica)?.baseline?.bookkeeping
     return baseline === undefined ? [own] : [own, { range, lineage: baseline.lineage, below: baseline.gcThreshold }]
   }
 

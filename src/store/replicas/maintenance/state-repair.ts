@@ -197,7 +197,7 @@ export class StateRepair {
   }
 
   /** Serves another replica's request for its missing records. */
-  asked(node: NodeId, message: FetchRecordsMessage): void {
+  onFetchRecords(node: NodeId, message: FetchRecordsMessage): void {
     const { range, from: to, to: from, id, changeLog, after, end, upTo } = message
     const answer = (found: FoundRecords | null): void =>
       this.#deps.send(node, { type: 'fetchedRecords', range, from, to, id, found })

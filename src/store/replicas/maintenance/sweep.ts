@@ -15,15 +15,17 @@ export interface SweepDeps {
 
 /** The result of a sweep, which allows the next one to be incremental. */
 export interface SweepBaseline {
-  /** The bookkeeping at the sweep. No garbage remains up to its GC threshold, except under the `deferred` keys. */
-  readonly at: Bookkeeping
+  /** The range metadata that the sweep used. Up to its GC threshold, only the `deferred` keys still have garbage. */
+  readonly bookkeeping: Bookkeeping
+  /** Keys whose tombstones could not be deleted yet. The next sweep visits them again. */
   readonly deferred: readonly Key[]
   /** If more keys than this have changed, a full scan is cheaper. */
   readonly keysMax: number
 }
 
-interface Sweep {
+interface SweepRequest {
   readonly replica: { readonly storages: Checkpoint['storages'] }
+  /** The range's replicated metadata as of its last durable checkpoint. */
   readonly durable: Bookkeeping
   readonly gcThreshold: Version
   /** The previous sweep, or null for a full scan. The change logs above its GC threshold must still exist. */
@@ -34,7 +36,7 @@ interface Sweep {
  * `hasDeferred` means that some tombstones can only be deleted after a sync. `baseline` is null if the next sweep must
  * be a full scan.
  */
-type Done = (result: {
+type SweepCallback = (result: {
   readonly passes: number
   readonly hasDeferred: boolean
   readonly baseline: SweepBaseline | null
@@ -45,9 +47,9 @@ type Done = (result: {
  * again, so it is enough to visit the keys that the change log lists between the previous threshold and this one. The
  * change log only says where to look. What is deleted depends on the records alone (decision 0039).
  */
-export function sweep(deps: SweepDeps, work: Sweep, done: Done): void {
-  if (work.last === null) return visit(deps, { ...work, keys: null }, done)
-  changedKeys(deps, { ...work, last: work.last }, (keys) => visit(deps, { ...work, keys }, done))
+export function sweep(deps: SweepDeps, request: SweepRequest, done: SweepCallback): void {
+  if (request.last === null) return runPasses(deps, { ...request, keys: null }, done)
+  findChangedKeys(deps, { ...request, last: request.last }, (keys) => runPasses(deps, { ...request, keys }, done))
 }
 
 /**
@@ -55,13 +57,13 @@ export function sweep(deps: SweepDeps, work: Sweep, done: Done): void {
  * many, the change log is corrupt, or reading it would cost more than the scan. The last case affects a small range
  * with many or busy ancestors, whose change logs mostly list other keys.
  */
-function changedKeys(
+function findChangedKeys(
   { state, limits }: SweepDeps,
-  { last, gcThreshold, durable }: Sweep & { readonly last: SweepBaseline },
+  { last, gcThreshold, durable }: SweepRequest & { readonly last: SweepBaseline },
   done: (keys: readonly Key[] | null) => void,
 ): void {
   const keys = new Set(last.deferred)
-  const slices = changeLogAbove({ ...last.at, clock: gcThreshold }, last.at.gcThreshold).filter(
+  const slices = changeLogAbove({ ...last.bookkeeping, clock: gcThreshold }, last.bookkeeping.gcThreshold).filter(
     ({ from }) => from < gcThreshold,
   )
   const bytesMax = Math.min(limits.stateReadBytesMax, last.keysMax * CHANGE_LOG_BYTES_PER_SEEK)
@@ -73,9 +75,9 @@ function changedKeys(
     const page = { ...slice, to: Math.min(slice.to, gcThreshold) as Version, bytesMax }
     state.readChangeLog(page, (records, more) => {
       if (records === null) return done(null)
-      const named = records.flatMap(({ changes }) => changes)
-      seeks += 1 + equivalentSeeks(Math.max(records.length, named.length), limits)
-      for (const { key } of named) {
+      const changed = records.flatMap(({ changes }) => changes)
+      seeks += 1 + equivalentSeeks(Math.max(records.length, changed.length), limits)
+      for (const { key } of changed) {
         if (contains(durable.descriptor.span, key)) keys.add(key)
       }
       if (more) slices.unshift({ ...slice, from: records.at(-1)!.timestamp })
@@ -87,12 +89,13 @@ function changedKeys(
   next()
 }
 
-function visit(
+/** Deletes the garbage under `keys`, or in the whole range if `keys` is null, in a series of bounded GC passes. */
+function runPasses(
   { state, limits }: SweepDeps,
-  { replica, durable, gcThreshold, last, keys }: Sweep & { readonly keys: readonly Key[] | null },
-  done: Done,
+  { replica, durable, gcThreshold, last, keys }: SweepRequest & { readonly keys: readonly Key[] | null },
+  done: SweepCallback,
 ): void {
-  const toVisit = keys === null ? [...replica.storages] : passesOver(keys, replica.storages, limits)
+  const toVisit = keys === null ? [...replica.storages] : planPasses(keys, replica.storages, limits)
   const deferred: Key[] = []
   let passes = 0
   let rows = 0
@@ -105,7 +108,7 @@ function visit(
     done({
       passes,
       hasDeferred: deferred.length > 0,
-      baseline: isValidBaseline ? { at: durable, deferred, keysMax } : null,
+      baseline: isValidBaseline ? { bookkeeping: durable, deferred, keysMax } : null,
     })
   }
   const next = (): void => {
@@ -131,14 +134,15 @@ function equivalentSeeks(rows: number, { gcPassKeysMax, gcPassRowsMax }: Limits)
   return Math.floor((rows * gcPassKeysMax) / gcPassRowsMax)
 }
 
-function passesOver(keys: readonly Key[], storages: Checkpoint['storages'], { gcPassKeysMax: keysPerPass }: Limits) {
+/** Groups the keys by the storage that holds them, and divides each group into passes of limited size. */
+function planPasses(keys: readonly Key[], storages: Checkpoint['storages'], { gcPassKeysMax: keysPerPass }: Limits) {
   return storages.flatMap(({ storage, span }): (Checkpoint['storages'][number] & { keys?: readonly Key[] })[] => {
-    const own = keys.filter((key) => contains(span, key))
-    const length = Math.ceil(own.length / keysPerPass)
+    const storageKeys = keys.filter((key) => contains(span, key))
+    const length = Math.ceil(storageKeys.length / keysPerPass)
     return Array.from({ length }, (_, at) => ({
       storage,
       span,
-      keys: own.slice(at * keysPerPass, (at + 1) * keysPerPass),
+      keys: storageKeys.slice(at * keysPerPass, (at + 1) * keysPerPass),
     }))
   })
 }

@@ -192,21 +192,21 @@ export class MembershipChanger {
     { id: own, descriptor, raft }: Replica,
     { vacancies, inviteNonces, catchUpTarget }: LeaderState,
   ): MembershipView & MoveView {
-    const quietTicksMax = MISSED_HEARTBEATS_MAX * this.#deps.limits.heartbeatTicks
+    const silentTicksMax = MISSED_HEARTBEATS_MAX * this.#deps.limits.heartbeatTicks
     // `match` starts at 0 in each term, so a higher value proves that the replica has acknowledged something to this
     // leader. After quiescence, `silentTicks` reflects only the node, which may have restarted without the replica. Such
     // a replica is still in the probe state.
     const live = raft
       .status()
       .progress.filter(
-        ({ match, state, silentTicks }) => match > NO_INDEX && state !== 'probe' && silentTicks <= quietTicksMax,
+        ({ match, state, silentTicks }) => match > NO_INDEX && state !== 'probe' && silentTicks <= silentTicksMax,
       )
     const caughtUp = live.filter(
       (each) => each.match >= catchUpTarget.commit && each.state !== 'snapshot' && !each.needsSnapshot,
     )
     return {
       descriptor,
-      isGone: (id) => vacancies.isGone(id, this.#deps.monotonicMs()),
+      isLost: (id) => vacancies.isLost(id, this.#deps.monotonicMs()),
       acceptedInvite: (node) => inviteNonces.has(node),
       isResponsive: (id) => id === own || live.some(({ replica }) => replica === id),
       isCaughtUp: (id) => id === own || caughtUp.some(({ replica }) => replica === id),
@@ -240,8 +240,8 @@ export class MembershipChanger {
   #propose(replica: Replica, { vacancies, inviteNonces }: LeaderState, change: ReplicasChange): void {
     const added = change.replicas.find((each) => each.replica === replica.descriptor.nextReplica)
     if (!replica.proposeReplicas(change)) return
-    if (change.placed !== null) vacancies.placed(change.placed)
-    else if (added !== undefined) vacancies.invited(added.replica, inviteNonces.get(added.node)!)
+    if (change.replacement !== null) vacancies.recordReplacement(change.replacement)
+    else if (added !== undefined) vacancies.recordInvite(added.replica, inviteNonces.get(added.node)!)
     this.#deps.logger.log('info', 'membership change proposed', {
       range: replica.range,
       replicas: change.replicas.map(({ replica: id, node, role }) => `${id} on node ${node}: ${role}`),

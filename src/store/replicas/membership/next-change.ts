@@ -5,7 +5,7 @@ import type { NodeId, ReplicaId } from '../../../common/base/ids.js'
 export interface MembershipView {
   readonly descriptor: Descriptor
   /** Whether the replica's node reports that it does not have the replica and would accept a new one. */
-  isGone(replica: ReplicaId): boolean
+  isLost(replica: ReplicaId): boolean
   /** Whether the replica has acknowledged entries to this leader and is still responding. */
   isResponsive(replica: ReplicaId): boolean
   /** Whether the replica is responsive, has a state, and has all entries that were committed a moment ago. */
@@ -16,7 +16,7 @@ export interface ReplicasChange {
   readonly replicas: readonly ReplicaDescriptor[]
   readonly nextReplica: ReplicaId
   /** The replica id that this change assigns to a node, and the id that it replaces. */
-  readonly placed: { readonly replica: ReplicaId; readonly for: ReplicaId } | null
+  readonly replacement: { readonly replica: ReplicaId; readonly for: ReplicaId } | null
 }
 
 /**
@@ -36,7 +36,7 @@ export interface ReplicasChange {
 export function nextChange(view: MembershipView): ReplicasChange | null {
   const { replicas } = view.descriptor
   if (isJoint(view.descriptor)) return change(view, leaveJoint(replicas))
-  const lost = replicas.find(({ replica, role }) => role === 'learner' && view.isGone(replica))
+  const lost = replicas.find(({ replica, role }) => role === 'learner' && view.isLost(replica))
   if (lost !== undefined) return replace(view, lost)
   const redundant = replicas.find((each) => each.role === 'learner' && hasResponsiveVoter(view, each.node))
   if (redundant !== undefined) {
@@ -44,11 +44,11 @@ export function nextChange(view: MembershipView): ReplicasChange | null {
     return change(view, rest)
   }
   const hasLearner = (node: number) => replicas.some((each) => each.role === 'learner' && each.node === node)
-  const gone = replicas.find(
+  const lostVoter = replicas.find(
     ({ replica, node, role }) =>
-      role === 'voter' && !hasLearner(node) && !view.isResponsive(replica) && view.isGone(replica),
+      role === 'voter' && !hasLearner(node) && !view.isResponsive(replica) && view.isLost(replica),
   )
-  if (gone !== undefined) return addLearner(view, gone)
+  if (lostVoter !== undefined) return addLearner(view, lostVoter)
   return promote(view)
 }
 
@@ -69,16 +69,16 @@ function replace(view: MembershipView, lost: ReplicaDescriptor): ReplicasChange 
   return {
     replicas: [...others, { replica: nextReplica, node: lost.node, role: 'learner' }],
     nextReplica: (nextReplica + 1) as ReplicaId,
-    placed: { replica: nextReplica, for: lost.replica },
+    replacement: { replica: nextReplica, for: lost.replica },
   }
 }
 
-function addLearner(view: MembershipView, gone: ReplicaDescriptor): ReplicasChange {
+function addLearner(view: MembershipView, lostVoter: ReplicaDescriptor): ReplicasChange {
   const { replicas, nextReplica } = view.descriptor
   return {
-    replicas: [...replicas, { replica: nextReplica, node: gone.node, role: 'learner' }],
+    replicas: [...replicas, { replica: nextReplica, node: lostVoter.node, role: 'learner' }],
     nextReplica: (nextReplica + 1) as ReplicaId,
-    placed: { replica: nextReplica, for: gone.replica },
+    replacement: { replica: nextReplica, for: lostVoter.replica },
   }
 }
 
@@ -101,5 +101,5 @@ function promote(view: MembershipView): ReplicasChange | null {
 }
 
 function change(view: MembershipView, replicas: readonly ReplicaDescriptor[]): ReplicasChange {
-  return { replicas, nextReplica: view.descriptor.nextReplica, placed: null }
+  return { replicas, nextReplica: view.descriptor.nextReplica, replacement: null }
 }

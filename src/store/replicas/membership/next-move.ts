@@ -14,7 +14,7 @@ export interface PlacementGoal {
   readonly rule: PlacementRule
 }
 
-export type MoveView = Omit<MembershipView, 'isGone'> & {
+export type MoveView = Omit<MembershipView, 'isLost'> & {
   /** Whether the node has agreed to take a replica. */
   acceptedInvite(node: NodeId): boolean
 }
@@ -32,14 +32,14 @@ export function nodesToAdd({ replicas }: MoveView['descriptor'], { voters, stand
 export function nextMove(view: MoveView, goal: PlacementGoal): ReplicasChange | null {
   const { replicas, nextReplica } = view.descriptor
   const joint = enterJoint(view, goal)
-  if (joint !== null) return { replicas: joint, nextReplica, placed: null }
+  if (joint !== null) return { replicas: joint, nextReplica, replacement: null }
   const wanted = [...voterNodes(view.descriptor), ...goal.voters, ...goal.standbys]
   const kept = replicas.filter(({ node }) => wanted.includes(node))
-  if (kept.length < replicas.length) return { replicas: kept, nextReplica, placed: null }
+  if (kept.length < replicas.length) return { replicas: kept, nextReplica, replacement: null }
   const node = nodesToAdd(view.descriptor, goal).find((each) => view.acceptedInvite(each))
   if (node === undefined) return null
   const learner = { replica: nextReplica, node, role: 'learner' } as const
-  return { replicas: [...replicas, learner], nextReplica: (nextReplica + 1) as ReplicaId, placed: null }
+  return { replicas: [...replicas, learner], nextReplica: (nextReplica + 1) as ReplicaId, replacement: null }
 }
 
 function enterJoint(view: MoveView, goal: PlacementGoal): readonly ReplicaDescriptor[] | null {

@@ -28,7 +28,7 @@ export class Vacancies {
     else this.#vacancies.set(replica, { node, nonce, sinceMs: nowMs, lastReportMs: nowMs })
   }
 
-  isGone(replica: ReplicaId, nowMs: number): boolean {
+  isLost(replica: ReplicaId, nowMs: number): boolean {
     const known = this.#vacancies.get(replica)
     if (known === undefined || nowMs - known.lastReportMs > STALE_AFTER_MS) return false
     return nowMs - known.sinceMs >= CONFIRM_AFTER_MS
@@ -38,14 +38,14 @@ export class Vacancies {
    * Records that a new id replaces a lost one. The node will create it when it gets back the nonce that it sent for the
    * old id.
    */
-  placed({ replica, for: gone }: { replica: ReplicaId; for: ReplicaId }): void {
-    const vacancy = this.#vacancies.get(gone)
+  recordReplacement({ replica, for: lost }: { replica: ReplicaId; for: ReplicaId }): void {
+    const vacancy = this.#vacancies.get(lost)
     if (vacancy !== undefined) this.#nonces.set(replica, vacancy.nonce)
-    this.#vacancies.delete(gone)
+    this.#vacancies.delete(lost)
   }
 
   /** Records the nonce with which the new replica's node accepted its invitation. */
-  invited(replica: ReplicaId, nonce: number): void {
+  recordInvite(replica: ReplicaId, nonce: number): void {
     this.#nonces.set(replica, nonce)
   }
 

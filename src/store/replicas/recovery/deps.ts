@@ -13,7 +13,7 @@ import type { RangeIdPool } from '../writes/range-id-pool.js'
 
 /** The store components that loss-of-quorum recovery uses. */
 export interface RecoveryDeps
-  extends Pick<StoreOptions, 'self' | 'wal' | 'state' | 'codec' | 'clock' | 'logger' | 'roster'> {
+  extends Pick<StoreOptions, 'self' | 'wal' | 'state' | 'codec' | 'clock' | 'logger' | 'peerRegistry'> {
   readonly replicas: ReadonlyMap<RangeId, Replica>
   readonly index: MetaIndex
   readonly nodes: KnownNodes

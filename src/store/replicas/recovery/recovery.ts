@@ -45,13 +45,13 @@ export class RecoveryHandler {
    * records after the survivors have left.
    */
   peerUp(node: NodeId): void {
-    for (const record of this.#deps.roster.records) this.#deps.send(node, { type: 'recovered', record })
+    for (const record of this.#deps.peerRegistry.records) this.#deps.send(node, { type: 'recovered', record })
   }
 
   saveRecord(record: RecoveryRecord, done = (): void => {}): void {
-    const { roster, logger, nodes, send } = this.#deps
-    const isKnown = roster.records.some(({ atMs }) => atMs === record.atMs)
-    roster.keep(record, done)
+    const { peerRegistry, logger, nodes, send } = this.#deps
+    const isKnown = peerRegistry.records.some(({ atMs }) => atMs === record.atMs)
+    peerRegistry.saveRecovery(record, done)
     if (isKnown) return
     const lost = knownLostNodes(record.lost)
     logger.log('warn', 'recovering from a lost majority: acknowledged writes may be missing', {
@@ -74,8 +74,8 @@ export class RecoveryHandler {
 
   /** Tells `LogTime` the number of nodes whose clocks it needs a majority of. Nodes declared lost do not count. */
   updateClockQuorum(): void {
-    const { replicas, nodes, roster, time } = this.#deps
-    const lost = new Set(roster.peers.filter(({ isFenced }) => isFenced).map(({ node }) => node))
+    const { replicas, nodes, peerRegistry, time } = this.#deps
+    const lost = new Set(peerRegistry.peers.filter(({ isFenced }) => isFenced).map(({ node }) => node))
     const own = [...replicas.values()]
     const count = (ids: readonly NodeId[]) => ids.filter((node) => !lost.has(node)).length
     const counts = own.map(({ descriptor }) => count(voterNodes(descriptor)))
@@ -86,13 +86,13 @@ export class RecoveryHandler {
 
   #execute(command: RecoveryCommand): string | ReplyError {
     if (command.kind === 'inventory') return this.#page(command)
-    const { roster, self, wake } = this.#deps
-    const reachable = [self, ...roster.peers.filter(({ isReachable }) => isReachable)].map(({ node }) => node)
+    const { peerRegistry, self, wake } = this.#deps
+    const reachable = [self, ...peerRegistry.peers.filter(({ isReachable }) => isReachable)].map(({ node }) => node)
     const alive =
       command.kind === 'record' ? command.record.lost.find(({ node }) => reachable.includes(node)) : undefined
     if (alive !== undefined)
       return failure('PERMISSION_DENIED', `node ${alive.node} is not lost: it is reachable from node ${self.node}`)
-    if (command.kind === 'steps' && roster.records.length === 0) {
+    if (command.kind === 'steps' && peerRegistry.records.length === 0) {
       return failure('PERMISSION_DENIED', 'received recovery steps before the recovery record')
     }
     this.#isBusy = true
@@ -118,13 +118,13 @@ export class RecoveryHandler {
   }
 
   #takeInventory(): NodeInventory {
-    const { self, replicas, roster } = this.#deps
+    const { self, replicas, peerRegistry } = this.#deps
     return {
       node: self.node,
       replicas: [...replicas.values()].map((replica) => inventoryOf(replica, this.#deps)),
-      peers: roster.peers,
+      peers: peerRegistry.peers,
       highest: highestIds(this.#deps),
-      records: roster.durableRecords,
+      records: peerRegistry.durableRecords,
     }
   }
 }

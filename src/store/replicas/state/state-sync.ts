@@ -150,10 +150,10 @@ export class StateSync {
 
   #captureCheckpoints(): readonly PendingCheckpoint[] {
     const replicas = [...this.#replicas.values()].filter((each) => !isFullyCheckpointed(each) && each.isCheckpointable)
-    const ranges = replicas.map((replica) => ({ ...replica.truncatable, pinned: this.#pinned(replica) }))
+    const ranges = replicas.map((replica) => ({ ...replica.truncationBounds, pinned: this.#pinned(replica) }))
     const truncateEarly = this.#buggify('log cut early')
-    const { logRetainedForFollowersBytes, logRetainedForSnapshotsBytes: forSnapshots } = this.#limits
-    const points = truncationPoints(ranges, { forSlow: truncateEarly ? 0 : logRetainedForFollowersBytes, forSnapshots })
+    const { logRetainedForFollowersBytes, logRetainedForSnapshotsBytes: snapshotBytesMax } = this.#limits
+    const points = truncationPoints(ranges, { followerBytesMax: truncateEarly ? 0 : logRetainedForFollowersBytes, snapshotBytesMax })
     const truncatesPastSlowReplica = ranges.some(({ allPersisted }, at) => points[at]! > allPersisted)
     if (truncatesPastSlowReplica && !truncateEarly) this.#limits.hit('logRetainedForFollowersBytes')
     if (ranges.some(({ pinned }, at) => pinned !== null && points[at]! > pinned))

@@ -85,7 +85,7 @@ export class LeaderTransfers {
     if (!replica.isLeader) return this.#deps.routes.notLeader(replica)
     const obstacle = this.#deps.diskSpace.isFull(to)
       ? 'its disk is full'
-      : transferObstacle(replica, target, MISSED_HEARTBEATS_MAX * this.#deps.limits.heartbeatTicks)
+      : whyCannotTransfer(replica, target, MISSED_HEARTBEATS_MAX * this.#deps.limits.heartbeatTicks)
     if (obstacle !== null) return failure('UNAVAILABLE', `node ${to} can't lead range ${range} now: ${obstacle}`)
     if (raft.transferLeadership(target)) return null
     return failure('UNAVAILABLE', `the leadership of range ${range} is being transferred to another node`)
@@ -129,9 +129,9 @@ function transferredReply({ id }: TransferRequest): Reply {
 }
 
 /** Why a voter can't take over leadership now; null if no reason is known. */
-function transferObstacle(replica: Replica, target: ReplicaId, quietTicksMax: number): string | null {
+function whyCannotTransfer(replica: Replica, target: ReplicaId, silentTicksMax: number): string | null {
   const progress = replica.raft.status().progress.find((each) => each.replica === target)
-  if (progress === undefined || progress.silentTicks > quietTicksMax) return 'it is not responding'
+  if (progress === undefined || progress.silentTicks > silentTicksMax) return 'it is not responding'
   if (progress.hasLostEntries) return 'its replica has lost data and is being replaced'
   return progress.state === 'replicate' ? null : 'it is still catching up'
 }

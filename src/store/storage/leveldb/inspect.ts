@@ -7,7 +7,7 @@ import { repairTables } from './repair-tables.js'
 import { TableFile } from './table-file.js'
 import { verifyTable } from './verify-table.js'
 
-export interface Inspection {
+export interface InspectionResult {
   /** Why the whole database must be considered lost, or null if it is usable. */
   readonly lossReason: string | null
   readonly corruption: StateCorruption | null
@@ -33,7 +33,7 @@ interface InspectOptions {
  * Verifies the files of a closed database. This must happen before LevelDB opens it, because replaying log files and
  * compacting tables would both give corrupt data valid checksums.
  */
-export async function inspectDatabase(directory: string, options: InspectOptions): Promise<Inspection> {
+export async function inspectDatabase(directory: string, options: InspectOptions): Promise<InspectionResult> {
   const { extent, sentinelKey, bytesMax, knownProblems, markers } = options
   try {
     if (!(await areLogsIntact(directory, sentinelKey))) await repairLogs(directory)
@@ -72,7 +72,7 @@ async function areLogsIntact(directory: string, sentinelKey: Uint8Array | null):
   }
 }
 
-function emptyInspection(problem: string | null): Inspection {
+function emptyInspection(problem: string | null): InspectionResult {
   return { lossReason: problem, corruption: null, verifiedTables: [], repair: () => Promise.resolve() }
 }
 

@@ -19,9 +19,9 @@ import {
 export interface WalRecovery {
   readonly contents: WalContents
   readonly segments: WalSegments
-  readonly nextNumber: number
+  readonly nextBatchNumber: number
   /** Offset in the current segment. */
-  readonly nextAt: number
+  readonly nextOffset: number
   /** The size limit for the next batch (see BatchHeader). */
   readonly nextSizeLog2: number
 }
@@ -81,20 +81,20 @@ async function prepareForAppend(options: WalOptions, scan: WalScanner): Promise<
   if (contents.hasLostToken) throw lostTokenError(scan.segments[0]!.path)
   if (end !== null) logger.log('debug', 'found the end of the WAL', { at: end, batch: last.number })
   for (const { segment, at, bytes } of scan.repairs) await writeAndSync(segment, bytes, at)
-  const nextAt = last.at + last.length
+  const nextOffset = last.at + last.length
   await writeAndSync(last.segment, last.segment.file.readSync({ at: last.at, length: last.length }), last.at)
   const { segment, nextSizeLog2 } = last
   // Restore a truncated file to its original length.
   const hasFullSize = segment.file.size >= segment.bytes
   await zeroFill(segment, {
-    from: nextAt,
-    to: hasFullSize ? Math.min(segment.bytes, nextAt + 2 ** nextSizeLog2) : segment.bytes,
+    from: nextOffset,
+    to: hasFullSize ? Math.min(segment.bytes, nextOffset + 2 ** nextSizeLog2) : segment.bytes,
   })
   return {
     contents,
     segments: new WalSegments(options, kept, spare),
-    nextNumber: last.number + 1,
-    nextAt,
+    nextBatchNumber: last.number + 1,
+    nextOffset,
     nextSizeLog2,
   }
 }
@@ -134,7 +134,7 @@ async function createEmpty(options: WalOptions): Promise<WalRecovery> {
   const bytes = options.limits.walSegmentBytes
   const file = await options.files.createWalFile(path, bytes)
   const segments = new WalSegments(options, [{ sequence: 1, path, bytes, file }], null)
-  return { contents: new WalContents(), segments, nextNumber: 1, nextAt: 0, nextSizeLog2: UNLIMITED_SIZE_LOG2 }
+  return { contents: new WalContents(), segments, nextBatchNumber: 1, nextOffset: 0, nextSizeLog2: UNLIMITED_SIZE_LOG2 }
 }
 
 const ZEROS_BYTES = 1024 * 1024

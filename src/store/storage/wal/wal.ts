@@ -44,12 +44,12 @@ class SegmentedWal implements Wal {
   /** Null if no append is in progress. */
   #appendingSinceMs: number | null = null
 
-  constructor(options: WalOptions, { contents, segments, nextNumber, nextAt, nextSizeLog2 }: WalRecovery) {
+  constructor(options: WalOptions, { contents, segments, nextBatchNumber, nextOffset, nextSizeLog2 }: WalRecovery) {
     this.#options = options
     this.#contents = contents
     this.#segments = segments
-    this.#nextBatchNumber = nextNumber
-    this.#offset = nextAt
+    this.#nextBatchNumber = nextBatchNumber
+    this.#offset = nextOffset
     this.#nextBatchBytesMax = 2 ** nextSizeLog2
     this.recovered = contents.recovered()
     for (const [range, { hasLostData }] of this.recovered) {

@@ -109,16 +109,16 @@ export class PhaseDetector {
 }
 
 function hasLeaderlessRange(nodes: readonly SimNode[]): boolean {
-  const best = new Map<RangeId, { readonly term: Term; readonly leads: boolean }>()
+  const best = new Map<RangeId, { readonly term: Term; readonly isLeader: boolean }>()
   for (const { store } of nodes) {
     for (const { range, raft, isLeader } of store!.replicas) {
       const known = best.get(range)
       if (known === undefined || raft.term > known.term || (raft.term === known.term && isLeader)) {
-        best.set(range, { term: raft.term, leads: isLeader })
+        best.set(range, { term: raft.term, isLeader })
       }
     }
   }
-  return some(best.values(), ({ leads }) => !leads)
+  return some(best.values(), ({ isLeader }) => !isLeader)
 }
 
 function isSplitting(nodes: readonly SimNode[]): boolean {

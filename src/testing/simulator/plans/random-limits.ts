@@ -134,10 +134,9 @@ function randomElectionTimeouts(random: SeededRandom): Partial<LimitValues> {
 /** Size of a key of the workload, including what a scan adds to it. */
 const KEY_BYTES = 24
 /**
- * The bytes needed per range and node for the first command to the meta range, including descriptors that are reported
- * meanwhile.
+ * An allowance for one range or node in the meta range's first command, which lists them all and must fit in an entry.
  */
-const PUBLISHED_BYTES = 1 * KiB
+const META_RECORD_BYTES = 1 * KiB
 
 /**
  * Picks small size limits for keys, values and batches, and queues that hold only a few of them. They are picked
@@ -152,8 +151,8 @@ export function randomSizeLimits(
   // The workload writes at most two keys per batch, each with a condition that may contain the old value. A limit of
   // three values therefore rejects some batches.
   const batchBytesMax = 3 * (valueBytesMax + KEY_BYTES)
-  const publishedBytes = PUBLISHED_BYTES * (nodes + ranges + 3)
-  const entryBytesMax = Math.max(batchBytesMax + 1 * KiB, publishedBytes)
+  const metaCommandBytes = META_RECORD_BYTES * (nodes + ranges + 3)
+  const entryBytesMax = Math.max(batchBytesMax + 1 * KiB, metaCommandBytes)
   const requestedKeyBytesMax = batchOperationsMax * KEY_BYTES
   return {
     keyBytesMax: KEY_BYTES,
@@ -165,7 +164,7 @@ export function randomSizeLimits(
     messageBytesMax: entryBytesMax + 1,
     routesMax: Math.floor(entryBytesMax / (2 * KEY_BYTES + 256)),
     getBytesMax: random.pick([1, entryBytesMax]),
-    rangeProposalBytesMax: Math.max(batchBytesMax + 64, publishedBytes) + 1,
+    rangeProposalBytesMax: Math.max(batchBytesMax + 64, metaCommandBytes) + 1,
     rangeReadBytesMax: requestedKeyBytesMax + 65 + random.pick([0, 200]),
     coldReadKeyBytesMax: requestedKeyBytesMax + 256 * batchOperationsMax,
     clientRequestsInFlightMax: random.pick([2, 8]),

@@ -168,8 +168,8 @@ export class SimDisk {
   }
 
   #newDb(): MemoryStateDb {
-    const { random, disabledSafeguards: without } = this.#options
-    const options = { schedule: this.#schedule('state'), random: random.fork('state'), without }
+    const { random, disabledSafeguards } = this.#options
+    const options = { schedule: this.#schedule('state'), random: random.fork('state'), disabledSafeguards }
     const busy = random.fork('busy').chance(0.5) ? { busyMs: BUSY_MS } : { busyChance: 0.5 }
     return new MemoryStateDb({ ...options, latencyMs: 0.1, syncLatencyMs: 5, ...busy })
   }

@@ -224,8 +224,8 @@ export class PeerSessions {
       })
     const { info, incarnation, history } = hello
     const callers = [...this.#accepted.values(), ...this.#handshaking.values()]
-    const rival = callers.find((other) => other.node === info.node && other.incarnation !== incarnation)
-    peerIncarnations.admit({ node: info.node, incarnation, history, rival: rival?.incarnation ?? null }).then(
+    const duplicate = callers.find((other) => other.node === info.node && other.incarnation !== incarnation)
+    peerIncarnations.admit({ node: info.node, incarnation, history, duplicate: duplicate?.incarnation ?? null }).then(
       () => done(() => this.#accept(session, hello)),
       (error: unknown) =>
         done(() =>

@@ -39,7 +39,7 @@ export class QuiescenceHarness {
   readonly members: readonly Member[]
   /** The messages in flight. */
   messages: Message[] = []
-  readonly #cuts = new Set<number>()
+  readonly #blockedLinks = new Set<number>()
   #ticks = 0
 
   constructor(size: number) {
@@ -61,11 +61,11 @@ export class QuiescenceHarness {
   }
 
   cut(from: Member, to: Member): void {
-    this.#cuts.add(10 * from.id + to.id)
+    this.#blockedLinks.add(10 * from.id + to.id)
   }
 
   isOpen(from: Member, to: Member): boolean {
-    return to.process === 'running' && !this.#cuts.has(10 * from.id + to.id)
+    return to.process === 'running' && !this.#blockedLinks.has(10 * from.id + to.id)
   }
 
   /** Breaks a connection. The next node heartbeat that gets through reopens it. */
@@ -82,7 +82,7 @@ export class QuiescenceHarness {
   }
 
   heal(): void {
-    this.#cuts.clear()
+    this.#blockedLinks.clear()
     for (const member of this.members) {
       if (member.process === 'killed') member.reboot()
       member.process = 'running'

@@ -51,13 +51,13 @@ test('3.10: a transfer is aborted after an election timeout', () => {
   const raft = leader()
   raft.raft.transferLeadership(replica(2))
   raft.drain()
-  let asked = 0
+  let timeoutNowCount = 0
   for (let n = 0; n < testConfig.electionTicksMin + testConfig.heartbeatTicks; n += 1) {
     raft.tick(1)
     raft.receive({ type: 'heartbeatReply', from: 3, term: term(1), round: 0, lastIndex: index(1) })
-    asked += ofType(raft.drain(), 'timeoutNow').length
+    timeoutNowCount += ofType(raft.drain(), 'timeoutNow').length
   }
-  expect(asked, 'TimeoutNow is resent').toBeGreaterThan(0)
+  expect(timeoutNowCount, 'TimeoutNow is resent').toBeGreaterThan(0)
   expect([raft.raft.role, raft.raft.isTransferring, raft.raft.canPropose()]).toEqual(['leader', false, true])
 })
 
