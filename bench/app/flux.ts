@@ -8,6 +8,7 @@ import type { App } from '../../src/app/index.js'
 import { benchmarks, expectedValues } from '../lib/apps/flux.js'
 import { startHost } from '../lib/host-process.js'
 import { forEachConcurrently } from '../lib/load.js'
+import { findBusiestLeader } from '../lib/leader.js'
 
 const FIRST_KILL_MS = 200
 const VIOLATIONS_SHOWN = 20
@@ -37,7 +38,7 @@ await runCommand(
     const keepKilling = async () => {
       await sleep(FIRST_KILL_MS)
       while (!isFinished) {
-        const leader = await cluster.busiestLeader(db)
+        const leader = await findBusiestLeader(cluster, db)
         if (isFinished) return
         kills++
         process.kill(hosts.shift()!.pid, 'SIGKILL')

@@ -13,6 +13,7 @@ import type { Holdfast } from '../../src/client/index.js'
 import { forEachConcurrently } from '../lib/load.js'
 import { rowValue, rowKey, MiB, ROWS_PER_BATCH, Dataset } from '../lib/dataset.js'
 import { FixedRateLoad } from '../lib/fixed-rate-load.js'
+import { findBusiestLeader } from '../lib/leader.js'
 
 const RANGES = 32
 const TIMEOUT_MS = 120_000
@@ -89,7 +90,7 @@ await runCommand(
 async function fill(db: Holdfast, count: number): Promise<Write[]> {
   const writes: Write[] = []
   await forEachConcurrently(count / ROWS_PER_BATCH, async (batch) => {
-    const rows = Array.from({ length: ROWS_PER_BATCH }, (_, at) => batch * ROWS_PER_BATCH + at)
+    const rows = Array.from({ length: ROWS_PER_BATCH }, (_, index) => batch * ROWS_PER_BATCH + index)
     const { version } = await db.batch(rows.map((row) => ({ put: rowKey(row), value: rowValue(row) })))
     for (const row of rows) writes.push({ row, version, valueSeed: row })
   })
@@ -107,7 +108,7 @@ function keepKilling(cluster: ProcessCluster, db: Holdfast, pauseMs: number): ()
     const sleepUnlessStopped = (ms: number) => sleep(ms, true, { signal: stop.signal }).catch(() => false)
     while (await sleepUnlessStopped(count === 0 ? 1_000 : pauseMs)) {
       count++
-      const node = await cluster.busiestLeader(db)
+      const node = await findBusiestLeader(cluster, db)
       await node.kill('SIGKILL')
       node.start()
       await eventually('the killed node is ready', TIMEOUT_MS, async () => (await node.isReady()) || null)
@@ -135,16 +136,16 @@ async function restoreCluster(
 ): Promise<Holdfast> {
   const addresses = (await freePorts(9)).map((port) => `127.0.0.1:${port}`)
   const peers = addresses.slice(0, 3)
-  const nodes = peers.map((peerListen, at) => {
-    const directory = join(folder, `node-${at + 1}`)
-    const nodeAddresses = { peerListen, listen: addresses[3 + at]!, http: addresses[6 + at]! }
+  const nodes = peers.map((peerListen, index) => {
+    const directory = join(folder, `node-${index + 1}`)
+    const nodeAddresses = { peerListen, listen: addresses[3 + index]!, http: addresses[6 + index]! }
     return new NodeProcess({ addresses: nodeAddresses, directory, logFile: `${directory}.log`, join: peers })
   })
   const cluster = new ProcessCluster(nodes)
   scope.defer('new processes', () => cluster.stop())
   const commonArgs = ['backup', 'restore', location, '--peers', peers.join(), '--name', 'bench']
-  for (const [at, { directory }] of nodes.entries())
-    await timed(`restore of node ${at + 1}`, () => runCli([...commonArgs, '--data-dir', directory, '--node', String(at + 1)]))
+  for (const [index, { directory }] of nodes.entries())
+    await timed(`restore of node ${index + 1}`, () => runCli([...commonArgs, '--data-dir', directory, '--node', String(index + 1)]))
   for (const node of nodes) node.start()
   for (const node of nodes)
     await eventually('the restored node is ready', TIMEOUT_MS, async () => (await node.isReady()) || null)

@@ -6,6 +6,7 @@ import { runCommand } from '../../jepsen-like-tests/runner/command.js'
 import { eventually, type NodeProcess, ProcessCluster } from '../../jepsen-like-tests/cluster/processes.js'
 import { ConditionFailedError, type Holdfast } from '../../src/client/index.js'
 import { type AnnotationRecord, loadAnnotations } from '../lib/annotations.js'
+import { findBusiestLeader } from '../lib/leader.js'
 
 const RANGES = 8
 const CONCURRENCY = 256
@@ -28,19 +29,20 @@ await runCommand(
 async function runDemo(run: number): Promise<string[]> {
   const { annotations, records } = await loadAnnotations()
   const cluster = await ProcessCluster.start({ splitAt: splitKeys(records) })
-  const db = await cluster.connect()
+  const db = await cluster.connect({ timeout: 60_000 })
   try {
     const progress = { records, rows: 0, longestPauseMs: 0, lastAckMs: performance.now(), done: false }
     const startMs = performance.now()
-    const counting = incrementCounter(db, progress)
-    const appending = appendToList(db, progress)
-    const injecting = injectFaults(cluster, db, progress)
-    await importAll(db, progress)
-    const seconds = (performance.now() - startMs) / 1_000
-    progress.done = true
-    const faults = await injecting
-    const increments = await counting
-    const appends = await appending
+    const importing = importAll(db, progress).then(() => {
+      progress.done = true
+      return (performance.now() - startMs) / 1_000
+    })
+    const [seconds, increments, appends, faults] = await Promise.all([
+      importing,
+      incrementCounter(db, progress),
+      appendToList(db, progress),
+      injectFaults(cluster, db, progress),
+    ])
     const differences = [...(await verifyRows(db, records)), ...(await verifyCounterAndList(db, increments, appends))]
     const rate = Math.round(progress.rows / seconds)
     console.log(
@@ -132,7 +134,7 @@ async function injectFaults(cluster: ProcessCluster, db: Holdfast, progress: Pro
   const killed: NodeProcess[] = []
   for (const fraction of [0.15, 0.45]) {
     await waitForProgress(fraction)
-    const node = await cluster.busiestLeader(db)
+    const node = await findBusiestLeader(cluster, db)
     await node.kill('SIGKILL')
     killed.push(node)
     await waitForProgress(fraction + 0.1)

@@ -136,7 +136,7 @@ async function measurePause(fault: Fault, { cluster, db, load }: Harness): Promi
   await load.waitForProgress()
   load.reset()
   await faults[fault]({ leader, others: cluster.nodes.filter((node) => node !== leader), load })
-  await eventually('all nodes up', 20_000, async () => {
+  await eventually('all nodes up', 60_000, async () => {
     const { nodes } = await db.cluster.status()
     return nodes.every((node) => node.up) ? true : null
   })

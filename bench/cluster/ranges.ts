@@ -9,6 +9,7 @@ import { KEY_COUNT, keyAt, measureLoad, VALUE } from '../lib/load.js'
 import { anonymousBytes, cpuSeconds } from '../lib/process-stats.js'
 import { NodeMetrics } from '../lib/node-metrics.js'
 import { median, printTable } from '../lib/report.js'
+import { findBusiestLeader } from '../lib/leader.js'
 
 const CONCURRENCY = 8
 const SETTLE_SECONDS = 25
@@ -159,7 +160,7 @@ async function measureFailover(cluster: ProcessCluster, db: Holdfast) {
   const fetchTerms = async () =>
     (await db.cluster.status()).ranges.map(({ states }) => Math.max(...states.map(({ term }) => term)))
   const terms = await fetchTerms()
-  const victim = await cluster.busiestLeader(db)
+  const victim = await findBusiestLeader(cluster, db)
   const countLeaderless = async () => {
     const scrapes = cluster.nodes.filter((node) => node !== victim).map(({ httpAddress }) => NodeMetrics.scrape(httpAddress))
     const leaderCount = (await Promise.all(scrapes)).reduce((sum, metrics) => sum + metrics.value('holdfast_leaders'), 0)

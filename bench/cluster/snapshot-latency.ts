@@ -82,7 +82,7 @@ async function measureSnapshots(load: FixedRateLoad, fetchCounters: () => Promis
   const snapshots = await load.measureDuring(async () => {
     while ((await fetchCounters()).done < totalSnapshots) await sleep(POLL_INTERVAL_MS)
   })
-  return { snapshots, beganMs: firstChunkMs, durationMs: performance.now() - firstChunkMs }
+  return { snapshots, firstChunkMs, durationMs: performance.now() - firstChunkMs }
 }
 
 /**
@@ -108,7 +108,7 @@ async function measureWipe(
   console.log(`without the node: ${await load.measureDuring(() => sleep(DOWNTIME_MS))}`)
   node.start()
   const startedMs = performance.now()
-  const { snapshots, beganMs: firstChunkMs, durationMs } = await measureSnapshots(load, fetchCounters, RANGES + 1)
+  const { snapshots, firstChunkMs, durationMs } = await measureSnapshots(load, fetchCounters, RANGES + 1)
   await waitUntilHealthy(cluster, db, TIMEOUT_MS)
 
   await node.kill('SIGTERM')

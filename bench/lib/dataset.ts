@@ -31,12 +31,12 @@ export class Dataset {
   }
 
   splitKeys(ranges: number): string[] {
-    return Array.from({ length: ranges - 1 }, (_, at) => this.keyAt((at + 1) / ranges))
+    return Array.from({ length: ranges - 1 }, (_, index) => this.keyAt((index + 1) / ranges))
   }
 
   fill(db: Holdfast): Promise<void> {
     return forEachConcurrently(this.count / ROWS_PER_BATCH, (batch) => {
-      const rows = Array.from({ length: ROWS_PER_BATCH }, (_, at) => batch * ROWS_PER_BATCH + at)
+      const rows = Array.from({ length: ROWS_PER_BATCH }, (_, index) => batch * ROWS_PER_BATCH + index)
       return db.batch(
         rows.map((row) => ({ put: rowKey(row), value: rowValue(row) })),
         )

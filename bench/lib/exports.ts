@@ -57,7 +57,7 @@ function createHashingStream() {
   const through = new Transform({
     transform(chunk: Buffer, _encoding, done) {
       hash.update(chunk)
-      for (let at = chunk.indexOf(10); at !== -1; at = chunk.indexOf(10, at + 1)) rows++
+      for (let index = chunk.indexOf(10); index !== -1; index = chunk.indexOf(10, index + 1)) rows++
       done(null, chunk)
     },
   })

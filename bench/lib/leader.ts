@@ -13,3 +13,8 @@ export function findDataLeader(cluster: ProcessCluster, db: Holdfast): Promise<N
     return cluster.nodes.find(({ clientAddress }) => clientAddress === address) ?? null
   })
 }
+
+/** Returns the node that leads the most ranges. It retries, because a status request can time out under heavy load. */
+export function findBusiestLeader(cluster: ProcessCluster, db: Holdfast): Promise<NodeProcess> {
+  return eventually('the cluster reports its status', 60_000, () => cluster.busiestLeader(db))
+}

@@ -53,10 +53,10 @@ const COLD_START_PUTS = 1_100
 /** Measures sequential puts on a system that has just started, before its code is optimized. */
 export async function measureColdStart(client: KeyValueClient): Promise<Measurement> {
   const latenciesMs: number[] = []
-  for (let at = 0; at < COLD_START_PUTS; at++) {
+  for (let index = 0; index < COLD_START_PUTS; index++) {
     const startMs = performance.now()
-    await client.put(keyAt(at * KEY_STRIDE), VALUE)
-    if (at >= COLD_START_SKIPPED_PUTS) latenciesMs.push(performance.now() - startMs)
+    await client.put(keyAt(index * KEY_STRIDE), VALUE)
+    if (index >= COLD_START_SKIPPED_PUTS) latenciesMs.push(performance.now() - startMs)
   }
   const seconds = latenciesMs.reduce((sum, time) => sum + time, 0) / 1_000
   latenciesMs.sort((a, b) => a - b)

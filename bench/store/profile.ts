@@ -9,6 +9,7 @@ import { eventually, ProcessCluster } from '../../jepsen-like-tests/cluster/proc
 import { fill, KEY_STRIDE, keyAt, VALUE } from '../lib/load.js'
 import { ProfileSession } from '../lib/profiled-node.js'
 import { printTable } from '../lib/report.js'
+import { findBusiestLeader } from '../lib/leader.js'
 
 /** The method that runs one iteration of the main loop, in src/store/replicas/store.ts. */
 const MAIN_LOOP = '#runIteration'
@@ -65,7 +66,7 @@ await runCommand(
       const puts = await runPuts(put, { concurrency, seconds })
       const client = await new Promise<Profiler.Profile>((resolve) => session.stop(resolve))
       toggleNodeProfilers()
-      const leader = await cluster.busiestLeader(db)
+      const leader = await findBusiestLeader(cluster, db)
       const readProfile = async (pid: number): Promise<TimeByStep> => {
         const file = join(directory, `${pid}.json`)
         const profile: Profiler.Profile = await eventually('a profile', 20_000, () =>
@@ -137,7 +138,7 @@ function print(columns: readonly TimeByStep[], puts: number, json: boolean): voi
     followerUs: Math.round(followerMean(step) / puts),
   }))
   rows.sort((a, b) => b.leaderUs - a.leaderUs)
-  if (json) return console.log(JSON.stringify({ calls: puts, rows }, null, 2))
+  if (json) return console.log(JSON.stringify({ puts, rows }, null, 2))
   printTable(
     ['step', 'client µs', 'leader µs', 'follower µs'],
     rows.map(({ step, clientUs, leaderUs, followerUs }) => [step, clientUs, leaderUs, followerUs]),

@@ -99,7 +99,7 @@ function replicate(stream: PeerStream): void {
   const unapplied = new Map<number, Buffer>()
   let applied = 0
   stream.on('data', ({ first, records, committed }: Append) => {
-    for (const [at, record] of records.entries()) unapplied.set(first + at, record)
+    for (const [index, record] of records.entries()) unapplied.set(first + index, record)
     if (records.length > 0) appendAndSync({ records, onDurable: () => stream.write({ lastIndex: first + records.length - 1 }) })
     const ready: Buffer[] = []
     for (
@@ -121,10 +121,10 @@ function startLeader(): (stream: ClientStream) => void {
   let queue: { request: Request; from: ClientStream }[] = []
   const uncommitted: { lastIndex: number; records: Buffer[]; requests: { request: Request; from: ClientStream }[] }[] = []
   const matchIndexes = [0, 0, 0]
-  const followers = followerPorts.map((port, at) => {
+  const followers = followerPorts.map((port, index) => {
     const service = new Service(`127.0.0.1:${port}`, credentials.createInsecure())
     const stream = service.Replicate!() as unknown as ClientDuplexStream<Append, { lastIndex: number }>
-    stream.on('data', (ack: { lastIndex: number }) => onSynced(at + 1, ack.lastIndex))
+    stream.on('data', (ack: { lastIndex: number }) => onSynced(index + 1, ack.lastIndex))
     stream.on('error', () => {})
     return stream
   })
