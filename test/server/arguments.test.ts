@@ -140,7 +140,7 @@ const methods: Record<string, () => CallCase> = {
   getMany: () => clientCase('getMany', [['a', ['b', 1]], read]),
   increment: () => clientCase('increment', ['n', 2, { ...callOptions, codec: 'json' }]),
   delete: () => clientCase('delete', ['a', { ...callOptions, ifVersion: 0 }]),
-  watch: () => clientCase('watch', [{ ...callOptions, prefix: 'a', from: 'no token', batch: { maxSize: 1 }, coalesce: true }]),
+  watch: () => clientCase('watch', [{ ...callOptions, prefix: 'a', cursor: 'invalid', batch: { maxSize: 1 }, coalesce: true }]),
   scan: () =>
     clientCase('scan', [{ ...read, start: 'a', end: 'b', limit: 3, reverse: false, keysOnly: true, keyType: 'raw' }]),
   batch: () =>
@@ -158,6 +158,7 @@ const methods: Record<string, () => CallCase> = {
   recommission: () => clientCase('recommission', [2, callOptions]),
   planRecovery: () => clientCase('planRecovery', [callOptions]),
   recover: () => clientCase('recover', [{ lost: [2, 3] }, callOptions]),
+  finalizeUpgrade: () => clientCase('finalizeUpgrade', [callOptions]),
   recoveries: () => clientCase('recoveries', [callOptions]),
   ranges: () => clientCase('ranges', [callOptions]),
   status: () => clientCase('status', [callOptions]),
@@ -235,8 +236,8 @@ describe('argument validation for untyped callers', () => {
     expect(await messageOf(client.initCluster, { endpoints: [UNREACHABLE] })).toBe(
       `address is {"endpoints":["${UNREACHABLE}"]}; expected host:port or an array of these`,
     )
-    expect(await messageOf(server.startNode, { dataDir: INVALID_PATH })).toMatch(
-      /^there is no option "dataDir"; expected dataDir/,
+    expect(await messageOf(server.startNode, { directory: INVALID_PATH })).toMatch(
+      /^there is no option "directory"; expected dataDir/,
     )
     expect(() => checkLocality(['zone=a', 'zone=b'])).toThrow('expected each name once')
     expect(await messageOf(testing.simulate, { seed: 1, faults: [{ kind: 'flood' }] })).toMatch(

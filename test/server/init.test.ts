@@ -275,3 +275,13 @@ describe('a bootstrap config that only one node has persisted', () => {
     await waitUntilServing(db, { nodes: 3, ranges: 2 })
   })
 })
+
+test('stopping during a bootstrap waits for the pending write, and allows no further ones', async () => {
+  let writes = 0
+  const membership = membershipOf({ save: () => new Promise(setImmediate).then(() => void writes++) })
+  const prepare = (round: number) => membership.prepare({ ballot: { round, token: 'proposer' }, from: 'there:2' })
+  void prepare(1)
+  await membership.stop()
+  expect(writes).toBe(1)
+  await expect(prepare(2)).rejects.toMatchObject({ code: 'UNAVAILABLE' })
+})

@@ -112,11 +112,11 @@ export class Membership {
     }, POLL_INTERVAL_MS)
   }
 
-  /** Prevents the node from joining any cluster from now on, and waits for a store that is being opened. */
+  /** Prevents the node from joining any cluster from now on, and waits for pending writes and an opening store. */
   async stop(): Promise<void> {
     this.#stopped = true
     for (const cancel of this.#timers) cancel()
-    await this.#opened?.catch(() => {})
+    await Promise.allSettled([this.#opened, this.#saveQueue])
   }
 
   /** Whether an initial member has been decommissioned. */
@@ -230,6 +230,8 @@ export class Membership {
   async #updateAcceptor(next: (acceptor: AcceptorState) => AcceptorState): Promise<AcceptorState> {
     const { cluster, acceptor } = this.#identity
     if (cluster !== null) throw new HoldfastError('WRONG_CLUSTER', `this node belongs to cluster ${cluster}`)
+    // A ballot may outlive the node, which then no longer holds the lock on its data directory.
+    if (this.#stopped) throw new HoldfastError('UNAVAILABLE', 'this node is stopping')
     const after = next(acceptor)
     if (after === acceptor) await this.#saveQueue
     else {
@@ -441,6 +443,7 @@ export class Membership {
   }
 
   #setTimer(action: () => void, delayMs: number): void {
+    if (this.#stopped) return
     const cancel = realClock.setTimer(delayMs, () => {
       this.#timers.delete(cancel)
       action()
