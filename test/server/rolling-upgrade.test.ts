@@ -48,7 +48,7 @@ async function createNewerBuild(folder: string): Promise<typeof startNode> {
   return start
 }
 
-test('during a rolling upgrade, replicas stay identical; the new range version activates once all nodes are upgraded, and then the old build is rejected', async () => {
+test('during a rolling upgrade, replicas stay identical; the new range version activates once it is finalized, and then the old build is rejected', async () => {
   const current = (await fixture.node()).program
   fixture.nodes.pop()
   const nodes = await fixture.cluster(3)
