@@ -140,7 +140,7 @@ const methods: Record<string, () => CallCase> = {
   getMany: () => clientCase('getMany', [['a', ['b', 1]], read]),
   increment: () => clientCase('increment', ['n', 2, { ...callOptions, codec: 'json' }]),
   delete: () => clientCase('delete', ['a', { ...callOptions, ifVersion: 0 }]),
-  watch: () => clientCase('watch', [{ ...callOptions, prefix: 'a', cursor: 'invalid', batch: { maxSize: 1 }, coalesce: true }]),
+  watch: () => clientCase('watch', [{ ...callOptions, prefix: 'a', from: 'not a cursor', batch: { maxSize: 1 }, coalesce: true }]),
   scan: () =>
     clientCase('scan', [{ ...read, start: 'a', end: 'b', limit: 3, reverse: false, keysOnly: true, keyType: 'raw' }]),
   batch: () =>
