@@ -36,16 +36,16 @@ export class RouteCache {
   }
 
   /**
-   * Adds routes reported by the node `from` (null: unknown), where nothing or something older is known; newer routes
-   * keep their parts of the span. Even an old route is useful, since its nodes will report the new one. (If it were
-   * ignored, a client that knows one half of a split would have no route for the other half as long as the node that it
-   * asks lags behind.)
+   * Caches the routes that node `from` reported (null if the source is unknown). A route fills gaps and replaces older
+   * routes, but never newer ones. Even an outdated route is useful, because its nodes will report the current one.
+   * Without it, a client that knows one side of a split would have no route for the other side until the reporting node
+   * catches up.
    */
   learn(routes: readonly Route[], from: NodeId | null): void {
     for (const { descriptor, leader } of routes) {
       const { span } = descriptor
       for (const known of this.#routes.overlapping(span)) {
-        if (isSame(known.descriptor, descriptor)) maybeTakeLeader(known, leader, from)
+        if (isSame(known.descriptor, descriptor)) updateLeader(known, leader, from)
         else if (!isNewer(known.descriptor, descriptor)) this.#routes.remove(known)
       }
       for (const gap of this.#routes.gaps(span)) this.#routes.insert({ descriptor, span: gap, leader })
@@ -78,10 +78,10 @@ function isSame(a: Descriptor, b: Descriptor): boolean {
 }
 
 /**
- * If a replica reports no leader, it does not lead itself, so it is removed as leader. It never overrules what is known
- * of another node.
+ * Applies a leader hint from node `from`. A report of "no leader" proves only that `from` is not the leader, so it
+ * clears the cached leader only if that is `from`.
  */
-function maybeTakeLeader(known: CachedRoute, leader: NodeId | null, from: NodeId | null): void {
+function updateLeader(known: CachedRoute, leader: NodeId | null, from: NodeId | null): void {
   if (leader !== null) known.leader = leader
   else if (known.leader === from) known.leader = null
 }

@@ -16,8 +16,8 @@ const FRAME = proto.ClientFrameTags
 const REQUEST = proto.RequestTags
 
 /**
- * Limits the requests per frame, because even a malformed one costs a reply. The SDK stays below it: only requests for
- * changes can be this numerous, and each of those takes more than 32 bytes.
+ * Limits the requests per frame, because even a malformed one costs a reply. The SDK never reaches the limit: only its
+ * watch polls can be this numerous, and each of those takes more than 32 bytes.
  */
 const REQUESTS_MAX = limits.frameBytesMax / 32
 
@@ -45,8 +45,8 @@ export function encodeCancelled(ids: readonly number[]): Buffer {
 
 function writeRequest(writer: Writer, request: Request): void {
   const operation = operationOf(request)
-  const expected = operation.bytesOf(request)
-  writer.open(FRAME.requests, expected + 90)
+  const payloadBytes = operation.bytesOf(request)
+  writer.open(FRAME.requests, payloadBytes + 90)
   writer.uint(REQUEST.id, request.id)
   writer.uint(REQUEST.timeoutMs, Math.max(0, Math.ceil(request.timeoutMs)))
   if ('range' in request) {
@@ -54,7 +54,7 @@ function writeRequest(writer: Writer, request: Request): void {
     writer.uint(REQUEST.generation, request.generation)
     writer.fixed(REQUEST.seen, request.seen)
   }
-  writer.open(operation.tags.request, expected + 60)
+  writer.open(operation.tags.request, payloadBytes + 60)
   operation.writeRequest(writer, request)
   writer.close()
   writer.close()

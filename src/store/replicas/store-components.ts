@@ -117,7 +117,7 @@ export class StoreComponents {
       wake,
       buggify,
       limits,
-      pinned: (replica) => this.maintenance.sender.oldestIndex(replica),
+      pinned: (replica) => this.maintenance.sender.pinnedLogIndex(replica),
     })
     const { stateSync } = this
     const self = () => options.self

@@ -43,7 +43,7 @@ function node(lowest = 0, isSkipped = false) {
     createSplitVoter: (_, replica) => voters.push(replica),
     skippedSplits: {
       mayHaveCreated: () => isSkipped,
-      haveCreated: ({ span }) => isSkipped && span === descriptor.span,
+      wasCreatedBySkippedSplit: ({ span }) => isSkipped && span === descriptor.span,
     },
     discard: (replica) => discarded.push(replica),
     send: (_, message) => sent.push(message),

@@ -51,7 +51,7 @@ it("a child's voter is created if the removed parent replica was a member and th
     const vacated = vacatedByRemoval({ id: id as ReplicaId, descriptor, vacated: null })
     const wal = { recovered: new Map(), vacated: new Map(vacated === null ? [] : [[DATA, vacated]]) }
     const skipped = new SkippedSplits({ replicas: new Map(), wal, minReplicaId: () => lowest as ReplicaId })
-    return skipped.mayHaveCreated(CHILD) && skipped.haveCreated(child, TWO)
+    return skipped.mayHaveCreated(CHILD) && skipped.wasCreatedBySkippedSplit(child, TWO)
   }
   expect([{}, { id: 4 }, { generation: 4 }, { lowest: 3 }].map(creates)).toEqual([true, false, false, false])
 })
@@ -74,15 +74,15 @@ describe('a range was created by a split that this node skipped', () => {
 
   it('if it is within a span vacated by a snapshot, with a higher generation', () => {
     const skipped = skippedBy({})
-    expect([skipped.mayHaveCreated(CHILD), skipped.haveCreated(child)]).toEqual([true, true])
-    expect(skipped.haveCreated({ ...child, generation: 3 as Generation })).toBe(false)
-    expect(skippedBy({ vacated: { ...vacated, span: { start: k('a'), end: k('m') } } }).haveCreated(child)).toBe(false)
+    expect([skipped.mayHaveCreated(CHILD), skipped.wasCreatedBySkippedSplit(child)]).toEqual([true, true])
+    expect(skipped.wasCreatedBySkippedSplit({ ...child, generation: 3 as Generation })).toBe(false)
+    expect(skippedBy({ vacated: { ...vacated, span: { start: k('a'), end: k('m') } } }).wasCreatedBySkippedSplit(child)).toBe(false)
   })
 
   it('but not while the parent has the keys, or without such a snapshot', () => {
-    expect(skippedBy({ end: 'n' }).haveCreated(child)).toBe(false)
+    expect(skippedBy({ end: 'n' }).wasCreatedBySkippedSplit(child)).toBe(false)
     const none = skippedBy({ vacated: null })
-    expect([none.mayHaveCreated(CHILD), none.haveCreated(child)]).toEqual([false, false])
+    expect([none.mayHaveCreated(CHILD), none.wasCreatedBySkippedSplit(child)]).toEqual([false, false])
   })
 
   it.each([
@@ -92,7 +92,7 @@ describe('a range was created by a split that this node skipped', () => {
   ])('but not if a replica of it %s', (_, options: { range?: RangeId; knows?: RangeId; lowest?: number }) => {
     const { range = CHILD } = options
     const skipped = skippedBy(options)
-    expect([skipped.mayHaveCreated(range), skipped.haveCreated({ ...child, range })]).toEqual([false, false])
+    expect([skipped.mayHaveCreated(range), skipped.wasCreatedBySkippedSplit({ ...child, range })]).toEqual([false, false])
   })
 })
 

@@ -19,6 +19,7 @@ const isText: Validator = (value) => typeof value === 'string' && value.length <
 const isBytes = (value: unknown) => value instanceof Uint8Array
 const isValue = (value: unknown): value is Uint8Array =>
   isBytes(value) && value.length <= appLimits.rowBytesMax && isSafeMsgpack(value, 'value')
+/** Whether the value is an encoded msgpack array: its first byte is 0x90 to 0x9f, 0xdc or 0xdd. */
 const isArguments: Validator = (value) => isValue(value) && (value[0]! >> 4 === 0x9 || value[0]! >> 1 === 0x6e)
 
 /** Builds a check for a union of objects that is discriminated by the field `op`. */

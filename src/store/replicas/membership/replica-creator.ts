@@ -15,7 +15,7 @@ export interface ReplicaCreatorDeps {
   create(range: RangeId, replica: ReplicaId): void
   /** Creates the voter of a range that a skipped split has created. It may vote immediately. */
   createSplitVoter(of: Descriptor, replica: ReplicaId): void
-  readonly skippedSplits: Pick<SkippedSplits, 'mayHaveCreated' | 'haveCreated'>
+  readonly skippedSplits: Pick<SkippedSplits, 'mayHaveCreated' | 'wasCreatedBySkippedSplit'>
   /** Removes a replica that has no state and has given no votes, or that was removed from its range. */
   discard(replica: Replica): void
   send(to: NodeId, message: PeerMessage): void
@@ -69,7 +69,7 @@ export class ReplicaCreator {
     const isTombstoned = replica < this.#deps.minReplicaId(range)
     if (this.#created.get(range) === replica && !isTombstoned) return
     if (replicas.has(range) || this.#overlapsLocalReplica(descriptor)) return
-    if (this.#deps.skippedSplits.haveCreated(descriptor, replica)) {
+    if (this.#deps.skippedSplits.wasCreatedBySkippedSplit(descriptor, replica)) {
       this.#created.set(range, replica)
       return this.#deps.createSplitVoter(descriptor, replica)
     }

@@ -10,8 +10,9 @@ interface LocalReplica {
 }
 
 /**
- * The span and generation that a replica had before a snapshot, if that may have skipped splits of its range; else
- * null.
+ * A snapshot that raises a replica's generation may have skipped splits, so the replica has *vacated* keys that now
+ * belong to other ranges. Returns its span and generation from before such a snapshot. Returns null if the generation
+ * is unchanged, or the replica was not a member of the range.
  */
 export function vacatedBy(
   id: ReplicaId,
@@ -79,7 +80,7 @@ export class SkippedSplits {
    * Whether a skipped split has created the descriptor's range. False if a replica of that range was ever here, under
    * any id.
    */
-  haveCreated({ range, span, generation, replicas }: Descriptor, id?: ReplicaId): boolean {
+  wasCreatedBySkippedSplit({ range, span, generation, replicas }: Descriptor, id?: ReplicaId): boolean {
     if (this.#hadReplica(range)) return false
     for (const { vacated, descriptor } of this.#replicas.values()) {
       if (vacated === null || generation <= vacated.generation) continue

@@ -86,7 +86,7 @@ export class SnapshotReader {
    * Whether the cursor is in the catch-up phase of an incremental snapshot, which sends the changes since the
    * receiver's earlier state.
    */
-  isInChanges({ slice }: SnapshotCursor): boolean {
+  isInCatchUpPhase({ slice }: SnapshotCursor): boolean {
     return this.#isIncremental && this.#slices[slice]?.kind === 'changeLog'
   }
 

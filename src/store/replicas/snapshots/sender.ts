@@ -91,7 +91,7 @@ interface OutgoingSnapshot {
 }
 
 /** A replica that has installed a snapshot and is fetching the log after it. */
-interface CatchingUp {
+interface CatchingUpReplica {
   readonly replica: Replica
   readonly to: ReplicaId
   /** The last index of the log when the snapshot was done. A replica that has it has almost caught up. */
@@ -116,7 +116,7 @@ export class SnapshotSender {
   /** Snapshots from which a chunk is being read. They may have ended already. */
   readonly #reading = new Set<OutgoingSnapshot>()
   readonly #bucket: TokenBucket
-  #catchingUp: CatchingUp[] = []
+  #catchingUp: CatchingUpReplica[] = []
   /**
    * Seeded from the incarnation, so that chunks are not mistaken for those of an offer made before a restart, at
    * another index.
@@ -137,6 +137,7 @@ export class SnapshotSender {
     return this.#outgoing.size
   }
 
+  /** Whether any snapshot is being sent, or any receiver is still catching up after one. */
   get isWaiting(): boolean {
     return this.#outgoing.size + this.#catchingUp.length > 0
   }
@@ -370,7 +371,7 @@ export class SnapshotSender {
    */
   #shouldThrottle({ offer, reader, next, receiverHasClientLoad, isStalled }: OutgoingSnapshot): boolean {
     const { throttle } = this.#deps
-    if (reader?.isInChanges(next ?? reader.start) || isStalled) return false
+    if (reader?.isInCatchUpPhase(next ?? reader.start) || isStalled) return false
     return offer.urgency < URGENCY.outage && (throttle.hasClientLoad || receiverHasClientLoad)
   }
 
@@ -440,7 +441,7 @@ export class SnapshotSender {
    * The lowest index above which current or recent snapshot receivers need the replica's Raft log, or null if there are
    * none.
    */
-  oldestIndex(replica: Replica): LogIndex | null {
+  pinnedLogIndex(replica: Replica): LogIndex | null {
     let oldest: LogIndex | null = null
     const all = [
       ...this.#catchingUp,
@@ -472,7 +473,7 @@ function isInstalled({ replica, to, offer }: OutgoingSnapshot): boolean {
   return matchOf(replica, to) >= offer.index
 }
 
-function isCatchingUp(each: CatchingUp, nowMs: number): boolean {
+function isCatchingUp(each: CatchingUpReplica, nowMs: number): boolean {
   const match = matchOf(each.replica, each.to)
   if (match > each.index) {
     if (each.index < each.last) each.untilMs = nowMs + CATCH_UP_MS
