@@ -10,11 +10,7 @@ import { writeJson, writeResult } from '../output/terminal.js'
 
 export function nodeCommand(context: Context): Command {
   return commandGroup('node', { summary: 'list, drain, decommission and repair nodes' }, [
-    listCommand(context),
-    drainCommand(context),
-    decommissionCommand(context),
-    rejoinCommand(context),
-    forkCommand(context),
+    listCommand(context), drainCommand(context), decommissionCommand(context), finalizeUpgradeCommand(context), rejoinCommand(context), forkCommand(context),
   ])
 }
 
@@ -51,6 +47,21 @@ Under client load, moves are throttled; see "holdfast placement --help".`,
   return withEvacuation(context, DECOMMISSION, command)
 }
 
+function finalizeUpgradeCommand(context: Context): Command {
+  return clusterCommand('finalize-upgrade', {
+    summary: 'complete a rolling upgrade, after which nodes cannot be downgraded',
+    details: `
+Upgraded nodes keep using the previous release's replicated data format until you run this command.
+It fails while a node runs an older release, and does nothing if the format has not changed.`,
+    examples: ['holdfast node finalize-upgrade'],
+  }).action((options: ClusterOptions) =>
+    withCluster(context, options, async (db) => {
+      await db.cluster.finalizeUpgrade()
+      await writeResult(context.terminal, options, { finalized: true }, 'the upgrade is finalized')
+    }),
+  )
+}
+
 interface RejoinFlags {
   readonly dataDir: string
   readonly node?: number
@@ -83,15 +94,8 @@ lost, do not run this on a surviving node: see "holdfast recovery --help".`,
     .addOption(new Option('--certs <folder>', "the node's certificate folder").env('HOLDFAST_CERTS'))
     .action(async (flags: RejoinFlags) => {
       const { rejoinNode } = await import('../../src/server/index.js')
-      const {
-        node,
-        cluster,
-        aside: backupDirectory,
-      } = await rejoinNode({ dataDirectory: flags.dataDir, certs: flags.certs, ...identitySource(flags) })
-      const oldData =
-        backupDirectory === null
-          ? 'it had no data'
-          : `its old data was moved to ${backupDirectory} in the data directory`
+      const { node, cluster, backupDirectory } = await rejoinNode({ dataDir: flags.dataDir, certs: flags.certs, ...identitySource(flags) })
+      const oldData = backupDirectory === null ? 'it had no data' : `its old data was moved to ${backupDirectory} in the data directory`
       const text = `node ${node} of cluster ${cluster} can be started again; ${oldData}`
       await writeResult(terminal, flags, { node, cluster, backupDirectory }, text)
     })
@@ -121,7 +125,7 @@ peer addresses in --join. They do not need "holdfast init".`,
     .requiredOption('--name <name>', 'the name of the new cluster, the same for all of its nodes')
     .action(async (flags: { dataDir: string; name: string; json?: true }) => {
       const { forkNode } = await import('../../src/server/index.js')
-      const fork = await forkNode({ dataDirectory: flags.dataDir, name: flags.name })
+      const fork = await forkNode({ dataDir: flags.dataDir, name: flags.name })
       await writeResult(
         terminal,
         flags,

@@ -1,5 +1,6 @@
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
@@ -48,7 +49,7 @@ async function startService(name: string) {
     const response = await fetch(`${url}/${path}`, { method, ...options })
     return { status: response.status, body: await response.text(), cookie: response.headers.get('set-cookie') ?? '' }
   }
-  return { ask: request, end }
+  return { request, end }
 }
 
 describe('the examples', () => {
@@ -73,7 +74,7 @@ describe('the examples', () => {
   })
 
   it('counter', async () => {
-    const { ask: request, end } = await startService('counter')
+    const { request, end } = await startService('counter')
     const counted = await Promise.all(Array.from({ length: 20 }, () => request('POST', 'home')))
     expect(counted.map(({ body }) => Number(body)).sort((a, b) => a - b)).toEqual(counted.map((_, at) => at + 1))
     expect(await request('GET', 'home')).toMatchObject({ status: 200, body: '20' })
@@ -82,7 +83,7 @@ describe('the examples', () => {
   })
 
   it('entities/host', async () => {
-    const { ask: request, end } = await startService('entities/host')
+    const { request, end } = await startService('entities/host')
     expect(await request('POST', 'counter/page/add', { body: '[3]' })).toMatchObject({
       status: 200,
       body: expect.stringMatching(/^3\s*$/),
@@ -91,7 +92,7 @@ describe('the examples', () => {
   })
 
   it('cart', async () => {
-    const { ask: request, end } = await startService('cart')
+    const { request, end } = await startService('cart')
     await Promise.all(['apple/2', 'apple/3', 'pear'].map((what) => request('POST', `ann/${what}`)))
     expect(JSON.parse((await request('GET', 'ann')).body)).toEqual({ apple: 5, pear: 1 })
     expect(JSON.parse((await request('POST', 'ann/order')).body)).toEqual({ apple: 5, pear: 1 })
@@ -102,7 +103,7 @@ describe('the examples', () => {
   })
 
   it('sessions', async () => {
-    const { ask: request, end } = await startService('sessions')
+    const { request, end } = await startService('sessions')
     expect(await request('GET', '')).toMatchObject({ status: 401 })
     const { cookie } = await request('POST', 'login', { body: 'ann' })
     const known = { headers: { cookie } }
@@ -110,5 +111,34 @@ describe('the examples', () => {
     expect(await request('POST', 'logout', known)).toMatchObject({ status: 200, body: 'goodbye ann' })
     expect(await request('GET', '', known)).toMatchObject({ status: 401 })
     expect(await end()).toBe(0)
+  })
+})
+
+describe('the tutorial', () => {
+  /** Runs `holdfast …` or `tsx FILE …` from the compiled code, and returns what it prints. */
+  async function npx(command: string): Promise<string> {
+    const [tool, ...args] = command.replaceAll("'", '').split(' ')
+    const program = tool === 'tsx' ? `examples/tutorial/${args.shift()!.replace('.ts', '.js')}` : 'holdfast/main.js'
+    const path = fileURLToPath(new URL(`../../${program}`, import.meta.url))
+    const env = { ...process.env, HOLDFAST_ENDPOINTS: cluster.endpoints.join() }
+    return (await promisify(execFile)(process.execPath, [path, ...args], { env })).stdout
+  }
+
+  it('shows the real output of each command that follows a $ prompt', async () => {
+    const page = readFileSync(new URL('../../../docs/tutorial.md', import.meta.url), 'utf8')
+    const steps = [...page.matchAll(/^\$ npx (.*)\n((?:[^$`].*\n)*)/gm)]
+    expect(steps).toHaveLength(5)
+    for (const [, command, output] of steps) {
+      if (command === 'tsx host.ts') {
+        expect(await start('tutorial/host').lines.next()).toMatchObject({ value: output!.trim() })
+        continue
+      }
+      if (command!.startsWith('holdfast workflow signal')) {
+        // The order starts asynchronously, so wait until it has reached the state that the page shows.
+        const [table] = /^STEP[^`]*/m.exec(page)!
+        await expect.poll(() => npx('holdfast workflow describe order/lamp-1'), { timeout: 120_000 }).toContain(table)
+      }
+      expect(await npx(command!), command).toBe(output)
+    }
   })
 })

@@ -1,8 +1,8 @@
 import type { Key, Version } from '../base/ids.js'
 import { checkCount, checkSpan, invalid } from './checks.js'
-import { type Codec } from './codecs.js'
-import type { Operation } from './operation.js'
+import type { Codec } from './codecs.js'
 import * as proto from './generated/holdfast.js'
+import type { Operation } from './operation.js'
 
 /** Requests the changes of a span with versions above `after`, from any replica of one range. */
 export interface ChangesBody {
@@ -58,8 +58,8 @@ export const changes: Operation<ChangesBody, ChangesReplyBody> = {
   replyKind: 'changed',
   keysOf: ({ start }) => [start],
   bytesOf: ({ start, end }) => start.length + (end?.length ?? 0),
-  check(body, { limits, show }) {
-    checkSpan(body, show)
+  check(body, { limits, formatKey }) {
+    checkSpan(body, formatKey)
     checkCount('bytesMax', body.bytesMax, limits.changesBytesMax)
     if (body.waitMs > limits.changesWaitMs)
       invalid(`waitMs is ${body.waitMs}, expected at most ${limits.changesWaitMs}`)
@@ -67,7 +67,8 @@ export const changes: Operation<ChangesBody, ChangesReplyBody> = {
   writeRequest: proto.Request_Changes.write,
   readRequest: (reader) => ({ kind: 'changes', ...proto.Request_Changes.read(reader) }),
   bytesOfReply: (reply) => bytesOfChanges(reply.changes),
-  writeReply: (writer, reply) => proto.Reply_Changes.write(writer, { ...reply, changes: reply.changes.map(toProtoChange) }),
+  writeReply: (writer, reply) =>
+    proto.Reply_Changes.write(writer, { ...reply, changes: reply.changes.map(toProtoChange) }),
   readReply(reader) {
     const reply = proto.Reply_Changes.read(reader)
     return { kind: 'changed', ...reply, changes: reply.changes.map(fromProtoChange) }

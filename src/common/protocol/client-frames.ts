@@ -1,14 +1,14 @@
 import { HoldfastError } from '../base/errors.js'
 import type { Generation, RangeId, Version } from '../base/ids.js'
 import { limits } from '../base/limits.js'
-import { keyToHex, invalid } from './checks.js'
+import { invalid, keyToHex } from './checks.js'
+import * as proto from './generated/holdfast.js'
 import type { Operation } from './operation.js'
-import { type ReplyBody, type RequestBody, operationOf, operations } from './operations.js'
+import { operationOf, operations, type ReplyBody, type RequestBody } from './operations.js'
 import { type RangeRequestHeader, type Request, rangeRequest } from './requests.js'
 import { encode, encodeFrames } from './wire/frames.js'
 import { Reader, WireError } from './wire/reader.js'
-import { type Writer } from './wire/writer.js'
-import * as proto from './generated/holdfast.js'
+import type { Writer } from './wire/writer.js'
 
 /** Codecs of the frames that the SDK sends to a node: the protobuf messages ClientFrame and Request. */
 
@@ -16,8 +16,8 @@ const FRAME = proto.ClientFrameTags
 const REQUEST = proto.RequestTags
 
 /**
- * Limits the requests per frame, because even a malformed one costs a reply. The SDK stays below it: only requests for
- * changes can be this numerous, and each of those takes more than 32 bytes.
+ * Limits the requests per frame, because even a malformed one costs a reply. The SDK never reaches the limit: only its
+ * watch polls can be this numerous, and each of those takes more than 32 bytes.
  */
 const REQUESTS_MAX = limits.frameBytesMax / 32
 
@@ -45,8 +45,8 @@ export function encodeCancelled(ids: readonly number[]): Buffer {
 
 function writeRequest(writer: Writer, request: Request): void {
   const operation = operationOf(request)
-  const expected = operation.bytesOf(request)
-  writer.open(FRAME.requests, expected + 90)
+  const payloadBytes = operation.bytesOf(request)
+  writer.open(FRAME.requests, payloadBytes + 90)
   writer.uint(REQUEST.id, request.id)
   writer.uint(REQUEST.timeoutMs, Math.max(0, Math.ceil(request.timeoutMs)))
   if ('range' in request) {
@@ -54,7 +54,7 @@ function writeRequest(writer: Writer, request: Request): void {
     writer.uint(REQUEST.generation, request.generation)
     writer.fixed(REQUEST.seen, request.seen)
   }
-  writer.open(operation.tags.request, expected + 60)
+  writer.open(operation.tags.request, payloadBytes + 60)
   operation.writeRequest(writer, request)
   writer.close()
   writer.close()
@@ -155,7 +155,7 @@ export function validateRequest(request: Request): HoldfastError | null {
       invalid(`timeout is ${request.timeoutMs} ms, expected at most ${limits.timeoutMsMax}`)
     }
     if ('range' in request && request.range < 1) invalid(`range is ${request.range}, expected 1 or more`)
-    operationOf(request).check(request, { limits, show: keyToHex })
+    operationOf(request).check(request, { limits, formatKey: keyToHex })
     return null
   } catch (error) {
     if (error instanceof HoldfastError) return error

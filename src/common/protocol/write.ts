@@ -1,16 +1,17 @@
 import type { Key } from '../base/ids.js'
 import { POLICY_KEY } from '../base/keyspace.js'
-import { limits as constants } from '../base/limits.js'
+import { limits as defaultLimits } from '../base/limits.js'
 import { checkKey, checkWritable, invalid, tooLarge } from './checks.js'
 import {
   bytesOfCondition,
   type Condition,
   checkCondition,
-  encodeLogCondition,
   decodeLogCondition,
+  encodeLogCondition,
   readCondition,
   writeCondition,
 } from './conditions.js'
+import * as proto from './generated/holdfast.js'
 import type { ByteReader, ByteWriter } from './log/bytes.js'
 import { UnknownFormatError } from './log/errors.js'
 import type { CheckContext, Operation } from './operation.js'
@@ -18,19 +19,19 @@ import { checkOrigin, type Origin, readOrigin, writeOrigin } from './origin.js'
 import {
   decodeLogWrite,
   encodeLogWrite,
-  type WriteResults,
-  readResults,
   readMutation,
-  writeResults,
-  writeMutation,
+  readResults,
   type Write,
+  type WriteResults,
   writeKind,
+  writeMutation,
+  writeResults,
 } from './writes.js'
-import * as proto from './generated/holdfast.js'
 
 /** An atomic batch: if every condition holds, all writes are applied by one command, else none. */
 export interface WriteBody {
   readonly kind: 'write'
+  /** The client session and sequence number by which retries are deduplicated, or null if they are not. */
   readonly origin: Origin | null
   /** Ordering constraints, or undefined if no earlier write of the session affects this one. */
   readonly order?: WriteOrder | undefined
@@ -64,7 +65,7 @@ export interface WriteReplyBody extends WriteResults {
 const WRITE = proto.Request_WriteTags
 
 /** Allows for all writes that one client may have in flight, and as many abandoned ones. */
-const SEQUENCES_MAX = 2 * constants.clientRequestsInFlightMax
+const SEQUENCES_MAX = 2 * defaultLimits.clientRequestsInFlightMax
 
 export const write: Operation<WriteBody, WriteReplyBody> = {
   tags: { request: proto.RequestTags.write, reply: proto.ReplyTags.written },
@@ -143,8 +144,10 @@ export function encodeLogBatch(log: ByteWriter, { order, conditions, writes, ret
 
 export function decodeLogBatch(log: ByteReader): LoggedBatch {
   const bits = log.uint8()
-  if ((bits & ~(RETURN_CURRENT | HAS_ORDER)) !== 0) throw new UnknownFormatError(`a batch with bits 0x${bits.toString(16)}`)
-  const order = (bits & HAS_ORDER) === 0 ? undefined : { after: decodeLogSequences(log), abandoned: decodeLogSequences(log) }
+  if ((bits & ~(RETURN_CURRENT | HAS_ORDER)) !== 0)
+    throw new UnknownFormatError(`a batch with bits 0x${bits.toString(16)}`)
+  const order =
+    (bits & HAS_ORDER) === 0 ? undefined : { after: decodeLogSequences(log), abandoned: decodeLogSequences(log) }
   const conditions: Condition[] = []
   for (let left = log.count(); left > 0; left--) conditions.push(decodeLogCondition(log))
   const writes: Write[] = []
@@ -177,7 +180,7 @@ function checkOrder({ order, origin }: WriteBody): void {
  */
 export function checkOperations(body: Pick<WriteBody, 'conditions' | 'writes'>, context: CheckContext): void {
   const { conditions, writes } = body
-  const { limits, show } = context
+  const { limits, formatKey } = context
   const count = conditions.length + writes.length
   if (count === 0) invalid('a batch has no operations, expected 1 or more')
   if (limits.exceeds('batchOperationsMax', count)) {
@@ -200,7 +203,7 @@ export function checkOperations(body: Pick<WriteBody, 'conditions' | 'writes'>, 
   if (writes.length < 2) return
   const seen = new Set<Key>()
   for (const { key } of writes) {
-    if (seen.has(key)) invalid(`a batch writes the key ${show(key)} twice, expected each key at most once`)
+    if (seen.has(key)) invalid(`a batch writes the key ${formatKey(key)} twice, expected each key at most once`)
     seen.add(key)
   }
 }

@@ -1,16 +1,23 @@
-import { pluralize, formatMebibytes } from '../../common/base/placement.js'
-import { type Projection, minByScores, type ProjectedNode, type NodePair, type ProposedOperation, weightOf } from './projection.js'
+import { formatMebibytes, pluralize } from '../../common/base/placement.js'
 import { isBeingRemoved, isLive, type RangeView } from './cluster-view.js'
+import {
+  minByScores,
+  type NodePair,
+  type ProjectedNode,
+  type ProjectedCluster,
+  type ProposedOperation,
+  weightOf,
+} from './projection.js'
 
-/** A node that holds more than this part of its disk gives replicas away. */
+/** A node sheds replicas once they fill more than this fraction of its disk. */
 const SHED_DISK_FRACTION = 0.85
 
-export function describeVoterCount({ voters }: RangeView, { replicas }: Projection): string {
+export function describeVoterCount({ voters }: RangeView, { replicas }: ProjectedCluster): string {
   return `the range has ${pluralize(voters.length, 'voter')} but should have ${replicas}`
 }
 
-/** Replaces voters on dead and leaving nodes, and makes their number right. */
-export function repair(range: RangeView, projection: Projection): ProposedOperation | null {
+/** Replaces voters on dead or decommissioning nodes, and adds or removes voters to match the replication factor. */
+export function repair(range: RangeView, projection: ProjectedCluster): ProposedOperation | null {
   const voters = range.voters.map((node) => projection.node(node))
   const count = () => describeVoterCount(range, projection)
   if (voters.length > projection.replicas) {
@@ -37,31 +44,46 @@ export function repair(range: RangeView, projection: Projection): ProposedOperat
 }
 
 /**
- * A learner without an order, as after a split or a change of the arranger, becomes a voter if that does no harm. While
- * a voter is quiet it stays: it may be that one's replacement.
+ * Handles a learner left over from a move that a split or an allocator failover interrupted. Promotes it if that does
+ * not hurt the balance, and otherwise removes it. While a voter is suspect, the learner stays as a possible
+ * replacement.
  */
-export function resolveLearners(range: RangeView, projection: Projection): ProposedOperation | null {
+export function resolveLearners(range: RangeView, projection: ProjectedCluster): ProposedOperation | null {
   if (range.learners.length === 0) return null
   const isAnySuspect = range.voters.some((node) => projection.node(node).health === 'suspect')
   if (isAnySuspect && !range.learners.some((node) => isBeingRemoved(projection.node(node)))) return null
   const isGain = (from: ProjectedNode, to: ProjectedNode) => from.weight - to.weight >= weightOf(range)
   const swap = bestSwap(range, projection, (from, to) => range.learners.includes(to.node) && isGain(from, to))
   const reason = () => `an interrupted move left a learner on node ${range.learners.join(', ')}`
-  return swap === null ? { kind: 'move', from: null, to: null, rule: 'unfinished', reason } : move(swap, 'unfinished', reason)
+  return swap === null
+    ? { kind: 'move', from: null, to: null, rule: 'unfinished', reason }
+    : move(swap, 'unfinished', reason)
 }
 
-export function spread(range: RangeView, projection: Projection): ProposedOperation | null {
+/** Moves a voter to a node that shares fewer failure domains with the other voters. */
+export function spread(range: RangeView, projection: ProjectedCluster): ProposedOperation | null {
   const { voters } = range
   if (voters.every((node) => projection.overlapWithVoters(projection.node(node), voters) === 0)) return null
-  const swap = bestSwap(range, projection, (from, to) => from.host !== to.host && projection.overlapChange(voters, from, to) < 0)
+  const swap = bestSwap(
+    range,
+    projection,
+    (from, to) => from.host !== to.host && projection.overlapChange(voters, from, to) < 0,
+  )
   return swap && move(swap, 'spread', () => `node ${swap.to.node} shares fewer failure domains with the other voters`)
 }
 
-/** Goes by the ranges placed on a node, not by its disk, which lags behind deletions. */
-export function relieveFullDisks(range: RangeView, projection: Projection): ProposedOperation | null {
+/** Moves replicas off nearly full nodes. It uses replica sizes, because actual disk usage lags behind deletions. */
+export function relieveFullDisks(range: RangeView, projection: ProjectedCluster): ProposedOperation | null {
   if (weightOf(range) === 0 || !projection.nodes.some(isNearlyFull)) return null
   const swap = bestSwap(range, projection, isNearlyFull)
-  return swap && move(swap, 'capacity', () => `${describeWeight(swap.from)} on a disk of ${formatMebibytes(swap.from.capacityBytes!)}`)
+  return (
+    swap &&
+    move(
+      swap,
+      'capacity',
+      () => `${describeWeight(swap.from)} on a disk of ${formatMebibytes(swap.from.capacityBytes!)}`,
+    )
+  )
 }
 
 function isNearlyFull({ weight, capacityBytes }: ProjectedNode): boolean {
@@ -72,23 +94,33 @@ function describeWeight({ node, weight }: ProjectedNode): string {
   return `node ${node} has a weight of ${formatMebibytes(weight)}`
 }
 
-/** By how much two nodes must differ for the range to move: it must win more than it weighs. */
-export function rebalanceThreshold(range: RangeView, projection: Projection): number {
+/**
+ * The weight difference between two nodes above which moving this range is worthwhile. The margin prevents thrashing.
+ */
+export function rebalanceThreshold(range: RangeView, projection: ProjectedCluster): number {
   return 2 * weightOf(range) + projection.mean.weight / 10
 }
 
-export function balanceBytes(range: RangeView, projection: Projection): ProposedOperation | null {
+/** Moves a replica to a node that stores significantly less. */
+export function balanceBytes(range: RangeView, projection: ProjectedCluster): ProposedOperation | null {
   if (range.bytes === null || weightOf(range) === 0) return null
   const threshold = rebalanceThreshold(range, projection)
-  const exceedsThreshold = (from: ProjectedNode, to: ProjectedNode) => from.weight - to.weight - to.unmeasuredWeight > threshold
-  const swap = bestSwap(range, projection, (from, to) => exceedsThreshold(from, to) && !range.pinnedNodes.includes(from.node))
+  const exceedsThreshold = (from: ProjectedNode, to: ProjectedNode) =>
+    from.weight - to.weight - to.unmeasuredWeight > threshold
+  const swap = bestSwap(
+    range,
+    projection,
+    (from, to) => exceedsThreshold(from, to) && !range.pinnedNodes.includes(from.node),
+  )
   return swap && move(swap, 'bytes', () => `${describeWeight(swap.from)}, ${describeWeight(swap.to)}`)
 }
 
-/** Of the wanted moves that do not make the spread worse, the best; none unless all voters answer. */
+/**
+ * Returns the best move that satisfies `isWanted` without reducing diversity. Returns null unless all voters are live.
+ */
 function bestSwap(
   range: RangeView,
-  projection: Projection,
+  projection: ProjectedCluster,
   isWanted: (from: ProjectedNode, to: ProjectedNode) => boolean,
 ): NodePair | null {
   const { voters, leader, learners } = range
@@ -96,7 +128,11 @@ function bestSwap(
   for (const to of projection.eligibleNodes) {
     for (const voter of voters) {
       const from = projection.node(voter)
-      if (isWanted(from, to) && projection.whyNotTarget(range, to) === null && projection.overlapChange(voters, from, to) <= 0)
+      if (
+        isWanted(from, to) &&
+        projection.whyNotTarget(range, to) === null &&
+        projection.overlapChange(voters, from, to) <= 0
+      )
         swaps.push({ from, to })
     }
   }
@@ -109,6 +145,10 @@ function bestSwap(
   ])!
 }
 
-function move({ from, to }: NodePair, rule: ProposedOperation['rule'], reason: ProposedOperation['reason']): ProposedOperation {
+function move(
+  { from, to }: NodePair,
+  rule: ProposedOperation['rule'],
+  reason: ProposedOperation['reason'],
+): ProposedOperation {
   return { kind: 'move', from: from.node, to: to.node, rule, reason }
 }

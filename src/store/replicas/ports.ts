@@ -1,5 +1,15 @@
 import type { Descriptor, NodeInfo } from '../../common/base/descriptor.js'
-import type { IncarnationId, Generation, Key, LogIndex, NodeId, RangeId, ReplicaId, Term, Version } from '../../common/base/ids.js'
+import type {
+  Generation,
+  IncarnationId,
+  Key,
+  LogIndex,
+  NodeId,
+  RangeId,
+  ReplicaId,
+  Term,
+  Version,
+} from '../../common/base/ids.js'
 import type { PlacementOperationKind, PlacementRule } from '../../common/base/placement.js'
 import type { PeerInventory, RecoveryRecord } from '../../common/base/recovery.js'
 import type { Bookkeeping } from '../kv/types.js'
@@ -300,7 +310,11 @@ export type AllocatorMessage = StatsRequestMessage | StatsResponseMessage | Plac
 
 export type MoveMessage = AllocatorMessage | InviteMessage | InviteAcceptedMessage | RemovalCheckMessage
 
-export type SnapshotMessage = SnapshotOfferMessage | SnapshotPullMessage | SnapshotChunkMessage | SnapshotRejectedMessage
+export type SnapshotMessage =
+  | SnapshotOfferMessage
+  | SnapshotPullMessage
+  | SnapshotChunkMessage
+  | SnapshotRejectedMessage
 
 export type ReplicaMessage =
   | AdvanceMessage
@@ -335,7 +349,7 @@ export interface PeerFrame {
 }
 
 /** Records which peers this node admits, and which ones loss-of-quorum recoveries have excluded. */
-export interface Roster {
+export interface PeerRegistry {
   readonly peers: readonly PeerInventory[]
   /** Whether any other node has ever connected. */
   readonly hasKnownPeers: boolean
@@ -343,7 +357,7 @@ export interface Roster {
   readonly durableRecords: readonly RecoveryRecord[]
   isFenced(node: NodeId): boolean
   /** Stores the record and excludes its lost nodes from now on. Calls `done` when the write has succeeded or failed. */
-  keep(record: RecoveryRecord, done: () => void): void
+  saveRecovery(record: RecoveryRecord, done: () => void): void
 }
 
 /**

@@ -1,18 +1,18 @@
 import type { Descriptor, ReplicaDescriptor } from '../../common/base/descriptor.js'
 import type { Key, LogIndex, NodeId, RangeId, ReplicaId, StorageId, Term, Version } from '../../common/base/ids.js'
+import { overlaps } from '../../common/base/span.js'
+import type { ReplicaStatus } from '../../common/protocol/status.js'
 import { neededChangeLogs } from '../kv/lineage.js'
 import type { RangeStateMachine } from '../kv/state-machine.js'
 import type { Bookkeeping, Command, Lineage } from '../kv/types.js'
-import type { ReplicaStatus } from '../../common/protocol/status.js'
 import type { Raft } from '../raft/raft.js'
 import type { Entry, Message, Ready } from '../raft/types.js'
 import type { PersistedWrite } from '../raft/write-tracker.js'
-import { overlaps } from '../../common/base/span.js'
 import type { Checkpoint, VacatedSpan } from '../storage/types.js'
-import type { Schedulable } from './timer-wheel.js'
 import type { AddressBook } from './index/address-book.js'
 import { RangeLoad } from './load/range-load.js'
 import type { WalClient } from './log/wal-writer.js'
+import { Retention } from './maintenance/retention.js'
 import { vacatedBy } from './membership/skipped-splits.js'
 import type { SnapshotOfferMessage } from './ports.js'
 import { Lease, leaseMsOf } from './reads/lease.js'
@@ -20,7 +20,7 @@ import { ReadIndexQueue } from './reads/read-index-queue.js'
 import type { ReplicaHost, ReplicaInit, StagedState } from './replica-types.js'
 import { AppliedState } from './state/applied-state.js'
 import { Checkpoints } from './state/checkpoints.js'
-import { Retention } from './maintenance/retention.js'
+import type { Schedulable } from './timer-wheel.js'
 import { Proposals, settleAll } from './writes/proposals.js'
 import { Proposer } from './writes/proposer.js'
 
@@ -75,7 +75,7 @@ export class Replica implements WalClient, Schedulable {
     this.#checkpoints = new Checkpoints(deps)
     this.#isBeingRepaired = deps.isRepairable
     this.#syncedTick = host.tick()
-    this.#updateFitness()
+    this.#updateEligibility()
   }
 
   get machine(): RangeStateMachine {
@@ -379,7 +379,7 @@ export class Replica implements WalClient, Schedulable {
     this.#proposer.raiseTo(this.clock)
     this.retention.recordWrite(this.clock)
     this.addressBook.onDescriptorApplied()
-    this.#fitnessChanged()
+    this.#onEligibilityChanged()
   }
 
   /** Stops using the state because it is corrupt. `isRepairable` means that it only has known gaps. */
@@ -403,7 +403,7 @@ export class Replica implements WalClient, Schedulable {
 
   set isBeingRepaired(isBeingRepaired: boolean) {
     this.#isBeingRepaired = isBeingRepaired
-    this.#fitnessChanged()
+    this.#onEligibilityChanged()
   }
 
   /** Shuts the replica down after it was removed from its range or discarded. */
@@ -417,32 +417,32 @@ export class Replica implements WalClient, Schedulable {
   setDraining(): void {
     if (this.#isDraining) return
     this.#isDraining = true
-    this.#fitnessChanged()
+    this.#onEligibilityChanged()
   }
 
   /** While the local disk is full, the replica campaigns late so that other nodes win elections. */
   set isFull(isFull: boolean) {
     if (this.#isFull === isFull) return
     this.#isFull = isFull
-    this.#fitnessChanged()
+    this.#onEligibilityChanged()
   }
 
   set firstCorruptIndex(index: LogIndex | null) {
     this.#firstCorruptIndex = index
-    this.#fitnessChanged()
+    this.#onEligibilityChanged()
   }
 
   /**
    * Tells the Raft core that its eligibility to lead has changed. This can move its next timeout, so ticks are synced
    * first and the store reschedules the replica afterwards.
    */
-  #fitnessChanged(): void {
+  #onEligibilityChanged(): void {
     this.syncTicks()
-    this.#updateFitness()
+    this.#updateEligibility()
     this.#host.markActive(this)
   }
 
-  #updateFitness(): void {
+  #updateEligibility(): void {
     const needsSnapshot = !this.hasState && !this.#isBeingRepaired
     const mayAssist = this.#firstCorruptIndex === null && !this.#isDraining
     const mayCampaign = this.hasState && mayAssist
@@ -459,7 +459,9 @@ export class Replica implements WalClient, Schedulable {
       applied,
       bookkeeping: this.machine.bookkeeping,
       truncated: this.#checkpoints.truncation(truncateTo, applied, (index) => this.raft.termAt(index)),
-      ...(this.hasState || invalidatedStorages.length === 0 ? { storages } : { storages: invalidatedStorages, ...this.#invalidationFlags }),
+      ...(this.hasState || invalidatedStorages.length === 0
+        ? { storages }
+        : { storages: invalidatedStorages, ...this.#invalidationFlags }),
       ...(this.vacated === null ? {} : { vacated: this.vacated }),
     }
   }
@@ -476,7 +478,7 @@ export class Replica implements WalClient, Schedulable {
   }
 
   /** This replica's input to `truncationPoints`. */
-  get truncatable(): { applied: LogIndex; allPersisted: LogIndex; bytesAbove(index: LogIndex): number } {
+  get truncationBounds(): { applied: LogIndex; allPersisted: LogIndex; bytesAbove(index: LogIndex): number } {
     const { lastIndex: last, allPersisted } = this.raft
     return { applied: this.applied, ...this.#checkpoints.truncatable({ last, allPersisted }) }
   }

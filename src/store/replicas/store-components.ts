@@ -4,37 +4,37 @@ import { neverBuggify } from '../../common/base/ports.js'
 import type { NodeStatus } from '../../common/protocol/status.js'
 import { PlacementAgent } from './allocator/placement-agent.js'
 import { Watches } from './changes/watches.js'
-import { TimerWheel } from './timer-wheel.js'
 import { ReplicaFactory } from './factory.js'
-import { nodeStatus } from './stats.js'
 import { KnownNodes } from './index/known-nodes.js'
-import { MetaPublisher } from './index/meta-publisher.js'
 import { MetaIndex } from './index/meta-index.js'
+import { MetaPublisher } from './index/meta-publisher.js'
 import { ReplicaMap } from './index/replica-map.js'
 import { Routes } from './index/routes.js'
 import { BusyMeter } from './load/busy-meter.js'
 import { LogTime } from './log/log-time.js'
 import { WalWriter } from './log/wal-writer.js'
+import { DiskSpace } from './maintenance/disk-space.js'
+import { Maintenance } from './maintenance/maintenance.js'
 import { StoreOutbox } from './outbox.js'
 import { PeerDispatcher } from './peer-dispatcher.js'
 import type { PeerMessage } from './ports.js'
+import { NodeHeartbeats } from './quiescence/node-heartbeats.js'
+import { RecentReplicas } from './quiescence/recent-replicas.js'
 import { FollowerReads } from './reads/follower-reads.js'
 import { RecoveryHandler } from './recovery/recovery.js'
 import type { Replica } from './replica.js'
+import { replicaEventHandlers } from './replica-events.js'
 import type { ReplicaHost } from './replica-types.js'
 import { failure } from './replies.js'
-import { replicaEventHandlers } from './replica-events.js'
 import { RequestHandler } from './request-handler.js'
-import { NodeHeartbeats } from './quiescence/node-heartbeats.js'
-import { RecentReplicas } from './quiescence/recent-replicas.js'
 import { SnapshotThrottle } from './snapshots/throttle.js'
 import { StateSync } from './state/state-sync.js'
+import { nodeStatus } from './stats.js'
 import type { StoreOptions } from './store-options.js'
 import { Ticker } from './ticker.js'
-import { DiskSpace } from './maintenance/disk-space.js'
-import { Maintenance } from './maintenance/maintenance.js'
-import { RangeIdPool } from './writes/range-id-pool.js'
+import { TimerWheel } from './timer-wheel.js'
 import { LeaderTransfers } from './writes/leader-transfers.js'
+import { RangeIdPool } from './writes/range-id-pool.js'
 
 const REMOVED = failure('UNAVAILABLE', 'this node no longer has a replica of the range')
 
@@ -81,7 +81,7 @@ export class StoreComponents {
   readonly factory: ReplicaFactory
   readonly recovery: RecoveryHandler
   readonly maintenance: Maintenance
-  readonly arrangement: PlacementAgent
+  readonly placement: PlacementAgent
   readonly dispatcher: PeerDispatcher
   readonly #options: StoreOptions
   readonly #loop: Loop
@@ -117,11 +117,11 @@ export class StoreComponents {
       wake,
       buggify,
       limits,
-      pinned: (replica) => this.maintenance.sender.oldestIndex(replica),
+      pinned: (replica) => this.maintenance.sender.pinnedLogIndex(replica),
     })
     const { stateSync } = this
     const self = () => options.self
-    const peers = { others: () => nodes.others, isFenced: (node: NodeId) => options.roster.isFenced(node) }
+    const peers = { others: () => nodes.others, isFenced: (node: NodeId) => options.peerRegistry.isFenced(node) }
     this.metaPublisher = new MetaPublisher({ limits, self, index, bootstrap, replicas, ...peers, send, markActive })
     const { metaPublisher } = this
     this.ids = new RangeIdPool(random, limits, (request, count) => metaPublisher.requestIds(this.ids, request, count))
@@ -146,7 +146,7 @@ export class StoreComponents {
       markActive,
     })
     const { diskSpace } = this
-    const pin = (replica: Replica, to: NodeId) => this.arrangement.pin(replica, to)
+    const pin = (replica: Replica, to: NodeId) => this.placement.pin(replica, to)
     this.transfers = new LeaderTransfers({ limits, pin, routes, diskSpace, outbox, monotonicMs, markActive })
     this.requests = new RequestHandler({
       throttle: this.throttle,
@@ -164,7 +164,7 @@ export class StoreComponents {
       followerReads: this.followerReads,
       watches: this.watches,
       transfers: this.transfers,
-      handlePlacement: (request, sink) => this.arrangement.handleRequest(request, (reply) => outbox.reply(sink, reply)),
+      handlePlacement: (request, sink) => this.placement.handleRequest(request, (reply) => outbox.reply(sink, reply)),
       recover: (request) => this.recovery.reply(request),
       markActive,
       diskSpace,
@@ -179,7 +179,13 @@ export class StoreComponents {
       others: () => nodes.others,
       wake,
     })
-    this.factory = new ReplicaFactory({ host, incarnation, random, wal, reachability: this.nodeHeartbeats.reachability })
+    this.factory = new ReplicaFactory({
+      host,
+      incarnation,
+      random,
+      wal,
+      reachability: this.nodeHeartbeats.reachability,
+    })
     const { factory } = this
     this.maintenance = new Maintenance({
       ...options,
@@ -205,7 +211,7 @@ export class StoreComponents {
       markActive,
       rejectAll: (replica) => this.requests.rejectAll(replica, REMOVED),
     })
-    this.arrangement = this.#arrangement(send)
+    this.placement = this.#placement(send)
     this.recovery = new RecoveryHandler({
       ...options,
       ...{ replicas, index, nodes, ids, time, writer, stateSync, factory, send, markActive, wake },
@@ -213,7 +219,7 @@ export class StoreComponents {
     })
     this.dispatcher = new PeerDispatcher({
       recovery: this.recovery,
-      arrangement: this.arrangement,
+      placement: this.placement,
       advance: (replica, to) => this.#advance(replica, to),
       ...this.maintenance.messageHandlers,
       replicas,
@@ -227,7 +233,7 @@ export class StoreComponents {
     })
   }
 
-  #arrangement(send: (to: NodeId, message: PeerMessage) => void): PlacementAgent {
+  #placement(send: (to: NodeId, message: PeerMessage) => void): PlacementAgent {
     const { replicas, index } = this
     const { membership, splitter } = this.maintenance
     const { markActive } = this.#loop
@@ -271,7 +277,7 @@ export class StoreComponents {
         metaPublisher: () => this.metaPublisher,
         requests: () => this.requests,
         maintenance: () => this.maintenance,
-        onLeading: (replica) => this.arrangement.stats.markDirty(replica),
+        onLeading: (replica) => this.placement.stats.markDirty(replica),
         onApplied: (replica, applied) => {
           this.stateSync.countApplied(applied.outcomes.length)
           this.throttle.countRequests(applied.outcomes.length)
@@ -291,7 +297,7 @@ export class StoreComponents {
       this.applyBlocked.size > 0 ||
       this.metaPublisher.isDue(tick) ||
       this.ids.isWaiting ||
-      this.arrangement.isDue(tick) ||
+      this.placement.isDue(tick) ||
       this.followerReads.isWaiting ||
       this.watches.isDue(tick) ||
       this.transfers.isWaiting ||

@@ -4,14 +4,21 @@ import type { Limits } from '../../common/base/limits.js'
 import type { Buggify, Clock, Fatal, Logger } from '../../common/base/ports.js'
 import type { DataDirectory } from './data-directory.js'
 import type { Files } from './files.js'
-import { type NodeIdentity, holdsOnlyCopy, nextIncarnationCounter, withRejoin, withIncarnation, writeIdentity } from './identity.js'
+import {
+  holdsOnlyCopy,
+  type NodeIdentity,
+  nextIncarnationCounter,
+  withIncarnation,
+  withRejoin,
+  writeIdentity,
+} from './identity.js'
+import { rejoinMark } from './rejoin-mark.js'
+import type { NodeRecord, Wal } from './types.js'
 import { WalDataLossError } from './wal/data-loss-error.js'
 import { openWal } from './wal/wal.js'
-import { rejoinMark } from './rejoin-mark.js'
-import type { Wal, NodeRecord } from './types.js'
 
 export interface MemberWalDeps {
-  readonly dataDirectory: string
+  readonly dataDir: string
   readonly files: Files
   readonly moveAside: DataDirectory['moveAside']
   readonly identity: NodeIdentity
@@ -39,18 +46,18 @@ export interface MemberWalDeps {
  * up and the right ones may still exist, so the operator must decide.
  * @throws PERMISSION_DENIED if the WAL has lost data of which no other node has a copy. Nothing is moved in that case.
  */
-export async function openMemberWal(deps: MemberWalDeps): Promise<{ log: Wal; identity: NodeIdentity }> {
+export async function openMemberWal(deps: MemberWalDeps): Promise<{ wal: Wal; identity: NodeIdentity }> {
   const opened = await openVerified(deps)
   if (typeof opened === 'string' && holdsOnlyCopy(deps)) throw onlyCopyLostError(deps, opened)
-  const { log, identity } = typeof opened === 'string' ? await discardAndRejoin(deps, opened) : { ...deps, log: opened }
+  const { wal, identity } = typeof opened === 'string' ? await discardAndRejoin(deps, opened) : { ...deps, wal: opened }
   try {
-    const node = { ...log.node, directoryToken: identity.token, incarnationCounter: nextIncarnationCounter(identity) }
-    await new Promise<void>((resolve) => log.append([{ kind: 'node', ...node }], resolve))
-    const updated = withIncarnation(identity, { id: deps.incarnation, batch: log.lastBatch })
+    const node = { ...wal.node, directoryToken: identity.token, incarnationCounter: nextIncarnationCounter(identity) }
+    await new Promise<void>((resolve) => wal.append([{ kind: 'node', ...node }], resolve))
+    const updated = withIncarnation(identity, { id: deps.incarnation, batch: wal.lastBatch })
     await writeIdentity(deps.files, updated)
-    return { log, identity: updated }
+    return { wal, identity: updated }
   } catch (error) {
-    await log.close()
+    await wal.close()
     throw error
   }
 }
@@ -60,11 +67,11 @@ async function openVerified(deps: MemberWalDeps): Promise<Wal | string> {
   // Without a WAL there are no replicas. Move any old state database away, so that new replicas do not read its
   // records.
   if (!deps.identity.hasWal && (await deps.files.list('wal')).length === 0) await deps.moveAside(['state'])
-  const log = await tryOpenWal(deps)
-  if (typeof log === 'string') return log
-  const problem = checkAgainstIdentity(log.node, deps) ?? unrecoverableRangeLoss(log, deps)
-  if (problem === null) return log
-  await log.close()
+  const wal = await tryOpenWal(deps)
+  if (typeof wal === 'string') return wal
+  const problem = checkAgainstIdentity(wal.node, deps) ?? unrecoverableRangeLoss(wal, deps)
+  if (problem === null) return wal
+  await wal.close()
   if (problem instanceof HoldfastError) throw problem
   return problem
 }
@@ -92,7 +99,10 @@ function unrecoverableRangeLoss({ recovered }: Wal, deps: MemberWalDeps): string
  * Returns null if the WAL belongs to this directory and is up to date, a reason if it may have lost data, or an error
  * if the operator must decide.
  */
-function checkAgainstIdentity({ directoryToken, incarnationCounter }: NodeRecord, deps: MemberWalDeps): string | HoldfastError | null {
+function checkAgainstIdentity(
+  { directoryToken, incarnationCounter }: NodeRecord,
+  deps: MemberWalDeps,
+): string | HoldfastError | null {
   const { identity } = deps
   const last = nextIncarnationCounter(identity) - 1
   if (directoryToken === '') return identity.hasWal ? 'wal/ is empty, but node.json says that a WAL was created' : null
@@ -100,33 +110,38 @@ function checkAgainstIdentity({ directoryToken, incarnationCounter }: NodeRecord
     return mismatchError(deps, 'wal/ belongs to a different data directory than node.json, or was moved aside earlier')
   }
   if (incarnationCounter > last + 1) {
-    return mismatchError(deps, `node.json is older than wal/: it records ${last} starts, the WAL records ${incarnationCounter}`)
+    return mismatchError(
+      deps,
+      `node.json is older than wal/: it records ${last} starts, the WAL records ${incarnationCounter}`,
+    )
   }
-  return incarnationCounter < last ? `wal/ is an older copy: it records ${incarnationCounter} starts, node.json records ${last}` : null
+  return incarnationCounter < last
+    ? `wal/ is an older copy: it records ${incarnationCounter} starts, node.json records ${last}`
+    : null
 }
 
 function mismatchError(deps: MemberWalDeps, problem: string): HoldfastError {
-  const { dataDirectory } = deps
+  const { dataDir } = deps
   const command =
-    `, or run \`holdfast node rejoin --data-dir ${dataDirectory}\`: its data is moved aside, and it gets new ` +
+    `, or run \`holdfast node rejoin --data-dir ${dataDir}\`: its data is moved aside, and it gets new ` +
     'replicas from the other nodes'
   return new HoldfastError(
     'PERMISSION_DENIED',
-    `the data directory ${dataDirectory} has inconsistent contents: ${problem}. Restore the original files` +
+    `the data directory ${dataDir} has inconsistent contents: ${problem}. Restore the original files` +
       (holdsOnlyCopy(deps) ? '. No other node has a copy of its data' : command),
   )
 }
 
-function onlyCopyLostError({ dataDirectory, identity }: MemberWalDeps, reason: string): HoldfastError {
+function onlyCopyLostError({ dataDir, identity }: MemberWalDeps, reason: string): HoldfastError {
   return new HoldfastError(
     'PERMISSION_DENIED',
     `node ${identity.node} holds the only replicas of its cluster, and its WAL has lost acknowledged writes: ${reason}. ` +
       'No other node could restore them, so this one does not start. Nothing was moved or deleted: all remaining data is ' +
-      `in ${dataDirectory}. Restore the whole directory from a backup`,
+      `in ${dataDir}. Restore the whole directory from a backup`,
   )
 }
 
-async function discardAndRejoin(deps: MemberWalDeps, reason: string): Promise<{ log: Wal; identity: NodeIdentity }> {
+async function discardAndRejoin(deps: MemberWalDeps, reason: string): Promise<{ wal: Wal; identity: NodeIdentity }> {
   const { files, logger } = deps
   const aside = await deps.moveAside(['wal', 'state'])
   const problem =
@@ -138,7 +153,7 @@ async function discardAndRejoin(deps: MemberWalDeps, reason: string): Promise<{ 
     mark: rejoinMark(deps.clock.wallMs(), deps.incarnation),
   })
   await writeIdentity(files, identity)
-  const log = await tryOpenWal(deps)
-  if (typeof log === 'string') throw new HoldfastError('INTERNAL', `the newly created WAL is corrupt: ${log}`)
-  return { log, identity }
+  const wal = await tryOpenWal(deps)
+  if (typeof wal === 'string') throw new HoldfastError('INTERNAL', `the newly created WAL is corrupt: ${wal}`)
+  return { wal, identity }
 }

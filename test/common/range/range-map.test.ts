@@ -2,8 +2,8 @@ import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import type { Span } from '../../../src/common/base/descriptor.js'
 import type { Generation, Key, RangeId } from '../../../src/common/base/ids.js'
-import { isNewer, type RangeExtent, RangeMap } from '../../../src/common/range/range-map.js'
 import { compareEnds, contains, intersection, isValid, mergeSpans, overlaps } from '../../../src/common/base/span.js'
+import { isNewer, type RangeExtent, RangeMap } from '../../../src/common/range/range-map.js'
 
 const key = (n: number) => String.fromCharCode(n) as Key
 const KEYS = 12
@@ -52,7 +52,7 @@ describe('spans', () => {
 })
 
 describe('range map', () => {
-  test('equals an unsorted list', () => {
+  test('behaves like a plain list of ranges', () => {
     fc.assert(
       fc.property(fc.array(extents, { maxLength: 25 }), spans, fc.nat(), (items, span, victim) => {
         const map = new RangeMap<RangeExtent>((item) => item)
@@ -84,7 +84,7 @@ describe('range map', () => {
     )
   })
 
-  test('after a split is known, the former range is refused', () => {
+  test('rejects the pre-split descriptor once the split is known', () => {
     const map = new RangeMap<RangeExtent>((item) => item)
     const range = (id: number, start: number, end: number | null, generation: number): RangeExtent => ({
       range: id as RangeId,

@@ -4,12 +4,16 @@ import { coversLosses, mergeLosses } from '../../../src/common/range/recovery/lo
 
 const loss = (start: string, end: string | null, after: number) => ({ span: { start, end }, after }) as PossibleLoss
 
-it('the worst of two lists of losses has the lower version for each key', () => {
+it('merging losses keeps the lower version for each key', () => {
   const known = [loss('a', 'e', 5), loss('g', null, 5)]
   const later = [loss('b', 'c', 0), loss('d', 'h', 7)]
   const worst = mergeLosses(known, later)
   expect(worst).toEqual([loss('a', 'b', 5), later[0], loss('c', 'e', 5), loss('e', 'g', 7), known[1]])
-  expect([coversLosses(known, later), coversLosses(worst, later), coversLosses(worst, known)]).toEqual([false, true, true])
+  expect([coversLosses(known, later), coversLosses(worst, later), coversLosses(worst, known)]).toEqual([
+    false,
+    true,
+    true,
+  ])
 })
 
 it('the losses of 10,000 ranges are compared in one pass', () => {

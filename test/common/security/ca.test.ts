@@ -5,25 +5,25 @@ import { join } from 'node:path'
 import type grpc from '@grpc/grpc-js'
 import { afterAll, afterEach, expect, it, vi } from 'vitest'
 import { silentLogger } from '../../../src/common/base/ports.js'
-import { issueCertificate, type KeyPair, createCa } from '../../../src/common/security/ca.js'
-import { Certificates } from '../../../src/common/security/certificates.js'
 import { Dialer } from '../../../src/common/grpc/dialer.js'
 import { listen } from '../../../src/common/grpc/listener.js'
 import { streamMethods } from '../../../src/common/grpc/methods.js'
-import { Bench } from '../../server/support.js'
+import { createCa, issueCertificate, type KeyPair } from '../../../src/common/security/ca.js'
+import { Certificates } from '../../../src/common/security/certificates.js'
+import { ServerFixture } from '../../server/support.js'
 
 const x509 = await import('@peculiar/x509')
 const NODE = { kind: 'node', name: 'n', hosts: ['127.0.0.1'] } as const
 const HOUR_MS = 3_600_000
 const UNTIL_MS = Date.now() + 9 * HOUR_MS
 const [old, next] = [await createCa('c', UNTIL_MS), await createCa('c', UNTIL_MS)]
-const bench = new Bench()
+const fixture = new ServerFixture()
 let folders = 0
 afterEach(() => vi.useRealTimers())
-afterAll(() => bench.clear())
+afterAll(() => fixture.clear())
 
 async function certificatesOf({ cert, key }: KeyPair, ca: string): Promise<Certificates> {
-  const folder = join(await bench.folder(), String(++folders))
+  const folder = join(await fixture.folder(), String(++folders))
   await mkdir(folder)
   for (const [name, text] of Object.entries({ 'ca.crt': ca, 'tls.crt': cert, 'tls.key': key }))
     await writeFile(join(folder, name), text)
@@ -38,12 +38,12 @@ async function connection(server: Certificates, client: Certificates) {
     tls: { certificates: server, allowsPlaintext: false, isForNodes: true, audit: { logRejection() {} } },
     addServices: (grpcServer) => grpcServer.addService(streamMethods, { connect }),
   })
-  bench.atEnd(() => listener.close(0))
+  fixture.onCleanup(() => listener.close(0))
   const { path, requestSerialize, responseDeserialize } = streamMethods.connect
   const dialled = new Dialer({ certificates: client }).client(`127.0.0.1:${listener.port}`)
   const call = dialled.makeBidiStreamRequest(path, requestSerialize, responseDeserialize)
   await once(call, 'data')
-  return { cut: once(call, 'error').finally(() => dialled.close()) }
+  return { closed: once(call, 'error').finally(() => dialled.close()) }
 }
 
 /** Forges a CA certificate with the given subject, public key and issuer name, signed by an untrusted key. */
@@ -64,7 +64,10 @@ const UNAVAILABLE = [{ code: 14 }]
 it.concurrent('a client disconnects once it no longer trusts the CA of the server', async () => {
   const both = old.cert + next.cert
   const client = await certificatesOf(await issueCertificate(next, NODE, UNTIL_MS), both)
-  const { cut: closed } = await connection(await certificatesOf(await issueCertificate(old, NODE, UNTIL_MS), both), client)
+  const { closed } = await connection(
+    await certificatesOf(await issueCertificate(old, NODE, UNTIL_MS), both),
+    client,
+  )
   await writeFile(join(client.folder, 'ca.crt'), next.cert)
   expect(await closed).toMatchObject(UNAVAILABLE)
 })
@@ -74,7 +77,7 @@ it.concurrent('a forged chain that names the new CA does not keep a connection f
   const server = await certificatesOf(await issueCertificate(next, NODE, UNTIL_MS), both)
   const stolen = await issueCertificate(old, NODE, UNTIL_MS)
   const cert = stolen.cert + (await lookalike(old, next, UNTIL_MS)) + old.cert
-  const { cut: closed } = await connection(server, await certificatesOf({ ...stolen, cert }, both))
+  const { closed } = await connection(server, await certificatesOf({ ...stolen, cert }, both))
   await writeFile(join(server.folder, 'ca.crt'), next.cert)
   expect(await closed).toMatchObject(UNAVAILABLE)
 })
@@ -85,7 +88,7 @@ it('a connection ends when its CA expires, even if its certificate is still vali
   const lasting = await issueCertificate({ ...brief, cert: await lookalike(brief, brief, UNTIL_MS) }, NODE, UNTIL_MS)
   const both = brief.cert + next.cert
   const server = await certificatesOf(await issueCertificate(next, NODE, UNTIL_MS), both)
-  const { cut: closed } = await connection(server, await certificatesOf(lasting, both))
+  const { closed } = await connection(server, await certificatesOf(lasting, both))
   vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + 2 * HOUR_MS })
   expect(await closed).toMatchObject(UNAVAILABLE)
 })

@@ -10,7 +10,7 @@ import { encodeKey } from '../../../src/client/data/keys.js'
 import { declaredPermissions } from '../../../src/common/grpc/declared-permissions.js'
 import { operations } from '../../../src/common/protocol/operations.js'
 import { Certificates } from '../../../src/common/security/certificates.js'
-import { MONITORING_RIGHTS } from '../../../src/server/http.js'
+import { MONITORING_PERMISSIONS } from '../../../src/server/monitoring/http.js'
 import { eventually, freeAddress } from '../../server/support.js'
 import { Box, fails, TlsFixture, waiting } from './fixture.js'
 import { DISCONNECTED, frameFor, methods, STREAM, send, sendToHost } from './wire.js'
@@ -96,7 +96,7 @@ beforeAll(async () => {
     tls,
     connect: (login) => fixture.as('client', login),
   })
-  fixture.atEnd(async () => served.close())
+  fixture.onCleanup(async () => served.close())
   consoleUrl = served.url
 })
 afterAll(() => fixture.clear())
@@ -187,7 +187,7 @@ function httpRows(): Row[] {
     attempt: (certName) => fixture.https(certName, url, { method }).then(codeOfHttp),
   })
   return [
-    ...Object.entries(MONITORING_RIGHTS).map(([path, verb]) =>
+    ...Object.entries(MONITORING_PERMISSIONS).map(([path, verb]) =>
       row(`node: GET ${path}`, verb ?? 'none', `https://${fixture.nodes[0]!.http}${path}`),
     ),
     ...Object.entries(GATEWAY_PERMISSIONS).map(([method, verb]) =>

@@ -13,14 +13,14 @@ import type {
 import { META_RANGE } from '../../../src/common/base/ids.js'
 import { KEYSPACES, META_SPAN, storedKey } from '../../../src/common/base/keyspace.js'
 import { limits } from '../../../src/common/base/limits.js'
-import { type CommittedEntry, type StateMachinePorts, RangeStateMachine } from '../../../src/store/kv/state-machine.js'
-import type { SessionTable } from '../../../src/store/kv/sessions.js'
-import type { Bookkeeping, Command, ChangeLogRecord, StoredValue, WriteCommand } from '../../../src/store/kv/types.js'
-import type { AppliedEntry } from '../../../src/store/kv/state-machine.js'
 import type { Condition } from '../../../src/common/protocol/conditions.js'
 import type { Origin } from '../../../src/common/protocol/origin.js'
 import type { WriteOrder } from '../../../src/common/protocol/write.js'
 import type { Write } from '../../../src/common/protocol/writes.js'
+import type { SessionTable } from '../../../src/store/kv/sessions.js'
+import type { AppliedEntry } from '../../../src/store/kv/state-machine.js'
+import { type CommittedEntry, RangeStateMachine, type StateMachinePorts } from '../../../src/store/kv/state-machine.js'
+import type { Bookkeeping, ChangeLogRecord, Command, StoredValue, WriteCommand } from '../../../src/store/kv/types.js'
 
 export const RANGE = 2 as RangeId
 export const v = (version: number) => version as Version
@@ -140,8 +140,8 @@ export class Harness {
     const applied = this.machine.apply(entry, {
       lost: this.lost,
       latest: (key) => {
-        if (this.lost.has(key)) throw new Error(`read what is lost: ${JSON.stringify(key)}`)
-        if (!needed.has(key)) throw new Error(`read a key that was not named: ${JSON.stringify(key)}`)
+        if (this.lost.has(key)) throw new Error(`read a lost key: ${JSON.stringify(key)}`)
+        if (!needed.has(key)) throw new Error(`read a key that keysToRead did not return: ${JSON.stringify(key)}`)
         if (key < own.start || (own.end !== null && key >= own.end)) throw new Error('read a key outside of the range')
         return this.latest.get(key) ?? null
       },

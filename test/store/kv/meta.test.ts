@@ -4,6 +4,7 @@ import type { Descriptor, NodeInfo } from '../../../src/common/base/descriptor.j
 import type { Generation, Key, NodeId, RangeId } from '../../../src/common/base/ids.js'
 import { META_RANGE } from '../../../src/common/base/ids.js'
 import { DATA_SPAN, META_SPAN } from '../../../src/common/base/keyspace.js'
+import { contains } from '../../../src/common/base/span.js'
 import {
   DESCRIPTOR_SPAN,
   decodeDescriptor,
@@ -14,7 +15,6 @@ import {
   nodeKey,
 } from '../../../src/store/kv/meta.js'
 import type { AllocateCommand, Command } from '../../../src/store/kv/types.js'
-import { contains } from '../../../src/common/base/span.js'
 import { descriptor, Harness, k, put, span, v, writeAt } from './helpers.js'
 
 const node = (id: number, port = 7400): NodeInfo => ({
@@ -52,7 +52,7 @@ const published = (harness: Harness) =>
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .map(([, { value }]) => decodeDescriptor(value!))
 
-test('lost parts of the index are published again; ids are not assigned again', () => {
+test('corrupt index rows can be republished, but corrupt id counters are not recreated', () => {
   const harness = Harness.meta()
   harness.apply(publish(1, initialRanges, [node(1)]))
   const before = published(harness)
@@ -139,7 +139,7 @@ describe('publish', () => {
     expect(harness.apply(publish(3, [], [{ ...node(2), pid: 9 }])).records).toHaveLength(1)
   })
 
-  test('published records are in the journal as changes', () => {
+  test('published records appear in the change log', () => {
     const { changeLog, outcomes } = Harness.meta().apply(publish(1, [range(2, 'a', 'm')]))
     expect(outcomes).toEqual([{ kind: 'done', version: 1 }])
     expect(changeLog).toEqual({ timestamp: 1, outcomes: [], changes: [{ key: descriptorKey(k('m')), version: 1 }] })

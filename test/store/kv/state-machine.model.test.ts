@@ -1,19 +1,28 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import type { ReplicaRole } from '../../../src/common/base/descriptor.js'
-import type { Generation, Key, LogIndex, NodeId, RangeId, ReplicaId, Term, Version } from '../../../src/common/base/ids.js'
-import { neededAncestors } from '../../../src/store/kv/lineage.js'
-import { type CommittedEntry, RangeStateMachine } from '../../../src/store/kv/state-machine.js'
-import type { Bookkeeping, Command, ChangeLogRecord, Outcome, StateRecord } from '../../../src/store/kv/types.js'
-import type { AppliedEntry } from '../../../src/store/kv/state-machine.js'
+import type {
+  Generation,
+  Key,
+  LogIndex,
+  NodeId,
+  RangeId,
+  ReplicaId,
+  Term,
+  Version,
+} from '../../../src/common/base/ids.js'
 import type { Condition } from '../../../src/common/protocol/conditions.js'
 import type { Origin } from '../../../src/common/protocol/origin.js'
 import type { Write } from '../../../src/common/protocol/writes.js'
+import { neededAncestors } from '../../../src/store/kv/lineage.js'
+import type { AppliedEntry } from '../../../src/store/kv/state-machine.js'
+import { type CommittedEntry, RangeStateMachine } from '../../../src/store/kv/state-machine.js'
+import type { Bookkeeping, ChangeLogRecord, Command, Outcome, StateRecord } from '../../../src/store/kv/types.js'
 import { times } from '../../support/property.js'
 import { bookkeeping, bytes, k, origin, PORTS, RANGE, span, v } from './helpers.js'
 import { ModelRange } from './model.js'
 
-// ---- what a client may do, as data ----
+// ---- Random client actions ----
 
 const keyNames = fc.constantFrom('a', 'b', 'c', 'd', 'e', 'f')
 const pick = fc.nat(1_000)
@@ -44,7 +53,10 @@ const action = fc.oneof(
     weight: 1,
     arbitrary: fc.record({ kind: fc.constant('split' as const), key: keyNames, session: fc.constantFrom(null, 's') }),
   },
-  { weight: 1, arbitrary: fc.record({ kind: fc.constant('expiryThreshold' as const), age: fc.integer({ min: 0, max: 60 }) }) },
+  {
+    weight: 1,
+    arbitrary: fc.record({ kind: fc.constant('expiryThreshold' as const), age: fc.integer({ min: 0, max: 60 }) }),
+  },
   {
     weight: 1,
     arbitrary: fc.record({ kind: fc.constant('gcThreshold' as const), age: fc.integer({ min: 0, max: 60 }) }),
@@ -61,7 +73,7 @@ const action = fc.oneof(
 )
 const scripts = fc.record({
   entries: fc.array(
-    fc.record({ range: pick, wishes: fc.array(action, { maxLength: 4 }), gap: fc.integer({ min: 1, max: 3 }) }),
+    fc.record({ range: pick, actions: fc.array(action, { maxLength: 4 }), gap: fc.integer({ min: 1, max: 3 }) }),
     {
       maxLength: 40,
       size: 'max',
@@ -70,9 +82,9 @@ const scripts = fc.record({
   restarts: fc.array(pick, { minLength: 6, maxLength: 6 }),
 })
 type Script = typeof scripts extends fc.Arbitrary<infer T> ? T : never
-type Action = Script['entries'][number]['wishes'][number]
+type Action = Script['entries'][number]['actions'][number]
 
-// ---- the ranges, each beside its model ----
+// ---- Ranges and their models ----
 
 /** Every record ever written. A real state store may have records newer than the clock, too. */
 class Records {
@@ -99,7 +111,7 @@ interface RangeUnderTest {
 }
 
 const newMachine = (start: Bookkeeping) => new RangeStateMachine(start.descriptor.range, start, PORTS)
-/** Without the reason, which is for people; the model has its own. */
+/** Drops the human-readable reason, which the model does not reproduce. */
 const plain = (outcome: Outcome) => ('reason' in outcome ? { kind: outcome.kind } : outcome)
 
 class ModelHarness {
@@ -123,7 +135,7 @@ class ModelHarness {
     })
   }
 
-  run({ range, wishes: actions, gap }: Script['entries'][number]): void {
+  run({ range, actions, gap }: Script['entries'][number]): void {
     const live = this.ranges[range % this.ranges.length]!
     const commands = actions.map((each) => this.#command(each, live)).filter((command) => command !== null)
     this.sent.push(...commands)
@@ -215,11 +227,14 @@ class ModelHarness {
     }
   }
 
-  /** A new sequence of a client that still waits for some earlier ones and has seen all others. */
+  /** The session's next request, sent while the previous `lagging` requests are still pending. */
   #origin(session: string, lagging: number): Origin {
     const sequence = (this.#sequences.get(session) ?? 0) + 1
     this.#sequences.set(session, sequence)
-    return origin(session, sequence, { lowestPending: Math.max(1, sequence - lagging), firstSent: v(this.#version - 9) })
+    return origin(session, sequence, {
+      lowestPending: Math.max(1, sequence - lagging),
+      firstSent: v(this.#version - 9),
+    })
   }
 
   #condition({ kind, key, current, value }: typeof condition extends fc.Arbitrary<infer T> ? T : never): Condition {
@@ -235,11 +250,11 @@ function toWrite(action: typeof write extends fc.Arbitrary<infer T> ? T : never)
     : { kind: 'put', key: k(action.key), codec: 'utf8', value: bytes(action.value) }
 }
 
-// ---- a range that restarts ----
+// ---- Restarts ----
 
 /**
- * Like a node: restores the bookkeeping as of some entry, rebuilds the sessions from the journal up to it, and repeats
- * the entries after it.
+ * Restarts a range as a node would: takes the bookkeeping as of some entry, rebuilds the sessions from the change log,
+ * and replays the later entries.
  */
 function restart(harness: ModelHarness, { history, machine }: RangeUnderTest, place: number): void {
   const from = place % history.length
@@ -247,7 +262,9 @@ function restart(harness: ModelHarness, { history, machine }: RangeUnderTest, pl
   const again = newMachine(start)
   let after = 0
   for (const { range, to } of [...neededAncestors(start), { range: start.descriptor.range, to: start.clock }]) {
-    const records = (harness.changeLogs.get(range) ?? []).filter(({ timestamp }) => timestamp > after && timestamp <= to)
+    const records = (harness.changeLogs.get(range) ?? []).filter(
+      ({ timestamp }) => timestamp > after && timestamp <= to,
+    )
     for (const record of records) again.restore(record)
     after = to
   }
@@ -265,14 +282,15 @@ function restart(harness: ModelHarness, { history, machine }: RangeUnderTest, pl
 /** The child's session table changes after the split, so it is compared with the child. */
 const withoutTable = (applied: AppliedEntry) => ({ ...applied, split: applied.split?.bookkeeping ?? null })
 
-describe('machine', () => {
-  test('equals a Map with a list of all executed requests, and a restart at any time changes nothing', () => {
+describe('RangeStateMachine', () => {
+  test('matches a simple model, and gives the same results after a restart at any point', () => {
     const seen = { kinds: new Set<string>(), children: 0, repeats: 0, changes: 0 }
     fc.assert(
       fc.property(scripts, ({ entries, restarts }) => {
         const harness = new ModelHarness()
         for (const entry of entries) harness.run(entry)
-        for (const [at, place] of restarts.entries()) restart(harness, harness.ranges[at % harness.ranges.length]!, place)
+        for (const [at, place] of restarts.entries())
+          restart(harness, harness.ranges[at % harness.ranges.length]!, place)
         seen.children += harness.ranges.length - 1
         for (const { entry, applied } of harness.ranges.flatMap(({ history }) => history)) {
           if (applied !== null && applied.replicas !== null) seen.changes += 1
@@ -290,10 +308,10 @@ describe('machine', () => {
       'conditionFailed',
       'done',
       'invalid',
-      'retryLater',
       'outOfOrder',
       'overtaken',
       'rangeMoved',
+      'retryLater',
       'sessionExpired',
       'split',
       'written',

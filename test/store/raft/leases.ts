@@ -3,9 +3,9 @@ import type { Node } from './node.js'
 import { testConfig } from './node.js'
 
 /**
- * The lease that a store derives from the read rounds of a leader (thesis 6.4.1). It is valid when an entry of the
- * leader's term is committed, for the shortest election timeout after a round was sent that a majority has answered. No
- * other leader may be elected meanwhile. All clocks must run at the same speed.
+ * Checks that no leader is elected during another's lease (thesis 6.4.1). Once a leader has committed an entry of its
+ * term, its lease lasts for the minimum election timeout from when it sent the latest confirmed heartbeat round. All
+ * clocks must run at the same speed.
  */
 export class LeaseChecker {
   now = 0
@@ -36,7 +36,8 @@ export class LeaseChecker {
   elected(node: Node, leaders: readonly Node[]): void {
     if (this.now < (this.#startedAt.get(node.raft) ?? 0) + testConfig.electionTicksMin) this.early += 1
     for (const { maybeRaft, id } of leaders) {
-      if (maybeRaft === null || maybeRaft === node.maybeRaft || maybeRaft.term > node.raft.term || !maybeRaft.mayLease) continue
+      if (maybeRaft === null || maybeRaft === node.maybeRaft || maybeRaft.term > node.raft.term || !maybeRaft.mayLease)
+        continue
       assert(this.now >= this.#of(maybeRaft).until, 'elected within a lease', node.id, id, this.now)
     }
   }

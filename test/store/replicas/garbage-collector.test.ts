@@ -3,8 +3,8 @@ import type { RangeId } from '../../../src/common/base/ids.js'
 import { limits as usual } from '../../../src/common/base/limits.js'
 import { LAST_VERSION } from '../../../src/common/base/version.js'
 import type { Bookkeeping } from '../../../src/store/kv/types.js'
-import type { Replica } from '../../../src/store/replicas/replica.js'
 import { GarbageCollector } from '../../../src/store/replicas/maintenance/garbage-collector.js'
+import type { Replica } from '../../../src/store/replicas/replica.js'
 import { k, v } from './requests.js'
 
 const range = 2 as RangeId
@@ -144,9 +144,9 @@ describe('garbage collection', () => {
       lineage: null,
       storages: [{ span: { start: k('a'), end: k('z') }, storage: 2 }],
     }
-    let floor = 10
+    let threshold = 10
     const moving = Object.defineProperty(replica, 'durable', {
-      get: () => ({ gcThreshold: v(++floor), expiryThreshold: v(floor), clock: v(99) }),
+      get: () => ({ gcThreshold: v(++threshold), expiryThreshold: v(threshold), clock: v(99) }),
     }) as unknown as Replica
     const steps: string[] = []
     let nowMs = 0
@@ -158,7 +158,7 @@ describe('garbage collection', () => {
           if (steps.push('values') < 99) done({ read: 2, deleted: 1, next: null, deferredKeys: [] })
         },
         gcChangeLog: (_, done) => {
-          steps.push('journal')
+          steps.push('change log')
           done(1, false)
         },
       },
@@ -170,7 +170,7 @@ describe('garbage collection', () => {
     })
     collector.poll()
     collector.poll()
-    expect(steps).toEqual(['values', 'journal', 'values', 'journal'])
+    expect(steps).toEqual(['values', 'change log', 'values', 'change log'])
   })
 
   it('revisits deferred tombstones after a sync, even if the range is idle', () => {
@@ -247,7 +247,13 @@ describe('garbage collection', () => {
     )
     hasMore.value = true
     collector.poll()
-    expect(changeLogs.splice(0)).toEqual(['3 up to 29', '5 up to 29', '4 up to 29', '7 up to the end', '9 up to the end'])
+    expect(changeLogs.splice(0)).toEqual([
+      '3 up to 29',
+      '5 up to 29',
+      '4 up to 29',
+      '7 up to the end',
+      '9 up to the end',
+    ])
     hasMore.value = false
     collector.poll()
     collector.poll()

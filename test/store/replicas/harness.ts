@@ -1,25 +1,25 @@
 import type { Descriptor, NodeInfo, Span } from '../../../src/common/base/descriptor.js'
-import type { IncarnationId, ClusterId, Generation, NodeId, RangeId, ReplicaId } from '../../../src/common/base/ids.js'
+import type { ClusterId, Generation, IncarnationId, NodeId, RangeId, ReplicaId } from '../../../src/common/base/ids.js'
 import { META_RANGE } from '../../../src/common/base/ids.js'
 import { DATA_SPAN, META_SPAN } from '../../../src/common/base/keyspace.js'
 import { type Limits, type LimitValues, limits } from '../../../src/common/base/limits.js'
 import { OverloadDetector } from '../../../src/common/base/overload.js'
 import { type Clock, silentLogger, silentMetrics } from '../../../src/common/base/ports.js'
-import type { AppliedEntry } from '../../../src/store/kv/state-machine.js'
 import type { Request } from '../../../src/common/protocol/requests.js'
+import type { AppliedEntry } from '../../../src/store/kv/state-machine.js'
 import type { PeerMessage } from '../../../src/store/replicas/ports.js'
 import type { Replica } from '../../../src/store/replicas/replica.js'
 import { Store } from '../../../src/store/replicas/store.js'
+import { replicaCodec } from '../../../src/store/storage/codec/replica-codec.js'
+import { openStateStore } from '../../../src/store/storage/state/state-store.js'
+import type { StateStore, Wal, WalItem } from '../../../src/store/storage/types.js'
+import { openWal } from '../../../src/store/storage/wal/wal.js'
 import { ObservedWal } from '../../../src/testing/simulator/observed-wal.js'
 import { MemoryFiles } from '../../../src/testing/simulator/world/files.js'
 import { SimProcess } from '../../../src/testing/simulator/world/process.js'
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import { Scheduler } from '../../../src/testing/simulator/world/scheduler.js'
 import { MemoryStateDb } from '../../../src/testing/simulator/world/state-db.js'
-import { replicaCodec } from '../../../src/store/storage/codec/replica-codec.js'
-import { openWal } from '../../../src/store/storage/wal/wal.js'
-import { openStateStore } from '../../../src/store/storage/state/state-store.js'
-import type { WalItem, Wal, StateStore } from '../../../src/store/storage/types.js'
 import type { Client } from './requests.js'
 import { k } from './requests.js'
 
@@ -214,10 +214,10 @@ export class StoreHarness {
       self: this.#options.router ? infoOf(this.#bootstrap.nodes.length + 1) : this.#bootstrap.nodes[0]!,
       incarnation: this.#random.id() as IncarnationId,
       bootstrap: this.#bootstrap,
-      roster: {
+      peerRegistry: {
         ...{ peers: [], hasKnownPeers: false, records: [], durableRecords: [] },
         isFenced: () => false,
-        keep: (_, done) => done(),
+        saveRecovery: (_, done) => done(),
       },
       wal,
       state,

@@ -1,16 +1,29 @@
 import { describe, expect, it } from 'vitest'
 import type { Span } from '../../../src/common/base/descriptor.js'
-import type { IncarnationId, LogIndex, NodeId, RangeId, ReplicaId, StorageId, Term } from '../../../src/common/base/ids.js'
+import type {
+  IncarnationId,
+  LogIndex,
+  NodeId,
+  RangeId,
+  ReplicaId,
+  StorageId,
+  Term,
+} from '../../../src/common/base/ids.js'
 import { limits } from '../../../src/common/base/limits.js'
 import { noBackoff } from '../../../src/common/base/overload.js'
 import { neverBuggify, silentLogger } from '../../../src/common/base/ports.js'
 import type { ChangeLogRecord, StateRecord } from '../../../src/store/kv/types.js'
-import type { SnapshotProgress, PeerMessage, SnapshotChunkMessage, SnapshotOfferMessage } from '../../../src/store/replicas/ports.js'
+import type {
+  PeerMessage,
+  SnapshotChunkMessage,
+  SnapshotOfferMessage,
+  SnapshotProgress,
+} from '../../../src/store/replicas/ports.js'
 import type { Replica } from '../../../src/store/replicas/replica.js'
-import { SnapshotThrottle } from '../../../src/store/replicas/snapshots/throttle.js'
 import { NO_PROGRESS } from '../../../src/store/replicas/snapshots/plan.js'
 import { SnapshotReceiver } from '../../../src/store/replicas/snapshots/receiver.js'
 import { SnapshotSender } from '../../../src/store/replicas/snapshots/sender.js'
+import { SnapshotThrottle } from '../../../src/store/replicas/snapshots/throttle.js'
 import { hasSlot, URGENCY } from '../../../src/store/replicas/snapshots/urgency.js'
 import type { RecordId, StateBatch, StateStore } from '../../../src/store/storage/types.js'
 import { k, v } from './requests.js'
@@ -90,7 +103,7 @@ function counting() {
   return { counted, metrics }
 }
 
-function senderFixture({ bytesPerSecond = 1e9, boot = 0, progress = [] as object[], voters = [] as number[] } = {}) {
+function senderFixture({ bytesPerSecond = 1e9, incarnation = 0, progress = [] as object[], voters = [] as number[] } = {}) {
   const { counted, metrics } = counting()
   const state = new FakeState()
   const sent: PeerMessage[] = []
@@ -114,7 +127,7 @@ function senderFixture({ bytesPerSecond = 1e9, boot = 0, progress = [] as object
   } as unknown as Replica
   const sender = new SnapshotSender({
     throttle: new SnapshotThrottle(limits, () => 0, noBackoff),
-    incarnation: boot as IncarnationId,
+    incarnation: incarnation as IncarnationId,
     state: state as unknown as StateStore,
     encodeChunk: (chunk) => Uint8Array.from(Buffer.from(JSON.stringify(chunk.records.map(({ key }) => key)))),
     send: (_, message) => sent.push(message),
@@ -146,7 +159,7 @@ describe('snapshots are counted', () => {
     expect(counted).toEqual({
       'snapshot_bytes_total out': chunks().reduce((sum, { bytes }) => sum + bytes.length, 0),
       'snapshots_total out done': 1,
-      'snapshots_total out refused': 1,
+      'snapshots_total out rejected': 1,
       'snapshots_total out failed': 1,
     })
   })
@@ -165,7 +178,7 @@ describe('snapshots are counted', () => {
     expect(counted).toEqual({
       'snapshot_bytes_total in': 1,
       'snapshots_total in done': 1,
-      'snapshots_total in refused': 1,
+      'snapshots_total in rejected': 1,
       'snapshots_total in failed': 1,
     })
   })
@@ -405,8 +418,8 @@ describe('a snapshot being sent', () => {
   })
 
   it('has an id that no earlier start of the node has used', () => {
-    const ids = [11, 12].flatMap((boot) => {
-      const { sender, replica, sent } = senderFixture({ boot })
+    const ids = [11, 12].flatMap((incarnation) => {
+      const { sender, replica, sent } = senderFixture({ incarnation })
       for (let n = 0; n < 3; n++) sender.start(replica, learner)
       return sent.map((message) => (message as SnapshotOfferMessage).id)
     })
@@ -444,7 +457,14 @@ function receiverFixture() {
   const disk = { isFull: false }
   const next = { cost: 0, pauseMs: 0 }
   const throttle = new SnapshotThrottle(limits, () => 0, next)
-  const fake = { range, id: learner, hasState: false, referencedStorages: [], applied: 0, mustApplyLogBefore: () => false }
+  const fake = {
+    range,
+    id: learner,
+    hasState: false,
+    referencedStorages: [],
+    applied: 0,
+    mustApplyLogBefore: () => false,
+  }
   const replica = { ...fake, descriptor: bookkeeping.descriptor } as unknown as Replica
   const replicas = new Map([[range, replica]])
   const diverged: Replica[] = []

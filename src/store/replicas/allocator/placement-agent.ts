@@ -1,12 +1,11 @@
 import { META_RANGE, type NodeId, type Term } from '../../../common/base/ids.js'
-import { SETTINGS_VERSION } from '../../../common/base/range-version.js'
 import type { ConfigureRequest, PlacementRequest, Reply } from '../../../common/protocol/requests.js'
 import type { MembershipChanger } from '../membership/membership-changer.js'
-import type { AllocatorMessage, PlacementOperationMessage, PeerMessage } from '../ports.js'
+import type { AllocatorMessage, PeerMessage, PlacementOperationMessage } from '../ports.js'
 import type { Replica } from '../replica.js'
 import { errorReply, failure, type ProposalResult } from '../replies.js'
 import { configure, configuredReply, placementReply } from './admin-requests.js'
-import { Allocator, type AllocatorDeps, ALLOCATOR_CYCLE_TICKS } from './allocator.js'
+import { ALLOCATOR_CYCLE_TICKS, Allocator, type AllocatorDeps } from './allocator.js'
 import { StatsReporter, type StatsReporterDeps } from './stats-reporter.js'
 
 export interface PlacementAgentDeps extends StatsReporterDeps, Omit<AllocatorDeps, 'setMetaStandbys'> {
@@ -18,7 +17,10 @@ export interface PlacementAgentDeps extends StatsReporterDeps, Omit<AllocatorDep
   finalizeUpgrade(meta: Replica, done: (result: ProposalResult) => void): void
 }
 
-/** A node's part in placement: it tells its figures, carries out orders, and is the arranger while it leads the meta range. */
+/**
+ * The placement component of every node. It reports stats to the allocator and executes its operations. While this node
+ * leads the meta range, it also hosts the `Allocator` itself.
+ */
 export class PlacementAgent {
   readonly stats: StatsReporter
   readonly #deps: PlacementAgentDeps
@@ -30,7 +32,10 @@ export class PlacementAgent {
   }
 
   isDue(tick: number): boolean {
-    return tick % ALLOCATOR_CYCLE_TICKS === 0 && (this.#allocator !== null || this.#deps.replicas.get(META_RANGE)?.isLeader === true)
+    return (
+      tick % ALLOCATOR_CYCLE_TICKS === 0 &&
+      (this.#allocator !== null || this.#deps.replicas.get(META_RANGE)?.isLeader === true)
+    )
   }
 
   runCycle(): void {
@@ -41,8 +46,6 @@ export class PlacementAgent {
     }
     const meta = replicas.get(META_RANGE)
     if (!meta?.isLeader || meta.appliedTerm !== meta.raft.term || index.isEmpty) return
-    // An older program answers no surveys, and would count as dead.
-    if (meta.machine.bookkeeping.rangeVersion < SETTINGS_VERSION) return
     this.#allocator ??= new Allocator(meta, {
       ...this.#deps,
       send: (to, message) => this.#send(to, message),
@@ -59,7 +62,7 @@ export class PlacementAgent {
           request.id,
           failure(
             'UNAVAILABLE',
-            'the allocator is not ready: it is still polling the nodes or saving settings, or a node runs an older version',
+            'the allocator is not ready: it is still polling the nodes or saving settings',
           ),
         ),
       )
@@ -71,7 +74,7 @@ export class PlacementAgent {
     )
   }
 
-  /** An operator hands the lead to this node, or finds it there. It stays until the election after that. */
+  /** Tells node `to` that an operator chose it as the leader, so it is not rebalanced until a later election. */
   pin({ range, raft }: Replica, to: NodeId): void {
     this.#send(to, { type: 'pin', range, term: (raft.term + (to === this.#deps.node ? 0 : 1)) as Term })
   }
@@ -91,7 +94,8 @@ export class PlacementAgent {
     if (operation.kind === 'move') return this.#deps.membership.setGoal(replica, operation)
     if (!replica.isLeader || (operation.rule !== 'drain' && this.stats.isPinned(replica))) return
     if (operation.kind === 'split') this.#deps.splitByLoad(replica)
-    else if (operation.to !== null && operation.to !== this.#deps.node) this.#deps.transferLeadership(replica, operation.to)
+    else if (operation.to !== null && operation.to !== this.#deps.node)
+      this.#deps.transferLeadership(replica, operation.to)
   }
 
   #send(to: NodeId, message: AllocatorMessage): void {

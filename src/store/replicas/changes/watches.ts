@@ -1,17 +1,22 @@
 import { NO_VERSION, type Version } from '../../../common/base/ids.js'
 import { LAST_VERSION, maxVersion, nextVersion } from '../../../common/base/version.js'
-import type { AppliedEntry } from '../../kv/state-machine.js'
 import type { StoredChange } from '../../../common/protocol/changes.js'
 import type { ChangesRequest, ReplyError, ReplySink } from '../../../common/protocol/requests.js'
+import type { AppliedEntry } from '../../kv/state-machine.js'
+import { isSoleVoter } from '../configuration.js'
 import type { Routes } from '../index/routes.js'
 import { matchesDescriptor } from '../matches-descriptor.js'
 import type { StoreOutbox } from '../outbox.js'
 import type { QueueUsage } from '../queues.js'
 import type { Replica } from '../replica.js'
 import { errorReply, failure } from '../replies.js'
-import { isSoleVoter } from '../configuration.js'
 import { noStateError } from '../state/lost-state.js'
-import { hasChangeLogAbove, type ChangeLogPageResult, type ChangeLogPageDeps, readChangeLogPage } from './change-log-page.js'
+import {
+  type ChangeLogPageDeps,
+  type ChangeLogPageResult,
+  hasChangeLogAbove,
+  readChangeLogPage,
+} from './change-log-page.js'
 import { type ChangePage, pageOf } from './page.js'
 import { RecentChanges } from './recent.js'
 
@@ -233,7 +238,7 @@ export class Watches {
   }
 
   #wait(watched: WatchedRange, poll: Poll): void {
-    if (this.#isFull()) return this.#overloaded(poll)
+    if (this.#isFull()) return this.#rejectOverloaded(poll)
     poll.after = maxVersion(poll.after, poll.replica.clock)
     watched.waiting.push(poll)
     this.#waiting++
@@ -252,7 +257,7 @@ export class Watches {
     return this.#deps.limits.exceeds('changesWaitingMax', this.#waiting + this.#queued.length + 1)
   }
 
-  #overloaded(poll: Poll): void {
+  #rejectOverloaded(poll: Poll): void {
     const message = `${this.#deps.limits.changesWaitingMax} watch requests are waiting at this node, which is the maximum`
     this.#reject(poll, failure('OVERLOADED', message, { retryAfterMs: RETRY_AFTER_MS }))
   }
@@ -266,7 +271,7 @@ export class Watches {
   #queueDiskRead(poll: Poll): void {
     if (this.#isFull()) {
       const idle = [...this.#watched.values()].find(({ waiting }) => waiting.length > 0)?.waiting.pop()
-      this.#overloaded(idle ?? poll)
+      this.#rejectOverloaded(idle ?? poll)
       if (idle === undefined) return
       this.#waiting--
     }

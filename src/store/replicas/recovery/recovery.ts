@@ -2,24 +2,30 @@ import { voterNodes } from '../../../common/base/descriptor.js'
 import type { NodeId } from '../../../common/base/ids.js'
 import { NO_VERSION } from '../../../common/base/ids.js'
 import {
+  INVENTORY_PAGE_CHARACTERS,
   knownLostNodes,
   type NodeInventory,
   type RecoveryCommand,
   type RecoveryRecord,
-  INVENTORY_PAGE_CHARACTERS,
 } from '../../../common/base/recovery.js'
 import type { RecoverRequest, Reply, ReplyError } from '../../../common/protocol/requests.js'
 import { errorReply, failure } from '../replies.js'
 import type { RecoveryDeps } from './deps.js'
-import { runRecoverySteps } from './steps.js'
 import { highestIds, inventoryOf } from './inventory.js'
+import { runRecoverySteps } from './steps.js'
 
-/** A node's part in the recovery from a lost majority (decision 0038). It decides nothing: see `planRecovery`. */
+/**
+ * The node side of loss-of-quorum recovery (decision 0038). It reports this node's inventory, stores recovery records
+ * and executes steps. The client makes all decisions, with `planRecovery`.
+ */
 export class RecoveryHandler {
   readonly #deps: RecoveryDeps
-  /** No survey is taken meanwhile: keys that pass from one replica to another would seem to have no copy. */
+  /**
+   * True while a command runs. Inventories are rejected meanwhile, because keys moving between replicas would appear
+   * lost.
+   */
   #isBusy = false
-  /** The survey whose pages are being read. */
+  /** The serialized inventory that a client is reading page by page. */
   #inventory: { readonly reader: number; readonly text: string } | null = null
   #countedRevision = 0
 
@@ -34,49 +40,59 @@ export class RecoveryHandler {
     return typeof page === 'string' ? { kind: 'recovering', id, version: NO_VERSION, page } : errorReply(id, page)
   }
 
-  /** Nodes that join later must keep the lost ones out, too, and keep the records when the survivors have left. */
+  /**
+   * Sends all recovery records to a peer. Nodes that join later must also fence off the lost nodes, and must keep the
+   * records after the survivors have left.
+   */
   peerUp(node: NodeId): void {
-    for (const record of this.#deps.roster.records) this.#deps.send(node, { type: 'recovered', record })
+    for (const record of this.#deps.peerRegistry.records) this.#deps.send(node, { type: 'recovered', record })
   }
 
   saveRecord(record: RecoveryRecord, done = (): void => {}): void {
-    const { roster, logger, nodes, send } = this.#deps
-    const isKnown = roster.records.some(({ atMs }) => atMs === record.atMs)
-    roster.keep(record, done)
+    const { peerRegistry, logger, nodes, send } = this.#deps
+    const isKnown = peerRegistry.records.some(({ atMs }) => atMs === record.atMs)
+    peerRegistry.saveRecovery(record, done)
     if (isKnown) return
     const lost = knownLostNodes(record.lost)
-    logger.log('warn', 'recovering from a lost majority: acknowledged writes may be missing', { atMs: record.atMs, lost })
+    logger.log('warn', 'recovering from a lost majority: acknowledged writes may be missing', {
+      atMs: record.atMs,
+      lost,
+    })
     for (const node of nodes.others) send(node, { type: 'recovered', record })
     this.updateClockQuorum()
   }
 
-  /** Moves change how many clocks are needed. The index shows when there were any, as counting goes through all replicas. */
+  /**
+   * Replica moves change the clock quorum. Computing it visits every replica, so skip that while the index is
+   * unchanged.
+   */
   maybeUpdateClockQuorum(): void {
     const { index, time } = this.#deps
     if (index.revision !== this.#countedRevision || time.clusterMs === null) this.updateClockQuorum()
     this.#countedRevision = index.revision
   }
 
-  /** Tells log time of how many nodes it needs a majority, which a recovery lowers. */
+  /** Tells `LogTime` the number of nodes whose clocks it needs a majority of. Nodes declared lost do not count. */
   updateClockQuorum(): void {
-    const { replicas, nodes, roster, time } = this.#deps
-    const lost = new Set(roster.peers.filter(({ isFenced }) => isFenced).map(({ node }) => node))
+    const { replicas, nodes, peerRegistry, time } = this.#deps
+    const lost = new Set(peerRegistry.peers.filter(({ isFenced }) => isFenced).map(({ node }) => node))
     const own = [...replicas.values()]
     const count = (ids: readonly NodeId[]) => ids.filter((node) => !lost.has(node)).length
     const counts = own.map(({ descriptor }) => count(voterNodes(descriptor)))
-    // A node without voters assigns no versions, but clients learn the time from its hello.
+    // A node without voters assigns no versions, but still needs the cluster time for its handshake with clients.
     if (!own.some(({ id, raft }) => raft.configuration.voters.includes(id))) counts.push(count([...nodes.byId.keys()]))
     time.requireMajorityOf(counts.reduce((most, each) => Math.max(most, each), 1))
   }
 
   #execute(command: RecoveryCommand): string | ReplyError {
     if (command.kind === 'inventory') return this.#page(command)
-    const { roster, self, wake } = this.#deps
-    const reachable = [self, ...roster.peers.filter(({ isReachable }) => isReachable)].map(({ node }) => node)
-    const alive = command.kind === 'record' ? command.record.lost.find(({ node }) => reachable.includes(node)) : undefined
+    const { peerRegistry, self, wake } = this.#deps
+    const reachable = [self, ...peerRegistry.peers.filter(({ isReachable }) => isReachable)].map(({ node }) => node)
+    const alive =
+      command.kind === 'record' ? command.record.lost.find(({ node }) => reachable.includes(node)) : undefined
     if (alive !== undefined)
       return failure('PERMISSION_DENIED', `node ${alive.node} is not lost: it is reachable from node ${self.node}`)
-    if (command.kind === 'steps' && roster.records.length === 0) {
+    if (command.kind === 'steps' && peerRegistry.records.length === 0) {
       return failure('PERMISSION_DENIED', 'received recovery steps before the recovery record')
     }
     this.#isBusy = true
@@ -92,20 +108,23 @@ export class RecoveryHandler {
   #page({ reader, offset }: RecoveryCommand & { kind: 'inventory' }): string | ReplyError {
     if (offset === 0) this.#inventory = { reader, text: JSON.stringify(this.#takeInventory()) }
     if (this.#inventory?.reader !== reader)
-      return failure('PERMISSION_DENIED', "another recovery is reading this node's inventory: run only one recovery at a time")
+      return failure(
+        'PERMISSION_DENIED',
+        "another recovery is reading this node's inventory: run only one recovery at a time",
+      )
     const page = this.#inventory.text.slice(offset, offset + INVENTORY_PAGE_CHARACTERS)
     if (page.length < INVENTORY_PAGE_CHARACTERS) this.#inventory = null
     return page
   }
 
   #takeInventory(): NodeInventory {
-    const { self, replicas, roster } = this.#deps
+    const { self, replicas, peerRegistry } = this.#deps
     return {
       node: self.node,
       replicas: [...replicas.values()].map((replica) => inventoryOf(replica, this.#deps)),
-      peers: roster.peers,
+      peers: peerRegistry.peers,
       highest: highestIds(this.#deps),
-      records: roster.durableRecords,
+      records: peerRegistry.durableRecords,
     }
   }
 }

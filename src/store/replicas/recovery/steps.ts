@@ -6,12 +6,15 @@ import { difference, overlaps } from '../../../common/base/span.js'
 import { compareLogPositions } from '../../../common/range/recovery/quorum.js'
 import type { Replica } from '../replica.js'
 import type { RecoveryDeps } from './deps.js'
-import { type ReplacementRange, forceQuorum } from './force-quorum.js'
+import { forceQuorum, type ReplacementRange } from './force-quorum.js'
 import { highestIds, replayLimitOf } from './inventory.js'
 
 const IDS_WAIT_MS = 3_000
 
-/** Skips the steps that are outdated or get no range ids: the next survey shows what is left to do. */
+/**
+ * Executes this node's recovery steps and then calls `done`. Steps that are outdated or cannot get range ids are
+ * skipped; the next inventory shows the client what is left to do.
+ */
 export function runRecoverySteps(
   deps: RecoveryDeps,
   { steps, next }: { steps: readonly RecoveryStep[]; next: IdCounters },
@@ -30,21 +33,25 @@ export function runRecoverySteps(
       return finishOne()
     }
     for (const replacement of replacements) {
-      if (created.some((span) => overlaps(span, replacement.span)) || !canReplace(deps, { source, replacement, next })) return finishOne()
+      if (created.some((span) => overlaps(span, replacement.span)) || !canReplace(deps, { source, replacement, next }))
+        return finishOne()
       created.push(replacement.span)
     }
     forceQuorum(deps, { source, replacements, next }, finishOne)
   }
-  // A source that has split needs a checkpoint of that, or a start would find it over the keys of its child.
+  // Checkpoint first. If a source has just split, a restart would otherwise find it overlapping its child.
   deps.stateSync.start(() => {
-    for (const step of steps) allocateRangeIds(deps, step.kind === 'forceQuorum' ? step.spans : [], (replacements) => run(step, replacements))
+    for (const step of steps)
+      allocateRangeIds(deps, step.kind === 'forceQuorum' ? step.spans : [], (replacements) => run(step, replacements))
     finishOne()
   })
 }
 
 function findIfUnchanged(deps: RecoveryDeps, { range, replica: id, replayLimit }: ReplicaRef): Replica | undefined {
   const replica = deps.replicas.get(range)
-  return replica?.id === id && compareLogPositions(replayLimitOf(replica, deps), replayLimit) === 0 ? replica : undefined
+  return replica?.id === id && compareLogPositions(replayLimitOf(replica, deps), replayLimit) === 0
+    ? replica
+    : undefined
 }
 
 function replay(deps: RecoveryDeps, replica: Replica, { replayLimit }: ReplicaRef): void {
@@ -54,13 +61,14 @@ function replay(deps: RecoveryDeps, replica: Replica, { replayLimit }: ReplicaRe
   deps.markActive(replica)
 }
 
-/** Whether the source has all keys of the new range, with its whole log applied, and no other replica here has any. */
+/** Whether the source has applied its whole log and covers the new range, and no other local replica overlaps it. */
 function canReplace(
   deps: RecoveryDeps,
   { source, replacement, next }: { source: Replica | null; replacement: ReplacementRange; next: IdCounters },
 ): boolean {
   const others = deps.lifecycle.all.filter((each) => each !== source)
-  if (others.some((each) => each.range === replacement.range || (each.hasState && each.overlaps(replacement.span)))) return false
+  if (others.some((each) => each.range === replacement.range || (each.hasState && each.overlaps(replacement.span))))
+    return false
   if (replacement.range === META_RANGE) {
     const isWhole = replacement.span.start === META_SPAN.start && replacement.span.end === META_SPAN.end
     if (!isWhole || next.metaReplica <= highestIds(deps).metaReplica) return false
@@ -70,7 +78,7 @@ function canReplace(
   return source.applied === replayLimitOf(source, deps).index && difference(replacement.span, stored).length === 0
 }
 
-/** `done(null)`: the meta range did not provide them. */
+/** Allocates a range id for each span. Calls `done(null)` if the meta range does not provide them in time. */
 function allocateRangeIds(
   { ids, clock }: RecoveryDeps,
   spans: readonly Span[],

@@ -13,9 +13,9 @@ import type {
   SnapshotRejectedMessage,
 } from '../ports.js'
 import type { Replica } from '../replica.js'
-import { chunkCost, type SnapshotThrottle } from './throttle.js'
-import { isSameProgress, canResumeFrom, NO_PROGRESS } from './plan.js'
+import { canResumeFrom, isSameProgress, NO_PROGRESS } from './plan.js'
 import { type SnapshotCursor, SnapshotReader } from './reader.js'
+import { chunkCost, type SnapshotThrottle } from './throttle.js'
 import { TokenBucket } from './token-bucket.js'
 import { hasSlot, URGENCY, urgencyOf } from './urgency.js'
 
@@ -91,7 +91,7 @@ interface OutgoingSnapshot {
 }
 
 /** A replica that has installed a snapshot and is fetching the log after it. */
-interface CatchingUp {
+interface CatchingUpReplica {
   readonly replica: Replica
   readonly to: ReplicaId
   /** The last index of the log when the snapshot was done. A replica that has it has almost caught up. */
@@ -116,7 +116,7 @@ export class SnapshotSender {
   /** Snapshots from which a chunk is being read. They may have ended already. */
   readonly #reading = new Set<OutgoingSnapshot>()
   readonly #bucket: TokenBucket
-  #catchingUp: CatchingUp[] = []
+  #catchingUp: CatchingUpReplica[] = []
   /**
    * Seeded from the incarnation, so that chunks are not mistaken for those of an offer made before a restart, at
    * another index.
@@ -137,6 +137,7 @@ export class SnapshotSender {
     return this.#outgoing.size
   }
 
+  /** Whether any snapshot is being sent, or any receiver is still catching up after one. */
   get isWaiting(): boolean {
     return this.#outgoing.size + this.#catchingUp.length > 0
   }
@@ -297,10 +298,13 @@ export class SnapshotSender {
   onRejected(from: NodeId, message: SnapshotRejectedMessage): void {
     if (this.#find(from, message) === null) return
     this.#deps.logger.log('info', 'snapshot rejected', { range: message.range, to: from, reason: message.reason })
-    this.#end(message.id, 'refused')
+    this.#end(message.id, 'rejected')
   }
 
-  #find(from: NodeId, message: { range: RangeId; from: ReplicaId; to: ReplicaId; id: number }): OutgoingSnapshot | null {
+  #find(
+    from: NodeId,
+    message: { range: RangeId; from: ReplicaId; to: ReplicaId; id: number },
+  ): OutgoingSnapshot | null {
     const found = this.#outgoing.get(message.id)
     if (found === undefined || found.node !== from || found.to !== message.from) return null
     return found.replica.range === message.range && found.replica.id === message.to ? found : null
@@ -313,7 +317,8 @@ export class SnapshotSender {
     if (!this.#bucket.hasTokens(monotonicMs())) return limits.hit('snapshotBytesPerSecond')
     const shouldThrottle = this.#shouldThrottle(outgoing)
     if (shouldThrottle && !throttle.out.hasTokens(monotonicMs())) return limits.hit('snapshotThrottledBytesPerSecond')
-    if (shouldThrottle && monotonicMs() - outgoing.servedMs < throttle.backoff.pauseMs && !this.#isRepair(outgoing)) return
+    if (shouldThrottle && monotonicMs() - outgoing.servedMs < throttle.backoff.pauseMs && !this.#isRepair(outgoing))
+      return
     outgoing.servedMs = monotonicMs()
     outgoing.pendingPull = null
     if (chunk !== null && pendingPull === chunk.sequence) return this.#send(outgoing, chunk)
@@ -366,7 +371,7 @@ export class SnapshotSender {
    */
   #shouldThrottle({ offer, reader, next, receiverHasClientLoad, isStalled }: OutgoingSnapshot): boolean {
     const { throttle } = this.#deps
-    if (reader?.isInChanges(next ?? reader.start) || isStalled) return false
+    if (reader?.isInCatchUpPhase(next ?? reader.start) || isStalled) return false
     return offer.urgency < URGENCY.outage && (throttle.hasClientLoad || receiverHasClientLoad)
   }
 
@@ -405,7 +410,7 @@ export class SnapshotSender {
     }
   }
 
-  #end(id: number, outcome: 'done' | 'refused' | 'failed'): void {
+  #end(id: number, outcome: 'done' | 'rejected' | 'failed'): void {
     const outgoing = this.#outgoing.get(id)
     if (outgoing === undefined) return
     this.#outgoing.delete(id)
@@ -436,7 +441,7 @@ export class SnapshotSender {
    * The lowest index above which current or recent snapshot receivers need the replica's Raft log, or null if there are
    * none.
    */
-  oldestIndex(replica: Replica): LogIndex | null {
+  pinnedLogIndex(replica: Replica): LogIndex | null {
     let oldest: LogIndex | null = null
     const all = [
       ...this.#catchingUp,
@@ -468,7 +473,7 @@ function isInstalled({ replica, to, offer }: OutgoingSnapshot): boolean {
   return matchOf(replica, to) >= offer.index
 }
 
-function isCatchingUp(each: CatchingUp, nowMs: number): boolean {
+function isCatchingUp(each: CatchingUpReplica, nowMs: number): boolean {
   const match = matchOf(each.replica, each.to)
   if (match > each.index) {
     if (each.index < each.last) each.untilMs = nowMs + CATCH_UP_MS

@@ -1,7 +1,7 @@
 import type { LogIndex, RangeId } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
 import type { Buggify } from '../../../common/base/ports.js'
-import type { Checkpoint, Wal, StateStore } from '../../storage/types.js'
+import type { Checkpoint, StateStore, Wal } from '../../storage/types.js'
 import { truncationPoints } from '../log/truncation.js'
 import type { WalWriter } from '../log/wal-writer.js'
 import type { Replica } from '../replica.js'
@@ -150,10 +150,10 @@ export class StateSync {
 
   #captureCheckpoints(): readonly PendingCheckpoint[] {
     const replicas = [...this.#replicas.values()].filter((each) => !isFullyCheckpointed(each) && each.isCheckpointable)
-    const ranges = replicas.map((replica) => ({ ...replica.truncatable, pinned: this.#pinned(replica) }))
+    const ranges = replicas.map((replica) => ({ ...replica.truncationBounds, pinned: this.#pinned(replica) }))
     const truncateEarly = this.#buggify('log cut early')
-    const { logRetainedForFollowersBytes, logRetainedForSnapshotsBytes: forSnapshots } = this.#limits
-    const points = truncationPoints(ranges, { forSlow: truncateEarly ? 0 : logRetainedForFollowersBytes, forSnapshots })
+    const { logRetainedForFollowersBytes, logRetainedForSnapshotsBytes: snapshotBytesMax } = this.#limits
+    const points = truncationPoints(ranges, { followerBytesMax: truncateEarly ? 0 : logRetainedForFollowersBytes, snapshotBytesMax })
     const truncatesPastSlowReplica = ranges.some(({ allPersisted }, at) => points[at]! > allPersisted)
     if (truncatesPastSlowReplica && !truncateEarly) this.#limits.hit('logRetainedForFollowersBytes')
     if (ranges.some(({ pinned }, at) => pinned !== null && points[at]! > pinned))

@@ -3,10 +3,10 @@ import { NO_VERSION } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
 import type { Reply, ReplyError, ReplySink, TransferRequest } from '../../../common/protocol/requests.js'
 import type { Routes } from '../index/routes.js'
+import type { DiskSpace } from '../maintenance/disk-space.js'
 import type { QueueUsage } from '../queues.js'
 import type { Replica } from '../replica.js'
 import { errorReply, failure, overloaded } from '../replies.js'
-import type { DiskSpace } from '../maintenance/disk-space.js'
 
 /**
  * A voter that has missed this many heartbeats would probably not take over, and during the attempt the range accepts
@@ -76,13 +76,16 @@ export class LeaderTransfers {
     const target = voters.find((id) => replica.nodeOf(id) === to)
     if (target === undefined) {
       const nodes = voters.map((id) => replica.nodeOf(id)).join(', ')
-      return failure('INVALID_ARGUMENT', `node ${to} holds no voter of range ${range}; its voters are on nodes ${nodes}`)
+      return failure(
+        'INVALID_ARGUMENT',
+        `node ${to} holds no voter of range ${range}; its voters are on nodes ${nodes}`,
+      )
     }
     replica.syncTicks()
     if (!replica.isLeader) return this.#deps.routes.notLeader(replica)
     const obstacle = this.#deps.diskSpace.isFull(to)
       ? 'its disk is full'
-      : transferObstacle(replica, target, MISSED_HEARTBEATS_MAX * this.#deps.limits.heartbeatTicks)
+      : whyCannotTransfer(replica, target, MISSED_HEARTBEATS_MAX * this.#deps.limits.heartbeatTicks)
     if (obstacle !== null) return failure('UNAVAILABLE', `node ${to} can't lead range ${range} now: ${obstacle}`)
     if (raft.transferLeadership(target)) return null
     return failure('UNAVAILABLE', `the leadership of range ${range} is being transferred to another node`)
@@ -126,9 +129,9 @@ function transferredReply({ id }: TransferRequest): Reply {
 }
 
 /** Why a voter can't take over leadership now; null if no reason is known. */
-function transferObstacle(replica: Replica, target: ReplicaId, quietTicksMax: number): string | null {
+function whyCannotTransfer(replica: Replica, target: ReplicaId, silentTicksMax: number): string | null {
   const progress = replica.raft.status().progress.find((each) => each.replica === target)
-  if (progress === undefined || progress.silentTicks > quietTicksMax) return 'it is not responding'
+  if (progress === undefined || progress.silentTicks > silentTicksMax) return 'it is not responding'
   if (progress.hasLostEntries) return 'its replica has lost data and is being replaced'
   return progress.state === 'replicate' ? null : 'it is still catching up'
 }

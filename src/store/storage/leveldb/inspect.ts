@@ -1,13 +1,13 @@
 import { CorruptionError } from '../../../common/protocol/log/errors.js'
-import type { StateExtent, StateCorruption } from '../types.js'
+import type { StateCorruption, StateExtent } from '../types.js'
 import { checkLogs } from './log-check.js'
-import { type LiveTable, type Manifest, listNumberedFiles, readManifest } from './manifest.js'
+import { type LiveTable, listNumberedFiles, type Manifest, readManifest } from './manifest.js'
 import { repairLogs } from './repair-logs.js'
 import { repairTables } from './repair-tables.js'
 import { TableFile } from './table-file.js'
 import { verifyTable } from './verify-table.js'
 
-export interface Inspection {
+export interface InspectionResult {
   /** Why the whole database must be considered lost, or null if it is usable. */
   readonly lossReason: string | null
   readonly corruption: StateCorruption | null
@@ -33,12 +33,13 @@ interface InspectOptions {
  * Verifies the files of a closed database. This must happen before LevelDB opens it, because replaying log files and
  * compacting tables would both give corrupt data valid checksums.
  */
-export async function inspectDatabase(directory: string, options: InspectOptions): Promise<Inspection> {
+export async function inspectDatabase(directory: string, options: InspectOptions): Promise<InspectionResult> {
   const { extent, sentinelKey, bytesMax, knownProblems, markers } = options
   try {
     if (!(await areLogsIntact(directory, sentinelKey))) await repairLogs(directory)
     const manifest = await readManifest(directory)
-    if (manifest === null) return emptyInspection((await listNumberedFiles(directory, '.ldb')).length > 0 ? 'CURRENT is missing' : null)
+    if (manifest === null)
+      return emptyInspection((await listNumberedFiles(directory, '.ldb')).length > 0 ? 'CURRENT is missing' : null)
     const { hasSentinel, holes } = await checkLogs(directory, manifest, sentinelKey)
     if (holes.length > 0) return emptyInspection(`${hasSentinel ? '' : 'perhaps '}${holes.slice(0, 3).join(', ')}`)
     const { corruptTables, verifiedTables } = await verifyTables(directory, manifest, bytesMax)
@@ -71,7 +72,7 @@ async function areLogsIntact(directory: string, sentinelKey: Uint8Array | null):
   }
 }
 
-function emptyInspection(problem: string | null): Inspection {
+function emptyInspection(problem: string | null): InspectionResult {
   return { lossReason: problem, corruption: null, verifiedTables: [], repair: () => Promise.resolve() }
 }
 

@@ -1,27 +1,27 @@
 import { assert } from '../../../common/base/assert.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import type { WalFile } from '../files.js'
-import { WalDataLossError } from './data-loss-error.js'
-import { UNLIMITED_SIZE_LOG2, BATCH_BYTES_MIN, BLOCK_BYTES } from './layout.js'
 import { WalContents } from './contents.js'
+import { WalDataLossError } from './data-loss-error.js'
+import { BATCH_BYTES_MIN, BLOCK_BYTES, UNLIMITED_SIZE_LOG2 } from './layout.js'
 import { WalScanner } from './scan.js'
 import {
   failureMessage,
-  WAL_DIRECTORY,
-  type WalOptions,
   type Segment,
-  WalSegments,
   segmentPath,
   segmentSequence,
+  WAL_DIRECTORY,
+  type WalOptions,
+  WalSegments,
 } from './segments.js'
 
 /** The result of recovery: the WAL's contents, and where to write the next batch. */
 export interface WalRecovery {
   readonly contents: WalContents
   readonly segments: WalSegments
-  readonly nextNumber: number
+  readonly nextBatchNumber: number
   /** Offset in the current segment. */
-  readonly nextAt: number
+  readonly nextOffset: number
   /** The size limit for the next batch (see BatchHeader). */
   readonly nextSizeLog2: number
 }
@@ -44,7 +44,11 @@ export interface WalRecovery {
 export async function recoverWal(options: WalOptions): Promise<WalRecovery> {
   const { files, limits } = options
   const { walSegmentBytes: segmentBytes } = limits
-  assert(segmentBytes % BLOCK_BYTES === 0 && segmentBytes >= BATCH_BYTES_MIN, 'segment size must be a multiple of the block size, and fit a batch', segmentBytes)
+  assert(
+    segmentBytes % BLOCK_BYTES === 0 && segmentBytes >= BATCH_BYTES_MIN,
+    'segment size must be a multiple of the block size, and fit a batch',
+    segmentBytes,
+  )
   await files.makeDirectory(WAL_DIRECTORY)
   const names = await files.list(WAL_DIRECTORY)
   // Delete segments that were still being created when the process stopped.
@@ -77,13 +81,22 @@ async function prepareForAppend(options: WalOptions, scan: WalScanner): Promise<
   if (contents.hasLostToken) throw lostTokenError(scan.segments[0]!.path)
   if (end !== null) logger.log('debug', 'found the end of the WAL', { at: end, batch: last.number })
   for (const { segment, at, bytes } of scan.repairs) await writeAndSync(segment, bytes, at)
-  const nextAt = last.at + last.length
+  const nextOffset = last.at + last.length
   await writeAndSync(last.segment, last.segment.file.readSync({ at: last.at, length: last.length }), last.at)
   const { segment, nextSizeLog2 } = last
   // Restore a truncated file to its original length.
   const hasFullSize = segment.file.size >= segment.bytes
-  await zeroFill(segment, { from: nextAt, to: hasFullSize ? Math.min(segment.bytes, nextAt + 2 ** nextSizeLog2) : segment.bytes })
-  return { contents, segments: new WalSegments(options, kept, spare), nextNumber: last.number + 1, nextAt, nextSizeLog2 }
+  await zeroFill(segment, {
+    from: nextOffset,
+    to: hasFullSize ? Math.min(segment.bytes, nextOffset + 2 ** nextSizeLog2) : segment.bytes,
+  })
+  return {
+    contents,
+    segments: new WalSegments(options, kept, spare),
+    nextBatchNumber: last.number + 1,
+    nextOffset,
+    nextSizeLog2,
+  }
 }
 
 function lostTokenError(path: string): WalDataLossError {
@@ -98,7 +111,11 @@ function lostTokenError(path: string): WalDataLossError {
  * Deletes the segments after the last batch. If the first of them is empty and large enough, it is kept and returned as
  * the spare.
  */
-async function removeUnused(options: WalOptions, scan: WalScanner, unused: readonly Segment[]): Promise<Segment | null> {
+async function removeUnused(
+  options: WalOptions,
+  scan: WalScanner,
+  unused: readonly Segment[],
+): Promise<Segment | null> {
   const { files } = options
   const first = unused[0]
   const isSpare = first?.sequence === (scan.last?.segment.sequence ?? 0) + 1 && scan.isEmpty(first)
@@ -117,7 +134,7 @@ async function createEmpty(options: WalOptions): Promise<WalRecovery> {
   const bytes = options.limits.walSegmentBytes
   const file = await options.files.createWalFile(path, bytes)
   const segments = new WalSegments(options, [{ sequence: 1, path, bytes, file }], null)
-  return { contents: new WalContents(), segments, nextNumber: 1, nextAt: 0, nextSizeLog2: UNLIMITED_SIZE_LOG2 }
+  return { contents: new WalContents(), segments, nextBatchNumber: 1, nextOffset: 0, nextSizeLog2: UNLIMITED_SIZE_LOG2 }
 }
 
 const ZEROS_BYTES = 1024 * 1024

@@ -151,7 +151,7 @@ export class PeerSessions {
 
   #helloTo(identity: PeerIdentity, node: NodeId, isInitiator: boolean): Hello {
     const { process, peerIncarnations } = this.#deps
-    const lastSeen = isInitiator ? peerIncarnations.bootOf(node) : null
+    const lastSeen = isInitiator ? peerIncarnations.lastIncarnationOf(node) : null
     return createHello(identity, { node, channel: 'control', wallMs: process.clock.wallMs(), isInitiator, lastSeen })
   }
 
@@ -224,8 +224,8 @@ export class PeerSessions {
       })
     const { info, incarnation, history } = hello
     const callers = [...this.#accepted.values(), ...this.#handshaking.values()]
-    const rival = callers.find((other) => other.node === info.node && other.incarnation !== incarnation)
-    peerIncarnations.admit({ node: info.node, incarnation, history, rival: rival?.incarnation ?? null }).then(
+    const duplicate = callers.find((other) => other.node === info.node && other.incarnation !== incarnation)
+    peerIncarnations.admit({ node: info.node, incarnation, history, duplicate: duplicate?.incarnation ?? null }).then(
       () => done(() => this.#accept(session, hello)),
       (error: unknown) =>
         done(() =>

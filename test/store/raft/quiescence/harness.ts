@@ -1,7 +1,7 @@
 import { assert } from '../../../../src/common/base/assert.js'
 import type { IncarnationId, NodeId, Version } from '../../../../src/common/base/ids.js'
 import type { Message } from '../../../../src/store/raft/types.js'
-import { Reachability, RangeLiveness } from '../../../../src/store/replicas/quiescence/reachability.js'
+import { RangeLiveness, Reachability } from '../../../../src/store/replicas/quiescence/reachability.js'
 import { voters } from '../configuration.js'
 import { Node, seededRandom, testConfig } from '../node.js'
 
@@ -15,7 +15,7 @@ export class Member extends Node {
   /** Real time, in which a tick takes a millisecond. It passes while the process is stopped, too. */
   nowMs = 0
   process: 'running' | 'stopped' | 'killed' = 'running'
-  /** The world's tick at which each round of heartbeats was sent, by term and round. */
+  /** The harness tick at which each heartbeat round was sent, by term and round. */
   readonly rounds = new Map<string, number>()
 
   reboot(kind: 'follow' | 'campaign' = 'follow'): void {
@@ -31,12 +31,15 @@ export class Member extends Node {
   }
 }
 
-/** One range on the real cores and contacts, led by replica 1. Disks answer at once, and beats are lost or prompt. */
+/**
+ * One range, initially led by replica 1, using the real `Raft` and `Reachability`. Disk writes complete immediately,
+ * and node heartbeats are either delivered immediately or lost.
+ */
 export class QuiescenceHarness {
   readonly members: readonly Member[]
-  /** Sent and not delivered. */
+  /** The messages in flight. */
   messages: Message[] = []
-  readonly #cuts = new Set<number>()
+  readonly #blockedLinks = new Set<number>()
   #ticks = 0
 
   constructor(size: number) {
@@ -48,7 +51,7 @@ export class QuiescenceHarness {
     this.deliverAll()
   }
 
-  /** Those that run and have their replica. */
+  /** The members that are running and still have their replica. */
   get liveMembers(): Member[] {
     return this.members.filter(({ process, maybeRaft }) => process === 'running' && maybeRaft !== null)
   }
@@ -58,14 +61,14 @@ export class QuiescenceHarness {
   }
 
   cut(from: Member, to: Member): void {
-    this.#cuts.add(10 * from.id + to.id)
+    this.#blockedLinks.add(10 * from.id + to.id)
   }
 
   isOpen(from: Member, to: Member): boolean {
-    return to.process === 'running' && !this.#cuts.has(10 * from.id + to.id)
+    return to.process === 'running' && !this.#blockedLinks.has(10 * from.id + to.id)
   }
 
-  /** It is open again with the next beat that gets through. */
+  /** Breaks a connection. The next node heartbeat that gets through reopens it. */
   disconnect(from: Member, to: Member): void {
     if (from.process !== 'running') return
     from.reachability.disconnected(to.node)
@@ -79,7 +82,7 @@ export class QuiescenceHarness {
   }
 
   heal(): void {
-    this.#cuts.clear()
+    this.#blockedLinks.clear()
     for (const member of this.members) {
       if (member.process === 'killed') member.reboot()
       member.process = 'running'
@@ -103,7 +106,7 @@ export class QuiescenceHarness {
     this.iterate(to)
   }
 
-  /** All but the first `kept`, and all that follow from them. */
+  /** Delivers all messages except the first `kept`, including any that are sent in response. */
   deliverAll(kept = 0): void {
     while (this.messages.length > kept) this.deliver(kept)
   }
@@ -113,7 +116,9 @@ export class QuiescenceHarness {
     for (let tick = 0; tick < heartbeatTicks; tick++) this.#tick()
   }
 
-  /** New messages arrive at once, those under way stay there. Returns whether `until` came true. */
+  /**
+   * Ticks until `until` holds, and returns whether it does. New messages arrive immediately; older ones stay in flight.
+   */
   run(ticks: number, until = () => false): boolean {
     const kept = this.messages.length
     for (let tick = 0; tick < ticks && !until(); tick++) {
@@ -142,7 +147,14 @@ export class QuiescenceHarness {
         if (from === to || from.process !== 'running' || !this.isOpen(from, to)) continue
         to.reachability.connected(from.node)
         to.reachability.onFrame(from.node)
-        if (to.reachability.onHeartbeat(from.node, (from.id * 1000 + from.starts) as IncarnationId, from.reachability.heartbeat)) this.iterate(to)
+        if (
+          to.reachability.onHeartbeat(
+            from.node,
+            (from.id * 1000 + from.starts) as IncarnationId,
+            from.reachability.heartbeat,
+          )
+        )
+          this.iterate(to)
       }
     }
   }
@@ -164,7 +176,8 @@ export class QuiescenceHarness {
 
   #checkLeases(leader: Member): void {
     for (const { maybeRaft, rounds, id, process } of this.members) {
-      if (id === leader.id || process === 'killed' || !maybeRaft?.mayLease || maybeRaft.term > leader.raft.term) continue
+      if (id === leader.id || process === 'killed' || !maybeRaft?.mayLease || maybeRaft.term > leader.raft.term)
+        continue
       assert(maybeRaft.term < leader.raft.term, 'two leaders in one term')
       const sent = rounds.get(`${maybeRaft.term} ${maybeRaft.readRounds.confirmed}`)
       assert(sent === undefined || this.#ticks - sent >= electionTicksMin, 'a leader is elected within a lease', id)
