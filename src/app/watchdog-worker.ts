@@ -94,7 +94,7 @@ async function killBlockedHost(
   } catch {
     // Without the record, the job is treated like any other that was lost with its host.
   }
-  return endProcess()
+  return killProcess()
 }
 
 function connectToStore(): Promise<Holdfast | null> {

@@ -52,7 +52,7 @@ export interface Context<S, E> {
    *
    * @example
    * ```ts
-   * ctx.setTimer(`hold:${seat}`, '10m') // Runs timers.hold(ctx, seat).
+   * ctx.setTimer('hold:42', '10m') // Runs timers.hold(ctx, '42').
    * ```
    */
   setTimer(name: string, delay: Duration): void
@@ -65,10 +65,8 @@ export interface Context<S, E> {
    *
    * @example
    * ```ts
-   * checkOut(ctx) {
-   *   ctx.send(Order, ctx.id).place(ctx.state.items)
-   *   ctx.delete()
-   * }
+   * ctx.send(Wallet, 'ann').credit(ctx.state.balance)
+   * ctx.delete()
    * ```
    */
   delete(): void

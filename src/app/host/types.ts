@@ -232,7 +232,7 @@ export interface App extends WorkflowClient {
    * @throws HoldfastError `INVALID_ARGUMENT` if the type has never been hosted.
    * @example
    * ```ts
-   * for await (const id of app.listEntities(Cart)) console.log(id)
+   * for await (const id of app.listEntities(Counter)) console.log(id)
    * ```
    */
   listEntities(definition: Entity | string, options?: ListEntitiesOptions): AsyncIterable<string>
@@ -243,7 +243,7 @@ export interface App extends WorkflowClient {
    * @throws HoldfastError `OUTCOME_UNKNOWN` if no host confirms the deletion within the timeout.
    * @example
    * ```ts
-   * await app.deleteEntity(Cart, 'ann')
+   * await app.deleteEntity(Counter, 'visits')
    * ```
    */
   deleteEntity(definition: Entity | string, id: string): Promise<boolean>
