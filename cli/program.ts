@@ -35,6 +35,7 @@ const COMMANDS: Readonly<Record<string, Record<string, CommandLoader>>> = {
     entity: async () => (await import('./commands/entity.js')).entityCommand,
     workflow: async () => (await import('./commands/workflow.js')).workflowCommand,
     consumer: async () => (await import('./commands/consumer.js')).consumerCommand,
+    'dead-letter': async () => (await import('./commands/dead-letter.js')).deadLetterCommand,
   },
   'Security:': {
     cert: async () => (await import('./commands/cert.js')).certCommand,

@@ -84,7 +84,7 @@ export async function withApp<T>(
 export function withAppOf<T>(
   context: Context,
   options: AppCommandOptions,
-  [category, name]: readonly [EntityCategory, string],
+  [category, name]: readonly [EntityCategory | 'any', string],
   action: (app: App, connection: { db: Holdfast; appName: string }) => Promise<T>,
 ): Promise<T> {
   return withCluster(context, options, async (db) => {

@@ -133,7 +133,8 @@ class InMemoryEntity {
       // A host never replays a deletion or a creation, because it finds them in their snapshots.
       const loaded = step?.commit.deleted ? this.#machine : this.#load(commits)
       if (!this.#machine.isStale) loaded.createdRevision = this.#machine.createdRevision
-      const stored = encodeChecked('the state', loaded.snapshot(), appLimits)
+      encodeChecked('the state', { ...loaded.snapshot(), messages: [] }, appLimits)
+      const stored = encode(loaded.snapshot())
       const [difference] = this.#machine.isStale ? [] : diff(loaded.state, this.#machine.state)
       if (difference !== undefined) {
         const rule = 'only reducers may change it, and they must not use clocks or randomness'

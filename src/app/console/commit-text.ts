@@ -5,10 +5,10 @@ import type { Commit, HostRow } from '../entity/rows.js'
 import { isFinished } from '../workflow/run.js'
 import type { GraphNode, HistoryEvent, RunGraph } from '../workflow/types.js'
 
-export function causeOf({ call, fired, settled, deleted }: Commit): string {
+export function causeOf({ call, fired, settled, deleted, sends }: Commit): string {
   if (call !== undefined) return `call ${call.name}${call.caller === null ? '' : ` by ${call.caller}`}`
   if (fired !== undefined) return `timer ${fired}`
-  if (deleted && settled === undefined) return 'operator'
+  if ((deleted || sends?.[0]?.isResent) && settled === undefined) return 'operator'
   return settled === undefined ? 'maintenance' : `reply to ${settled}`
 }
 

@@ -19,6 +19,7 @@ import { note, PATHS, type Page, renderDocument, type Section } from './layout.j
 import { clusterPage, hostsPage } from './pages/cluster.js'
 import { consumersPage, repairConsumer } from './pages/consumers.js'
 import { dataPage } from './pages/data.js'
+import { deadLettersPage, repairDeadLetter } from './pages/dead-letters.js'
 import { entitiesPage, entityPage, entityTypesPage, repairEntity } from './pages/entities.js'
 import { placementPage, rangePage } from './pages/placement.js'
 import { graphFile, repairRun, runPage } from './pages/run.js'
@@ -50,6 +51,7 @@ export const routes = new Map<string, Route>([
   ['/entities', { section: 'entities', get: entityTypesPage }],
   [PATHS.entities, { section: 'entities', get: entitiesPage }],
   [PATHS.entity, { section: 'entities', get: entityPage, post: repairEntity }],
+  [PATHS.deadLetters, { section: 'entities', get: deadLettersPage, post: repairDeadLetter }],
   ['/consumers', { section: 'consumers', get: consumersPage, post: repairConsumer }],
   ['/data', { section: 'data', get: dataPage }],
 ])

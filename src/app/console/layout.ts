@@ -20,6 +20,7 @@ export const PATHS = {
   graph: '/workflows/:app/:type/graph',
   entities: '/entities/:app/:type',
   entity: '/entities/:app/:type/entity',
+  deadLetters: '/dead-letters/:app/:type',
 } as const
 
 const INLINE_LENGTH_MAX = 90

@@ -63,10 +63,10 @@ export class ConsoleRequest {
   }
 
   /** Looks up the entity type, workflow or consumer named by the `app` and `type` parameters. */
-  async storedType(category: EntityCategory): Promise<StoredEntityType & EntityTypeRow> {
+  async storedType(...categories: EntityCategory[]): Promise<StoredEntityType & EntityTypeRow> {
     const all = await readEntityTypes(this.db, [this.text('app')])
-    const found = all.find((each) => each.category === category && each.type === this.text('type'))
-    return found ?? this.#throwInvalid('type', `a registered ${category} of the app ${this.text('app')}`)
+    const found = all.find((each) => categories.includes(each.category) && each.type === this.text('type'))
+    return found ?? this.#throwInvalid('type', `a registered ${categories.join(' or ')} of the app ${this.text('app')}`)
   }
 
   /** Returns the key of the entity or run named by the `app`, `type` and `id` parameters. */

@@ -2,8 +2,9 @@ import { type Duration, durationMs } from '../../common/base/duration.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { definitionOf, type EntityDefinition, expectId, handlerOf, timerHandlerOf } from './definition.js'
 import type { AppLimits } from './limits.js'
+import { addMessage } from './message.js'
 import { messageOf } from './outcome.js'
-import { type Commit, type EntityKey, entityName } from './rows.js'
+import type { Commit, EntityKey } from './rows.js'
 import { decode, encodeChecked, expectSynchronous } from './values.js'
 
 /** The entity that a handler runs on. `nextRevision` is that of the current step's commit. */
@@ -103,11 +104,9 @@ export class HandlerContext {
     const sender = (name: string) => {
       return (...values: unknown[]) => {
         const commit = this.#currentCommit()
-        const { key, limits, nextRevision } = this.#entity
+        const { limits } = this.#entity
         const args = decode<unknown[]>(encodeChecked('a message', values, limits))
-        commit.sends ??= []
-        const id = `${entityName(key)}#${nextRevision}.${commit.sends.length}`
-        commit.sends.push({ id, revision: nextRevision, issuedAt: commit.timeMs, type, to, name, args })
+        addMessage(this.#entity, commit, { type, to, name, args })
       }
     }
     return Object.fromEntries([...commands.keys()].map((name) => [name, sender(name)]))

@@ -3,11 +3,17 @@ const MiB = 1024 * KiB
 
 const defaults = {
   /**
-   * Maximum encoded size of a commit, a snapshot (including pending messages), a call's arguments or a view's value.
+   * Maximum encoded size of a commit, a snapshot (apart from pending messages), a call's arguments or a view's value.
    */
   rowBytesMax: 900 * KiB,
   /** A snapshot is written once the commits since the last snapshot are larger than both that snapshot and this. */
   snapshotAfterBytes: 4 * KiB,
+  /** Maximum size of the pending messages in a snapshot. Further messages are stored in overflow rows. */
+  outboxInlineBytesMax: 32 * KiB,
+  /** While an entity's outbox is larger than this, work that would add to it waits. See `Backpressure`. */
+  outboxBytesTarget: 1 * MiB,
+  /** While an outbox is larger than this, messages that cannot wait without risking a deadlock fail. */
+  outboxBytesMax: 32 * MiB,
   /** Maximum size of one write batch of a shard. A single step that is larger gets a batch of its own. */
   commitBytesMax: 1 * MiB,
   commitRowsMax: 990,

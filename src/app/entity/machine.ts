@@ -4,11 +4,14 @@ import { HoldfastError } from '../../common/base/errors.js'
 import { HandlerContext } from './context.js'
 import { type EntityDefinition, handlerOf, type Listing, timerHandlerOf } from './definition.js'
 import type { AppLimits } from './limits.js'
+import { addMessage, deadLetterKey, parseMessageId } from './message.js'
+import { applyWithOverflow, withoutOverflow } from './outbox-rows.js'
 import { messageOf, type Outcome, RejectedError, rejectionOutcome } from './outcome.js'
 import { PendingWork } from './pending-work.js'
 import { retentionIndexRow, retentionIndexTime } from './retention.js'
 import {
   type Commit,
+  type DeadLetterMessage,
   type EntityKey,
   entityName,
   keys,
@@ -57,6 +60,8 @@ export interface Step {
   readonly commit: Commit
   readonly rows: RowWrite[]
   readonly listingChange: ListingChange | null
+  /** Set if the step has dead-lettered a message. */
+  readonly deadLetter?: DeadLetterMessage
 }
 
 /** The result of running a command. */
@@ -135,6 +140,11 @@ export class EntityMachine {
     return this.createdRevision !== null
   }
 
+  /** Whether the outbox has outgrown its hard limit despite backpressure, which takes a cycle of messages. */
+  get isOutboxExhausted(): boolean {
+    return this.limits.exceeds('outboxBytesMax', this.pending.messageBytes)
+  }
+
   get nextRevision(): number {
     return Math.max(this.revision + 1, this.firstRevision)
   }
@@ -176,6 +186,7 @@ export class EntityMachine {
     const commit: Commit = { timeMs, call }
     try {
       const command = handlerOf(this.definition, 'commands', name)
+      if (this.isOutboxExhausted) throw outboxExhaustedError(this.limits)
       const reply = HandlerContext.run(this, commit, (ctx) => command(ctx, ...decodeArguments(args)))
       commit.outcome = reply === undefined ? {} : { reply }
       const outcome = reply === undefined ? NO_REPLY : encodeChecked('the reply', commit.outcome, this.limits)
@@ -211,8 +222,8 @@ export class EntityMachine {
 
   /**
    * Removes a message from the outbox once its receiver has responded. A message that was rejected or failed is passed
-   * to `onRejected`. It is dead-lettered instead if there is no such handler, the outcome is unknown, or the sender has
-   * been deleted since.
+   * to `onRejected`. It is dead-lettered instead if there is no such handler, the outcome is unknown, the sender has been
+   * deleted since, an operator has resent it, or the outbox has no room for what the handler might send.
    *
    * @throws HoldfastError if `onRejected` fails. The message then remains pending.
    */
@@ -221,22 +232,34 @@ export class EntityMachine {
     if (!('rejected' in outcome || 'failed' in outcome)) return this.#buildStep(commit)
     const { onRejected } = this.definition
     const isSenderDeleted = this.createdRevision === null || message.revision < this.createdRevision
-    if (onRejected === undefined || isSenderDeleted || ('failed' in outcome && outcome.failed === 'OUTCOME_UNKNOWN')) {
-      const step = this.#buildStep(commit)
-      // Drop the details and truncate the code, because together with the message they might not fit into one row.
-      const brief = 'rejected' in outcome ? { rejected: messageOf(outcome.rejected) } : outcome
-      const value = encode({ message, outcome: brief })
-      step.rows.push({ key: keys.index(this.key.shard, 'deadLetters', this.key.id, message.id), value })
-      return step
-    }
     const rejection =
       'rejected' in outcome
         ? new RejectedError(outcome.rejected, outcome.details)
         : new RejectedError(outcome.failed, outcome.message)
+    const isUnknown = 'failed' in outcome && outcome.failed === 'OUTCOME_UNKNOWN'
+    if (onRejected === undefined || isSenderDeleted || isUnknown || message.isResent || this.isOutboxExhausted) {
+      const step = this.#buildStep(commit)
+      // Truncate the texts, because together with the message they might not fit into one row.
+      const deadLetter = { message, code: messageOf(rejection.code), reason: messageOf(rejection.message) }
+      step.rows.push({ key: deadLetterKey(this.key, parseMessageId(message.id)), value: encode(deadLetter) })
+      return { ...step, deadLetter }
+    }
     const { type, to, name, args } = decode<PendingMessage>(encode(message))
     return this.#runHandler(commit, 'the onRejected handler', (ctx) =>
       onRejected(ctx, { type, to, name, args }, rejection),
     )
+  }
+
+  /**
+   * Puts a dead letter into the outbox again. It gets a new id, because its receiver would answer the old id with the
+   * old outcome. This does not create a sender that has been deleted.
+   *
+   * @throws HoldfastError `TOO_LARGE` if the step cannot be stored. The machine is then stale.
+   */
+  resendMessage({ type, to, name, args }: PendingMessage, nowMs: number): Step {
+    const commit: Commit = { timeMs: this.#nextCommitTime(nowMs) }
+    addMessage(this, commit, { type, to, name, args, isResent: true })
+    return this.#buildStep(commit)
   }
 
   /**
@@ -436,7 +459,7 @@ export class EntityMachine {
     if (commit.events !== undefined) this.#packed = null
     this.isStale = true
     if (!isStale) {
-      this.pending.apply(commit)
+      applyWithOverflow(this, commit, rows)
       this.#maybeMoveTimerIndexEntry(commit, rows)
     }
     if (isActivity(commit)) this.#activeAt = commit.timeMs
@@ -512,7 +535,13 @@ export class EntityMachine {
     if (this.#commitBytes < dueBytes) return null
     try {
       const snapshot = this.exists ? this.snapshot() : { ...this.snapshot(), state: null }
-      const bytes = encodeChecked('the state, including undelivered messages,', snapshot, limits)
+      const bytes = encodeChecked(
+        'the state',
+        withoutOverflow(snapshot),
+        limits,
+        encodeStrictly,
+        this.pending.inlineMessageBytes,
+      )
       if (this.revision > 0) limits.onHit('snapshotAfterBytes')
       this.snapshotBytes = bytes.length
       this.#commitBytes = 0
@@ -538,6 +567,11 @@ export class EntityMachine {
       ...(Number.isFinite(definition.expireAfterMs) && { activeAt: this.#activeAt }),
     }
   }
+}
+
+function outboxExhaustedError({ outboxBytesMax }: AppLimits): HoldfastError {
+  const advice = 'look for a cycle of entities that sends more messages than it receives'
+  return new HoldfastError('TOO_LARGE', `its outbox holds more than ${outboxBytesMax} bytes; ${advice}`)
 }
 
 /** Returns whether a commit postpones the entity's expiry. */

@@ -10,9 +10,13 @@ const NONE: ReadonlyMap<string, never> = new Map<string, never>()
 export class PendingWork {
   /** The time of the entity's timer index entry, or null if it has none. */
   wakeAt: number | null = null
+  /** The size of all undelivered messages. `inlineMessageBytes` leaves out those in overflow rows. */
+  messageBytes = 0
+  inlineMessageBytes = 0
   // The maps are created lazily: most entities have no pending work, and an empty Map takes 200 bytes.
   #timers: Map<string, number> | null = null
   #messages: Map<string, PendingMessage> | null = null
+  #overflowRows: Map<string, PendingMessage[]> | null = null
   /** Caches `firstTimerMs`, because an entity can have thousands of timers. Null if it must be computed again. */
   #firstTimerMs: number | null = null
 
@@ -29,6 +33,11 @@ export class PendingWork {
   /** The undelivered messages by id, in the order in which they were sent. */
   get messages(): ReadonlyMap<string, PendingMessage> {
     return this.#messages ?? NONE
+  }
+
+  /** Returns the undelivered messages in the overflow row that holds or held `message`. */
+  messagesInRowOf(message: PendingMessage): readonly PendingMessage[] {
+    return this.#overflowRows?.get(rowNameOf(message)) ?? []
   }
 
   /** The earliest due time, or Infinity if no timer is set. */
@@ -65,14 +74,35 @@ export class PendingWork {
   /** Applies the changes that a commit records. */
   apply({ fired, settled, timers = [], sends = [], wakeAt, deleted }: Partial<Commit>): void {
     if (fired !== undefined) this.#setTimer(fired, null)
-    if (settled !== undefined) this.#messages?.delete(settled)
+    if (settled !== undefined) this.#removeMessage(settled)
     for (const [name, dueMs] of timers) this.#setTimer(name, dueMs)
     if (deleted) this.#timers = this.#firstTimerMs = null
-    for (const message of sends) {
-      this.#messages ??= new Map()
-      this.#messages.set(message.id, message)
-    }
+    for (const message of sends) this.#addMessage(message)
     if (wakeAt !== undefined) this.wakeAt = wakeAt
+  }
+
+  #addMessage(message: PendingMessage): void {
+    this.#messages ??= new Map()
+    this.#messages.set(message.id, message)
+    this.messageBytes += message.bytes
+    if (message.overflowRow === undefined) this.inlineMessageBytes += message.bytes
+    else {
+      this.#overflowRows ??= new Map()
+      this.#overflowRows.set(rowNameOf(message), [...this.messagesInRowOf(message), message])
+    }
+  }
+
+  #removeMessage(id: string): void {
+    const message = this.#messages?.get(id)
+    if (message === undefined) return
+    this.#messages!.delete(id)
+    this.messageBytes -= message.bytes
+    if (message.overflowRow === undefined) this.inlineMessageBytes -= message.bytes
+    else {
+      const remaining = this.messagesInRowOf(message).filter((each) => each !== message)
+      if (remaining.length === 0) this.#overflowRows!.delete(rowNameOf(message))
+      else this.#overflowRows!.set(rowNameOf(message), remaining)
+    }
   }
 
   #setTimer(name: string, dueMs: number | null): void {
@@ -82,4 +112,8 @@ export class PendingWork {
     this.#timers.set(name, dueMs)
     if (this.#firstTimerMs !== null) this.#firstTimerMs = Math.min(this.#firstTimerMs, dueMs)
   }
+}
+
+function rowNameOf({ revision, overflowRow }: PendingMessage): string {
+  return `${revision}.${overflowRow}`
 }

@@ -13,7 +13,8 @@
  * | `[S, ['all'], id]` | null: index of all existing entities except workflow runs |
  * | `[S, ['retention'], ms, id]` | null: retention index; the log has commits before this time that will expire |
  * | `[S, ['suspended'], id]` | null: index of suspended entities |
- * | `[S, ['deadLetters'], id, messageId]` | `DeadLetterMessage` |
+ * | `[S, ['deadLetters'], id, revision, position]` | `DeadLetterMessage` |
+ * | `[S, ['outbox'], id, revision, row]` | `PendingMessage[]`: an overflow row of a large outbox |
  * | `[S, ['timers'], ms, id]` | null: timer index; a timer or message may be due from this time on |
  * | `[S, ['status'], status, ms, id]` | null: index of runs by status |
  * | `[S, ['busy'], fairnessKey, id]` | null: index of runs that have tasks to execute |
@@ -90,6 +91,12 @@ export interface PendingMessage extends Message {
   /** The revision of the commit that sent the message. `issuedAt` is that commit's timestamp. */
   readonly revision: number
   readonly issuedAt: number
+  /** The encoded size that counts toward the limits of the outbox. */
+  readonly bytes: number
+  /** Which of its commit's overflow rows holds the message. Without this, the message is stored in snapshots. */
+  overflowRow?: number
+  /** Marks a dead letter that an operator has sent again. */
+  readonly isResent?: true
 }
 
 /** One record in an entity's log, holding everything that one step did. Empty fields are omitted. */
@@ -128,6 +135,8 @@ export interface Snapshot {
   readonly state: unknown
   readonly timers: readonly (readonly [name: string, dueMs: number])[]
   readonly messages: readonly PendingMessage[]
+  /** The number of further pending messages that were in overflow rows. */
+  readonly overflowCount?: number
   readonly wakeAt: number | null
   /** The timestamp of the log's first commit. */
   readonly createdAt: number
@@ -155,7 +164,9 @@ export interface Suspension {
 /** A message that was rejected or failed while its sender had no `onRejected` handler, or whose outcome is unknown. */
 export interface DeadLetterMessage {
   readonly message: PendingMessage
-  readonly outcome: Outcome
+  /** See `DeadLetter`. */
+  readonly code: string
+  readonly reason: string
 }
 
 /** A host's registration. The host rewrites it every second as a heartbeat. */
@@ -207,6 +218,7 @@ export interface RowWrite {
 export type ShardIndex =
   | 'all'
   | 'deadLetters'
+  | 'outbox'
   | 'suspended'
   | 'timers'
   | 'retention'

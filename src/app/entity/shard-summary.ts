@@ -105,7 +105,9 @@ export class ShardSummary {
     }
     for (const { id, before, after } of listingChanges) {
       replace(busyIndexEntry(id, before), busyIndexEntry(id, after), true)
-      replace(statusIndexEntry(id, before), statusIndexEntry(id, after), after?.busyKey !== null)
+      // Only a new run's status is buffered. A run therefore never moves from a row to the record, and a reader that
+      // reads the record first cannot miss it.
+      replace(statusIndexEntry(id, before), statusIndexEntry(id, after), before === null && after?.busyKey !== null)
       if (before?.status === after?.status) continue
       this.#count(before, -1)
       this.#count(after, 1)

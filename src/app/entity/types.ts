@@ -73,7 +73,7 @@ export interface Context<S, E> {
   /**
    * Sends a message, which calls a command of another entity after this handler's changes are committed. Messages are
    * delivered exactly once, and in order per receiver. The reply is discarded. A rejection or failure is passed to the
-   * sender's `onRejected`.
+   * sender's `onRejected`. While more than 1 MiB of messages are undelivered, further commands that send wait.
    *
    * @example
    * ```ts

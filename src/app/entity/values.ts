@@ -25,10 +25,17 @@ export function decodeArguments(bytes: Uint8Array): unknown[] {
 
 /**
  * Encodes a value produced by user code, and enforces the row size limit. `what` names the value in errors.
+ * `exemptBytes` of the result do not count toward the limit.
  *
  * @throws HoldfastError `INVALID_ARGUMENT` or `TOO_LARGE`.
  */
-export function encodeChecked(what: string, value: unknown, limits: AppLimits, encoder = encodeStrictly): Uint8Array {
+export function encodeChecked(
+  what: string,
+  value: unknown,
+  limits: AppLimits,
+  encoder = encodeStrictly,
+  exemptBytes = 0,
+): Uint8Array {
   let bytes: Uint8Array
   try {
     bytes = encoder(value)
@@ -37,7 +44,7 @@ export function encodeChecked(what: string, value: unknown, limits: AppLimits, e
     const advice = 'use plain objects, arrays, strings, numbers, dates and bytes'
     throw new HoldfastError(error.code, `${what} can't be stored: ${error.message}; ${advice}`)
   }
-  if (!limits.exceeds('rowBytesMax', bytes.length)) return bytes
+  if (!limits.exceeds('rowBytesMax', bytes.length - exemptBytes)) return bytes
   const advice = `expected at most ${limits.rowBytesMax}: keep less in it, or spread it over several entities`
   throw new HoldfastError('TOO_LARGE', `${what} would take ${bytes.length} bytes; ${advice}`)
 }

@@ -16,6 +16,7 @@ import { keys } from '../entity/rows.js'
 import { type TaskDefinition, tasksIn } from '../workflow/task.js'
 import type { AppContext } from './caller/built-in.js'
 import { ConsumerClient } from './caller/consumer.js'
+import { listDeadLetters, repairDeadLetter } from './caller/dead-letters.js'
 import { deleteEntity, listEntities } from './caller/entities.js'
 import { callTimeoutMs, EntityHandle, type HandleSettings } from './caller/handle.js'
 import { RequestTracker } from './caller/requests.js'
@@ -33,7 +34,7 @@ import { Router } from './routing/router.js'
 import type { RunFilter, RunList, StartOptions } from './run-types.js'
 import { Worker } from './runs/worker.js'
 import { coalesced, every } from './timing.js'
-import type { App, AppOptions, ListEntitiesOptions } from './types.js'
+import type { App, AppOptions, DeadLetter, ListDeadLettersOptions, ListEntitiesOptions } from './types.js'
 
 export const DEFAULT_TIMEOUT_MS = 10_000
 /** How long a stopping host waits for the store: once for its last batches, and once more to delete its host row. */
@@ -202,6 +203,18 @@ class AppImpl implements App {
 
   async deleteEntity(definition: unknown, id: string): Promise<boolean> {
     return deleteEntity(this.#context, targetOf(definition, id))
+  }
+
+  listDeadLetters(sender: unknown, options: ListDeadLettersOptions = {}): AsyncIterable<DeadLetter> {
+    return listDeadLetters(this.#context, typeNameOf(sender), options)
+  }
+
+  resendDeadLetter(id: string): Promise<boolean> {
+    return repairDeadLetter(this.#context, 'resend', id)
+  }
+
+  discardDeadLetter(id: string): Promise<boolean> {
+    return repairDeadLetter(this.#context, 'discard', id)
   }
 
   async resumeEntity(definition: unknown, id: string): Promise<void> {

@@ -5,12 +5,14 @@ import { HoldfastError } from '../../common/base/errors.js'
 import type { Version } from '../../common/base/ids.js'
 import { versionMs } from '../../common/base/version.js'
 import type { LogTail } from '../entity/machine.js'
+import { inSendOrder } from '../entity/outbox-rows.js'
 import {
   type Commit,
   type EntityKey,
   emptySnapshotBefore,
   entityName,
   keys,
+  type PendingMessage,
   type RowKey,
   type Snapshot,
   type Suspension,
@@ -68,7 +70,8 @@ export interface StoredEntity {
 }
 
 /**
- * Reads what is needed to rebuild the entity at revision `upTo`, by default the latest.
+ * Reads what is needed to rebuild the entity at revision `upTo`, by default the latest. The snapshot lacks the
+ * messages in overflow rows; see `readEntity`.
  *
  * @throws HoldfastError `COMPACTED` if the required snapshot was trimmed, or `DATA_LOSS` if a commit is missing.
  */
@@ -81,6 +84,22 @@ export async function readTail(db: Holdfast, entity: EntityKey, upTo?: number): 
       if (!(error instanceof LogTrimmedError) || upTo !== undefined || attempt === TAIL_ATTEMPTS_MAX) throw error
     }
   }
+}
+
+/**
+ * Like `readTail`, but includes the whole outbox. Overflow rows change, so the outbox is exact only if the entity takes
+ * no step meanwhile, as when its owner loads it.
+ */
+export async function readEntity(db: Holdfast, entity: EntityKey): Promise<StoredEntity> {
+  const stored = await readTail(db, entity)
+  const { tail } = stored
+  if (tail?.snapshot.overflowCount === undefined) return stored
+  const start = keys.index(entity.shard, 'outbox', entity.id)
+  // The messages that were sent after the snapshot are in the tail's commits.
+  const end = [...start, tail.revision - tail.commits.length + 1]
+  const messages = [...tail.snapshot.messages]
+  for await (const { value } of db.scan<PendingMessage[]>({ start, end })) messages.push(...value)
+  return { ...stored, tail: { ...tail, snapshot: { ...tail.snapshot, messages: inSendOrder(messages) } } }
 }
 
 /** Returns whether a log belongs to an entity that has been created and not deleted. */

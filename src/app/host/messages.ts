@@ -3,6 +3,7 @@ import { assertNever } from '../../common/base/assert.js'
 import { type ErrorCode, HoldfastError } from '../../common/base/errors.js'
 import type { Version } from '../../common/base/ids.js'
 import type { Call } from '../entity/machine.js'
+import type { MessagePosition } from '../entity/message.js'
 import { messageOf } from '../entity/outcome.js'
 import type { JobId } from '../workflow/jobs.js'
 
@@ -29,6 +30,13 @@ export interface EntityAddress {
 export interface CallsRequest extends EntityAddress {
   readonly op: 'calls'
   readonly calls: readonly Call[]
+  /** Set if the calls are messages: the size of their sender's outbox. See `Backpressure`. */
+  readonly senderOutboxBytes?: number | undefined
+}
+
+/** Resends or discards a dead letter of the addressed entity. The reply says whether the dead letter existed. */
+export interface DeadLetterRequest extends EntityAddress, MessagePosition {
+  readonly op: 'resend' | 'discard'
 }
 
 export interface QueryRequest extends EntityAddress {
@@ -87,6 +95,7 @@ export type HostRequest =
   | CallsRequest
   | QueryRequest
   | PollRequest
+  | DeadLetterRequest
   | (EntityAddress & { readonly op: 'state'; readonly revision: number | null })
   | (EntityAddress & { readonly op: 'resume' })
   /** Deletes the entity that existed at `revision`. A late retry therefore cannot delete a re-created entity. */

@@ -126,13 +126,25 @@ export interface RunCounts extends Readonly<Record<RunStatus, number>> {
 /**
  * The runs that match a filter, most recently updated first. They are read in pages, so a run whose status changes
  * during the iteration may be missed. The iteration throws if a range is unavailable.
+ *
+ * `retry` and `terminate` miss no run. They first select all matching runs, and then act on each of them once, even if
+ * its status has changed since. Runs that start later are not affected.
  */
 export interface RunList extends AsyncIterable<RunSummary> {
   /** Counts all runs of the workflow, ignoring the rest of the filter. Reads one row per shard. */
   counts(): Promise<RunCounts>
-  /** Retries the failed tasks of all matching runs. Returns the number of runs that had any. */
+  /**
+   * Retries the failed tasks of all matching runs. Returns the number of runs that had any.
+   *
+   * @throws HoldfastError if some runs could not be retried, after retrying the others. The message has both numbers.
+   */
   retry(): Promise<number>
-  /** Terminates all matching runs that are running or stuck. Returns their number. */
+  /**
+   * Terminates all matching runs that are running or stuck. Returns their number.
+   *
+   * @throws HoldfastError if some runs could not be terminated, after terminating the others. The message has both
+   * numbers.
+   */
   terminate(): Promise<number>
 }
 

@@ -1,7 +1,7 @@
 import type { Duration } from '../../common/base/duration.js'
 import type { Consumer, ConsumerHandle } from '../consumer/types.js'
 import type { Patch } from '../entity/patch.js'
-import type { Arguments, Entity, EventOf, Result } from '../entity/types.js'
+import type { Arguments, Entity, EventOf, Message, Result } from '../entity/types.js'
 import type { Task, Workflow } from '../workflow/types.js'
 import type { WorkflowClient } from './run-types.js'
 
@@ -95,6 +95,29 @@ export interface ListEntitiesOptions {
    */
   readonly suspended?: boolean | undefined
   /** Continues an earlier listing after this id, which need not exist any more. */
+  readonly after?: string | undefined
+}
+
+/** A message that did not succeed and was not passed to `onRejected`. It is kept until it is resent or discarded. */
+export interface DeadLetter extends Message {
+  /** Identifies the message within the app, as in `room/lobby#17.0`. */
+  readonly id: string
+  /** The id of the entity or consumer partition that sent it. */
+  readonly from: string
+  /** When it was sent, in milliseconds since the Unix epoch. */
+  readonly sentAt: number
+  /**
+   * The code of the receiver's `RejectedError` or `HoldfastError`. The message has had no effect, unless this is
+   * `OUTCOME_UNKNOWN`.
+   */
+  readonly code: string
+  /** The code and the error's text, shortened to 1,000 characters. */
+  readonly reason: string
+}
+
+/** The options of {@link App.listDeadLetters}. */
+export interface ListDeadLettersOptions {
+  /** Continues an earlier listing after the dead letter with this id, which need not exist any more. */
   readonly after?: string | undefined
 }
 
@@ -247,6 +270,37 @@ export interface App extends WorkflowClient {
    * ```
    */
   deleteEntity(definition: Entity | string, id: string): Promise<boolean>
+  /**
+   * Iterates over the dead-lettered messages that an entity type or a consumer has sent. Those of one sender come in
+   * the order in which they were sent. It needs no running host.
+   *
+   * @throws HoldfastError `INVALID_ARGUMENT` if the type has never been hosted.
+   * @example
+   * ```ts
+   * for await (const { id, reason } of app.listDeadLetters(Room)) console.log(id, reason)
+   * ```
+   */
+  listDeadLetters(sender: Entity | Consumer | string, options?: ListDeadLettersOptions): AsyncIterable<DeadLetter>
+  /**
+   * Moves a dead letter to the end of its sender's outbox, even if the sender has been deleted. If the message fails
+   * again, it becomes a dead letter with a new id. Resolves with false if there is no such dead letter.
+   *
+   * A dead letter with the code `OUTCOME_UNKNOWN` may have run already, and would then run twice.
+   *
+   * @throws HoldfastError `SUSPENDED` if the sender is suspended, or `OUTCOME_UNKNOWN` if no host confirms the request.
+   * Repeating the request is safe.
+   * @example
+   * ```ts
+   * await app.resendDeadLetter('room/lobby#17.0')
+   * ```
+   */
+  resendDeadLetter(id: string): Promise<boolean>
+  /**
+   * Deletes a dead letter permanently. Resolves with false if there is no such dead letter.
+   *
+   * @throws HoldfastError `OUTCOME_UNKNOWN` if no host confirms the request. Repeating the request is safe.
+   */
+  discardDeadLetter(id: string): Promise<boolean>
   /** Resumes a suspended entity. Does nothing if the entity is not suspended. */
   resumeEntity(definition: Entity | string, id: string): Promise<void>
   /** Returns this process's estimate of the cluster's time, in milliseconds since the Unix epoch. */

@@ -12,7 +12,7 @@ import { toLeveledLogger } from '../../../src/common/base/logger.js'
 import { silentLogger } from '../../../src/common/base/ports.js'
 import { type LocalCluster, startLocalCluster } from '../../../src/testing/index.js'
 import { CliHarness } from '../../cli/harness.js'
-import { errorOf, upTo } from '../host/fixtures.js'
+import { errorOf, List, take, upTo } from '../host/fixtures.js'
 import * as orders from './checkout.js'
 
 const LONG_WAIT = { timeout: 120_000 }
@@ -33,7 +33,11 @@ const ports = () => ({
 beforeAll(async () => {
   cluster = await startLocalCluster()
   const settings = { timeout: LONG_WAIT.timeout, watchdogTimeout: 0, logger: toLeveledLogger(silentLogger) }
-  shop = await createApp(cluster.db, { name: 'shop', modules: [sellers, orders, Counter, totals, picky], ...settings })
+  shop = await createApp(cluster.db, {
+    name: 'shop',
+    modules: [sellers, orders, Counter, totals, picky, List],
+    ...settings,
+  })
   running = await startConsole(ports(), '127.0.0.1:0')
 })
 afterAll(async () => {
@@ -222,6 +226,27 @@ it('the Data page lists string and tuple keys across pages, without the internal
   expect(pages.match(/"text-\d+"/g)).toHaveLength(60)
   expect(pages).toContain('["user",42,"cart"]')
   expect(pages).not.toContain('"shop"')
+})
+
+it('the console and the command line list, resend and discard dead-lettered messages', async () => {
+  const cli = new CliHarness((options) => connect({ ...options, endpoints: cluster.endpoints }))
+  const holdfast = (line: string) => cli.run(['dead-letter', ...line.split(' '), '--timeout', '120000'])
+  const url = `${running.url}/dead-letters/shop/list`
+  const post = async (action: string, id: string) =>
+    (await fetch(url, { method: 'POST', body: new URLSearchParams({ action, id }) })).text()
+  const reasons = async () => (await take(9, shop.listDeadLetters(List))).map(({ reason }) => reason)
+  await shop.entity(List, 'a').tell('b', 'reject', ['w', 'x', 'y', 'z'])
+  await expect.poll(reasons, LONG_WAIT).toHaveLength(4)
+  expect(await (await fetch(url)).text()).toMatch(/list\/a#1.0.*reject to list\/b.*NO: w.*Resend.*Discard/s)
+  expect((await holdfast('list --limit 1')).out).toMatch(/^list\/a#1.0 +\S+Z +reject to list\/b +NO: w\n$/)
+  expect(await post('resend', 'list/a#1.1')).toContain('Message resent.')
+  expect(await post('discard', 'list/a#1.2')).toContain('Message discarded.')
+  expect((await holdfast('resend list/a#1.0')).out).toBe('resent list/a#1.0\n')
+  expect(await holdfast('discard list/a#1.2 list/a#1.3')).toMatchObject({
+    exit: 1,
+    out: 'not found: list/a#1.2\ndiscarded list/a#1.3\n',
+  })
+  await expect.poll(reasons, LONG_WAIT).toEqual(['NO: x', 'NO: w'])
 })
 
 it('the command line does the same', async () => {

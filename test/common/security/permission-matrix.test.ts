@@ -158,6 +158,8 @@ function hostRows(): Row[] {
     result: [['the result of a run', 'view', { type: 'waiting' }]],
     resume: [['resume', 'repair', {}]],
     delete: [['delete an entity', 'repair', { revision: 0 }]],
+    resend: [['resend a dead letter', 'repair', { revision: 1, position: 0 }]],
+    discard: [['discard a dead letter', 'repair', { revision: 1, position: 0 }]],
     report: [['the report of a task', 'host', { args }]],
   }
   const row = (what: string, verb: string, envelope: unknown): Row => ({

@@ -81,7 +81,7 @@ export class Ledger {
     else if (typeof id === 'string' && rest.length > 0) this.#addLogRow({ shard, id }, rest, records)
     else if (value === null) return
     else if (typeof id === 'string') this.suspended.push({ shard, id })
-    else if (id[0] === 'deadLetters') this.deadLetters.set(rest[1] as string, decode(value))
+    else if (id[0] === 'deadLetters') this.deadLetters.set(decode<DeadLetterMessage>(value).message.id, decode(value))
     else if (id[0] === 'timers') this.inTimerIndex.push(`${shard[1]}/${rest[1]}`)
   }
 

@@ -40,7 +40,10 @@ const DRAINED_MS = 30_000
 /** A host counts the arguments of a view until 10 s after its last watcher. */
 const FEED_KEPT_MS = 13_000
 const RUN_MS_MAX = 400_000
-const EXPECTED_LINES = [new RegExp(`^error: .*(${ON_PURPOSE}|would take \\d+ bytes|is suspended after)`)]
+const EXPECTED_LINES = [
+  new RegExp(`^error: .*(${ON_PURPOSE}|would take \\d+ bytes|is suspended after)`),
+  /^warn: the message .* was dead-lettered: OUTCOME_UNKNOWN/,
+]
 /** The amounts that the first request to an idle app should compare with each limit. Some include that request. */
 const IDLE_AMOUNTS = { callerCallsMax: 1, callerBytesMax: 0, hostBytesMax: 0, watchersMax: 1, shardCallsMax: 0 }
 

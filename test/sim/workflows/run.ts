@@ -11,6 +11,7 @@ await runSuite({
   limits: Object.keys(smallLimits),
   printedCounts: ['started', 'completed', 'consumed'],
   requiredEvents: [
+    'dead letters resent',
     ...HOST_FAULTS.map((type) => `fault: ${type}`),
     'replicas on nodes that joined',
     'entities deleted',

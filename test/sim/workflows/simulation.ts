@@ -4,6 +4,7 @@ import { type EntityPlan, randomEntityPlan, type WorkLimitName } from '../entiti
 import { type EntityJob, type EntityOutcome, simulateApp } from '../entities/simulation.js'
 import type { World } from '../entities/world.js'
 import { BadTaskWorkload } from './bad-tasks.js'
+import { BurstWorkload, EXPECTED_DEAD_LETTER } from './bursts.js'
 import { ConsumerWorkload } from './consumers.js'
 import { GraphWorkload, ignoreExpectedError } from './graphs.js'
 import { LifecycleWorkload } from './lifecycle.js'
@@ -17,7 +18,7 @@ export const smallLimits: Readonly<Record<WorkLimitName, readonly number[]>> = {
 }
 
 const SETTLE_TIMEOUT_MS = 40_000
-const EXPECTED_LINES = [/^(info|warn): .* failed, attempt \d/, /^warn: consumer .*dead-lettered/]
+const EXPECTED_LINES = [/^(info|warn): .* failed, attempt \d/, /^warn: consumer .*dead-lettered/, EXPECTED_DEAD_LETTER]
 
 /**
  * Extends the random entity plan with small workflow limits. The row size keeps its default, because a run's size limit
@@ -38,6 +39,7 @@ export function simulateWorkflows(job: EntityJob): Promise<EntityOutcome> {
     const [graphs, streams] = [new GraphWorkload(world), new ConsumerWorkload(world)]
     const lifecycle = new LifecycleWorkload(world)
     const badTasks = new BadTaskWorkload(world)
+    const bursts = new BurstWorkload(world)
     // With odd seeds only the worker that joins later hosts the consumers, which then have to catch up by scanning.
     const consumers = job.seed % 2 === 0 ? [streams.consumer, lifecycle.consumer] : []
     return {
@@ -47,22 +49,25 @@ export function simulateWorkflows(job: EntityJob): Promise<EntityOutcome> {
         streams.hosted,
         badTasks.workflow,
         lifecycle.entity,
+        bursts.entity,
         ...consumers,
       ],
       randomEntity: (random) => ({ type: random.pick(['graph', 'list']), id: 'a' }),
-      run: (fleet) => run(world, fleet, graphs, streams, lifecycle, badTasks),
+      run: (fleet) => run(world, fleet, { graphs, streams, lifecycle, badTasks, bursts }),
     }
   })
 }
 
-async function run(
-  world: World,
-  fleet: Fleet,
-  graphs: GraphWorkload,
-  streams: ConsumerWorkload,
-  lifecycle: LifecycleWorkload,
-  badTasks: BadTaskWorkload,
-): Promise<void> {
+interface Workloads {
+  readonly graphs: GraphWorkload
+  readonly streams: ConsumerWorkload
+  readonly lifecycle: LifecycleWorkload
+  readonly badTasks: BadTaskWorkload
+  readonly bursts: BurstWorkload
+}
+
+async function run(world: World, fleet: Fleet, workloads: Workloads): Promise<void> {
+  const { graphs, streams, lifecycle, badTasks, bursts } = workloads
   const db = world.cluster.client()
   const app = await fleet.start()
   await lifecycle.registerConsumer()
@@ -77,6 +82,7 @@ async function run(
     streams.drive(app),
     badTasks.drive(app),
     lifecycle.drive(app),
+    bursts.drive(app),
   ])
   await fleet.stopSomeHosts()
   const poll = (workload: Pick<GraphWorkload, 'unfinishedWork'>) =>
@@ -92,6 +98,7 @@ async function run(
       ...(await poll(streams)),
       ...(await poll(badTasks)),
       ...(await poll(lifecycle)),
+      ...(await poll(bursts)),
     ]
     if (unfinishedWork.length === 0) break
     if (world.cluster.nowMs > untilMs)

@@ -23,6 +23,7 @@ export async function consumersPage(request: ConsoleRequest): Promise<Page> {
           action(urlOf('/consumers', { app, type, action: 'acknowledge' }), 'Acknowledge', { isIrreversible: true }),
       ],
       describeRetentionHold(retentionHoldMs),
+      link(PATHS.deadLetters, { app, type }, 'Show dead-lettered messages'),
     ]
   })
   const deadLetterSections = all.map(({ app, type, source, deadLetters }) => {
@@ -49,6 +50,7 @@ export async function consumersPage(request: ConsoleRequest): Promise<Page> {
     'Dead letters',
     'Missed commits',
     'Retention hold',
+    '',
   ]
   return { title: 'Consumers', body: [table(headings, rows, 'No consumers are registered yet.'), deadLetterSections] }
 }

@@ -3,7 +3,7 @@ import { PendingWork } from '../../entity/pending-work.js'
 import { type Commit, entityName } from '../../entity/rows.js'
 import { decode } from '../../entity/values.js'
 import { entityIds, readHosts } from '../../host/inspect/lists.js'
-import { entityExists, readTail, rowsNewestFirst } from '../../host/log.js'
+import { entityExists, readEntity, rowsNewestFirst } from '../../host/log.js'
 import { causeOf, effectsOf } from '../commit-text.js'
 import { type Content, html } from '../html.js'
 import {
@@ -21,7 +21,7 @@ import {
   urlOf,
   value,
 } from '../layout.js'
-import { type ConsoleRequest, firstPage } from '../request.js'
+import { type ConsoleRequest, firstPage, PAGE_ROWS } from '../request.js'
 
 const LINE_LENGTH_MAX = 300
 /** The number of effects shown per commit. A single commit can have a hundred thousand events. */
@@ -35,8 +35,9 @@ export async function entityTypesPage(request: ConsoleRequest): Promise<Page> {
     shards,
     schemaVersion,
     link(PATHS.entities, { app, type, only: 'suspended' }, 'Show suspended'),
+    link(PATHS.deadLetters, { app, type }, 'Show dead letters'),
   ])
-  const headings = ['App', 'Type', 'Shards', 'Version', '']
+  const headings = ['App', 'Type', 'Shards', 'Version', '', '']
   return { title: 'Entities', body: table(headings, rows, 'No entity types are registered yet.') }
 }
 
@@ -61,7 +62,7 @@ ${table(
 export async function entityPage(request: ConsoleRequest): Promise<Page> {
   const key = await request.entityKey('entity')
   const params = { app: key.shard[0], type: key.shard[1], id: key.id }
-  const { tail, suspension } = await readTail(request.db, key)
+  const { tail, suspension } = await readEntity(request.db, key)
   if (tail === null && suspension === null) throw new RejectedError('NOT_FOUND', `${entityName(key)} does not exist`)
   const last = tail?.revision ?? 0
   const revision = Math.min(last, request.number('revision') ?? last)
@@ -70,11 +71,12 @@ export async function entityPage(request: ConsoleRequest): Promise<Page> {
   for (const commit of tail?.commits ?? []) pending.apply(commit)
   const pendingRows = [
     ...[...pending.timers].map(([name, dueMs]) => [`timer ${name}`, time(dueMs)]),
-    ...[...pending.messages.values()].map(({ name, type, to, issuedAt }) => [
-      `message ${name} to ${type}/${to}`,
-      time(issuedAt),
-    ]),
+    ...[...pending.messages.values()]
+      .slice(0, PAGE_ROWS)
+      .map(({ name, type, to, issuedAt }) => [`message ${name} to ${type}/${to}`, time(issuedAt)]),
   ]
+  if (pending.messages.size > PAGE_ROWS)
+    pendingRows.push([`${count(pending.messages.size - PAGE_ROWS)} more messages`, ''])
   const history = await firstPage(rowsNewestFirst(request.db, key, revision))
   const logRows = history.rows
     .filter((row) => row.rowType === 'commit')

@@ -2,11 +2,12 @@
 
 import type { Holdfast } from '../../../client/types.js'
 import { invalidArgument } from '../../../common/base/arguments.js'
+import { errorCatalogue, HoldfastError } from '../../../common/base/errors.js'
 import { type EntityCategory, type EntityDefinition, expectName, INTERNAL_CALLER } from '../../entity/definition.js'
 import type { EntityTypeRow } from '../../entity/rows.js'
 import { encodeChecked } from '../../entity/values.js'
 import type { StoredEntityType } from '../inspect/lists.js'
-import type { EntityAddress } from '../messages.js'
+import type { EntityAddress, HostRequest } from '../messages.js'
 import type { Directory } from '../routing/directory.js'
 import type { HandleContext } from './handle.js'
 
@@ -56,4 +57,19 @@ export async function callBuiltIn(
   if (context.directory.entityTypes.get(type)?.category !== category) await requireEntityType(context, category, type)
   const call = { id: context.newCallId(), issuedAt: context.nowMs(), name, caller: INTERNAL_CALLER, args }
   return context.requests.call(target, createsEntity ? { ...call, createsEntity } : call, context.timeoutMs)
+}
+
+/**
+ * Sends an operator's request that changes an entity and is safe to retry.
+ *
+ * @throws HoldfastError `OUTCOME_UNKNOWN`, whose message starts with `doubt`, if no host confirms it in time.
+ */
+export async function requestRepair(context: AppContext, request: HostRequest, doubt: string): Promise<unknown> {
+  try {
+    return await context.requests.query(request, context.timeoutMs).promise
+  } catch (error) {
+    const { code, message } = error as HoldfastError
+    if (code !== 'DEADLINE_EXCEEDED' && errorCatalogue[code].retry !== 'sdk') throw error
+    throw new HoldfastError('OUTCOME_UNKNOWN', `${doubt}: ${message}`, { cause: error })
+  }
 }

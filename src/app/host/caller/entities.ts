@@ -1,12 +1,11 @@
 import { expectOptions } from '../../../common/base/arguments.js'
-import { errorCatalogue, HoldfastError } from '../../../common/base/errors.js'
 import { expectId } from '../../entity/definition.js'
 import { shardNumber } from '../../entity/rows.js'
 import { entityIds } from '../inspect/lists.js'
 import { entityExists, readTail } from '../log.js'
 import type { EntityAddress } from '../messages.js'
 import type { ListEntitiesOptions } from '../types.js'
-import { type AppContext, requireEntityType } from './built-in.js'
+import { type AppContext, requestRepair, requireEntityType } from './built-in.js'
 
 /** Implements `App.listEntities`. */
 export async function* listEntities(
@@ -25,12 +24,7 @@ export async function deleteEntity(context: AppContext, { type, id }: EntityAddr
   const { app, shards } = await requireEntityType(context, 'entity', type)
   const { tail, suspension } = await readTail(context.db, { shard: [app, type, shardNumber(id, shards)], id })
   if (!entityExists(tail) && suspension === null) return false
-  try {
-    await context.requests.query({ op: 'delete', type, id, revision: tail?.revision ?? 0 }, context.timeoutMs).promise
-    return true
-  } catch (error) {
-    const { code, message } = error as HoldfastError
-    if (code !== 'DEADLINE_EXCEEDED' && errorCatalogue[code].retry !== 'sdk') throw error
-    throw new HoldfastError('OUTCOME_UNKNOWN', `${type}/${id} may have been deleted: ${message}`, { cause: error })
-  }
+  const request = { op: 'delete', type, id, revision: tail?.revision ?? 0 } as const
+  await requestRepair(context, request, `${type}/${id} may have been deleted`)
+  return true
 }

@@ -1,15 +1,17 @@
 import { expectArgument, expectOptions, invalidArgument } from '../../../common/base/arguments.js'
+import { HoldfastError } from '../../../common/base/errors.js'
 import { expectId } from '../../entity/definition.js'
 import { RejectedError } from '../../entity/outcome.js'
-import { isFinished } from '../../workflow/run.js'
-import type { RunStatus } from '../../workflow/types.js'
+import { shardNumber } from '../../entity/rows.js'
 import type { StoredEntityType } from '../inspect/lists.js'
-import { countRuns, RUN_STATUSES, searchRuns } from '../inspect/runs.js'
+import { countRuns, RUN_STATUSES, searchRuns, selectOpenRuns } from '../inspect/runs.js'
 import type { Run, RunCounts, RunFilter, RunList, RunSummary } from '../run-types.js'
 import { type AppContext, builtInTypeName, requireEntityType } from './built-in.js'
 import { RunHandle } from './run.js'
 
 const BULK_CONCURRENCY = 128
+/** The errors that concern a single run, and say nothing about the other runs of its shard. */
+const RUN_ERROR_CODES: readonly string[] = ['SUSPENDED', 'COMMAND_FAILED', 'TOO_LARGE', 'DATA_LOSS']
 
 /** Implements `app.listRuns`. It searches the run indexes in the store, and makes one call per run for bulk changes. */
 export class RunQuery implements RunList {
@@ -38,8 +40,9 @@ export class RunQuery implements RunList {
     this.#filter = filter
   }
 
-  [Symbol.asyncIterator](): AsyncGenerator<RunSummary> {
-    return this.#search(RUN_STATUSES)
+  async *[Symbol.asyncIterator](): AsyncGenerator<RunSummary> {
+    const statuses = RUN_STATUSES.filter((each) => each === (this.#filter.status ?? each))
+    yield* searchRuns(this.#context.db, await this.#stored(), statuses, this.#filter)
   }
 
   async counts(): Promise<RunCounts> {
@@ -47,37 +50,50 @@ export class RunQuery implements RunList {
   }
 
   retry(): Promise<number> {
-    return this.#forEachOpen(async (run) => (await run.retry()) > 0)
+    return this.#forEachOpen('retried', async (run) => (await run.retry()) > 0)
   }
 
   terminate(): Promise<number> {
-    return this.#forEachOpen((run) => run.terminate().then(() => true))
-  }
-
-  async *#search(candidates: readonly RunStatus[]): AsyncGenerator<RunSummary> {
-    const statuses = candidates.filter((each) => each === (this.#filter.status ?? each))
-    yield* searchRuns(this.#context.db, await this.#stored(), statuses, this.#filter)
+    return this.#forEachOpen('terminated', (run) => run.terminate().then(() => true))
   }
 
   /**
-   * Applies `action` to each matching open run, and counts those for which it returns true. A changed run moves to the
-   * newest end of the index, which the search has already passed.
+   * Applies `action` to each matching open run, and counts those for which it returns true. All runs are selected
+   * before the first is changed, because a run whose status changes moves in the index, and would escape a paged search.
    */
-  async #forEachOpen(action: (run: Run) => Promise<boolean>): Promise<number> {
-    const found = this.#search(RUN_STATUSES.filter((status) => !isFinished(status)))
-    let count = 0
-    const processRuns = async () => {
-      for await (const { id } of found) {
-        try {
-          if (await action(new RunHandle(this.#context, this.#workflow, id))) count++
-        } catch (error) {
-          // A rejection means that the run has finished in the meantime.
-          if (!(error instanceof RejectedError)) throw error
-        }
+  async #forEachOpen(verb: string, action: (run: Run) => Promise<boolean>): Promise<number> {
+    const stored = await this.#stored()
+    const remaining = (await selectOpenRuns(this.#context.db, stored, this.#filter)).values()
+    const failures: { id: string; error: HoldfastError }[] = []
+    // Without this, each run of a shard that has no host would wait for its own timeout.
+    const unreachableShards = new Set<number>()
+    let changed = 0
+    let skipped = 0
+    const processRun = async (id: string) => {
+      const shard = shardNumber(id, stored.shards)
+      try {
+        if (unreachableShards.has(shard)) skipped++
+        else if (await action(new RunHandle(this.#context, this.#workflow, id))) changed++
+      } catch (error) {
+        // A rejection means that the run has finished in the meantime.
+        if (error instanceof RejectedError) return
+        if (!(error instanceof HoldfastError)) throw error
+        failures.push({ id, error })
+        if (!RUN_ERROR_CODES.includes(error.code)) unreachableShards.add(shard)
       }
     }
+    const processRuns = async () => {
+      for (const id of remaining) await processRun(id)
+    }
     await Promise.all(Array.from({ length: BULK_CONCURRENCY }, processRuns))
-    return count
+    if (failures.length === 0) return changed
+    const { id, error } = failures[0]!
+    const progress = `${changed} runs of ${this.#workflow} were ${verb}, but ${failures.length + skipped} may remain`
+    const message = `${progress}; fix the cause and repeat. Run ${id}: ${error.message}`
+    // Every other code promises that nothing has changed.
+    if (changed > 0 || failures.some((each) => each.error.mayHaveBeenApplied))
+      throw new HoldfastError('OUTCOME_UNKNOWN', message, { cause: error })
+    throw new HoldfastError(error.code, message, { cause: error, mayHaveBeenApplied: false })
   }
 
   #stored(): Promise<StoredEntityType> {

@@ -27,7 +27,7 @@ const DEAD_LETTER_BACKOFF = { initialMs: 1_000, maxMs: 60_000 }
 /** How long a partition retries dead letters before it returns to new commits. */
 const DEAD_LETTER_TIME_SLICE_MS = 1_000
 /**
- * Limits on one commit's effects. The rows must fit into one store batch, and two commits' messages into a snapshot.
+ * Limits on one commit's effects. The rows must fit into one store batch, together with those of the messages.
  */
 const COMMIT_MAX = { rows: 900, rowBytes: 1024 * 1024, messageBytes: 256 * 1024 }
 
@@ -269,8 +269,7 @@ export class PartitionDriver implements ShardDriver {
     rows: readonly RowWrite[],
     record: (ctx: PartitionContext) => void,
   ): Promise<void> {
-    const hasBacklog = ({ pending }: EntityMachine) =>
-      encode([...pending.messages.values()]).length > COMMIT_MAX.messageBytes
+    const hasBacklog = ({ pending }: EntityMachine) => pending.messageBytes > COMMIT_MAX.messageBytes
     while (effects.sends.length > 0 && hasBacklog((await this.#activation()).machine!))
       await this.#waitUntil(this.#nowMs() + 1_000)
     const step = (ctx: PartitionContext) => {

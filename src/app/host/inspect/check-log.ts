@@ -1,10 +1,17 @@
 import type { EntityDefinition } from '../../entity/definition.js'
 import { appLimits } from '../../entity/limits.js'
 import { EntityMachine } from '../../entity/machine.js'
+import { inSendOrder } from '../../entity/outbox-rows.js'
 import { messageOf } from '../../entity/outcome.js'
 import { diff } from '../../entity/patch.js'
 import { PendingWork } from '../../entity/pending-work.js'
-import { type Commit, type EntityKey, emptySnapshotBefore, type Snapshot } from '../../entity/rows.js'
+import {
+  type Commit,
+  type EntityKey,
+  emptySnapshotBefore,
+  type PendingMessage,
+  type Snapshot,
+} from '../../entity/rows.js'
 
 /**
  * Verifies the log of one entity, whose rows must be added oldest first. It keeps only the call ids and the commits
@@ -23,6 +30,8 @@ export class LogCheck {
   readonly #definition: EntityDefinition | undefined
   readonly #report: (problem: string) => void
   #timeMs = 0
+  /** The number of pending messages in overflow rows whose commits precede the first snapshot. */
+  #olderOverflowCount = 0
   #snapshot: Snapshot | null = null
   #nextSnapshot: { readonly revision: number; readonly snapshot: Snapshot } | null = null
   #commits: Commit[] = []
@@ -56,8 +65,10 @@ export class LogCheck {
     if (this.pending !== null) {
       const dueMs = fired === undefined ? timeMs : this.pending.timers.get(fired)
       if (dueMs === undefined || timeMs < dueMs) report(`fires the timer ${fired}, which was not due`)
-      if (settled !== undefined && !this.pending.messages.has(settled))
-        report(`settles the message ${settled}, which was not pending`)
+      if (settled !== undefined && !this.pending.messages.has(settled)) {
+        if (this.#olderOverflowCount > 0) this.#olderOverflowCount--
+        else report(`settles the message ${settled}, which was not pending`)
+      }
       this.pending.apply(commit)
       this.#commits.push(commit)
     }
@@ -66,6 +77,22 @@ export class LogCheck {
     if (this.#nextSnapshot?.revision !== revision) return
     this.#compare(this.#nextSnapshot.snapshot)
     this.#nextSnapshot = null
+  }
+
+  /** Compares the messages in the entity's overflow rows with the log, and completes `pending`. Call it last. */
+  addOverflow(stored: readonly PendingMessage[]): void {
+    if (this.pending === null) return
+    const { messages, timers, wakeAt } = this.pending
+    const sorted = inSendOrder(stored)
+    const older = sorted.splice(0, this.#olderOverflowCount)
+    if (older.length < this.#olderOverflowCount || diff(sorted, this.#loggedOverflow()).length > 0)
+      this.#report('the overflow rows of its outbox differ from the messages found by replaying the log')
+    this.pending = new PendingWork()
+    this.pending.apply({ timers: [...timers], sends: inSendOrder([...older, ...messages.values()]), wakeAt })
+  }
+
+  #loggedOverflow(): PendingMessage[] {
+    return [...(this.pending?.messages.values() ?? [])].filter(({ overflowRow }) => overflowRow !== undefined)
   }
 
   /**
@@ -82,7 +109,12 @@ export class LogCheck {
   }
 
   #compare(snapshot: Snapshot): void {
-    const pending = new PendingWork(snapshot)
+    const { overflowCount = 0 } = snapshot
+    const overflow = this.#loggedOverflow()
+    if (this.pending === null) this.#olderOverflowCount = overflowCount
+    else if (overflowCount !== this.#olderOverflowCount + overflow.length)
+      this.#report(`snapshot ${this.revision}: the number of messages in overflow rows differs from that in the log`)
+    const pending = new PendingWork({ ...snapshot, messages: inSendOrder([...snapshot.messages, ...overflow]) })
     const comparable = ({ timers, messages, wakeAt }: PendingWork) => [
       Object.fromEntries(timers),
       [...messages.values()],

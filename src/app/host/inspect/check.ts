@@ -138,6 +138,7 @@ class ShardCheck {
   readonly #listed = new Set<string>()
   readonly #inRetentionIndex = new Set<string>()
   readonly #timerIndex = new Map<string, number>()
+  readonly #overflowRows = new Map<string, PendingMessage[][]>()
   readonly #runIndexes = new RunIndexCheck()
   #record: ShardRecord | undefined
   #log: LogCheck | null = null
@@ -164,7 +165,7 @@ class ShardCheck {
 
   finish(): void {
     this.#finishLog()
-    for (const id of new Set([...this.#listed, ...this.#timerIndex.keys()]))
+    for (const id of new Set([...this.#listed, ...this.#timerIndex.keys(), ...this.#overflowRows.keys()]))
       this.#report('problems', id, 'it has no log')
     for (const problem of this.#runIndexes.finish(this.#record))
       this.#report('problems', '*', `shard ${this.key[2]} ${problem}`)
@@ -182,9 +183,12 @@ class ShardCheck {
     else if (index === 'timers') {
       if (this.#timerIndex.has(id)) this.#report('problems', id, 'it has two timer index entries')
       this.#timerIndex.set(id, rest[0] as number)
+    } else if (index === 'outbox') {
+      if (!this.#overflowRows.has(id)) this.#overflowRows.set(id, [])
+      this.#overflowRows.get(id)!.push(value as PendingMessage[])
     } else if (index === 'deadLetters') {
-      const { message, outcome } = value as DeadLetterMessage
-      this.#report('warnings', id, `${describe(message)} was dead-lettered: ${Object.values(outcome).join(': ')}`)
+      const { message, reason } = value as DeadLetterMessage
+      this.#report('warnings', id, `${describe(message)} was dead-lettered: ${reason}`)
     }
   }
 
@@ -202,8 +206,10 @@ class ShardCheck {
     if (log === null) return
     this.#log = null
     const { shards, onEntity, result } = this.#context
-    const { pending, revision, calls, rejected } = log
     const { id } = log.key
+    log.addOverflow(this.#overflowRows.get(id)?.flat() ?? [])
+    this.#overflowRows.delete(id)
+    const { pending, revision, calls, rejected } = log
     const report = (problem: string) => this.#report('problems', id, problem)
     const { state, listing = null } = log.finish() ?? {}
     const wakeAt = this.#timerIndex.get(id) ?? null

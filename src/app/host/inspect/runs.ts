@@ -24,6 +24,8 @@ import { readShardRecords, type StoredEntityType, shardsOf } from './lists.js'
 
 export const RUN_STATUSES: readonly RunStatus[] = ['running', 'stuck', 'completed', 'terminated']
 
+/** In the order of their indexes, which are adjacent. */
+const OPEN_STATUSES: readonly RunStatus[] = ['running', 'stuck']
 const PAGE_ROWS = { first: 16, last: 512 }
 const SCAN_CONCURRENCY = 64
 
@@ -126,6 +128,40 @@ export async function* searchRuns(
     remaining--
     yield candidate.run
   }
+}
+
+/**
+ * Returns the ids of the running and stuck runs that match a filter, newest first. Unlike `searchRuns`, it cannot miss
+ * a run that changes between these two statuses, because it reads both indexes of a shard with one scan, at one version.
+ */
+export async function selectOpenRuns(
+  db: Holdfast,
+  workflow: StoredEntityType,
+  { status, since = 0, until = Number.MAX_SAFE_INTEGER, after, limit }: Omit<RunFilter, 'workflow'>,
+): Promise<string[]> {
+  const statuses = OPEN_STATUSES.filter((each) => each === (status ?? each))
+  const [sinceMs, untilMs] = [Math.ceil(Number(since)), Math.ceil(Number(until))]
+  if (statuses.length === 0 || untilMs <= sinceMs) return []
+  const selected = new Map<string, RunSummary>()
+  const consider = (run: RunSummary) => {
+    const isInPeriod = run.updatedAt >= sinceMs && run.updatedAt < untilMs && !(after && compare(run, after) >= 0)
+    if (isInPeriod && statuses.includes(run.status)) selected.set(run.id, run)
+  }
+  const records = await readShardRecords(db, workflow)
+  const shards = shardsOf(workflow).values()
+  const scanRemainingShards = async () => {
+    for (const shard of shards) {
+      const { counts = {}, bufferedEntries = [] } = records[shard[2]] ?? {}
+      if (!statuses.some((each) => counts[each])) continue
+      for (const entry of bufferedEntries) if (entry[0] === 'status') consider(decodeIndexEntry(entry))
+      const start = keys.index(shard, 'status', statuses[0]!, sinceMs)
+      const end = keys.index(shard, 'status', statuses.at(-1)!, untilMs)
+      for await (const { key } of db.scan({ start, end, keysOnly: true })) consider(decodeIndexEntry(key as RowKey))
+    }
+  }
+  await Promise.all(Array.from({ length: SCAN_CONCURRENCY }, scanRemainingShards))
+  const newestFirst = [...selected.values()].sort((a, b) => compare(b, a))
+  return newestFirst.slice(0, limit).map(({ id }) => id)
 }
 
 /**

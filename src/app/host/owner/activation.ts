@@ -5,6 +5,7 @@ import { type Call, EntityMachine, type LogTail, type Step, withoutState } from 
 import type { Outcome } from '../../entity/outcome.js'
 import { RecentCalls } from '../../entity/recent-calls.js'
 import {
+  type DeadLetterMessage,
   type EntityKey,
   entityName,
   type PendingMessage,
@@ -13,7 +14,7 @@ import {
   suspensionRows,
 } from '../../entity/rows.js'
 import { encode, encodeChecked } from '../../entity/values.js'
-import { readTail, type StoredEntity, trimmedError } from '../log.js'
+import { readEntity, readTail, type StoredEntity, trimmedError } from '../log.js'
 import {
   type Failure,
   failure,
@@ -27,6 +28,8 @@ import {
   unavailable,
 } from '../messages.js'
 import { backoffMs } from '../timing.js'
+import { Backpressure, outboxFull } from './backpressure.js'
+import { DeadLetterRepairs } from './dead-letters.js'
 import { FencedError } from './fence.js'
 import { EntityOutbox } from './outbox.js'
 import { type CallBatch, searchLog, tooOldOutcome } from './search.js'
@@ -100,6 +103,9 @@ export class Activation implements ActiveEntity {
   #searches: CallBatch[] | null = null
   #recent: RecentCalls | null = null
   #outbox: EntityOutbox | null = null
+  /** Null until the entity has had a message in its outbox. */
+  #backpressure: Backpressure | null = null
+  #deadLetters: DeadLetterRepairs | null = null
   #watchers: EntityWatchers | null = null
   /**
    * Consecutive failures are counted separately for calls and for other handlers, which back off until
@@ -127,7 +133,13 @@ export class Activation implements ActiveEntity {
   get isIdle(): boolean {
     if (this.#waiting !== null || this.#searches !== null || this.isWatched || (this.#outbox?.inFlight ?? 0) > 0)
       return false
+    if (this.#deadLetters?.isIdle === false) return false
     return this.#machine === null || this.#machine.revision === this.committed
+  }
+
+  /** Whether trimming the log now could turn a message that waits for this entity into a dead letter. */
+  get holdsLog(): boolean {
+    return this.shard.nowMs() < (this.#backpressure?.holdsLogUntilMs ?? 0)
   }
 
   get isWatched(): boolean {
@@ -135,7 +147,7 @@ export class Activation implements ActiveEntity {
   }
 
   get bytes(): number {
-    return this.#machine?.bytes ?? 0
+    return this.#machine === null ? 0 : this.#machine.bytes + this.#machine.pending.messageBytes
   }
 
   serve(request: HostRequest, respond: Respond): void {
@@ -144,7 +156,13 @@ export class Activation implements ActiveEntity {
     const machine = this.#machine
     switch (request.op) {
       case 'calls':
-        return this.#call({ calls: request.calls, respond, searchedUpTo: 0, found: null })
+        return this.#call({
+          calls: request.calls,
+          senderOutboxBytes: request.senderOutboxBytes,
+          respond,
+          searchedUpTo: 0,
+          found: null,
+        })
       case 'query':
         return machine === null ? this.#respondWithLoadFailure(respond) : this.#query(machine, request, respond)
       case 'poll':
@@ -167,6 +185,10 @@ export class Activation implements ActiveEntity {
         return this.shard.commits.afterCommit(() => respond({ type: 'outcomes', outcomes: [encode({})] }))
       case 'delete':
         return this.#delete(request.revision, respond)
+      case 'resend':
+      case 'discard':
+        this.#deadLetters ??= new DeadLetterRepairs(this)
+        return this.#deadLetters.serve(request, respond)
       default:
         return assertNever(request)
     }
@@ -190,22 +212,32 @@ export class Activation implements ActiveEntity {
     if (machine === null || machine.pending.wakeAt === null || shard.phase !== 'owned') return
     const { pending } = machine
     const nowMs = shard.nowMs()
-    if (nowMs < this.#pausedUntilMs) return shard.setAlarm(this.key.id, this.#pausedUntilMs)
-    // Wait until the previous timers are committed. Otherwise a timer that sets itself again would outrun the store.
-    const mustWait = pending.firstTimerMs > nowMs || this.#lastTimerRevision > this.committed
-    const timers = mustWait ? [] : [...pending.timers].filter(([, dueMs]) => dueMs <= nowMs)
-    for (const [name] of timers.sort(([, a], [, b]) => a - b).slice(0, TIMERS_PER_BATCH_MAX)) {
-      const isDue = (pending.timers.get(name) ?? Number.POSITIVE_INFINITY) <= nowMs
-      if (isDue && !this.#tryStep(machine, () => machine.fireTimer(name, nowMs))) return
-      this.#lastTimerRevision = machine.revision
-    }
+    if (pending.messages.size > 0) this.#backpressure ??= new Backpressure()
+    // A timer that fails or waits must not keep the outbox from draining.
+    if (nowMs < this.#pausedUntilMs) shard.setAlarm(this.key.id, this.#pausedUntilMs)
+    else this.#fireDueTimers(machine, nowMs)
+    if (this.#machine === null) return
     const moved = machine.maybeUpdateTimerIndex(nowMs)
     if (moved !== null) this.#record(machine, moved)
     if (pending.messages.size > 0) this.#outbox ??= new EntityOutbox(this)
-    const retryMs = this.#outbox?.deliver(pending.messages.values(), nowMs) ?? Number.POSITIVE_INFINITY
+    const retryMs = this.#outbox?.deliver(pending, nowMs) ?? Number.POSITIVE_INFINITY
     const timerMs = pending.firstTimerMs > nowMs ? pending.firstTimerMs : Number.POSITIVE_INFINITY
     const nextMs = Math.min(timerMs, retryMs, machine.timerIndexUpdateAtMs)
     if (Number.isFinite(nextMs)) shard.setAlarm(this.key.id, nextMs)
+  }
+
+  #fireDueTimers(machine: EntityMachine, nowMs: number): void {
+    const { pending } = machine
+    // Wait until the previous timers are committed. Otherwise a timer that sets itself again would outrun the store.
+    if (pending.firstTimerMs > nowMs || this.#lastTimerRevision > this.committed) return
+    const timers = [...pending.timers].filter(([, dueMs]) => dueMs <= nowMs)
+    for (const [name] of timers.sort(([, a], [, b]) => a - b).slice(0, TIMERS_PER_BATCH_MAX)) {
+      if ((pending.timers.get(name) ?? Number.POSITIVE_INFINITY) > nowMs) continue
+      // Later timers wait too, to keep their order. The commit that settles a message brings the entity back here.
+      if (this.#backpressure?.blocksTimer(machine, name)) return
+      if (!this.#tryStep(machine, () => machine.fireTimer(name, nowMs))) return
+      this.#lastTimerRevision = machine.revision
+    }
   }
 
   /** Records the receiver's outcome for a message. Returns whether the message is no longer pending. */
@@ -213,7 +245,30 @@ export class Activation implements ActiveEntity {
     const machine = this.#machine
     if (machine === null) return false
     if (!machine.pending.messages.has(message.id)) return true
-    return this.#tryStep(machine, () => machine.settleMessage(message, outcome, this.shard.nowMs()))
+    const nowMs = this.shard.nowMs()
+    const settle = () => machine.settleMessage(message, outcome, nowMs)
+    // Only `onRejected` can fail, so nothing else takes part in the backoff or resets the count of failures.
+    if (('rejected' in outcome || 'failed' in outcome) && machine.definition.onRejected !== undefined)
+      return nowMs >= this.#pausedUntilMs && this.#tryStep(machine, settle)
+    this.#record(machine, this.runUserCode(settle))
+    return true
+  }
+
+  /** Sends a dead letter again, atomically with the `deletion` of its row. Returns null, or why that is impossible. */
+  resendMessage(message: PendingMessage, deletion: RowWrite): Failure | null {
+    const machine = this.#machine
+    if (machine === null) return this.#loadFailure!
+    if (machine.limits.exceeds('outboxBytesTarget', machine.pending.messageBytes)) return outboxFull(machine)
+    try {
+      const step = this.runUserCode(() => machine.resendMessage(message, this.shard.nowMs()))
+      step.rows.push(deletion)
+      this.#record(machine, step)
+      return null
+    } catch (error) {
+      if (!(error instanceof HoldfastError)) throw error
+      this.#reload()
+      return failure(error)
+    }
   }
 
   /**
@@ -293,7 +348,7 @@ export class Activation implements ActiveEntity {
       failed: (error: unknown) => finish(failureOf(error)),
     }
     this.shard.read(
-      () => readTail(this.shard.host.ports.db, this.key),
+      () => readEntity(this.shard.host.ports.db, this.key),
       callbacks,
       isForWatcher ? this.key.id : undefined,
     )
@@ -368,7 +423,7 @@ export class Activation implements ActiveEntity {
       else this.#setSuspension(null)
       shard.commits.afterCommit(() => respond({ type: 'outcomes', outcomes: [encode({})] }))
     }
-    shard.commits.afterCommit(() => shard.read(() => readTail(shard.host.ports.db, this.key), { done, failed }))
+    shard.commits.afterCommit(() => shard.read(() => readEntity(shard.host.ports.db, this.key), { done, failed }))
   }
 
   #respondWithLoadFailure(respond: Respond): void {
@@ -376,8 +431,15 @@ export class Activation implements ActiveEntity {
     this.shard.confirmOwnership(() => respond(loadFailure))
   }
 
+  /** Tells the caller to retry once the outbox has drained. */
+  #refuse(machine: EntityMachine, call: Call, respond: Respond): void {
+    this.#backpressure!.onRefused(machine, call, this.shard.nowMs())
+    const reply = outboxFull(machine)
+    this.shard.afterConfirmedCommit(() => respond(reply))
+  }
+
   #call(request: CallBatch): void {
-    const { calls, respond, found, searchedUpTo } = request
+    const { calls, respond, found, searchedUpTo, senderOutboxBytes } = request
     const machine = this.#machine
     if (machine === null) return this.#respondWithLoadFailure(respond)
     const { limits } = machine
@@ -386,6 +448,10 @@ export class Activation implements ActiveEntity {
     if (calls.some(({ issuedAt }) => limits.exceeds('callTimeAheadMsMax', issuedAt - nowMs))) {
       return respond(unavailable("the call's timestamp is ahead of the host's estimate of the cluster time"))
     }
+    const mustWait = (call: Call) => this.#backpressure?.blocksCall(machine, call, senderOutboxBytes) === true
+    // Messages are retried without end, so refuse them before each retry costs a search of the log.
+    if (senderOutboxBytes !== undefined && calls[0] !== undefined && mustWait(calls[0]))
+      return this.#refuse(machine, calls[0], respond)
     // This check is repeated after a search, because another attempt of the same call may have run meanwhile.
     if (calls.some((call) => found?.has(call.id) !== true && recent.mayHaveRun(call, searchedUpTo))) {
       return this.#searches === null ? this.#search([request]) : void this.#searches.push(request)
@@ -397,6 +463,10 @@ export class Activation implements ActiveEntity {
       const known = found?.get(call.id) ?? (this.#mayBeErased(machine, call) ? tooOldOutcome(this.key) : undefined)
       // A request may contain one idempotency key twice.
       if (known === undefined && outcomes.length > 0 && recent.has(call.id)) break
+      if (known === undefined && mustWait(call)) {
+        if (outcomes.length === 0) return this.#refuse(machine, call, respond)
+        break
+      }
       if (known === undefined && slice.isUsedUp()) break
       outcomes.push(known ?? this.#run(machine, call, nowMs))
       bytes += outcomes.at(-1)!.length
@@ -515,15 +585,26 @@ export class Activation implements ActiveEntity {
 
   #record(machine: EntityMachine, step: Step): void {
     const { shard } = this
-    const { revision } = step
+    const { revision, commit, deadLetter } = step
+    if (commit.sends !== undefined) {
+      this.#backpressure ??= new Backpressure()
+      this.#backpressure.onSent(commit)
+    }
     this.usedMs = Number.POSITIVE_INFINITY
     shard.commits.addStep(step)
     shard.commits.afterCommit(() => {
       this.committed = revision
       shard.justCommitted.add(this)
+      if (deadLetter !== undefined) this.#logDeadLetter(deadLetter)
     })
     this.#watchers?.record(machine, step)
     if (!machine.isStale) shard.driver?.onChange(this, step)
+  }
+
+  #logDeadLetter({ message: { id, name, type, to }, reason }: DeadLetterMessage): void {
+    const [app, senderType] = this.key.shard
+    const what = `the message ${id} (${name} to ${type}/${to}) was dead-lettered: ${reason}`
+    this.shard.host.ports.logger.log('warn', `${what}. See: holdfast dead-letter list ${senderType} --app ${app}`)
   }
 
   #logError(error: HoldfastError): void {

@@ -113,6 +113,7 @@ class CleaningPass {
   /** Cleans one entity's log. Returns the time that its next index entry must cover, or null if it needs none. */
   async #clean(entity: EntityKey): Promise<number | null> {
     const shard = this.#shard
+    if (shard.activations.get(entity.id)?.holdsLog) return shard.nowMs()
     if (!Number.isFinite(shard.definition.retentionMs)) {
       const { machine } = await this.#load(entity)
       if (machine === null) return shard.nowMs()

@@ -1,5 +1,6 @@
 import type { Call } from '../../entity/machine.js'
 import type { Outcome } from '../../entity/outcome.js'
+import type { PendingWork } from '../../entity/pending-work.js'
 import { entityName, type PendingMessage } from '../../entity/rows.js'
 import { decode, encode } from '../../entity/values.js'
 import { callBytes, type HostReply } from '../messages.js'
@@ -9,6 +10,7 @@ import type { ActiveEntity } from './services.js'
 const BACKOFF = { initialMs: 20, maxMs: 2_000 }
 /** With the backoff above, this attempt comes after about ten seconds. */
 const WARN_AT_ATTEMPT = 12
+const PROBE_FROM_ATTEMPT = 4
 
 interface Receiver {
   /** The cluster time from which the next request may be sent. Infinity while a request is in flight. */
@@ -31,38 +33,39 @@ export class EntityOutbox {
   }
 
   /** Sends committed messages to every receiver that is ready. Returns the time of the next retry, or Infinity. */
-  deliver(pending: Iterable<PendingMessage>, nowMs: number): number {
+  deliver(pending: PendingWork, nowMs: number): number {
     const due = new Map<string, PendingMessage[]>()
     let nextMs = Number.POSITIVE_INFINITY
-    for (const message of pending) {
+    for (const message of pending.messages.values()) {
       if (message.revision > this.#sender.committed) break
       const name = `${message.type}/${message.to}`
       const nextSendAtMs = this.#receivers.get(name)?.nextSendAtMs ?? 0
       if (nextSendAtMs > nowMs) nextMs = Math.min(nextMs, nextSendAtMs)
       else if (due.get(name)?.push(message) === undefined) due.set(name, [message])
     }
-    for (const [name, messages] of due) this.#send(name, messages)
+    for (const [name, messages] of due) this.#send(name, messages, pending.messageBytes)
     return nextMs
   }
 
-  #send(name: string, messages: readonly PendingMessage[]): void {
+  #send(name: string, messages: readonly PendingMessage[], senderOutboxBytes: number): void {
     const { ports, router } = this.#sender.shard.host
     const caller = entityName(this.#sender.key)
     const calls: Call[] = []
     let bytes = 0
-    for (const { id, issuedAt, name: command, args } of messages) {
+    const attempt = this.#receivers.get(name)?.attempt ?? 0
+    // Probe a receiver that keeps refusing with one message, instead of encoding and sending the backlog each time.
+    for (const { id, issuedAt, name: command, args } of attempt < PROBE_FROM_ATTEMPT ? messages : [messages[0]!]) {
       if (ports.limits.exceeds('requestCallsMax', calls.length + 1)) break
       if (ports.limits.exceeds('messageBytesTarget', bytes)) break
       calls.push({ id, issuedAt, name: command, caller, args: encode(args) })
       bytes += callBytes(calls.at(-1)!)
     }
-    const attempt = this.#receivers.get(name)?.attempt ?? 0
     this.#receivers.set(name, { nextSendAtMs: Number.POSITIVE_INFINITY, attempt })
     this.inFlight++
     const { type, to } = messages[0]!
     // Defer the send to avoid reentrancy, because the receiver may be the sender itself.
     new Promise<HostReply>((resolve) =>
-      ports.clock.defer(() => router.send({ op: 'calls', type, id: to, calls }, resolve)),
+      ports.clock.defer(() => router.send({ op: 'calls', type, id: to, calls, senderOutboxBytes }, resolve)),
     )
       .then((reply) => this.#sender.whenLoaded(() => this.#onReply(name, messages, reply, attempt)))
       .catch(this.#sender.shard.end)

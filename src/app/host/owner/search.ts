@@ -10,6 +10,8 @@ import type { AppPorts } from '../ports.js'
 export interface CallBatch {
   readonly calls: readonly Call[]
   readonly respond: Respond
+  /** See `CallsRequest`. */
+  readonly senderOutboxBytes: number | undefined
   /** A call that is missing from `found` has no commit up to this revision. */
   searchedUpTo: number
   /** The encoded outcomes that were found, by call id. */

@@ -2,7 +2,8 @@
 
 import type { EntityDefinition } from '../../entity/definition.js'
 import type { Outcome } from '../../entity/outcome.js'
-import type { EntityKey, PendingMessage, ShardKey } from '../../entity/rows.js'
+import type { EntityKey, PendingMessage, RowWrite, ShardKey } from '../../entity/rows.js'
+import type { Failure } from '../messages.js'
 import type { AppPorts } from '../ports.js'
 import type { Router } from '../routing/router.js'
 import type { CommitBatcher } from './commit-batcher.js'
@@ -29,6 +30,7 @@ export interface ShardServices {
   readonly phase: 'claiming' | 'owned' | 'releasing' | 'ended'
   readonly end: (error: unknown) => void
   confirmOwnership(action: () => void): void
+  afterConfirmedCommit(action: () => void): void
   read<T>(read: () => Promise<T>, callbacks: ReadCallbacks<T>, watcherLoadOf?: string): void
   setAlarm(id: string, atMs: number): void
   trackViewBytes(bytes: number): void
@@ -47,5 +49,6 @@ export interface ActiveEntity {
   readonly committed: number
   whenLoaded(action: () => void): void
   settleMessage(message: PendingMessage, outcome: Outcome): boolean
+  resendMessage(message: PendingMessage, deletion: RowWrite): Failure | null
   runUserCode<T>(action: () => T): T
 }

@@ -75,7 +75,8 @@ export class CallerGuard {
     if (isTrusted || request.op !== 'calls') return { request, isTrusted, isAudited }
     const isRun = this.#directory.entityTypes.get(request.type)?.category === 'workflow'
     const calls = request.calls.map((call) => this.#sanitizeCall(isRun ? withoutGraph(call) : call))
-    return { request: { ...request, calls }, isTrusted, isAudited }
+    // Drop `senderOutboxBytes`, with which a caller could evade backpressure.
+    return { request: { op: 'calls', type: request.type, id: request.id, calls }, isTrusted, isAudited }
   }
 
   #requirePermissions(request: HostRequest): readonly AppVerb[] {
@@ -137,6 +138,8 @@ function verbsOf(request: HostRequest, category: EntityCategory): readonly AppVe
       return ['inspect']
     case 'resume':
     case 'delete':
+    case 'resend':
+    case 'discard':
       return ['repair']
     case 'report':
       return ['host']

@@ -70,6 +70,9 @@ export class SimHost implements SimulatedHost {
   readonly consumer: App['consumer'] = (of) => this.#app.consumer(of)
   readonly listEntities: App['listEntities'] = (of, options) => this.#app.listEntities(of, options)
   readonly deleteEntity: App['deleteEntity'] = (of, id) => this.#app.deleteEntity(of, id)
+  readonly listDeadLetters: App['listDeadLetters'] = (of, options) => this.#app.listDeadLetters(of, options)
+  readonly resendDeadLetter: App['resendDeadLetter'] = (id) => this.#app.resendDeadLetter(id)
+  readonly discardDeadLetter: App['discardDeadLetter'] = (id) => this.#app.discardDeadLetter(id)
 
   resumeEntity(of: Entity | string, id: string): Promise<void> {
     return this.#app.resumeEntity(of, id)

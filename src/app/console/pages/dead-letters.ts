@@ -1,0 +1,35 @@
+import { invalidArgument } from '../../../common/base/arguments.js'
+import { readDeadLetters } from '../../host/inspect/dead-letters.js'
+import { html } from '../html.js'
+import { action, link, PATHS, type Page, table, time, urlOf, value } from '../layout.js'
+import { type ConsoleRequest, firstPage } from '../request.js'
+
+/** Lists the dead-lettered messages that an entity type or a consumer has sent. */
+export async function deadLettersPage(request: ConsoleRequest): Promise<Page> {
+  const stored = await request.storedType('entity', 'consumer')
+  const params = { app: stored.app, type: stored.type, after: request.optional('after') }
+  const page = await firstPage(readDeadLetters(request.db, stored, params))
+  const rows = page.rows.map(({ id, sentAt, name, type, to, args, reason }) => [
+    id,
+    time(sentAt),
+    `${name} to ${type}/${to}`,
+    value(args),
+    reason,
+    [
+      action(urlOf(PATHS.deadLetters, { ...params, id, action: 'resend' }), 'Resend'),
+      action(urlOf(PATHS.deadLetters, { ...params, id, action: 'discard' }), 'Discard', { isIrreversible: true }),
+    ],
+  ])
+  const body = html`${table(['ID', 'Sent', 'Message', 'Arguments', 'Reason', ''], rows, 'No dead letters.')}
+<p>${page.last && link(PATHS.deadLetters, { ...params, after: page.last.id }, 'More dead letters')}</p>`
+  return { title: `Dead-lettered messages from ${stored.type}`, body }
+}
+
+/** Resends or discards the dead letter `id`, as the `action` parameter says. */
+export async function repairDeadLetter(request: ConsoleRequest): Promise<string> {
+  const verb = request.text('action')
+  if (verb !== 'resend' && verb !== 'discard') throw invalidArgument('action', verb, 'resend or discard')
+  const existed = await request.withApp((app) => app[`${verb}DeadLetter`](request.text('id')))
+  if (!existed) return 'The dead letter no longer exists.'
+  return verb === 'resend' ? 'Message resent.' : 'Message discarded.'
+}

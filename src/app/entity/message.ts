@@ -1,0 +1,41 @@
+import { invalidArgument } from '../../common/base/arguments.js'
+import { isId } from './definition.js'
+import { type Commit, type EntityKey, entityName, keys, type PendingMessage, type RowKey } from './rows.js'
+import type { Message } from './types.js'
+import { encode } from './values.js'
+
+/** Identifies a message among those of its sender: the commit that sent it, and its index in that commit. */
+export interface MessagePosition {
+  readonly revision: number
+  readonly position: number
+}
+
+/** Adds a message to the commit that an entity is building. */
+export function addMessage(
+  { key, nextRevision: revision }: { readonly key: EntityKey; readonly nextRevision: number },
+  commit: Commit,
+  content: Message & Pick<PendingMessage, 'isResent'>,
+): void {
+  commit.sends ??= []
+  const id = `${entityName(key)}#${revision}.${commit.sends.length}`
+  // The placeholder takes at least as much space as the real size.
+  const message = { id, revision, issuedAt: commit.timeMs, bytes: 2 ** 24, ...content }
+  message.bytes = encode(message).length
+  commit.sends.push(message)
+}
+
+/**
+ * Splits a message id into its sender and its position.
+ *
+ * @throws HoldfastError `INVALID_ARGUMENT` if it is malformed.
+ */
+export function parseMessageId(messageId: string): MessagePosition & { readonly type: string; readonly id: string } {
+  const match = typeof messageId === 'string' ? /^([^/]+)\/(.+)#(\d{1,15})\.(\d{1,9})$/s.exec(messageId) : null
+  const [, type, id, revision, position] = match ?? []
+  if (!isId(id)) throw invalidArgument('the message id', messageId, "the id of a dead letter, as in 'room/lobby#17.0'")
+  return { type: type!, id: id!, revision: Number(revision), position: Number(position) }
+}
+
+export function deadLetterKey({ shard, id }: EntityKey, { revision, position }: MessagePosition): RowKey {
+  return keys.index(shard, 'deadLetters', id, revision, position)
+}
