@@ -25,6 +25,7 @@ export type {
   Immutable,
   Message,
 } from './entity/types.js'
+export { cloneValue } from './entity/values.js'
 export { type CheckedEntity, type CheckOptions, type CheckResult, check } from './host/inspect/check.js'
 export type { Run, RunCounts, RunFilter, RunList, RunSummary, StartOptions, WorkflowClient } from './host/run-types.js'
 export type {

@@ -41,8 +41,7 @@ const ZERO_DELAY_TIMERS_MAX = 10_000
 
 /**
  * Creates a single entity for a unit test, without a cluster. After every call the entity is reloaded from its stored
- * form, as after a restart. The call throws if the reloaded state differs, cannot be stored, or references one object
- * twice.
+ * form, as after a restart. The call throws if the reloaded state differs.
  *
  * @throws HoldfastError `INVALID_ARGUMENT` if the entity type or the id is invalid.
  * @example
@@ -137,10 +136,9 @@ class InMemoryEntity {
       const stored = encode(loaded.snapshot())
       const [difference] = this.#machine.isStale ? [] : diff(loaded.state, this.#machine.state)
       if (difference !== undefined) {
-        const rule = 'only reducers may change it, and they must not use clocks or randomness'
+        const rule = 'reducers must not use clocks or randomness, or change objects outside of the state'
         throw new Error(`after a restart the state would differ at ${difference.path}: ${rule}`)
       }
-      expectTree(loaded.state)
       this.#stored = stored
       this.events.push(...(step?.commit.events ?? []))
     } finally {
@@ -160,18 +158,4 @@ class InMemoryEntity {
     }
     return new EntityMachine(this.#definition, this.#key, tail, appLimits)
   }
-}
-
-/**
- * Throws if `value` references one object twice. In memory, a change to that object is visible through both references,
- * but loading a snapshot turns it into two independent copies.
- */
-function expectTree(value: unknown, path = '', seen = new Map<object, string>()): void {
-  if (typeof value !== 'object' || value === null || value instanceof Date || value instanceof Uint8Array) return
-  if (seen.has(value)) {
-    const advice = 'after a restart they would be two: keep a copy, or an id'
-    throw new Error(`the state has the same object at ${seen.get(value)} and ${path}; ${advice}`)
-  }
-  seen.set(value, path)
-  for (const [name, inner] of Object.entries(value)) expectTree(inner, `${path}/${name}`, seen)
 }

@@ -104,6 +104,7 @@ function isSame(a: unknown, b: unknown): boolean {
   if (typeof a !== 'object' || a === null || typeof b !== 'object' || b === null) return Object.is(a, b)
   if (kindOf(a) !== kindOf(b)) return false
   if (kindOf(a) === 'Date') return Object.is(Number(a), Number(b))
+  if (['Map', 'Set'].includes(kindOf(a))) return isSame([...(a as Set<unknown>)], [...(b as Set<unknown>)])
   const names = Reflect.ownKeys(a).filter((key) => Object.prototype.propertyIsEnumerable.call(a, key))
   if (Array.isArray(a) && a.length !== (b as unknown[]).length) return false
   return (
@@ -160,8 +161,6 @@ describe('any value', () => {
       'a function',
       'a class',
       'a date of a class',
-      'a map',
-      'a set',
       'a weak map',
       'a regular expression',
       'an error',

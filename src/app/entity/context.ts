@@ -1,6 +1,8 @@
 import { type Duration, durationMs } from '../../common/base/duration.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { definitionOf, type EntityDefinition, expectId, handlerOf, timerHandlerOf } from './definition.js'
+import { protectBuiltIns } from './isolation/built-ins.js'
+import { ReadOnlyAccess } from './isolation/read-only.js'
 import type { AppLimits } from './limits.js'
 import { addMessage } from './message.js'
 import { messageOf } from './outcome.js'
@@ -15,6 +17,7 @@ interface ContextEntity {
   readonly state: unknown
   readonly exists: boolean
   readonly nextRevision: number
+  changeState(reducer: (state: object) => void): void
 }
 
 const RETURNED_NEW_STATE = 'it returned a new state, which would be dropped; change the state in place'
@@ -28,6 +31,8 @@ export class HandlerContext {
   readonly nowMs: number
   readonly #entity: ContextEntity
   readonly #commit: Commit
+  /** Null for built-in types, whose code is trusted. */
+  readonly #access: ReadOnlyAccess | null
   #hasReturned = false
   #reducerError: HoldfastError | null = null
 
@@ -37,7 +42,7 @@ export class HandlerContext {
   static run(entity: ContextEntity, commit: Commit, handler: (ctx: HandlerContext) => unknown): unknown {
     const ctx = new HandlerContext(entity, commit)
     try {
-      const result = expectSynchronous('it', handler(ctx))
+      const result = expectSynchronous('it', ctx.#access === null ? handler(ctx) : protectBuiltIns(() => handler(ctx)))
       // A reducer that threw may have left the state half updated, so fail even if the handler caught the error.
       if (ctx.#reducerError !== null) throw ctx.#reducerError
       return result
@@ -48,7 +53,8 @@ export class HandlerContext {
 
   private constructor(entity: ContextEntity, commit: Commit) {
     this.id = entity.key.id
-    this.state = entity.state
+    this.#access = entity.definition.category === 'entity' ? new ReadOnlyAccess() : null
+    this.state = this.#access?.wrap(entity.state) ?? entity.state
     this.exists = entity.exists
     this.caller = commit.call?.caller ?? null
     this.nowMs = commit.timeMs
@@ -58,7 +64,8 @@ export class HandlerContext {
 
   readonly emit = (name: string, data?: unknown): void => {
     const commit = this.#currentCommit()
-    const { definition, limits, state } = this.#entity
+    if (this.#reducerError !== null) throw this.#reducerError
+    const { definition, limits } = this.#entity
     const reducer = handlerOf(definition, 'events', name)
     // Built-in types need no validation or copy: they emit only values that were decoded, and never mutate them.
     const bytes =
@@ -67,9 +74,12 @@ export class HandlerContext {
     commit.events ??= []
     commit.events.push(data === undefined ? [name] : [name, copy()])
     try {
-      // The reducer gets its own copy, because it may put the data into the state, where a later event can mutate it.
-      const result = expectSynchronous('it', reducer(state, copy()))
-      if (isNewState(result, state as object)) throw new HoldfastError('COMMAND_FAILED', RETURNED_NEW_STATE)
+      this.#entity.changeState((state) => {
+        // The reducer gets its own copy, because it may mutate the data.
+        const result = expectSynchronous('it', reducer(state, copy()))
+        if (isNewState(result, state)) throw new HoldfastError('COMMAND_FAILED', RETURNED_NEW_STATE)
+      })
+      this.#access?.refresh()
     } catch (error) {
       const message = `the reducer ${name} failed: ${messageOf(error)}`
       this.#reducerError = new HoldfastError('COMMAND_FAILED', message, { cause: error })

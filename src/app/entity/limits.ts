@@ -54,7 +54,10 @@ const defaults = {
   entityFeedsMax: 1_000,
   /** Maximum number of long polls waiting on one host. */
   watchersMax: 100_000,
-  /** An entity is suspended after this many consecutive failures. */
+  /**
+   * After this many failures of `onRejected`, its message is dead-lettered. After this many consecutive failed steps, a
+   * workflow run or consumer partition is suspended.
+   */
   failuresMax: 5,
   /** How far a call's `issuedAt` may be ahead of the host's estimate of cluster time. */
   callTimeAheadMsMax: 2_000,

@@ -3,6 +3,9 @@ import { assert } from '../../common/base/assert.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { HandlerContext } from './context.js'
 import { type EntityDefinition, handlerOf, type Listing, timerHandlerOf } from './definition.js'
+import { protectBuiltIns } from './isolation/built-ins.js'
+import { type ReducerCost, reduce } from './isolation/draft.js'
+import { ReadOnlyAccess } from './isolation/read-only.js'
 import type { AppLimits } from './limits.js'
 import { addMessage, deadLetterKey, parseMessageId } from './message.js'
 import { applyWithOverflow, withoutOverflow } from './outbox-rows.js'
@@ -26,6 +29,8 @@ import { decode, decodeArguments, encode, encodeChecked, encodeStrictly, expectS
 const NO_REPLY = encode({}).slice()
 /** The built-in timer behind `expireAfter`. A user's timer cannot start with a colon. */
 const EXPIRY_TIMER = ':expiry'
+/** A snapshot is due after this many reducer operations, so that a replay ends long before the watchdog fires. */
+const REPLAY_OPERATIONS_MAX = 500_000
 
 /** One invocation of a command, by a caller or by a message. Retries have the same `id`. */
 export interface Call {
@@ -108,6 +113,8 @@ export class EntityMachine {
   #lastDeletedWakeAt: number | null = null
   /** See `Snapshot.activeAt`. */
   #activeAt = 0
+  /** The cost of the reducers since the last snapshot. */
+  #cost: ReducerCost = { addedBytes: 0, operations: 0 }
 
   /**
    * Rebuilds the entity by replaying `tail`, whose objects it keeps and mutates. A null tail creates a new entity.
@@ -121,6 +128,7 @@ export class EntityMachine {
     this.pending = new PendingWork(tail?.snapshot)
     try {
       if (tail === null) this.#reset()
+      else if (definition.category === 'entity') protectBuiltIns(() => this.#replay(tail))
       else this.#replay(tail)
     } catch (error) {
       const advice = 'Its rows are unchanged: run a version that can load them'
@@ -172,16 +180,22 @@ export class EntityMachine {
       this.#state = null
       this.listing &&= detached(this.listing)
     } catch {
-      // The state cannot be encoded, so it stays unpacked. The next snapshot will report the error.
+      // An aborted step has left a state that cannot be encoded. It is about to be reloaded.
     }
+  }
+
+  /** Runs a reducer. Those of built-in types are trusted to keep the state storable. */
+  changeState(reducer: (state: object) => void): void {
+    if (this.definition.category === 'entity') reduce(this.state as object, this.#cost, reducer)
+    else reducer(this.state as object)
   }
 
   /**
    * Runs a command. Rejections and failures also produce a commit, so that they pass through the shard's fence and a
    * retry of the call finds the same outcome.
    */
-  call({ id, issuedAt, name, caller, args }: Call, nowMs: number): CallStep {
-    const call = { id, name, caller }
+  call({ id, issuedAt, name, caller, args }: Call, nowMs: number, argsHash?: string): CallStep {
+    const call = argsHash === undefined ? { id, name, caller } : { id, name, caller, argsHash }
     const timeMs = this.#nextCommitTime(Math.max(nowMs, issuedAt))
     const commit: Commit = { timeMs, call }
     try {
@@ -223,14 +237,15 @@ export class EntityMachine {
   /**
    * Removes a message from the outbox once its receiver has responded. A message that was rejected or failed is passed
    * to `onRejected`. It is dead-lettered instead if there is no such handler, the outcome is unknown, the sender has been
-   * deleted since, an operator has resent it, or the outbox has no room for what the handler might send.
+   * deleted since, an operator has resent it, or the outbox has no room for what the handler might send. Pass the
+   * handler's last error as `handlerError` to give up on it, with the same effect.
    *
    * @throws HoldfastError if `onRejected` fails. The message then remains pending.
    */
-  settleMessage(message: PendingMessage, outcome: Outcome, nowMs: number): Step {
+  settleMessage(message: PendingMessage, outcome: Outcome, nowMs: number, handlerError?: string): Step {
     const commit: Commit = { timeMs: this.#nextCommitTime(nowMs), settled: message.id }
     if (!('rejected' in outcome || 'failed' in outcome)) return this.#buildStep(commit)
-    const { onRejected } = this.definition
+    const onRejected = handlerError === undefined ? this.definition.onRejected : undefined
     const isSenderDeleted = this.createdRevision === null || message.revision < this.createdRevision
     const rejection =
       'rejected' in outcome
@@ -240,7 +255,8 @@ export class EntityMachine {
     if (onRejected === undefined || isSenderDeleted || isUnknown || message.isResent || this.isOutboxExhausted) {
       const step = this.#buildStep(commit)
       // Truncate the texts, because together with the message they might not fit into one row.
-      const deadLetter = { message, code: messageOf(rejection.code), reason: messageOf(rejection.message) }
+      const reason = messageOf(rejection.message) + (handlerError === undefined ? '' : `; then ${handlerError}`)
+      const deadLetter = { message, code: messageOf(rejection.code), reason }
       step.rows.push({ key: deadLetterKey(this.key, parseMessageId(message.id)), value: encode(deadLetter) })
       return { ...step, deadLetter }
     }
@@ -299,7 +315,11 @@ export class EntityMachine {
   view(name: string, args: Uint8Array): Uint8Array {
     try {
       const view = handlerOf(this.definition, 'views', name)
-      const reply = expectSynchronous('it', view(this.state, ...decodeArguments(args)))
+      const evaluate = (state: unknown) => expectSynchronous('it', view(state, ...decodeArguments(args)))
+      const reply =
+        this.definition.category === 'entity'
+          ? protectBuiltIns(() => evaluate(new ReadOnlyAccess().wrap(this.state)))
+          : evaluate(this.state)
       return encodeChecked('its value', { reply }, this.limits)
     } catch (error) {
       return encode(this.#outcomeOf(error, 'views', name).outcome)
@@ -323,7 +343,10 @@ export class EntityMachine {
   }
 
   #initialState(): unknown {
-    return this.#copyOfState('initial', this.definition.initialState(this.key.id))
+    return this.#copyOfState(
+      'initial',
+      protectBuiltIns(() => this.definition.initialState(this.key.id)),
+    )
   }
 
   #copyOfState(source: string, state: unknown): unknown {
@@ -345,7 +368,8 @@ export class EntityMachine {
     }
     for (const commit of commits) {
       for (const [name, data] of commit.events ?? []) {
-        expectSynchronous(`the reducer ${name}`, handlerOf(definition, 'events', name)(this.state, data))
+        const reducer = handlerOf(definition, 'events', name)
+        this.changeState((state) => expectSynchronous(`the reducer ${name}`, reducer(state, data)))
       }
       this.pending.apply(commit)
     }
@@ -532,7 +556,10 @@ export class EntityMachine {
   #maybeSnapshot(isRequired: boolean): Uint8Array | null {
     const { limits, snapshotBytes } = this
     const dueBytes = Math.min(Math.max(snapshotBytes, limits.snapshotAfterBytes), limits.rowBytesMax - snapshotBytes)
-    if (this.#commitBytes < dueBytes) return null
+    const isDue = this.#commitBytes >= dueBytes || this.#cost.operations > REPLAY_OPERATIONS_MAX
+    const loggedBytes = snapshotBytes + this.#commitBytes
+    // A small event can add a lot to the state. If that may exceed the limit, the snapshot is encoded just to measure it.
+    if (!isDue && loggedBytes + this.#cost.addedBytes <= limits.rowBytesMax) return null
     try {
       const snapshot = this.exists ? this.snapshot() : { ...this.snapshot(), state: null }
       const bytes = encodeChecked(
@@ -542,6 +569,11 @@ export class EntityMachine {
         encodeStrictly,
         this.pending.inlineMessageBytes,
       )
+      if (!isDue) {
+        this.#cost.addedBytes = Math.max(0, bytes.length - loggedBytes)
+        return null
+      }
+      this.#cost = { addedBytes: 0, operations: 0 }
       if (this.revision > 0) limits.onHit('snapshotAfterBytes')
       this.snapshotBytes = bytes.length
       this.#commitBytes = 0

@@ -59,6 +59,7 @@ function textOf(error: unknown, causes: number): string {
   if (error instanceof HoldfastError) return error.message
   const text = String(error)
   if (text === '[object Object]') return JSON.stringify(error)
+  if (text.startsWith('DataCloneError')) return `${text} To copy a part of an entity's state, use cloneValue()`
   const cause = causes > 0 ? (error as Error | null)?.cause : undefined
   return cause === undefined ? text : `${text} (${textOf(cause, causes - 1)})`
 }

@@ -1,5 +1,9 @@
 import { bytesEqual } from '../../common/base/bytes.js'
-/** A JSON Patch (RFC 6902) limited to `add`, `replace` and `remove`. Values may also be bytes, dates and bigints. */
+
+/**
+ * A JSON Patch (RFC 6902) limited to `add`, `replace` and `remove`. Values may also be bytes, dates, bigints, maps and
+ * sets, which are replaced as a whole.
+ */
 export type Patch = PatchOperation[]
 
 /** One operation of a {@link Patch}. `path` is a JSON Pointer (RFC 6901). */
@@ -64,11 +68,14 @@ export function applyPatch<T>(value: T | undefined, patch: Patch): T {
 }
 
 function isContainer(value: unknown): value is Container {
-  return typeof value === 'object' && value !== null && !(value instanceof Date || value instanceof Uint8Array)
+  if (typeof value !== 'object' || value === null) return false
+  return !(value instanceof Date || value instanceof Uint8Array || value instanceof Map || value instanceof Set)
 }
 
 function isSameLeaf(a: unknown, b: unknown): boolean {
   if (a instanceof Date && b instanceof Date) return Object.is(a.getTime(), b.getTime())
   if (a instanceof Uint8Array && b instanceof Uint8Array) return bytesEqual(a, b)
+  if ((a instanceof Map && b instanceof Map) || (a instanceof Set && b instanceof Set))
+    return a.size === b.size && diff([...a], [...b]).length === 0
   return Object.is(a, b)
 }

@@ -103,7 +103,13 @@ export interface PendingMessage extends Message {
 export interface Commit {
   /** Cluster time in milliseconds. Never earlier than the previous commit, or than the call's `issuedAt`. */
   timeMs: number
-  call?: { readonly id: string; readonly name: string; readonly caller: string | null }
+  call?: {
+    readonly id: string
+    readonly name: string
+    readonly caller: string | null
+    /** Set if the call has an idempotency key, to detect a reuse of the key with other arguments. */
+    readonly argsHash?: string
+  }
   /** The outcome of `call`. */
   outcome?: Outcome
   /** The name of the timer that fired. It is no longer pending, unless `timers` sets it again. */

@@ -4,9 +4,13 @@ import type { RejectedError } from './outcome.js'
 /** `T`, read-only at every depth. */
 export type Immutable<T> = T extends Date | Uint8Array
   ? T
-  : T extends object
-    ? { readonly [Name in keyof T]: Immutable<T[Name]> }
-    : T
+  : T extends ReadonlyMap<infer Key, infer Value>
+    ? ReadonlyMap<Key, Immutable<Value>>
+    : T extends ReadonlySet<infer Member>
+      ? ReadonlySet<Member>
+      : T extends object
+        ? { readonly [Name in keyof T]: Immutable<T[Name]> }
+        : T
 
 /** The parameters of a function after its first. */
 export type Arguments<F> = F extends (first: never, ...rest: infer Rest) => unknown ? Rest : never
@@ -104,7 +108,8 @@ export interface EntityModel<S, E> {
   readonly initialState: (id: string) => S
   /**
    * One reducer per event name, which mutates the state in place. Reducers run again whenever the entity is loaded, so
-   * they must be deterministic: no clocks, randomness or I/O.
+   * they must be deterministic: no clocks, randomness or I/O. A reducer fails if it leaves a value that cannot be
+   * stored, or one object in two places of the state.
    */
   readonly events: E
   /**
@@ -153,7 +158,10 @@ export interface EntityBehavior<S, E, C, V> {
    * Read-only functions of the state, for `query` and `watch`. Over HTTP, the argument after the state is the caller.
    */
   readonly views?: V
-  /** Called when the receiver of a message rejects it or fails. Without this handler, the message is dead-lettered. */
+  /**
+   * Called when the receiver of a message rejects it or fails. Without this handler, or if it throws five times, the
+   * message is dead-lettered.
+   */
   readonly onRejected?: (ctx: Context<S, E>, message: Message, error: RejectedError) => void
 }
 

@@ -18,6 +18,20 @@ export function decode<T>(bytes: Uint8Array): T {
   return decodeValue(bytes, 'msgpack') as T
 }
 
+/**
+ * Returns a deep copy of a storable value. Use it for parts of an entity's state, which are proxies that
+ * `structuredClone` cannot copy.
+ *
+ * @throws HoldfastError `INVALID_ARGUMENT` if the value cannot be stored.
+ * @example
+ * ```ts
+ * state.previousBoard = cloneValue(state.board)
+ * ```
+ */
+export function cloneValue<T>(value: T): T {
+  return value === undefined ? value : decode(encodeStrictly(value))
+}
+
 /** Decodes an argument list. The common empty list, which takes one byte, bypasses the decoder. */
 export function decodeArguments(bytes: Uint8Array): unknown[] {
   return bytes.length === 1 ? [] : decode(bytes)
@@ -41,7 +55,7 @@ export function encodeChecked(
     bytes = encoder(value)
   } catch (error) {
     if (!(error instanceof HoldfastError)) throw error
-    const advice = 'use plain objects, arrays, strings, numbers, dates and bytes'
+    const advice = 'use plain objects, arrays, maps, sets, strings, numbers, dates and bytes'
     throw new HoldfastError(error.code, `${what} can't be stored: ${error.message}; ${advice}`)
   }
   if (!limits.exceeds('rowBytesMax', bytes.length - exemptBytes)) return bytes

@@ -138,7 +138,8 @@ export interface HandleOptions {
   readonly consistency?: 'linearizable' | 'stale' | undefined
   /**
    * Makes a call safe to retry, even from another process. Among all calls with the same key, caller, entity and
-   * command, one runs and all receive its outcome.
+   * command, one runs and all receive its outcome. A call whose arguments differ from those of the one that ran fails
+   * with `INVALID_ARGUMENT`.
    *
    * Create a key with {@link App.idempotencyKey}, or write it as `uniqueText@time`, where `time` is `app.nowMs()` from
    * before the first attempt.

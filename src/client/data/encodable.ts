@@ -1,17 +1,22 @@
-import { isDate } from 'node:util/types'
+import { isDate, isMap, isSet } from 'node:util/types'
 import { isBytes } from '../../common/base/bytes.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { limits } from '../../common/base/limits.js'
+import { MAP_TAG, SET_TAG } from './collections.js'
 
 /** Types that a codec can represent besides null, booleans, finite numbers, strings, arrays and plain objects. */
 export interface CodecCapabilities {
   readonly codec: 'msgpack' | 'json'
-  /** Whether the codec supports nested undefined, NaN, infinities, 64-bit bigints, bytes and dates. */
+  /** Whether the codec supports nested undefined, NaN, infinities, 64-bit bigints, bytes, dates, maps and sets. */
   readonly hasExtendedTypes: boolean
   /** Replacement for -0, which the encoders would turn into 0. */
   readonly negativeZero: unknown
 }
 
+/** A proxy that returns an object for this key is encoded as that object. */
+export const PROXY_TARGET = Symbol.for('holdfast.proxyTarget')
+
+const ALL_TYPES: CodecCapabilities = { codec: 'msgpack', hasExtendedTypes: true, negativeZero: -0 }
 const DEPTH_MAX = 128
 /**
  * Every nested value takes at least one byte, so a value with more of them is too large. The limit also bounds the work
@@ -26,6 +31,19 @@ const PARTS_MAX = limits.valueBytesMax
  */
 export function toEncodable(value: unknown, capabilities: CodecCapabilities): unknown {
   return new EncodableVisitor(capabilities).visit(value)
+}
+
+/**
+ * Checks that msgpack can hold the part of a value at `path`. The children of that part are not checked.
+ * @throws HoldfastError INVALID_ARGUMENT
+ */
+export function expectStorablePart(part: unknown, path: (string | number)[]): void {
+  new EncodableVisitor(ALL_TYPES, path, false).visit(part)
+}
+
+/** Formats the start of a path like a property access. */
+export function formatPath(path: readonly (string | number)[]): string {
+  return path.slice(0, 10).map(step).join('')
 }
 
 /**
@@ -54,10 +72,13 @@ export function hasLoneSurrogate(text: string): boolean {
 
 class EncodableVisitor {
   readonly #capabilities: CodecCapabilities
-  readonly #path: (string | number)[] = []
+  readonly #path: (string | number)[]
+  readonly #isDeep: boolean
   #parts = 0
 
-  constructor(capabilities: CodecCapabilities) {
+  constructor(capabilities: CodecCapabilities, path: (string | number)[] = [], isDeep = true) {
+    this.#path = path
+    this.#isDeep = isDeep
     this.#capabilities = capabilities
   }
 
@@ -78,7 +99,7 @@ class EncodableVisitor {
       case 'undefined':
         return hasExtendedTypes && this.#path.length > 0 ? value : this.#reject('undefined')
       case 'object':
-        return value === null ? null : this.#object(value)
+        return value === null ? null : this.#object((value as { [PROXY_TARGET]?: object })[PROXY_TARGET] ?? value)
       default:
         return this.#reject(`a ${typeof value}`)
     }
@@ -97,7 +118,24 @@ class EncodableVisitor {
       return value instanceof Uint8Array ? value : new Uint8Array(value)
     if (this.#capabilities.hasExtendedTypes && isDate(value) && isBuiltInInstance(value))
       return value instanceof Date ? value : new Date(+value)
+    if (this.#capabilities.hasExtendedTypes && (isMap(value) || isSet(value)) && isBuiltInInstance(value))
+      return this.#collection(value as Map<unknown, unknown> | Set<unknown>)
     return this.#reject(`an object of class ${classOf(value)}`)
+  }
+
+  #collection(value: Map<unknown, unknown> | Set<unknown>): unknown[] {
+    const [extra] = Object.keys(value)
+    if (extra !== undefined) this.#reject(`a ${classOf(value)} with a property ${extra}`)
+    const hasValues = isMap(value)
+    const items: unknown[] = [hasValues ? MAP_TAG : SET_TAG]
+    for (const [key, inner] of value.entries()) {
+      // Objects are looked up by identity, which decoding does not preserve.
+      if (typeof key === 'object' && key !== null)
+        this.#reject(hasValues ? 'a Map with an object as a key' : 'a Set with an object as a member')
+      items.push(this.#visitChild(String(key), key))
+      if (hasValues) items.push(this.#visitChild(String(key), inner))
+    }
+    return items
   }
 
   #array(value: readonly unknown[]): unknown {
@@ -140,6 +178,7 @@ class EncodableVisitor {
   }
 
   #visitChild(name: string | number, value: unknown): unknown {
+    if (!this.#isDeep) return value
     this.#path.push(name)
     const encodable = this.visit(value)
     this.#path.pop()
@@ -147,7 +186,7 @@ class EncodableVisitor {
   }
 
   #reject(what: string, code: 'INVALID_ARGUMENT' | 'TOO_LARGE' = 'INVALID_ARGUMENT'): never {
-    const place = this.#path.slice(0, 10).map(step).join('')
+    const place = formatPath(this.#path)
     throw new HoldfastError(
       code,
       `codec ${this.#capabilities.codec} cannot hold ${what}${place === '' ? '' : `, at ${place}`}`,

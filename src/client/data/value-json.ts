@@ -5,8 +5,9 @@ import { bytesFromBase64, bytesToJson, exactNumber, numberFromText, numberToJson
 
 /**
  * Converts a value to JSON. Types that JSON lacks become `{"$bytes": base64}`, `{"$bigint": "12"}`,
- * `{"$number": "NaN"}`, `{"$date": "2024-…"}` or `{"$undefined": true}`; an object that itself has a key beginning with
- * `$` becomes `{"$object": {…}}`. The inverse of `valueFromJson`.
+ * `{"$number": "NaN"}`, `{"$date": "2024-…"}`, `{"$map": [[key, value]]}`, `{"$set": [member]}` or
+ * `{"$undefined": true}`; an object that itself has a key beginning with `$` becomes `{"$object": {…}}`.
+ * The inverse of `valueFromJson`.
  */
 export function valueToJson(value: unknown): unknown {
   switch (typeof value) {
@@ -43,6 +44,8 @@ function objectToJson(value: object): unknown {
   if (isBytes(value)) return bytesToJson(value)
   if (value instanceof Date) return { $date: Number.isNaN(value.getTime()) ? null : value.toISOString() }
   if (Array.isArray(value)) return Array.from(value, valueToJson)
+  if (value instanceof Map) return { $map: Array.from(value, valueToJson) }
+  if (value instanceof Set) return { $set: Array.from(value, valueToJson) }
   const mapped = mapObject(value, valueToJson)
   return Object.keys(value).some((name) => name.startsWith('$')) ? { $object: mapped } : mapped
 }
@@ -78,6 +81,9 @@ function fromTaggedString(name: string, text: string): { value: unknown } | null
 function fromTaggedOther(name: string, content: unknown): { value: unknown } | null {
   if (name === '$undefined' && content === true) return { value: undefined }
   if (name === '$date' && content === null) return { value: new Date(Number.NaN) }
+  if (name === '$set' && Array.isArray(content)) return { value: new Set(content.map(valueFromJson)) }
+  if (name === '$map' && Array.isArray(content) && content.every((pair) => Array.isArray(pair) && pair.length === 2))
+    return { value: new Map(content.map(valueFromJson) as [unknown, unknown][]) }
   if (name !== '$object' || typeof content !== 'object' || content === null || Array.isArray(content)) return null
   return { value: mapObject(content, valueFromJson) }
 }

@@ -4,6 +4,7 @@ import { invalidArgument } from '../../common/base/arguments.js'
 import { isBytes } from '../../common/base/bytes.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Codec } from '../../common/protocol/codecs.js'
+import { withCollections } from './collections.js'
 import { type CodecCapabilities, classOf, hasLoneSurrogate, isSimple, toEncodable } from './encodable.js'
 
 /**
@@ -82,7 +83,7 @@ export function decodeValue(bytes: Uint8Array, codec: Codec): unknown {
     switch (codec) {
       case 'msgpack':
         // From a Buffer, msgpackr would return byte values as Buffers.
-        return packr.unpack(plain(bytes))
+        return withCollections(packr.unpack(plain(bytes)), bytes)
       case 'json':
         return JSON.parse(textOf(bytes))
       case 'utf8':

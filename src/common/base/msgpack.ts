@@ -6,6 +6,8 @@ type MsgpackFormat = 'value' | 'frame'
 
 /** Each item may become an object when decoded. A full frame of the smallest requests has a fifth of this many. */
 const FRAME_ITEMS_MAX = 2 ** 19
+/** The extension type of the tag that marks an array as a Map (0) or a Set (1). */
+export const COLLECTION_EXTENSION = 0x48
 const EXTENSIONS = { undefined: 0, record: 0x72, timestamp: 0xff }
 /** The standard lengths, plus the single byte that msgpackr writes for an invalid Date. */
 const TIMESTAMP_LENGTHS = [1, 4, 8, 12]
@@ -62,7 +64,7 @@ class MsgpackScanner {
     const code = this.#uint(1)
     if (code < 0x80 || code >= 0xe0) return 0 // fixint
     if (code < 0x90) return this.#map(code & 0x0f) // fixmap
-    if (code < 0xa0) return code & 0x0f // fixarray
+    if (code < 0xa0) return this.#array(code & 0x0f) // fixarray
     if (code < 0xc0) return this.#skip(code & 0x1f) // fixstr
     if (code === 0xc1) throw new Error('it contains the reserved type 0xc1')
     if (code < 0xc4) return 0 // nil, false, true
@@ -72,7 +74,17 @@ class MsgpackScanner {
     if (code < 0xd9) return this.#extension(code, 1 << (code - 0xd4)) // fixext
     if (code < 0xdc) return this.#skip(this.#uint(1 << (code - 0xd9))) // str
     const count = this.#uint(code % 2 === 0 ? 2 : 4)
-    return code < 0xde ? count : this.#map(count) // array, map
+    return code < 0xde ? this.#array(count) : this.#map(count) // array, map
+  }
+
+  /** Skips the tag of a Map or Set, which is valid only as the first item of an array. */
+  #array(items: number): number {
+    const bytes = this.#bytes
+    const at = this.#offset
+    const hasTag = items > 0 && bytes[at] === 0xd4 && bytes[at + 1] === COLLECTION_EXTENSION && bytes[at + 2]! <= 1
+    if (!hasTag || this.#format === 'frame') return items
+    this.#skip(3)
+    return items - 1
   }
 
   #map(pairs: number): number {

@@ -59,7 +59,7 @@ describe('testEntity', () => {
       ...model,
       events: {
         counted: (s) => void Object.assign(s, { value: count++ }),
-        mapped: (s) => void Object.assign(s, { value: new Map() }),
+        mapped: (s) => void Object.assign(s, { value: new WeakMap() }),
         shared: (s) => void Object.assign(s, { value: Array(2).fill({}) }),
         copied: (s) => ({ ...s, value: 1 }),
         broke(s) {
@@ -81,10 +81,10 @@ describe('testEntity', () => {
   )
 
   it.each([
-    ['assign', /would differ at \/value: only reducers may change it/],
+    ['assign', /at the key value: only reducers may change it/],
     ['count', /would differ at \/value/],
-    ['map', /can't be stored: .*class Map/],
-    ['share', /the same object at \/value\/0 and \/value\/1/],
+    ['map', /cannot hold .*class WeakMap/],
+    ['share', /the object at .state.value.1 is also in another place/],
     ['copy', /returned a new state, which would be dropped/],
     ['hide', /the reducer broke failed: Error: a bug/],
   ] as const)('reports what would go wrong after a restart: %s', (command, expected) => {

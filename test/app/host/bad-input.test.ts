@@ -1,14 +1,14 @@
 import { describe, expect, it } from 'vitest'
 import { keys, shardNumber } from '../../../src/app/entity/rows.js'
 import { check, entity } from '../../../src/app/index.js'
-import { errorOf, List, listEntity, scenario, upTo } from './fixtures.js'
+import { errorOf, List, listEntity, scenario, suspend, upTo } from './fixtures.js'
 
 describe('a command that has emitted an event', () => {
   it.each([
     ['throws', /^COMMAND_FAILED: the command "misbehave" of list\/a failed, and changed nothing: TypeError: a bug/],
     ['rejects', /^LATE/],
     ['waits', /^COMMAND_FAILED: .*returned a promise; it must be synchronous/],
-    ['replies with a Map', /^COMMAND_FAILED: .*the reply can't be stored: .*class Map.*use plain objects/],
+    ['replies with a WeakMap', /^COMMAND_FAILED: .*the reply can't be stored: .*class WeakMap.*use plain objects/],
     ['replies too much', /^TOO_LARGE: .*the reply would take 1000012 bytes; expected at most 921600/],
   ] as const)('and then %s is rolled back without affecting adjacent calls', (how, expected) =>
     scenario({}, async ({ app }) => {
@@ -22,14 +22,16 @@ describe('a command that has emitted an event', () => {
 })
 
 describe('an entity is suspended', () => {
-  it('on every host after five consecutive failures, until it is resumed; other entities keep running', () =>
-    scenario({ modules: [listEntity({ shards: 1 })] }, async ({ app, hosts }) => {
+  it('on every host, until it is resumed; other entities keep running', () =>
+    scenario({ modules: [listEntity({ shards: 1 })] }, async ({ app, cluster, hosts }) => {
       const list = app.entity(List, 'a')
       await list.add(1)
-      for (const _ of upTo(5)) expect(await errorOf(list.misbehave('throws'))).toMatch(/^COMMAND_FAILED/)
+      await suspend(cluster, listEntity({ shards: 1 }), 'a')
       await hosts[0]!.restart()
       expect(await app.entity(List, 'b').add(1)).toBe(1)
-      expect(await errorOf(list.add(2))).toMatch(/^SUSPENDED: .*a bug.*holdfast entity resume list\/a --app test/)
+      expect(await errorOf(list.add(2))).toMatch(
+        /^SUSPENDED: .*endless loop.*holdfast entity resume list\/a --app test/,
+      )
       await app.resumeEntity(List, 'a')
       expect(await list.add(2)).toBe(2)
     }))
@@ -48,11 +50,12 @@ describe('an entity is suspended', () => {
       expect(await list.add(2)).toBe(2)
     }))
 
-  it('if its timer keeps failing', () =>
-    scenario({}, async ({ app, cluster }) => {
-      await app.entity(List, 'a').ring('bomb', 0)
-      await cluster.clock.sleep(16_000)
-      expect((await check(cluster.db, 'test')).warnings).toEqual([expect.stringMatching(/list\/a: suspended: .*bang/)])
+  it('visibly, and messages to it wait', () =>
+    scenario({}, async ({ app, cluster, hosts }) => {
+      await app.entity(List, 'a').add(0)
+      await suspend(cluster, List, 'a')
+      await hosts[0]!.restart()
+      expect((await check(cluster.db, 'test')).warnings).toEqual([expect.stringMatching(/list\/a: suspended: .*loop/)])
       await app.entity(List, 'b').tell('a', 'add', [1])
       await cluster.clock.sleep(22_000)
       expect((await check(cluster.db, 'test')).warnings.join()).toMatch(/add to list\/a of commit 1 is not delivered/)
@@ -68,6 +71,20 @@ describe('an entity is suspended', () => {
       expect(await errorOf(list.query('items'))).toMatch(/^SUSPENDED: .*has no event "added".*run a version that can/)
       await hosts[0]!.restart({ modules: [List] })
       expect(await list.add(3)).toBe(3)
+    }))
+})
+
+describe('a failing timer', () => {
+  it('is retried until a command cancels it', () =>
+    scenario({}, async ({ app, cluster, hosts }) => {
+      const attempts = () => hosts[0]!.logs.filter((line) => line.includes('bang')).length
+      await app.entity(List, 'a').ring('bomb', 0)
+      await cluster.clock.sleep(40_000)
+      await app.entity(List, 'a').ring('bomb', null)
+      const before = attempts()
+      await cluster.clock.sleep(35_000)
+      expect(before).toBeGreaterThan(5)
+      expect(attempts()).toBe(before)
     }))
 })
 

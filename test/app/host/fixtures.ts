@@ -1,4 +1,7 @@
-import { type App, type EntityModel, entity, RejectedError } from '../../../src/app/index.js'
+import { definitionOf } from '../../../src/app/entity/definition.js'
+import { shardNumber, suspensionRows } from '../../../src/app/entity/rows.js'
+import { decode } from '../../../src/app/entity/values.js'
+import { type App, type Entity, type EntityModel, entity, RejectedError } from '../../../src/app/index.js'
 import type { HoldfastError } from '../../../src/client/index.js'
 import {
   type SimulatedAppOptions,
@@ -41,12 +44,12 @@ export function listEntity(settings: Settings = {}) {
         reject(_, details: unknown): void {
           throw new RejectedError('NO', details)
         },
-        misbehave(ctx, how: 'throws' | 'rejects' | 'waits' | 'replies with a Map' | 'replies too much'): unknown {
+        misbehave(ctx, how: 'throws' | 'rejects' | 'waits' | 'replies with a WeakMap' | 'replies too much'): unknown {
           ctx.emit('added', 'half')
           if (how === 'throws') throw new TypeError('a bug')
           if (how === 'rejects') throw new RejectedError('LATE')
           if (how === 'waits') return Promise.reject(new Error('later'))
-          return how === 'replies with a Map' ? new Map() : 'x'.repeat(1_000_000)
+          return how === 'replies with a WeakMap' ? new WeakMap() : 'x'.repeat(1_000_000)
         },
       },
       timers: {
@@ -83,6 +86,13 @@ export async function scenario(
   }
   await cluster.run(run, { timeout: 600_000 })
   await cluster.verify()
+}
+
+/** Suspends an entity as the watchdog does, from its next load on. */
+export async function suspend({ db }: SimulatedCluster, definition: Entity, id: string): Promise<void> {
+  const { type, shards } = definitionOf(definition)
+  const rows = suspensionRows({ shard: ['test', type, shardNumber(id, shards)], id }, { reason: 'an endless loop' })
+  await db.batch(rows.map(({ key, value }) => ({ put: key, value: decode(value!) })))
 }
 
 /** Resolves with `CODE: message` for a call that is expected to fail. */

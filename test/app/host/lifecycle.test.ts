@@ -5,7 +5,7 @@ import { check, consumer, type EntityModel, entity, RejectedError, workflow } fr
 import type { Holdfast } from '../../../src/client/index.js'
 import { testEntity } from '../../../src/testing/index.js'
 import { isFullVolume } from '../../support/volume.js'
-import { errorOf, List, scenario, take, upTo } from './fixtures.js'
+import { errorOf, List, scenario, suspend, take, upTo } from './fixtures.js'
 
 function cartEntity(settings: Pick<EntityModel<unknown, unknown>, 'retention' | 'expireAfter' | 'shards'> = {}) {
   return entity(
@@ -161,9 +161,10 @@ describe('deleting an entity', () => {
     }))
 
   it('works for an operator even if the entity is suspended or cannot be loaded', () =>
-    scenario({ ...carts, limits: { ...limits, failuresMax: 1 } }, async ({ app, cluster, hosts }) => {
+    scenario(carts, async ({ app, cluster, hosts }) => {
       const [a, b] = [app.entity(Cart, 'a'), app.entity(Cart, 'b')]
-      await Promise.all([a.remind('bomb', 0), b.add(1), b.add(2), cluster.clock.sleep(300)])
+      await Promise.all([a.remind('bomb', 0), b.add(1), b.add(2)])
+      await suspend(cluster, Cart, 'a')
       expect(await all(app.listEntities(Cart, { suspended: true }))).toEqual(['a'])
       const model = { shards: 1, retention: '2s', initialState: () => [], events: {} } as const
       await hosts[0]!.restart({ entities: [entity('cart', model, { commands: {} })] })

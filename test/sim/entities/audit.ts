@@ -46,7 +46,12 @@ export function* auditMessages(ledger: Ledger): Generator<string> {
       const receiver = `${type}/${to}`
       const run = ledger.commitsOf(receiver).find(({ call }) => call?.id === id)
       if (ledger.deadLetters.has(id)) {
-        if (!isTrimmedSince(ledger.commitsOf(receiver), issuedAt) && !isAnyPurgedSince(ledger, type, issuedAt))
+        const hasHandlerFailed = /onRejected handler .*(on purpose|would take)/.test(ledger.deadLetters.get(id)!.reason)
+        if (
+          !hasHandlerFailed &&
+          !isTrimmedSince(ledger.commitsOf(receiver), issuedAt) &&
+          !isAnyPurgedSince(ledger, type, issuedAt)
+        )
           yield `the message ${id} was dead-lettered although its outcome was known`
         if (run?.events === undefined) surplus += args[0] as number
       } else if (run === undefined) yield `the message ${id} never reached ${receiver}`

@@ -33,10 +33,7 @@ const FAULT_CODES = ['UNAVAILABLE', 'DEADLINE_EXCEEDED', 'OVERLOADED', 'OUTCOME_
 /** Whether the faults and limits of a run explain an error. */
 export function isExpected(error: unknown): error is HoldfastError {
   if (!(error instanceof HoldfastError)) return false
-  return (
-    FAULT_CODES.includes(error.code) ||
-    /on purpose|is suspended|^commit \d+ of \S+ is no longer kept/.test(error.message)
-  )
+  return FAULT_CODES.includes(error.code) || /on purpose|^commit \d+ of \S+ is no longer kept/.test(error.message)
 }
 
 /** Issues concurrent calls and queries from callers and hosts, and later compares their results with the logs. */
@@ -164,9 +161,6 @@ export class Callers {
     const { name, token, args, idempotencyKey } = call
     const result = this.#handle(app, call).withOptions({ idempotencyKey })[name]!(token, ...args)
     this.#calls.push({ call, observed: this.#observe(app, result) })
-    result.catch(({ code }) => {
-      if (code === 'SUSPENDED' && isRunning(app)) this.#observe(app, app.resumeEntity(call.type, call.id))
-    })
   }
 
   #handle(app: SimHost, { type, id }: EntityAddress) {

@@ -12,6 +12,6 @@ await runSuite({
     'replicas on nodes that joined',
     ...['faults of nodes', 'splits', 'joins', 'leaves', 'deploys', 'takeovers', 'checks for leaks'],
     ...['replies', 'rejections', 'timers', 'messages', 'updates', 'patches', 'commits trimmed'],
-    ...['COMMAND_FAILED', 'OUTCOME_UNKNOWN', 'OVERLOADED', 'SUSPENDED', 'TOO_LARGE', 'COMPACTED'],
+    ...['COMMAND_FAILED', 'OUTCOME_UNKNOWN', 'OVERLOADED', 'TOO_LARGE', 'COMPACTED'],
   ],
 })

@@ -41,8 +41,8 @@ const DRAINED_MS = 30_000
 const FEED_KEPT_MS = 13_000
 const RUN_MS_MAX = 400_000
 const EXPECTED_LINES = [
-  new RegExp(`^error: .*(${ON_PURPOSE}|would take \\d+ bytes|is suspended after)`),
-  /^warn: the message .* was dead-lettered: OUTCOME_UNKNOWN/,
+  new RegExp(`^error: .*(${ON_PURPOSE}|would take \\d+ bytes)`),
+  /^warn: the message .* was dead-lettered: (OUTCOME_UNKNOWN|.*; then the onRejected handler)/,
 ]
 /** The amounts that the first request to an idle app should compare with each limit. Some include that request. */
 const IDLE_AMOUNTS = { callerCallsMax: 1, callerBytesMax: 0, hostBytesMax: 0, watchersMax: 1, shardCallsMax: 0 }
@@ -96,7 +96,7 @@ class Run {
     world.spawn(this.#callers.run())
     await this.#fleet.run(this.#db)
     await this.#fleet.stopSomeHosts()
-    await this.#settleAndAudit(app)
+    await this.#settleAndAudit()
     watching.abort()
     if (world.plan.checksForLeaks) await this.#checkForLeaks(app)
     await Promise.all(ACCOUNTS.map((type) => app.entity(type, '0').withOptions({ timeout: SETTLE_MS }).query('shown')))
@@ -107,7 +107,7 @@ class Run {
    * Waits until no work is pending, then audits. It inspects the store directly, because a request would load entities
    * that are supposed to be loaded by their timers.
    */
-  async #settleAndAudit(app: SimHost): Promise<void> {
+  async #settleAndAudit(): Promise<void> {
     const world = this.#world
     const untilMs = world.cluster.nowMs + SETTLE_MS
     for (let pauseMs = 1_500; ; pauseMs += 250) {
@@ -120,8 +120,6 @@ class Run {
         ...this.#watchers.flatMap((watcher) => [...watcher.lag(ledger)]),
       ]
       if (outstanding.length === 0 || world.cluster.nowMs > untilMs) return this.#audit(ledger, outstanding)
-      // A failed resume is retried in the next round.
-      for (const { shard, id } of ledger.suspended) app.resumeEntity(shard[1], id).catch(() => {})
     }
   }
 

@@ -5,6 +5,7 @@ import { type EntityJob, type EntityOutcome, simulateApp } from '../entities/sim
 import type { World } from '../entities/world.js'
 import { BadTaskWorkload } from './bad-tasks.js'
 import { BurstWorkload, EXPECTED_DEAD_LETTER } from './bursts.js'
+import { CarelessWorkload } from './careless.js'
 import { ConsumerWorkload } from './consumers.js'
 import { GraphWorkload, ignoreExpectedError } from './graphs.js'
 import { LifecycleWorkload } from './lifecycle.js'
@@ -18,7 +19,12 @@ export const smallLimits: Readonly<Record<WorkLimitName, readonly number[]>> = {
 }
 
 const SETTLE_TIMEOUT_MS = 40_000
-const EXPECTED_LINES = [/^(info|warn): .* failed, attempt \d/, /^warn: consumer .*dead-lettered/, EXPECTED_DEAD_LETTER]
+const EXPECTED_LINES = [
+  /^(info|warn): .* failed, attempt \d/,
+  /^warn: consumer .*dead-lettered/,
+  EXPECTED_DEAD_LETTER,
+  CarelessWorkload.expectedLine,
+]
 
 /**
  * Extends the random entity plan with small workflow limits. The row size keeps its default, because a run's size limit
@@ -50,6 +56,7 @@ export function simulateWorkflows(job: EntityJob): Promise<EntityOutcome> {
         badTasks.workflow,
         lifecycle.entity,
         bursts.entity,
+        CarelessWorkload.entity,
         ...consumers,
       ],
       randomEntity: (random) => ({ type: random.pick(['graph', 'list']), id: 'a' }),
@@ -70,6 +77,7 @@ async function run(world: World, fleet: Fleet, workloads: Workloads): Promise<vo
   const { graphs, streams, lifecycle, badTasks, bursts } = workloads
   const db = world.cluster.client()
   const app = await fleet.start()
+  const careless = new CarelessWorkload(world)
   await lifecycle.registerConsumer()
   const addWorker = async () => {
     await world.sleep(world.cluster.random.fork('worker').between(0, world.plan.store.healedMs / 2))
@@ -83,6 +91,7 @@ async function run(world: World, fleet: Fleet, workloads: Workloads): Promise<vo
     badTasks.drive(app),
     lifecycle.drive(app),
     bursts.drive(app),
+    careless.drive(app),
   ])
   await fleet.stopSomeHosts()
   const poll = (workload: Pick<GraphWorkload, 'unfinishedWork'>) =>
@@ -107,5 +116,6 @@ async function run(world: World, fleet: Fleet, workloads: Workloads): Promise<vo
   await graphs.verify(app)
   await streams.verify(app)
   await lifecycle.verify(app)
+  await careless.verify(app)
   await fleet.finish(db, EXPECTED_LINES)
 }

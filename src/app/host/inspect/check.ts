@@ -174,6 +174,12 @@ class ShardCheck {
     }
   }
 
+  #checkTimers(id: string, timers: Iterable<[name: string, dueMs: number]>): void {
+    const [name] = [...timers].find(([, dueMs]) => this.#context.nowMs - dueMs > STUCK_MS) ?? []
+    if (name !== undefined)
+      this.#report('warnings', id, `the timer ${name} is overdue: its handler fails, or no host runs the entity`)
+  }
+
   #addIndexRow(index: ShardIndex, rest: RowKey, value: unknown): void {
     const id = rest[index === 'timers' ? 1 : 0] as string
     if (index === 'all') this.#listed.add(id)
@@ -225,6 +231,7 @@ class ShardCheck {
       report('its timer index entry is missing, or later than its pending work')
     else if (pending !== null && wakeAt !== pending.wakeAt)
       report(`its timer index entry is at ${wakeAt}, but its log says ${pending.wakeAt}`)
+    this.#checkTimers(id, pending?.timers ?? [])
     const [oldest] = pending?.messages.values() ?? []
     if (oldest !== undefined && this.#context.nowMs - oldest.issuedAt > STUCK_MS) {
       this.#report('warnings', id, `${describe(oldest)} is not delivered yet; the log of its host says why`)

@@ -2,7 +2,7 @@ import { invalidArgument } from '../../../common/base/arguments.js'
 import { assertNever } from '../../../common/base/assert.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { type Call, EntityMachine, type LogTail, type Step, withoutState } from '../../entity/machine.js'
-import type { Outcome } from '../../entity/outcome.js'
+import { messageOf, type Outcome } from '../../entity/outcome.js'
 import { RecentCalls } from '../../entity/recent-calls.js'
 import {
   type DeadLetterMessage,
@@ -31,12 +31,14 @@ import { backoffMs } from '../timing.js'
 import { Backpressure, outboxFull } from './backpressure.js'
 import { DeadLetterRepairs } from './dead-letters.js'
 import { FencedError } from './fence.js'
+import { argsHashOf, repeatedOutcome } from './idempotency.js'
 import { EntityOutbox } from './outbox.js'
 import { type CallBatch, searchLog, tooOldOutcome } from './search.js'
 import type { ActiveEntity, HostServices, ShardServices } from './services.js'
+import { TimerRetries } from './timer-retries.js'
 import { EntityWatchers } from './watchers.js'
 
-/** The backoff before retrying a failed timer handler, `onRejected` handler or driver step. */
+/** The backoff before retrying a failed timer handler or driver step. */
 const HANDLER_BACKOFF = { initialMs: 1_000, maxMs: 30_000 }
 const SEARCH_SWEEPS = 15
 /** An entity fires at most this many timers before it waits for their commit, so that other entities get a turn. */
@@ -74,7 +76,8 @@ export interface ParentShard extends ShardServices {
 
 /**
  * An entity in the memory of its shard's owner, like an activation in Orleans. It loads the entity, deduplicates calls,
- * runs them on the `EntityMachine`, fires timers, and suspends the entity after repeated failures.
+ * runs them on the `EntityMachine`, and fires timers. A failure of user code never suspends the entity, because any
+ * caller could provoke one with bad arguments.
  *
  * Steps are applied to memory immediately. Replies, query results, messages and watch updates are held back until the
  * steps that they depend on are committed.
@@ -107,11 +110,10 @@ export class Activation implements ActiveEntity {
   #backpressure: Backpressure | null = null
   #deadLetters: DeadLetterRepairs | null = null
   #watchers: EntityWatchers | null = null
-  /**
-   * Consecutive failures are counted separately for calls and for other handlers, which back off until
-   * `#pausedUntilMs`.
-   */
-  #callFailures = 0
+  #timerRetries: TimerRetries | null = null
+  /** The failures of `onRejected` for pending messages, by message id. */
+  #rejectionFailures: Map<string, { readonly count: number; readonly message: string }> | null = null
+  /** Consecutive failed steps of a workflow run or consumer partition, which backs off until `#pausedUntilMs`. */
   #handlerFailures = 0
   #pausedUntilMs = 0
   #sweepsInSearch = 0
@@ -214,30 +216,14 @@ export class Activation implements ActiveEntity {
     const nowMs = shard.nowMs()
     if (pending.messages.size > 0) this.#backpressure ??= new Backpressure()
     // A timer that fails or waits must not keep the outbox from draining.
-    if (nowMs < this.#pausedUntilMs) shard.setAlarm(this.key.id, this.#pausedUntilMs)
-    else this.#fireDueTimers(machine, nowMs)
+    const timerMs = nowMs < this.#pausedUntilMs ? this.#pausedUntilMs : this.#fireDueTimers(machine, nowMs)
     if (this.#machine === null) return
     const moved = machine.maybeUpdateTimerIndex(nowMs)
     if (moved !== null) this.#record(machine, moved)
     if (pending.messages.size > 0) this.#outbox ??= new EntityOutbox(this)
     const retryMs = this.#outbox?.deliver(pending, nowMs) ?? Number.POSITIVE_INFINITY
-    const timerMs = pending.firstTimerMs > nowMs ? pending.firstTimerMs : Number.POSITIVE_INFINITY
     const nextMs = Math.min(timerMs, retryMs, machine.timerIndexUpdateAtMs)
     if (Number.isFinite(nextMs)) shard.setAlarm(this.key.id, nextMs)
-  }
-
-  #fireDueTimers(machine: EntityMachine, nowMs: number): void {
-    const { pending } = machine
-    // Wait until the previous timers are committed. Otherwise a timer that sets itself again would outrun the store.
-    if (pending.firstTimerMs > nowMs || this.#lastTimerRevision > this.committed) return
-    const timers = [...pending.timers].filter(([, dueMs]) => dueMs <= nowMs)
-    for (const [name] of timers.sort(([, a], [, b]) => a - b).slice(0, TIMERS_PER_BATCH_MAX)) {
-      if ((pending.timers.get(name) ?? Number.POSITIVE_INFINITY) > nowMs) continue
-      // Later timers wait too, to keep their order. The commit that settles a message brings the entity back here.
-      if (this.#backpressure?.blocksTimer(machine, name)) return
-      if (!this.#tryStep(machine, () => machine.fireTimer(name, nowMs))) return
-      this.#lastTimerRevision = machine.revision
-    }
   }
 
   /** Records the receiver's outcome for a message. Returns whether the message is no longer pending. */
@@ -245,13 +231,15 @@ export class Activation implements ActiveEntity {
     const machine = this.#machine
     if (machine === null) return false
     if (!machine.pending.messages.has(message.id)) return true
-    const nowMs = this.shard.nowMs()
-    const settle = () => machine.settleMessage(message, outcome, nowMs)
-    // Only `onRejected` can fail, so nothing else takes part in the backoff or resets the count of failures.
-    if (('rejected' in outcome || 'failed' in outcome) && machine.definition.onRejected !== undefined)
-      return nowMs >= this.#pausedUntilMs && this.#tryStep(machine, settle)
-    this.#record(machine, this.runUserCode(settle))
-    return true
+    const { count = 0, message: lastError } = this.#rejectionFailures?.get(message.id) ?? {}
+    // Give up eventually, because the later messages to the same receiver wait for this one.
+    const handlerError = machine.limits.exceeds('failuresMax', count + 1) ? lastError : undefined
+    this.#rejectionFailures?.delete(message.id)
+    const settle = () => machine.settleMessage(message, outcome, this.shard.nowMs(), handlerError)
+    return this.#tryStep(machine, settle, (error) => {
+      this.#rejectionFailures ??= new Map()
+      this.#rejectionFailures.set(message.id, { count: count + 1, message: messageOf(error) })
+    })
   }
 
   /** Sends a dead letter again, atomically with the `deletion` of its row. Returns null, or why that is impossible. */
@@ -324,6 +312,34 @@ export class Activation implements ActiveEntity {
   runUserCode<T>(action: () => T): T {
     if (!this.staysUnpacked) this.shard.host.memory.onUnpacked(this)
     return this.shard.host.ports.userCode.runEntity(this.key, action)
+  }
+
+  /** Fires the timers that are due. Returns when to try next, or Infinity if a commit will cause the next attempt. */
+  #fireDueTimers(machine: EntityMachine, nowMs: number): number {
+    const { pending } = machine
+    if (pending.firstTimerMs > nowMs) {
+      this.#timerRetries = null
+      return pending.firstTimerMs
+    }
+    // Wait until the previous timers are committed. Otherwise a timer that sets itself again would outrun the store.
+    if (this.#lastTimerRevision > this.committed) return Number.POSITIVE_INFINITY
+    const timers = this.#timerRetries?.schedule(pending, nowMs) ?? [...pending.timers]
+    const due = timers.filter(([, atMs]) => atMs <= nowMs).sort(([, a], [, b]) => a - b)
+    if (due.length === 0) return timers.reduce((min, [, atMs]) => Math.min(min, atMs), Number.POSITIVE_INFINITY)
+    const retryAtMs = (failures: number) => nowMs + backoffMs(this.shard.host.ports.random, failures, HANDLER_BACKOFF)
+    for (const [name] of due.slice(0, TIMERS_PER_BATCH_MAX)) {
+      const dueMs = pending.timers.get(name) ?? Number.POSITIVE_INFINITY
+      if (dueMs > nowMs) continue
+      // Later timers wait too, to keep their order. The commit that settles a message brings the entity back here.
+      if (this.#backpressure?.blocksTimer(machine, name)) break
+      const postpone = () => {
+        this.#timerRetries ??= new TimerRetries()
+        this.#timerRetries.onFailure(name, dueMs, retryAtMs)
+      }
+      if (!this.#tryStep(machine, () => machine.fireTimer(name, nowMs), postpone)) return nowMs
+      this.#lastTimerRevision = machine.revision
+    }
+    return Number.POSITIVE_INFINITY
   }
 
   /** Drops the machine, and loads it again once its rows are committed. */
@@ -460,7 +476,8 @@ export class Activation implements ActiveEntity {
     const { load, slice } = this.shard.host
     let bytes = -load.bytes
     for (const call of calls) {
-      const known = found?.get(call.id) ?? (this.#mayBeErased(machine, call) ? tooOldOutcome(this.key) : undefined)
+      const known =
+        found?.get(call.id) ?? (this.#mayBeErased(machine, call) ? { outcome: tooOldOutcome(this.key) } : undefined)
       // A request may contain one idempotency key twice.
       if (known === undefined && outcomes.length > 0 && recent.has(call.id)) break
       if (known === undefined && mustWait(call)) {
@@ -468,7 +485,7 @@ export class Activation implements ActiveEntity {
         break
       }
       if (known === undefined && slice.isUsedUp()) break
-      outcomes.push(known ?? this.#run(machine, call, nowMs))
+      outcomes.push(known === undefined ? this.#run(machine, call, nowMs) : repeatedOutcome(call, known))
       bytes += outcomes.at(-1)!.length
       if (this.#machine === null || limits.exceeds('messageBytesTarget', bytes + load.bytes)) break
     }
@@ -483,15 +500,11 @@ export class Activation implements ActiveEntity {
   }
 
   #run(machine: EntityMachine, call: Call, nowMs: number): Uint8Array {
-    const { step, outcome, failure } = this.runUserCode(() => machine.call(call, nowMs))
+    const { step, outcome, failure } = this.runUserCode(() => machine.call(call, nowMs, argsHashOf(call)))
     this.#recent!.add(call.id)
     this.#record(machine, step)
-    if (failure === null) this.#callFailures = 0
-    else if (failure.code !== 'INVALID_ARGUMENT') this.#logError(failure)
-    // An error before the first event needs no reload and does not count toward suspension. Otherwise any caller could
-    // suspend an entity by passing invalid arguments.
-    if (machine.isStale && failure?.code === 'COMMAND_FAILED') this.#onFailure(machine, failure, ++this.#callFailures)
-    else if (machine.isStale) this.#reload()
+    if (failure !== null && failure.code !== 'INVALID_ARGUMENT') this.#logError(failure)
+    if (machine.isStale) this.#reload()
     return outcome
   }
 
@@ -548,35 +561,38 @@ export class Activation implements ActiveEntity {
     }
   }
 
-  /** Takes a step for a timer, a message outcome or the driver. If the handler fails, backs off and returns false. */
-  #tryStep(machine: EntityMachine, takeStep: () => Step): boolean {
+  /** Takes a step for a timer, a message outcome or the driver. Returns false if the handler fails. */
+  #tryStep(machine: EntityMachine, takeStep: () => Step, onUserError?: (error: HoldfastError) => void): boolean {
     try {
       this.#record(machine, this.runUserCode(takeStep))
       this.#handlerFailures = 0
       return true
     } catch (error) {
       if (!(error instanceof HoldfastError)) throw error
-      const { shard } = this
       this.#logError(error)
-      this.#pausedUntilMs = shard.nowMs() + backoffMs(shard.host.ports.random, this.#handlerFailures, HANDLER_BACKOFF)
-      shard.setAlarm(this.key.id, this.#pausedUntilMs)
-      this.#onFailure(machine, error, ++this.#handlerFailures)
+      if (machine.definition.category === 'entity') onUserError?.(error)
+      else this.#onBuiltInFailure(machine, error)
+      if (machine.isStale && this.#machine !== null) this.#reload()
       return false
     }
   }
 
-  #onFailure(machine: EntityMachine, error: HoldfastError, failures: number): void {
+  #onBuiltInFailure(machine: EntityMachine, error: HoldfastError): void {
+    const { shard } = this
+    this.#pausedUntilMs = shard.nowMs() + backoffMs(shard.host.ports.random, this.#handlerFailures, HANDLER_BACKOFF)
+    shard.setAlarm(this.key.id, this.#pausedUntilMs)
+    const failures = ++this.#handlerFailures
     if (machine.limits.exceeds('failuresMax', failures + 1)) {
       this.shard.host.ports.logger.log(
         'error',
         `${entityName(this.key)} is suspended after ${failures} failures in a row`,
       )
       this.#setSuspension({ reason: `${failures} failures in a row, the last: ${error.message}`.toWellFormed() })
-    } else if (machine.isStale) this.#reload()
+    }
   }
 
   #setSuspension(suspension: Suspension | null): void {
-    this.#callFailures = 0
+    this.#timerRetries = null
     this.#handlerFailures = 0
     this.#pausedUntilMs = 0
     this.shard.commits.add(suspensionRows(this.key, suspension))

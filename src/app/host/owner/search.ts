@@ -5,6 +5,7 @@ import { decode, encode } from '../../entity/values.js'
 import { rowsNewestFirst } from '../log.js'
 import { IDEMPOTENT_CALL_PREFIX, type Respond } from '../messages.js'
 import type { AppPorts } from '../ports.js'
+import type { EarlierCall } from './idempotency.js'
 
 /** The calls of one request, and the results of searching the log for earlier attempts of them. */
 export interface CallBatch {
@@ -14,8 +15,8 @@ export interface CallBatch {
   readonly senderOutboxBytes: number | undefined
   /** A call that is missing from `found` has no commit up to this revision. */
   searchedUpTo: number
-  /** The encoded outcomes that were found, by call id. */
-  found: Map<string, Uint8Array> | null
+  /** The calls that were found, by call id. */
+  found: Map<string, EarlierCall> | null
 }
 
 /**
@@ -34,14 +35,15 @@ export async function searchLog(
   const trustedIssuedAtMin = earliest(calls.filter(({ id }) => !id.startsWith(IDEMPOTENT_CALL_PREFIX)))
   const searchedMin = requests.reduce((min, { searchedUpTo }) => Math.min(min, searchedUpTo), upTo)
   const wanted = new Set(calls.map(({ id }) => id))
-  const outcomes = new Map<string, Uint8Array>()
+  const earlierCalls = new Map<string, EarlierCall>()
   let oldest = { revision: upTo + 1, timeMs: Number.POSITIVE_INFINITY }
   for await (const { rowType: type, revision, bytes } of rowsNewestFirst(db, entity, upTo)) {
     if (type !== 'commit') continue
     const { timeMs, call, outcome, isFirst } = decode<Commit>(bytes)
     // The first commit of a log covers all lower revisions.
     oldest = { revision: isFirst ? 1 : revision, timeMs }
-    if (call !== undefined && wanted.delete(call.id)) outcomes.set(call.id, encode(outcome))
+    if (call !== undefined && wanted.delete(call.id))
+      earlierCalls.set(call.id, { outcome: encode(outcome), argsHash: call.argsHash })
     if (wanted.size === 0 || timeMs < issuedAtMin || revision <= searchedMin + 1) break
     if (timeMs < trustedIssuedAtMin && limits.exceeds('keySearchCommitsMax', upTo - revision + 2)) break
   }
@@ -49,8 +51,8 @@ export async function searchLog(
     request.found ??= new Map()
     for (const { id, issuedAt } of request.calls) {
       const isCovered = oldest.timeMs < issuedAt || oldest.revision <= request.searchedUpTo + 1
-      const outcome = request.found.get(id) ?? outcomes.get(id) ?? (isCovered ? null : tooOldOutcome(entity))
-      if (outcome !== null) request.found.set(id, outcome)
+      const earlier = request.found.get(id) ?? earlierCalls.get(id)
+      if (earlier !== undefined || !isCovered) request.found.set(id, earlier ?? { outcome: tooOldOutcome(entity) })
     }
     request.searchedUpTo = upTo
   }

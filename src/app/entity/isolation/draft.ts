@@ -1,0 +1,200 @@
+import { isDate, isMap, isSet } from 'node:util/types'
+import { expectStorablePart, formatPath } from '../../../client/data/encodable.js'
+import { isBytes } from '../../../common/base/bytes.js'
+import { type Contents, contentsOf, hasContents, restoreContents } from './contents.js'
+import { isLeaf } from './read-only.js'
+import { isObject, type StateAccess, StateNode, stateError, targetOf } from './state-proxy.js'
+
+/** Below the codec's limit, because snapshots and replies add levels around the state. */
+const DEPTH_MAX = 100
+/** No value takes more bytes than this, apart from its text, bytes or children. */
+const PART_BYTES_MAX = 16
+
+/** The contents that each external object had when a reducer first put it into a state. */
+const originalContents = new WeakMap<object, Contents>()
+
+/** The accumulated cost of reducers. */
+export interface ReducerCost {
+  /** An upper bound on the growth of the encoded state. */
+  addedBytes: number
+  /** See `StateAccess.operations`. */
+  operations: number
+}
+
+/**
+ * Runs a reducer, and ensures that the state is afterwards exactly what a snapshot would restore: a tree of storable
+ * values that shares no object with anything else. The time this takes depends on what the reducer accesses, not on the
+ * size of the state. See decision 0052.
+ *
+ * @throws If the reducer throws or breaks a rule. The state must then be discarded.
+ */
+export function reduce(state: object, cost: ReducerCost, reducer: (draft: object) => void): void {
+  const draft = new Draft()
+  try {
+    reducer(draft.nodeOf(state, 0).proxy)
+    draft.finish(state)
+    cost.addedBytes += draft.addedBytes
+    cost.operations += draft.operations
+  } finally {
+    draft.close()
+  }
+}
+
+/**
+ * One reducer's access to a state, which it changes in place. An *external* object is one that was not part of the
+ * state before: it may be new, or a constant that all entities share. It is linked into the state while the reducer
+ * runs, as in plain JavaScript. Afterwards the state gets a copy, and the object gets its original contents back.
+ */
+class Draft implements StateAccess {
+  operations = 0
+  addedBytes = 0
+  readonly #nodes = new Map<object, StateNode>()
+  readonly #external = new Map<object, Contents>()
+  #ownLeaves: Set<object> | null = null
+  #isClosed = false
+  /** The objects that `finish` has visited, and its current position. */
+  readonly #visited = new Set<object>()
+  readonly #path: string[] = ['state']
+
+  nodeOf(target: object, depth: number): StateNode {
+    let node = this.#nodes.get(target)
+    if (node === undefined) {
+      node = new StateNode(this, target, depth)
+      this.#nodes.set(target, node)
+    }
+    return node
+  }
+
+  read(node: StateNode, key: unknown, value: object): object {
+    if (this.#external.has(value)) return value
+    if (isLeaf(value)) {
+      this.#ownLeaves ??= new Set()
+      this.#ownLeaves.add(value)
+      // A date that is changed in place may need a longer encoding.
+      this.addedBytes += PART_BYTES_MAX
+      return value
+    }
+    node.usedKeys ??= new Map()
+    if (!node.usedKeys.has(key)) node.usedKeys.set(key, false)
+    return this.nodeOf(value, node.depth + 1).proxy
+  }
+
+  write(node: StateNode, key: unknown, value?: unknown): unknown {
+    if (this.#isClosed) throw stateError('the state was changed after its reducer returned; keep no reference to it')
+    this.operations++
+    node.usedKeys ??= new Map()
+    node.usedKeys.set(key, true)
+    return isObject(value) ? this.#admit(value) : value
+  }
+
+  /** Validates what the reducer has changed, and replaces external objects with copies. */
+  finish(state: object): void {
+    this.#visit(state)
+  }
+
+  close(): void {
+    this.#isClosed = true
+    for (const [object, contents] of this.#external)
+      if (!hasContents(object, contents)) restoreContents(object, contents)
+  }
+
+  /** Returns the target of a proxy. Returns any other object itself, after recording it if it is external. */
+  #admit(value: object): object {
+    const target = targetOf(value)
+    if (target !== undefined) {
+      if (this.#nodes.get(target)?.proxy === value) return target
+      throw stateError('it stored a part of a state that was kept from another handler; pass the data in the event')
+    }
+    if (this.#nodes.has(value) || this.#external.has(value) || this.#ownLeaves?.has(value)) return value
+    const original = originalContents.get(value)
+    if (original !== undefined && !hasContents(value, original)) {
+      const advice = 'create a new object each time, or copy the shared one with cloneValue() before changing it'
+      throw stateError(`it stored a shared object, such as a module-level constant, that has been changed; ${advice}`)
+    }
+    const contents = original ?? contentsOf(value)
+    originalContents.set(value, contents)
+    this.#external.set(value, contents)
+    if (Array.isArray(contents)) for (const inner of contents) if (isObject(inner)) this.#admit(inner)
+    return value
+  }
+
+  /** Returns what the state keeps for a value at the current path. */
+  #visit(value: unknown): unknown {
+    this.operations++
+    if (!isObject(value)) {
+      this.addedBytes += PART_BYTES_MAX + (typeof value === 'string' ? 3 * value.length : 0)
+      if (typeof value !== 'number') expectStorablePart(value, this.#path)
+      return value
+    }
+    const object = this.#admit(value)
+    if (this.#visited.has(object)) {
+      const advice = 'after a restart they would be two objects. Store an id, or a copy from cloneValue()'
+      throw stateError(`the object at ${formatPath(this.#path)} is also in another place of the state; ${advice}`)
+    }
+    const node = this.#nodes.get(object)
+    if (node === undefined) return this.#copy(object)
+    this.#visited.add(object)
+    this.#visitUsedKeys(node)
+    if (this.#path.length > node.depth + 1) this.#expectDepth(object, this.#path.length)
+    return object
+  }
+
+  /** What is under the other keys cannot have been changed or duplicated, because the reducer never obtained it. */
+  #visitUsedKeys({ target, usedKeys, minLength }: StateNode): void {
+    if (usedKeys === null) return
+    const properties = target as Record<string, unknown>
+    const isCollection = target instanceof Map || target instanceof Set
+    const length = Array.isArray(target) ? target.length : 0
+    // `expectStorablePart` reports the hole.
+    for (let at = minLength; at < length; at++) if (!(at in target)) expectStorablePart(target, this.#path)
+    for (const [key, isWritten] of usedKeys) {
+      if (!(isCollection ? target.has(key) : Object.hasOwn(target, key as string))) {
+        if (length > 0 && Number(key) < length) expectStorablePart(target, this.#path)
+        continue
+      }
+      if (isObject(key)) expectStorablePart(target, this.#path)
+      if (isWritten) this.#visit(key)
+      if (target instanceof Map) target.set(key, this.#visitChild(key, target.get(key)))
+      else if (!isCollection) properties[key as string] = this.#visitChild(key, properties[key as string])
+    }
+  }
+
+  #visitChild(key: unknown, value: unknown): unknown {
+    this.#path.push(String(key))
+    const kept = this.#visit(value)
+    this.#path.pop()
+    return kept
+  }
+
+  #copy(object: object): object {
+    if (this.#path.length > DEPTH_MAX) throw this.#tooDeep()
+    expectStorablePart(object, this.#path)
+    this.addedBytes += PART_BYTES_MAX
+    if (isDate(object)) return new Date(+object)
+    if (isBytes(object)) {
+      this.addedBytes += object.length
+      return new Uint8Array(object)
+    }
+    this.#visited.add(object)
+    if (Array.isArray(object)) return Array.from(object, (item, at) => this.#visitChild(at, item))
+    if (isSet(object)) return new Set(Array.from(object, (member) => this.#visit(member)))
+    if (isMap(object))
+      return new Map(Array.from(object, ([key, item]) => [this.#visit(key), this.#visitChild(key, item)]))
+    const copy: Record<string, unknown> = {}
+    for (const [key, item] of Object.entries(object)) copy[this.#visit(key) as string] = this.#visitChild(key, item)
+    return copy
+  }
+
+  /** Checks a part of the state that was moved away from the root. */
+  #expectDepth(value: unknown, depth: number): void {
+    this.operations++
+    if (!isObject(value) || isLeaf(value)) return
+    if (depth > DEPTH_MAX) throw this.#tooDeep()
+    for (const inner of value instanceof Map ? value.values() : Object.values(value))
+      this.#expectDepth(inner, depth + 1)
+  }
+
+  #tooDeep(): Error {
+    return stateError(`the state would be nested over ${DEPTH_MAX} deep, at ${formatPath(this.#path)}; use a flat list`)
+  }
+}

@@ -1,0 +1,44 @@
+import { createHash } from 'node:crypto'
+import { valueToJson } from '../../../client/data/value-json.js'
+import type { Call } from '../../entity/machine.js'
+import type { Outcome } from '../../entity/outcome.js'
+import { decodeArguments, encode } from '../../entity/values.js'
+import { IDEMPOTENT_CALL_PREFIX } from '../messages.js'
+
+/** 96 bits in base64. */
+const HASH_LENGTH = 16
+
+/** What the log says about an earlier call with the same id. */
+export interface EarlierCall {
+  /** An encoded `Outcome`. */
+  readonly outcome: Uint8Array
+  readonly argsHash?: string | undefined
+}
+
+/** Hashes the arguments of a call with an idempotency key. Other calls need no hash, because their ids are generated. */
+export function argsHashOf({ id, args }: Call): string | undefined {
+  if (!id.startsWith(IDEMPOTENT_CALL_PREFIX)) return undefined
+  return createHash('sha256').update(canonical(args)).digest('base64').slice(0, HASH_LENGTH)
+}
+
+/** Returns the outcome of the earlier call if `call` is a retry of it, and otherwise an error. */
+export function repeatedOutcome(call: Call, { outcome, argsHash }: EarlierCall): Uint8Array {
+  if (argsHash === undefined || argsHash === argsHashOf(call)) return outcome
+  const problem = `the idempotency key was already used for a call of ${call.name} with other arguments`
+  const message = `${problem}; use a new key for a new call, and the same arguments for a retry`
+  return encode({ failed: 'INVALID_ARGUMENT', message } satisfies Outcome)
+}
+
+/** Ignores the order of properties, which the JSON libraries of some languages do not keep between attempts. */
+function canonical(args: Uint8Array): string | Uint8Array {
+  try {
+    return JSON.stringify(valueToJson(decodeArguments(args)), (_, value) =>
+      typeof value === 'object' && value !== null && !Array.isArray(value)
+        ? Object.fromEntries(Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1)))
+        : value,
+    )
+  } catch {
+    // Malformed arguments must fail only their own command.
+    return args
+  }
+}
