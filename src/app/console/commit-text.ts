@@ -1,7 +1,7 @@
 /** Formats entity commits and run history as text, for the console and the CLI. */
 import { valueToJson } from '../../client/data/value-json.js'
 import { formatDuration } from '../../common/base/duration.js'
-import type { Commit, HostRow } from '../entity/rows.js'
+import type { Commit, HeartbeatRow, HostRow } from '../entity/rows.js'
 import { isFinished } from '../workflow/run.js'
 import type { GraphNode, HistoryEvent, RunGraph } from '../workflow/types.js'
 
@@ -62,7 +62,7 @@ export function dueText(node: GraphNode): string {
  */
 export function missingHostWarning(
   { workflow, status, nodes }: RunGraph,
-  hosts: readonly (Pick<HostRow, 'entityTypes' | 'tasks'> & { up: boolean })[],
+  hosts: readonly (Pick<HostRow & HeartbeatRow, 'entityTypes' | 'tasks'> & { up: boolean })[],
 ) {
   const hosted = hosts.flatMap(({ up, entityTypes, tasks }) =>
     up ? [...entityTypes.map(({ type }) => type), ...Object.keys(tasks)] : [],

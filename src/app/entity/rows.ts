@@ -22,14 +22,15 @@
  * | `[S, ['rows'], ...key]` | a row written by a consumer's handler |
  * | `[A, 'blockedJobs']` | the most recent `BlockedJob`s |
  * | `[A, 'epoch']` | null: rewritten whenever a shard is claimed |
+ * | `[A, 'heartbeats', name]` | `HeartbeatRow` |
  * | `[A, 'hostedTypes', type]` | `EntityTypeRow` |
  * | `[A, 'hosts', name]` | `HostRow` |
- * | `[A, 'hostsLeft']` | null: rewritten whenever a host deletes its own row |
+ * | `[A, 'hostsChanged']` | null: rewritten with every change to the two tables above |
  * | `[A, 'origins', consumer, source, partitions, partition]` | a consumer's start offset, unless it is the earliest |
  * | `[A, 'restored']` | `RestoredRow`, from a restore until `holdfast app resume` |
  * | `[['$app'], app]` | null: index of apps |
  *
- * The three tables whose names start with `host` are adjacent, so that `readAppRegistry` reads them in one scan.
+ * The three tables whose names start with `host` are adjacent, so that `readRegistry` reads them in one scan.
  */
 import { APP_KEY_TAG, appKeys } from '../../common/base/app-keys.js'
 import { utf8FromText } from '../../common/base/text.js'
@@ -78,7 +79,7 @@ export interface ShardRecord extends StoredShardSummary {
   readonly claimId: string
   /** Increases with every batch. */
   readonly sequence: number
-  /** The highest definition version that has claimed the shard. Hosts with a lower version cannot claim it. */
+  /** The highest definition version that has claimed the shard. See `Router.minVersionOf`. */
   readonly schemaVersion: number
 }
 
@@ -175,10 +176,20 @@ export interface DeadLetterMessage {
   readonly reason: string
 }
 
-/** A host's registration. The host rewrites it every second as a heartbeat. */
+/** A host's registration. It is rewritten only when the host expires or comes back. */
 export interface HostRow {
   readonly address: string
   readonly entityTypes: readonly { readonly type: string; readonly schemaVersion: number }[]
+  /** The tasks that the host can execute. */
+  readonly taskIds: readonly string[]
+  /** How long the host may be silent before its tasks are restarted elsewhere. 0 if it runs no tasks. */
+  readonly livenessTimeoutMs: number
+  /** Null while the host is alive. Once it has expired, the cluster time of its last heartbeat. */
+  readonly silentSinceMs: number | null
+}
+
+/** A host's current load. The host rewrites the row every second, so never scan these rows: each has many versions. */
+export interface HeartbeatRow {
   /** The number of shards that the host owns. `activations` is the number of entities in its memory. */
   readonly shards: number
   readonly activations: number
@@ -186,8 +197,6 @@ export interface HostRow {
   readonly tasks: Readonly<Record<string, { readonly concurrency: number; readonly running: number }>>
   /** For each task id: the number of attempts in the host's shards that are waiting for a worker slot. */
   readonly queued: Readonly<Record<string, number>>
-  /** How long the host may be silent before its tasks are restarted elsewhere. 0 if it runs no tasks. */
-  readonly livenessTimeoutMs: number
 }
 
 /** A task attempt that blocked the event loop until the watchdog killed its host. */
@@ -243,7 +252,7 @@ export const keys = {
   ...appKeys,
   blockedJobs: (app: string): RowKey => [[APP_KEY_TAG, app], 'blockedJobs'],
   epoch: (app: string): RowKey => [[APP_KEY_TAG, app], 'epoch'],
-  hostsLeft: (app: string): RowKey => [[APP_KEY_TAG, app], 'hostsLeft'],
+  registryChanged: (app: string): RowKey => [[APP_KEY_TAG, app], 'hostsChanged'],
   entityTypes: (app: string, ...type: [string] | []): RowKey => [[APP_KEY_TAG, app], 'hostedTypes', ...type],
   /**
    * The key includes the source and partition count because the row is written before the `EntityTypeRow`, and a

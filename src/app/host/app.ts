@@ -27,7 +27,7 @@ import { withMemoryOptions } from './owner/memory.js'
 import { ShardOwner } from './owner/owner.js'
 import type { AppPorts, HostListener } from './ports.js'
 import { registerEntityType, rejectIfRestored } from './register.js'
-import { HEARTBEAT_MS } from './routing/directory.js'
+import { HEARTBEAT_MS } from './routing/failure-detector.js'
 import { InboundConnections } from './routing/inbound.js'
 import { TICK_MS } from './routing/link.js'
 import { Router } from './routing/router.js'
@@ -161,7 +161,7 @@ class AppImpl implements App {
       this.#hosting = { owner, inbound, listener }
     }
     await this.#publish()
-    await router.directory.refresh()
+    await router.directory.poll()
     // Ignore a failure: a store that rejects writes may still serve queries.
     if (this.#hosting === null) await router.directory.syncTime().catch(() => {})
     router.setLocal(this.#hosting?.owner ?? null)
@@ -279,25 +279,29 @@ class AppImpl implements App {
     const entityTypes = [...owner.definitions.values()].map(({ type, schemaVersion }) => ({ type, schemaVersion }))
     const sizes = { shards: owner.shards.size, activations: owner.memory.activations }
     const tasks = owner.worker.taskStats
-    const livenessTimeoutMs = Object.keys(tasks).length === 0 ? 0 : this.#workerTimeouts.livenessMs
-    const work = { tasks, queued: owner.dispatcher.queued, livenessTimeoutMs }
-    await this.#router.directory.publish(owner.name, { address: listener.address, entityTypes, ...sizes, ...work })
+    const taskIds = Object.keys(tasks)
+    const livenessTimeoutMs = taskIds.length === 0 ? 0 : this.#workerTimeouts.livenessMs
+    await this.#router.directory.publish(
+      owner.name,
+      { address: listener.address, entityTypes, taskIds, livenessTimeoutMs, silentSinceMs: null },
+      { ...sizes, tasks, queued: owner.dispatcher.queued },
+    )
   }
 
   /**
-   * Publishes the host row and starts a refresh of the directory. The refresh is not awaited: it can queue behind
-   * entity loads, and delayed heartbeats would make a host look dead while it takes over shards.
+   * Writes a heartbeat and starts to poll the directory. The poll is not awaited: it can queue behind entity loads, and
+   * delayed heartbeats would make a host look dead while it takes over shards.
    */
   async #heartbeat(): Promise<void> {
     await this.#publish()
-    if (this.#hasLeft) return
-    this.#router.directory.refresh().then(
-      () => {
-        this.#isStoreUnreachable = false
-      },
-      (error) => this.#warnOnce(error),
-    )
+    this.#pollDirectory().catch((error) => this.#warnOnce(error))
   }
+
+  readonly #pollDirectory = coalesced(async () => {
+    if (this.#hasLeft) return
+    if (await this.#router.directory.poll()) this.#hosting?.inbound.announce('registryChanged')
+    this.#isStoreUnreachable = false
+  })
 
   #warnOnce(error: unknown): void {
     if (this.#isStoreUnreachable || this.#hasLeft) return

@@ -150,9 +150,10 @@ export type Envelope =
   | readonly ['seen', version: Version]
   /**
    * `released` announces that the host has given up shards, `draining` that it wants only those that no other host can
-   * serve, and `leaving` that it will claim no more.
+   * serve, and `leaving` that it will claim no more. `registryChanged` spreads the news of an expired host before the
+   * next poll.
    */
-  | readonly ['ping' | 'pong' | 'released' | 'draining' | 'leaving']
+  | readonly ['ping' | 'pong' | 'released' | 'draining' | 'leaving' | 'registryChanged']
 
 export function failure({ code, message }: { code: ErrorCode; message: string }): Failure {
   return { type: 'failure', code, message }

@@ -5,6 +5,7 @@ import type { EntityDefinition } from '../entity/definition.js'
 import { type EntityTypeRow, keys } from '../entity/rows.js'
 import { writeOrigins } from './consumers/source.js'
 import type { AppPorts } from './ports.js'
+import { registryChange } from './routing/registry.js'
 
 /**
  * Checks a definition against the stored `EntityTypeRow`, and updates the row if the definition's version or
@@ -52,7 +53,11 @@ export async function registerEntityType(
   if (entry === undefined && isConsumer(definition) && definition.isFromNow)
     await writeOrigins(ports.db, app, definition)
   try {
-    await ports.db.put(key, current, { ifVersion: entry?.version ?? 0, codec: 'msgpack' })
+    await ports.db.batch([
+      { check: key, ifVersion: entry?.version ?? 0 },
+      { put: key, value: current, codec: 'msgpack' },
+      registryChange(app),
+    ])
   } catch (error) {
     if (!(error instanceof HoldfastError) || error.code !== 'CONDITION_FAILED') throw error
     await registerEntityType(ports, app, definition)

@@ -22,6 +22,7 @@ export const appKeys = {
   apps: (...app: [string] | []): readonly TupleElement[] => [[APP_KEY_TAG], ...app],
   restored: (app: string): readonly TupleElement[] => [[APP_KEY_TAG, app], 'restored'],
   hosts: (app: string, ...name: [string] | []): readonly TupleElement[] => [[APP_KEY_TAG, app], 'hosts', ...name],
+  heartbeat: (app: string, name: string): readonly TupleElement[] => [[APP_KEY_TAG, app], 'heartbeats', name],
 }
 
 /** Marks an app as restored from a backup. No host can start while this row exists. */

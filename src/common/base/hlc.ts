@@ -20,6 +20,8 @@ const LAG_MS_MAX = 1_000
  * How long such a lag must last before log time jumps forward. During this long after its start, it jumps immediately.
  */
 const JUMP_AFTER_MS = 10_000
+/** A Raft log that is this far ahead of the clocks was written while they were wrong. */
+const LOG_AHEAD_MS = 10_000
 /** The clock of a node that has been silent for this long is ignored, if enough other nodes remain. */
 const READING_TTL_MS = 3_600_000
 
@@ -133,6 +135,15 @@ export class LogClock {
     const logMs = this.#shouldJump(own, lowerMs - runMs) ? lowerMs : runMs
     this.#last = { logMs, monotonicMs }
     return Math.floor(logMs)
+  }
+
+  /**
+   * Continues log time from the timestamp of a Raft log that is far ahead of the clocks. After a restart, log time starts
+   * from the corrected clocks, and versions would stand still until those had caught up (decision 0053).
+   */
+  catchUpWithLog(timestampMs: number, own: ClockReading): void {
+    if (timestampMs > Math.max(this.#medians(own).upperMs + LOG_AHEAD_MS, this.#logMs(own)))
+      this.#last = { logMs: timestampMs, monotonicMs: own.monotonicMs }
   }
 
   /** Whether log time started so recently that it may be based on wrong clocks. */

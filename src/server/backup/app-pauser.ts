@@ -1,9 +1,9 @@
-import type { Key, Version } from '../../common/base/ids.js'
-import { contains } from '../../common/base/span.js'
 import { decodeKey, encodeKey } from '../../client/data/keys.js'
+import { encodeValue } from '../../client/data/values.js'
 import { storedSpan } from '../../client/scans/spans.js'
 import { appKeys, type RestoredRow } from '../../common/base/app-keys.js'
-import { encodeValue } from '../../client/data/values.js'
+import type { Key, Version } from '../../common/base/ids.js'
+import { contains } from '../../common/base/span.js'
 import type { StateRecord } from '../../store/kv/types.js'
 
 export const APP_INDEX_SPAN = storedSpan({ prefix: appKeys.apps() })
@@ -16,7 +16,7 @@ export const APP_INDEX_SPAN = storedSpan({ prefix: appKeys.apps() })
 export class AppPauser {
   /** The newest record of each app in the index. */
   readonly #apps = new Map<string, { readonly version: Version; readonly exists: boolean }>()
-  /** Maps the key of each host row to its app. */
+  /** Maps the keys of each host's registration and heartbeat to its app. */
   readonly #hosts = new Map<Key, string>()
 
   /** Notes the apps and hosts among the restored records. */
@@ -31,7 +31,7 @@ export class AppPauser {
         this.#apps.set(second, { version, exists: value !== null })
       const [, app] = Array.isArray(group) ? (group as unknown[]) : []
       if (typeof app === 'string' && typeof third === 'string' && key === encodeKey(appKeys.hosts(app, third)))
-        this.#hosts.set(key, app)
+        this.#hosts.set(key, app).set(encodeKey(appKeys.heartbeat(app, third)), app)
     }
   }
 
@@ -42,7 +42,12 @@ export class AppPauser {
     return [
       ...hosts.map(([key]) => ({ key, codec: 'bytes', value: null }) as const),
       ...[...apps].map(
-        (app) => ({ key: encodeKey(appKeys.restored(app)), codec: 'msgpack', value: encodeValue(restored, 'msgpack') }) as const,
+        (app) =>
+          ({
+            key: encodeKey(appKeys.restored(app)),
+            codec: 'msgpack',
+            value: encodeValue(restored, 'msgpack'),
+          }) as const,
       ),
     ]
   }

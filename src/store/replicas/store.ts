@@ -294,6 +294,7 @@ export class Store {
   }
 
   #propose(replica: Replica): void {
+    this.#components.time.observeLog(replica.raft.lastTimestamp)
     replica.syncTicks()
     replica.propose()
     if (this.#buggify('late round')) this.#markActive(replica)

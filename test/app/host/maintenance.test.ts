@@ -36,15 +36,16 @@ describe('timer index entries', () => {
     }))
 })
 
-it('a host whose scans are slow still sends a heartbeat every second', () =>
+it('a host whose reads are slow still sends a heartbeat every second', () =>
   scenario({}, async ({ app, cluster, hosts }) => {
     const { db, host } = hosts[0]!
-    const scan = db.scan.bind(db)
-    vi.spyOn(db, 'scan').mockImplementationOnce(async function* (options) {
+    const getEntry = db.getEntry.bind(db)
+    const slowRead = vi.spyOn(db, 'getEntry').mockImplementationOnce(async (key) => {
       await cluster.clock.sleep(5_000)
-      yield* scan(options)
+      return getEntry(key)
     })
     await cluster.clock.sleep(4_500)
+    expect(slowRead).toHaveBeenCalled()
     const { writtenMs } = (await readAppRegistry(cluster.db, 'test')).hosts.get(host!)!
     expect(app.nowMs() - writtenMs).toBeLessThan(1_100)
   }))

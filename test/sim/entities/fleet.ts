@@ -11,8 +11,9 @@ import type { World } from './world.js'
 const LIFTED_AFTER_FAULTS: readonly AppLimitName[] = ['rowBytesMax', 'watchersMax', 'entityFeedsMax', 'hostBytesMax']
 const USUAL_LINES = [
   /^debug/,
-  /^warn: .*(can't reach the store|sent no heartbeat for|the clock of this machine|are waiting)/,
+  /^warn: .*(can't reach the store|sent no heartbeat for|the clock of this machine|no host runs version 2|are waiting)/,
 ]
+const CANARY_MS = 2_000
 const LONG_PAUSE_MS = 64_000
 
 /** The application that the simulated hosts run. */
@@ -144,11 +145,22 @@ export class Fleet {
   async #deploy(): Promise<void> {
     this.#world.count('deploys')
     this.#modules = this.#definitions(2)
+    if (this.#world.cluster.nowMs + 2 * CANARY_MS < this.#untilMs) await this.#runCanary()
     for (const host of this.#members) {
       await host.close()
       await host.restart({ modules: this.#modules })
       await this.#world.sleep(this.#random.between(0, 1_500))
     }
+  }
+
+  /** Runs the new version briefly, so that the old hosts take back shards in which it has written some entities. */
+  async #runCanary(): Promise<void> {
+    const world = this.#world
+    world.count('canaries')
+    const canary = await world.hosts.add('host', { name: APP, modules: this.#modules, limits: this.#limits })
+    await world.sleep(this.#random.between(0, CANARY_MS))
+    await canary.close()
+    await world.sleep(Math.max(0, Math.min(CANARY_MS, this.#untilMs - world.cluster.nowMs)))
   }
 
   /** Requests a split in the middle of an entity's log. The store must keep the shard in one range regardless. */

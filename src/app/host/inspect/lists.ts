@@ -7,7 +7,9 @@ import {
   type ShardRecord,
   shardNumber,
 } from '../../entity/rows.js'
-import { HOST_EXPIRY_MS, readAppRegistry } from '../routing/directory.js'
+import { readAppRegistry } from '../routing/directory.js'
+import { HOST_EXPIRY_MS } from '../routing/failure-detector.js'
+import { readRegistry } from '../routing/registry.js'
 
 export interface StoredEntityType {
   readonly app: string
@@ -21,17 +23,26 @@ export async function readEntityTypes(
   apps: readonly string[],
 ): Promise<(StoredEntityType & EntityTypeRow)[]> {
   const ofApp = async (app: string) =>
-    [...(await readAppRegistry(db, app)).entityTypes].map(([type, row]) => ({ app, type, ...row }))
+    [...(await readRegistry(db, app)).entityTypes].map(([type, row]) => ({ app, type, ...row }))
   return (await Promise.all(apps.map(ofApp))).flat()
 }
 
 /** Lists the hosts of the given apps. `seenMs` is the age of a host's last heartbeat at `nowMs`. */
 export async function readHosts(db: Holdfast, apps: readonly string[], nowMs: number) {
   const ofApp = async (app: string) => {
-    return [...(await readAppRegistry(db, app)).hosts].map(([host, { writtenMs, activations, ...row }]) => {
-      const seenMs = Math.max(0, nowMs - writtenMs)
-      return { app, host, up: seenMs <= HOST_EXPIRY_MS, seenMs, entities: activations, ...row }
-    })
+    return [...(await readAppRegistry(db, app)).hosts].map(
+      ([host, { writtenMs, silentSinceMs, activations, ...row }]) => {
+        const seenMs = Math.max(0, nowMs - writtenMs)
+        return {
+          app,
+          host,
+          up: silentSinceMs === null && seenMs <= HOST_EXPIRY_MS,
+          seenMs,
+          entities: activations,
+          ...row,
+        }
+      },
+    )
   }
   return (await Promise.all(apps.map(ofApp))).flat()
 }

@@ -378,6 +378,13 @@ export class Activation implements ActiveEntity {
       const advice = `Fix the cause, then run: holdfast entity resume ${name} --app ${this.key.shard[0]}`
       return failure({ code: 'SUSPENDED', message: `${name} is suspended: ${suspension.reason}. ${advice}` })
     }
+    const { type, schemaVersion } = this.shard.definition
+    const storedVersion = tail?.snapshot.schemaVersion ?? schemaVersion
+    // Callers retry this failure, because in a rolling deploy a newer host is about to take the shard.
+    if (storedVersion > schemaVersion) {
+      const advice = `start a host that runs ${type} with version ${storedVersion} or higher`
+      return unavailable(`${entityName(this.key)} was written by a newer version than its host has; ${advice}`)
+    }
     try {
       this.#machine = this.#replay(tail)
     } catch (error) {

@@ -35,7 +35,7 @@ export class Fence {
   summary: ShardSummary
   readonly #ports: AppPorts
   readonly #shard: ShardKey
-  readonly #schemaVersion: number
+  #schemaVersion: number
   readonly #isWanted = () => !this.hasEnded
   #sequence = 0
   #recordVersion = 0
@@ -54,14 +54,17 @@ export class Fence {
   }
 
   /**
-   * Takes ownership of the shard by rewriting its record.
+   * Takes ownership of the shard by rewriting its record. `mayClaim` decides whether to take over a shard that a higher
+   * definition version has claimed before.
    *
-   * @throws FencedError if the record keeps changing, or requires a higher definition version.
+   * @throws FencedError if the record keeps changing, or `mayClaim` returns false.
    */
-  async claim(): Promise<void> {
+  async claim(mayClaim: (claimedVersion: number) => boolean): Promise<void> {
     let found = await this.readRecord()
     for (let attempt = 0; attempt < CLAIM_ATTEMPTS_MAX && !this.hasEnded; attempt++) {
-      if (found !== undefined && found.value.schemaVersion > this.#schemaVersion) break
+      const claimedVersion = found?.value.schemaVersion ?? 1
+      if (claimedVersion > this.#schemaVersion && !mayClaim(claimedVersion)) break
+      this.#schemaVersion = Math.max(this.#schemaVersion, claimedVersion)
       this.#sequence = found?.value.sequence ?? 0
       this.#recordVersion = found?.version ?? 0
       this.summary = new ShardSummary(this.#shard, found?.value)

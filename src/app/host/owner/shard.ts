@@ -80,7 +80,7 @@ export class Shard implements ParentShard {
   /** Claims the shard after a delay. Requests are accepted meanwhile, and wait for the claim. */
   claim(delayMs: number): void {
     const claim = async () => {
-      await this.fence.claim()
+      await this.fence.claim((claimedVersion) => this.#mayTakeOverFrom(claimedVersion))
       await this.host.ownership.announceClaim()
       if (this.phase !== 'claiming') return
       this.phase = 'owned'
@@ -279,6 +279,16 @@ export class Shard implements ParentShard {
     if (request.op === 'poll') return 'last'
     const call = request.op === 'calls' ? request.calls[0] : undefined
     return call?.createsEntity && call.issuedAt > this.#unloadedCreatedByMs ? 'none' : 'soon'
+  }
+
+  #mayTakeOverFrom(claimedVersion: number): boolean {
+    const { router, ports } = this.host
+    const [, type, index] = this.key
+    router.raiseMinVersion(type, index, claimedVersion)
+    if (router.minVersionOf(type, index) > this.definition.schemaVersion) return false
+    const what = `no host runs version ${claimedVersion} of ${type} any more, so this host takes over shard ${index}`
+    ports.logger.log('warn', `${what}; any entities that version ${claimedVersion} has written wait for such a host`)
+    return true
   }
 
   #promoteLoad(id: string): void {

@@ -1,75 +1,61 @@
-import type { Holdfast } from '../../../client/types.js'
+import type { BatchOperation, Holdfast } from '../../../client/types.js'
 import type { HoldfastError } from '../../../common/base/errors.js'
 import type { Version } from '../../../common/base/ids.js'
 import { versionMs } from '../../../common/base/version.js'
-import { type EntityTypeRow, type HostRow, keys, type RowKey } from '../../entity/rows.js'
+import { type HeartbeatRow, type HostRow, keys } from '../../entity/rows.js'
 import type { AppPorts } from '../ports.js'
 import { coalesced } from '../timing.js'
+import { FailureDetector, HOST_EXPIRY_MS } from './failure-detector.js'
+import { type Registry, readRegistry, registryChange } from './registry.js'
 
-/** The interval at which hosts rewrite their rows, and at which all processes read them. */
-export const HEARTBEAT_MS = 1_000
-/** A host is considered dead if its row is this much older than the newest host row. */
-export const HOST_EXPIRY_MS = 3_000
-const DELETED_AFTER_MS = 60_000
 const TIME_SAMPLES = 8
 const CLOCK_WARNING_MS = 10_000
 
-export interface AppRegistry {
-  /** The host rows by name, each with the cluster time at which it was written. */
-  readonly hosts: ReadonlyMap<string, HostRow & { readonly writtenMs: number }>
-  readonly entityTypes: ReadonlyMap<string, EntityTypeRow>
-  /** The store version at which a host last left gracefully, or 0 if none has. */
-  readonly leftAt: number
-}
-
-/** Reads the registered hosts and entity types of an app in one scan. */
-export async function readAppRegistry(db: Holdfast, app: string): Promise<AppRegistry> {
-  const hosts = new Map<string, HostRow & { writtenMs: number }>()
-  const entityTypes = new Map<string, EntityTypeRow>()
-  let leftAt = 0
-  for await (const { key, value, version } of db.scan({
-    start: keys.entityTypes(app),
-    end: [...keys.hostsLeft(app), 0],
-  })) {
-    const [, table, name] = key as RowKey
-    if (table === 'hosts')
-      hosts.set(name as string, { ...(value as HostRow), writtenMs: versionMs(version as Version) })
-    if (table === 'hostsLeft') leftAt = version
-    if (table === 'hostedTypes') entityTypes.set(name as string, value as EntityTypeRow)
-  }
-  return { hosts, entityTypes, leftAt }
+/** Reads an app's registry together with each host's last heartbeat and its cluster time, for inspection. */
+export async function readAppRegistry(db: Holdfast, app: string) {
+  const { hosts, entityTypes } = await readRegistry(db, app)
+  const withHeartbeats = [...hosts].map(async ([name, { version: _, taskIds: __, ...row }]) => {
+    const heartbeat = await db.getEntry<HeartbeatRow>(keys.heartbeat(app, name))
+    if (heartbeat === undefined) return []
+    return [[name, { ...row, ...heartbeat.value, writtenMs: versionMs(heartbeat.version as Version) }] as const]
+  })
+  return { hosts: new Map((await Promise.all(withHeartbeats)).flat()), entityTypes }
 }
 
 /**
- * Tracks which hosts of an app are alive, and estimates the cluster's time. Both are derived from the store versions of
- * the hosts' heartbeat rows, so they do not depend on this machine's wall clock.
+ * This process's view of an app's registry, and its estimate of the cluster's time. On a host it also writes the
+ * heartbeats. Time comes from the store versions of heartbeats, so nothing depends on this machine's wall clock.
  */
 export class Directory {
   readonly app: string
   /** The name under which this process has published itself. */
   self: string | null = null
   /** The hosts that are alive. */
-  hosts: AppRegistry['hosts'] = new Map()
+  hosts: Registry['hosts'] = new Map()
   /** The hosts that run tasks. Each stays listed for its liveness timeout after it has dropped out of `hosts`. */
-  workers: AppRegistry['hosts'] = new Map()
-  entityTypes: AppRegistry['entityTypes'] = new Map()
-  /** Reloads the registry. Resolves after a read that started after this call. */
-  readonly refresh = coalesced(async () => this.#applyRegistry(await readAppRegistry(this.#ports.db, this.app)))
+  workers: Registry['hosts'] = new Map()
+  entityTypes: Registry['entityTypes'] = new Map()
+  /** Updates the view of the registry. Resolves after a read that started after this call. */
+  readonly refresh = coalesced(() => this.#refresh())
   readonly #ports: AppPorts
+  readonly #detector: FailureDetector
   readonly #onChange: () => void
   /** Recent samples of cluster time minus monotonic time. Latency makes each too low, so the maximum is used. */
   readonly #offsetsMs: number[] = []
   #offsetMs = 0
   #newestMs = 0
-  #resumedMs = 0
-  #leftAt = 0
+  #registry: Registry = { hosts: new Map(), entityTypes: new Map(), version: 0 }
+  /** The store version at which this host last registered, or null before its first heartbeat. */
+  #registeredAt: number | null = null
+  #hasWithdrawn = false
+  #polls = 0
   #publishedMs = Number.POSITIVE_INFINITY
   #isClockSkewed = false
-  #hostToDelete: string | undefined
 
   constructor(ports: AppPorts, app: string, onChange: () => void) {
     this.#ports = ports
     this.app = app
+    this.#detector = new FailureDetector(ports.db, app)
     this.#onChange = onChange
   }
 
@@ -79,7 +65,7 @@ export class Directory {
   }
 
   /**
-   * Samples the cluster time with an empty write. A non-host needs this because host rows are stale if no host is
+   * Samples the cluster time with an empty write. A non-host needs this because heartbeats are stale if no host is
    * running.
    */
   async syncTime(): Promise<void> {
@@ -87,38 +73,58 @@ export class Directory {
     this.#sampleTime(versionMs(version as Version))
   }
 
-  /** Writes this host's heartbeat row, and deletes the row of at most one long-dead host. */
-  async publish(name: string, row: HostRow): Promise<void> {
-    const { db } = this.#ports
-    const obsolete = this.#hostToDelete === undefined || this.#hostToDelete === name ? [] : [this.#hostToDelete]
-    this.#hostToDelete = undefined
-    this.self = name
-    const { version } = await db.batch([
-      { put: keys.hosts(this.app, name), value: row, codec: 'msgpack' },
-      ...obsolete.map((other) => ({ delete: keys.hosts(this.app, other) })),
-    ])
-    this.#onPublished(name, versionMs(version as Version))
+  /**
+   * Does the periodic reads. Besides refreshing the view, a host checks other hosts for failures, and a caller reads the
+   * time from a heartbeat. Returns whether this process has changed the registry.
+   */
+  async poll(): Promise<boolean> {
+    await this.refresh()
+    if (this.self === null) await this.#readTime()
+    const hasChanged = this.self !== null && (await this.#detector.check(this.self, this.#registry.hosts))
+    if (hasChanged) await this.refresh()
+    return hasChanged
   }
 
-  /**
-   * Deletes this host's row and rewrites the `hostsLeft` marker. Other hosts may never have seen a short-lived host,
-   * and the marker tells them to check its former shards for timers.
-   */
-  async withdraw(name: string, timeout: number): Promise<void> {
-    const marker = { put: keys.hostsLeft(this.app), value: null, codec: 'msgpack' } as const
-    const { db } = this.#ports
+  /** Writes a heartbeat. It also registers the host if it is new, or if another host has marked it as expired. */
+  async publish(name: string, row: HostRow, heartbeat: HeartbeatRow): Promise<void> {
+    if (this.#hasWithdrawn) return
+    this.self = name
     const key = keys.hosts(this.app, name)
-    await db.batch([{ delete: key }, marker], { timeout }).catch((error: HoldfastError) => {
-      // A full store accepts only deletes. The row would not expire either, because no host can write a newer one.
-      if (error.code !== 'DISK_FULL') throw error
-      return db.delete(key, { timeout })
-    })
+    const registration: BatchOperation[] =
+      this.#registeredAt === null
+        ? [{ put: key, value: row, codec: 'msgpack' }, registryChange(this.app)]
+        : [{ check: key, ifVersion: this.#registeredAt }]
+    try {
+      const put = { put: keys.heartbeat(this.app, name), value: heartbeat, codec: 'msgpack' } as const
+      const { version } = await this.#ports.db.batch([...registration, put])
+      this.#registeredAt ??= version
+      this.#onPublished(name, versionMs(version as Version))
+    } catch (error) {
+      if ((error as HoldfastError).code !== 'CONDITION_FAILED') throw error
+      this.#registeredAt = null
+      await this.publish(name, row, heartbeat)
+    }
+  }
+
+  /** Removes this host from the registry. */
+  async withdraw(name: string, timeout: number): Promise<void> {
+    const { db } = this.#ports
+    const rows = [keys.hosts(this.app, name), keys.heartbeat(this.app, name)]
+    this.#hasWithdrawn = true
+    try {
+      await db.batch([...rows.map((key) => ({ delete: key })), registryChange(this.app)], { timeout })
+    } catch (error) {
+      if ((error as HoldfastError).code !== 'DISK_FULL') throw error
+      // A full store accepts only deletes. While the marker is missing, every refresh scans the registry.
+      for (const key of [...rows, keys.registryChanged(this.app)]) await db.delete(key, { timeout })
+    }
   }
 
   #onPublished(name: string, ms: number): void {
     const { clock, logger } = this.#ports
     const seconds = (of: number) => Math.round(Math.abs(of) / 1_000)
     this.#sampleTime(ms)
+    this.#detector.onOwnHeartbeat(ms)
     if (ms - this.#publishedMs > HOST_EXPIRY_MS) {
       const advice = 'no data is lost; if this is unexpected, check for a blocked process or an unreachable store'
       const what = `host ${name} sent no heartbeat for ${seconds(ms - this.#publishedMs)} s, so other hosts may have claimed its shards`
@@ -134,34 +140,41 @@ export class Directory {
     logger.log('warn', `${what}: synchronize it. Timers and ctx.nowMs do not depend on it`)
   }
 
+  /** Reads the heartbeat of a different host each time, because any one of them may have stopped. */
+  async #readTime(): Promise<void> {
+    const name = [...this.hosts.keys()][this.#polls++ % this.hosts.size]
+    if (name === undefined) return
+    this.#sampleIfNewer((await this.#ports.db.getEntry(keys.heartbeat(this.app, name)))?.version ?? 0)
+  }
+
+  #sampleIfNewer(version: number): void {
+    const ms = versionMs(version as Version)
+    if (ms > this.#newestMs) this.#sampleTime(ms)
+  }
+
   #sampleTime(ms: number): void {
+    this.#newestMs = Math.max(this.#newestMs, ms)
     if (this.#offsetsMs.push(ms - this.#ports.clock.monotonicMs()) > TIME_SAMPLES) this.#offsetsMs.shift()
     this.#offsetMs = Math.max(...this.#offsetsMs)
   }
 
-  #applyRegistry({ hosts, entityTypes, leftAt }: AppRegistry): void {
-    const before = this.hosts
-    const newestMs = Math.max(this.#newestMs, ...[...hosts.values()].map(({ writtenMs }) => writtenMs))
-    if (newestMs > this.#newestMs) this.#sampleTime(newestMs)
-    // After a store outage, the first host to write a heartbeat must not make all the others look dead.
-    const hasPaused = newestMs - this.#newestMs > HOST_EXPIRY_MS - HEARTBEAT_MS
-    if (hasPaused) this.#resumedMs = newestMs
-    this.#newestMs = newestMs
-    const alive = [...hosts].filter(([name, { writtenMs, livenessTimeoutMs }]) => {
-      if (writtenMs + livenessTimeoutMs < newestMs - DELETED_AFTER_MS) this.#hostToDelete = name
-      return Math.max(writtenMs, before.has(name) ? this.#resumedMs : 0) >= newestMs - HOST_EXPIRY_MS
-    })
-    if (hasPaused) this.#hostToDelete = undefined
-    this.hosts = new Map(alive)
-    const workersBefore = this.workers
-    const workers = [...hosts].filter(([name, { writtenMs, livenessTimeoutMs }]) => {
-      const isRecent = this.hosts.has(name) || writtenMs + livenessTimeoutMs >= newestMs - HOST_EXPIRY_MS
+  async #refresh(): Promise<void> {
+    const { db } = this.#ports
+    const before = this.#registry
+    const marker = before.version === 0 ? undefined : await db.getEntry(keys.registryChanged(this.app))
+    if (marker?.version !== before.version) this.#registry = await readRegistry(db, this.app)
+    const { hosts, entityTypes, version } = this.#registry
+    this.#sampleIfNewer(version)
+    const workers = [...hosts].filter(([, { silentSinceMs, livenessTimeoutMs }]) => {
+      const isRecent = silentSinceMs === null || silentSinceMs + livenessTimeoutMs >= this.#newestMs - HOST_EXPIRY_MS
       return livenessTimeoutMs > 0 && isRecent
     })
-    this.workers = new Map(workers)
+    // A new version counts even if the hosts are the same: one may have come and gone, and left timers in its shards.
+    const hasChanged = version !== before.version || hosts.size !== before.hosts.size
     this.entityTypes = entityTypes
-    const haveChanged = leftAt !== this.#leftAt || alive.length !== before.size || workers.length !== workersBefore.size
-    this.#leftAt = leftAt
-    if (hasPaused || haveChanged || alive.some(([name]) => !before.has(name))) this.#onChange()
+    if (!hasChanged && workers.length === this.workers.size) return
+    this.hosts = new Map([...hosts].filter(([, { silentSinceMs }]) => silentSinceMs === null))
+    this.workers = new Map(workers)
+    this.#onChange()
   }
 }

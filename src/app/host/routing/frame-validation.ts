@@ -88,7 +88,10 @@ const envelopes = {
   ping: [],
   release: [isCount, isText, isCount],
   hello: [isCount, isText, orNull(isText)],
-} satisfies Record<Exclude<Envelope[0], 'reply' | 'pong' | 'released' | 'draining' | 'leaving'>, Validator[]>
+} satisfies Record<
+  Exclude<Envelope[0], 'reply' | 'pong' | 'released' | 'draining' | 'leaving' | 'registryChanged'>,
+  Validator[]
+>
 
 /** Returns whether a decoded value is a valid envelope of a type that hosts accept. */
 export const isEnvelopeForHost = anyOf(

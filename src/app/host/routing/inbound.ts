@@ -39,7 +39,7 @@ export class InboundConnections {
     return channel
   }
 
-  announce(notice: 'released' | 'draining' | 'leaving'): void {
+  announce(notice: 'released' | 'draining' | 'leaving' | 'registryChanged'): void {
     this.#isDraining ||= notice === 'draining'
     this.#isLeaving ||= notice === 'leaving'
     for (const [channel, isGreeted] of this.#channels) if (isGreeted) channel.send([notice])

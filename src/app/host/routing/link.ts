@@ -20,6 +20,12 @@ const SILENT_TICKS_MAX = 5
 const RECONNECT_AFTER_TICKS = 15
 const NO_ANSWER = 'it does not answer'
 
+interface HostLinkEvents {
+  /** The link's state has changed, or the host may have released shards. */
+  onChange(): void
+  onRegistryChanged(): void
+}
+
 /** A persistent outbound connection to one host. It matches replies to requests, and detects failures with pings. */
 export class HostLink {
   /** A link is 'new' until the first pong or failure. Requests are queued in that state. */
@@ -31,7 +37,7 @@ export class HostLink {
   isDraining = false
   readonly #ports: AppPorts
   readonly #endpoints: { readonly address: string; readonly to: string; readonly from: string | null }
-  readonly #onChange: () => void
+  readonly #events: HostLinkEvents
   readonly #inFlight = new Map<number, Respond>()
   #unsent: (() => void)[] = []
   #channel: Channel | null = null
@@ -40,11 +46,14 @@ export class HostLink {
   /** Ticks since the last pong, across connections. Null if the host has since closed or refused a connection. */
   #unansweredTicks: number | null = 0
 
-  /** `onChange` is called when the state changes, or when the host may have released shards. */
-  constructor(ports: AppPorts, endpoints: { address: string; to: string; from: string | null }, onChange: () => void) {
+  constructor(
+    ports: AppPorts,
+    endpoints: { address: string; to: string; from: string | null },
+    events: HostLinkEvents,
+  ) {
     this.#ports = ports
     this.#endpoints = endpoints
-    this.#onChange = onChange
+    this.#events = events
     this.#dial()
   }
 
@@ -128,15 +137,16 @@ export class HostLink {
     } else if (envelope[0] === 'pong' && this.state !== 'up' && !this.#isLeaving) {
       this.state = 'up'
       for (const send of this.#unsent.splice(0)) send()
-      this.#onChange()
+      this.#events.onChange()
     } else if (envelope[0] === 'draining') {
       this.isDraining = true
-      this.#onChange()
+      this.#events.onChange()
     } else if (envelope[0] === 'leaving') {
       // The host still replies to the requests in flight.
       this.#isLeaving = true
       this.#markDown('it is stopping')
-    } else if (envelope[0] === 'released') this.#onChange()
+    } else if (envelope[0] === 'released') this.#events.onChange()
+    else if (envelope[0] === 'registryChanged') this.#events.onRegistryChanged()
     else if (envelope[0] === 'seen') this.#ports.versions.see(envelope[1])
   }
 
@@ -155,6 +165,6 @@ export class HostLink {
     this.downReason = `host ${this.#endpoints.to} at ${this.#endpoints.address}: ${reason}`
     if (this.state === 'down') return
     this.state = 'down'
-    this.#onChange()
+    this.#events.onChange()
   }
 }

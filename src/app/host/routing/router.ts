@@ -24,8 +24,10 @@ export interface LocalHost {
 /** Routing information for the shards of one entity type. The arrays are indexed by shard number. */
 interface Placement {
   readonly shards: number
-  /** The lowest definition version that can serve each shard, as far as this process knows. */
-  readonly minVersions: number[]
+  /** The highest definition version that has claimed each shard, as far as this process knows. */
+  readonly claimedVersions: number[]
+  /** Caches the highest definition version among the live hosts. */
+  liveVersion: number | null
   /** A cache of `hostOf`. */
   hosts: (HostLink | LocalHost | null)[]
 }
@@ -72,7 +74,7 @@ export class Router {
     if (host === null) void this.#explainNoHost(type, shard).then(respond)
     else if (!(host instanceof HostLink)) host.serve(request, shard, respond)
     else {
-      host.send(request, this.#minVersionOf(type, shard), (reply) => {
+      host.send(request, this.minVersionOf(type, shard), (reply) => {
         if (reply.type === 'failure' && reply.schemaVersion !== undefined)
           this.raiseMinVersion(type, shard, reply.schemaVersion)
         respond(reply)
@@ -88,7 +90,7 @@ export class Router {
     if (definition === undefined) return respond(unavailable('the host is starting or stopping'))
     const shard = shardNumber(id, definition.shards)
     this.raiseMinVersion(type, shard, schemaVersion)
-    const needed = this.#minVersionOf(type, shard)
+    const needed = this.minVersionOf(type, shard)
     if (needed <= definition.schemaVersion) this.send(request, respond)
     else respond({ ...unavailable(`the host runs an older version of ${type}`), schemaVersion: needed })
   }
@@ -104,7 +106,7 @@ export class Router {
 
   /** Returns the live hosts that can serve a shard, best first, including unreachable ones. */
   ranking(type: string, shard: number): (HostLink | LocalHost)[] {
-    const needed = this.#minVersionOf(type, shard)
+    const needed = this.minVersionOf(type, shard)
     const hosts: [string, HostLink | LocalHost][] = [...this.#links].filter(([name]) => {
       return this.directory.hosts
         .get(name)
@@ -129,10 +131,24 @@ export class Router {
     return this.#links.get(name)?.mayBeAlive(this.directory.workers.get(name)?.livenessTimeoutMs ?? 0) ?? false
   }
 
+  /**
+   * Returns the lowest definition version that may own a shard. A shard stays with the newest version that has claimed
+   * it for as long as such a host is alive. After that, older hosts take it back and serve the entities that they can.
+   */
+  minVersionOf(type: string, shard: number): number {
+    const placement = this.#placements.get(type)
+    if (placement === undefined) return 1
+    placement.liveVersion ??= [...this.directory.hosts.values()]
+      .flatMap(({ entityTypes }) => entityTypes.filter((hosted) => hosted.type === type))
+      .reduce((highest, { schemaVersion }) => Math.max(highest, schemaVersion), 1)
+    return Math.min(placement.claimedVersions[shard] ?? 1, placement.liveVersion)
+  }
+
+  /** Records that a host with this definition version has claimed the shard. */
   raiseMinVersion(type: string, shard: number, schemaVersion: number): void {
     const placement = this.#placementOf(type)
-    if (placement === undefined || !(schemaVersion > this.#minVersionOf(type, shard))) return
-    placement.minVersions[shard] = schemaVersion
+    if (placement === undefined || !(schemaVersion > (placement.claimedVersions[shard] ?? 1))) return
+    placement.claimedVersions[shard] = schemaVersion
     placement.hosts[shard] = null
   }
 
@@ -157,12 +173,8 @@ export class Router {
     if (known !== undefined) return known
     const shards = this.directory.entityTypes.get(type)?.shards
     if (shards === undefined) return undefined
-    this.#placements.set(type, { shards, minVersions: [], hosts: [] })
+    this.#placements.set(type, { shards, claimedVersions: [], liveVersion: null, hosts: [] })
     return this.#placements.get(type)
-  }
-
-  #minVersionOf(type: string, shard: number): number {
-    return this.#placements.get(type)?.minVersions[shard] ?? 1
   }
 
   #updateLinks(): void {
@@ -173,15 +185,22 @@ export class Router {
       this.#links.delete(name)
       link.close()
     }
+    const events = {
+      onChange: () => this.#invalidatePlacement(),
+      onRegistryChanged: () => void this.directory.refresh().catch(() => {}),
+    }
     for (const [to, { address }] of hosts) {
       if (this.#links.has(to) || to === self || this.#isClosed) continue
-      this.#links.set(to, new HostLink(this.#ports, { address, to, from: self }, () => this.#invalidatePlacement()))
+      this.#links.set(to, new HostLink(this.#ports, { address, to, from: self }, events))
     }
     this.#invalidatePlacement()
   }
 
   #invalidatePlacement(): void {
-    for (const placement of this.#placements.values()) placement.hosts = []
+    for (const placement of this.#placements.values()) {
+      placement.hosts = []
+      placement.liveVersion = null
+    }
     this.#local?.onPlacementChanged()
   }
 
@@ -199,7 +218,7 @@ export class Router {
       const message = `no host of the app ${app} has ever run ${formatArgument(type)}, ${known}; ${advice}`
       return failure({ code: 'INVALID_ARGUMENT', message })
     }
-    const schemaVersion = this.#minVersionOf(type, shard)
+    const schemaVersion = this.minVersionOf(type, shard)
     const problems = this.ranking(type, shard).map((host) => (host instanceof HostLink ? ` (${host.downReason})` : ''))
     const what = schemaVersion > 1 ? `${type} with version ${schemaVersion} or higher` : type
     return unavailable(`no host that can be reached runs ${what}${problems.slice(0, 3).join('')}; ${advice}`)

@@ -1,4 +1,4 @@
-import type { HostRow } from '../../entity/rows.js'
+import type { HeartbeatRow } from '../../entity/rows.js'
 import type { AppPorts } from '../ports.js'
 import type { HostLink } from '../routing/link.js'
 import type { Router } from '../routing/router.js'
@@ -42,7 +42,7 @@ export class Dispatcher {
     this.#workers.set(name, { name, tasks: new Set(Object.keys(taskStats)), send, isDisconnected: () => false })
   }
 
-  get queued(): HostRow['queued'] {
+  get queued(): HeartbeatRow['queued'] {
     return Object.fromEntries([...this.#queues].filter(([, { size }]) => size > 0).map(([id, { size }]) => [id, size]))
   }
 
@@ -52,9 +52,9 @@ export class Dispatcher {
    */
   findWorkers(): WorkerLink[] {
     for (const [name, { isDisconnected }] of this.#workers) if (isDisconnected()) this.#workers.delete(name)
-    for (const [name, { tasks }] of this.#router.directory.workers) {
+    for (const [name, { taskIds }] of this.#router.directory.workers) {
       const link = this.#workers.has(name) ? null : this.#router.responsiveLink(name)
-      if (link !== null) this.#add(name, link, new Set(Object.keys(tasks)))
+      if (link !== null) this.#add(name, link, new Set(taskIds))
     }
     return [...this.#workers.values()]
   }
@@ -66,7 +66,7 @@ export class Dispatcher {
 
   /** Enqueues a task that a previous owner may have dispatched to any worker. */
   recover(queued: QueuedTask): void {
-    const workers = [...this.#router.directory.workers].filter(([, { tasks }]) => queued.task in tasks)
+    const workers = [...this.#router.directory.workers].filter(([, { taskIds }]) => taskIds.includes(queued.task))
     queued.isQueued = false
     this.#lost.add(
       queued,

@@ -1,5 +1,5 @@
 import { assertNever } from '../../../common/base/assert.js'
-import type { HostRow } from '../../entity/rows.js'
+import type { HeartbeatRow } from '../../entity/rows.js'
 import { encode } from '../../entity/values.js'
 import type { JobOutcome, JobReport } from '../../workflow/jobs.js'
 import type { TaskDefinition } from '../../workflow/task.js'
@@ -70,7 +70,7 @@ export class Worker implements ExecutionHost {
     return this.#jobs.size === 0
   }
 
-  get taskStats(): HostRow['tasks'] {
+  get taskStats(): HeartbeatRow['tasks'] {
     const taskStats = [...this.#tasks].map(([id, { concurrency }]) => [
       id,
       { concurrency, running: this.#slots.get(id)!.used },

@@ -41,6 +41,12 @@ export class LogTime {
     this.#logClock.observe({ node, ...reading })
   }
 
+  /** Takes the last timestamp of a local Raft log into account, from the next `read` on. */
+  observeLog(timestamp: Version): void {
+    if (timestamp > this.#versionMax && this.#clusterMs !== null)
+      this.#logClock.catchUpWithLog(versionMs(timestamp), this.#last!)
+  }
+
   /** Reads both clocks. Call this once at the start of each loop iteration. */
   read(): void {
     const own = { wallMs: this.#clock.wallMs(), monotonicMs: this.#clock.monotonicMs() }
