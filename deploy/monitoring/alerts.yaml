@@ -156,3 +156,90 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Requests in flight are near the limit of 128 MiB, above which new ones are rejected.
+  # docs/guides/host-metrics.md explains these metrics.
+  - name: holdfast-hosts
+    rules:
+      - alert: HoldfastHostDown
+        expr: up{job=~"app-hosts.*"} == 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: The host is unreachable, or rejects the scrape.
+      - alert: HoldfastHostCannotReadStore
+        expr: holdfast_host_store_up == 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: The host cannot read its shards in time, so alerts about their contents cannot fire.
+      - alert: HoldfastCommandsFailing
+        expr: sum by (app, type) (rate(holdfast_host_calls_total{outcome="failed"}[5m])) > 0.05 * sum by (app, type) (rate(holdfast_host_calls_total[5m]))
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: More than 5% of commands fail. See the hosts' logs.
+      - alert: HoldfastHostRequestsFailing
+        expr: sum by (app, type) (rate(holdfast_host_requests_total{code!="OK"}[5m])) > 0.05 * sum by (app, type) (rate(holdfast_host_requests_total[5m]))
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: Hosts answer more than 5% of requests with an error. After a deploy, check that entities can be loaded.
+      - alert: HoldfastHostRequestsSlow
+        expr: histogram_quantile(0.99, sum by (app, type, le) (rate(holdfast_host_request_seconds_bucket[5m]))) > 1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: More than 1% of requests take over a second.
+      - alert: HoldfastTasksFailing
+        expr: sum by (app, task) (rate(holdfast_host_task_attempts_total{outcome="failed"}[5m])) > 0.05 * sum by (app, task) (rate(holdfast_host_task_attempts_total[5m]))
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: More than 5% of the task's attempts fail.
+      - alert: HoldfastTaskBacklog
+        expr: sum by (app, task) (holdfast_host_tasks_queued) > 1000
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: Tasks are waiting for slots. Add hosts, or raise the task's concurrency.
+      - alert: HoldfastMessageBacklog
+        expr: sum by (app, type) (holdfast_host_outbox_bytes) > 1000000
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: Messages are waiting. Their receivers are slow, suspended, or have no host.
+      - alert: HoldfastEntitiesSuspended
+        expr: sum by (app, type) (holdfast_host_suspended_entities) > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: Calls to suspended entities fail. See `holdfast entity list TYPE --suspended`.
+      - alert: HoldfastDeadLetters
+        expr: sum by (app, type) (holdfast_host_dead_letters) > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: Messages were dead-lettered. See `holdfast dead-letter`.
+      - alert: HoldfastRunsStuck
+        expr: sum by (app, workflow) (holdfast_host_runs_stuck) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: Runs have a task that has failed permanently or has no worker.
+      - alert: HoldfastConsumerLag
+        expr: sum by (app, consumer) (holdfast_host_consumer_lag_commits) > 10000
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: The consumer is far behind, or no host runs it.
+      - alert: HoldfastConsumerDeadLetters
+        expr: sum by (app, consumer) (holdfast_host_consumer_dead_letters) > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: The consumer has dead-lettered commits. See `holdfast consumer list`.
+      - alert: HoldfastConsumerMissedCommits
+        expr: sum by (app, consumer) (holdfast_host_consumer_missed_commits) > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: Commits were deleted before the consumer read them, so its output is incomplete.

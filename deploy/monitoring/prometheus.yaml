@@ -17,3 +17,14 @@ scrape_configs:
           - holdfast-0.holdfast.holdfast.svc:7600
           - holdfast-1.holdfast.holdfast.svc:7600
           - holdfast-2.holdfast.holdfast.svc:7600
+  # The hosts of your apps. The alerts expect a job name that starts with "app-hosts".
+  - job_name: app-hosts
+    scrape_interval: 15s
+    scheme: https
+    tls_config:
+      ca_file: user-prometheus/ca.crt
+      cert_file: user-prometheus/tls.crt
+      key_file: user-prometheus/tls.key
+    # List the `metrics` address of every host, such as shop-0.shop.svc:7901, with a name that is in its certificate.
+    static_configs:
+      - targets: []

@@ -39,6 +39,13 @@ export interface CreateAppOptions extends AppOptions, HttpOptions {
    */
   readonly advertise?: string | undefined
   /**
+   * The `host:port` on which a host serves Prometheus metrics, at `/metrics`. If the client was connected with `certs`,
+   * scrapes use HTTPS and need the `monitor` permission. Otherwise a non-loopback address requires `insecure`.
+   *
+   * @defaultValue no metrics
+   */
+  readonly metrics?: string | undefined
+  /**
    * Lets anyone call any entity without TLS, even on a non-loopback address. Otherwise callers need TLS and permissions
    * if `connect` was given `certs`, and the host may listen only on loopback if it was not.
    *
@@ -61,12 +68,15 @@ export interface CreateAppOptions extends AppOptions, HttpOptions {
 export interface RunningApp extends App {
   /** The base URL of the HTTP gateway, such as `'http://127.0.0.1:7800'`. Null without the `http` option. */
   readonly url: string | null
+  /** The URL to scrape, such as `'http://127.0.0.1:7901/metrics'`. Null without the `metrics` option. */
+  readonly metricsUrl: string | null
 }
 
 const OPTION_TYPES = {
   ...APP_OPTION_TYPES,
   listen: 'a string or undefined',
   advertise: 'a string or undefined',
+  metrics: 'a string or undefined',
   insecure: 'true or false or undefined',
   watchdogTimeout: 'a duration or undefined',
   logger: 'an object with debug, info, warn and error methods or undefined',
@@ -120,6 +130,7 @@ async function startApp(db: Holdfast, options: CreateAppOptions): Promise<Runnin
   const logger = options.logger === undefined ? consoleLogger : fromLeveledLogger(options.logger)
   const { advertisedHost, ...listening } = resolveListenAddress(options, hasTls)
   const httpAddress = gatewayAddress(options, hasTls)
+  const metricsAddress = resolveMetricsAddress(options, hasTls)
   const hosts = modules.length > 0 ? [advertisedHost] : httpAddress && []
   // Anyone who can reach a port can cause rejected connections, so their log lines are rate-limited.
   const throttledLogger = new NodeLogger(logger, () => null, realClock)
@@ -129,6 +140,10 @@ async function startApp(db: Holdfast, options: CreateAppOptions): Promise<Runnin
     insecure: options.insecure ?? false,
     logger: throttledLogger,
   })
+  // Programs without metrics should not pay for loading prom-client.
+  const monitoring = metricsAddress && (await import('./monitoring/server.js'))
+  const metricsServer =
+    monitoring && new monitoring.MetricsServer(options.name, { ...security, clock: realClock, logger })
   const network = new GrpcHostNetwork({ ...listening, ...security, logger: throttledLogger })
   const userCode = new ProcessUserCodeRunner(watchdogOptions(db, options), logger)
   const ports = {
@@ -140,6 +155,7 @@ async function startApp(db: Holdfast, options: CreateAppOptions): Promise<Runnin
     network,
     userCode,
     logger,
+    metrics: metricsServer?.metrics,
     limits: appLimits,
   }
   const app = await openApp(ports, {
@@ -161,15 +177,30 @@ async function startApp(db: Holdfast, options: CreateAppOptions): Promise<Runnin
   const close = async () => {
     await gateway?.close()
     await closeApp()
+    metricsServer?.close()
     await userCode.close()
     removeSigtermHandler?.()
   }
   const removeSigtermHandler = app.host === null && gateway === null ? null : closeOnSigterm(close)
-  const url = await gateway?.listen(httpAddress!).catch(async (error) => {
+  try {
+    const url = (await gateway?.listen(httpAddress!)) ?? null
+    const metricsUrl = (await metricsServer?.listen(metricsAddress!)) ?? null
+    return Object.assign(app, { close, url, metricsUrl })
+  } catch (error) {
     await close()
     throw error
-  })
-  return Object.assign(app, { close, url: url ?? null })
+  }
+}
+
+function resolveMetricsAddress(options: CreateAppOptions, hasTls: boolean) {
+  const { metrics, insecure } = options
+  if (metrics === undefined) return null
+  if (listedDefinitions(options).length === 0)
+    throw invalidArgument('metrics', metrics, 'undefined in a process without definitions: only hosts have metrics')
+  const address = parseAddress('metrics', metrics)
+  if (isLoopback(address.host) || hasTls || insecure === true) return address
+  const advice = 'connect with certs, or set insecure: true if you trust the network'
+  throw new HoldfastError('PERMISSION_DENIED', `metrics ${metrics} is outside loopback; ${advice}`)
 }
 
 function resolveListenAddress({ listen = '127.0.0.1:0', advertise, insecure }: CreateAppOptions, hasTls: boolean) {

@@ -225,3 +225,125 @@ tests:
       - expr: count by (instance) (ALERTS{alertname="HoldfastRequestBacklog",alertstate="firing"})
         eval_time: 20m
         exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'up{app="bad",job="app-hosts"}', values: 0x30 }
+      - { series: 'up{app="good",job="app-hosts"}', values: 1x30 }
+    promql_expr_test:
+      - expr: count by (app) (ALERTS{alertname="HoldfastHostDown",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{app="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'holdfast_host_store_up{app="bad"}', values: 0x30 }
+      - { series: 'holdfast_host_store_up{app="good"}', values: 1x30 }
+    promql_expr_test:
+      - expr: count by (app) (ALERTS{alertname="HoldfastHostCannotReadStore",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{app="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'holdfast_host_calls_total{app="bad",outcome="failed"}', values: 0+7x30 }
+      - { series: 'holdfast_host_calls_total{app="good",outcome="failed"}', values: 0+4x30 }
+      - { series: 'holdfast_host_calls_total{app="bad",outcome="ok"}', values: 0+100x30 }
+      - { series: 'holdfast_host_calls_total{app="good",outcome="ok"}', values: 0+100x30 }
+    promql_expr_test:
+      - expr: count by (app) (ALERTS{alertname="HoldfastCommandsFailing",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{app="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'holdfast_host_requests_total{app="bad",code="OVERLOADED"}', values: 0+7x30 }
+      - { series: 'holdfast_host_requests_total{app="good",code="OVERLOADED"}', values: 0+4x30 }
+      - { series: 'holdfast_host_requests_total{app="bad",code="OK"}', values: 0+100x30 }
+      - { series: 'holdfast_host_requests_total{app="good",code="OK"}', values: 0+100x30 }
+    promql_expr_test:
+      - expr: count by (app) (ALERTS{alertname="HoldfastHostRequestsFailing",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{app="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'holdfast_host_request_seconds_bucket{app="bad",le="0.512"}', values: 0+90x30 }
+      - { series: 'holdfast_host_request_seconds_bucket{app="good",le="0.512"}', values: 0+100x30 }
+      - { series: 'holdfast_host_request_seconds_bucket{app="bad",le="2.048"}', values: 0+100x30 }
+      - { series: 'holdfast_host_request_seconds_bucket{app="good",le="2.048"}', values: 0+100x30 }
+      - { series: 'holdfast_host_request_seconds_bucket{app="bad",le="+Inf"}', values: 0+100x30 }
+      - { series: 'holdfast_host_request_seconds_bucket{app="good",le="+Inf"}', values: 0+100x30 }
+    promql_expr_test:
+      - expr: count by (app) (ALERTS{alertname="HoldfastHostRequestsSlow",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{app="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'holdfast_host_task_attempts_total{app="bad",outcome="failed"}', values: 0+7x30 }
+      - { series: 'holdfast_host_task_attempts_total{app="good",outcome="failed"}', values: 0+4x30 }
+      - { series: 'holdfast_host_task_attempts_total{app="bad",outcome="completed"}', values: 0+100x30 }
+      - { series: 'holdfast_host_task_attempts_total{app="good",outcome="completed"}', values: 0+100x30 }
+    promql_expr_test:
+      - expr: count by (app) (ALERTS{alertname="HoldfastTasksFailing",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{app="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'holdfast_host_tasks_queued{app="bad"}', values: 1001x30 }
+      - { series: 'holdfast_host_tasks_queued{app="good"}', values: 1000x30 }
+    promql_expr_test:
+      - expr: count by (app) (ALERTS{alertname="HoldfastTaskBacklog",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{app="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'holdfast_host_outbox_bytes{app="bad"}', values: 1000001x30 }
+      - { series: 'holdfast_host_outbox_bytes{app="good"}', values: 1000000x30 }
+    promql_expr_test:
+      - expr: count by (app) (ALERTS{alertname="HoldfastMessageBacklog",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{app="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'holdfast_host_suspended_entities{app="bad"}', values: 1x30 }
+      - { series: 'holdfast_host_suspended_entities{app="good"}', values: 0x30 }
+    promql_expr_test:
+      - expr: count by (app) (ALERTS{alertname="HoldfastEntitiesSuspended",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{app="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'holdfast_host_dead_letters{app="bad"}', values: 1x30 }
+      - { series: 'holdfast_host_dead_letters{app="good"}', values: 0x30 }
+    promql_expr_test:
+      - expr: count by (app) (ALERTS{alertname="HoldfastDeadLetters",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{app="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'holdfast_host_runs_stuck{app="bad"}', values: 1x30 }
+      - { series: 'holdfast_host_runs_stuck{app="good"}', values: 0x30 }
+    promql_expr_test:
+      - expr: count by (app) (ALERTS{alertname="HoldfastRunsStuck",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{app="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'holdfast_host_consumer_lag_commits{app="bad"}', values: 10001x30 }
+      - { series: 'holdfast_host_consumer_lag_commits{app="good"}', values: 10000x30 }
+    promql_expr_test:
+      - expr: count by (app) (ALERTS{alertname="HoldfastConsumerLag",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{app="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'holdfast_host_consumer_dead_letters{app="bad"}', values: 1x30 }
+      - { series: 'holdfast_host_consumer_dead_letters{app="good"}', values: 0x30 }
+    promql_expr_test:
+      - expr: count by (app) (ALERTS{alertname="HoldfastConsumerDeadLetters",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{app="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'holdfast_host_consumer_missed_commits{app="bad"}', values: 1x30 }
+      - { series: 'holdfast_host_consumer_missed_commits{app="good"}', values: 0x30 }
+    promql_expr_test:
+      - expr: count by (app) (ALERTS{alertname="HoldfastConsumerMissedCommits",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{app="bad"}', value: 1 }]

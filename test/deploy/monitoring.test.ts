@@ -3,6 +3,8 @@ import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { afterEach, describe, expect, it } from 'vitest'
 import { parse } from 'yaml'
+import { PrometheusHostMetrics } from '../../src/app/monitoring/prometheus.js'
+import { realClock } from '../../src/client/real-ports.js'
 import { root } from '../conventions/project.js'
 import { ServerFixture } from '../server/support.js'
 import { readDeployFile } from './manifests.js'
@@ -10,14 +12,18 @@ import { readDeployFile } from './manifests.js'
 const fixture = new ServerFixture()
 afterEach(() => fixture.clear())
 
-const alerts: { alert: string; expr: string }[] = parse(readDeployFile('monitoring/alerts.yaml')).groups[0].rules
-const panels: { targets: { expr: string }[] }[] = JSON.parse(readDeployFile('monitoring/dashboard.json')).panels
+const groups: { rules: { alert: string; expr: string }[] }[] = parse(readDeployFile('monitoring/alerts.yaml')).groups
+const alerts = groups.flatMap(({ rules }) => rules)
+const panels = ['dashboard', 'hosts-dashboard'].flatMap(
+  (name) => JSON.parse(readDeployFile(`monitoring/${name}.json`)).panels as { targets: { expr: string }[] }[],
+)
 const queries = panels.flatMap(({ targets }) => targets.map(({ expr }) => expr))
 
-it('a node has every metric that the alerts and the dashboard name, and gauges have their labels', async () => {
+it('nodes or hosts have every metric that the alerts and the dashboards name, and gauges have their labels', async () => {
   const node = await (await fixture.node()).start({ http: '127.0.0.1:0' })
   await fixture.init(node)
-  const page = await (await fetch(`http://${node.http}/metrics`)).text()
+  const nodePage = await (await fetch(`http://${node.http}/metrics`)).text()
+  const page = `${nodePage}\n${await new PrometheusHostMetrics('app', realClock).render()}`
   const types = new Map([...page.matchAll(/^# TYPE (\w+) (\w+)$/gm)].map(([, name, type]) => [name!, type!]))
   const named = [...alerts.map(({ expr }) => expr), ...queries].flatMap((expr) => [
     ...expr.matchAll(/((?:holdfast|process|nodejs)_\w+?)(_bucket)?\b(\{[^}]*\})?/g),

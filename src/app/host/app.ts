@@ -23,6 +23,7 @@ import { RequestTracker } from './caller/requests.js'
 import { RunHandle, startRun } from './caller/run.js'
 import { RunQuery } from './caller/runs.js'
 import type { EntityAddress } from './messages.js'
+import { HostGauges } from './owner/gauges.js'
 import { withMemoryOptions } from './owner/memory.js'
 import { ShardOwner } from './owner/owner.js'
 import type { AppPorts, HostListener } from './ports.js'
@@ -159,6 +160,7 @@ class AppImpl implements App {
           throw error
         })
       this.#hosting = { owner, inbound, listener }
+      ports.metrics?.setGaugeSource(new HostGauges(owner))
     }
     await this.#publish()
     await router.directory.poll()

@@ -4,6 +4,7 @@ import type { Principal } from '../../common/access/principal.js'
 import type { Clock, Logger, Random } from '../../common/base/ports.js'
 import type { AppLimits } from '../entity/limits.js'
 import type { BlockedJob, EntityKey } from '../entity/rows.js'
+import type { HostMetrics } from './metrics.js'
 
 /** One end of a stream of frames. Frames arrive complete and in order until the connection breaks. */
 export interface HostConnection {
@@ -70,5 +71,7 @@ export interface AppPorts {
   readonly network: HostNetwork
   readonly userCode: UserCodeRunner
   readonly logger: Logger
+  /** Undefined unless the host exports metrics. */
+  readonly metrics?: HostMetrics | undefined
   readonly limits: AppLimits
 }

@@ -508,6 +508,8 @@ export class Activation implements ActiveEntity {
 
   #run(machine: EntityMachine, call: Call, nowMs: number): Uint8Array {
     const { step, outcome, failure } = this.runUserCode(() => machine.call(call, nowMs, argsHashOf(call)))
+    const result = failure !== null ? 'failed' : 'rejected' in step.commit.outcome! ? 'rejected' : 'ok'
+    this.shard.host.ports.metrics?.onCall(machine.definition.type, result)
     this.#recent!.add(call.id)
     this.#record(machine, step)
     if (failure !== null && failure.code !== 'INVALID_ARGUMENT') this.#logError(failure)

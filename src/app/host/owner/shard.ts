@@ -95,10 +95,21 @@ export class Shard implements ParentShard {
 
   /** Admits a request and passes it to its entity, or rejects it with OVERLOADED. */
   serve(request: HostRequest, respond: Respond): void {
+    const { clock, metrics } = this.host.ports
+    if (metrics === undefined) return this.#admit(request, respond)
+    const startedMs = clock.monotonicMs()
+    this.#admit(request, (reply) => {
+      const durationMs = isLongPoll(request) ? null : clock.monotonicMs() - startedMs
+      metrics.onRequest(this.definition.type, reply.type === 'failure' ? reply.code : 'OK', durationMs)
+      respond(reply)
+    })
+  }
+
+  #admit(request: HostRequest, respond: Respond): void {
     const { load, ports } = this.host
     if (this.phase === 'releasing') return respond(unavailable('the shard is moving to another host'))
     const bytes = requestBytes(request)
-    const watchers = request.op === 'poll' || request.op === 'result' ? 1 : 0
+    const watchers = isLongPoll(request) ? 1 : 0
     const calls = request.op === 'calls' ? request.calls.length : 1 - watchers
     const isFull =
       watchers > 0
@@ -324,6 +335,10 @@ export class Shard implements ParentShard {
       })
     }
   }
+}
+
+function isLongPoll({ op }: HostRequest): boolean {
+  return op === 'poll' || op === 'result'
 }
 
 /** Yields a shard's timer index entries up to two periods ahead, earliest first. */

@@ -127,8 +127,9 @@ export class Worker implements ExecutionHost {
 
   /** Sends a job's outcome to the run's current owner, retrying until it is committed. */
   report(execution: JobExecution, outcome: JobOutcome, durationMs: number): void {
-    const { clock, random } = this.ports
-    const { type, id, jobId } = execution.job
+    const { clock, metrics, random } = this.ports
+    const { type, id, jobId, task } = execution.job
+    if (outcome.type !== 'suspected' && outcome.type !== 'late') metrics?.onTaskAttempt(task, outcome.type, durationMs)
     const args = encode({ jobId, host: this.name, durationMs, outcome } satisfies JobReport)
     const send = (retries: number) => {
       if (this.#phase === 'closed') return

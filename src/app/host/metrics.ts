@@ -1,0 +1,40 @@
+/** The port through which a host reports its metrics. docs/guides/host-metrics.md explains them. */
+
+/** Gauges that are computed from the host's memory. */
+export type MemoryGauge =
+  | 'shards'
+  | 'entities'
+  | 'outbox_bytes'
+  | 'pending_bytes'
+  | 'watchers'
+  | 'tasks_running'
+  | 'task_slots'
+  | 'tasks_queued'
+
+/** Gauges that are read from the store. */
+export type StoredGauge =
+  | 'suspended_entities'
+  | 'dead_letters'
+  | 'runs_running'
+  | 'runs_stuck'
+  | 'consumer_lag_commits'
+  | 'consumer_missed_commits'
+  | 'consumer_dead_letters'
+
+/** A part of a gauge's value. Samples with the same name and label are added up. */
+export type Sample<Name> = readonly [name: Name, value: number, label?: string]
+
+export interface GaugeSource {
+  sampleMemory(): Iterable<Sample<MemoryGauge>>
+  readStored(): Promise<Sample<StoredGauge>[]>
+}
+
+/** Every label comes from the host's own definitions or from a fixed set, so callers cannot create new series. */
+export interface HostMetrics {
+  /** Called once, when the host starts. */
+  setGaugeSource(source: GaugeSource): void
+  onCall(type: string, outcome: 'ok' | 'rejected' | 'failed'): void
+  /** `code` is an error code, or 'OK'. `durationMs` is null for a long poll, which waits on purpose. */
+  onRequest(type: string, code: string, durationMs: number | null): void
+  onTaskAttempt(task: string, outcome: string, durationMs: number): void
+}
