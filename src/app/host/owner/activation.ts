@@ -378,16 +378,11 @@ export class Activation implements ActiveEntity {
       const advice = `Fix the cause, then run: holdfast entity resume ${name} --app ${this.key.shard[0]}`
       return failure({ code: 'SUSPENDED', message: `${name} is suspended: ${suspension.reason}. ${advice}` })
     }
-    const { type, schemaVersion } = this.shard.definition
-    const storedVersion = tail?.snapshot.schemaVersion ?? schemaVersion
-    // Callers retry this failure, because in a rolling deploy a newer host is about to take the shard.
-    if (storedVersion > schemaVersion) {
-      const advice = `start a host that runs ${type} with version ${storedVersion} or higher`
-      return unavailable(`${entityName(this.key)} was written by a newer version than its host has; ${advice}`)
-    }
     try {
       this.#machine = this.#replay(tail)
     } catch (error) {
+      // The shard has already warned about entities of a newer version.
+      if ((error as HoldfastError).code === 'UNAVAILABLE') return failureOf(error)
       // Confirm ownership before logging: a host with a newer version may have claimed the shard and written these
       // rows.
       if (this.#loadFailure === null) this.shard.confirmOwnership(() => this.#logError(error as HoldfastError))
@@ -411,6 +406,13 @@ export class Activation implements ActiveEntity {
 
   #replay(tail: LogTail | null): EntityMachine {
     const { definition, host } = this.shard
+    const storedVersion = tail?.snapshot.schemaVersion ?? 1
+    // Callers retry this error, because in a rolling deploy a newer host is about to take the shard.
+    if (storedVersion > definition.schemaVersion) {
+      const problem = `${entityName(this.key)} was written by a newer version than its host has`
+      const advice = `start a host that runs ${definition.type} with version ${storedVersion} or higher`
+      throw new HoldfastError('UNAVAILABLE', `${problem}; ${advice}`)
+    }
     return this.runUserCode(() => new EntityMachine(definition, this.key, tail, host.ports.limits))
   }
 
