@@ -207,6 +207,12 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Messages are waiting. Their receivers are slow, suspended, or have no host.
+      - alert: HoldfastTimersFailing
+        expr: sum by (app, type) (holdfast_host_failing_timers) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: A timer handler keeps failing. The host's log names the entity and the error.
       - alert: HoldfastEntitiesSuspended
         expr: sum by (app, type) (holdfast_host_suspended_entities) > 0
         for: 2m

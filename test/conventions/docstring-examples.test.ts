@@ -8,7 +8,7 @@ import { filesUnder, root } from './project.js'
 const PRELUDE = `
 import { expect } from 'vitest'
 import { connect, initCluster } from 'holdfast'
-import { check, consumer, createApp, entity, RejectedError, task, workflow } from 'holdfast/app'
+import { check, cloneValue, consumer, createApp, entity, RejectedError, task, workflow } from 'holdfast/app'
 import { forkNode, rejoinNode, restoreNode, startNode } from 'holdfast/server'
 import { checkHistory, checkLinearizability, describeOperations, SeededRandom } from 'holdfast/testing'
 import { simulate, startLocalCluster, testEntity } from 'holdfast/testing'

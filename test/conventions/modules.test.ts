@@ -32,7 +32,7 @@ const RULES: Readonly<Record<string, ImportRule>> = {
     types: ['src/store/storage'],
   },
 
-  'src/app/entity': { imports: ['src/client/data/values.ts'] },
+  'src/app/entity': { imports: ['src/client/data/values.ts', 'src/client/data/encodable.ts'] },
   'src/app/workflow': { imports: ['src/app/entity'] },
   'src/app/consumer': { imports: ['src/app/entity'] },
   'src/app/host': {
@@ -150,7 +150,11 @@ describe('restricted packages', () => {
       .flatMap((source) =>
         source.imports.flatMap(({ specifier, line }) => {
           const target = resolveImport(source.path, specifier)
-          const own = target === null || target.startsWith('bench/') || target.startsWith('jepsen-like-tests/') || target === 'src/common/process/free-ports.ts'
+          const own =
+            target === null ||
+            target.startsWith('bench/') ||
+            target.startsWith('jepsen-like-tests/') ||
+            target === 'src/common/process/free-ports.ts'
           return own || ENTRY_POINTS.includes(target) ? [] : [`${source.path}:${line} imports ${target}`]
         }),
       )

@@ -25,7 +25,7 @@ export function decode<T>(bytes: Uint8Array): T {
  * @throws HoldfastError `INVALID_ARGUMENT` if the value cannot be stored.
  * @example
  * ```ts
- * state.previousBoard = cloneValue(state.board)
+ * const before = cloneValue(ctx.state)
  * ```
  */
 export function cloneValue<T>(value: T): T {

@@ -5,6 +5,7 @@ export type MemoryGauge =
   | 'shards'
   | 'entities'
   | 'outbox_bytes'
+  | 'failing_timers'
   | 'pending_bytes'
   | 'watchers'
   | 'tasks_running'

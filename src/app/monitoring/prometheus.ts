@@ -13,6 +13,7 @@ const GAUGES: Readonly<Record<MemoryGauge | StoredGauge | 'store_up', readonly [
   shards: ['Shards that this host has claimed', 'type'],
   entities: ['Entities and runs in memory', 'type'],
   outbox_bytes: ['Size of the undelivered messages of the entities in memory', 'type'],
+  failing_timers: ['Timers that wait for a retry because their handler has failed', 'type'],
   pending_bytes: ['Size of unanswered requests and uncommitted rows'],
   watchers: ['Long polls that wait for an update or a result'],
   tasks_running: ['Task attempts that are running on this host', 'task'],

@@ -4,6 +4,9 @@ import { HoldfastError } from '../../common/base/errors.js'
 import { limits } from '../../common/base/limits.js'
 import { MAP_TAG, SET_TAG } from './collections.js'
 
+// The codec recognises these types in any realm, so code that prepares values for it must use the same tests.
+export { isDate, isMap, isSet }
+
 /** Types that a codec can represent besides null, booleans, finite numbers, strings, arrays and plain objects. */
 export interface CodecCapabilities {
   readonly codec: 'msgpack' | 'json'

@@ -27,6 +27,7 @@ it("a host's metrics require the monitor permission, and a host", async () => {
 
 it('a host reports calls, tasks, and stored work that needs attention', { timeout: DEADLINE_MS }, async () => {
   await host.start(waiting, true)
+  await host.entity(List, 'c').ring('bomb', 0)
   await host.entity(List, 'a').tell('b', 'reject', [1, 2])
   for (const id of ['a', 'b', 'c']) await host.entity(Box, id).add()
   await fixture.root.put(keys.index(['app', 'list', 0], 'suspended', 'not in memory'), null)
@@ -39,6 +40,7 @@ it('a host reports calls, tasks, and stored work that needs attention', { timeou
     'task_attempts_total{task="fails@1",outcome="failed"} 1',
     'runs_stuck{workflow="waiting"} 1',
     'dead_letters{type="list"} 2',
+    'failing_timers{type="list"} 1',
     'suspended_entities{type="list"} 1',
     'consumer_lag_commits{consumer="audit"} 3',
   ]

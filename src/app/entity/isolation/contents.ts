@@ -1,4 +1,4 @@
-import { isDate, isMap, isSet } from 'node:util/types'
+import { isDate, isMap, isSet } from '../../../client/data/encodable.js'
 import { isBytes } from '../../../common/base/bytes.js'
 
 /** A shallow record of an object: its items, its keys and values in turn, its bytes, or its time. */

@@ -1,6 +1,6 @@
-import { isDate, isMap, isSet } from 'node:util/types'
-import { expectStorablePart, formatPath } from '../../../client/data/encodable.js'
+import { expectStorablePart, formatPath, isDate, isMap, isSet } from '../../../client/data/encodable.js'
 import { isBytes } from '../../../common/base/bytes.js'
+import { cloneValue } from '../values.js'
 import { type Contents, contentsOf, hasContents, restoreContents } from './contents.js'
 import { isLeaf } from './read-only.js'
 import { isObject, type StateAccess, StateNode, stateError, targetOf } from './state-proxy.js'
@@ -170,7 +170,7 @@ class Draft implements StateAccess {
     if (this.#path.length > DEPTH_MAX) throw this.#tooDeep()
     expectStorablePart(object, this.#path)
     this.addedBytes += PART_BYTES_MAX
-    if (isDate(object)) return new Date(+object)
+    if (isDate(object)) return cloneValue(object)
     if (isBytes(object)) {
       this.addedBytes += object.length
       return new Uint8Array(object)

@@ -1,3 +1,4 @@
+import { cloneValue } from '../values.js'
 import { isObject, type StateAccess, StateNode, stateError } from './state-proxy.js'
 
 /** Whether a part of a state is a date or bytes. These are mutable, but do not work behind a proxy. */
@@ -40,7 +41,7 @@ export class ReadOnlyAccess implements StateAccess {
 
   #copyOf(leaf: Date | Uint8Array): object {
     this.#leafCopies ??= new Map()
-    if (!this.#leafCopies.has(leaf)) this.#leafCopies.set(leaf, leaf instanceof Date ? new Date(+leaf) : leaf.slice())
+    if (!this.#leafCopies.has(leaf)) this.#leafCopies.set(leaf, cloneValue(leaf))
     return this.#leafCopies.get(leaf)!
   }
 }

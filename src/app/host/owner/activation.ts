@@ -144,6 +144,10 @@ export class Activation implements ActiveEntity {
     return this.shard.nowMs() < (this.#backpressure?.holdsLogUntilMs ?? 0)
   }
 
+  get failingTimers(): number {
+    return this.#machine === null ? 0 : (this.#timerRetries?.countIn(this.#machine.pending) ?? 0)
+  }
+
   get isWatched(): boolean {
     return this.#watchers !== null
   }
@@ -333,6 +337,8 @@ export class Activation implements ActiveEntity {
       // Later timers wait too, to keep their order. The commit that settles a message brings the entity back here.
       if (this.#backpressure?.blocksTimer(machine, name)) break
       const postpone = () => {
+        // Stay in memory, because an eviction would reset the backoff and hide the timer from the metrics.
+        this.usedMs = Number.POSITIVE_INFINITY
         this.#timerRetries ??= new TimerRetries()
         this.#timerRetries.onFailure(name, dueMs, retryAtMs)
       }

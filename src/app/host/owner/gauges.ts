@@ -26,6 +26,9 @@ export class HostGauges implements GaugeSource {
     for (const { definition, activations } of shards) {
       let outboxBytes = 0
       for (const { machine } of activations.values()) outboxBytes += machine?.pending.messageBytes ?? 0
+      let failingTimers = 0
+      for (const activation of activations.values()) failingTimers += activation.failingTimers
+      yield ['failing_timers', failingTimers, definition.type]
       yield ['shards', 1, definition.type]
       yield ['entities', activations.size, definition.type]
       yield ['outbox_bytes', outboxBytes, definition.type]

@@ -1,5 +1,4 @@
 import { createHash } from 'node:crypto'
-import { valueToJson } from '../../../client/data/value-json.js'
 import type { Call } from '../../entity/machine.js'
 import type { Outcome } from '../../entity/outcome.js'
 import { decodeArguments, encode } from '../../entity/values.js'
@@ -30,15 +29,19 @@ export function repeatedOutcome(call: Call, { outcome, argsHash }: EarlierCall):
 }
 
 /** Ignores the order of properties, which the JSON libraries of some languages do not keep between attempts. */
-function canonical(args: Uint8Array): string | Uint8Array {
+function canonical(args: Uint8Array): Uint8Array {
   try {
-    return JSON.stringify(valueToJson(decodeArguments(args)), (_, value) =>
-      typeof value === 'object' && value !== null && !Array.isArray(value)
-        ? Object.fromEntries(Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1)))
-        : value,
-    )
+    return encode(withSortedProperties(decodeArguments(args)))
   } catch {
     // Malformed arguments must fail only their own command.
     return args
   }
+}
+
+function withSortedProperties(value: unknown): unknown {
+  if (Array.isArray(value)) return value.map(withSortedProperties)
+  if (value instanceof Map) return new Map(Array.from(value, ([key, inner]) => [key, withSortedProperties(inner)]))
+  if (typeof value !== 'object' || value === null || Object.getPrototypeOf(value) !== Object.prototype) return value
+  const entries = Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1))
+  return Object.fromEntries(entries.map(([name, inner]) => [name, withSortedProperties(inner)]))
 }

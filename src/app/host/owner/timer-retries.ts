@@ -12,6 +12,11 @@ export class TimerRetries {
   readonly #retries = new Map<string, Retry>()
   #hasJustFailed = false
 
+  /** Returns how many of the pending timers have failed. */
+  countIn({ timers }: PendingWork): number {
+    return [...this.#retries].filter(([name, { dueMs }]) => timers.get(name) === dueMs).length
+  }
+
   onFailure(name: string, dueMs: number, retryAtMs: (earlierFailures: number) => number): void {
     const failures = this.#retries.get(name)?.failures ?? 0
     this.#retries.set(name, { dueMs, failures: failures + 1, atMs: retryAtMs(failures) })
