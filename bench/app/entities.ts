@@ -61,7 +61,7 @@ function createWorkloads(db: Holdfast, local: App, remote: App) {
 }
 
 async function measureRounds(db: Holdfast, scope: Scope, { rounds, seconds }: { rounds: number; seconds: number }) {
-  const local = await createApp(db, { name: 'local', modules: [Table] })
+  const local = await createApp(db, { name: 'local', modules: [Table], timeout: 60_000 })
   scope.defer('the host', () => local.close())
   const loads = createWorkloads(db, local, (await startHost(db, scope, { name: 'remote', module: 'betting' })).app)
   const measured: Round[] = []

@@ -53,7 +53,7 @@ async function measureThroughput(
   scope: Scope,
   { rounds, seconds }: { rounds: number; seconds: number },
 ) {
-  const local = await createApp(db, { name: 'local', modules: [workflows] })
+  const local = await createApp(db, { name: 'local', modules: [workflows], timeout: 60_000 })
   scope.defer('the host', () => local.close())
   const chains = (app: App, steps: number) => () => expectResult(app.start(workflows.chain, steps), steps)
   let nextId = 0
