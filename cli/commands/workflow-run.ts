@@ -124,12 +124,12 @@ export function changeRunCommands(context: Context): Command[] {
       .action(withValue((run, step, value) => run.override(step, value))),
     runCommand(
       'replay',
-      'run the task of a replay signal again, and everything that depends on it',
+      'set a replay input, and rerun its task and everything that depends on it',
       `resubmit '"new.pdf"'`,
     )
-      .argument('<signal>', 'the name of the replay signal')
+      .argument('<input>', 'the name of the replay input')
       .argument('<value>', 'its value, as JSON')
-      .action(withValue((run, signal, value) => run.replay(signal, value))),
+      .action(withValue((run, input, value) => run.replay(input, value))),
     runCommand('complete', 'set the result of a failed task without running it', 'notify true')
       .argument('<task>', 'the name of the task')
       .argument('[result]', 'its result, as JSON')

@@ -23,4 +23,4 @@ it('sells the last lamp once, and completes its order despite crashes', async ()
     expect(await run.result()).toBe('paid $40, shipped as TRACK-1')
   })
   await cluster.verify()
-})
+}, 30_000) // Vitest's default of 5 s is too short on a busy machine.

@@ -52,7 +52,12 @@ export interface CreateAppOptions extends AppOptions, HttpOptions {
    * @defaultValue `'2s'`, or 0 if the Node.js inspector is active
    */
   readonly watchdogTimeout?: Duration | undefined
-  /** Gets the failures of commands, with `error` among the fields. Default: warnings, errors and the audit go to the console. */
+  /**
+   * Receives the app's log, including failed commands and the audit log. Pass `console`, or a pino or winston logger.
+   * The logger given to `connect` is not inherited.
+   *
+   * @defaultValue warnings, errors and the audit log are written to stderr
+   */
   readonly logger?: LeveledLogger | undefined
 }
 

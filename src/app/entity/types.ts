@@ -41,6 +41,8 @@ export interface Context<S, E> {
   /**
    * Sets the durable timer with this name, replacing any earlier due time. After `delay`, the handler of the same name
    * in `timers` runs exactly once, and never early. A negative number counts as 0.
+   *
+   * A timer carries no data. To track several deadlines, keep them in the state and set the timer for the earliest.
    */
   setTimer(name: string, delay: Duration): void
   /** Cancels the timer with this name. Does nothing if the timer is not set. */

@@ -221,7 +221,8 @@ export function rejection(code: string, message: string): RejectedError {
 }
 
 export function runNotFound(id: string): RejectedError {
-  return rejection('NOT_FOUND', `run ${id} was never started, or was deleted after its retention period`)
+  const problem = `run ${id} was never started, or was deleted after its retention period`
+  return rejection('NOT_FOUND', `${problem}; if its start was just sent with ctx.send, retry shortly`)
 }
 
 export function requireRun(ctx: RunContext): RunState {

@@ -132,7 +132,7 @@ describe('a run', () => {
       { commands: { go: (ctx) => ctx.send(chain, 'sent').start(1) } },
     )
     return scenario({ modules: [...runs, Starter] }, async ({ app, cluster }) => {
-      expect(await errorOf(app.getRun(chain, 'sent').result())).toMatch(/^NOT_FOUND/)
+      expect(await errorOf(app.getRun(chain, 'sent').result())).toMatch(/^NOT_FOUND.*ctx\.send, retry shortly/)
       expect(await errorOf(app.entity('chain', 'sent').as('ann').start!(2))).toMatch(/^NOT_AN_ENTITY/)
       expect(await errorOf(app.getRun('starter', 'a').terminate())).toMatch(/^INVALID_ARGUMENT.*chain, texts, waits/)
       await app.entity(Starter, 'a').go()

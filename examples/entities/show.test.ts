@@ -1,0 +1,14 @@
+import { testEntity } from 'holdfast/testing'
+import { expect, it } from 'vitest'
+import { Show } from './show.js'
+
+it('releases each seat at its own deadline', () => {
+  const show = testEntity(Show)
+  show.call.hold('A1')
+  show.advance('4m')
+  show.call.hold('A2')
+  show.advance('6m')
+  expect(show.state.holds).toMatchObject([{ seat: 'A2' }])
+  show.advance('4m')
+  expect(show.state.holds).toEqual([])
+})
