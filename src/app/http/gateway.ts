@@ -122,8 +122,9 @@ export class HttpGateway {
 
   #createRouter() {
     const sent = () => RESPONSE_ALREADY_SENT
-    // Match the path before decoding it, so that a name can contain an escaped dot.
-    return new Hono<{ Bindings: Exchange }>({ getPath: ({ url }) => new URL(url).pathname })
+    // Match the path exactly as it was sent, which is what `authenticate` and proxies see. A parsed URL resolves `..`,
+    // so /cart/ann/../bob/clear would pass a check for ann's cart and reach bob's.
+    return new Hono<{ Bindings: Exchange }>({ getPath: (_, options) => options!.env!.request.url!.split('?', 1)[0]! })
       .use(ENTITY_PATH, ({ env }, next) => {
         expectWellFormedUrl(env.request)
         return next()

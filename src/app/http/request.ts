@@ -54,7 +54,8 @@ export function parseArguments(what: string, text: string | Buffer): unknown[] {
   let args: unknown
   try {
     if (typeof text !== 'string' && !isUtf8(text)) throw new SyntaxError('it is not UTF-8')
-    args = valueFromJson(parseJson(text.toString()))
+    // The parser appends to strings character by character, which takes 32 bytes for each until the string is copied.
+    args = valueFromJson(structuredClone(parseJson(text.toString())))
   } catch (error) {
     throw new HoldfastError('INVALID_ARGUMENT', `${what} can't be read as JSON: ${messageOf(error)}`)
   }

@@ -72,10 +72,11 @@ function isExact(literal: string, value: number): boolean {
 
 /** The significant digits, without sign, exponent, and zeros at either end. */
 function digitsOf(number: string): string {
+  // Without the lookbehind, a long run of inner zeros would take quadratic time.
   return number
     .replace(/[eE].*/, '')
     .replace(/[-.]/g, '')
-    .replace(/^0+|0+$/g, '')
+    .replace(/^0+|(?<!0)0+$/g, '')
 }
 
 function duplicateName(name: string): HoldfastError {

@@ -163,6 +163,18 @@ describe('commands and views over HTTP', () => {
     expect((await send('HEAD /box/x%252F.y/value')).resume().statusCode).toBe(200)
   })
 
+  it.each(['.', '..'])('takes the id %s literally', async (id) => {
+    await fetchJson(`POST /box/${id}/set`, { body: JSON.stringify([id]) })
+    expect(await app.entity(Box, id).query('value')).toBe(id)
+  })
+
+  it('does not resolve a path to another entity than the one that authenticate saw', async () => {
+    expect((await fetchJson('POST /box/ann/../bob/set')).json).toBe('/box/ann/../bob/set')
+    for (const id of ['ann/%2E%2E/bob', 'ann\\..\\bob']) {
+      expect((await send(`POST /box/${id}/set`)).resume().statusCode).toBe(400)
+    }
+  })
+
   it('leaves other paths to the fallback', async () => {
     expect((await fetchJson('GET /assets/images/a.png')).json).toBe('/assets/images/a.png')
     expect((await fetchJson('GET /bug')).status).toBe(500)
@@ -172,7 +184,7 @@ describe('commands and views over HTTP', () => {
   type Case = [status: number, line: string, options?: RequestOptions]
   const SET = 'POST /box/bad/set'
   const bodies = ['5', '[', '[0.12345678901234567890123]', '[{"a":1,"a":2}]', Buffer.from('["\xff"]', 'latin1')]
-  const hugeBodies = ['['.repeat(1e5) + ']'.repeat(1e5), `[${'0,'.repeat(2e5)}0]`]
+  const hugeBodies = ['['.repeat(1e5) + ']'.repeat(1e5), `[${'0,'.repeat(2e5)}0]`, `[1.${'0'.repeat(1e6)}1]`]
   it.each<Case>([
     ...[...RESERVED_NAMES, '__proto__', 'nothing'].map((name): Case => [400, `POST /box/bad/${name}`]),
     ...[...bodies, ...hugeBodies].map((body): Case => [400, SET, { body }]),

@@ -20,7 +20,7 @@ interface CorruptRecord extends DbRow {
 }
 
 export function isCorruptRecord(put: DbRow): boolean {
-  return 'right' in put
+  return ('original' satisfies keyof CorruptRecord) in put
 }
 
 /**
