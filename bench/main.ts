@@ -2,9 +2,9 @@
 // the load. Keys have 16 bytes and values 256 bytes. Holdfast syncs every write on a majority, and serves linearizable
 // reads without leases. Every round starts each system afresh, and the median round is reported.
 import { runCommand, UsageError } from '../jepsen-like-tests/runner/command.js'
-import { fill, type Measurement, measureOperation, measureColdStart } from './lib/load.js'
-import { type System, systems } from './lib/systems.js'
+import { fill, type Measurement, measureColdStart, measureOperation } from './lib/load.js'
 import { medianBy, printTable } from './lib/report.js'
+import { type System, systems } from './lib/systems.js'
 
 interface Row extends Measurement {
   system: string
@@ -50,11 +50,18 @@ async function measureSystem(system: System, seconds: number): Promise<Row[]> {
   const running = await system.start()
   const { client } = running
   try {
-    const rows: Row[] = [{ system: system.name, op: 'put, cold start', concurrency: 1, ...(await measureColdStart(client)) }]
+    const rows: Row[] = [
+      { system: system.name, op: 'put, cold start', concurrency: 1, ...(await measureColdStart(client)) },
+    ]
     await fill(client)
     for (const op of ['put', 'get'] as const) {
       for (const concurrency of system.concurrencyLevels) {
-        rows.push({ system: system.name, op, concurrency, ...(await measureOperation(client, { op, concurrency, seconds })) })
+        rows.push({
+          system: system.name,
+          op,
+          concurrency,
+          ...(await measureOperation(client, { op, concurrency, seconds })),
+        })
       }
     }
     return rows
@@ -75,7 +82,12 @@ async function measureRanges(system: System, seconds: number): Promise<Row> {
     await fill(client)
     await measureOperation(client, { op: 'put', concurrency: 1, seconds })
     const load = { op: 'put', concurrency: MANY_RANGES_CONCURRENCY, seconds } as const
-    return { system: system.name, op: MANY_RANGES_PUT, concurrency: load.concurrency, ...(await measureOperation(client, load)) }
+    return {
+      system: system.name,
+      op: MANY_RANGES_PUT,
+      concurrency: load.concurrency,
+      ...(await measureOperation(client, load)),
+    }
   } finally {
     await running.stop()
   }

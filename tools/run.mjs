@@ -21,7 +21,14 @@ const tasks = {
     about: 'a cluster of three processes on this machine',
     run: (args) => runInProcess('holdfast/main.js', ['dev', ...args]),
   },
-  docs: { about: 'generate the API reference in docs/reference/api', run: (args) => run(process.execPath, [join(root, 'node_modules/typedoc/bin/typedoc'), ...args], { cwd: root }) }, test: { about: 'run a tier of tests (unit, default, all, full); further arguments go to Vitest', run: (args) => test({ root, args }) },
+  docs: {
+    about: 'generate the API reference in docs/reference/api',
+    run: (args) => run(process.execPath, [join(root, 'node_modules/typedoc/bin/typedoc'), ...args], { cwd: root }),
+  },
+  test: {
+    about: 'run a tier of tests (unit, default, all, full); further arguments go to Vitest',
+    run: (args) => test({ root, args }),
+  },
   verify: {
     about: 'format, lint, dead code, package shape, public API',
     run: (args) => verify({ root, args }),
@@ -47,12 +54,18 @@ const tasks = {
       profile: { about: 'where the time of a put goes', program: 'bench/store/profile.js' },
       gc: { about: 'the cost of deleting old versions and removed replicas', program: 'bench/store/gc.js' },
       overload: { about: 'memory of a node with slow clients or peers', program: 'bench/store/overload.js' },
-      'large-dataset': { about: 'memory and restart times with a million keys', program: 'bench/store/large-dataset.js' },
+      'large-dataset': {
+        about: 'memory and restart times with a million keys',
+        program: 'bench/store/large-dataset.js',
+      },
       failover: { about: 'how long writes pause when nodes fail', program: 'bench/cluster/failover.js' },
       ranges: { about: 'the cost of splits and of many ranges', program: 'bench/cluster/ranges.js' },
       rebalance: { about: 'latency while all nodes are replaced', program: 'bench/cluster/rebalance.js' },
       'snapshot-latency': { about: 'latency while snapshots are sent', program: 'bench/cluster/snapshot-latency.js' },
-      'snapshot-memory': { about: 'memory while a large snapshot is sent', program: 'bench/cluster/snapshot-memory.js' },
+      'snapshot-memory': {
+        about: 'memory while a large snapshot is sent',
+        program: 'bench/cluster/snapshot-memory.js',
+      },
       backup: { about: 'backup and restore speed, with leaders being killed', program: 'bench/cluster/backup.js' },
       entities: { about: 'entities compared with plain puts and stateless code', program: 'bench/app/entities.js' },
       game: { about: 'pauses at 2,000 card tables while hosts and nodes fail', program: 'bench/app/game.js' },
@@ -64,7 +77,10 @@ const tasks = {
     about: 'deterministic simulation of a cluster under faults, one run per seed',
     program: 'test/sim/run.js',
     subcommands: {
-      quiescence: { about: 'every interleaving of messages and faults in a quiescent range', program: 'test/store/raft/quiescence/run.js' },
+      quiescence: {
+        about: 'every interleaving of messages and faults in a quiescent range',
+        program: 'test/store/raft/quiescence/run.js',
+      },
       entities: { about: 'entities under faults of hosts and nodes', program: 'test/sim/entities/run.js' },
       workflows: {
         about: 'random workflows and a consumer under faults of hosts and nodes',

@@ -1,10 +1,11 @@
 // Compares entities with plain puts and with the same logic written statelessly, on three node processes. This process
 // generates the load, and is also the host except in the "remote entity" workloads.
-import { runCommand, type Scope } from '../../jepsen-like-tests/runner/command.js'
+
 import { eventually, ProcessCluster } from '../../jepsen-like-tests/cluster/processes.js'
+import { runCommand, type Scope } from '../../jepsen-like-tests/runner/command.js'
+import { readAppRegistry } from '../../src/app/host/routing/directory.js'
 import { type App, createApp } from '../../src/app/index.js'
 import type { Holdfast } from '../../src/client/index.js'
-import { readAppRegistry } from '../../src/app/host/routing/directory.js'
 import { queryStatelessly, Table, tryBetStatelessly } from '../lib/apps/betting.js'
 import { startHost } from '../lib/host-process.js'
 import { forEachConcurrently, keyAt, type Load, type Measurement, measureLoad, VALUE } from '../lib/load.js'
@@ -20,7 +21,8 @@ type Round = Record<WorkloadName, Measurement>
 await runCommand(
   {
     name: 'bench -- entities',
-    about: 'Compares entity commands and queries with plain puts and stateless code, and measures the memory of a host.',
+    about:
+      'Compares entity commands and queries with plain puts and stateless code, and measures the memory of a host.',
     settings: {
       rounds: { value: 3, min: 0, max: 20, about: 'number of rounds; 0 skips the throughput measurements' },
       seconds: { value: 2, min: 1, max: 3, about: 'duration of each measurement' },
@@ -40,7 +42,10 @@ await runCommand(
 )
 
 function createWorkloads(db: Holdfast, local: App, remote: App) {
-  const concurrent = (call: (id: string) => Promise<unknown>): Load => ({ concurrency: 512, call: (n) => call(ids[n % TABLES]!) })
+  const concurrent = (call: (id: string) => Promise<unknown>): Load => ({
+    concurrency: 512,
+    call: (n) => call(ids[n % TABLES]!),
+  })
   const sequential = (call: Load['call']): Load => ({ concurrency: 1, call })
   const put = (n: number) => db.put(keyAt(n), VALUE, { codec: 'bytes' })
   return {

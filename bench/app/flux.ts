@@ -2,13 +2,13 @@
 // of every task.
 import { setTimeout as sleep } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
-import { runCommand } from '../../jepsen-like-tests/runner/command.js'
 import { eventually, ProcessCluster } from '../../jepsen-like-tests/cluster/processes.js'
+import { runCommand } from '../../jepsen-like-tests/runner/command.js'
 import type { App } from '../../src/app/index.js'
 import { benchmarks, expectedValues } from '../lib/apps/flux.js'
 import { startHost } from '../lib/host-process.js'
-import { forEachConcurrently } from '../lib/load.js'
 import { findBusiestLeader } from '../lib/leader.js'
+import { forEachConcurrently } from '../lib/load.js'
 
 const FIRST_KILL_MS = 200
 const VIOLATIONS_SHOWN = 20
@@ -65,7 +65,11 @@ await runCommand(
  */
 async function measure(app: App, phase: string, count: number, onFinished?: () => void): Promise<string[]> {
   const cases = Array.from({ length: count }, (_, input) =>
-    benchmarks.map((name) => ({ input, run: app.getRun(name, `${phase}-${input}`), values: expectedValues(name, input) })),
+    benchmarks.map((name) => ({
+      input,
+      run: app.getRun(name, `${phase}-${input}`),
+      values: expectedValues(name, input),
+    })),
   ).flat()
   const forEach = (call: (each: (typeof cases)[number]) => Promise<unknown>) =>
     forEachConcurrently(cases.length, (index) => call(cases[index]!))
@@ -77,7 +81,8 @@ async function measure(app: App, phase: string, count: number, onFinished?: () =
   const violations: string[] = []
   await forEach(async ({ run, values }) => {
     const actual = (await run.graph()).nodes.map(({ value }) => value)
-    if (!isDeepStrictEqual(actual, values)) violations.push(`${run.workflow}/${run.id}: expected task results ${values}, got ${actual}`)
+    if (!isDeepStrictEqual(actual, values))
+      violations.push(`${run.workflow}/${run.id}: expected task results ${values}, got ${actual}`)
   })
   const tasks = cases.reduce((sum, { values }) => sum + values.length, 0)
   const rates = `${Math.round(cases.length / seconds)} runs/s, ${Math.round(tasks / seconds)} tasks/s`

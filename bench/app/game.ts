@@ -13,8 +13,7 @@ const VIOLATIONS_SHOWN = 50
 await runCommand(
   {
     name: 'bench -- game',
-    about:
-      'Measures how long card tables pause when hosts and leaders fail, and checks all chips, bets and turns.',
+    about: 'Measures how long card tables pause when hosts and leaders fail, and checks all chips, bets and turns.',
     settings: {
       tables: { value: 2_000, min: 1, max: 10_000, about: 'tables, each with three bots' },
       seconds: { value: 600, min: 1, max: 3_000, about: 'how long to keep injecting faults' },
@@ -40,7 +39,9 @@ await runCommand(
     const auditorReport = await callWorker<AuditorReport>(auditor, 'end')
     printPauses(pauses)
     console.log(`\nchecked ${playersReport.bets} acknowledged bets and ${auditorReport.commits} commits`)
-    console.log(`counted ${auditorReport.chips} chips ${auditorReport.checks} times (${auditorReport.inTransit} with chips in transit)`)
+    console.log(
+      `counted ${auditorReport.chips} chips ${auditorReport.checks} times (${auditorReport.inTransit} with chips in transit)`,
+    )
     return [playersReport.violations, auditorReport.violations, harness.unexpectedExits].flatMap((violations) =>
       violations.slice(0, VIOLATIONS_SHOWN),
     )

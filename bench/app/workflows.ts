@@ -1,6 +1,7 @@
 // Measures workflows on three node processes. A run's latency lasts from `start` until the caller has its result.
-import { runCommand, type Scope } from '../../jepsen-like-tests/runner/command.js'
+
 import { ProcessCluster } from '../../jepsen-like-tests/cluster/processes.js'
+import { runCommand, type Scope } from '../../jepsen-like-tests/runner/command.js'
 import { type App, createApp, type Run } from '../../src/app/index.js'
 import type { Holdfast } from '../../src/client/index.js'
 import * as workflows from '../lib/apps/workflows.js'
@@ -89,7 +90,11 @@ async function measureThroughput(
  * Starts `count` runs that wait for a signal, reporting memory as their number grows, and then completes a tenth of
  * them. Returns violations if runs were lost or tasks ran twice.
  */
-async function measureWaitingRuns(app: App, count: number, memory: Record<'nodes' | 'host', MemorySampler>): Promise<string[]> {
+async function measureWaitingRuns(
+  app: App,
+  count: number,
+  memory: Record<'nodes' | 'host', MemorySampler>,
+): Promise<string[]> {
   const runs: { id: string; input: number }[] = []
   const takePeaksMb = () => [memory.nodes, memory.host].map((sampler) => Math.round(sampler.takePeak() / 1e6))
   const timed = async (label: string, calls: number, call: Load['call']) => {
@@ -145,12 +150,16 @@ async function measureWaitingRuns(app: App, count: number, memory: Record<'nodes
 async function measureFairness(app: App, queued: number): Promise<void> {
   const runTen = async () => {
     const startMs = performance.now()
-    await forEachConcurrently(10, async () => (await app.start(workflows.queued, undefined, { fairnessKey: 'small' })).result())
+    await forEachConcurrently(10, async () =>
+      (await app.start(workflows.queued, undefined, { fairnessKey: 'small' })).result(),
+    )
     return Math.round(performance.now() - startMs)
   }
   const aloneMs = await runTen()
   // Start 2 % more, because some runs finish while the others are being started.
-  await forEachConcurrently(Math.ceil(1.02 * queued), () => app.start(workflows.queued, undefined, { fairnessKey: 'large' }))
+  await forEachConcurrently(Math.ceil(1.02 * queued), () =>
+    app.start(workflows.queued, undefined, { fairnessKey: 'large' }),
+  )
   const { running } = await app.listRuns({ workflow: workflows.queued }).counts()
   const contendedMs = await runTen()
   console.log(`a tenant's ten tasks took ${aloneMs} ms alone, and ${contendedMs} ms with ${running} queued by another`)

@@ -6,14 +6,14 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { runCommand, type Scope } from '../../jepsen-like-tests/runner/command.js'
-import { freePorts } from '../../src/common/process/free-ports.js'
 import { eventually, NodeProcess, ProcessCluster, runCli } from '../../jepsen-like-tests/cluster/processes.js'
+import { runCommand, type Scope } from '../../jepsen-like-tests/runner/command.js'
 import type { Holdfast } from '../../src/client/index.js'
-import { forEachConcurrently } from '../lib/load.js'
-import { rowValue, rowKey, MiB, ROWS_PER_BATCH, Dataset } from '../lib/dataset.js'
+import { freePorts } from '../../src/common/process/free-ports.js'
+import { Dataset, MiB, ROWS_PER_BATCH, rowKey, rowValue } from '../lib/dataset.js'
 import { FixedRateLoad } from '../lib/fixed-rate-load.js'
 import { findBusiestLeader } from '../lib/leader.js'
+import { forEachConcurrently } from '../lib/load.js'
 
 const RANGES = 32
 const TIMEOUT_MS = 120_000
@@ -145,7 +145,9 @@ async function restoreCluster(
   scope.defer('new processes', () => cluster.stop())
   const commonArgs = ['backup', 'restore', location, '--peers', peers.join(), '--name', 'bench']
   for (const [index, { directory }] of nodes.entries())
-    await timed(`restore of node ${index + 1}`, () => runCli([...commonArgs, '--data-dir', directory, '--node', String(index + 1)]))
+    await timed(`restore of node ${index + 1}`, () =>
+      runCli([...commonArgs, '--data-dir', directory, '--node', String(index + 1)]),
+    )
   for (const node of nodes) node.start()
   for (const node of nodes)
     await eventually('the restored node is ready', TIMEOUT_MS, async () => (await node.isReady()) || null)
@@ -164,7 +166,9 @@ async function digestOfCluster(db: Holdfast): Promise<string> {
 /** Hashes the newest write of each row up to a version, in the same way as `digestOfCluster`. */
 function digestOfModel(writes: readonly Write[], asOfVersion: number): string {
   const hash = createHash('sha256')
-  const sorted = writes.filter(({ version }) => version <= asOfVersion).sort((a, b) => a.row - b.row || a.version - b.version)
+  const sorted = writes
+    .filter(({ version }) => version <= asOfVersion)
+    .sort((a, b) => a.row - b.row || a.version - b.version)
   for (const [index, { row, version, valueSeed }] of sorted.entries()) {
     if (valueSeed !== null && sorted[index + 1]?.row !== row)
       hash.update(`${rowKey(row)} ${version}`).update(rowValue(valueSeed))

@@ -2,8 +2,9 @@
 // Meanwhile it twice kills the node that leads the most ranges, and pauses one node for three seconds. It also updates
 // a counter and a list with conditional puts, which would reveal a lost or duplicated write. Finally it reads
 // everything back and checks it.
-import { runCommand } from '../../jepsen-like-tests/runner/command.js'
+
 import { eventually, type NodeProcess, ProcessCluster } from '../../jepsen-like-tests/cluster/processes.js'
+import { runCommand } from '../../jepsen-like-tests/runner/command.js'
 import { ConditionFailedError, type Holdfast } from '../../src/client/index.js'
 import { type AnnotationRecord, loadAnnotations } from '../lib/annotations.js'
 import { findBusiestLeader } from '../lib/leader.js'
@@ -163,7 +164,8 @@ async function verifyRows(db: Holdfast, records: readonly AnnotationRecord[]): P
 async function verifyCounterAndList(db: Holdfast, increments: number, appends: number): Promise<string[]> {
   const differences: string[] = []
   const counter = await db.get('counter')
-  if (counter !== increments) differences.push(`counter: ${increments} increments were acknowledged, its value is ${counter}`)
+  if (counter !== increments)
+    differences.push(`counter: ${increments} increments were acknowledged, its value is ${counter}`)
   const list = (await db.get('list')) as string[]
   if (list.length !== appends) differences.push(`list: ${appends} appends were acknowledged, it has ${list.length}`)
   for (const name of ['a', 'b']) {

@@ -1,8 +1,9 @@
 // Measures how long writes pause when the leader is killed (SIGKILL) or paused (SIGSTOP), and when two or all three
 // nodes are killed and immediately restarted. The pause is the longest time between two acknowledged writes of any one
 // writer.
-import { runCommand, UsageError } from '../../jepsen-like-tests/runner/command.js'
+
 import { eventually, type NodeProcess, ProcessCluster } from '../../jepsen-like-tests/cluster/processes.js'
+import { runCommand, UsageError } from '../../jepsen-like-tests/runner/command.js'
 import type { Holdfast } from '../../src/client/index.js'
 import { findDataLeader } from '../lib/leader.js'
 import { median } from '../lib/report.js'
@@ -43,7 +44,9 @@ class WriteLoad {
   constructor(db: Holdfast, prefixes: readonly string[]) {
     const count = Math.max(WRITERS_MIN, prefixes.length)
     this.#writers = Array.from({ length: count }, () => ({ acknowledged: 0, lastAckMs: performance.now() }))
-    this.#running = Promise.all(this.#writers.map((_, index) => this.#runWriter(db, index, prefixes[index % prefixes.length]!)))
+    this.#running = Promise.all(
+      this.#writers.map((_, index) => this.#runWriter(db, index, prefixes[index % prefixes.length]!)),
+    )
     // Avoid an unhandled rejection: stop() reports the error.
     this.#running.catch(() => {})
   }
@@ -80,8 +83,7 @@ class WriteLoad {
 await runCommand(
   {
     name: 'bench -- failover',
-    about:
-      'Measures how long writes pause when the leader is killed or paused, and when two or all nodes restart.',
+    about: 'Measures how long writes pause when the leader is killed or paused, and when two or all nodes restart.',
     settings: {
       rounds: { value: 10, min: 1, max: 100, about: 'how often to inject each fault' },
       faults: { value: Object.keys(faults).join(','), about: 'faults to inject' },
@@ -149,4 +151,3 @@ async function restart(nodes: readonly NodeProcess[]): Promise<void> {
   await Promise.all(nodes.map((node) => node.kill('SIGKILL')))
   for (const node of nodes) node.start()
 }
-

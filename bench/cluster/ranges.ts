@@ -1,15 +1,15 @@
 // Splits a three-node cluster into more and more ranges, and repeats the same measurements at each size.
 import { setTimeout as sleep } from 'node:timers/promises'
-import { runCommand } from '../../jepsen-like-tests/runner/command.js'
 import { eventually, ProcessCluster } from '../../jepsen-like-tests/cluster/processes.js'
-import { limits } from '../../src/common/base/limits.js'
+import { runCommand } from '../../jepsen-like-tests/runner/command.js'
 import type { Holdfast, HoldfastError } from '../../src/client/index.js'
+import { limits } from '../../src/common/base/limits.js'
 import { scanIntervalFactor } from '../../src/store/replicas/maintenance/jobs.js'
-import { KEY_COUNT, keyAt, measureLoad, VALUE } from '../lib/load.js'
-import { anonymousBytes, cpuSeconds } from '../lib/process-stats.js'
-import { NodeMetrics } from '../lib/node-metrics.js'
-import { median, printTable } from '../lib/report.js'
 import { findBusiestLeader } from '../lib/leader.js'
+import { KEY_COUNT, keyAt, measureLoad, VALUE } from '../lib/load.js'
+import { NodeMetrics } from '../lib/node-metrics.js'
+import { anonymousBytes, cpuSeconds } from '../lib/process-stats.js'
+import { median, printTable } from '../lib/report.js'
 
 const CONCURRENCY = 8
 const SETTLE_SECONDS = 25
@@ -27,8 +27,7 @@ const METRICS_SCRAPES = 10
 await runCommand(
   {
     name: 'bench -- ranges',
-    about:
-      'Measures splits, idle CPU, memory, puts, leadership transfers and failover as the number of ranges grows.',
+    about: 'Measures splits, idle CPU, memory, puts, leadership transfers and failover as the number of ranges grows.',
     settings: {
       ranges: { value: 10_000, min: 2, max: 10_000, about: 'final number of ranges' },
       'wait-for-gc': `wait ${GC_WAIT_SECONDS / 60} minutes for garbage collection before the last idle measurement`,
@@ -101,16 +100,23 @@ async function maxCpuPercent(nodes: ProcessCluster['nodes'], seconds: number): P
   return Number(((100 * usedSeconds) / seconds).toFixed(1))
 }
 
-async function measure({ nodes }: ProcessCluster, db: Holdfast, { size, waitForGc }: { size: number; waitForGc: boolean }) {
+async function measure(
+  { nodes }: ProcessCluster,
+  db: Holdfast,
+  { size, waitForGc }: { size: number; waitForGc: boolean },
+) {
   const call = (n: number) => db.put(keyAt(n), VALUE)
   const concurrent = await measureLoad({ concurrency: 64, call }, 2)
   const sequential = await measureLoad({ concurrency: 1, call }, 2)
   // Writes cause background work for a while: size estimates, digests, checkpoints and JIT compilation.
   const afterPuts = await maxCpuPercent(nodes, SETTLE_SECONDS)
-  const duringGc = waitForGc && { 'CPU until MVCC garbage collection ends, % of a core': await maxCpuPercent(nodes, GC_WAIT_SECONDS) }
+  const duringGc = waitForGc && {
+    'CPU until MVCC garbage collection ends, % of a core': await maxCpuPercent(nodes, GC_WAIT_SECONDS),
+  }
   const idle = await maxCpuPercent(nodes, Math.max(IDLE_SECONDS, REPLICA_SCAN_SECONDS * scanIntervalFactor({ size })))
   const scrapes: number[] = []
-  for (let probe = 0; probe < METRICS_SCRAPES; probe++) await timed(scrapes, () => NodeMetrics.scrape(nodes[0]!.httpAddress))
+  for (let probe = 0; probe < METRICS_SCRAPES; probe++)
+    await timed(scrapes, () => NodeMetrics.scrape(nodes[0]!.httpAddress))
   return {
     'CPU when idle, % of a core': idle,
     [`CPU in the ${SETTLE_SECONDS} s after puts, % of a core`]: afterPuts,
@@ -145,7 +151,10 @@ async function spreadLeaderships(db: Holdfast) {
   }
   await Promise.all(Array.from({ length: 8 * CONCURRENCY }, transferWorker))
   if (transfers.length === 0) return {}
-  return { [`leadership transfer, concurrency ${8 * CONCURRENCY}, p50 ms`]: roundedMedian(transfers), 'leadership transfers retried': retries }
+  return {
+    [`leadership transfer, concurrency ${8 * CONCURRENCY}, p50 ms`]: roundedMedian(transfers),
+    'leadership transfers retried': retries,
+  }
 }
 
 function maxTermIncrease(before: number[], after: number[]): number {
@@ -162,8 +171,13 @@ async function measureFailover(cluster: ProcessCluster, db: Holdfast) {
   const terms = await fetchTerms()
   const victim = await findBusiestLeader(cluster, db)
   const countLeaderless = async () => {
-    const scrapes = cluster.nodes.filter((node) => node !== victim).map(({ httpAddress }) => NodeMetrics.scrape(httpAddress))
-    const leaderCount = (await Promise.all(scrapes)).reduce((sum, metrics) => sum + metrics.value('holdfast_leaders'), 0)
+    const scrapes = cluster.nodes
+      .filter((node) => node !== victim)
+      .map(({ httpAddress }) => NodeMetrics.scrape(httpAddress))
+    const leaderCount = (await Promise.all(scrapes)).reduce(
+      (sum, metrics) => sum + metrics.value('holdfast_leaders'),
+      0,
+    )
     return terms.length - leaderCount
   }
   const lostLeaderships = await countLeaderless()
@@ -179,7 +193,9 @@ async function measureFailover(cluster: ProcessCluster, db: Holdfast) {
   const termsAfterFailover = await fetchTerms()
   const startedMs = performance.now()
   victim.start()
-  await eventually('the node is ready', 120_000, () => sleep(POLL_INTERVAL_MS).then(async () => (await victim.isReady()) || null))
+  await eventually('the node is ready', 120_000, () =>
+    sleep(POLL_INTERVAL_MS).then(async () => (await victim.isReady()) || null),
+  )
   const readyMs = Math.round(performance.now() - startedMs)
   return {
     'kill -9: leaderships lost': lostLeaderships,

@@ -2,14 +2,14 @@
 // export checks that the data is unchanged. The load is suspended meanwhile, so that the export does not distort the
 // latencies.
 import { setTimeout as sleep } from 'node:timers/promises'
-import { messageOf, runCommand } from '../../jepsen-like-tests/runner/command.js'
 import { differingDigests } from '../../jepsen-like-tests/cluster/health.js'
+import { messageOf, runCommand } from '../../jepsen-like-tests/runner/command.js'
 import type { Holdfast } from '../../src/client/index.js'
+import { Dataset, MiB, startLoadedCluster } from '../lib/dataset.js'
 import { ElasticCluster } from '../lib/elastic-cluster.js'
 import { hashOfExport } from '../lib/exports.js'
+import { FixedRateLoad, LatencyHistogram } from '../lib/fixed-rate-load.js'
 import { measureLoad } from '../lib/load.js'
-import { MiB, Dataset, startLoadedCluster } from '../lib/dataset.js'
-import { LatencyHistogram, FixedRateLoad } from '../lib/fixed-rate-load.js'
 
 const DEAD_AFTER_MS = 10_000
 const CONCURRENCY = 64
@@ -39,7 +39,8 @@ const STEPS: Readonly<Record<string, (cluster: ElasticCluster) => Promise<number
 await runCommand(
   {
     name: 'bench -- rebalance',
-    about: 'Grows a cluster from three nodes to five and removes the original three, under load and while ranges split.',
+    about:
+      'Grows a cluster from three nodes to five and removes the original three, under load and while ranges split.',
     settings: {
       'size-mib': { value: 1_024, min: 8, max: 65_536, about: 'size of the data' },
       ranges: { value: 64, min: 4, max: 512, about: 'initial number of ranges' },
@@ -60,14 +61,25 @@ await runCommand(
     },
     secondsMax: ({ 'size-mib': mib, seconds }) => 900 + 7 * seconds + 8 * mib,
   },
-  async ({ 'size-mib': mib, ranges, 'load-percent': percent, seconds, 'split-interval': splitInterval, 'snapshot-rate': snapshotRate }, scope) => {
+  async (
+    {
+      'size-mib': mib,
+      ranges,
+      'load-percent': percent,
+      seconds,
+      'split-interval': splitInterval,
+      'snapshot-rate': snapshotRate,
+    },
+    scope,
+  ) => {
     const rows = new Dataset(mib)
     const { db, ...initial } = await startLoadedCluster(scope, { rows, ranges, snapshotRate })
     const cluster = new ElasticCluster({ ...initial, db, scope })
     await db.cluster.configure({ deadAfter: DEAD_AFTER_MS }, { timeout: 60_000 })
     const exported = await hashOfExport(cluster)
     await cluster.waitUntilBalanced()
-    const peakRate = (await measureLoad({ concurrency: CONCURRENCY, call: () => rows.randomRequest(db) }, seconds)).perSecond
+    const peakRate = (await measureLoad({ concurrency: CONCURRENCY, call: () => rows.randomRequest(db) }, seconds))
+      .perSecond
     const rate = Math.ceil((peakRate * percent) / 100)
     console.log(
       `${mib} MiB in ${ranges} ranges, export ${exported.sha256.slice(0, 12)}; ${rate} requests/s (peak ${peakRate})`,

@@ -3,14 +3,14 @@
 // four times as fast. A wipe also includes the cost of starting a process, so a plain restart is measured for
 // comparison.
 import { setTimeout as sleep } from 'node:timers/promises'
-import { runCommand } from '../../jepsen-like-tests/runner/command.js'
-import { eventually, type ProcessCluster, runCli } from '../../jepsen-like-tests/cluster/processes.js'
 import { waitUntilHealthy } from '../../jepsen-like-tests/cluster/health.js'
+import { eventually, type ProcessCluster, runCli } from '../../jepsen-like-tests/cluster/processes.js'
+import { runCommand } from '../../jepsen-like-tests/runner/command.js'
 import type { Holdfast } from '../../src/client/index.js'
-import { ElasticCluster } from '../lib/elastic-cluster.js'
-import { NodeMetrics, type SnapshotCounters } from '../lib/node-metrics.js'
 import { Dataset, startLoadedCluster } from '../lib/dataset.js'
-import { type LatencyHistogram, FixedRateLoad } from '../lib/fixed-rate-load.js'
+import { ElasticCluster } from '../lib/elastic-cluster.js'
+import { FixedRateLoad, type LatencyHistogram } from '../lib/fixed-rate-load.js'
+import { NodeMetrics, type SnapshotCounters } from '../lib/node-metrics.js'
 import { median } from '../lib/report.js'
 
 const RANGES = 8
@@ -75,7 +75,11 @@ async function compare(name: string, count: number, measure: () => Promise<Round
 }
 
 /** Measures latency from the first snapshot chunk until the node has received `totalSnapshots` since it started. */
-async function measureSnapshots(load: FixedRateLoad, fetchCounters: () => Promise<SnapshotCounters>, totalSnapshots: number) {
+async function measureSnapshots(
+  load: FixedRateLoad,
+  fetchCounters: () => Promise<SnapshotCounters>,
+  totalSnapshots: number,
+) {
   const before = await eventually('the node serves metrics', TIMEOUT_MS, fetchCounters)
   await eventually('the first chunk', TIMEOUT_MS, async () => (await fetchCounters()).bytes > before.bytes || null)
   const firstChunkMs = performance.now()
@@ -89,18 +93,18 @@ async function measureSnapshots(load: FixedRateLoad, fetchCounters: () => Promis
  * Measures latency without snapshots. It polls the metrics like `measureSnapshots`, so that both have the same
  * overhead.
  */
-function measureBaseline(load: FixedRateLoad, fetchCounters: () => Promise<unknown>, durationMs: number): Promise<LatencyHistogram> {
+function measureBaseline(
+  load: FixedRateLoad,
+  fetchCounters: () => Promise<unknown>,
+  durationMs: number,
+): Promise<LatencyHistogram> {
   const untilMs = performance.now() + durationMs
   return load.measureDuring(async () => {
     while (performance.now() < untilMs) await fetchCounters().then(() => sleep(POLL_INTERVAL_MS))
   })
 }
 
-async function measureWipe(
-  cluster: ProcessCluster,
-  db: Holdfast,
-  load: FixedRateLoad,
-): Promise<Round> {
+async function measureWipe(cluster: ProcessCluster, db: Holdfast, load: FixedRateLoad): Promise<Round> {
   const node = cluster.nodes[WIPED_NODE - 1]!
   const fetchCounters = async () => (await NodeMetrics.scrape(node.httpAddress)).snapshotsReceived
   await node.kill('SIGTERM')

@@ -4,12 +4,13 @@
 // The sender is compared with its idle state. That would be unfair to the receiver, because a new process has not yet
 // allocated what any node needs to accept data, such as LevelDB's two memtables. So the receiver is also compared with
 // its own peak as an ordinary follower, measured before its disk is wiped.
-import { runCommand, SkipError } from '../../jepsen-like-tests/runner/command.js'
-import { eventually, type NodeProcess, ProcessCluster, runCli } from '../../jepsen-like-tests/cluster/processes.js'
+
 import { differingDigests, waitUntilHealthy } from '../../jepsen-like-tests/cluster/health.js'
+import { eventually, type NodeProcess, ProcessCluster, runCli } from '../../jepsen-like-tests/cluster/processes.js'
+import { runCommand, SkipError } from '../../jepsen-like-tests/runner/command.js'
 import type { Holdfast } from '../../src/client/index.js'
-import { anonymousBytes, MemorySampler } from '../lib/process-stats.js'
 import { findDataLeader } from '../lib/leader.js'
+import { anonymousBytes, MemorySampler } from '../lib/process-stats.js'
 
 const MiB = 1024 * 1024
 const VALUE_BYTES = 8 * 1024
@@ -20,14 +21,13 @@ const FOLLOWER_LOAD_MIB = 64
 await runCommand(
   {
     name: 'bench -- snapshot-memory',
-    about:
-      'Fills one range, wipes a follower, and measures the memory of sender and receiver during the snapshot.',
+    about: 'Fills one range, wipes a follower, and measures the memory of sender and receiver during the snapshot.',
     settings: {
       'size-mib': { value: 1_024, min: 8, max: 65_536, about: 'size of the range' },
     },
     secondsMax: ({ 'size-mib': mib }) => 600 + 3 * mib,
   },
-  async ({ 'size-mib': mib}, scope) => {
+  async ({ 'size-mib': mib }, scope) => {
     if (process.platform !== 'linux')
       throw new SkipError('anonymous memory is read from /proc, which this system does not have')
     const cluster = await ProcessCluster.start({
@@ -83,7 +83,8 @@ async function fill(db: Holdfast, { mib, from }: { mib: number; from: number }):
     while (next < end) {
       const row = next++
       // Fill the value with nearly incompressible bytes.
-      for (let offset = 0; offset < VALUE_BYTES; offset += 4) words.setUint32(offset, Math.imul(row + offset, 0x9e3779b1))
+      for (let offset = 0; offset < VALUE_BYTES; offset += 4)
+        words.setUint32(offset, Math.imul(row + offset, 0x9e3779b1))
       await db.put(`row ${String(row).padStart(9, '0')}`, value.slice(), { codec: 'bytes' })
     }
   }

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
-import type { Scope } from '../../jepsen-like-tests/runner/command.js'
 import { ProcessCluster } from '../../jepsen-like-tests/cluster/processes.js'
+import type { Scope } from '../../jepsen-like-tests/runner/command.js'
 import type { Holdfast } from '../../src/client/index.js'
 import { forEachConcurrently } from './load.js'
 
@@ -37,9 +37,7 @@ export class Dataset {
   fill(db: Holdfast): Promise<void> {
     return forEachConcurrently(this.count / ROWS_PER_BATCH, (batch) => {
       const rows = Array.from({ length: ROWS_PER_BATCH }, (_, index) => batch * ROWS_PER_BATCH + index)
-      return db.batch(
-        rows.map((row) => ({ put: rowKey(row), value: rowValue(row) })),
-        )
+      return db.batch(rows.map((row) => ({ put: rowKey(row), value: rowValue(row) })))
     })
   }
 
@@ -48,7 +46,8 @@ export class Dataset {
     const row = Math.floor(Math.random() * this.count)
     const minVersion = this.#versions[row]!
     const result = await (Math.random() < 0.5 ? db.put(rowKey(row), rowValue(row)) : db.getEntry(rowKey(row)))
-    if (result === undefined || result.version < minVersion) throw new Error(`${rowKey(row)} is missing or older than the acknowledged version ${minVersion}`)
+    if (result === undefined || result.version < minVersion)
+      throw new Error(`${rowKey(row)} is missing or older than the acknowledged version ${minVersion}`)
     this.#versions[row] = Math.max(this.#versions[row]!, result.version)
   }
 }
@@ -61,10 +60,10 @@ interface LoadedClusterOptions {
 }
 
 /** Starts a three-node cluster with `ranges` data ranges, and writes the data set to it. */
-export async function startLoadedCluster(scope: Scope, { rows, ranges, snapshotRate}: LoadedClusterOptions) {
+export async function startLoadedCluster(scope: Scope, { rows, ranges, snapshotRate }: LoadedClusterOptions) {
   const flags = snapshotRate === '' ? [] : ['--snapshot-rate', snapshotRate]
   const onCreated = (created: ProcessCluster) => scope.defer('processes', () => created.stop())
-  const cluster = await ProcessCluster.start({ splitAt: rows.splitKeys(ranges), flags, onCreated})
+  const cluster = await ProcessCluster.start({ splitAt: rows.splitKeys(ranges), flags, onCreated })
   const db = await cluster.connect({ timeout: 60_000 })
   scope.defer('client', () => db.close())
   await rows.fill(db)

@@ -1,10 +1,10 @@
 import { dirname, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Scope } from '../../jepsen-like-tests/runner/command.js'
-import { freePorts } from '../../src/common/process/free-ports.js'
-import { NodeProcess, type ProcessCluster } from '../../jepsen-like-tests/cluster/processes.js'
 import { STUCK_AFTER_MS } from '../../jepsen-like-tests/cluster/health.js'
+import { NodeProcess, type ProcessCluster } from '../../jepsen-like-tests/cluster/processes.js'
+import type { Scope } from '../../jepsen-like-tests/runner/command.js'
 import type { Holdfast } from '../../src/client/index.js'
+import { freePorts } from '../../src/common/process/free-ports.js'
 import { NodeMetrics, type SnapshotCounters } from './node-metrics.js'
 
 type Placement = Awaited<ReturnType<Holdfast['cluster']['placement']>>
@@ -110,7 +110,8 @@ export class ElasticCluster {
 
   /** Must also run before a node stops, because its counters are lost with the process. */
   async #refreshCounters(): Promise<void> {
-    for (const node of this.#running) this.#receivedBytes.set(node, (await NodeMetrics.scrape(node.httpAddress)).snapshotsReceived.bytes)
+    for (const node of this.#running)
+      this.#receivedBytes.set(node, (await NodeMetrics.scrape(node.httpAddress)).snapshotsReceived.bytes)
   }
 
   async #processOf(id: number): Promise<NodeProcess> {
@@ -125,8 +126,11 @@ export class ElasticCluster {
   async #waitUntil(description: string, condition: (placement: Placement) => boolean): Promise<void> {
     let lastProgress = { done: '', moved: -1, atMs: 0 }
     for (; ; await sleep(1_000)) {
-      const crashed = [...this.#receivedBytes.keys()].find(({ unrequestedExitStatus }) => unrequestedExitStatus !== null)
-      if (crashed !== undefined) throw new Error(`a node exited unexpectedly:\n${(await crashed.lastLines(5)).join('\n')}`)
+      const crashed = [...this.#receivedBytes.keys()].find(
+        ({ unrequestedExitStatus }) => unrequestedExitStatus !== null,
+      )
+      if (crashed !== undefined)
+        throw new Error(`a node exited unexpectedly:\n${(await crashed.lastLines(5)).join('\n')}`)
       const placement = await this.#deps.db.cluster.placement({ timeout: 60_000 })
       if (condition(placement)) return
       const done = JSON.stringify(placement.completed)
@@ -134,7 +138,9 @@ export class ElasticCluster {
       if (performance.now() - lastProgress.atMs <= STUCK_AFTER_MS) continue
       const moved = await this.movedBytes()
       if (moved === lastProgress.moved)
-        throw new Error(`no progress for ${STUCK_AFTER_MS} ms while waiting until ${description}: ${JSON.stringify(placement)}`)
+        throw new Error(
+          `no progress for ${STUCK_AFTER_MS} ms while waiting until ${description}: ${JSON.stringify(placement)}`,
+        )
       lastProgress = { done, moved, atMs: performance.now() }
     }
   }

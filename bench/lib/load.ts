@@ -60,7 +60,8 @@ export async function measureColdStart(client: KeyValueClient): Promise<Measurem
   }
   const seconds = latenciesMs.reduce((sum, time) => sum + time, 0) / 1_000
   latenciesMs.sort((a, b) => a - b)
-  const quantileMs = (quantile: number): number => Math.round(latenciesMs[Math.floor(latenciesMs.length * quantile)]! * 100) / 100
+  const quantileMs = (quantile: number): number =>
+    Math.round(latenciesMs[Math.floor(latenciesMs.length * quantile)]! * 100) / 100
   return { perSecond: Math.round(latenciesMs.length / seconds), p50Ms: quantileMs(0.5), p99Ms: quantileMs(0.99) }
 }
 

@@ -42,5 +42,4 @@ export class NodeMetrics {
       bytes: this.#values.get('holdfast_snapshot_bytes_total{direction="in"}') ?? 0,
     }
   }
-
-  }
+}

@@ -7,7 +7,12 @@ import { openStateStore } from '../../src/store/storage/state/state-store.js'
 
 /** Opens a state store on LevelDB, without a node. */
 export async function openState(path: string) {
-  const { db } = await openStateDb(path, { directoryToken: 'bench', marker: 0, verifyAll: false, nextStorage: 100 as StorageId })
+  const { db } = await openStateDb(path, {
+    directoryToken: 'bench',
+    marker: 0,
+    verifyAll: false,
+    nextStorage: 100 as StorageId,
+  })
   const store = openStateStore({
     db,
     limits,

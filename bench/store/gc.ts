@@ -54,10 +54,14 @@ await runCommand(
       await write(changed)
       const durable = { ...placeholderBookkeeping(range, span), clock, gcThreshold: clock }
       await timed(label, (done) =>
-        sweep({ state, limits }, { replica: { storages: [{ storage, span }] }, durable, gcThreshold: clock, last }, (result) => {
-          last = result.baseline
-          done()
-        }),
+        sweep(
+          { state, limits },
+          { replica: { storages: [{ storage, span }] }, durable, gcThreshold: clock, last },
+          (result) => {
+            last = result.baseline
+            done()
+          },
+        ),
       )
     }
     await timed('deletion of the range', (done) => {

@@ -6,11 +6,11 @@ import { createWriteStream } from 'node:fs'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { runCommand, type Scope, SkipError } from '../../jepsen-like-tests/runner/command.js'
-import { eventually, ProcessCluster, runCli } from '../../jepsen-like-tests/cluster/processes.js'
 import { waitUntilHealthy } from '../../jepsen-like-tests/cluster/health.js'
+import { eventually, ProcessCluster, runCli } from '../../jepsen-like-tests/cluster/processes.js'
+import { runCommand, type Scope, SkipError } from '../../jepsen-like-tests/runner/command.js'
 import { endpoints, exportInto, hashOfExport } from '../lib/exports.js'
-import { MemorySampler, cpuSeconds } from '../lib/process-stats.js'
+import { cpuSeconds, MemorySampler } from '../lib/process-stats.js'
 
 const VALUE_BYTES = 256
 const MiB = 1024 * 1024
@@ -62,7 +62,9 @@ await runCommand(
     const reexported = await hashOfExport(target)
     const isEqual = copied.sha256 === reexported.sha256 && copied.rows === keys && reexported.rows === keys
     console.log(`export | import: ${copied.rows} rows, sha256 ${copied.sha256}`)
-    console.log(`exported again:  ${reexported.rows} rows, sha256 ${reexported.sha256}: ${isEqual ? 'equal' : 'DIFFERENT'}`)
+    console.log(
+      `exported again:  ${reexported.rows} rows, sha256 ${reexported.sha256}: ${isEqual ? 'equal' : 'DIFFERENT'}`,
+    )
     if (!isEqual) violations.push(`the copy differs from the original, or does not have ${keys} rows`)
     return violations
   },

@@ -1,17 +1,17 @@
 // Overloads the leader in three ways. For each, it reports the leader's memory growth, and checks that the node
 // survives and serves requests afterwards.
 import { setTimeout as sleep } from 'node:timers/promises'
-import { runCommand, type Scope, SkipError } from '../../jepsen-like-tests/runner/command.js'
 import { type NodeProcess, ProcessCluster } from '../../jepsen-like-tests/cluster/processes.js'
-import type { Generation, RangeId, SessionId, Version } from '../../src/common/base/ids.js'
+import { runCommand, type Scope, SkipError } from '../../jepsen-like-tests/runner/command.js'
 import { encodeKey } from '../../src/client/data/keys.js'
 import type { Holdfast } from '../../src/client/index.js'
+import type { Generation, RangeId, SessionId, Version } from '../../src/common/base/ids.js'
 import { encodeRequests } from '../../src/common/protocol/client-frames.js'
 import type { Request } from '../../src/common/protocol/requests.js'
-import { anonymousBytes, MemorySampler } from '../lib/process-stats.js'
-import { NodeMetrics } from '../lib/node-metrics.js'
-import { grpcFrame, RawStream } from '../lib/raw-stream.js'
 import { FIRST_DATA_RANGE, findDataLeader } from '../lib/leader.js'
+import { NodeMetrics } from '../lib/node-metrics.js'
+import { anonymousBytes, MemorySampler } from '../lib/process-stats.js'
+import { grpcFrame, RawStream } from '../lib/raw-stream.js'
 import { printTable } from '../lib/report.js'
 
 const MiB = 1024 * 1024
@@ -30,7 +30,12 @@ interface Result {
   readonly recoveryMs: number
 }
 
-const requestHeader = { range: FIRST_DATA_RANGE as RangeId, generation: 1 as Generation, timeoutMs: 30_000, seen: 0 as Version }
+const requestHeader = {
+  range: FIRST_DATA_RANGE as RangeId,
+  generation: 1 as Generation,
+  timeoutMs: 30_000,
+  seen: 0 as Version,
+}
 
 function encodeGets(count: number): Buffer {
   const keys = [encodeKey('big')]
@@ -47,7 +52,15 @@ function encodePuts(writer: number): Buffer {
   const requests = Array.from({ length: FLOOD_PUTS }, (_, index): Request => {
     const write = { kind: 'put', key: encodeKey(`flood-${writer}-${index}`), codec: 'bytes', value } as const
     const origin = { session, sequence: index + 1, firstSent: 0 as Version, lowestPending: 1 }
-    return { kind: 'write', id: index + 1, ...requestHeader, origin, conditions: [], writes: [write], returnCurrent: false }
+    return {
+      kind: 'write',
+      id: index + 1,
+      ...requestHeader,
+      origin,
+      conditions: [],
+      writes: [write],
+      returnCurrent: false,
+    }
   })
   return Buffer.concat(encodeRequests(requests).map(grpcFrame))
 }
@@ -84,10 +97,10 @@ class OverloadBenchmark {
     memory.stop()
     const startMs = performance.now()
     await this.#db.put('after', name)
-    if ((await this.#db.get('after')) !== name)
-      this.violations.push(`${name}: an acknowledged write was lost`)
+    if ((await this.#db.get('after')) !== name) this.violations.push(`${name}: an acknowledged write was lost`)
     const recoveryMs = Math.round(performance.now() - startMs)
-    const rejected = (await NodeMetrics.scrape(node.httpAddress)).requestCount('OVERLOADED') - before.requestCount('OVERLOADED')
+    const rejected =
+      (await NodeMetrics.scrape(node.httpAddress)).requestCount('OVERLOADED') - before.requestCount('OVERLOADED')
     this.results.push({ name, growthMiB, rejected, recoveryMs })
     if (!node.isUp) this.violations.push(`${name}: the node exited: ${JSON.stringify(node.exitStatus)}`)
   }
@@ -106,7 +119,8 @@ class OverloadBenchmark {
     const streams = this.#openStreams(node, connections)
     for (const stream of streams) stream.read()
     await Promise.all(streams.map((stream, writer) => stream.send(encodePuts(writer))))
-    const isDrained = async () => (await NodeMetrics.scrape(node.httpAddress)).value('holdfast_client_requests_in_flight') === 0
+    const isDrained = async () =>
+      (await NodeMetrics.scrape(node.httpAddress)).value('holdfast_client_requests_in_flight') === 0
     while (!(await isDrained())) await sleep(100)
     for (const stream of streams) stream.close()
   }
@@ -133,19 +147,18 @@ class OverloadBenchmark {
       return stream
     })
   }
-
-  }
+}
 
 await runCommand(
   {
     name: 'bench -- overload',
-    about:
-      'Measures the memory of a leader with clients that do not read, a flood of writers, and a paused follower.',
+    about: 'Measures the memory of a leader with clients that do not read, a flood of writers, and a paused follower.',
     settings: { connections: { value: 1_000, min: 1, max: 4_000, about: 'clients in the write flood' } },
     secondsMax: () => 300,
   },
   async ({ connections }, scope) => {
-    if (process.platform !== 'linux') throw new SkipError('anonymous memory is read from /proc, which this system does not have')
+    if (process.platform !== 'linux')
+      throw new SkipError('anonymous memory is read from /proc, which this system does not have')
     const cluster = await ProcessCluster.start()
     scope.defer('processes', () => cluster.stop())
     const db = await cluster.connect({ timeout: 60_000 })

@@ -4,12 +4,12 @@ import { mkdtemp, readFile, rm } from 'node:fs/promises'
 import type { Profiler } from 'node:inspector'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { runCommand } from '../../jepsen-like-tests/runner/command.js'
 import { eventually, ProcessCluster } from '../../jepsen-like-tests/cluster/processes.js'
+import { runCommand } from '../../jepsen-like-tests/runner/command.js'
+import { findBusiestLeader } from '../lib/leader.js'
 import { fill, KEY_STRIDE, keyAt, VALUE } from '../lib/load.js'
 import { ProfileSession } from '../lib/profiled-node.js'
 import { printTable } from '../lib/report.js'
-import { findBusiestLeader } from '../lib/leader.js'
 
 /** The method that runs one iteration of the main loop, in src/store/replicas/store.ts. */
 const MAIN_LOOP = '#runIteration'
@@ -93,7 +93,10 @@ await runCommand(
   },
 )
 
-async function runPuts(put: (key: string) => Promise<unknown>, options: { concurrency: number; seconds: number }): Promise<number> {
+async function runPuts(
+  put: (key: string) => Promise<unknown>,
+  options: { concurrency: number; seconds: number },
+): Promise<number> {
   const until = performance.now() + options.seconds * 1_000
   let puts = 0
   const worker = async (): Promise<void> => {

@@ -45,11 +45,10 @@ export function authCommand(context: Context): Command {
   const importAll = clusterCommand('import', {
     summary: 'replace all users and roles with an export read from standard input',
     examples: ['holdfast auth import < auth.json'],
+  }).action(async (options: ClusterOptions) => {
+    const bytes = await buffer(inputOf(terminal))
+    await changeAuth(context, options, { message: 'replaced all users and roles' }, (auth) => auth.load(bytes))
   })
-    .action(async (options: ClusterOptions) => {
-      const bytes = await buffer(inputOf(terminal))
-      await changeAuth(context, options, { message: 'replaced all users and roles' }, (auth) => auth.load(bytes))
-    })
 
   return commandGroup('auth', { summary: 'log in, and export or import users and roles' }, [
     login,

@@ -135,7 +135,12 @@ function listCommand({ terminal }: Context): Command {
       const { cluster } = catalog.backups[0]!
       const restorable = catalog.restorable.map(({ from, to }) => {
         const backups = catalog.backups.filter((backup) => from <= backup.to && backup.to <= to)
-        return { from: formatVersionTime(from), to: formatVersionTime(to), version: to, kinds: [...new Set(backups.map(({ kind }) => kind))] }
+        return {
+          from: formatVersionTime(from),
+          to: formatVersionTime(to),
+          version: to,
+          kinds: [...new Set(backups.map(({ kind }) => kind))],
+        }
       })
       const rows = restorable.map(({ from, to, version, kinds }) => [
         from,

@@ -10,7 +10,12 @@ import { writeJson, writeResult } from '../output/terminal.js'
 
 export function nodeCommand(context: Context): Command {
   return commandGroup('node', { summary: 'list, drain, decommission and repair nodes' }, [
-    listCommand(context), drainCommand(context), decommissionCommand(context), finalizeUpgradeCommand(context), rejoinCommand(context), forkCommand(context),
+    listCommand(context),
+    drainCommand(context),
+    decommissionCommand(context),
+    finalizeUpgradeCommand(context),
+    rejoinCommand(context),
+    forkCommand(context),
   ])
 }
 
@@ -94,8 +99,15 @@ lost, do not run this on a surviving node: see "holdfast recovery --help".`,
     .addOption(new Option('--certs <folder>', "the node's certificate folder").env('HOLDFAST_CERTS'))
     .action(async (flags: RejoinFlags) => {
       const { rejoinNode } = await import('../../src/server/index.js')
-      const { node, cluster, backupDirectory } = await rejoinNode({ dataDir: flags.dataDir, certs: flags.certs, ...identitySource(flags) })
-      const oldData = backupDirectory === null ? 'it had no data' : `its old data was moved to ${backupDirectory} in the data directory`
+      const { node, cluster, backupDirectory } = await rejoinNode({
+        dataDir: flags.dataDir,
+        certs: flags.certs,
+        ...identitySource(flags),
+      })
+      const oldData =
+        backupDirectory === null
+          ? 'it had no data'
+          : `its old data was moved to ${backupDirectory} in the data directory`
       const text = `node ${node} of cluster ${cluster} can be started again; ${oldData}`
       await writeResult(terminal, flags, { node, cluster, backupDirectory }, text)
     })

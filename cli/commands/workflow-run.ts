@@ -185,7 +185,7 @@ function formatRun({ workflow, id, status, updatedAt, input, result, nodes }: Ru
     value === undefined ? [] : `${name}: ${jsonOf(value)}`,
   )
   const header = [`${workflow}/${id} is ${status} since ${timeOf(updatedAt)}`, ...values].map(oneLine).join('\n')
-  return `${header}\n\n${table(['STEP', 'TYPE', 'STATUS', 'EXECUTION', 'FAILURES', 'VALUE OR ERROR'], rows)}`
+  return `${header}\n\n${table(['STEP', 'TYPE', 'STATUS', 'REPLAY', 'FAILURES', 'VALUE OR ERROR'], rows)}`
 }
 
 function formatEvent(event: HistoryEvent): string {

@@ -1,4 +1,4 @@
-import { writeSync, write as writeAsync } from 'node:fs'
+import { write as writeAsync, writeSync } from 'node:fs'
 
 const STANDARD_OUTPUT = 1
 const WAITING_BYTES_MAX = 4 * 1024 * 1024

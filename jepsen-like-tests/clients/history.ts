@@ -66,7 +66,10 @@ export class HistoryRecorder {
   }
 
   /** Records an operation that has just completed, and returns its index in the history. */
-  add(invocation: { client: string | number; invoke: number; status: Operation['status'] }, call: KeyOperation): number {
+  add(
+    invocation: { client: string | number; invoke: number; status: Operation['status'] },
+    call: KeyOperation,
+  ): number {
     this.#count(invocation.status, call)
     this.operations.push({ ...call, ...invocation, complete: this.now() } as Operation)
     return this.operations.length - 1

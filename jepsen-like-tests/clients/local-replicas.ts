@@ -110,7 +110,9 @@ export class LocalReplicaReader {
   /** The spans of all data ranges. */
   async #spans(): Promise<Span[]> {
     const { routes } = await this.#request({ routes: { from: Buffer.alloc(0), limit: ROUTES_MAX } })
-    return routes!.routes.map(({ descriptor }) => ({ ...descriptor, ...descriptor.span })).filter(({ range }) => range !== META_RANGE)
+    return routes!.routes
+      .map(({ descriptor }) => ({ ...descriptor, ...descriptor.span }))
+      .filter(({ range }) => range !== META_RANGE)
   }
 
   async *#scanRange(
@@ -120,7 +122,12 @@ export class LocalReplicaReader {
     const span = { ...(end === undefined ? {} : { end }), limit: PAGE_ROWS, bytes_max: PAGE_BYTES }
     let from = start
     for (let snapshotVersion: number | null = null; ; ) {
-      const scan = { ...span, start: from, weak: FOLLOWER, ...(snapshotVersion === null ? {} : { at: snapshotVersion }) }
+      const scan = {
+        ...span,
+        start: from,
+        weak: FOLLOWER,
+        ...(snapshotVersion === null ? {} : { at: snapshotVersion }),
+      }
       const { page, version } = await this.#request({ range, generation, seen, scan })
       const { rows, next } = page!
       for (const row of rows) yield { key: row.key.toString('utf8', KEYSPACE_BYTES), value: decodeValue(row) }

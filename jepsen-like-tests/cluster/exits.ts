@@ -27,18 +27,27 @@ export interface ExitContext {
 }
 
 /** Describes an unexpected exit. Returns null if the process exited as the test requested. */
-export function unexpectedExit(exitStatus: ExitStatus, { sentSignal, logFile, fromByte }: ExitContext): UnexpectedExit | null {
-  if (sentSignal === 'SIGKILL' ? exitStatus.signal === sentSignal : sentSignal === 'SIGTERM' && exitStatus.code === 0) return null
+export function unexpectedExit(
+  exitStatus: ExitStatus,
+  { sentSignal, logFile, fromByte }: ExitContext,
+): UnexpectedExit | null {
+  if (sentSignal === 'SIGKILL' ? exitStatus.signal === sentSignal : sentSignal === 'SIGTERM' && exitStatus.code === 0)
+    return null
   const lines = readLogTail(logFile, fromByte)
   // A process that has just started does not handle signals yet, and has printed nothing.
   if (sentSignal === 'SIGTERM' && exitStatus.signal === sentSignal && lines.length === 0) return null
   const status = exitStatus.signal ?? `code ${exitStatus.code}`
   // After a fatal error a node logs it, then sends itself SIGKILL or exits with a non-zero code. Any other exit is a
   // crash, which an earlier error in the log must not excuse.
-  const isDeliberate = exitStatus.signal === 'SIGKILL' || (exitStatus.code !== null && exitStatus.code > 0 && exitStatus.code < 128)
+  const isDeliberate =
+    exitStatus.signal === 'SIGKILL' || (exitStatus.code !== null && exitStatus.code > 0 && exitStatus.code < 128)
   const reason = isDeliberate ? (lastError(lines) ?? lines.at(-1) ?? status) : status
   const summary = sentSignal === null ? 'exited unexpectedly' : `did not exit cleanly after ${sentSignal}`
-  return { description: `${summary}: ${status}${reason === status ? '' : `: ${reason}`}`, reason, atMs: performance.now() }
+  return {
+    description: `${summary}: ${status}${reason === status ? '' : `: ${reason}`}`,
+    reason,
+    atMs: performance.now(),
+  }
 }
 
 /** Returns the message of the last error in these log lines, with its code in parentheses, or null if there is none. */

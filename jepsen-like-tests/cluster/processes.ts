@@ -5,15 +5,19 @@ import { mkdtemp, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type ConnectOptions, connect, type Holdfast } from '../../src/client/index.js'
+import { freePorts } from '../../src/common/process/free-ports.js'
 import { type Build, THIS_BUILD } from './builds.js'
 import { type ExitStatus, type UnexpectedExit, unexpectedExit } from './exits.js'
-import { freePorts } from '../../src/common/process/free-ports.js'
 
 /** How long a new cluster may take to start serving, even on a slow machine. */
 const START_TIMEOUT_MS = 120_000
 
 /** Retries `attempt` until it returns something other than null. On timeout, the last error becomes the `cause`. */
-export async function eventually<T>(description: string, timeoutMs: number, attempt: () => Promise<T | null>): Promise<T> {
+export async function eventually<T>(
+  description: string,
+  timeoutMs: number,
+  attempt: () => Promise<T | null>,
+): Promise<T> {
   const deadline = Date.now() + timeoutMs
   let lastError: unknown = null
   while (Date.now() < deadline) {
@@ -128,8 +132,20 @@ export class NodeProcess {
     const { addresses, join: others, flags = [], env = {} } = this.#options
     const log = openSync(this.logFile, 'a')
     const listen = ['--listen', addresses.listen, '--peer-listen', addresses.peerListen, '--http', addresses.http]
-    const advertiseFlags = [...flag('--advertise', this.#options.advertise), ...flag('--peer-advertise', addresses.peerAdvertise)]
-    const args = ['start', '--data-dir', this.directory, ...listen, ...advertiseFlags, '--join', others.join(','), ...flags]
+    const advertiseFlags = [
+      ...flag('--advertise', this.#options.advertise),
+      ...flag('--peer-advertise', addresses.peerAdvertise),
+    ]
+    const args = [
+      'start',
+      '--data-dir',
+      this.directory,
+      ...listen,
+      ...advertiseFlags,
+      '--join',
+      others.join(','),
+      ...flags,
+    ]
     const [command, ...rest] = [...(addresses.wrapper ?? []), process.execPath, this.build.cliPath, ...args]
     this.#sentSignal = null
     const fromByte = fstatSync(log).size

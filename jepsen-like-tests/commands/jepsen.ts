@@ -1,9 +1,9 @@
 // npm run jepsen [-- --workload W --nemesis A,B --time S --seed N --nodes 3|5 --out DIR] [-- --ci]
 import { join } from 'node:path'
-import { runCommand, type Scope, UsageError } from '../runner/command.js'
-import { reexecInNamespace, createNetwork } from '../network/index.js'
+import { createNetwork, reexecInNamespace } from '../network/index.js'
 import { findNemeses, findWorkloads, formatChoices } from '../runner/choices.js'
-import { ciThresholds, ciMixes, type Mix, skipsAllowed } from '../runner/mixes.js'
+import { runCommand, type Scope, UsageError } from '../runner/command.js'
+import { ciMixes, ciThresholds, type Mix, skipsAllowed } from '../runner/mixes.js'
 import { describeResult, summaryTable } from '../runner/report.js'
 import { type RunOptions, type RunResult, runJepsen } from '../runner/run.js'
 
@@ -58,7 +58,10 @@ function optionsOf({ workload, nemesis, nodes }: Mix, seed: number): Omit<RunOpt
   return { name, workloads, nemeses: findNemeses(nemesis), nodes, seed, createNetwork }
 }
 
-async function runCiMixes({ seed, folder, mixes }: { seed: number; folder: string; mixes: number }, scope: Scope): Promise<string[]> {
+async function runCiMixes(
+  { seed, folder, mixes }: { seed: number; folder: string; mixes: number },
+  scope: Scope,
+): Promise<string[]> {
   const results: RunResult[] = []
   const violations: string[] = []
   for (const [index, mix] of ciMixes.slice(0, mixes).entries()) {
@@ -69,7 +72,10 @@ async function runCiMixes({ seed, folder, mixes }: { seed: number; folder: strin
     const result = await runJepsen({ ...options, nemeses, out, thresholds: ciThresholds }, scope)
     console.log(`${describeResult(result, out)}\n`)
     results.push(result)
-    violations.push(...result.violations.map(({ description }) => `${result.name}: ${description}`), ...forbiddenSkips(result))
+    violations.push(
+      ...result.violations.map(({ description }) => `${result.name}: ${description}`),
+      ...forbiddenSkips(result),
+    )
   }
   console.log(summaryTable(results))
   return violations
@@ -79,5 +85,7 @@ async function runCiMixes({ seed, folder, mixes }: { seed: number; folder: strin
 function forbiddenSkips({ skipped }: RunResult): string[] {
   if (process.env.HOLDFAST_NO_SKIP !== '1') return []
   const forbidden = skipped.filter(({ nemesis }) => !skipsAllowed.has(nemesis))
-  return forbidden.map(({ nemesis, reason }) => `${nemesis} was skipped: ${reason} (a failure because HOLDFAST_NO_SKIP=1)`)
+  return forbidden.map(
+    ({ nemesis, reason }) => `${nemesis} was skipped: ${reason} (a failure because HOLDFAST_NO_SKIP=1)`,
+  )
 }

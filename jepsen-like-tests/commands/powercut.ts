@@ -1,6 +1,7 @@
 // npm run jepsen -- powercut [--one N --majority N --all N]
-import { runCommand, SkipError } from '../runner/command.js'
+
 import { whyNoLoopDisks } from '../faults/loop-disk.js'
+import { runCommand, SkipError } from '../runner/command.js'
 import { seeded } from '../runner/random.js'
 import { PowercutRun } from '../runs/powercut.js'
 

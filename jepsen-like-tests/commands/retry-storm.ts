@@ -6,8 +6,7 @@ import { RetryStorm } from '../runs/retry-storm.js'
 await runCommand(
   {
     name: 'jepsen -- retry-storm',
-    about:
-      'Drops replies to clients by closing their connections, and checks that no retried write is applied twice.',
+    about: 'Drops replies to clients by closing their connections, and checks that no retried write is applied twice.',
     settings: {
       seconds: { value: 600, min: 1, max: 86_400, about: 'duration' },
       callers: { value: 64, min: 4, max: 1_024, about: 'concurrent calls' },

@@ -5,8 +5,7 @@ import { RollingRestart } from '../runs/rolling-restart.js'
 await runCommand(
   {
     name: 'jepsen -- rolling-restart',
-    about:
-      'Gracefully restarts each of three nodes under load. No call may fail or exceed the latency limit.',
+    about: 'Gracefully restarts each of three nodes under load. No call may fail or exceed the latency limit.',
     settings: {
       rounds: { value: 3, min: 1, max: 1_000, about: 'restarts of every node' },
       callers: { value: 64, min: 1, max: 4_096, about: 'concurrent calls, half of them reads' },

@@ -1,8 +1,8 @@
 // npm run jepsen -- rot [--keys N]
 import { runCommand } from '../runner/command.js'
 import { BitRotRun } from '../runs/rot.js'
-import { ROUNDS, type BitRotCase } from '../runs/rot-cases.js'
-import { runCases, CaseQueue } from '../runs/rot-queue.js'
+import { type BitRotCase, ROUNDS } from '../runs/rot-cases.js'
+import { CaseQueue, runCases } from '../runs/rot-queue.js'
 import { BitRotReport } from '../runs/rot-report.js'
 
 const CORRUPTED_NODE = 1
@@ -29,7 +29,8 @@ await runCommand(
     const queue = new CaseQueue(CORRUPTED_NODE)
     const first = await BitRotRun.create({ scope, keys })
     const cases = (await first.cases(CORRUPTED_NODE)).slice(from - 1, from - 1 + casesMax)
-    for (const each of cases) queue.add((run) => run.corruptStoppedNode(CORRUPTED_NODE, each), needsThoroughCheck(each, cases))
+    for (const each of cases)
+      queue.add((run) => run.corruptStoppedNode(CORRUPTED_NODE, each), needsThoroughCheck(each, cases))
     for (let n = 0; n < running; n++) {
       queue.add((run) => run.truncateWhileRunning(CORRUPTED_NODE))
       queue.add((run) => run.flipBitWhileRunning(CORRUPTED_NODE))

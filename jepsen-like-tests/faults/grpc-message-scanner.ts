@@ -51,7 +51,8 @@ export class GrpcMessageScanner {
     this.#payloadLeft = header.readUIntBE(0, 3)
     const flags = header[4]!
     this.#dataStreamId = header[3] === FRAME_DATA ? header.readUInt32BE(5) & 0x7fff_ffff : null
-    if (this.#dataStreamId !== null && (flags & FLAG_PADDED) !== 0) throw new Error('padded HTTP/2 DATA frames are not supported')
+    if (this.#dataStreamId !== null && (flags & FLAG_PADDED) !== 0)
+      throw new Error('padded HTTP/2 DATA frames are not supported')
   }
 
   #readData(

@@ -28,7 +28,10 @@ export class ReplyProxy {
 
   static async start(options: ReplyProxyOptions): Promise<ReplyProxy> {
     const proxy = new ReplyProxy(options)
-    proxy.#server = await ProxyServer.start({ allowHalfOpen: false, onConnection: (client) => proxy.#onConnection(client) })
+    proxy.#server = await ProxyServer.start({
+      allowHalfOpen: false,
+      onConnection: (client) => proxy.#onConnection(client),
+    })
     return proxy
   }
 

@@ -18,7 +18,11 @@ export interface TornWrites {
  * Cuts the power of a disk and tears the writes in progress: a random subset of the unsynced sectors reaches the disk.
  * No file on the disk may be open.
  */
-export async function cutPowerWithTornWrites(disk: LoopDisk, dataDir: string, random: () => number): Promise<TornWrites> {
+export async function cutPowerWithTornWrites(
+  disk: LoopDisk,
+  dataDir: string,
+  random: () => number,
+): Promise<TornWrites> {
   const written = await contentsOf(dataDir)
   const wasCut = await disk.cutPower()
   let kept = 0

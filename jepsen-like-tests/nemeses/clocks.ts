@@ -45,7 +45,8 @@ class Clocks {
       name: options.name,
       about: options.about,
       family: 'clocks',
-      whyUnsupported: async () => ((await libfaketime()) === null ? 'libfaketime is missing (package libfaketime)' : null),
+      whyUnsupported: async () =>
+        (await libfaketime()) === null ? 'libfaketime is missing (package libfaketime)' : null,
       prepare: (plan) => this.prepare(plan),
       inject: async (context) => {
         const chosen = await chooseNodes(context, options.target)

@@ -1,12 +1,12 @@
+import type { NodeProcess } from '../cluster/processes.js'
 import { fillDisk } from '../faults/disk-full.js'
 import { hangDisk, whyNoFsfreeze } from '../faults/disk-hang.js'
-import { whyNoSlowDisks, slowDisk } from '../faults/disk-slow.js'
-import type { NodeProcess } from '../cluster/processes.js'
+import { slowDisk, whyNoSlowDisks } from '../faults/disk-slow.js'
 import { pick } from '../runner/random.js'
 import { ActiveFaults } from './active-faults.js'
 import { expectedErrors } from './expected-errors.js'
 import { nodeDisks } from './node-disks.js'
-import { chooseNodes, formatNodes, processesOf, type NemesisTarget } from './targets.js'
+import { chooseNodes, formatNodes, type NemesisTarget, processesOf } from './targets.js'
 import type { Nemesis } from './types.js'
 
 const activeFaults = new ActiveFaults()
@@ -40,12 +40,15 @@ function diskNemesis({ name, about, targets, exitPattern, whyUnsupported, inject
       const affected: { number: number; node: NodeProcess; detail: string; heal: () => Promise<void> }[] = []
       for (const [index, node] of processesOf(context, numbers).entries()) {
         const fault = await inject(node, context.random)
-        if (fault !== null) affected.push({ number: numbers[index]!, node, detail: fault.detail, heal: activeFaults.add(fault.undo) })
+        if (fault !== null)
+          affected.push({ number: numbers[index]!, node, detail: fault.detail, heal: activeFaults.add(fault.undo) })
       }
       if (affected.length === 0) return null
       return {
         description: `disk of ${formatNodes(affected.map(({ number }) => number))} ${affected[0]!.detail}`,
-        ...(exitPattern === undefined ? {} : { mayExit: { nodes: affected.map(({ node }) => node), pattern: exitPattern } }),
+        ...(exitPattern === undefined
+          ? {}
+          : { mayExit: { nodes: affected.map(({ node }) => node), pattern: exitPattern } }),
         heal: async () => {
           for (const { heal } of affected) await heal()
         },

@@ -10,5 +10,6 @@ export const expectedErrors = {
   /** A node cannot start on a full disk, because it writes at every start. */
   full: /\(DISK_FULL\)$/,
   /** Corruption is found at startup or later. SIGBUS means that a memory-mapped table was truncated. */
-  corruption: /node rejoin|corrupt|checksum|another version|completed writes are missing|Database failed to open|^SIGBUS$/i,
+  corruption:
+    /node rejoin|corrupt|checksum|another version|completed writes are missing|Database failed to open|^SIGBUS$/i,
 }

@@ -1,6 +1,6 @@
 import { FsyncErrors, whyNoFsyncErrors } from '../faults/fsync-errors.js'
 import { expectedErrors } from './expected-errors.js'
-import { chooseNodes, formatNodes, processesOf, type NemesisTarget } from './targets.js'
+import { chooseNodes, formatNodes, type NemesisTarget, processesOf } from './targets.js'
 import type { Nemesis } from './types.js'
 
 const byNode = new Map<number, FsyncErrors>()

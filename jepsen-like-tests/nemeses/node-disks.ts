@@ -1,6 +1,6 @@
 import { join } from 'node:path'
-import { LoopDisk, whyNoLoopDisks } from '../faults/loop-disk.js'
 import type { NodeProcess } from '../cluster/processes.js'
+import { LoopDisk, whyNoLoopDisks } from '../faults/loop-disk.js'
 import type { ClusterPlan } from './types.js'
 
 const MEBIBYTES = 512

@@ -27,6 +27,9 @@ export const delay: Nemesis = {
   inject: async ({ network, random }) => {
     const delayMs = pick(random, [20, 80, 250])
     await network.setFaults({ ...noFaults, delayMs, jitterMs: delayMs })
-    return { description: `all traffic delayed by ${delayMs} to ${2 * delayMs} ms`, heal: () => network.setFaults(noFaults) }
+    return {
+      description: `all traffic delayed by ${delayMs} to ${2 * delayMs} ms`,
+      heal: () => network.setFaults(noFaults),
+    }
   },
 }

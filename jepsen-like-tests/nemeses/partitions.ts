@@ -1,7 +1,7 @@
-import { type BlockedLink, type NetworkHost, type Network, noFaults } from '../network/types.js'
+import { type BlockedLink, type Network, type NetworkHost, noFaults } from '../network/types.js'
 import { pick, shuffled } from '../runner/random.js'
 import { chooseNodes, findBusiestLeader, formatNodes } from './targets.js'
-import type { Nemesis, NemesisContext, ActiveFault } from './types.js'
+import type { ActiveFault, Nemesis, NemesisContext } from './types.js'
 
 const FLAP_MS = { on: 400, off: 300 }
 
@@ -81,7 +81,10 @@ const leader = partition({
   plan: async (context) => {
     const isolated = await findBusiestLeader(context)
     if (isolated === null) return null
-    return { description: `leader ${isolated} | the others`, blocks: blockBothWays([isolated], except(nodeNumbers(context), [isolated])) }
+    return {
+      description: `leader ${isolated} | the others`,
+      blocks: blockBothWays([isolated], except(nodeNumbers(context), [isolated])),
+    }
   },
 })
 
@@ -95,7 +98,10 @@ const oneWay = partition({
     if (context.random() < 0.5) {
       return { description: `leader ${node} can't send to the others`, blocks: rest.map((to) => ({ from: node, to })) }
     }
-    return { description: `leader ${node} can't receive from the others`, blocks: rest.map((from) => ({ from, to: node })) }
+    return {
+      description: `leader ${node} can't receive from the others`,
+      blocks: rest.map((from) => ({ from, to: node })),
+    }
   },
 })
 
@@ -117,7 +123,10 @@ const ring = partition({
     const order = shuffled(context.random, nodeNumbers(context))
     const apart = order.flatMap((a, index) =>
       order.flatMap((b, otherIndex) => {
-        const distance = Math.min((otherIndex - index + order.length) % order.length, (index - otherIndex + order.length) % order.length)
+        const distance = Math.min(
+          (otherIndex - index + order.length) % order.length,
+          (index - otherIndex + order.length) % order.length,
+        )
         return distance > 1 ? [{ from: a, to: b }] : []
       }),
     )
@@ -132,7 +141,10 @@ const bridge = partition({
   plan: async (context) => {
     const [middle, ...rest] = shuffled(context.random, nodeNumbers(context)) as [number, ...number[]]
     const right = rest.splice(0, Math.floor(rest.length / 2))
-    return { description: `${formatNodes(rest)} | bridge ${middle} | ${formatNodes(right)}`, blocks: blockBothWays(rest, right) }
+    return {
+      description: `${formatNodes(rest)} | bridge ${middle} | ${formatNodes(right)}`,
+      blocks: blockBothWays(rest, right),
+    }
   },
 })
 

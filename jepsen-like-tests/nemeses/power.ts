@@ -1,8 +1,8 @@
+import type { NodeProcess } from '../cluster/processes.js'
 import type { LoopDisk } from '../faults/loop-disk.js'
 import { cutPowerWithTornWrites } from '../faults/torn-writes.js'
-import type { NodeProcess } from '../cluster/processes.js'
 import { nodeDisks } from './node-disks.js'
-import { chooseNodes, formatNodes, processesOf, type NemesisTarget } from './targets.js'
+import { chooseNodes, formatNodes, type NemesisTarget, processesOf } from './targets.js'
 import type { Nemesis, NemesisContext } from './types.js'
 
 interface Victim {
@@ -13,7 +13,8 @@ interface Victim {
 /** Cuts the power of a killed node's disk, and describes what was lost. */
 type PowerCut = (victim: Victim, random: () => number) => Promise<string>
 
-const dropUnsynced: PowerCut = async ({ disk }) => ((await disk.cutPower()) ? 'unsynced data lost' : 'nothing was unsynced')
+const dropUnsynced: PowerCut = async ({ disk }) =>
+  (await disk.cutPower()) ? 'unsynced data lost' : 'nothing was unsynced'
 
 const tearUnsynced: PowerCut = async ({ node, disk }, random) => {
   const { kept, lost } = await cutPowerWithTornWrites(disk, node.directory, random)

@@ -1,7 +1,7 @@
-import { messageOf } from '../runner/command.js'
 import { eventually, type NodeProcess } from '../cluster/processes.js'
-import { chooseNodes, formatNodes, processesOf, type NemesisTarget, targets } from './targets.js'
-import type { Nemesis, NemesisContext, ActiveFault } from './types.js'
+import { messageOf } from '../runner/command.js'
+import { chooseNodes, formatNodes, type NemesisTarget, processesOf, targets } from './targets.js'
+import type { ActiveFault, Nemesis, NemesisContext } from './types.js'
 
 const READY_TIMEOUT_MS = 60_000
 

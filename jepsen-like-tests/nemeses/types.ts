@@ -1,7 +1,7 @@
 import type { Holdfast } from '../../src/client/index.js'
-import type { Scope } from '../runner/command.js'
-import type { Network } from '../network/types.js'
 import type { NodeAddresses, NodeProcess, ProcessCluster } from '../cluster/processes.js'
+import type { Network } from '../network/types.js'
+import type { Scope } from '../runner/command.js'
 
 /** The part of the system that a nemesis affects. Two nemeses of the same family are never active at the same time. */
 export const families = ['processes', 'network', 'clocks', 'disks', 'ranges'] as const

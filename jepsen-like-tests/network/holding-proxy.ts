@@ -41,7 +41,10 @@ export class HoldingProxy {
 
   static async start(options: HoldingProxyOptions): Promise<HoldingProxy> {
     const proxy = new HoldingProxy(options)
-    proxy.#server = await ProxyServer.start({ allowHalfOpen: true, onConnection: (socket) => void proxy.#onConnection(socket) })
+    proxy.#server = await ProxyServer.start({
+      allowHalfOpen: true,
+      onConnection: (socket) => void proxy.#onConnection(socket),
+    })
     return proxy
   }
 

@@ -37,7 +37,10 @@ export async function reexecInNamespace(): Promise<number | null> {
 
 /** Uses namespaces if they are available, and proxies otherwise, or if a nemesis needs proxies and none needs single packets. */
 export function createNetwork(options: NetworkOptions, nemeses: readonly Nemesis[]): Promise<Network> {
-  const wants = (medium: Nemesis['requiredNetwork']): boolean => nemeses.some((nemesis) => nemesis.requiredNetwork === medium)
+  const wants = (medium: Nemesis['requiredNetwork']): boolean =>
+    nemeses.some((nemesis) => nemesis.requiredNetwork === medium)
   const wantsProxies = wants('proxies') && !wants('packets')
-  return process.env[IN_NAMESPACE_ENV] === undefined || wantsProxies ? ProxyNetwork.create(options) : NamespaceNetwork.create(options)
+  return process.env[IN_NAMESPACE_ENV] === undefined || wantsProxies
+    ? ProxyNetwork.create(options)
+    : NamespaceNetwork.create(options)
 }

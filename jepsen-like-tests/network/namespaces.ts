@@ -2,9 +2,9 @@ import { type ChildProcess, execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { readlink } from 'node:fs/promises'
 import { promisify } from 'node:util'
-import type { Scope } from '../runner/command.js'
 import { eventually, type NodeAddresses } from '../cluster/processes.js'
-import type { BlockedLink, NetworkHost, Network, NetworkFaults, NetworkOptions } from './types.js'
+import type { Scope } from '../runner/command.js'
+import type { BlockedLink, Network, NetworkFaults, NetworkHost, NetworkOptions } from './types.js'
 
 const run = promisify(execFile)
 

@@ -1,11 +1,11 @@
 import type { Socket } from 'node:net'
-import type { Scope } from '../runner/command.js'
 import { freePorts } from '../../src/common/process/free-ports.js'
 import type { NodeAddresses, NodeProcess } from '../cluster/processes.js'
+import type { Scope } from '../runner/command.js'
 import { connectionOwner } from './connection-owner.js'
 import { HoldingProxy, type LinkState } from './holding-proxy.js'
 import { Jitter } from './jitter.js'
-import { type NetworkHost, type Network, type NetworkFaults, type NetworkOptions, noFaults } from './types.js'
+import { type Network, type NetworkFaults, type NetworkHost, type NetworkOptions, noFaults } from './types.js'
 
 type Process = Pick<NodeProcess, 'pid' | 'isUp'>
 
@@ -15,7 +15,8 @@ type Process = Pick<NodeProcess, 'pid' | 'isUp'>
  */
 export class ProxyNetwork implements Network {
   readonly description = 'loopback, with proxies in front of every node'
-  readonly whyNoPartitions = process.platform === 'linux' ? null : 'proxies distinguish nodes by /proc, which needs Linux'
+  readonly whyNoPartitions =
+    process.platform === 'linux' ? null : 'proxies distinguish nodes by /proc, which needs Linux'
   readonly whyNoPacketLoss = 'TCP proxies cannot drop individual packets'
   readonly whyNoDelay = null
   readonly #addresses: NodeAddresses[] = []

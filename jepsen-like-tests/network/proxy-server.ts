@@ -16,7 +16,10 @@ export class ProxyServer {
   }
 
   /** Starts listening. `allowHalfOpen` is the option of node:net, and applies to the sockets on both sides. */
-  static async start(options: { allowHalfOpen: boolean; onConnection: (socket: Socket) => void }): Promise<ProxyServer> {
+  static async start(options: {
+    allowHalfOpen: boolean
+    onConnection: (socket: Socket) => void
+  }): Promise<ProxyServer> {
     const server = new ProxyServer(options)
     server.#server.listen(0, '127.0.0.1')
     await once(server.#server, 'listening')

@@ -1,5 +1,5 @@
-import type { Scope } from '../runner/command.js'
 import type { NodeAddresses, NodeProcess } from '../cluster/processes.js'
+import type { Scope } from '../runner/command.js'
 
 /** The number of a node, from 1, or all clients. */
 export type NetworkHost = number | 'clients'

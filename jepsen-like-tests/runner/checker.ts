@@ -21,7 +21,9 @@ export function checkKeys(history: readonly Operation[]): CheckResult {
     if (verdict.kind === 'undecided') undecided.push(key)
     if (verdict.kind !== 'illegal') continue
     const shown =
-      violations.length < KEYS_SHOWN_MAX ? `; no valid order exists for:\n${describeOperations(verdict.counterexample)}` : ''
+      violations.length < KEYS_SHOWN_MAX
+        ? `; no valid order exists for:\n${describeOperations(verdict.counterexample)}`
+        : ''
     violations.push({
       description: `${key} is not linearizable${shown}`,
       operations: verdict.counterexample.map((operation) => indexes.get(operationId(operation))!),

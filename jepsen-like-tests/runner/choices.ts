@@ -1,15 +1,17 @@
-import { UsageError } from './command.js'
 import { allNemeses, groupsOf } from '../nemeses/index.js'
 import type { Nemesis } from '../nemeses/types.js'
 import { workloads } from '../workloads/index.js'
 import type { Workload } from '../workloads/types.js'
+import { UsageError } from './command.js'
 
 /** Resolves a list such as `register,set`. */
 export function findWorkloads(list: string): Workload[] {
   return namesOf(list).map((name) => {
     const found = workloads.find((workload) => workload.name === name)
     if (found !== undefined) return found
-    throw new UsageError(`there is no workload ${name}; there are: ${workloads.map((workload) => workload.name).join(', ')}`)
+    throw new UsageError(
+      `there is no workload ${name}; there are: ${workloads.map((workload) => workload.name).join(', ')}`,
+    )
   })
 }
 

@@ -1,9 +1,9 @@
 import { mkdir, rm } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
-import { type Scope, UsageError } from './command.js'
+import { NodeProcess, ProcessCluster } from '../cluster/processes.js'
 import type { Nemesis, NodePlan } from '../nemeses/types.js'
 import type { Network } from '../network/types.js'
-import { NodeProcess, ProcessCluster } from '../cluster/processes.js'
+import { type Scope, UsageError } from './command.js'
 
 export interface TestClusterOptions {
   readonly scope: Scope

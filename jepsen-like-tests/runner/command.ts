@@ -94,7 +94,10 @@ export async function runCommand<const S extends Settings>(
   } catch (error) {
     if (error instanceof SkipError) {
       const isFailure = process.env.HOLDFAST_NO_SKIP === '1'
-      await exit(isFailure ? 1 : 0, `skipped: ${error.message}${isFailure ? ' (a failure because HOLDFAST_NO_SKIP=1)' : ''}`)
+      await exit(
+        isFailure ? 1 : 0,
+        `skipped: ${error.message}${isFailure ? ' (a failure because HOLDFAST_NO_SKIP=1)' : ''}`,
+      )
     } else if (error instanceof UsageError) await exit(2, `${spec.name}: ${error.message}`)
     else await exit(1, `${spec.name}: ${detailsOf(error)}`)
   }
@@ -114,7 +117,9 @@ function readSettings<S extends Settings>(spec: CommandSpec<S>): SettingValues<S
       process.exit(0)
     }
     const raw = values as Readonly<Record<string, string | boolean | undefined>>
-    return Object.fromEntries(entries.map(([name, setting]) => [name, parseSetting(name, raw[name], setting)])) as SettingValues<S>
+    return Object.fromEntries(
+      entries.map(([name, setting]) => [name, parseSetting(name, raw[name], setting)]),
+    ) as SettingValues<S>
   } catch (error) {
     console.error(`${messageOf(error)}\n\n${helpText(spec)}`)
     process.exit(2)
@@ -138,7 +143,8 @@ function helpText<S extends Settings>({ name, about, settings }: CommandSpec<S>)
   const rows = Object.entries(settings).map(([flag, setting]) => {
     if (typeof setting === 'string') return `  --${flag.padEnd(16)} ${setting}`
     const { value, about: description } = setting
-    const bounds = typeof value === 'number' ? `; ${(setting as NumberSetting).min} to ${(setting as NumberSetting).max}` : ''
+    const bounds =
+      typeof value === 'number' ? `; ${(setting as NumberSetting).min} to ${(setting as NumberSetting).max}` : ''
     const defaultText = value === '' ? '' : ` (default ${value}${bounds})`
     return `  --${`${flag} ${bounds === '' ? '<word>' : '<n>'}`.padEnd(16)} ${description}${defaultText}`
   })

@@ -17,7 +17,10 @@ export interface CoverageThresholds {
 }
 
 /** Describes each threshold that the run has not reached yet, and each nemesis that has never injected its fault. */
-export function unmetThresholds(thresholds: CoverageThresholds, progress: { faultSeconds: number; counts: OperationCounts; neverInjected: readonly string[] }): string[] {
+export function unmetThresholds(
+  thresholds: CoverageThresholds,
+  progress: { faultSeconds: number; counts: OperationCounts; neverInjected: readonly string[] },
+): string[] {
   const { faultSeconds, counts, neverInjected } = progress
   const { ok, reads, writes, unknown, okByKey } = counts
   const keys = [...okByKey.values()].filter((count) => count >= thresholds.okPerKey).length

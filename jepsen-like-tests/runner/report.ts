@@ -20,7 +20,10 @@ export async function writeReport(options: RunOptions, result: RunResult): Promi
 }
 
 /** Writes history.jsonl and faults.jsonl. */
-export async function writeHistory(out: string, { history, scheduler }: Pick<RunResult, 'history' | 'scheduler'>): Promise<void> {
+export async function writeHistory(
+  out: string,
+  { history, scheduler }: Pick<RunResult, 'history' | 'scheduler'>,
+): Promise<void> {
   await writeLines(join(out, 'history.jsonl'), history.operations.map(formatOperation))
   await writeLines(
     join(out, 'faults.jsonl'),
@@ -42,7 +45,9 @@ function summaryOf(options: RunOptions, result: RunResult): object {
     nodes,
     seconds: Math.round(seconds),
     faultSeconds: Math.round(scheduler.faultMs / 1_000),
-    workloads: Object.fromEntries(workloads.map((workload) => [workload.name, countsOf(history.counts(workload.name))])),
+    workloads: Object.fromEntries(
+      workloads.map((workload) => [workload.name, countsOf(history.counts(workload.name))]),
+    ),
     faults: scheduler.counts(),
     errors: Object.fromEntries(history.errors),
     skipped,

@@ -1,21 +1,21 @@
 import { mkdir } from 'node:fs/promises'
 import { type Holdfast, HoldfastError } from '../../src/client/index.js'
 import { validateHistory } from '../../src/testing/index.js'
-import { messageOf, Scope } from './command.js'
 import { HistoryRecorder } from '../clients/history.js'
+import { differingDigests, STUCK_AFTER_MS, waitUntilHealthy } from '../cluster/health.js'
+import { eventually, type ProcessCluster } from '../cluster/processes.js'
 import type { Nemesis, NemesisContext } from '../nemeses/types.js'
 import type { Network, NetworkOptions } from '../network/types.js'
-import { eventually, type ProcessCluster } from '../cluster/processes.js'
-import { pick, seeded } from './random.js'
-import { differingDigests, STUCK_AFTER_MS, waitUntilHealthy } from '../cluster/health.js'
 import { register } from '../workloads/register.js'
-import type { Violation, RunningWorkload, Workload } from '../workloads/types.js'
-import { type CoverageThresholds, unmetThresholds } from './coverage.js'
+import type { RunningWorkload, Violation, Workload } from '../workloads/types.js'
+import { checkKeys } from './checker.js'
 import { startTestCluster } from './cluster.js'
-import { writeReport, writeHistory } from './report.js'
+import { messageOf, Scope } from './command.js'
+import { type CoverageThresholds, unmetThresholds } from './coverage.js'
+import { pick, seeded } from './random.js'
+import { writeHistory, writeReport } from './report.js'
 import { NemesisScheduler } from './scheduler.js'
 import { type SkippedNemesis, selectUsableNemeses } from './usable.js'
-import { checkKeys } from './checker.js'
 
 const CONNECTIONS = 4
 /** The default timeout of calls while faults are injected. */
@@ -101,7 +101,8 @@ class JepsenRun {
       context,
       history: this.#history,
       successfulCalls: () => this.#history.total().ok,
-      onInjected: ({ nemesis, start_ns, description }) => this.#log(`${(start_ns / 1e9).toFixed(1)} s  ${nemesis}: ${description}`),
+      onInjected: ({ nemesis, start_ns, description }) =>
+        this.#log(`${(start_ns / 1e9).toFixed(1)} s  ${nemesis}: ${description}`),
     })
     let isReported = false
     // Save the history even if the run fails or is interrupted, because it is needed to analyse the failure.
@@ -197,7 +198,9 @@ class JepsenRun {
       await new Promise((resolve) => setTimeout(resolve, POLL_INTERVAL_MS))
     scheduler.stop()
     await injecting
-    this.#undecided.push(...this.#unmetThresholds(scheduler).map((description) => `after ${thresholds.secondsMax} s: ${description}`))
+    this.#undecided.push(
+      ...this.#unmetThresholds(scheduler).map((description) => `after ${thresholds.secondsMax} s: ${description}`),
+    )
   }
 
   /** Marks the run undecided if the register history is too small or one-sided for linearizability to mean much. */
@@ -227,7 +230,8 @@ class JepsenRun {
   #supervise(cluster: ProcessCluster, scheduler: NemesisScheduler): void {
     for (const [index, node] of cluster.nodes.entries()) {
       for (const exit of node.unexpectedExits.splice(0))
-        if (!scheduler.explainsExit(node, exit)) this.#reportViolation(`node ${index + 1} ${exit.description}; see its log`)
+        if (!scheduler.explainsExit(node, exit))
+          this.#reportViolation(`node ${index + 1} ${exit.description}; see its log`)
       if (node.unrequestedExitStatus !== null) node.start()
     }
   }
@@ -257,13 +261,17 @@ class JepsenRun {
     const target = this.#history.counts(workload).ok + CALLS_AFTER_HEALING
     for (let remaining = CALLS_AFTER_HEALING; remaining > 0; remaining = target - this.#history.counts(workload).ok) {
       const description = `a successful call of ${workload} after healing (${CALLS_AFTER_HEALING - remaining} so far)`
-      await eventually(description, STUCK_AFTER_MS, async () => (target - this.#history.counts(workload).ok < remaining ? true : null))
+      await eventually(description, STUCK_AFTER_MS, async () =>
+        target - this.#history.counts(workload).ok < remaining ? true : null,
+      )
     }
   }
 
   async #waitForCompletion(workload: RunningWorkload): Promise<void> {
     const whyIncomplete = (): string | null => workload.whyIncomplete?.() ?? null
-    await eventually('completion of the workload', STUCK_AFTER_MS, async () => (whyIncomplete() === null ? true : null)).catch(() => {})
+    await eventually('completion of the workload', STUCK_AFTER_MS, async () =>
+      whyIncomplete() === null ? true : null,
+    ).catch(() => {})
     const reason = whyIncomplete()
     if (reason !== null) this.#undecided.push(reason)
   }

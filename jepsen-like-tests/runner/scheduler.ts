@@ -1,7 +1,7 @@
-import type { UnexpectedExit } from '../cluster/exits.js'
 import type { HistoryRecorder } from '../clients/history.js'
-import type { NemesisFamily, Nemesis, NemesisContext, ActiveFault } from '../nemeses/types.js'
+import type { UnexpectedExit } from '../cluster/exits.js'
 import type { NodeProcess } from '../cluster/processes.js'
+import type { ActiveFault, Nemesis, NemesisContext, NemesisFamily } from '../nemeses/types.js'
 import { between, pick } from './random.js'
 
 const FAULT_MS = { from: 1_000, to: 3_500 }
@@ -101,7 +101,9 @@ export class NemesisScheduler {
       supervise()
       const first = this.#next(null)!
       const second = random() < OVERLAP_PROBABILITY ? this.#next(first.family) : null
-      const injected = await Promise.all([first, ...(second === null ? [] : [second])].map((each) => this.#injectAndHeal(each)))
+      const injected = await Promise.all(
+        [first, ...(second === null ? [] : [second])].map((each) => this.#injectAndHeal(each)),
+      )
       supervise()
       await this.#wait(injected.includes(true) ? between(random, PAUSE_MS) : RETRY_MS)
       if (random() < PROGRESS_WAIT.probability) await this.#waitForProgress()
@@ -110,7 +112,10 @@ export class NemesisScheduler {
 
   async #waitForProgress(): Promise<void> {
     const target = this.#successfulCalls() + PROGRESS_WAIT.calls
-    for (let waitedMs = 0; !this.#isStopped && this.#successfulCalls() < target && waitedMs < PROGRESS_WAIT.withinMs; ) {
+    for (
+      let waitedMs = 0;
+      !this.#isStopped && this.#successfulCalls() < target && waitedMs < PROGRESS_WAIT.withinMs;
+    ) {
       await this.#wait(PROGRESS_WAIT.pollIntervalMs)
       waitedMs += PROGRESS_WAIT.pollIntervalMs
     }

@@ -21,11 +21,24 @@ export function timelineHtml({ title, operations, faults, violations }: Timeline
   const shown = selectOperations(operations, offending)
   const rows = shown.map((index) => {
     const { client, key, status, invoke, complete } = operations[index]!
-    return [index, String(client), describe(operations[index]!), key, status, invoke, complete, offending.has(index) ? 1 : 0]
+    return [
+      index,
+      String(client),
+      describe(operations[index]!),
+      key,
+      status,
+      invoke,
+      complete,
+      offending.has(index) ? 1 : 0,
+    ]
   })
   const data = {
     rows,
-    faults: faults.map(({ nemesis, description, start_ns, end_ns }) => [`${nemesis}: ${description}`, start_ns, end_ns]),
+    faults: faults.map(({ nemesis, description, start_ns, end_ns }) => [
+      `${nemesis}: ${description}`,
+      start_ns,
+      end_ns,
+    ]),
     violations: violations.map(({ description, operations: indexes }) => ({ description, indexes })),
     left: operations.length - shown.length,
   }

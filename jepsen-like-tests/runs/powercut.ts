@@ -2,11 +2,11 @@ import { mkdtemp, readdir, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Holdfast } from '../../src/client/index.js'
-import type { Scope } from '../runner/command.js'
-import { LoopDisk } from '../faults/loop-disk.js'
 import { CallLoops, Ledger } from '../clients/ledger.js'
-import { eventually, type NodeProcess, ProcessCluster } from '../cluster/processes.js'
 import { differingDigests, STUCK_AFTER_MS, waitUntilHealthy } from '../cluster/health.js'
+import { eventually, type NodeProcess, ProcessCluster } from '../cluster/processes.js'
+import { LoopDisk } from '../faults/loop-disk.js'
+import type { Scope } from '../runner/command.js'
 
 const NODES = 3
 const CALLERS = 48

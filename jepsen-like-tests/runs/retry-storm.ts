@@ -1,8 +1,8 @@
 import { ConditionFailedError, type Holdfast, HoldfastError } from '../../src/client/index.js'
-import type { Scope } from '../runner/command.js'
-import { ReplyProxy } from '../faults/reply-proxy.js'
 import { CallLoops, Ledger, valueFor } from '../clients/ledger.js'
 import { ProcessCluster } from '../cluster/processes.js'
+import { ReplyProxy } from '../faults/reply-proxy.js'
+import type { Scope } from '../runner/command.js'
 
 const TIMEOUT_MS = 60_000
 const VALUE_BYTES = 64
@@ -129,7 +129,8 @@ export class RetryStorm {
       this.#ledger.acknowledged.add(key)
       this.#done.append++
     } catch (error) {
-      if (error instanceof ConditionFailedError) this.violations.push(`${key} already existed: the put was applied twice`)
+      if (error instanceof ConditionFailedError)
+        this.violations.push(`${key} already existed: the put was applied twice`)
       else {
         if (error instanceof HoldfastError && error.mayHaveBeenApplied) this.#ledger.unknown.add(key)
         throw error

@@ -1,10 +1,10 @@
 import Table from 'cli-table3'
 import { type Holdfast, HoldfastError } from '../../src/client/index.js'
-import type { Build } from '../cluster/builds.js'
-import type { Scope } from '../runner/command.js'
 import { CallLoops, valueFor } from '../clients/ledger.js'
-import { eventually, type NodeProcess, ProcessCluster } from '../cluster/processes.js'
+import type { Build } from '../cluster/builds.js'
 import { STUCK_AFTER_MS, waitUntilHealthy } from '../cluster/health.js'
+import { eventually, type NodeProcess, ProcessCluster } from '../cluster/processes.js'
+import type { Scope } from '../runner/command.js'
 
 const KEYS = 10_000
 const VALUE_BYTES = 256
@@ -109,7 +109,10 @@ export class RollingRestart {
       `${this.#restarts.length} restarts: ${this.#overall.calls} calls, ${this.#failed} failed, ` +
         `slowest ${slowestMs} ms (limit ${latencyMsMax}), longest pause ${longest} ms`,
     )
-    return [...this.#failures, ...(slowestMs > latencyMsMax ? [`a call took ${slowestMs} ms, the limit is ${latencyMsMax}`] : [])]
+    return [
+      ...this.#failures,
+      ...(slowestMs > latencyMsMax ? [`a call took ${slowestMs} ms, the limit is ${latencyMsMax}`] : []),
+    ]
   }
 
   /** Stops the node, and starts `build` on its data. Returns the node's id. */
@@ -121,7 +124,8 @@ export class RollingRestart {
     const beginMs = performance.now()
     await node.kill('SIGTERM')
     const stopped = performance.now()
-    if (node.exitStatus?.code !== 0) this.#failures.push(`node ${report.id} exited with ${JSON.stringify(node.exitStatus)}`)
+    if (node.exitStatus?.code !== 0)
+      this.#failures.push(`node ${report.id} exited with ${JSON.stringify(node.exitStatus)}`)
     node.build = build
     node.start()
     // Wait only for /readyz, as an operator would during a rolling upgrade.

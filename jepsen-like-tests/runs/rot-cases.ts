@@ -1,4 +1,4 @@
-import { largestOfKind, type NodeFile, CORRUPTION_MODES, type CorruptionMode } from '../faults/bit-rot.js'
+import { CORRUPTION_MODES, type CorruptionMode, largestOfKind, type NodeFile } from '../faults/bit-rot.js'
 
 /**
  * CORRUPTION.json exists only between finding corruption at startup and invalidating the affected data, so only a

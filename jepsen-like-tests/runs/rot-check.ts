@@ -1,10 +1,10 @@
 import type { Holdfast } from '../../src/client/index.js'
-import { messageOf } from '../runner/command.js'
 import { GatewayClient } from '../clients/gateway.js'
 import type { Ledger } from '../clients/ledger.js'
 import { LocalReplicaReader } from '../clients/local-replicas.js'
-import type { NodeProcess, ProcessCluster } from '../cluster/processes.js'
 import { differingDigests } from '../cluster/health.js'
+import type { NodeProcess, ProcessCluster } from '../cluster/processes.js'
+import { messageOf } from '../runner/command.js'
 import { whileLeading } from './rot-recovery.js'
 
 const PREFIX = 'w/'
@@ -20,7 +20,9 @@ export async function verifyData({ cluster, db, ledger }: CheckDeps, nodes: read
   const differences = await labelDifferences('through the SDK', ledger.check(db.scan(), PREFIX))
   for (const node of nodes) {
     const number = cluster.nodes.indexOf(node) + 1
-    differences.push(...(await labelDifferences(`replicas of node ${number}`, verifyLocalReplicas({ db, ledger }, node))))
+    differences.push(
+      ...(await labelDifferences(`replicas of node ${number}`, verifyLocalReplicas({ db, ledger }, node))),
+    )
   }
   return [...differences, ...(await differingDigests(db))]
 }
@@ -47,7 +49,10 @@ export async function verifyThoroughly(deps: CheckDeps, leader: NodeProcess): Pr
 }
 
 /** Verifies a node's local replicas at the current version. Rejects if the node cannot serve them. */
-export async function verifyLocalReplicas({ db, ledger }: Omit<CheckDeps, 'cluster'>, node: NodeProcess): Promise<string[]> {
+export async function verifyLocalReplicas(
+  { db, ledger }: Omit<CheckDeps, 'cluster'>,
+  node: NodeProcess,
+): Promise<string[]> {
   const { version } = await db.put('checked', true)
   const local = new LocalReplicaReader(node.listenAddress)
   try {

@@ -1,8 +1,8 @@
 import type { Holdfast } from '../../src/client/index.js'
-import { messageOf } from '../runner/command.js'
+import { STUCK_AFTER_MS, waitUntilHealthy } from '../cluster/health.js'
 import { eventually, type NodeProcess, type ProcessCluster } from '../cluster/processes.js'
 import { diagnoseExit, runRepairCommand } from '../cluster/repair.js'
-import { STUCK_AFTER_MS, waitUntilHealthy } from '../cluster/health.js'
+import { messageOf } from '../runner/command.js'
 
 const ELECTION_TIMEOUT_MS = 60_000
 /** A node that exits this many times in a row is in a crash loop. */

@@ -4,15 +4,29 @@ import { tmpdir } from 'node:os'
 import { basename, join } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import type { Holdfast } from '../../src/client/index.js'
-import { messageOf, type Scope } from '../runner/command.js'
-import { MOVED_ASIDE, listNodeFiles, largestOfKind, type NodeFile, corruptFile, corruptContent } from '../faults/bit-rot.js'
 import { CallLoops, Ledger, valueFor } from '../clients/ledger.js'
 import { LocalReplicaReader } from '../clients/local-replicas.js'
-import { eventually, type NodeProcess, ProcessCluster } from '../cluster/processes.js'
 import { STUCK_AFTER_MS, waitUntilHealthy } from '../cluster/health.js'
-import { recoverNodes, type RecoveryMethod } from './rot-recovery.js'
-import { casesOf, CORRUPTION_RECORD, ROUNDS, type BitRotCase, type RoundCorruption, type StopSignal } from './rot-cases.js'
-import { verifyData, verifyThoroughly, verifyLocalReplicas, type ThoroughCheck } from './rot-check.js'
+import { eventually, type NodeProcess, ProcessCluster } from '../cluster/processes.js'
+import {
+  corruptContent,
+  corruptFile,
+  largestOfKind,
+  listNodeFiles,
+  MOVED_ASIDE,
+  type NodeFile,
+} from '../faults/bit-rot.js'
+import { messageOf, type Scope } from '../runner/command.js'
+import {
+  type BitRotCase,
+  CORRUPTION_RECORD,
+  casesOf,
+  ROUNDS,
+  type RoundCorruption,
+  type StopSignal,
+} from './rot-cases.js'
+import { type ThoroughCheck, verifyData, verifyLocalReplicas, verifyThoroughly } from './rot-check.js'
+import { type RecoveryMethod, recoverNodes } from './rot-recovery.js'
 
 const WRITERS = 64
 const READERS = 4
@@ -115,14 +129,21 @@ export class BitRotRun {
   async corruptAllNodes(round: number): Promise<BitRotResult> {
     const corruptions = ROUNDS[round % ROUNDS.length]!
     const { nodes } = this.#cluster
-    const targets = corruptions.map((corruption, index) => ({ corruption, node: nodes[(round + index) % nodes.length]!, key: '' }))
+    const targets = corruptions.map((corruption, index) => ({
+      corruption,
+      node: nodes[(round + index) % nodes.length]!,
+      key: '',
+    }))
     await waitUntilHealthy(this.#cluster, this.#db, STUCK_AFTER_MS)
     for (const [index, target] of targets.entries()) {
       if (target.corruption.mode === 'value') target.key = await this.#placeValue(target.corruption, target.node, index)
     }
-    await Promise.all(targets.map(({ corruption, node }) => node.kill(corruption.kind === 'LOCK' ? 'SIGKILL' : 'SIGTERM')))
+    await Promise.all(
+      targets.map(({ corruption, node }) => node.kill(corruption.kind === 'LOCK' ? 'SIGKILL' : 'SIGTERM')),
+    )
     const changes: string[] = []
-    for (const { corruption, node, key } of targets) changes.push(`${corruption.kind}: ${await applyCorruption(node, corruption, key)}`)
+    for (const { corruption, node, key } of targets)
+      changes.push(`${corruption.kind}: ${await applyCorruption(node, corruption, key)}`)
     const corrupted = targets.map(({ node }) => node)
     return this.#recoverAndVerify({ kind: 'all nodes', description: changes.join('; '), corrupted })
   }
@@ -159,7 +180,9 @@ export class BitRotRun {
     const description = `${detail}; ${outcome}`
     await node.kill('SIGTERM')
     const result = await this.#recoverAndVerify({ kind: RUNNING_KIND, description, corrupted: [node] })
-    const violations = (differences ?? []).map((difference) => `${description}: replicas of the running node: ${difference}`)
+    const violations = (differences ?? []).map(
+      (difference) => `${description}: replicas of the running node: ${difference}`,
+    )
     if (exit !== null && (await countUncleanShutdownWarnings(node)) === warningsBefore) {
       violations.push(`${description}: the next start did not log the unclean shutdown and its possible causes`)
     }
@@ -184,7 +207,11 @@ export class BitRotRun {
     await local.getMany(keys, version).finally(() => local.close())
   }
 
-  async #recoverAndVerify(testCase: { kind: string; description: string; corrupted: readonly NodeProcess[] }): Promise<BitRotResult> {
+  async #recoverAndVerify(testCase: {
+    kind: string
+    description: string
+    corrupted: readonly NodeProcess[]
+  }): Promise<BitRotResult> {
     const { kind, description, corrupted } = testCase
     const violations: string[] = []
     let recoveries: RecoveryMethod[] = []
@@ -294,7 +321,11 @@ async function countUncleanShutdownWarnings(node: NodeProcess): Promise<number> 
   return lines.filter((line) => /did not shut down cleanly.*SIGBUS/.test(line)).length
 }
 
-async function applyCorruption({ directory }: NodeProcess, { kind, mode }: RoundCorruption, key: string): Promise<string> {
+async function applyCorruption(
+  { directory }: NodeProcess,
+  { kind, mode }: RoundCorruption,
+  key: string,
+): Promise<string> {
   if (mode === 'value') {
     const detail = await corruptContent(directory, kind, randomPartOf(key))
     if (detail === null) throw new Error(`no ${kind} holds ${key}`)

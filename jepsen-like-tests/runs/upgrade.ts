@@ -1,8 +1,8 @@
 import { type Build, THIS_BUILD } from '../cluster/builds.js'
-import { messageOf, type Scope } from '../runner/command.js'
-import { eventually, type NodeProcess, runCli } from '../cluster/processes.js'
-import { seeded } from '../runner/random.js'
 import { differingDigests, STUCK_AFTER_MS, waitUntilHealthy } from '../cluster/health.js'
+import { eventually, type NodeProcess, runCli } from '../cluster/processes.js'
+import { messageOf, type Scope } from '../runner/command.js'
+import { seeded } from '../runner/random.js'
 import { RollingRestart } from './rolling-restart.js'
 import { MixedLoad, WORKLOADS } from './upgrade-load.js'
 
@@ -77,8 +77,11 @@ class UpgradeRun {
     this.#expect(`users: ${(await db.auth.list()).users.map(({ name }) => name).join()}`, /^users: ann$/)
 
     const finalReplicas = await this.#voters()
-    for (const replica of replicas) if (!finalReplicas.includes(replica)) this.#violations.push(`${replica} was replaced`)
-    const exits = cluster.nodes.flatMap(({ unexpectedExits }, index) => unexpectedExits.map(({ description }) => `node ${index + 1} ${description}`))
+    for (const replica of replicas)
+      if (!finalReplicas.includes(replica)) this.#violations.push(`${replica} was replaced`)
+    const exits = cluster.nodes.flatMap(({ unexpectedExits }, index) =>
+      unexpectedExits.map(({ description }) => `node ${index + 1} ${description}`),
+    )
     return [...this.#violations, ...exits, ...(await differingDigests(db))]
   }
 
@@ -90,7 +93,9 @@ class UpgradeRun {
     const { cluster } = this.#rolling.db
     const to = await this.#rolling.restart(node, build)
     const makeLeader = (range: number) =>
-      eventually(`a leadership transfer to node ${to}`, STUCK_AFTER_MS, () => cluster.transferLeader({ range, to }, LONG_TIMEOUT).then(() => true))
+      eventually(`a leadership transfer to node ${to}`, STUCK_AFTER_MS, () =>
+        cluster.transferLeader({ range, to }, LONG_TIMEOUT).then(() => true),
+      )
     await makeLeader(META_RANGE)
     const { range } = await cluster.split(`${WORKLOADS[0]!.splitKey(this.#random)}${this.#random()}`, LONG_TIMEOUT)
     await makeLeader(range)
@@ -130,7 +135,10 @@ class UpgradeRun {
     node.build = this.#options.oldBuild
     node.start()
     await eventually('the old build to exit', STUCK_AFTER_MS, async () => !node.isUp || null)
-    this.#expect(`after ${signal} the older build ${node.unexpectedExits.pop()?.description}`, /start a newer version on this node/)
+    this.#expect(
+      `after ${signal} the older build ${node.unexpectedExits.pop()?.description}`,
+      /start a newer version on this node/,
+    )
     node.build = this.#options.newBuild
     node.start()
     await this.#waitUntilHealthy()

@@ -2,7 +2,7 @@ import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { listNodeFiles, largestOfKind, CORRUPTION_MODES, corruptFile, corruptContent } from '../faults/bit-rot.js'
+import { CORRUPTION_MODES, corruptContent, corruptFile, largestOfKind, listNodeFiles } from '../faults/bit-rot.js'
 import { casesOf, ROUNDS } from '../runs/rot-cases.js'
 
 let directory: string

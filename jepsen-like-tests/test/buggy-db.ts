@@ -8,7 +8,16 @@ import {
 } from '../../src/client/index.js'
 
 /** A bug that `BuggyDb` can have. */
-export type Bug = 'none' | 'lost writes' | 'duplicate writes' | 'phantom keys' | 'torn batches' | 'unordered scans' | 'stale reads' | 'incomplete scans' | 'stale followers'
+export type Bug =
+  | 'none'
+  | 'lost writes'
+  | 'duplicate writes'
+  | 'phantom keys'
+  | 'torn batches'
+  | 'unordered scans'
+  | 'stale reads'
+  | 'incomplete scans'
+  | 'stale followers'
 
 interface Row {
   readonly value: string
@@ -99,7 +108,9 @@ export class BuggyDb {
 
   #triggers(bug: Bug): boolean {
     const probability =
-      bug === 'torn batches' || bug === 'incomplete scans' || bug === 'stale followers' || bug === 'unordered scans' ? PROBABILITY.many : PROBABILITY.one
+      bug === 'torn batches' || bug === 'incomplete scans' || bug === 'stale followers' || bug === 'unordered scans'
+        ? PROBABILITY.many
+        : PROBABILITY.one
     return this.#bug === bug && this.#random() < probability
   }
 

@@ -2,9 +2,9 @@ import { mkdir, mkdtemp, readdir, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, expect, it } from 'vitest'
-import { Scope, UsageError } from '../runner/command.js'
 import type { Network } from '../network/types.js'
 import { startTestCluster } from '../runner/cluster.js'
+import { Scope, UsageError } from '../runner/command.js'
 
 const scope = new Scope()
 afterEach(() => scope.close())

@@ -6,16 +6,16 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { startNode } from '../../src/server/index.js'
-import { Scope } from '../runner/command.js'
+import { eventually } from '../cluster/processes.js'
 import { fillDisk } from '../faults/disk-full.js'
 import { hangDisk, whyNoFsfreeze } from '../faults/disk-hang.js'
-import { deviceOf, whyNoSlowDisks, slowDisk } from '../faults/disk-slow.js'
+import { deviceOf, slowDisk, whyNoSlowDisks } from '../faults/disk-slow.js'
 import { FsyncErrors, whyNoFsyncErrors } from '../faults/fsync-errors.js'
 import { LoopDisk, whyNoLoopDisks } from '../faults/loop-disk.js'
-import { LossyDisk, whyNoLossyDisks, parseExtents, zeroExtents } from '../faults/lossy-disk.js'
-import { whyNoSlowNodes, slowNode } from '../faults/slow-node.js'
+import { LossyDisk, parseExtents, whyNoLossyDisks, zeroExtents } from '../faults/lossy-disk.js'
+import { slowNode, whyNoSlowNodes } from '../faults/slow-node.js'
 import { cutPowerWithTornWrites, differingSectors } from '../faults/torn-writes.js'
-import { eventually } from '../cluster/processes.js'
+import { Scope } from '../runner/command.js'
 
 const run = promisify(execFile)
 const MiB = 1024 * 1024
@@ -105,7 +105,11 @@ describe.skipIf(noDisks !== null)(`a loop disk${skipNote(noDisks)}`, () => {
     const dataDir = join(disk.mountPoint, 'data')
     const start = async () => {
       const options = { dataDir, listen: '127.0.0.1:0', peerListen: '127.0.0.1:0', join: [] }
-      const node = await startNode({ ...options, walSegmentBytes: 4 * MiB, logger: { debug() {}, info() {}, warn() {}, error() {} } })
+      const node = await startNode({
+        ...options,
+        walSegmentBytes: 4 * MiB,
+        logger: { debug() {}, info() {}, warn() {}, error() {} },
+      })
       scope.defer('node', () => node.stop())
       return node
     }

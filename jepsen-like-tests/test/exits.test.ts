@@ -3,10 +3,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { type ExitStatus, unexpectedExit } from '../cluster/exits.js'
+import { eventually, NodeProcess } from '../cluster/processes.js'
 import { expectedErrors } from '../nemeses/expected-errors.js'
 import { processNemeses } from '../nemeses/processes.js'
 import type { NemesisContext } from '../nemeses/types.js'
-import { eventually, NodeProcess } from '../cluster/processes.js'
 
 const TIMEOUT_MS = 20_000
 const ERROR = (msg: string, more: object = {}): string => JSON.stringify({ level: 'error', msg, ...more })
@@ -49,7 +49,9 @@ describe('an unexpected exit', () => {
       expect(await processNemeses.find((nemesis) => nemesis.name === name)!.inject(context), name).toBe(null)
     await node.kill('SIGKILL')
     node.start()
-    expect(node.unexpectedExits.map(({ description }) => description)).toEqual(['exited unexpectedly: code 70: applied index decreased'])
+    expect(node.unexpectedExits.map(({ description }) => description)).toEqual([
+      'exited unexpectedly: code 70: applied index decreased',
+    ])
     await waitForExit(node)
   })
 
@@ -60,7 +62,9 @@ describe('an unexpected exit', () => {
       await waitForOutput(node, 'up')
       await node.kill(signal)
     }
-    expect(node.unexpectedExits.map(({ description }) => description)).toEqual(['did not exit cleanly after SIGTERM: code 70: drain failed'])
+    expect(node.unexpectedExits.map(({ description }) => description)).toEqual([
+      'did not exit cleanly after SIGTERM: code 70: drain failed',
+    ])
     const graceful = scriptedNode(listening('exit 0'))
     graceful.start()
     await waitForOutput(graceful, 'up')
@@ -72,7 +76,11 @@ describe('an unexpected exit', () => {
 describe('the reason for an exit', () => {
   const killed: ExitStatus = { code: null, signal: 'SIGKILL' }
 
-  async function exitReason(lines: readonly string[], exitStatus: ExitStatus, sentSignal: 'SIGKILL' | 'SIGTERM' | null = null) {
+  async function exitReason(
+    lines: readonly string[],
+    exitStatus: ExitStatus,
+    sentSignal: 'SIGKILL' | 'SIGTERM' | null = null,
+  ) {
     const earlier = `${ERROR('of the process before')}\n`
     const logFile = join(directory, 'log')
     await writeFile(logFile, [earlier, ...lines.map((line) => `${line}\n`)].join(''))

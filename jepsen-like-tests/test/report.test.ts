@@ -2,11 +2,11 @@ import { runInNewContext } from 'node:vm'
 import { describe, expect, it } from 'vitest'
 import type { Operation } from '../../src/testing/index.js'
 import { HistoryRecorder } from '../clients/history.js'
-import { unmetThresholds } from '../runner/coverage.js'
-import { findNemeses, findWorkloads } from '../runner/choices.js'
-import { ciThresholds, ciMixes, skipsAllowed } from '../runner/mixes.js'
-import { timelineHtml } from '../runner/timeline.js'
 import { checkKeys } from '../runner/checker.js'
+import { findNemeses, findWorkloads } from '../runner/choices.js'
+import { unmetThresholds } from '../runner/coverage.js'
+import { ciMixes, ciThresholds, skipsAllowed } from '../runner/mixes.js'
+import { timelineHtml } from '../runner/timeline.js'
 
 /** One client puts 1, 2, 3, … under a key and reads it each time. */
 function sequential(key: string, calls: number): Operation[] {

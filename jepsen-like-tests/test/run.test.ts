@@ -4,11 +4,11 @@ import { join } from 'node:path'
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { HoldfastError } from '../../src/client/index.js'
 import { parseHistory } from '../../src/testing/index.js'
-import { Scope } from '../runner/command.js'
-import type { Nemesis, ActiveFault } from '../nemeses/types.js'
-import { ProxyNetwork } from '../network/proxies.js'
 import { eventually, type NodeProcess } from '../cluster/processes.js'
+import type { ActiveFault, Nemesis } from '../nemeses/types.js'
+import { ProxyNetwork } from '../network/proxies.js'
 import { findNemeses, findWorkloads } from '../runner/choices.js'
+import { Scope } from '../runner/command.js'
 import { summaryTable } from '../runner/report.js'
 import { type RunOptions, runJepsen } from '../runner/run.js'
 import type { Workload } from '../workloads/types.js'
@@ -45,7 +45,10 @@ function nemesis(name: string, inject: Nemesis['inject']): Nemesis {
 
 it('registers stay linearizable and a set complete while processes are killed and paused and a leader is cut off', async () => {
   const nemeses = findNemeses('kill-one,kill-all,pause-leader,partition-leader')
-  const result = await runJepsen({ ...options(nemeses), workloads: findWorkloads('register,set'), thresholds: THRESHOLDS }, scope)
+  const result = await runJepsen(
+    { ...options(nemeses), workloads: findWorkloads('register,set'), thresholds: THRESHOLDS },
+    scope,
+  )
   expect(result.violations).toEqual([])
   // The saved history must be the recorded one.
   const history = parseHistory(await readFile(join(out, 'history.jsonl'), 'utf8'))
@@ -63,8 +66,7 @@ it('registers stay linearizable and a set complete while processes are killed an
   ])
 })
 
-const PASSED_OVER =
-  'reports a crashed node, an INTERNAL error seen by a nemesis, and a nemesis that never takes effect'
+const PASSED_OVER = 'reports a crashed node, an INTERNAL error seen by a nemesis, and a nemesis that never takes effect'
 
 it(PASSED_OVER, async () => {
   let isDone = false
@@ -88,33 +90,30 @@ it(PASSED_OVER, async () => {
   expect(summaryTable([result])).toContain('a run for this test is undecided: after 20 s: never never took effect')
 })
 
-it(
-  'restarts a node that a fault makes exit during the final reads, without reporting a violation',
-  async () => {
-    let victim: NodeProcess | null = null
-    const late = nemesis('late', async ({ cluster }): Promise<ActiveFault> => {
-      victim = cluster.nodes[0]!
-      return { description: 'late', mayExit: { nodes: [victim], pattern: /^SIGABRT$/ }, heal: async () => {} }
-    })
-    const [register] = findWorkloads('register') as [Workload]
-    const crashingWorkload: Workload = {
-      ...register,
-      start: async (context) => {
-        const running = await register.start(context)
-        return {
-          stop: () => running.stop(),
-          check: async (db) => {
-            process.kill(victim!.pid, 'SIGABRT')
-            await eventually('the node to exit', 60_000, async () => (victim!.isUp ? null : true))
-            return running.check(db)
-          },
-        }
-      },
-    }
-    const result = await runJepsen({ ...options([late]), workloads: [crashingWorkload] }, scope)
-    expect(result.violations).toEqual([])
-  },
-)
+it('restarts a node that a fault makes exit during the final reads, without reporting a violation', async () => {
+  let victim: NodeProcess | null = null
+  const late = nemesis('late', async ({ cluster }): Promise<ActiveFault> => {
+    victim = cluster.nodes[0]!
+    return { description: 'late', mayExit: { nodes: [victim], pattern: /^SIGABRT$/ }, heal: async () => {} }
+  })
+  const [register] = findWorkloads('register') as [Workload]
+  const crashingWorkload: Workload = {
+    ...register,
+    start: async (context) => {
+      const running = await register.start(context)
+      return {
+        stop: () => running.stop(),
+        check: async (db) => {
+          process.kill(victim!.pid, 'SIGABRT')
+          await eventually('the node to exit', 60_000, async () => (victim!.isUp ? null : true))
+          return running.check(db)
+        },
+      }
+    },
+  }
+  const result = await runJepsen({ ...options([late]), workloads: [crashingWorkload] }, scope)
+  expect(result.violations).toEqual([])
+})
 
 it('a failed run still saves its history', async () => {
   const nemeses = [

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { HistoryRecorder } from '../clients/history.js'
-import type { NemesisFamily, Nemesis, NemesisContext, ActiveFault } from '../nemeses/types.js'
 import type { NodeProcess } from '../cluster/processes.js'
+import type { ActiveFault, Nemesis, NemesisContext, NemesisFamily } from '../nemeses/types.js'
 import { seeded } from '../runner/random.js'
 import { NemesisScheduler } from '../runner/scheduler.js'
 
@@ -27,7 +27,10 @@ class Harness {
         if (this.activeFaults.length > 0) this.overlaps++
         this.activeFaults.push(nemesis)
         this.injected.push(name)
-        return { description: name, heal: async () => void this.activeFaults.splice(this.activeFaults.indexOf(nemesis), 1) }
+        return {
+          description: name,
+          heal: async () => void this.activeFaults.splice(this.activeFaults.indexOf(nemesis), 1),
+        }
       },
     }
     return nemesis

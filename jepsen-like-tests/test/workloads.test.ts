@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { HistoryRecorder } from '../clients/history.js'
-import { seeded } from '../runner/random.js'
 import { checkKeys } from '../runner/checker.js'
+import { seeded } from '../runner/random.js'
 import { workloads } from '../workloads/index.js'
 import { type Bug, BuggyDb } from './buggy-db.js'
 

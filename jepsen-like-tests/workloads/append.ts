@@ -1,8 +1,8 @@
 import type { Holdfast } from '../../src/client/index.js'
 import { pick } from '../runner/random.js'
-import { RecordingClient } from './recording-client.js'
 import { ClientLoops } from './client-loops.js'
-import type { Violation, RunningWorkload, Workload, WorkloadContext } from './types.js'
+import { RecordingClient } from './recording-client.js'
+import type { RunningWorkload, Violation, Workload, WorkloadContext } from './types.js'
 
 const NAME = 'append'
 const CLIENTS = 4

@@ -1,6 +1,6 @@
-import type { RecordingClient } from './recording-client.js'
 import { ClientLoops } from './client-loops.js'
-import type { Violation, RunningWorkload, Workload, WorkloadContext } from './types.js'
+import type { RecordingClient } from './recording-client.js'
+import type { RunningWorkload, Violation, Workload, WorkloadContext } from './types.js'
 
 const NAME = 'batch'
 const WRITERS = 3

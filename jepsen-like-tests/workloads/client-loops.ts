@@ -25,7 +25,11 @@ export class ClientLoops {
     }
   }
 
-  async #loop(client: RecordingClient, step: (client: RecordingClient) => Promise<unknown>, thinkMs: typeof THINK_MS): Promise<void> {
+  async #loop(
+    client: RecordingClient,
+    step: (client: RecordingClient) => Promise<unknown>,
+    thinkMs: typeof THINK_MS,
+  ): Promise<void> {
     const { random } = this.#context
     while (!this.#isStopped) {
       await step(client)

@@ -1,7 +1,7 @@
 import type { Holdfast } from '../../src/client/index.js'
-import { RecordingClient } from './recording-client.js'
 import { ClientLoops } from './client-loops.js'
-import type { Violation, RunningWorkload, Workload, WorkloadContext } from './types.js'
+import { RecordingClient } from './recording-client.js'
+import type { RunningWorkload, Violation, Workload, WorkloadContext } from './types.js'
 
 const NAME = 'counter'
 const CLIENTS = 4

@@ -1,7 +1,7 @@
 import { HoldfastError } from '../../src/client/index.js'
-import { RecordingClient } from './recording-client.js'
 import { ClientLoops } from './client-loops.js'
-import type { Violation, RunningWorkload, Workload, WorkloadContext } from './types.js'
+import { RecordingClient } from './recording-client.js'
+import type { RunningWorkload, Violation, Workload, WorkloadContext } from './types.js'
 
 const NAME = 'long-read'
 const WRITERS = 2
@@ -55,7 +55,10 @@ class RunningLongRead implements RunningWorkload {
           const operations = pair(count - PAIRS).map((each, index) =>
             history.add(invocation, { op: 'get', key: each, result: results[index]! }),
           )
-          this.#violations.push({ description: `${String(key)} and its paired key were read as ${results.join(' and ')}`, operations })
+          this.#violations.push({
+            description: `${String(key)} and its paired key were read as ${results.join(' and ')}`,
+            operations,
+          })
           return
         }
         if (++count % READER_PAUSE.every === 0) await new Promise((resolve) => setTimeout(resolve, READER_PAUSE.ms))

@@ -1,6 +1,6 @@
 import type { ConditionFailedError, Holdfast, HoldfastError } from '../../src/client/index.js'
 import type { Operation } from '../../src/testing/index.js'
-import type { KeyOperation, HistoryRecorder } from '../clients/history.js'
+import type { HistoryRecorder, KeyOperation } from '../clients/history.js'
 
 /** Calls time out quickly, because a blocked client adds nothing to the history. */
 const TIMEOUT_MS = 3_000
@@ -76,7 +76,10 @@ export class RecordingClient {
     } catch (error) {
       if (!isHoldfastError(error)) throw error
       history.countError(error.code)
-      return { value: undefined, index: history.add({ ...invocation, status: 'fail' }, { op: 'get', key, result: null }) }
+      return {
+        value: undefined,
+        index: history.add({ ...invocation, status: 'fail' }, { op: 'get', key, result: null }),
+      }
     }
   }
 
@@ -116,7 +119,8 @@ export class RecordingClient {
     }
     const found = new Map(entries.map(({ key, value }) => [key, value]))
     const indexes = new Map<string, number>()
-    for (const key of keys) indexes.set(key, history.add(invocation, { op: 'get', key, result: found.get(key) ?? null }))
+    for (const key of keys)
+      indexes.set(key, history.add(invocation, { op: 'get', key, result: found.get(key) ?? null }))
     return { entries, indexes }
   }
 

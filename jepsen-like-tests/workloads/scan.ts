@@ -1,7 +1,7 @@
 import { pick } from '../runner/random.js'
-import type { RecordingClient } from './recording-client.js'
 import { ClientLoops } from './client-loops.js'
-import type { Violation, RunningWorkload, Workload, WorkloadContext } from './types.js'
+import type { RecordingClient } from './recording-client.js'
+import type { RunningWorkload, Violation, Workload, WorkloadContext } from './types.js'
 
 const NAME = 'scan'
 const WRITERS = 3

@@ -1,15 +1,15 @@
-import { type LeveledLogger, toLeveledLogger } from '../common/base/logger.js'
 import { join } from 'node:path'
-import { expectOptions } from '../common/base/arguments.js'
-import { HoldfastError } from '../common/base/errors.js'
-import { silentLogger } from '../common/base/ports.js'
 import { connect } from '../client/connect.js'
 import type { Holdfast } from '../client/types.js'
+import { expectOptions } from '../common/base/arguments.js'
+import { HoldfastError } from '../common/base/errors.js'
+import { type LeveledLogger, toLeveledLogger } from '../common/base/logger.js'
+import { silentLogger } from '../common/base/ports.js'
+import { reservePorts } from '../common/process/free-ports.js'
 import { openDataDirectory } from '../store/storage/data-directory.js'
 import { newIdentity, writeIdentity } from '../store/storage/identity.js'
 import { makeTemporaryDirectory } from '../store/storage/temporary-directory.js'
 import { createBootstrapConfig } from './membership/bootstrap-config.js'
-import { reservePorts } from '../common/process/free-ports.js'
 import { newClusterId, newToken } from './node/real-ports.js'
 import { type NodeOptions, type RunningNode, startNode } from './node/start.js'
 
@@ -58,7 +58,10 @@ type NodeLocation = Pick<NodeOptions, 'dataDir' | 'listen' | 'peerListen'>
  * once the cluster serves requests. Nothing is simulated. `stop` releases all files, ports and timers.
  */
 export async function startLocalCluster(options: LocalClusterOptions = {}): Promise<LocalCluster> {
-  expectOptions(options, { nodes: 'a number or undefined', logger: 'an object with debug, info, warn and error methods or undefined' })
+  expectOptions(options, {
+    nodes: 'a number or undefined',
+    logger: 'an object with debug, info, warn and error methods or undefined',
+  })
   const { nodes: count = 3, logger = toLeveledLogger(silentLogger) } = options
   if (!Number.isInteger(count) || count < 1 || count > NODES_MAX) {
     throw new HoldfastError('INVALID_ARGUMENT', `nodes: expected 1 to ${NODES_MAX}, got ${count}`)
@@ -113,7 +116,10 @@ async function createDataDirectories(path: string, count: number, ports: readonl
     clientAddress: `127.0.0.1:${ports[2 * index]}`,
     peerAddress: `127.0.0.1:${ports[2 * index + 1]}`,
   }))
-  const { cluster, nodes, ranges, tokens } = createBootstrapConfig(newClusterId(), members, { replicas: null, splitAt: [] })
+  const { cluster, nodes, ranges, tokens } = createBootstrapConfig(newClusterId(), members, {
+    replicas: null,
+    splitAt: [],
+  })
   const bootstrap = { nodes: [...nodes], ranges: [...ranges], tokens: [...tokens] }
   return Promise.all(
     nodes.map(async ({ node, clientAddress, peerAddress }, index) => {

@@ -1,24 +1,24 @@
+import { ClientCore } from '../client/core.js'
+import { GrpcConnector } from '../client/grpc/connector.js'
+import { newSessionId } from '../client/real-ports.js'
 import type { Principal } from '../common/access/principal.js'
 import { assertNever } from '../common/base/assert.js'
 import { HoldfastError } from '../common/base/errors.js'
 import type { Key, SessionId } from '../common/base/ids.js'
 import { KEYSPACES, keyspaceSpan, splitStoredKey, storedKey } from '../common/base/keyspace.js'
 import { limits } from '../common/base/limits.js'
-import { ClientCore } from '../client/core.js'
-import { newSessionId } from '../client/real-ports.js'
+import type { Dialer } from '../common/grpc/dialer.js'
+import { toProtoChange } from '../common/protocol/changes.js'
 import type { Condition } from '../common/protocol/conditions.js'
+import type * as proto from '../common/protocol/generated/holdfast.js'
 import type { Row } from '../common/protocol/rows.js'
 import type { NodeStatus } from '../common/protocol/status.js'
-import type { Write } from '../common/protocol/writes.js'
-import { GrpcConnector } from '../client/grpc/connector.js'
-import type { Dialer } from '../common/grpc/dialer.js'
-import { checkDecodable } from './api/unary/decodable.js'
-import { realClock, realRandom } from './node/real-ports.js'
-import type * as proto from '../common/protocol/generated/holdfast.js'
-import { audited, type CallContext, type UnaryHandler } from './api/unary/handlers.js'
-import { toProtoChange } from '../common/protocol/changes.js'
 import { toProtoStatus } from '../common/protocol/status.js'
 import { fromProtoWeakRead } from '../common/protocol/weak-read.js'
+import type { Write } from '../common/protocol/writes.js'
+import { checkDecodable } from './api/unary/decodable.js'
+import { audited, type CallContext, type UnaryHandler } from './api/unary/handlers.js'
+import { realClock, realRandom } from './node/real-ports.js'
 
 /** Watch batches are smaller than the SDK's default, because this node buffers one for each of its callers. */
 const WATCH_BATCH = { changesMax: 1_000, bytesMax: 64 * 1024, lingerMs: 0 }
@@ -71,7 +71,10 @@ export class UnaryService implements UnaryHandler {
     return { version, deleted: results[0] === true }
   }
 
-  async increment({ keyType, key, by, codec }: proto.IncrementRequest, call: CallContext): Promise<proto.IncrementResponse> {
+  async increment(
+    { keyType, key, by, codec }: proto.IncrementRequest,
+    call: CallContext,
+  ): Promise<proto.IncrementResponse> {
     const writes: Write[] = [{ kind: 'increment', key: toStoredKey(keyType, key), by, codec }]
     const { version, results } = await this.#write([], writes, call)
     return { version, value: Number(results[0]) }
@@ -102,7 +105,11 @@ export class UnaryService implements UnaryHandler {
     return { entries: page.rows.map(toEntry), next: page.resume === null ? null : userBytes(page.resume) }
   }
 
-  async *watch(request: proto.WatchRequest, signal: AbortSignal, principal: Principal): AsyncIterable<proto.WatchResponse> {
+  async *watch(
+    request: proto.WatchRequest,
+    signal: AbortSignal,
+    principal: Principal,
+  ): AsyncIterable<proto.WatchResponse> {
     const { keyType, cursor, snapshot, keysOnly } = request
     const from = cursor !== null ? { cursor } : snapshot ? 'snapshot' : 'now'
     const start = toStoredKey(keyType, request.start)
@@ -128,9 +135,14 @@ export class UnaryService implements UnaryHandler {
     return { range: await audited(split, (outcome) => call.principal.logChange('split', outcome)) }
   }
 
-  async transferLeader({ range, node }: proto.TransferLeaderRequest, call: CallContext): Promise<proto.TransferLeaderResponse> {
+  async transferLeader(
+    { range, node }: proto.TransferLeaderRequest,
+    call: CallContext,
+  ): Promise<proto.TransferLeaderResponse> {
     const transfer = { range, to: node }
-    await audited(this.client.transfer(transfer, call), (outcome) => call.principal.logChange('transfer', outcome, transfer))
+    await audited(this.client.transfer(transfer, call), (outcome) =>
+      call.principal.logChange('transfer', outcome, transfer),
+    )
     return {}
   }
 

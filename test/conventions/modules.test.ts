@@ -150,7 +150,11 @@ describe('restricted packages', () => {
       .flatMap((source) =>
         source.imports.flatMap(({ specifier, line }) => {
           const target = resolveImport(source.path, specifier)
-          const own = target === null || target.startsWith('bench/') || target.startsWith('jepsen-like-tests/') || target === 'src/common/process/free-ports.ts'
+          const own =
+            target === null ||
+            target.startsWith('bench/') ||
+            target.startsWith('jepsen-like-tests/') ||
+            target === 'src/common/process/free-ports.ts'
           return own || ENTRY_POINTS.includes(target) ? [] : [`${source.path}:${line} imports ${target}`]
         }),
       )

@@ -4,11 +4,11 @@ import { Readable } from 'node:stream'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { recoveriesWithoutKeys } from '../../cli/debug/cluster.js'
 import { LOG_LINES_MAX, readLog } from '../../cli/debug/log-lines.js'
-import { AssertionError } from '../../src/common/base/assert.js'
 import { connect } from '../../src/client/index.js'
+import { AssertionError } from '../../src/common/base/assert.js'
 import { CliHarness } from '../cli/harness.js'
-import { eventually } from '../support/eventually.js'
 import { TlsFixture } from '../common/security/fixture.js'
+import { eventually } from '../support/eventually.js'
 
 const PLANTED = 'planted-by-a-user'
 
@@ -67,7 +67,12 @@ describe('holdfast debug', () => {
 
   it.each([
     ['root', 'user-root', {}, []],
-    ['a monitoring user with a password', 'client', { HOLDFAST_USER: 'watcher', HOLDFAST_PASSWORD: password }, ['recoveries']],
+    [
+      'a monitoring user with a password',
+      'client',
+      { HOLDFAST_USER: 'watcher', HOLDFAST_PASSWORD: password },
+      ['recoveries'],
+    ],
   ])('reports what %s is permitted to see, without secrets', async (_, holder, env, denied) => {
     const report = await eventually(async () => {
       const attempt = await debug(holder, { env })
@@ -94,7 +99,9 @@ describe('holdfast debug', () => {
     const folder = await fixture.folder()
     await writeFile(join(folder, 'node.json'), `${PLANTED}: [`)
     const file = join(folder, 'node.json')
-    const { missing, logs } = await debug('user-root', { more: ['--config', file, '--data-dir', folder, '--log', file] })
+    const { missing, logs } = await debug('user-root', {
+      more: ['--config', file, '--data-dir', folder, '--log', file],
+    })
     expect(Object.keys(missing)).toEqual(['settings', 'identity'])
     expect(logs[file]).toEqual({ omitted: 1, lines: [] })
   })
@@ -117,7 +124,9 @@ describe('holdfast debug', () => {
 
 it('the report omits the key bounds of recoveries', () => {
   const missing = [{ start: PLANTED, end: PLANTED, after: 7 }]
-  expect(recoveriesWithoutKeys([{ timestamp: 1, lost: [2], missing }])).toEqual([{ atMs: 1, lost: [2], missingAfter: [7] }])
+  expect(recoveriesWithoutKeys([{ timestamp: 1, lost: [2], missing }])).toEqual([
+    { atMs: 1, lost: [2], missingAfter: [7] },
+  ])
 })
 
 describe('a log in a report', () => {

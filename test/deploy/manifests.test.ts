@@ -6,14 +6,14 @@ import { readStartSettings } from '../../cli/node/start-config.js'
 import { STOP_MS_MAX } from '../../cli/node/stop.js'
 import { CliProcess } from '../cli/cli-process.js'
 import { root } from '../conventions/project.js'
-import { ServerFixture, eventually, freePort } from '../server/support.js'
+import { eventually, freePort, ServerFixture } from '../server/support.js'
 import {
   container,
   imageEnvironment,
   pod,
   podEnvironment,
-  services,
   readDeployFile,
+  services,
   specOf,
   unit,
   unitEnvironment,

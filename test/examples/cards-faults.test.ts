@@ -14,7 +14,8 @@ const modules = [Table, Wallet, Lobby]
 /** Builds a ledger from a scan. Commit rows are immutable, so the scan is equivalent to a change feed. */
 async function ledgerOf(db: Holdfast): Promise<Ledger> {
   const changes = []
-  for await (const entry of db.scan({ keyType: 'tuple', includeInternal: true })) changes.push({ ...entry, deleted: false as const })
+  for await (const entry of db.scan({ keyType: 'tuple', includeInternal: true }))
+    changes.push({ ...entry, deleted: false as const })
   const ledger = new Ledger()
   ledger.apply(changes)
   return ledger
@@ -81,7 +82,10 @@ it('audit, ledger and referee notice a log that was tampered with', async () => 
       ['bet', { player: 'bob', amount: 5 }],
       ['left', { player: 'ann' }],
     ]
-    for await (const { key, value } of db.scan<{ call?: { name: string } } | null>({ keyType: 'all', includeInternal: true })) {
+    for await (const { key, value } of db.scan<{ call?: { name: string } } | null>({
+      keyType: 'all',
+      includeInternal: true,
+    })) {
       if (value?.call?.name === 'bet') await db.put(key, { ...value, events })
     }
     expect((await referee.violations(db)).join()).toMatch(/out of turn.*not stored.*never acknowledged/)

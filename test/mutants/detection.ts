@@ -3,9 +3,9 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type SuiteName, suites } from '../sim/entities/seeds.js'
 import { CI_SEEDS } from '../sim/runner/ci-seeds.js'
-import { exhaustive, properties, type Suite, scenarios } from './test-suites.js'
 import { runNode } from './run-node.js'
 import type { SeedsRun } from './run-seeds.js'
+import { exhaustive, properties, type Suite, scenarios } from './test-suites.js'
 
 /** The kind of test that detected the bug. */
 export type TestKind = 'seed' | 'scenario' | 'property' | 'exhaustive' | 'black box'

@@ -32,20 +32,29 @@ export function formatTable(rows: readonly MutantResult[]): string {
     }
     const { detection, seeds, ms } = search
     const by =
-      detection === null ? 'nothing' : detection.by === 'seed' ? detection.where : `${detection.by}: ${truncate(detection.where)}`
+      detection === null
+        ? 'nothing'
+        : detection.by === 'seed'
+          ? detection.where
+          : `${detection.by}: ${truncate(detection.where)}`
     table.push([mutant.name, by, String(seeds), (ms / 1_000).toFixed(0), truncate(detection?.message ?? '')])
   }
   return table.toString()
 }
 
 /** The run passes if there are mutants, all of them apply and compile, and at least `requiredRate` are detected. */
-export function verdictOf(rows: readonly MutantResult[], requiredRate: number): { readonly hasPassed: boolean; readonly text: string } {
+export function verdictOf(
+  rows: readonly MutantResult[],
+  requiredRate: number,
+): { readonly hasPassed: boolean; readonly text: string } {
   const broken = rows.filter(({ failure }) => failure !== undefined)
   const missed = rows.filter(({ search }) => search?.detection === null)
   const detected = rows.length - broken.length - missed.length
   const hasPassed = rows.length > 0 && broken.length === 0 && detected >= requiredRate * rows.length
   const names = (subset: readonly MutantResult[]) => subset.map(({ mutant }) => mutant.name).join(', ')
-  const lines = [`${detected} of ${rows.length} mutants detected; at least ${Math.ceil(requiredRate * rows.length)} must be`]
+  const lines = [
+    `${detected} of ${rows.length} mutants detected; at least ${Math.ceil(requiredRate * rows.length)} must be`,
+  ]
   if (rows.length === 0) lines.push("no mutants were selected; --quick needs patches with a '# quick: seed N' line")
   if (missed.length > 0) lines.push(`not detected: ${names(missed)}`)
   if (broken.length > 0) lines.push(`patches that no longer apply or compile: ${names(broken)}`)

@@ -4,9 +4,9 @@ import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { findDetection } from './detection.js'
 import { type Mutant, readMutants } from './mutant.js'
-import { blackBox } from './test-suites.js'
-import { DETECTION_RATE_MIN, formatResult, type MutantResult, formatTable, verdictOf } from './report.js'
+import { DETECTION_RATE_MIN, formatResult, formatTable, type MutantResult, verdictOf } from './report.js'
 import { SavedResults } from './saved-results.js'
+import { blackBox } from './test-suites.js'
 import { WorkingCopy } from './working-copy.js'
 
 const usage = `usage: npm run sim -- mutants [--quick] [--only NAME,…] [--seeds N] [--seeds-only] [--jobs N] [--soak] [--save FILE]
@@ -47,7 +47,8 @@ async function main(): Promise<number> {
   if (values.list) return print(all.map(describe).join('\n'))
   const requested = values.only === undefined ? all : selectByName(all, values.only.split(','))
   const chosen = values.quick ? requested.filter(({ quickSeed }) => quickSeed !== null) : requested
-  const saved = values.save === undefined ? null : new SavedResults({ path: values.save, root, testSelection: testSelection() })
+  const saved =
+    values.save === undefined ? null : new SavedResults({ path: values.save, root, testSelection: testSelection() })
   const copy = new WorkingCopy(root)
   try {
     const rows: MutantResult[] = []
@@ -98,7 +99,8 @@ function describe({ name, breaks, standsFor }: Mutant): string {
 
 function parseInteger(name: string, text: string): number {
   const number = Number(text)
-  if (!Number.isSafeInteger(number) || number < 0) throw new Error(`--${name} is '${text}'; expected a non-negative integer`)
+  if (!Number.isSafeInteger(number) || number < 0)
+    throw new Error(`--${name} is '${text}'; expected a non-negative integer`)
   return number
 }
 

@@ -3,18 +3,21 @@ import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { root } from '../conventions/project.js'
 import { parseMutant } from './mutant.js'
-import { blackBox, exhaustive, properties, scenarios } from './test-suites.js'
 import { type MutantResult, verdictOf } from './report.js'
+import { blackBox, exhaustive, properties, scenarios } from './test-suites.js'
 
 const mutantOf = (file: string, header = '') =>
   parseMutant('bug.patch', `# name: bug\n# breaks: a rule\n# stands for: an outage\n${header}\n+++ b/${file}\n`)
 
 // Running a missing file fails, which would count as detecting every mutant. A missing title would detect none.
 describe('the tests that run against mutants', () => {
-  it.each([...scenarios, ...properties, ...exhaustive])('$file exists with the listed titles', ({ file, tests = [] }) => {
-    const source = readFileSync(join(root, file), 'utf8')
-    expect(tests.filter((title) => !source.includes(title))).toEqual([])
-  })
+  it.each([...scenarios, ...properties, ...exhaustive])(
+    '$file exists with the listed titles',
+    ({ file, tests = [] }) => {
+      const source = readFileSync(join(root, file), 'utf8')
+      expect(tests.filter((title) => !source.includes(title))).toEqual([])
+    },
+  )
 
   it.each(blackBox.map(([program]) => program!))('%s exists', (program) => {
     expect(existsSync(join(root, program.replace(/\.js$/, '.ts')))).toBe(true)
@@ -45,7 +48,10 @@ describe('a mutant', () => {
 
 it('a run fails if too few mutants are detected, a patch is broken, or no mutant was selected', () => {
   const mutant = mutantOf('a.ts')
-  const detected: MutantResult = { mutant, search: { detection: { by: 'seed', where: 'seed 1', message: '' }, seeds: 1, ms: 1 } }
+  const detected: MutantResult = {
+    mutant,
+    search: { detection: { by: 'seed', where: 'seed 1', message: '' }, seeds: 1, ms: 1 },
+  }
   const missed: MutantResult = { mutant, search: { detection: null, seeds: 1, ms: 1 } }
   expect(verdictOf([detected], 1).hasPassed).toBe(true)
   expect(verdictOf([detected, missed], 0.5).hasPassed).toBe(true)

@@ -44,7 +44,13 @@ export class SavedResults {
   }
 
   add(mutant: Mutant, search: DetectionSearch): void {
-    const line = { mutant: mutant.name, patch: patchDigest(mutant), tree: this.#tree, testSelection: this.#testSelection, search }
+    const line = {
+      mutant: mutant.name,
+      patch: patchDigest(mutant),
+      tree: this.#tree,
+      testSelection: this.#testSelection,
+      search,
+    }
     appendFileSync(this.#path, `${JSON.stringify(line satisfies Line)}\n`)
   }
 }

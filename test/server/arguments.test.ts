@@ -1,13 +1,13 @@
 import { setImmediate } from 'node:timers/promises'
 import { describe, expect, it, vi } from 'vitest'
-import { HoldfastError } from '../../src/common/base/errors.js'
 import { HoldfastClient } from '../../src/client/holdfast.js'
 import * as client from '../../src/client/index.js'
+import { HoldfastError } from '../../src/common/base/errors.js'
 import * as server from '../../src/server/index.js'
 import { checkLocality } from '../../src/server/node/locality.js'
 import * as testing from '../../src/testing/index.js'
-import { ModelCluster } from '../client/model-cluster.js'
 import { List } from '../app/host/fixtures.js'
+import { ModelCluster } from '../client/model-cluster.js'
 
 type Args = readonly unknown[]
 type Call = (...args: never[]) => unknown
@@ -84,7 +84,17 @@ const functions: Record<string, CallCase> = {
   forkNode: { call: server.forkNode, args: [{ dataDir: INVALID_PATH, name: 'copy' }] },
   restoreNode: {
     call: server.restoreNode,
-    args: [{ location: INVALID_PATH, dataDir: INVALID_PATH, peers: [UNREACHABLE], node: 1, name: 'copy', replicas: 1, at: 1 }],
+    args: [
+      {
+        location: INVALID_PATH,
+        dataDir: INVALID_PATH,
+        peers: [UNREACHABLE],
+        node: 1,
+        name: 'copy',
+        replicas: 1,
+        at: 1,
+      },
+    ],
   },
   rejoinNode: { call: server.rejoinNode, args: [{ dataDir: INVALID_PATH, from: { node: 1, join: UNREACHABLE } }] },
   startLocalCluster: { call: startLocalCluster, args: [{ nodes: 99 }] },
@@ -93,8 +103,14 @@ const functions: Record<string, CallCase> = {
     args: [{ seed: 1, nodes: 3, faults, faultDuration: 1, keepEvents: 1 }],
   },
   testEntity: { call: testing.testEntity, args: [Object.assign(Object.create(null), List), 'a'] },
-  checkHistory: { call: testing.checkHistory, args: [[operation], { minSuccessful: 1, minBusyKeys: { keys: 1, ok: 1 } }] },
-  validateHistory: { call: testing.validateHistory, args: [[operation], { minSuccessful: 1, minBusyKeys: { keys: 1, ok: 1 } }] },
+  checkHistory: {
+    call: testing.checkHistory,
+    args: [[operation], { minSuccessful: 1, minBusyKeys: { keys: 1, ok: 1 } }],
+  },
+  validateHistory: {
+    call: testing.validateHistory,
+    args: [[operation], { minSuccessful: 1, minBusyKeys: { keys: 1, ok: 1 } }],
+  },
   checkLinearizability: { call: testing.checkLinearizability, args: [[operation], { maxSteps: 10 }] },
   describeOperations: { call: testing.describeOperations, args: [[operation]] },
   formatOperation: { call: testing.formatOperation, args: [operation] },
@@ -121,9 +137,7 @@ function clientCase(name: keyof client.Holdfast | keyof client.ClusterApi, args:
     args,
     finish: async (result) =>
       cluster.run(
-        name === 'scan' || name === 'watch'
-          ? takeAll(result as AsyncIterable<unknown>)
-          : (result as Promise<unknown>),
+        name === 'scan' || name === 'watch' ? takeAll(result as AsyncIterable<unknown>) : (result as Promise<unknown>),
       ),
   }
 }
@@ -134,13 +148,15 @@ async function takeAll(entries: AsyncIterable<unknown>): Promise<void> {
 
 const read = { ...callOptions, consistency: 'linearizable', raw: false }
 const methods: Record<string, () => CallCase> = {
-  put: () => clientCase('put', ['a', 1, { ...callOptions, codec: 'json', ifVersion: 0, ifAbsent: true, returnCurrent: true }]),
+  put: () =>
+    clientCase('put', ['a', 1, { ...callOptions, codec: 'json', ifVersion: 0, ifAbsent: true, returnCurrent: true }]),
   get: () => clientCase('get', ['a', read]),
   getEntry: () => clientCase('getEntry', ['a', read]),
   getMany: () => clientCase('getMany', [['a', ['b', 1]], read]),
   increment: () => clientCase('increment', ['n', 2, { ...callOptions, codec: 'json' }]),
   delete: () => clientCase('delete', ['a', { ...callOptions, ifVersion: 0 }]),
-  watch: () => clientCase('watch', [{ ...callOptions, prefix: 'a', from: 'not a cursor', batch: { maxSize: 1 }, coalesce: true }]),
+  watch: () =>
+    clientCase('watch', [{ ...callOptions, prefix: 'a', from: 'not a cursor', batch: { maxSize: 1 }, coalesce: true }]),
   scan: () =>
     clientCase('scan', [{ ...read, start: 'a', end: 'b', limit: 3, reverse: false, keysOnly: true, keyType: 'raw' }]),
   batch: () =>

@@ -2,14 +2,14 @@ import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import {
   type AcceptorState,
-  handleAccept,
   type BootstrapConfig,
   bootstrapQuorum,
-  INITIAL_ACCEPTOR_STATE,
+  handleAccept,
   handlePrepare,
+  INITIAL_ACCEPTOR_STATE,
 } from '../../src/common/base/acceptor.js'
 import type { ClusterId, NodeId } from '../../src/common/base/ids.js'
-import { type BootstrapDeps, agreeOnBootstrap } from '../../src/server/membership/bootstrap-consensus.js'
+import { agreeOnBootstrap, type BootstrapDeps } from '../../src/server/membership/bootstrap-consensus.js'
 import { SeededRandom } from '../../src/testing/simulator/world/random.js'
 import { PROPERTY_MS_MAX, times } from '../support/property.js'
 
@@ -82,7 +82,8 @@ class World {
 
   async #bootstrap(node: ModelNode, isNew: boolean): Promise<string | null> {
     const { incarnation } = node
-    const call = <Answer>(address: string, action: (to: ModelNode) => Answer) => this.#call(incarnation, address, action)
+    const call = <Answer>(address: string, action: (to: ModelNode) => Answer) =>
+      this.#call(incarnation, address, action)
     const deps: BootstrapDeps<Node> = {
       self: () => node.self,
       identify: (address) => call(address, (to) => to.self),

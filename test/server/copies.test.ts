@@ -3,7 +3,7 @@ import { afterEach, describe, expect, test } from 'vitest'
 import { initCluster } from '../../src/client/index.js'
 import { forkNode, rejoinNode } from '../../src/server/index.js'
 import { callIdentify } from '../../src/server/peers/peer-calls.js'
-import { ServerFixture, eventually, rejectionOf, waitUntilServing, type TestNode } from './support.js'
+import { eventually, rejectionOf, ServerFixture, type TestNode, waitUntilServing } from './support.js'
 
 const fixture = new ServerFixture()
 afterEach(() => fixture.clear())
@@ -50,9 +50,7 @@ describe('copies of the directories of a whole cluster', () => {
 
     await forkNode({ dataDir: copy!.directory, name: 'a typo that the next call corrects' })
     for (const { directory } of copies) await forkNode({ dataDir: directory, name: 'staging' })
-    const [again] = await Promise.all(
-      copies.map(({ directory }) => forkNode({ dataDir: directory, name: 'staging' })),
-    )
+    const [again] = await Promise.all(copies.map(({ directory }) => forkNode({ dataDir: directory, name: 'staging' })))
     await Promise.all(copies.map((each) => each.start()))
     const staging = await fixture.connect(copies)
     const { cluster, nodes: listed } = await waitUntilServing(staging, { nodes: 3, ranges: 2 })

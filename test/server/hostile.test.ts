@@ -3,10 +3,8 @@ import net from 'node:net'
 import tls from 'node:tls'
 import grpc from '@grpc/grpc-js'
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
-import { limits } from '../../src/common/base/limits.js'
 import type { Holdfast } from '../../src/client/index.js'
-import { encodeRequests } from '../../src/common/protocol/client-frames.js'
-import { REPLY_BYTES_MAX } from '../../src/server/api/client-session.js'
+import { limits } from '../../src/common/base/limits.js'
 import {
   adminMethods,
   keyValueMethods,
@@ -14,8 +12,10 @@ import {
   serverOptions,
   streamMethods,
 } from '../../src/common/grpc/methods.js'
+import { encodeRequests } from '../../src/common/protocol/client-frames.js'
+import { REPLY_BYTES_MAX } from '../../src/server/api/client-session.js'
 import { get, key, rawStream, unaryCall } from './grpc/support.js'
-import { ServerFixture, rejectionOf, type TestNode } from './support.js'
+import { rejectionOf, ServerFixture, type TestNode } from './support.js'
 
 const fixture = new ServerFixture()
 let nodes: TestNode[] = []
@@ -71,7 +71,8 @@ function closedOrGoAway(socket: net.Socket): Promise<void> {
     socket.once('close', () => resolve())
     socket.on('data', (bytes: Buffer) => {
       received = Buffer.concat([received, bytes])
-      for (let at = 0; at + 9 <= received.length; at += 9 + received.readUIntBE(at, 3)) if (received[at + 3] === 7) resolve()
+      for (let at = 0; at + 9 <= received.length; at += 9 + received.readUIntBE(at, 3))
+        if (received[at + 3] === 7) resolve()
     })
   })
 }
@@ -216,7 +217,8 @@ describe('a client that never reads', () => {
     expect(peakBytes - before).toBeLessThan(bound)
 
     const keepSending = (): void => {
-      if (!isDisconnected) for (const frame of getFrames('small', 200)) stalledClient.call.write(frame, () => setImmediate(keepSending))
+      if (!isDisconnected)
+        for (const frame of getFrames('small', 200)) stalledClient.call.write(frame, () => setImmediate(keepSending))
     }
     keepSending()
     const line = await node!.lines.find(/the client does not read/)

@@ -4,7 +4,7 @@ import { initCluster } from '../../src/client/index.js'
 import { rejoinNode } from '../../src/server/index.js'
 import { callIdentify, callJoin } from '../../src/server/peers/peer-calls.js'
 import { protoClient } from './proto-client.js'
-import { ServerFixture, eventually, ignoreUnavailable, rejectionOf, waitUntilServing } from './support.js'
+import { eventually, ignoreUnavailable, rejectionOf, ServerFixture, waitUntilServing } from './support.js'
 
 const fixture = new ServerFixture()
 afterEach(() => fixture.clear())
@@ -79,7 +79,8 @@ describe('a node that joins after init', () => {
     const [member] = await fixture.cluster(1)
     const request = { token: 'f'.repeat(32), clientAddress: '127.0.0.1:1', peerAddress: '127.0.0.1:2', pid: 1 }
     // Retry, because a join fails while the meta range is still loading its nodes or reserving ids.
-    const requestJoin = (overrides = {}) => eventually(() => callJoin(member!.peer, { ...request, ...overrides }).catch(() => null))
+    const requestJoin = (overrides = {}) =>
+      eventually(() => callJoin(member!.peer, { ...request, ...overrides }).catch(() => null))
     const first = await requestJoin()
     const again = await requestJoin()
     const other = await requestJoin({ token: 'e'.repeat(32), peerAddress: '127.0.0.1:3' })

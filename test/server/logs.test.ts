@@ -5,7 +5,7 @@ import { afterEach, describe, expect, test } from 'vitest'
 import type { NodeId } from '../../src/common/base/ids.js'
 import { NodeLogger } from '../../src/common/process/node-logger.js'
 import { protoClient } from './proto-client.js'
-import { ServerFixture, RecordingLogger, rejectionOf } from './support.js'
+import { RecordingLogger, rejectionOf, ServerFixture } from './support.js'
 
 const fixture = new ServerFixture()
 afterEach(() => fixture.clear())

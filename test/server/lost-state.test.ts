@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto'
 import { readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { afterEach, describe, expect, test } from 'vitest'
-import { ServerFixture, eventually, rejectionOf, waitUntilServing, type TestNode } from './support.js'
+import { eventually, rejectionOf, ServerFixture, type TestNode, waitUntilServing } from './support.js'
 
 const fixture = new ServerFixture()
 afterEach(() => fixture.clear())

@@ -2,9 +2,16 @@ import { cp, open, readdir, readFile, rename, rm, writeFile } from 'node:fs/prom
 import { join } from 'node:path'
 import { afterEach, describe, expect, test } from 'vitest'
 import { rejoinNode } from '../../src/server/index.js'
-import { runHoldfast, CliProcess } from '../cli/cli-process.js'
+import { CliProcess, runHoldfast } from '../cli/cli-process.js'
 import { isFullVolume } from '../support/volume.js'
-import { ServerFixture, eventually, ignoreUnavailable, rejectionOf, waitUntilServing, type TestNode } from './support.js'
+import {
+  eventually,
+  ignoreUnavailable,
+  rejectionOf,
+  ServerFixture,
+  type TestNode,
+  waitUntilServing,
+} from './support.js'
 
 const fixture = new ServerFixture()
 afterEach(() => fixture.clear())
@@ -47,7 +54,15 @@ describe('a data directory restored from an older copy', () => {
     await rename(`${old.directory}-copy`, old.directory)
 
     // As a process: `holdfast start` must end with exit code 5.
-    const child = new CliProcess(['start', '--data-dir', old.directory, '--listen', old.client, '--peer-listen', old.peer])
+    const child = new CliProcess([
+      'start',
+      '--data-dir',
+      old.directory,
+      '--listen',
+      old.client,
+      '--peer-listen',
+      old.peer,
+    ])
     fixture.onCleanup(() => child.stop('SIGKILL'))
     expect((await child.ended).code).toBe(5)
     expect(child.out).toContain('lets it rejoin: its old data is moved aside')
@@ -137,7 +152,9 @@ describe('files that do not belong together', () => {
       'PERMISSION_DENIED',
       expect.stringContaining('node.json is older than wal/: it records 1 starts, the WAL records 3'),
     ])
-    expect(message).toContain(`Restore the original files, or run \`holdfast node rejoin --data-dir ${node!.directory}\``)
+    expect(message).toContain(
+      `Restore the original files, or run \`holdfast node rejoin --data-dir ${node!.directory}\``,
+    )
     await writeFile(inside(node!, 'node.json'), now)
     await node!.start()
   })
@@ -174,7 +191,11 @@ describe('files that do not belong together', () => {
 
 /** Ways to corrupt the WAL of a stopped node so that it may lack votes. */
 const walFaults: readonly (readonly [string, (node: TestNode) => Promise<void>, string])[] = [
-  ['the WAL is missing', (node) => rm(inside(node, 'wal'), { recursive: true }), 'wal/ is empty, but node.json says that a WAL was created'],
+  [
+    'the WAL is missing',
+    (node) => rm(inside(node, 'wal'), { recursive: true }),
+    'wal/ is empty, but node.json says that a WAL was created',
+  ],
   ['the WAL is an older copy', restoreOldWal, 'wal/ is an older copy: it records 1 starts, node.json records 2'],
   ['both tables of contents of a batch are corrupt', blankFirstBlocks, 'the WAL is corrupt: wal/'],
 ]
@@ -231,9 +252,7 @@ describe('a node that holds the only replicas, and whose WAL may lack data', () 
       expect(message).toContain('node 1 holds the only replicas of its cluster, and its WAL has lost')
       expect(message).toContain(reason)
       expect(message).not.toContain('rejoin')
-      expect((await rejectionOf(rejoinNode({ dataDir: node!.directory }))).message).toContain(
-        'Nothing was moved aside',
-      )
+      expect((await rejectionOf(rejoinNode({ dataDir: node!.directory }))).message).toContain('Nothing was moved aside')
       const after = await readdir(node!.directory, { recursive: true })
       // Each process that locks the directory creates new files in lock.db/.
       expect(before.filter((name) => !after.includes(name) && !/^(CLEAN$|lock\.db\/)/.test(name))).toEqual([])

@@ -3,20 +3,20 @@ import { readFileSync } from 'node:fs'
 import { request } from 'node:http'
 import net from 'node:net'
 import { join } from 'node:path'
-import { afterEach, describe, expect, test, vi, onTestFinished } from 'vitest'
 import { PerformanceObserver } from 'node:perf_hooks'
 import { text as readText } from 'node:stream/consumers'
 import { register } from 'prom-client'
+import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { initCluster } from '../../src/client/index.js'
-import { storeStats, type StoreStats } from '../../src/store/replicas/stats.js'
-import { ReplicaMap } from '../../src/store/replicas/index/replica-map.js'
-import { nodeGauges } from '../../src/server/monitoring/gauges.js'
-import { readinessOf } from '../../src/server/monitoring/readiness.js'
 import { startNode } from '../../src/server/index.js'
+import { nodeGauges } from '../../src/server/monitoring/gauges.js'
 import { NodeMetrics } from '../../src/server/monitoring/metrics.js'
 import { NodeMonitor } from '../../src/server/monitoring/node-monitor.js'
+import { readinessOf } from '../../src/server/monitoring/readiness.js'
+import { ReplicaMap } from '../../src/store/replicas/index/replica-map.js'
+import { type StoreStats, storeStats } from '../../src/store/replicas/stats.js'
 import { root } from '../conventions/project.js'
-import { ServerFixture, eventually, rejectionOf, type TestNode } from './support.js'
+import { eventually, rejectionOf, ServerFixture, type TestNode } from './support.js'
 
 const NATIVE_GLOBALS = [Request, Response]
 const fixture = new ServerFixture()
@@ -61,7 +61,11 @@ describe('the monitoring server', () => {
   test('reports live but not ready before init, and ready after it', async () => {
     const node = await fixture.node()
     const http = await startWithHttp(node)
-    expect(await httpRequest(http, '/livez')).toMatchObject({ status: 200, body: '{"live":true}\n', type: 'application/json' })
+    expect(await httpRequest(http, '/livez')).toMatchObject({
+      status: 200,
+      body: '{"live":true}\n',
+      type: 'application/json',
+    })
     const early = await httpRequest(http, '/readyz')
     expect([early.status, json(early)]).toEqual([503, { ready: false, reason: 'no cluster' }])
     await initCluster(node.client, {})

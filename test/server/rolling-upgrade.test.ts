@@ -4,7 +4,7 @@ import { fileURLToPath, pathToFileURL } from 'node:url'
 import { afterEach, expect, test } from 'vitest'
 import { RANGE_VERSION } from '../../src/common/base/range-version.js'
 import type { startNode } from '../../src/server/index.js'
-import { ServerFixture, eventually, rejectionOf, waitUntilServing, type TestNode } from './support.js'
+import { eventually, rejectionOf, ServerFixture, type TestNode, waitUntilServing } from './support.js'
 
 const fixture = new ServerFixture()
 afterEach(() => fixture.clear())
@@ -86,9 +86,7 @@ test('during a rolling upgrade, replicas stay identical; the new range version a
   nodes[1]!.program = current
   expect(await rejectionOf(nodes[1]!.start())).toMatchObject({
     code: 'PERMISSION_DENIED',
-    message: expect.stringContaining(
-      `this binary supports up to ${RANGE_VERSION}: start a newer version on this node`,
-    ),
+    message: expect.stringContaining(`this binary supports up to ${RANGE_VERSION}: start a newer version on this node`),
   })
   nodes[1]!.program = next
   await nodes[1]!.start()

@@ -2,7 +2,7 @@ import { mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { afterEach, describe, expect, test } from 'vitest'
-import { ServerFixture, freePort, rejectionOf } from './support.js'
+import { freePort, rejectionOf, ServerFixture } from './support.js'
 
 const fixture = new ServerFixture()
 afterEach(() => fixture.clear())
@@ -29,8 +29,16 @@ describe('a node fails to start and says why', () => {
     ['a malformed advertise', { advertise: 'me' }, 'advertise: expected host:port, got "me"'],
     ['advertise at port 0', { advertise: 'me:0' }, 'advertise: expected a port from 1 to 65535, got "me:0"'],
     ['a malformed peer-advertise', { peerAdvertise: 'me:x' }, 'peer-advertise: expected host:port, got "me:x"'],
-    ['a wildcard listen without advertise', { listen: '0.0.0.0:0', insecure: true }, 'set --advertise to the host:port'],
-    ['a wildcard peer-listen without peer-advertise', { peerListen: '[::]:0', insecure: true }, 'set --peer-advertise to the host:port'],
+    [
+      'a wildcard listen without advertise',
+      { listen: '0.0.0.0:0', insecure: true },
+      'set --advertise to the host:port',
+    ],
+    [
+      'a wildcard peer-listen without peer-advertise',
+      { peerListen: '[::]:0', insecure: true },
+      'set --peer-advertise to the host:port',
+    ],
   ])('a bad address: %s', async (_, overrides, expected) => {
     const { code, message } = await rejectionOf((await fixture.node()).start(overrides))
     expect([code, message]).toEqual(['INVALID_ARGUMENT', expect.stringContaining(expected)])
@@ -76,7 +84,9 @@ describe('a node fails to start and says why', () => {
     const before = await contents(node.directory)
     const { code, message } = await rejectionOf(node.start())
     expect(code).toBe('INVALID_ARGUMENT')
-    expect(message).toContain(`${node.directory} cannot be used: it has format 3, but this version of Holdfast reads only format 2`)
+    expect(message).toContain(
+      `${node.directory} cannot be used: it has format 3, but this version of Holdfast reads only format 2`,
+    )
     expect(await contents(node.directory)).toEqual(before)
   })
 
@@ -99,7 +109,10 @@ describe('a node fails to start and says why', () => {
     const original = await readFile(file, 'utf8')
     await rm(file)
     const { code, message } = await rejectionOf(node!.start())
-    expect([code, message]).toEqual(['INVALID_ARGUMENT', expect.stringContaining('it is missing, but wal/ is not empty')])
+    expect([code, message]).toEqual([
+      'INVALID_ARGUMENT',
+      expect.stringContaining('it is missing, but wal/ is not empty'),
+    ])
     await writeFile(file, original)
     await node!.start()
   })

@@ -1,7 +1,7 @@
 import { readdir, readlink, rename, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { afterEach, describe, expect, test } from 'vitest'
-import { ServerFixture, rejectionOf } from './support.js'
+import { rejectionOf, ServerFixture } from './support.js'
 
 const fixture = new ServerFixture()
 afterEach(() => fixture.clear())

@@ -2,10 +2,10 @@ import grpc from '@grpc/grpc-js'
 import loader from '@grpc/proto-loader'
 import healthPackage from 'grpc-health-check'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { limits } from '../../src/common/base/limits.js'
 import { type ClusterStatus, type Holdfast, initCluster } from '../../src/client/index.js'
+import { limits } from '../../src/common/base/limits.js'
 import { codeOf, protoClient, protoWatch } from './proto-client.js'
-import { ServerFixture, eventually, waitUntilServing, type TestNode } from './support.js'
+import { eventually, ServerFixture, type TestNode, waitUntilServing } from './support.js'
 
 const fixture = new ServerFixture()
 let nodes: TestNode[] = []
@@ -177,7 +177,12 @@ describe('a client that knows one node and the .proto', () => {
       ['Put', { value: key }, 'INVALID_ARGUMENT', /the key is empty/],
       ['Get', { key: Buffer.alloc(4_093) }, 'TOO_LARGE', /4093 bytes, expected at most 4092/],
       ['Put', { key, value: Buffer.alloc(1_048_577) }, 'TOO_LARGE', /1048577 bytes, expected at most 1048576/],
-      ['Put', { key, condition: { version: '18446744073709551615' } }, 'INVALID_ARGUMENT', /expected an integer below 2\^53/],
+      [
+        'Put',
+        { key, condition: { version: '18446744073709551615' } },
+        'INVALID_ARGUMENT',
+        /expected an integer below 2\^53/,
+      ],
       ['Put', { key, value: bytes('{not'), codec: 'CODEC_JSON' }, 'INVALID_ARGUMENT', /not valid json: .*JSON/],
       [
         'Put',

@@ -3,12 +3,19 @@ import { availableParallelism } from 'node:os'
 import { dirname } from 'node:path'
 import { parseArgs } from 'node:util'
 import { describePlan } from '../../src/testing/simulator/plans/fault-plan.js'
-import { formatPlanFile, parsePlanFile } from './runner/plan-file.js'
 import { planForSeed } from '../../src/testing/simulator/simulation.js'
 import { runAllScenarios, runCi } from './runner/ci.js'
 import { type SimJob, type SimOutcome, seedsFrom } from './runner/jobs.js'
+import { formatPlanFile, parsePlanFile } from './runner/plan-file.js'
 import { runJobs } from './runner/pool.js'
-import { coverageOf, formatCoverage, totalLimitHits, formatLimitHits, formatOutcome, formatSummary } from './runner/report.js'
+import {
+  coverageOf,
+  formatCoverage,
+  formatLimitHits,
+  formatOutcome,
+  formatSummary,
+  totalLimitHits,
+} from './runner/report.js'
 import { runJob } from './runner/run-job.js'
 
 const usage = `usage: npm run sim -- [--seed N | --plan FILE | --seeds COUNT --from SEED --minutes M | --ci]
@@ -72,7 +79,8 @@ async function runOne(job: SimJob): Promise<number> {
 async function runMany(): Promise<number> {
   const seeds = seedsFrom(parseInteger('from', values.from), values.moves ? (seed) => planForSeed({ seed }) : null)
   const count = values.seeds === undefined ? Number.POSITIVE_INFINITY : parseInteger('seeds', values.seeds)
-  const budgetMs = values.minutes === undefined ? Number.POSITIVE_INFINITY : parseInteger('minutes', values.minutes) * 60_000
+  const budgetMs =
+    values.minutes === undefined ? Number.POSITIVE_INFINITY : parseInteger('minutes', values.minutes) * 60_000
   const outcomes: SimOutcome[] = []
   function* jobs(): Generator<SimJob> {
     for (let at = 0; at < count && performance.now() - startMs < budgetMs; at++) {

@@ -4,4 +4,5 @@ import { spawnSync } from 'node:child_process'
 export const PID_NAMESPACE_PREFIX = ['unshare', '--pid', '--fork', '--kill-child', '--mount-proc'] as const
 
 /** Whether `PID_NAMESPACE_PREFIX` works here. It needs Linux and root. */
-export const canUsePidNamespace = spawnSync(PID_NAMESPACE_PREFIX[0], [...PID_NAMESPACE_PREFIX.slice(1), 'true']).status === 0
+export const canUsePidNamespace =
+  spawnSync(PID_NAMESPACE_PREFIX[0], [...PID_NAMESPACE_PREFIX.slice(1), 'true']).status === 0

@@ -8,13 +8,16 @@ const OUTPUT_SUFFIXES = ['.d.ts', '.js.map', '.js']
 
 /** Compiles incrementally into dist, removes the output of deleted source files there, and bundles the command line tool. */
 export async function build(root) {
+  if (!existsSync(join(root, 'dist', 'holdfast'))) console.error('compiling')
   await generate(root)
   pruneOrphans(root)
   // The native compiler is ten times faster. The `typescript` package remains for tools that need its API.
   const tsc = join(root, 'node_modules', 'typescript-native', 'bin', 'tsc')
   await runOrExit(process.execPath, [tsc, '-p', root], { cwd: root })
   // Throws if a call in proto/ declares no permission.
-  const { declaredPermissions } = await import(pathToFileURL(join(root, 'dist/src/common/grpc/declared-permissions.js')))
+  const { declaredPermissions } = await import(
+    pathToFileURL(join(root, 'dist/src/common/grpc/declared-permissions.js'))
+  )
   declaredPermissions()
   // Discard rolldown's stdout, which only lists the output files.
   const rolldown = join(root, 'node_modules', 'rolldown', 'bin', 'cli.mjs')

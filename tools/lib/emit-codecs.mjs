@@ -41,7 +41,9 @@ function emitFile(file) {
   ]
   return [
     `// Generated from proto/${file.proto.name} by tools/lib/generate.mjs. Do not edit.`,
-    ...imports.filter(([name]) => body.includes(`${name}.`)).map(([name, path]) => `import * as ${name} from '${path}'`),
+    ...imports
+      .filter(([name]) => body.includes(`${name}.`))
+      .map(([name, path]) => `import * as ${name} from '${path}'`),
     `${body}\n`,
   ].join('\n')
 }
@@ -141,7 +143,11 @@ function describeVariant(field, discriminant) {
   return {
     type: `({ readonly ${discriminant} } & ${value.type})`,
     write: `case '${name}': return ${value.write(tag, 'message')}`,
-    cases: [`case ${tag}: {`, ...indent(['const outer = reader.enter()', ...read, 'reader.leave(outer)', 'break']), '}'],
+    cases: [
+      `case ${tag}: {`,
+      ...indent(['const outer = reader.enter()', ...read, 'reader.leave(outer)', 'break']),
+      '}',
+    ],
   }
 }
 
@@ -222,7 +228,13 @@ function describeValue(field, label, check) {
   if (field.enum !== undefined) {
     const type = nameOf(field.enum, field.parent.file)
     const write = (tag, value) => `writer.optionalUint(${tag}, ${type}.indexOf(${value}))`
-    return { type, wireType: Varint, zero: `${type}[0]!`, read: `wire.enumValue(${type}, reader.uint(), ${label})`, write }
+    return {
+      type,
+      wireType: Varint,
+      zero: `${type}[0]!`,
+      read: `wire.enumValue(${type}, reader.uint(), ${label})`,
+      write,
+    }
   }
   if (field.scalar === ScalarType.BYTES && check) return BINARY_STRING
   if (field.scalar in SCALARS) return SCALARS[field.scalar]

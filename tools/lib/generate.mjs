@@ -14,7 +14,14 @@ export async function generate(root) {
   if (existsSync(stamp) && readFileSync(stamp, 'utf8') === digest) return
 
   const buf = join(root, 'node_modules/@bufbuild/buf/bin/buf')
-  const descriptorSet = execFileSync(process.execPath, [buf, 'build', protoFolder, '--as-file-descriptor-set', '-o', '-'])
+  const descriptorSet = execFileSync(process.execPath, [
+    buf,
+    'build',
+    protoFolder,
+    '--as-file-descriptor-set',
+    '-o',
+    '-',
+  ])
   const { emitModules } = await import('./emit-codecs.mjs')
   const modules = emitModules(descriptorSet)
   rmSync(output, { recursive: true, force: true })

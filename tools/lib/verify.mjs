@@ -20,7 +20,9 @@ const checksFor = (updatesApi) => [
 export async function verify({ root, args }) {
   const [first, ...others] = args
   if (others.length > 0 || ![undefined, '--update-api'].includes(first)) {
-    console.error(`npm run verify: ${args.join(' ')}: expected no arguments, or --update-api (rewrites docs/reference/api-reports)`)
+    console.error(
+      `npm run verify: ${args.join(' ')}: expected no arguments, or --update-api (rewrites docs/reference/api-reports)`,
+    )
     return 2
   }
   const failed = []

@@ -68,11 +68,16 @@ export function defineBenchmark(name: Benchmark, work: Work, { slowOneIn = 1_667
   const { shape, operations } = graphs[name]
   const isLatent = name === 'WorkflowLatentSimulation'
   const defineTask = (operation: string) =>
-    task(`${name}.${operation}`, { maxAttempts: 4, timeout: isLatent ? '1s' : '1000s' }, async (context, ...values: number[]) => {
-      const isSlow = isLatent && context.attempt === 1 && crc32(`${context.runId}/${operation}/${values}`) % slowOneIn === 0
-      await work(context, isSlow ? 1_100 : 0)
-      return operations[operation]!(...values)
-    })
+    task(
+      `${name}.${operation}`,
+      { maxAttempts: 4, timeout: isLatent ? '1s' : '1000s' },
+      async (context, ...values: number[]) => {
+        const isSlow =
+          isLatent && context.attempt === 1 && crc32(`${context.runId}/${operation}/${values}`) % slowOneIn === 0
+        await work(context, isSlow ? 1_100 : 0)
+        return operations[operation]!(...values)
+      },
+    )
   const tasks = new Map(Object.keys(operations).map((operation) => [operation, defineTask(operation)]))
   const definition = workflow(name, { shards }, (w, input: number) => {
     shape<Ref<number>>((operation, ...inputs) => w.run(tasks.get(operation)!, ...inputs), input)
@@ -93,4 +98,6 @@ export function expectedValues(name: Benchmark, input: number): number[] {
 }
 
 /** The definitions that host-main.ts serves. They sleep in real time, and time out as often as in Flux. */
-export const definitions = benchmarks.flatMap((name) => defineBenchmark(name, (_, ms) => (ms > 0 ? sleep(ms) : undefined)))
+export const definitions = benchmarks.flatMap((name) =>
+  defineBenchmark(name, (_, ms) => (ms > 0 ? sleep(ms) : undefined)),
+)

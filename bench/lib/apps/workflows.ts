@@ -21,7 +21,9 @@ export const countedTask = task('counted', (_, input: number, signal: number) =>
   executions++
   return input + signal
 })
-export const waiting = workflow('waiting', (w, input: number) => w.run(countedTask, input, w.waitForSignal<number>('go')))
+export const waiting = workflow('waiting', (w, input: number) =>
+  w.run(countedTask, input, w.waitForSignal<number>('go')),
+)
 /** Lets the benchmark ask the host process how often `countedTask` has run. */
 export const ExecutionCounter = entity(
   'calls',

@@ -1,6 +1,6 @@
 import { type ClientDuplexStream, credentials } from '@grpc/grpc-js'
-import { loadBaselineService } from './proto.js'
 import type { KeyValueClient } from '../load.js'
+import { loadBaselineService } from './proto.js'
 
 interface Request {
   id: number

@@ -21,7 +21,10 @@ interface Append {
   records: Buffer[]
   committed: number
 }
-type ClientStream = ServerDuplexStream<{ requests: Request[] }, { responses: { id: number; value?: Buffer | undefined }[] }>
+type ClientStream = ServerDuplexStream<
+  { requests: Request[] },
+  { responses: { id: number; value?: Buffer | undefined }[] }
+>
 type PeerStream = ServerDuplexStream<Append, { lastIndex: number }>
 
 const [directory, ...followerPorts] = process.argv.slice(2)
@@ -100,7 +103,8 @@ function replicate(stream: PeerStream): void {
   let applied = 0
   stream.on('data', ({ first, records, committed }: Append) => {
     for (const [index, record] of records.entries()) unapplied.set(first + index, record)
-    if (records.length > 0) appendAndSync({ records, onDurable: () => stream.write({ lastIndex: first + records.length - 1 }) })
+    if (records.length > 0)
+      appendAndSync({ records, onDurable: () => stream.write({ lastIndex: first + records.length - 1 }) })
     const ready: Buffer[] = []
     for (
       let record = unapplied.get(applied + 1);
@@ -119,7 +123,8 @@ function startLeader(): (stream: ClientStream) => void {
   let last = 0
   let committed = 0
   let queue: { request: Request; from: ClientStream }[] = []
-  const uncommitted: { lastIndex: number; records: Buffer[]; requests: { request: Request; from: ClientStream }[] }[] = []
+  const uncommitted: { lastIndex: number; records: Buffer[]; requests: { request: Request; from: ClientStream }[] }[] =
+    []
   const matchIndexes = [0, 0, 0]
   const followers = followerPorts.map((port, index) => {
     const service = new Service(`127.0.0.1:${port}`, credentials.createInsecure())
@@ -162,7 +167,8 @@ function startLeader(): (stream: ClientStream) => void {
     stream.on('data', ({ requests }: { requests: Request[] }) => {
       const reads = requests.filter((request) => request.read)
       if (reads.length > 0) stream.write({ responses: reads.map(({ id, key }) => ({ id, value: read(key) })) })
-      for (const request of requests) if (!request.read && queue.push({ request, from: stream }) === 1) setImmediate(flush)
+      for (const request of requests)
+        if (!request.read && queue.push({ request, from: stream }) === 1) setImmediate(flush)
     })
     stream.on('error', () => {})
   }

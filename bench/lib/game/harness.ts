@@ -4,16 +4,16 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { type Scope, SkipError } from '../../../jepsen-like-tests/runner/command.js'
-import { ProxyNetwork } from '../../../jepsen-like-tests/network/proxies.js'
-import { noFaults } from '../../../jepsen-like-tests/network/types.js'
 import {
   eventually,
   type NodeAddresses,
   type NodeProcess,
   type ProcessCluster,
 } from '../../../jepsen-like-tests/cluster/processes.js'
+import { ProxyNetwork } from '../../../jepsen-like-tests/network/proxies.js'
+import { noFaults } from '../../../jepsen-like-tests/network/types.js'
 import { startTestCluster } from '../../../jepsen-like-tests/runner/cluster.js'
+import { type Scope, SkipError } from '../../../jepsen-like-tests/runner/command.js'
 import type { Holdfast } from '../../../src/client/index.js'
 
 const NODES = 3
@@ -81,7 +81,10 @@ export class GameHarness {
     this.cluster = cluster
     this.#network = network
     this.#db = db
-    this.#hosts = Array.from({ length: HOSTS }, (_, index) => new HostProcess(network.addresses(NODES + index + 1), cluster))
+    this.#hosts = Array.from(
+      { length: HOSTS },
+      (_, index) => new HostProcess(network.addresses(NODES + index + 1), cluster),
+    )
     this.#processes = [...cluster.nodes, ...this.#hosts]
     network.attachClients(this.#hosts)
   }
@@ -110,7 +113,9 @@ export class GameHarness {
   async isolate(victim: Victim): Promise<void> {
     if (this.#network.whyNoPartitions !== null) throw new SkipError(this.#network.whyNoPartitions)
     const victimNumber = this.#processes.indexOf(victim) + 1
-    const others = ['clients' as const, ...this.#processes.map((_, index) => index + 1)].filter((other) => other !== victimNumber)
+    const others = ['clients' as const, ...this.#processes.map((_, index) => index + 1)].filter(
+      (other) => other !== victimNumber,
+    )
     const blocks = others.flatMap((other) => [
       { from: victimNumber, to: other },
       { from: other, to: victimNumber },

@@ -1,8 +1,8 @@
 import { Table, type TableState } from '../../../examples/cards/table.js'
 import { FIRST_CHIPS, Wallet } from '../../../examples/cards/wallet.js'
-import type { Change } from '../../../src/client/index.js'
 import { definitionsIn } from '../../../src/app/entity/definition.js'
 import type { Commit, ShardKey } from '../../../src/app/entity/rows.js'
+import type { Change } from '../../../src/client/index.js'
 
 type State = TableState | { chips: number }
 
@@ -25,8 +25,14 @@ export class Ledger {
   /** Applies changes. All changes of one atomic write must be passed in the same call. */
   apply(changes: readonly Change[]): void {
     const commits = changes.flatMap((change) => {
-      const [[, , entityType], id, negatedRevision, ...rest] = change.key as [['$app', ...ShardKey], unknown, number?, ...unknown[]]
-      const isCommit = definitions.has(entityType) && typeof id === 'string' && negatedRevision !== undefined && rest.length === 0
+      const [[, , entityType], id, negatedRevision, ...rest] = change.key as [
+        ['$app', ...ShardKey],
+        unknown,
+        number?,
+        ...unknown[],
+      ]
+      const isCommit =
+        definitions.has(entityType) && typeof id === 'string' && negatedRevision !== undefined && rest.length === 0
       return isCommit && !change.deleted ? [{ ...change, entityType, id, revision: -negatedRevision }] : []
     })
     commits.sort((a, b) => a.version - b.version || a.revision - b.revision)

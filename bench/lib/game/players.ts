@@ -53,7 +53,10 @@ class BotTable {
     const last = this.#lastMove
     this.lastTurnMs = performance.now()
     if (last !== null) {
-      period.longestPauseMs = Math.max(period.longestPauseMs, this.lastTurnMs - last.atMs - (round > last.round ? BREAK_MS : 0))
+      period.longestPauseMs = Math.max(
+        period.longestPauseMs,
+        this.lastTurnMs - last.atMs - (round > last.round ? BREAK_MS : 0),
+      )
     }
     await sleep(thinkMs * (0.5 + Math.random()))
     this.#lastMove = { round, atMs: performance.now() }
@@ -79,7 +82,10 @@ async function endPeriod(): Promise<PeriodStats> {
   )
   const { startMs, longestPauseMs, moves } = period
   period = newPeriod()
-  return { longestPauseMs: Math.round(longestPauseMs), movesPerSecond: Math.round((1_000 * moves) / (period.startMs - startMs)) }
+  return {
+    longestPauseMs: Math.round(longestPauseMs),
+    movesPerSecond: Math.round((1_000 * moves) / (period.startMs - startMs)),
+  }
 }
 
 async function endGame(): Promise<PlayersReport> {

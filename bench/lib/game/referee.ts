@@ -1,5 +1,5 @@
-import type { Holdfast } from '../../../src/client/index.js'
 import type { Commit } from '../../../src/app/entity/rows.js'
+import type { Holdfast } from '../../../src/client/index.js'
 
 interface Bet {
   readonly player: string

@@ -52,7 +52,12 @@ export function checkWritable(key: Key): void {
   throw new HoldfastError('PERMISSION_DENIED', message)
 }
 
-export function checkValue(what: string, key: Key, value: Uint8Array, { limits: configured, formatKey }: CheckContext): void {
+export function checkValue(
+  what: string,
+  key: Key,
+  value: Uint8Array,
+  { limits: configured, formatKey }: CheckContext,
+): void {
   if (!configured.exceeds('valueBytesMax', value.length)) return
   tooLarge(`${what} ${formatKey(key)} has ${value.length} bytes, expected at most ${configured.valueBytesMax}`)
 }

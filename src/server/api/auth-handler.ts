@@ -41,14 +41,23 @@ export function createAuthHandler(users: UserStore): AuthHandler {
         const before = policy.users.find((user) => user.name === name) ?? { name, roles: [], ...newCredentials }
         return {
           ...policy,
-          users: replaceByName(policy.users, name, { ...before, ...roleUpdate, ...(password !== null && newCredentials) }),
+          users: replaceByName(policy.users, name, {
+            ...before,
+            ...roleUpdate,
+            ...(password !== null && newCredentials),
+          }),
         }
       })
     },
     deleteUser: ({ name }, call) =>
-      change(call, 'user delete', { name }, (policy) => ({ ...policy, users: replaceByName(policy.users, name, null) })),
+      change(call, 'user delete', { name }, (policy) => ({
+        ...policy,
+        users: replaceByName(policy.users, name, null),
+      })),
     putRole({ name, permissions }, call) {
-      const withoutKeys = permissions.map((permission) => /^(?:(?:call|view|inspect|repair|host):.*|\w*)/.exec(permission)![0])
+      const withoutKeys = permissions.map(
+        (permission) => /^(?:(?:call|view|inspect|repair|host):.*|\w*)/.exec(permission)![0],
+      )
       const edit = (policy: Policy) => ({ ...policy, roles: replaceByName(policy.roles, name, { name, permissions }) })
       return change(call, 'role put', { name, permissions: withoutKeys }, edit)
     },
@@ -62,6 +71,9 @@ function parseDump(json: string): Policy {
   try {
     return { ...(JSON.parse(json) as Policy) }
   } catch {
-    throw new HoldfastError('INVALID_ARGUMENT', 'the input is not valid JSON; expected the output of `holdfast auth export`')
+    throw new HoldfastError(
+      'INVALID_ARGUMENT',
+      'the input is not valid JSON; expected the output of `holdfast auth export`',
+    )
   }
 }

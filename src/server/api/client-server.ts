@@ -1,22 +1,22 @@
 import type grpc from '@grpc/grpc-js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { type Logger, type Metrics, silentMetrics } from '../../common/base/ports.js'
+import { ClientLoad } from '../../common/grpc/client-load.js'
+import { requiredVerbs } from '../../common/grpc/declared-permissions.js'
+import { listen } from '../../common/grpc/listener.js'
+import { streamMethods } from '../../common/grpc/methods.js'
+import { statusOf } from '../../common/grpc/statuses.js'
+import type { InitRequest, InitResponse } from '../../common/protocol/generated/holdfast.js'
 import type { ReplySink, Request, ServerHello } from '../../common/protocol/requests.js'
 import type { ListenerTls } from '../../common/security/acceptor.js'
 import type { Authenticate } from '../../common/security/credentials.js'
-import { ClientLoad } from '../../common/grpc/client-load.js'
 import { ClientSession } from './client-session.js'
-import { requiredVerbs } from '../../common/grpc/declared-permissions.js'
 import { HealthService } from './health.js'
-import { listen } from '../../common/grpc/listener.js'
-import { streamMethods } from '../../common/grpc/methods.js'
 import { LazyReflectionService } from './reflection.js'
-import { statusOf } from '../../common/grpc/statuses.js'
 import { UnaryDispatcher } from './unary/dispatcher.js'
-import type { InitRequest, InitResponse } from '../../common/protocol/generated/holdfast.js'
 import type { AuthHandler, UnaryHandler } from './unary/handlers.js'
 
-export type { InitResponse, InitRequest }
+export type { InitRequest, InitResponse }
 
 /** A client that sends nothing for 12 ticks of 5 seconds is disconnected. */
 const TICK_MS = 5_000

@@ -28,7 +28,10 @@ export class LazyReflectionService {
     const handlerFor = ({ path }: { readonly path: string }): grpc.handleBidiStreamingCall<Buffer, Buffer> => {
       return (call) => this.#serve(call, path)
     }
-    server.addService(reflectionMethods, { v1: handlerFor(reflectionMethods.v1), v1alpha: handlerFor(reflectionMethods.v1alpha) })
+    server.addService(reflectionMethods, {
+      v1: handlerFor(reflectionMethods.v1),
+      v1alpha: handlerFor(reflectionMethods.v1alpha),
+    })
   }
 
   #serve(call: grpc.ServerDuplexStream<Buffer, Buffer>, path: string): void {

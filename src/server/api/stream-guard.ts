@@ -3,9 +3,9 @@ import type { Principal } from '../../common/access/principal.js'
 import { assertNever } from '../../common/base/assert.js'
 import { type ErrorCode, errorCatalogue, HoldfastError } from '../../common/base/errors.js'
 import type { SessionId } from '../../common/base/ids.js'
+import { requiredVerbs } from '../../common/grpc/declared-permissions.js'
 import type { Origin } from '../../common/protocol/origin.js'
 import type { Reply, Request } from '../../common/protocol/requests.js'
-import { requiredVerbs } from '../../common/grpc/declared-permissions.js'
 
 /** Authorizes the requests of one SDK stream against its user's permissions, and writes them to the audit log. */
 export class StreamGuard {

@@ -1,9 +1,9 @@
-import type { Key, Version } from '../../common/base/ids.js'
-import { contains } from '../../common/base/span.js'
 import { decodeKey, encodeKey } from '../../client/data/keys.js'
+import { encodeValue } from '../../client/data/values.js'
 import { storedSpan } from '../../client/scans/spans.js'
 import { appKeys, type RestoredRow } from '../../common/base/app-keys.js'
-import { encodeValue } from '../../client/data/values.js'
+import type { Key, Version } from '../../common/base/ids.js'
+import { contains } from '../../common/base/span.js'
 import type { StateRecord } from '../../store/kv/types.js'
 
 export const APP_INDEX_SPAN = storedSpan({ prefix: appKeys.apps() })
@@ -42,7 +42,12 @@ export class AppPauser {
     return [
       ...hosts.map(([key]) => ({ key, codec: 'bytes', value: null }) as const),
       ...[...apps].map(
-        (app) => ({ key: encodeKey(appKeys.restored(app)), codec: 'msgpack', value: encodeValue(restored, 'msgpack') }) as const,
+        (app) =>
+          ({
+            key: encodeKey(appKeys.restored(app)),
+            codec: 'msgpack',
+            value: encodeValue(restored, 'msgpack'),
+          }) as const,
       ),
     ]
   }

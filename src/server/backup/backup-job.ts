@@ -2,13 +2,25 @@ import { errorCatalogue, HoldfastError } from '../../common/base/errors.js'
 import { NO_VERSION, type Version } from '../../common/base/ids.js'
 import { type Random, randomBelow } from '../../common/base/ports.js'
 import { LAST_VERSION, nextVersion } from '../../common/base/version.js'
-import { writeChanges } from './changes.js'
-import { PreviousKeys, type StoredBackup } from './previous-keys.js'
 import { BackupWriter, CHUNK_BYTES } from './backup-writer.js'
 import { type BackupCatalog, type BackupInfo, formatVersionTime } from './catalog.js'
+import { writeChanges } from './changes.js'
+import { PreviousKeys, type StoredBackup } from './previous-keys.js'
+import {
+  BACKUP_DURATION_MS_MAX,
+  type BackupRepository,
+  CorruptBackupError,
+  type Manifest,
+  type RangeSummary,
+} from './repository.js'
 import { HistoryDivergedError, writeSnapshot } from './snapshot.js'
-import { CorruptBackupError, type Manifest, type RangeSummary, type BackupRepository, BACKUP_DURATION_MS_MAX } from './repository.js'
-import { closePointInTime, withPinnedHistory, isHistoryCompacted, type PointInTime, type BackupSource } from './source.js'
+import {
+  type BackupSource,
+  closePointInTime,
+  isHistoryCompacted,
+  type PointInTime,
+  withPinnedHistory,
+} from './source.js'
 
 /**
  * Maximum length of a chain of one full backup and its incrementals. Bounds the memory of a backup and the work of a
@@ -137,7 +149,9 @@ export class BackupJob {
     const write = () => this.#write({ kind: 'changes', from, to: point.version }, fill)
     return withPinnedHistory(source, point, nextVersion(from), write).catch((error: unknown) => {
       if (!isHistoryCompacted(error)) throw error
-      note(`the changes since ${formatVersionTime(from)} are no longer kept: points in time between then and the next backup cannot be restored`)
+      note(
+        `the changes since ${formatVersionTime(from)} are no longer kept: points in time between then and the next backup cannot be restored`,
+      )
       return null
     })
   }
@@ -161,7 +175,10 @@ export class BackupJob {
       const policy = await source.policy()
       const ranges = await fill(writer)
       if (source.clock.wallMs() <= deadlineMs) return { chunks: writer.chunks, ranges, policy }
-      throw new HoldfastError('DEADLINE_EXCEEDED', 'the backup has taken more than a day, so its chunks may have been pruned')
+      throw new HoldfastError(
+        'DEADLINE_EXCEEDED',
+        'the backup has taken more than a day, so its chunks may have been pruned',
+      )
     }
     const manifest = await writeChunks().catch(async (error: unknown) => {
       // If this fails too, a later prune removes the chunks.

@@ -1,6 +1,6 @@
 import type { StateRecord } from '../../store/kv/types.js'
 import type { BackupInfo } from './catalog.js'
-import type { ChunkInfo, BackupRepository } from './repository.js'
+import type { BackupRepository, ChunkInfo } from './repository.js'
 
 /**
  * A chunk is flushed at this size. Each record counts with a fixed overhead, to bound the memory of many small records.

@@ -128,7 +128,9 @@ export class BackupCatalog {
   obsoleteAt(version: Version): readonly BackupInfo[] {
     const oldest = this.chainAt(version).at(-1)
     if (oldest === undefined) return []
-    const bases = this.backups.filter(({ kind, to }) => kind === 'incremental' && to > oldest.to).map(({ from }) => from)
+    const bases = this.backups
+      .filter(({ kind, to }) => kind === 'incremental' && to > oldest.to)
+      .map(({ from }) => from)
     const needed = new Set([oldest.to, ...bases].flatMap((version) => this.#chains.get(version) ?? []))
     return this.backups.filter((backup) => backup.to <= oldest.to && !needed.has(backup))
   }

@@ -1,13 +1,17 @@
 import type { BackupWriter } from './backup-writer.js'
 import { inParallel } from './parallel.js'
-import type { PointInTime, BackupSource } from './source.js'
+import type { BackupSource, PointInTime } from './source.js'
 
 const RANGE_CONCURRENCY = 16
 
 /**
  * Reads the change logs of all ranges, and writes every change with `from` < version <= `to` of the writer's backup.
  */
-export async function writeChanges({ core, call, limits }: BackupSource, point: PointInTime, writer: BackupWriter): Promise<void> {
+export async function writeChanges(
+  { core, call, limits }: BackupSource,
+  point: PointInTime,
+  writer: BackupWriter,
+): Promise<void> {
   const { from, to } = writer.backup
   const stream = writer.stream()
   await inParallel(point.ranges, RANGE_CONCURRENCY, async (range, failed) => {

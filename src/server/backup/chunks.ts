@@ -4,9 +4,9 @@
  */
 import { brotliCompressSync, brotliDecompressSync, constants } from 'node:zlib'
 import type { Key, Version } from '../../common/base/ids.js'
-import type { StateRecord } from '../../store/kv/types.js'
 import { codecNumber, storedCodecOf } from '../../common/protocol/codecs.js'
 import { ByteReader, ByteWriter } from '../../common/protocol/log/bytes.js'
+import type { StateRecord } from '../../store/kv/types.js'
 import { recordDigest } from '../../store/storage/codec/digest.js'
 
 const TOMBSTONE = 0xff

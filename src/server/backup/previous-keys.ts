@@ -1,7 +1,7 @@
 import type { Key, Version } from '../../common/base/ids.js'
 import type { BackupInfo } from './catalog.js'
 import type { RecordHeader } from './chunks.js'
-import type { ChunkInfo, BackupRepository } from './repository.js'
+import type { BackupRepository, ChunkInfo } from './repository.js'
 import type { KeySpan } from './source.js'
 
 export interface StoredBackup {

@@ -4,9 +4,16 @@ import type { Key, Version } from '../../common/base/ids.js'
 import { versionAt, versionMs } from '../../common/base/version.js'
 import type { StateRecord } from '../../store/kv/types.js'
 import { decodeChecksummedJson, encodeChecksummedJson } from '../../store/storage/checksummed-json.js'
-import { BackupCatalog, backupId, type BackupInfo, parseFileName, formatVersionTime } from './catalog.js'
+import { BackupCatalog, type BackupInfo, backupId, formatVersionTime, parseFileName } from './catalog.js'
+import {
+  type Column,
+  decodeHeaders,
+  decodeRecords,
+  encodeChunk,
+  type RecordHeader,
+  type RecordSummary,
+} from './chunks.js'
 import { inParallel } from './parallel.js'
-import { type Column, decodeHeaders, decodeRecords, encodeChunk, type RecordHeader, type RecordSummary } from './chunks.js'
 import type { BackupStore } from './store.js'
 
 /** Format 1 stored the rows of apps under other keys and with other fields, so restoring it would lose all apps. */
@@ -114,7 +121,10 @@ export class BackupRepository {
   }
 
   async records(backup: BackupInfo, chunk: ChunkInfo): Promise<StateRecord[]> {
-    const [headers, values] = await Promise.all([this.headers(backup, chunk), this.#readColumn(backup, chunk, 'values')])
+    const [headers, values] = await Promise.all([
+      this.headers(backup, chunk),
+      this.#readColumn(backup, chunk, 'values'),
+    ])
     return decodeRecords(headers, values)
   }
 
@@ -151,7 +161,9 @@ export class BackupRepository {
     // Report only the first orphan after each gap. The later ones have the same cause.
     const ends = new Set(orphans.map(({ to }) => to))
     const firstOrphans = orphans.filter(({ from }) => !ends.has(from))
-    const missing = firstOrphans.map((backup) => new CorruptBackupError(backup, 'the backup that it builds on is missing').message)
+    const missing = firstOrphans.map(
+      (backup) => new CorruptBackupError(backup, 'the backup that it builds on is missing').message,
+    )
     return { backups: backups.length, bytes, problems: [...missing, ...problems] }
   }
 
@@ -191,7 +203,9 @@ export class BackupRepository {
     const isGarbage = (name: string): boolean => {
       const backup = parseFileName(name)
       if (backup === null) return false
-      return known.has(backupId(backup)) ? removed.has(backupId(backup)) : versionMs(backup.to) < newestMs - 2 * BACKUP_DURATION_MS_MAX
+      return known.has(backupId(backup))
+        ? removed.has(backupId(backup))
+        : versionMs(backup.to) < newestMs - 2 * BACKUP_DURATION_MS_MAX
     }
     for (const folder of ['manifests', 'chunks'] as const)
       await this.#store.remove(folder, (await this.#store.list(folder, '')).filter(isGarbage))

@@ -1,21 +1,21 @@
 import type { Descriptor, Span } from '../../common/base/descriptor.js'
 import { HoldfastError } from '../../common/base/errors.js'
-import { type Key, type NodeId, type StorageId, type Version } from '../../common/base/ids.js'
+import type { Key, NodeId, StorageId, Version } from '../../common/base/ids.js'
 import { POLICY_KEY } from '../../common/base/keyspace.js'
 import type { Limits } from '../../common/base/limits.js'
 import { contains, overlaps } from '../../common/base/span.js'
 import { nextVersion, VERSION_TICKS_PER_MS, versionMs } from '../../common/base/version.js'
-import type { StateRecord } from '../../store/kv/types.js'
 import { RangeMap } from '../../common/range/range-map.js'
-import { LOG_START, initialBookkeeping } from '../../store/replicas/factory.js'
+import type { StateRecord } from '../../store/kv/types.js'
+import { initialBookkeeping, LOG_START } from '../../store/replicas/factory.js'
 import { encodeBatch } from '../../store/storage/state/encode-batch.js'
 import { readRecords, type SnapshotPage } from '../../store/storage/state/snapshot-read.js'
-import type { WalItem, Wal, SnapshotPosition, StateDb } from '../../store/storage/types.js'
+import type { SnapshotPosition, StateDb, Wal, WalItem } from '../../store/storage/types.js'
 import { APP_INDEX_SPAN, AppPauser } from './app-pauser.js'
-import { type BackupCatalog, type RestoreStep, formatVersionTime } from './catalog.js'
-import { inParallel } from './parallel.js'
+import { type BackupCatalog, formatVersionTime, type RestoreStep } from './catalog.js'
 import { addToSummary, emptySummary, type RecordSummary, summarizeRecord } from './chunks.js'
-import type { Manifest, BackupRepository } from './repository.js'
+import { inParallel } from './parallel.js'
+import type { BackupRepository, Manifest } from './repository.js'
 
 /** Batches are small, so that their objects are collected in V8's young generation. */
 const BATCH_RECORDS = 512
@@ -51,7 +51,11 @@ export async function planRestore(repository: BackupRepository, point: RestorePo
 }
 
 function versionFor({ restorable, newest }: BackupCatalog, point: RestorePoint): Version {
-  if (newest === null) throw new HoldfastError('DATA_LOSS', 'cannot restore: the full backup is missing. Check the location with `holdfast backup verify`')
+  if (newest === null)
+    throw new HoldfastError(
+      'DATA_LOSS',
+      'cannot restore: the full backup is missing. Check the location with `holdfast backup verify`',
+    )
   if (point === null) return newest
   const lowest = 'ms' in point ? point.ms * VERSION_TICKS_PER_MS : point.version
   const highest = 'ms' in point ? lowest + VERSION_TICKS_PER_MS - 1 : lowest
@@ -100,7 +104,11 @@ export async function restoreReplicas(
   const { node, wal, db, directoryToken } = target
   const localRanges = target.ranges
     .filter(({ replicas }) => replicas.some((replica) => replica.node === node))
-    .map((descriptor, index) => ({ descriptor, storage: (wal.node.nextStorage + index) as StorageId, changes: emptySummary() }))
+    .map((descriptor, index) => ({
+      descriptor,
+      storage: (wal.node.nextStorage + index) as StorageId,
+      changes: emptySummary(),
+    }))
   const byKey = new RangeMap<LocalRange>(({ descriptor }) => descriptor)
   for (const each of localRanges) byKey.insert(each)
   const store = (records: readonly StateRecord[]): Promise<void> => {
@@ -116,7 +124,10 @@ export async function restoreReplicas(
   const spans = [APP_INDEX_SPAN, ...localRanges.map(({ descriptor }) => descriptor.span)]
   for await (const records of recordsOf(repository, plan.steps, spans)) {
     apps.observe(records)
-    const batches = Array.from({ length: Math.ceil(records.length / BATCH_RECORDS) }, (_, index) => index * BATCH_RECORDS)
+    const batches = Array.from(
+      { length: Math.ceil(records.length / BATCH_RECORDS) },
+      (_, index) => index * BATCH_RECORDS,
+    )
     await inParallel(batches, 2, (from) => store(records.slice(from, from + BATCH_RECORDS)))
   }
   const live = emptySummary()
@@ -132,7 +143,10 @@ export async function restoreReplicas(
   const nextStorage = (wal.node.nextStorage + localRanges.length) as StorageId
   const checkpoints = localRanges.map((range) => checkpointOf(range, node, clock))
   await fromCallback((done) =>
-    wal.append([{ kind: 'node', nextStorage, directoryToken, incarnationCounter: 0, stateMarker }, ...checkpoints], () => done(null)),
+    wal.append(
+      [{ kind: 'node', nextStorage, directoryToken, incarnationCounter: 0, stateMarker }, ...checkpoints],
+      () => done(null),
+    ),
   )
   return live
 }
@@ -159,7 +173,11 @@ export async function* recordsOf(repository: BackupRepository, steps: readonly R
  * Reads a restored range back. At the snapshot's version, it must match the manifest's summary, which was computed from
  * the live cluster independently of earlier backups. It must also contain all later changes.
  */
-async function verifyRange({ descriptor, storage, changes }: LocalRange, plan: RestorePlan, target: RestoreTarget): Promise<RecordSummary> {
+async function verifyRange(
+  { descriptor, storage, changes }: LocalRange,
+  plan: RestorePlan,
+  target: RestoreTarget,
+): Promise<RecordSummary> {
   const { span } = descriptor
   const [storedChanges, inSnapshot, live] = [emptySummary(), emptySummary(), emptySummary()]
   for (let after: SnapshotPosition | null = null, more = true; more; ) {
@@ -178,15 +196,24 @@ async function verifyRange({ descriptor, storage, changes }: LocalRange, plan: R
     }
     more = read.more
   }
-  const expected = plan.snapshot.ranges.filter(({ start }) => contains(span, start)).reduce(addToSummary, emptySummary())
+  const expected = plan.snapshot.ranges
+    .filter(({ start }) => contains(span, start))
+    .reduce(addToSummary, emptySummary())
   expectSame(storedChanges, changes, `the changes of range ${descriptor.range} were read back`)
-  expectSame(inSnapshot, expected, `range ${descriptor.range} was restored as of ${formatVersionTime(plan.snapshot.version)}`)
+  expectSame(
+    inSnapshot,
+    expected,
+    `range ${descriptor.range} was restored as of ${formatVersionTime(plan.snapshot.version)}`,
+  )
   return live
 }
 
 function expectSame(found: RecordSummary, expected: RecordSummary, context: string): void {
-  const [actualText, expectedText] = [found, expected].map(({ rows, digest }) => `${rows} records with digest ${digest}`)
-  if (actualText !== expectedText) throw new HoldfastError('DATA_LOSS', `${context} with ${actualText}; expected ${expectedText}`)
+  const [actualText, expectedText] = [found, expected].map(
+    ({ rows, digest }) => `${rows} records with digest ${digest}`,
+  )
+  if (actualText !== expectedText)
+    throw new HoldfastError('DATA_LOSS', `${context} with ${actualText}; expected ${expectedText}`)
 }
 
 function hasUsers(policy: string): boolean {

@@ -1,13 +1,13 @@
 import { type Key, NO_VERSION, type Version } from '../../common/base/ids.js'
-import type { StateRecord } from '../../store/kv/types.js'
 import type { Row } from '../../common/protocol/rows.js'
-import type { PreviousKeys } from './previous-keys.js'
+import type { StateRecord } from '../../store/kv/types.js'
 import type { BackupWriter } from './backup-writer.js'
 import type { BackupInfo } from './catalog.js'
-import { inParallel } from './parallel.js'
 import { addToSummary, emptySummary, summarizeRecord } from './chunks.js'
+import { inParallel } from './parallel.js'
+import type { PreviousKeys } from './previous-keys.js'
 import type { RangeSummary } from './repository.js'
-import type { KeySpan, PointInTime, BackupSource } from './source.js'
+import type { BackupSource, KeySpan, PointInTime } from './source.js'
 
 /** Neighbouring ranges are grouped into at most this many slices, so that small ranges share chunks. */
 const SLICES_MAX = 16

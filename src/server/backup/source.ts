@@ -1,11 +1,11 @@
+import type { ClientCore, CoreCallOptions } from '../../client/core.js'
+import { PIN_RENEWALS } from '../../client/scans/span-scanner.js'
+import { storedSpan } from '../../client/scans/spans.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Key, Version } from '../../common/base/ids.js'
 import type { Limits } from '../../common/base/limits.js'
 import type { Clock } from '../../common/base/ports.js'
 import { maxVersion, nextVersion, versionMs } from '../../common/base/version.js'
-import type { CoreCallOptions, ClientCore } from '../../client/core.js'
-import { storedSpan } from '../../client/scans/spans.js'
-import { PIN_RENEWALS } from '../../client/scans/span-scanner.js'
 import { inParallel } from './parallel.js'
 
 const RANGE_CONCURRENCY = 32
@@ -22,7 +22,10 @@ export interface BackupSource {
   /** The timeout and abort signal of every request. */
   readonly call: CoreCallOptions
   readonly clock: Clock
-  readonly limits: Pick<Limits, 'historyRetentionMs' | 'readPinMs' | 'changesBytesMax' | 'changesWaitMs' | 'scanRowsMax'>
+  readonly limits: Pick<
+    Limits,
+    'historyRetentionMs' | 'readPinMs' | 'changesBytesMax' | 'changesWaitMs' | 'scanRowsMax'
+  >
   policy(): Promise<string>
 }
 
@@ -54,7 +57,12 @@ export async function closePointInTime(source: BackupSource, above: Version): Pr
  * Runs `action` while pinning the history of all ranges from version `from` on, with periodic reads. The reads begin
  * only when half of the normal retention has passed (decision 0023).
  */
-export async function withPinnedHistory<T>(source: BackupSource, point: PointInTime, from: Version, action: () => Promise<T>): Promise<T> {
+export async function withPinnedHistory<T>(
+  source: BackupSource,
+  point: PointInTime,
+  from: Version,
+  action: () => Promise<T>,
+): Promise<T> {
   const { clock, limits } = source
   const ended = new AbortController()
   const call = { signal: ended.signal, timeout: limits.readPinMs / PIN_RENEWALS }
@@ -80,7 +88,12 @@ export function isHistoryCompacted(error: unknown): boolean {
 }
 
 /** Reads one key from every range that overlaps the spans. A span covers several ranges if it has split. */
-async function probeRanges(source: BackupSource, spans: readonly KeySpan[], at: Version | null, options: CoreCallOptions) {
+async function probeRanges(
+  source: BackupSource,
+  spans: readonly KeySpan[],
+  at: Version | null,
+  options: CoreCallOptions,
+) {
   const pages: Awaited<ReturnType<typeof probe>>[] = []
   await inParallel(spans, RANGE_CONCURRENCY, async ({ start, end }) => {
     for (let from = start; from < end; ) {

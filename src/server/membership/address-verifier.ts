@@ -30,7 +30,9 @@ export class AddressVerifier {
 }
 
 async function verify(peerAddress: string, incarnation: IncarnationId, dialer: Dialer): Promise<void> {
-  const response = await callIdentify(peerAddress, { timeoutMs: IDENTIFY_TIMEOUT_MS, dialer }).catch((error: Error) => error)
+  const response = await callIdentify(peerAddress, { timeoutMs: IDENTIFY_TIMEOUT_MS, dialer }).catch(
+    (error: Error) => error,
+  )
   if (response instanceof Error) {
     throw new HoldfastError(
       'UNAVAILABLE',

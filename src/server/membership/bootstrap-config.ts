@@ -1,9 +1,14 @@
 import type { BootstrapConfig } from '../../common/base/acceptor.js'
-import { type Descriptor, descriptorBytes, type NodeInfo, type ReplicaDescriptor } from '../../common/base/descriptor.js'
+import {
+  type Descriptor,
+  descriptorBytes,
+  type NodeInfo,
+  type ReplicaDescriptor,
+} from '../../common/base/descriptor.js'
 import { HoldfastError } from '../../common/base/errors.js'
-import { splitPoint } from '../../common/base/key-group.js'
 import type { ClusterId, Generation, Key, NodeId, RangeId, ReplicaId } from '../../common/base/ids.js'
 import { META_RANGE } from '../../common/base/ids.js'
+import { splitPoint } from '../../common/base/key-group.js'
 import { DATA_SPAN, META_SPAN } from '../../common/base/keyspace.js'
 import { limits } from '../../common/base/limits.js'
 import { REPLICAS_MAX } from '../../common/base/placement.js'

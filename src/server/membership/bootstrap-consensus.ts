@@ -2,9 +2,9 @@ import {
   type AcceptorState,
   type Ballot,
   type BootstrapConfig,
+  bootstrapQuorum,
   isOlderBallot,
   isSameBallot,
-  bootstrapQuorum,
 } from '../../common/base/acceptor.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { IdentifyResponse } from '../peers/peer-types.js'
@@ -46,7 +46,9 @@ const ATTEMPTS_MAX = 60
  * cluster may still be created; WRONG_CLUSTER if a member belongs to a cluster whose bootstrap config does not list
  * this node.
  */
-export async function agreeOnBootstrap<Node extends Candidate>(deps: BootstrapDeps<Node>): Promise<BootstrapConfig | null> {
+export async function agreeOnBootstrap<Node extends Candidate>(
+  deps: BootstrapDeps<Node>,
+): Promise<BootstrapConfig | null> {
   const { token } = deps.self()
   let round = 0
   let mayBeChosen = false
@@ -126,7 +128,10 @@ async function discoverMembers<Node extends Candidate>(
  * config that this node has accepted may have been chosen without them, and must be completed. Otherwise throws
  * WRONG_CLUSTER.
  */
-async function joinIfBootstrapped<Node extends Candidate>(all: readonly Node[], deps: BootstrapDeps<Node>): Promise<boolean> {
+async function joinIfBootstrapped<Node extends Candidate>(
+  all: readonly Node[],
+  deps: BootstrapDeps<Node>,
+): Promise<boolean> {
   const initialized = all.filter(({ cluster }) => cluster !== null)
   const sibling = initialized.find(({ initialMembers }) => initialMembers.includes(deps.self().token))
   if (sibling !== undefined) await deps.joinThrough(sibling.peerAddress)

@@ -1,8 +1,14 @@
-import type { Files } from '../../store/storage/files.js'
-import { type NodeIdentity, CorruptIdentityError, newIdentity, readIdentity, writeIdentity } from '../../store/storage/identity.js'
 import type { Dialer } from '../../common/grpc/dialer.js'
-import { callIdentify } from '../peers/peer-calls.js'
+import type { Files } from '../../store/storage/files.js'
+import {
+  CorruptIdentityError,
+  type NodeIdentity,
+  newIdentity,
+  readIdentity,
+  writeIdentity,
+} from '../../store/storage/identity.js'
 import { newToken } from '../node/real-ports.js'
+import { callIdentify } from '../peers/peer-calls.js'
 
 export interface LoadIdentityDeps {
   readonly files: Files
@@ -27,7 +33,9 @@ const IDENTIFY_TIMEOUT_MS = 2_000
 export async function loadOrCreateIdentity(deps: LoadIdentityDeps): Promise<NodeIdentity> {
   const { files } = deps
   const stored = await readIdentity(files).catch(async (error: unknown) => {
-    throw error instanceof CorruptIdentityError ? new CorruptIdentityError(error.reason, await rejoinArguments(deps)) : error
+    throw error instanceof CorruptIdentityError
+      ? new CorruptIdentityError(error.reason, await rejoinArguments(deps))
+      : error
   })
   if (stored !== null) return stored
   const created = newIdentity(newToken())

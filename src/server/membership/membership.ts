@@ -1,24 +1,24 @@
-import { type AcceptorState, handleAccept, type BootstrapConfig, INITIAL_ACCEPTOR_STATE, handlePrepare } from '../../common/base/acceptor.js'
+import {
+  type AcceptorState,
+  type BootstrapConfig,
+  handleAccept,
+  handlePrepare,
+  INITIAL_ACCEPTOR_STATE,
+} from '../../common/base/acceptor.js'
 import type { NodeInfo } from '../../common/base/descriptor.js'
 import { HoldfastError } from '../../common/base/errors.js'
-import type { IncarnationId, ClusterId, NodeId } from '../../common/base/ids.js'
+import type { ClusterId, IncarnationId, NodeId } from '../../common/base/ids.js'
 import type { Fatal, Logger } from '../../common/base/ports.js'
+import type { Dialer } from '../../common/grpc/dialer.js'
 import type { NodeIdentity } from '../../store/storage/identity.js'
 import type { InitResponse } from '../api/client-server.js'
-import type { Dialer } from '../../common/grpc/dialer.js'
+import { newClusterId, realClock, realRandom } from '../node/real-ports.js'
 import { callAccept, callBootstrap, callIdentify, callJoin, callPrepare } from '../peers/peer-calls.js'
-import type {
-  AcceptRequest,
-  JoinResponse,
-  JoinRequest,
-  IdentifyResponse,
-  PrepareRequest,
-} from '../peers/peer-types.js'
+import type { AcceptRequest, IdentifyResponse, JoinRequest, JoinResponse, PrepareRequest } from '../peers/peer-types.js'
 import { ProblemLog } from '../peers/problem-log.js'
 import { type BootstrapOptions, createBootstrapConfig } from './bootstrap-config.js'
 import { agreeOnBootstrap } from './bootstrap-consensus.js'
-import { checkNotACopy, checkJoinAddresses } from './startup-checks.js'
-import { newClusterId, realClock, realRandom } from '../node/real-ports.js'
+import { checkJoinAddresses, checkNotACopy } from './startup-checks.js'
 
 const RETRY_MS = 300
 /** Interval of the background checks for an abandoned bootstrap and for peers that have moved. */
@@ -141,7 +141,17 @@ export class Membership {
     const others = cluster === null ? [...this.#joinAddresses, ...this.#proposers, ...this.#acceptedAddresses] : []
     const initialMembers = bootstrap?.tokens.map((each) => each.token) ?? []
     const { incarnation } = this.#deps
-    return { token, cluster, node, incarnation, pid: process.pid, ...addresses, nodes: this.#deps.nodes(), others, initialMembers }
+    return {
+      token,
+      cluster,
+      node,
+      incarnation,
+      pid: process.pid,
+      ...addresses,
+      nodes: this.#deps.nodes(),
+      others,
+      initialMembers,
+    }
   }
 
   // ---- bootstrapping a cluster ----
@@ -193,7 +203,9 @@ export class Membership {
       discardAccepted: async () => void (await this.#updateAcceptor((acceptor) => ({ ...acceptor, accepted: null }))),
       createConfig,
       backOff: (attempt) =>
-        new Promise((resolve) => this.#setTimer(resolve, realRandom.next() * BACKOFF_MS * Math.min(attempt, BACKOFF_FACTOR_MAX))),
+        new Promise((resolve) =>
+          this.#setTimer(resolve, realRandom.next() * BACKOFF_MS * Math.min(attempt, BACKOFF_FACTOR_MAX)),
+        ),
     })
     if (config !== null && this.#identity.cluster === null) await this.bootstrap(config)
   }
@@ -207,7 +219,9 @@ export class Membership {
     const isStalled = accepted !== null && accepted === this.#acceptedAtLastCheck
     this.#acceptedAtLastCheck = accepted
     if (isStalled) {
-      await this.#enqueueBootstrap(null).catch((error: unknown) => this.#problems.maybeLog('bootstrapping the cluster', String(error)))
+      await this.#enqueueBootstrap(null).catch((error: unknown) =>
+        this.#problems.maybeLog('bootstrapping the cluster', String(error)),
+      )
     }
     return this.#identity.cluster !== null
   }
@@ -309,7 +323,9 @@ export class Membership {
     // Only initial members distribute the config: nodes that joined later have no tokens. A fork has only the config of
     // the original cluster.
     const isDone = bootstrap === null || bootstrap.tokens.length === 0 || fork !== null
-    const others = isDone ? [] : bootstrap.nodes.filter((each) => each.node !== node && !this.#isDecommissioned(each.node))
+    const others = isDone
+      ? []
+      : bootstrap.nodes.filter((each) => each.node !== node && !this.#isDecommissioned(each.node))
     const delivered = await Promise.all(others.map((each) => this.#deliverTo(each)))
     return delivered.every((each) => each)
   }
@@ -353,7 +369,9 @@ export class Membership {
     }
     // A caller with an initial member's address but a different token has lost its data. It must not get a second
     // identity.
-    const member = bootstrap?.nodes.find((each) => each.peerAddress === peerAddress && !this.#isDecommissioned(each.node))
+    const member = bootstrap?.nodes.find(
+      (each) => each.peerAddress === peerAddress && !this.#isDecommissioned(each.node),
+    )
     const isKnown = bootstrap?.tokens.some(({ node }) => node === member?.node) ?? false
     if (!isKnown) return (await this.#deps.admit(request)) ?? { kind: 'notInitialised' }
     throw new HoldfastError(
@@ -394,7 +412,14 @@ export class Membership {
       if (response.kind !== 'joined') return 'there is no cluster yet: waiting for `holdfast init`'
       const bootstrap = { nodes: [...response.nodes], ranges: [], tokens: [] }
       const { cluster, node } = response
-      await this.#adopt({ ...this.#identity, cluster, node, bootstrap, address: peerAddress, acceptor: INITIAL_ACCEPTOR_STATE })
+      await this.#adopt({
+        ...this.#identity,
+        cluster,
+        node,
+        bootstrap,
+        address: peerAddress,
+        acceptor: INITIAL_ACCEPTOR_STATE,
+      })
       return null
     } catch (error) {
       const message = error instanceof Error ? error.message : String(error)

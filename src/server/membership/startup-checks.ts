@@ -1,7 +1,7 @@
 import { HoldfastError } from '../../common/base/errors.js'
 import type { IncarnationId } from '../../common/base/ids.js'
-import type { NodeIdentity } from '../../store/storage/identity.js'
 import type { Dialer } from '../../common/grpc/dialer.js'
+import type { NodeIdentity } from '../../store/storage/identity.js'
 import { callIdentify } from '../peers/peer-calls.js'
 
 /** These checks are best effort: an address that does not answer within this time is ignored. */

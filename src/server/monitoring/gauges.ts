@@ -1,11 +1,11 @@
-import { anonymousBytes } from '../../store/storage/memory.js'
-import type { StoreStats } from '../../store/replicas/stats.js'
 import type { Certificates } from '../../common/security/certificates.js'
-import type { ClientStats, ClientServer } from '../api/client-server.js'
-import type { PeerServer } from '../peers/peer-server.js'
-import type { Readiness } from './readiness.js'
-import type { SampledGauge } from './metrics.js'
+import type { StoreStats } from '../../store/replicas/stats.js'
+import { anonymousBytes } from '../../store/storage/memory.js'
+import type { ClientServer, ClientStats } from '../api/client-server.js'
 import type { OpenNode } from '../node/open-node.js'
+import type { PeerServer } from '../peers/peer-server.js'
+import type { SampledGauge } from './metrics.js'
+import type { Readiness } from './readiness.js'
 
 /** The components of a node that the gauges read. Each is null until it has been opened. */
 export interface GaugeSources {
@@ -56,20 +56,41 @@ export function nodeGauges(sources: GaugeSources): Readonly<Record<string, Sampl
     },
     ready: store('1 if /readyz returns 200, else 0', (now) => (sources.ready(now).ready ? 1 : 0)),
     replicas: store('Replicas on this node', ({ replicas }) => replicas),
-    replicas_quiescent: store('Quiescent replicas, which are idle and need no heartbeats', ({ quiescent }) => quiescent),
+    replicas_quiescent: store(
+      'Quiescent replicas, which are idle and need no heartbeats',
+      ({ quiescent }) => quiescent,
+    ),
     leaders: store('Ranges that this node leads', ({ leaders }) => leaders),
     ranges_without_leader: store('Ranges on this node without a known leader', ({ leaderless }) => leaderless.length),
     pending_proposals: store('Writes that are queued or being replicated', ({ proposals }) => proposals),
-    pending_proposal_bytes: store('Size of the writes that are queued or being replicated', ({ proposalBytes }) => proposalBytes),
-    pending_reads: store('Reads waiting for leadership to be confirmed or for entries to be applied', ({ reads }) => reads),
+    pending_proposal_bytes: store(
+      'Size of the writes that are queued or being replicated',
+      ({ proposalBytes }) => proposalBytes,
+    ),
+    pending_reads: store(
+      'Reads waiting for leadership to be confirmed or for entries to be applied',
+      ({ reads }) => reads,
+    ),
     pending_disk_reads: store('Reads waiting for the disk', ({ coldReads }) => coldReads),
     pending_peer_frames: store('Frames from other nodes waiting to be processed', ({ frames }) => frames),
     disk_full: store('1 if the disk has no free space for writes, else 0', ({ diskFull }) => (diskFull ? 1 : 0)),
-    write_buffer_bytes: store('Size of the applied writes not yet flushed to the state database', ({ writeBufferBytes }) => writeBufferBytes),
+    write_buffer_bytes: store(
+      'Size of the applied writes not yet flushed to the state database',
+      ({ writeBufferBytes }) => writeBufferBytes,
+    ),
     wal_size_bytes: store('Total size of the WAL segments', ({ walBytes }) => walBytes),
-    raft_uncommitted_entries: store('Raft log entries not known to be committed, over all ranges', ({ uncommitted }) => uncommitted.sum),
-    raft_uncommitted_entries_max: store('Most uncommitted Raft log entries in one range', ({ uncommitted }) => uncommitted.max),
-    raft_unapplied_entries: store('Committed Raft log entries not yet applied, over all ranges', ({ unapplied }) => unapplied.sum),
+    raft_uncommitted_entries: store(
+      'Raft log entries not known to be committed, over all ranges',
+      ({ uncommitted }) => uncommitted.sum,
+    ),
+    raft_uncommitted_entries_max: store(
+      'Most uncommitted Raft log entries in one range',
+      ({ uncommitted }) => uncommitted.max,
+    ),
+    raft_unapplied_entries: store(
+      'Committed Raft log entries not yet applied, over all ranges',
+      ({ unapplied }) => unapplied.sum,
+    ),
     raft_unapplied_entries_max: store('Most unapplied Raft log entries in one range', ({ unapplied }) => unapplied.max),
     history_pinned_seconds: store(
       'Longest time by which readers delay MVCC garbage collection in a range that this node leads',
@@ -87,7 +108,10 @@ export function nodeGauges(sources: GaugeSources): Readonly<Record<string, Sampl
     client_connections: client('Open client connections', ({ connections }) => connections),
     client_requests_in_flight: client('Client requests in flight', ({ requests }) => requests),
     client_request_bytes: client('Size of the client requests in flight', ({ requestBytes }) => requestBytes),
-    client_unread_response_bytes: client('Size of the responses that clients have not yet read', ({ replyBytes }) => replyBytes),
+    client_unread_response_bytes: client(
+      'Size of the responses that clients have not yet read',
+      ({ replyBytes }) => replyBytes,
+    ),
     peer_connections: {
       help: 'Connections to and from other nodes',
       label: 'direction',

@@ -2,14 +2,14 @@ import { createServer } from 'node:http'
 import type { Socket } from 'node:net'
 import { getRequestListener, type HttpBindings } from '@hono/node-server'
 import { type Context, Hono } from 'hono'
-import { processMetrics } from './metrics.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Logger } from '../../common/base/ports.js'
+import { firstSilent } from '../../common/grpc/listener.js'
+import { formatAddress, type HostPort } from '../../common/process/addresses.js'
 import type { ListenerTls } from '../../common/security/acceptor.js'
 import type { Authenticate } from '../../common/security/credentials.js'
 import { CHALLENGE, credentialsOf, withTls } from '../../common/security/http.js'
-import { firstSilent } from '../../common/grpc/listener.js'
-import { formatAddress, type HostPort } from '../../common/process/addresses.js'
+import { processMetrics } from './metrics.js'
 import type { Readiness } from './readiness.js'
 
 /** Above this limit, the server closes a connection that has never sent data, or else the oldest one. */
@@ -52,7 +52,10 @@ export async function startMonitoringServer(
     // The fallback for requests without a Host header, such as the health checks of some load balancers.
     hostname: 'localhost',
   })
-  const server = createServer({ maxHeaderSize: HEADER_BYTES_MAX, requestTimeout: REQUEST_MS_MAX }, (request, response) => void listener(request, response))
+  const server = createServer(
+    { maxHeaderSize: HEADER_BYTES_MAX, requestTimeout: REQUEST_MS_MAX },
+    (request, response) => void listener(request, response),
+  )
   const tlsAcceptor = withTls(server, tls)
   const sockets = new Set<Socket>()
   server.on('connection', (socket) => {
@@ -98,7 +101,8 @@ function createRoutes(source: MonitoringSource, authenticate: Authenticate, logg
     })
     .get('/metrics', async (c) => {
       // A pipelined request has no socket yet. Reject it, or anyone could queue up requests behind a slow password check.
-      if (c.env.outgoing.socket === null) throw new HoldfastError('OVERLOADED', 'pipelining is not supported: wait for the previous response')
+      if (c.env.outgoing.socket === null)
+        throw new HoldfastError('OVERLOADED', 'pipelining is not supported: wait for the previous response')
       const principal = await authenticate(credentialsOf(c.env.incoming))
       principal.requireAny([MONITORING_PERMISSIONS['/metrics']])
       const sections = await Promise.all([source.metrics(), processRegistry.metrics()])

@@ -1,6 +1,6 @@
 import { Counter, collectDefaultMetrics, exponentialBuckets, Gauge, Histogram, Registry } from 'prom-client'
 import { assert } from '../../common/base/assert.js'
-import type { CounterName, Metrics, HistogramName } from '../../common/base/ports.js'
+import type { CounterName, HistogramName, Metrics } from '../../common/base/ports.js'
 
 const PREFIX = 'holdfast_'
 
@@ -8,7 +8,10 @@ const PREFIX = 'holdfast_'
 const LATENCY_BUCKETS = exponentialBuckets(0.0001, 2, 16)
 
 const histograms: Readonly<Record<HistogramName, { readonly help: string; readonly buckets: readonly number[] }>> = {
-  loop_iteration_seconds: { help: 'Duration of one iteration of the main loop, which drives all replicas', buckets: LATENCY_BUCKETS },
+  loop_iteration_seconds: {
+    help: 'Duration of one iteration of the main loop, which drives all replicas',
+    buckets: LATENCY_BUCKETS,
+  },
   event_loop_delay_seconds: { help: 'Delay of timers in this process', buckets: LATENCY_BUCKETS },
   wal_fsync_seconds: { help: 'Duration of one WAL write, including its fsync', buckets: LATENCY_BUCKETS },
   wal_batch_bytes: { help: 'Size of one WAL write', buckets: exponentialBuckets(4_096, 2, 12) },
@@ -19,13 +22,19 @@ const counters: Readonly<Record<CounterName, { readonly help: string; readonly l
     help: 'Completed requests, by kind and by error code or OK',
     labels: ['kind', 'code'],
   },
-  requests_rejected_total: { help: 'Connections and requests rejected for their credentials or permissions', labels: [] },
+  requests_rejected_total: {
+    help: 'Connections and requests rejected for their credentials or permissions',
+    labels: [],
+  },
   snapshots_total: {
     help: 'Raft snapshots, by direction (in, out) and outcome (done, rejected, failed)',
     labels: ['direction', 'outcome'],
   },
   snapshot_bytes_total: { help: 'Bytes of snapshots received and sent', labels: ['direction'] },
-  overload_seconds_total: { help: 'Time for which background work was paused because the event loop lagged', labels: [] },
+  overload_seconds_total: {
+    help: 'Time for which background work was paused because the event loop lagged',
+    labels: [],
+  },
 }
 
 /**

@@ -1,14 +1,14 @@
 import type { Clock } from '../../common/base/ports.js'
 import type { Certificates } from '../../common/security/certificates.js'
 import type { ClientServer } from '../api/client-server.js'
+import type { OpenNode } from '../node/open-node.js'
+import { realClock } from '../node/real-ports.js'
 import type { PeerServer } from '../peers/peer-server.js'
 import { nodeGauges } from './gauges.js'
-import { type NodePhase, type Readiness, readinessOf } from './readiness.js'
 import type { MonitoringSource } from './http.js'
 import { LoopMonitor } from './loop-monitor.js'
 import type { NodeMetrics } from './metrics.js'
-import type { OpenNode } from '../node/open-node.js'
-import { realClock } from '../node/real-ports.js'
+import { type NodePhase, type Readiness, readinessOf } from './readiness.js'
 
 const NO_REPLIES = { replies() {}, isAwaited: () => false }
 

@@ -1,7 +1,7 @@
 import type { Logger } from '../../common/base/ports.js'
-import { consumeShutdownMarker, writeShutdownMarker } from '../../store/storage/shutdown-marker.js'
 import type { Files } from '../../store/storage/files.js'
 import type { NodeIdentity } from '../../store/storage/identity.js'
+import { consumeShutdownMarker, writeShutdownMarker } from '../../store/storage/shutdown-marker.js'
 
 /**
  * Maintains a marker file that records a clean shutdown. If the marker is missing, the next start verifies all data. A
@@ -27,7 +27,10 @@ export class CleanShutdown {
     // A node that belongs to no cluster has no data that could be corrupt.
     const isClean = hasMarker || cluster === null
     if (!isClean) {
-      logger.log('warn', UNCLEAN_SHUTDOWN_WARNING, { incarnation: incarnations.at(-1)?.counter, incarnations: incarnations.length })
+      logger.log('warn', UNCLEAN_SHUTDOWN_WARNING, {
+        incarnation: incarnations.at(-1)?.counter,
+        incarnations: incarnations.length,
+      })
     }
     return new CleanShutdown(files, logger, isClean)
   }

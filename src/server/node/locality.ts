@@ -15,7 +15,8 @@ export function checkLocality(locality: readonly string[]): void {
   if (locality.length > TIERS_MAX) throw invalidArgument('locality', locality, `at most ${TIERS_MAX} tiers`)
   const names = new Set(locality.map((tier) => tier.split('=')[0]))
   if (names.size < locality.length) throw invalidArgument('locality', locality, 'each name once')
-  if (locality.slice(0, -1).some(isHost)) throw invalidArgument('locality', locality, 'the widest first, and the host last')
+  if (locality.slice(0, -1).some(isHost))
+    throw invalidArgument('locality', locality, 'the widest first, and the host last')
 }
 
 /**

@@ -6,6 +6,7 @@ import type { Limits } from '../../common/base/limits.js'
 import { OverloadDetector } from '../../common/base/overload.js'
 import type { Clock, Fatal, Logger, Metrics } from '../../common/base/ports.js'
 import { RANGE_VERSION } from '../../common/base/range-version.js'
+import type { Dialer } from '../../common/grpc/dialer.js'
 import type { NodeSecurity } from '../../common/protocol/status.js'
 import type { PeerRegistry } from '../../store/replicas/ports.js'
 import { knownState } from '../../store/replicas/state/known-state.js'
@@ -19,7 +20,6 @@ import { memtableBytesOf } from '../../store/storage/leveldb/database.js'
 import { openStateDb } from '../../store/storage/leveldb/open.js'
 import { openMemberWal } from '../../store/storage/member-wal.js'
 import { openStateStore } from '../../store/storage/state/state-store.js'
-import type { Dialer } from '../../common/grpc/dialer.js'
 import { GrpcPeers } from '../peers/peers.js'
 import { newToken, realClock, realRandom } from './real-ports.js'
 
@@ -94,7 +94,14 @@ export async function openNode(options: OpenNodeOptions): Promise<OpenNode> {
     logger,
   })
   const cluster = identity.cluster!
-  const peerIdentity = { cluster, node: self.node, incarnation, info: self, history: incarnationHistoryOf(identity), rangeVersion: RANGE_VERSION }
+  const peerIdentity = {
+    cluster,
+    node: self.node,
+    incarnation,
+    info: self,
+    history: incarnationHistoryOf(identity),
+    rangeVersion: RANGE_VERSION,
+  }
   const lastBatch = () => wal.lastBatch
   const peers = new GrpcPeers({
     identity: peerIdentity,

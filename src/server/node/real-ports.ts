@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto'
-import type { IncarnationId, ClusterId } from '../../common/base/ids.js'
+import type { ClusterId, IncarnationId } from '../../common/base/ids.js'
 import type { Fatal, Logger } from '../../common/base/ports.js'
 import { killProcess } from '../../common/process/kill-process.js'
 

@@ -1,11 +1,11 @@
+import type { ClientCore } from '../../client/core.js'
 import { AuditLog } from '../../common/access/audit.js'
 import type { Logger, Metrics } from '../../common/base/ports.js'
-import type { ClientCore } from '../../client/core.js'
+import { Dialer } from '../../common/grpc/dialer.js'
 import type { NodeSecurity } from '../../common/protocol/status.js'
 import { Certificates } from '../../common/security/certificates.js'
 import { authenticator } from '../../common/security/credentials.js'
 import { UserStore } from '../../common/security/users.js'
-import { Dialer } from '../../common/grpc/dialer.js'
 import { realClock } from './real-ports.js'
 
 const INSECURE_WARNING =

@@ -1,40 +1,40 @@
-import { fromLeveledLogger, type LeveledLogger } from '../../common/base/logger.js'
 import { type ExpectedType, expectOptions } from '../../common/base/arguments.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { NodeId } from '../../common/base/ids.js'
 import { limits } from '../../common/base/limits.js'
+import { fromLeveledLogger, type LeveledLogger } from '../../common/base/logger.js'
 import type { Fatal } from '../../common/base/ports.js'
-import { PeerIncarnations, declaredLostError } from '../../store/storage/peer-incarnations.js'
+import {
+  checkLoopbackOnly,
+  checkNotWildcard,
+  formatAddress,
+  type HostPort,
+  localDialAddress,
+  parseAddress,
+  parseDialAddress,
+} from '../../common/process/addresses.js'
+import { NodeLogger } from '../../common/process/node-logger.js'
 import { type DataDirectory, openDataDirectory } from '../../store/storage/data-directory.js'
 import { isDiskFull } from '../../store/storage/disk-full.js'
 import { writeIdentity } from '../../store/storage/identity.js'
-import { startClientServer } from '../api/client-server.js'
-import { startPeerServer } from '../peers/peer-server.js'
-import type { JoinResponse, JoinRequest } from '../peers/peer-types.js'
+import { declaredLostError, PeerIncarnations } from '../../store/storage/peer-incarnations.js'
 import { createAuthHandler } from '../api/auth-handler.js'
+import { startClientServer } from '../api/client-server.js'
 import { AddressVerifier } from '../membership/address-verifier.js'
-import {
-  localDialAddress,
-  formatAddress,
-  type HostPort,
-  parseAddress,
-  parseDialAddress,
-  checkLoopbackOnly,
-  checkNotWildcard,
-} from '../../common/process/addresses.js'
-import { CleanShutdown } from './clean-shutdown.js'
-import { RejectionHandler } from './rejection-handler.js'
-import { checkDistinctPort, startMonitoringServer } from '../monitoring/http.js'
-import { Membership } from '../membership/membership.js'
-import { NodeMetrics } from '../monitoring/metrics.js'
-import { type OpenNode, openNode } from './open-node.js'
-import { NodeLogger } from '../../common/process/node-logger.js'
 import { loadOrCreateIdentity } from '../membership/load-identity.js'
-import { killOnFatal, newIncarnationId, realClock } from './real-ports.js'
-import { openSecurity } from './security.js'
-import { checkLocality, siteOf } from './locality.js'
-import { UnaryService } from '../unary.js'
+import { Membership } from '../membership/membership.js'
+import { checkDistinctPort, startMonitoringServer } from '../monitoring/http.js'
+import { NodeMetrics } from '../monitoring/metrics.js'
 import { NodeMonitor } from '../monitoring/node-monitor.js'
+import { startPeerServer } from '../peers/peer-server.js'
+import type { JoinRequest, JoinResponse } from '../peers/peer-types.js'
+import { UnaryService } from '../unary.js'
+import { CleanShutdown } from './clean-shutdown.js'
+import { checkLocality, siteOf } from './locality.js'
+import { type OpenNode, openNode } from './open-node.js'
+import { killOnFatal, newIncarnationId, realClock } from './real-ports.js'
+import { RejectionHandler } from './rejection-handler.js'
+import { openSecurity } from './security.js'
 
 /** Options of `startNode`. Most correspond to flags of `holdfast start`. */
 export interface NodeOptions {
@@ -271,7 +271,9 @@ async function startComponents(
     insecure: options.insecure ?? false,
     logger,
     metrics,
-    hosts: [configured.advertise ?? configured.listen, configured.peerAdvertise ?? configured.peerListen].map(({ host }) => host),
+    hosts: [configured.advertise ?? configured.listen, configured.peerAdvertise ?? configured.peerListen].map(
+      ({ host }) => host,
+    ),
     core: () => unary.client,
     isOwnAddress: (address) => address === localClientAddress,
   })
@@ -347,7 +349,11 @@ async function startComponents(
   const http =
     configured.http === null
       ? null
-      : await startMonitoringServer(configured.http, monitor, { logger, tls, authenticate: security.authenticateMonitor })
+      : await startMonitoringServer(configured.http, monitor, {
+          logger,
+          tls,
+          authenticate: security.authenticateMonitor,
+        })
   if (http !== null) cleanups.push(() => http.close())
   const addressVerifier = new AddressVerifier()
   const peerServer = await startPeerServer({
@@ -414,8 +420,12 @@ async function startComponents(
   // so that the store can be closed.
   cleanups.push(() => membership.stop())
   localClientAddress = localDialAddress({ host: configured.listen.host, port: clientServer.port })
-  addresses.clientAddress = formatAddress(configured.advertise ?? { host: configured.listen.host, port: clientServer.port })
-  addresses.peerAddress = formatAddress(configured.peerAdvertise ?? { host: configured.peerListen.host, port: peerServer.port })
+  addresses.clientAddress = formatAddress(
+    configured.advertise ?? { host: configured.listen.host, port: clientServer.port },
+  )
+  addresses.peerAddress = formatAddress(
+    configured.peerAdvertise ?? { host: configured.peerListen.host, port: peerServer.port },
+  )
   await membership.start()
   if (stopped === null) monitor.phase = 'running'
   return {
@@ -449,7 +459,11 @@ function admit({ store, peers }: OpenNode, request: JoinRequest): Promise<JoinRe
   })
 }
 
-function limitsOf({ walSegmentBytes = limits.walSegmentBytes, rangeMaxBytes, snapshotBytesPerSecond }: NodeOptions): typeof limits {
+function limitsOf({
+  walSegmentBytes = limits.walSegmentBytes,
+  rangeMaxBytes,
+  snapshotBytesPerSecond,
+}: NodeOptions): typeof limits {
   const splitBytes = rangeMaxBytes ?? limits.splitBytes
   const snapshotRate = snapshotBytesPerSecond ?? limits.snapshotThrottledBytesPerSecond
   return { ...limits, walSegmentBytes, splitBytes, snapshotThrottledBytesPerSecond: snapshotRate }

@@ -3,14 +3,21 @@ import type { NodeInfo } from '../../common/base/descriptor.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { ClusterId } from '../../common/base/ids.js'
 import { silentLogger } from '../../common/base/ports.js'
-import { Certificates } from '../../common/security/certificates.js'
-import { PeerIncarnations } from '../../store/storage/peer-incarnations.js'
-import { isMissing, openDataDirectory } from '../../store/storage/data-directory.js'
-import { type NodeIdentity, holdsOnlyCopy, newIdentity, readIdentity, withRejoin, writeIdentity } from '../../store/storage/identity.js'
-import { rejoinMark } from '../../store/storage/rejoin-mark.js'
 import { Dialer } from '../../common/grpc/dialer.js'
-import { callIdentify } from '../peers/peer-calls.js'
+import { Certificates } from '../../common/security/certificates.js'
+import { isMissing, openDataDirectory } from '../../store/storage/data-directory.js'
+import {
+  holdsOnlyCopy,
+  type NodeIdentity,
+  newIdentity,
+  readIdentity,
+  withRejoin,
+  writeIdentity,
+} from '../../store/storage/identity.js'
+import { PeerIncarnations } from '../../store/storage/peer-incarnations.js'
+import { rejoinMark } from '../../store/storage/rejoin-mark.js'
 import { newIncarnationId, newToken, realClock } from '../node/real-ports.js'
+import { callIdentify } from '../peers/peer-calls.js'
 
 /** Options of `rejoinNode`. */
 export interface RejoinOptions {
@@ -115,7 +122,10 @@ async function resolveIdentity(
 }
 
 /** Gets the identity of a lost node from another node. */
-async function identityFromPeers({ node, join }: { node: number; join: string }, dialer: Dialer): Promise<NodeIdentity> {
+async function identityFromPeers(
+  { node, join }: { node: number; join: string },
+  dialer: Dialer,
+): Promise<NodeIdentity> {
   const response = await callIdentify(join, { dialer })
   const { cluster, nodes } = response
   if (cluster === null) throw new HoldfastError('UNAVAILABLE', `${join} belongs to no cluster`)

@@ -1,10 +1,5 @@
 import { createHash } from 'node:crypto'
 import { join } from 'node:path'
-import { backupId } from '../backup/catalog.js'
-import type { RecordSummary } from '../backup/chunks.js'
-import type { BackupRepository } from '../backup/repository.js'
-import { planRestore, type RestorePlan, restoreReplicas } from '../backup/restore.js'
-import { withRepository } from '../backup/stores/open.js'
 import type { BootstrapConfig } from '../../common/base/acceptor.js'
 import { type ExpectedType, expectArgument, expectOptions, invalidArgument } from '../../common/base/arguments.js'
 import { HoldfastError } from '../../common/base/errors.js'
@@ -13,17 +8,22 @@ import { limits } from '../../common/base/limits.js'
 import { REPLICAS_MAX } from '../../common/base/placement.js'
 import type { Logger } from '../../common/base/ports.js'
 import { versionMs } from '../../common/base/version.js'
-import { writeShutdownMarker } from '../../store/storage/shutdown-marker.js'
+import { formatAddress, parseDialAddress } from '../../common/process/addresses.js'
 import { restoreDataDirectory } from '../../store/storage/data-directory.js'
 import { isDiskFull } from '../../store/storage/disk-full.js'
 import type { Files } from '../../store/storage/files.js'
 import { newIdentity, writeIdentity } from '../../store/storage/identity.js'
 import { openStateDb } from '../../store/storage/leveldb/open.js'
+import { writeShutdownMarker } from '../../store/storage/shutdown-marker.js'
 import { openWal } from '../../store/storage/wal/wal.js'
-import { formatAddress, parseDialAddress } from '../../common/process/addresses.js'
+import { backupId } from '../backup/catalog.js'
+import type { RecordSummary } from '../backup/chunks.js'
+import type { BackupRepository } from '../backup/repository.js'
+import { planRestore, type RestorePlan, restoreReplicas } from '../backup/restore.js'
+import { withRepository } from '../backup/stores/open.js'
 import { BOOTSTRAP_BYTES_MAX, createBootstrapConfig } from '../membership/bootstrap-config.js'
-import { checkClusterName } from './fork.js'
 import { killOnFatal, newToken, realClock } from '../node/real-ports.js'
+import { checkClusterName } from './fork.js'
 
 /** Options of `restoreNode`. */
 export interface RestoreOptions {
@@ -123,7 +123,14 @@ export async function restoreNode(options: RestoreOptions): Promise<RestoreResul
     withRepository(location, async (repository) => {
       const plan = await planRestore(repository, point)
       const config = restoredBootstrapConfig(plan, { peers, name, replicas: options.replicas ?? null })
-      const { rows, bytes } = await writeDataDirectory({ repository, plan, config, files, dataDir, node: node as NodeId })
+      const { rows, bytes } = await writeDataDirectory({
+        repository,
+        plan,
+        config,
+        files,
+        dataDir,
+        node: node as NodeId,
+      })
       const { version, steps } = plan
       const clusters = { cluster: config.cluster, from: steps[0]!.backup.cluster }
       return { node, ...clusters, version, timestamp: versionMs(version), rows, bytes }
@@ -157,7 +164,9 @@ function restoredBootstrapConfig(
   }))
   let splitAt = snapshot.ranges.slice(1).map(({ start }) => start)
   // Merge neighbouring ranges until the config fits. They will split again by size.
-  while (splitAt.reduce((sum, key) => sum + DESCRIPTOR_BYTES + 2 * key.length, 4 * DESCRIPTOR_BYTES) > BOOTSTRAP_BYTES_MAX)
+  while (
+    splitAt.reduce((sum, key) => sum + DESCRIPTOR_BYTES + 2 * key.length, 4 * DESCRIPTOR_BYTES) > BOOTSTRAP_BYTES_MAX
+  )
     splitAt = splitAt.filter((_, index) => index % 2 === 1)
   const config = createBootstrapConfig(cluster, members, { replicas: options.replicas, splitAt })
   // Spread the replicas round-robin over all nodes, because the data may not fit on the first few.

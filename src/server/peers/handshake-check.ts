@@ -1,7 +1,7 @@
 import { HoldfastError } from '../../common/base/errors.js'
 import type { IncarnationId, NodeId } from '../../common/base/ids.js'
-import type { IncarnationHistory, PeerIdentity } from './peer-types.js'
 import type { Channel, Hello } from '../../common/protocol/generated/peer.js'
+import type { IncarnationHistory, PeerIdentity } from './peer-types.js'
 
 /** The versions of the peer protocol that this binary supports. */
 export const PROTOCOL = { lowest: 2, highest: 2 } as const
@@ -41,10 +41,18 @@ export function createHello(identity: PeerIdentity, to: HelloOptions): Hello {
  * own history. Otherwise the two come from different copies of a cluster, and neither can know which copy is the right
  * one.
  */
-export function admissionErrorFor(rejection: HoldfastError, { lastSeen }: Hello, { node, history }: PeerIdentity): HoldfastError {
-  if (rejection.code !== 'PERMISSION_DENIED' || lastSeen === null || history.incarnations.includes(lastSeen)) return rejection
+export function admissionErrorFor(
+  rejection: HoldfastError,
+  { lastSeen }: Hello,
+  { node, history }: PeerIdentity,
+): HoldfastError {
+  if (rejection.code !== 'PERMISSION_DENIED' || lastSeen === null || history.incarnations.includes(lastSeen))
+    return rejection
   const both = `${rejection.message}. That node has also seen an incarnation of this node that is unknown here`
-  return new HoldfastError('UNAVAILABLE', `${both}: either node ${node} or that node is running from a copied data directory`)
+  return new HoldfastError(
+    'UNAVAILABLE',
+    `${both}: either node ${node} or that node is running from a copied data directory`,
+  )
 }
 
 /**

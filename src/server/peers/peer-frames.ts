@@ -49,7 +49,10 @@ export function encodePeerPing(header: FrameHeader): Buffer {
 }
 
 /** Decodes a frame that follows the handshake in which the sender named `incarnation`. Throws WireError. */
-export function decodePeerFrame(frame: Uint8Array, incarnation: IncarnationId): FrameHeader & { messages: PeerMessage[] } {
+export function decodePeerFrame(
+  frame: Uint8Array,
+  incarnation: IncarnationId,
+): FrameHeader & { messages: PeerMessage[] } {
   const reader = new Reader(frame)
   let wallMs = 0
   let batch = 0
@@ -125,7 +128,10 @@ function toProtoStoreMessage(message: StoreMessage): proto.StoreMessage {
 
 function fromProtoStoreMessage(message: proto.StoreMessage | null): StoreMessage | null {
   if (message?.type !== 'snapshotOffer') return message
-  const lineage = message.bookkeeping.lineage.reduceRight<Lineage | null>((before, ancestor) => ({ ...ancestor, before }), null)
+  const lineage = message.bookkeeping.lineage.reduceRight<Lineage | null>(
+    (before, ancestor) => ({ ...ancestor, before }),
+    null,
+  )
   return { ...message, bookkeeping: { ...message.bookkeeping, lineage } }
 }
 

@@ -1,16 +1,16 @@
 import type grpc from '@grpc/grpc-js'
 import type { IncarnationId } from '../../common/base/ids.js'
 import type { Logger } from '../../common/base/ports.js'
-import type { ListenerTls } from '../../common/security/acceptor.js'
 import { listen } from '../../common/grpc/listener.js'
 import { peerMethods } from '../../common/grpc/methods.js'
-import { type PeerIncarnation, PeerSession } from './peer-session.js'
-import type { PeerHandler } from './peer-types.js'
-import { ProblemLog } from './problem-log.js'
 import { holdfastErrorOf, statusOf } from '../../common/grpc/statuses.js'
 import { Peer } from '../../common/protocol/generated/peer.js'
 import { decodeMessage, encodeMessage } from '../../common/protocol/wire/frames.js'
 import type { MethodCodecs } from '../../common/protocol/wire/runtime.js'
+import type { ListenerTls } from '../../common/security/acceptor.js'
+import { type PeerIncarnation, PeerSession } from './peer-session.js'
+import type { PeerHandler } from './peer-types.js'
+import { ProblemLog } from './problem-log.js'
 
 /** A session ends if the other node sends nothing for 10 ticks of one second. */
 const TICK_MS = 1_000

@@ -1,13 +1,13 @@
 import type grpc from '@grpc/grpc-js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { IncarnationId, NodeId } from '../../common/base/ids.js'
-import { WireError } from '../../common/protocol/wire/reader.js'
-import { createHello, checkHello, admissionErrorFor } from './handshake-check.js'
-import type { PeerHandler, PeerIdentity } from './peer-types.js'
 import { trySetReceiveWindow } from '../../common/grpc/receive-window.js'
 import { holdfastErrorOf, statusOf } from '../../common/grpc/statuses.js'
-import { decodePeerFrame, decodePeerHello, encodePeerHello } from './peer-frames.js'
 import type { Hello } from '../../common/protocol/generated/peer.js'
+import { WireError } from '../../common/protocol/wire/reader.js'
+import { admissionErrorFor, checkHello, createHello } from './handshake-check.js'
+import { decodePeerFrame, decodePeerHello, encodePeerHello } from './peer-frames.js'
+import type { PeerHandler, PeerIdentity } from './peer-types.js'
 
 /** A peer that sends pings but does not read is disconnected when this many pongs are unsent. */
 const UNSENT_PONGS_MAX = 1_000
@@ -65,12 +65,15 @@ export class PeerSession {
 
   tick(ticksMax: number): void {
     this.#silentTicks++
-    if (this.#silentTicks > ticksMax) this.#reject(new HoldfastError('DEADLINE_EXCEEDED', 'the peer has stopped sending pings'))
+    if (this.#silentTicks > ticksMax)
+      this.#reject(new HoldfastError('DEADLINE_EXCEEDED', 'the peer has stopped sending pings'))
   }
 
   /** Returns this session's incarnation if it is a different incarnation of the given node, and otherwise null. */
   findDuplicate({ node, incarnation }: PeerIncarnation): IncarnationId | null {
-    return this.#caller === null || this.#caller.node !== node || this.#caller.incarnation === incarnation ? null : this.#caller.incarnation
+    return this.#caller === null || this.#caller.node !== node || this.#caller.incarnation === incarnation
+      ? null
+      : this.#caller.incarnation
   }
 
   /** Ends this session if `who`, which has just established a session, is another incarnation of the same node. */
@@ -102,7 +105,8 @@ export class PeerSession {
     if (own === null) return this.#reject(new HoldfastError('UNAVAILABLE', 'this node belongs to no cluster yet'))
     const hello = decodePeerHello(bytes)
     if (hello === null) throw new WireError('the first frame has no hello')
-    if (hello.history.incarnations.at(-1) !== hello.incarnation) throw new WireError("a node's history does not end with its current incarnation")
+    if (hello.history.incarnations.at(-1) !== hello.incarnation)
+      throw new WireError("a node's history does not end with its current incarnation")
     const rejection = checkHello(hello, own, null)
     if (rejection !== null) return this.#reject(rejection, hello)
     this.#isAdmitting = true

@@ -1,8 +1,14 @@
 import type { AcceptorState, BootstrapConfig } from '../../common/base/acceptor.js'
 import type { NodeInfo } from '../../common/base/descriptor.js'
-import type { IncarnationId, ClusterId, NodeId } from '../../common/base/ids.js'
+import type { ClusterId, IncarnationId, NodeId } from '../../common/base/ids.js'
+import type {
+  AcceptRequest,
+  IdentifyResponse,
+  JoinRequest,
+  JoinResponse,
+  PrepareRequest,
+} from '../../common/protocol/generated/peer.js'
 import type { PeerFrame } from '../../store/replicas/ports.js'
-import type { AcceptRequest, IdentifyResponse, JoinRequest, JoinResponse, PrepareRequest } from '../../common/protocol/generated/peer.js'
 
 export type { AcceptRequest, IdentifyResponse, JoinRequest, JoinResponse, PrepareRequest }
 

@@ -3,13 +3,13 @@ import type { NodeInfo } from '../../common/base/descriptor.js'
 import type { HoldfastError } from '../../common/base/errors.js'
 import type { IncarnationId } from '../../common/base/ids.js'
 import type { Clock, Random } from '../../common/base/ports.js'
-import type { PeerMessage, SnapshotMessage } from '../../store/replicas/ports.js'
 import type { Dialer } from '../../common/grpc/dialer.js'
+import type { Channel } from '../../common/protocol/generated/peer.js'
+import type { PeerMessage, SnapshotMessage } from '../../store/replicas/ports.js'
 import { PeerChannel } from './peer-channel.js'
+import { encodePeerMessages, type FrameHeader } from './peer-frames.js'
 import type { PeerIdentity } from './peer-types.js'
 import type { ProblemLog } from './problem-log.js'
-import type { Channel } from '../../common/protocol/generated/peer.js'
-import { encodePeerMessages, type FrameHeader } from './peer-frames.js'
 
 /** A batch of messages smaller than this is sent as one frame on the control channel. */
 const SMALL_BATCH_BYTES = 64 * 1024
@@ -128,7 +128,8 @@ export class Peer {
     const { bytes, appends } = this.#measure(messages)
     // Appends stay on the append channel until the peer has received all of them, because an append that overtakes
     // another looks like a gap in the log.
-    const useAppendChannel = appends > 0 && this.#appends.isUp && (bytes >= SMALL_BATCH_BYTES || !this.#appends.isDrained)
+    const useAppendChannel =
+      appends > 0 && this.#appends.isUp && (bytes >= SMALL_BATCH_BYTES || !this.#appends.isDrained)
     if (!useAppendChannel) {
       this.#control.maybeSend(encodePeerMessages(messages, header))
       return

@@ -3,7 +3,7 @@ import { describeOperation, formatMebibytes } from '../../common/base/placement.
 import { type ClusterView, isBeingRemoved, type RangeView } from './cluster-view.js'
 import { drain, transferTargets } from './leader-rules.js'
 import { CONCURRENCY_LIMITS, planUntilBalanced, previewOperations } from './plan.js'
-import { type ProjectedNode, ProjectedCluster } from './projection.js'
+import { ProjectedCluster, type ProjectedNode } from './projection.js'
 import { describeVoterCount, rebalanceThreshold, repair } from './replica-rules.js'
 
 const LISTED_RANGES_MAX = 5

@@ -3,8 +3,8 @@ import { isLive, type RangeView } from './cluster-view.js'
 import {
   minByScores,
   type NodePair,
-  type ProjectedNode,
   type ProjectedCluster,
+  type ProjectedNode,
   type ProposedOperation,
 } from './projection.js'
 
@@ -16,7 +16,10 @@ const COUNT_TOLERANCE = { absolute: 8, fraction: 0.4 }
 const HOT_RANGE_FRACTION = 1 / 5
 
 /** The voters that could take over the leadership. */
-export function transferTargets({ voters, leader, excludedNodes }: RangeView, projection: ProjectedCluster): ProjectedNode[] {
+export function transferTargets(
+  { voters, leader, excludedNodes }: RangeView,
+  projection: ProjectedCluster,
+): ProjectedNode[] {
   return projection.eligibleNodes.filter(
     ({ node }) => node !== leader && voters.includes(node) && !excludedNodes.includes(node),
   )

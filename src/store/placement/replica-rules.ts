@@ -3,8 +3,8 @@ import { isBeingRemoved, isLive, type RangeView } from './cluster-view.js'
 import {
   minByScores,
   type NodePair,
-  type ProjectedNode,
   type ProjectedCluster,
+  type ProjectedNode,
   type ProposedOperation,
   weightOf,
 } from './projection.js'

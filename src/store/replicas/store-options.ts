@@ -7,7 +7,7 @@ import type { NodeSecurity } from '../../common/protocol/status.js'
 import type { AppliedEntry } from '../kv/state-machine.js'
 import type { StateDbHealth, StateStore, Wal } from '../storage/types.js'
 import type { BootstrapConfig } from './factory.js'
-import type { PeerTransport, PeerRegistry } from './ports.js'
+import type { PeerRegistry, PeerTransport } from './ports.js'
 import type { Replica } from './replica.js'
 import type { EntryCodec } from './replica-types.js'
 

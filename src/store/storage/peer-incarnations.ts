@@ -219,7 +219,8 @@ export class PeerIncarnations {
   }): void {
     const lastFrame = this.#lastFrames.get(node)
     const nowMs = this.#clock.monotonicMs()
-    if (lastFrame === undefined || lastFrame.incarnation !== duplicate || nowMs - lastFrame.atMs >= SILENT_MS_MAX) return
+    if (lastFrame === undefined || lastFrame.incarnation !== duplicate || nowMs - lastFrame.atMs >= SILENT_MS_MAX)
+      return
     const known = this.#contenders.get(node)
     const claim = known?.incarnation === incarnation ? known : { incarnation, sinceMs: nowMs }
     this.#contenders.set(node, claim)

@@ -64,10 +64,7 @@ const UNAVAILABLE = [{ code: 14 }]
 it.concurrent('a client disconnects once it no longer trusts the CA of the server', async () => {
   const both = old.cert + next.cert
   const client = await certificatesOf(await issueCertificate(next, NODE, UNTIL_MS), both)
-  const { closed } = await connection(
-    await certificatesOf(await issueCertificate(old, NODE, UNTIL_MS), both),
-    client,
-  )
+  const { closed } = await connection(await certificatesOf(await issueCertificate(old, NODE, UNTIL_MS), both), client)
   await writeFile(join(client.folder, 'ca.crt'), next.cert)
   expect(await closed).toMatchObject(UNAVAILABLE)
 })

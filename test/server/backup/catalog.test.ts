@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
-import { BackupCatalog, backupId, type BackupInfo, parseFileName } from '../../../src/server/backup/catalog.js'
 import type { Version } from '../../../src/common/base/ids.js'
+import { BackupCatalog, type BackupInfo, backupId, parseFileName } from '../../../src/server/backup/catalog.js'
 
 const VERSIONS = Array.from({ length: 24 }, (_, at) => at as Version)
 const backup = fc

@@ -19,27 +19,39 @@ it('backups of format 1 are rejected and left untouched', async () => {
   const manifest = `layers/${'1'.repeat(16)}-full-0-${'c'.repeat(32)}-00000000.json`
   await mkdir(join(location, 'layers'), { recursive: true })
   await writeFile(join(location, manifest), '{}')
-  const message = expect.stringContaining(`${location} has backups of format 1, but this version of Holdfast reads only format 2`)
+  const message = expect.stringContaining(
+    `${location} has backups of format 1, but this version of Holdfast reads only format 2`,
+  )
   const error = { code: 'INVALID_ARGUMENT', message }
 
-  await expect(restoreNode({ location, dataDir: join(folder, 'restored'), peers: ['127.0.0.1:1'] })).rejects.toMatchObject(error)
+  await expect(
+    restoreNode({ location, dataDir: join(folder, 'restored'), peers: ['127.0.0.1:1'] }),
+  ).rejects.toMatchObject(error)
   await withRepository(location, async (repository) => {
     await expect(repository.verify()).rejects.toMatchObject(error)
     await expect(repository.prune(0)).rejects.toMatchObject(error)
   })
   const [node] = await fixture.cluster(1)
   for (const mode of ['--full', '--follow'])
-    expect(await runHoldfast('backup', 'create', location, mode, '--endpoint', node!.client)).toMatchObject({ err: message })
+    expect(await runHoldfast('backup', 'create', location, mode, '--endpoint', node!.client)).toMatchObject({
+      err: message,
+    })
   expect((await readdir(location, { recursive: true })).sort()).toEqual(['layers', manifest])
 })
 
 it('without the AWS SDK, an S3 location fails with the command that installs it', async () => {
   const installed = await fixture.folder()
-  for (const path of ['package.json', 'dist/holdfast']) await cp(join(root, path), join(installed, path), { recursive: true })
+  for (const path of ['package.json', 'dist/holdfast'])
+    await cp(join(root, path), join(installed, path), { recursive: true })
   await mkdir(join(installed, 'node_modules'))
   for (const name of await readdir(join(root, 'node_modules'))) {
     if (name !== '@aws-sdk') await symlink(join(root, 'node_modules', name), join(installed, 'node_modules', name))
   }
-  const list = promisify(execFile)(process.execPath, [join(installed, 'dist/holdfast/main.js'), 'backup', 'list', 's3://backups'])
+  const list = promisify(execFile)(process.execPath, [
+    join(installed, 'dist/holdfast/main.js'),
+    'backup',
+    'list',
+    's3://backups',
+  ])
   await expect(list).rejects.toMatchObject({ stderr: expect.stringContaining('Run `npm install @aws-sdk/client-s3`') })
 })

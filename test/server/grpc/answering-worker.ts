@@ -3,7 +3,7 @@ import type { Descriptor } from '../../../src/common/base/descriptor.js'
 import type { NodeId, Version } from '../../../src/common/base/ids.js'
 import type { Reply, Request } from '../../../src/common/protocol/requests.js'
 import type { Route } from '../../../src/common/protocol/routes.js'
-import { HELLO, fakeNode, serve, written } from './support.js'
+import { fakeNode, HELLO, serve, written } from './support.js'
 
 /**
  * A fake node that runs in a worker thread. `workerData` is shared memory with three integers: the number of writes

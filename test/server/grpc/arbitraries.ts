@@ -1,8 +1,7 @@
 import fc from 'fast-check'
 import type { Descriptor, NodeInfo } from '../../../src/common/base/descriptor.js'
 import { errorCodes } from '../../../src/common/base/errors.js'
-import type { IncarnationId, ClusterId, Key, SessionId, Version } from '../../../src/common/base/ids.js'
-import type { Bookkeeping, Lineage } from '../../../src/store/kv/types.js'
+import type { ClusterId, IncarnationId, Key, SessionId, Version } from '../../../src/common/base/ids.js'
 import { codecs } from '../../../src/common/protocol/codecs.js'
 import type { Condition, FailedCondition } from '../../../src/common/protocol/conditions.js'
 import type { Origin } from '../../../src/common/protocol/origin.js'
@@ -11,8 +10,9 @@ import type { Route } from '../../../src/common/protocol/routes.js'
 import type { Row } from '../../../src/common/protocol/rows.js'
 import type { NodeStatus } from '../../../src/common/protocol/status.js'
 import type { Write } from '../../../src/common/protocol/writes.js'
+import type { Bookkeeping, Lineage } from '../../../src/store/kv/types.js'
 import type { Entry } from '../../../src/store/raft/types.js'
-import type { SnapshotProgress, PeerMessage } from '../../../src/store/replicas/ports.js'
+import type { PeerMessage, SnapshotProgress } from '../../../src/store/replicas/ports.js'
 
 /** Random messages of every kind, with integers up to 2^53 - 1. */
 

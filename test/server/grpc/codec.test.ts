@@ -3,18 +3,29 @@ import { describe, expect, test } from 'vitest'
 import { INITIAL_ACCEPTOR_STATE } from '../../../src/common/base/acceptor.js'
 import type { Generation, RangeId, Version } from '../../../src/common/base/ids.js'
 import { limits } from '../../../src/common/base/limits.js'
-import { decodeClientFrame, encodeCancelled, encodePing, encodeRequests } from '../../../src/common/protocol/client-frames.js'
-import type { Request, ServerHello } from '../../../src/common/protocol/requests.js'
-import { decodeServerFrame, encodeHello, encodeReplies } from '../../../src/common/protocol/server-frames.js'
-import { Reader, WireError } from '../../../src/common/protocol/wire/reader.js'
 import { loadDefinitions } from '../../../src/common/grpc/proto-files.js'
-import { decodePeerFrame, decodePeerHello, encodePeerHello, encodePeerMessages, encodePeerPing } from '../../../src/server/peers/peer-frames.js'
-import { times } from '../../support/property.js'
-import { INCARNATION, cluster, descriptor, node, peerMessage, reply, request } from './arbitraries.js'
+import {
+  decodeClientFrame,
+  encodeCancelled,
+  encodePing,
+  encodeRequests,
+} from '../../../src/common/protocol/client-frames.js'
 import { Admin } from '../../../src/common/protocol/generated/holdfast.js'
 import { Peer } from '../../../src/common/protocol/generated/peer.js'
+import type { Request, ServerHello } from '../../../src/common/protocol/requests.js'
+import { decodeServerFrame, encodeHello, encodeReplies } from '../../../src/common/protocol/server-frames.js'
 import { decodeMessage, encodeMessage } from '../../../src/common/protocol/wire/frames.js'
+import { Reader, WireError } from '../../../src/common/protocol/wire/reader.js'
 import type { MessageCodec } from '../../../src/common/protocol/wire/runtime.js'
+import {
+  decodePeerFrame,
+  decodePeerHello,
+  encodePeerHello,
+  encodePeerMessages,
+  encodePeerPing,
+} from '../../../src/server/peers/peer-frames.js'
+import { times } from '../../support/property.js'
+import { cluster, descriptor, INCARNATION, node, peerMessage, reply, request } from './arbitraries.js'
 
 const PARAMETERS = times(300, 20_260_101)
 
@@ -203,9 +214,13 @@ describe('malformed input', () => {
       decodeServerFrame,
       (bytes) => decodePeerFrame(bytes, INCARNATION),
       decodePeerHello,
-      ...[Peer.join.request, Peer.bootstrap.request, Peer.prepare.request, Peer.accept.request, Peer.accept.response].map(
-        (codec) => (bytes: Uint8Array) => codec.read(new Reader(bytes)),
-      ),
+      ...[
+        Peer.join.request,
+        Peer.bootstrap.request,
+        Peer.prepare.request,
+        Peer.accept.request,
+        Peer.accept.response,
+      ].map((codec) => (bytes: Uint8Array) => codec.read(new Reader(bytes))),
     ]
     fc.assert(
       fc.property(frames, (bytes) => {
@@ -290,7 +305,11 @@ describe('malformed input', () => {
     ['a placement of no replica', { type: 'place', replica: 0 }, 'Place.replica is 0'],
     ['a request for an entry without term', { type: 'fetchEntry', term: 0 }, 'FetchEntry.term is 0'],
     ['a request for an entry without index', { type: 'fetchEntry', index: 0 }, 'FetchEntry.index is 0'],
-    ['a fetched entry with the wrong index', { type: 'fetchedEntry', index: 5 }, 'FetchedEntry.entry.index is 4, expected 5'],
+    [
+      'a fetched entry with the wrong index',
+      { type: 'fetchedEntry', index: 5 },
+      'FetchedEntry.entry.index is 4, expected 5',
+    ],
     ['a chunk without sequence', { type: 'snapshotChunk', sequence: 0 }, 'SnapshotChunk.sequence is 0'],
     ['a snapshot at index 0', { type: 'snapshotOffer', index: 0 }, 'SnapshotOffer.index is 0'],
     ['a snapshot at term 0', { type: 'snapshotOffer', entryTerm: 0 }, 'SnapshotOffer.entry_term is 0'],

@@ -1,10 +1,21 @@
 import { afterEach, describe, expect, test } from 'vitest'
+import { GrpcConnector } from '../../../src/client/grpc/connector.js'
 import { limits } from '../../../src/common/base/limits.js'
+import { keyValueMethods } from '../../../src/common/grpc/methods.js'
 import { encodeRequests } from '../../../src/common/protocol/client-frames.js'
 import type { Reply, Request } from '../../../src/common/protocol/requests.js'
-import { GrpcConnector } from '../../../src/client/grpc/connector.js'
-import { keyValueMethods } from '../../../src/common/grpc/methods.js'
-import { connectTo, nonReadingStream, get, fakeNode, key, logTo, Mailbox, serve, unaryCall, written } from './support.js'
+import {
+  connectTo,
+  fakeNode,
+  get,
+  key,
+  logTo,
+  Mailbox,
+  nonReadingStream,
+  serve,
+  unaryCall,
+  written,
+} from './support.js'
 
 const cleanups: (() => Promise<unknown> | unknown)[] = []
 afterEach(async () => {

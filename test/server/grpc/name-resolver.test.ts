@@ -2,8 +2,8 @@ import type { LookupAddress } from 'node:dns'
 import dns from 'node:dns/promises'
 import { afterEach, expect, it, vi } from 'vitest'
 import { plainDialer } from '../../../src/common/grpc/dialer.js'
-import { callIdentify } from '../../../src/server/peers/peer-calls.js'
 import { failureSource } from '../../../src/common/grpc/statuses.js'
+import { callIdentify } from '../../../src/server/peers/peer-calls.js'
 import { ServerFixture } from '../support.js'
 
 const fixture = new ServerFixture()

@@ -2,16 +2,16 @@ import net from 'node:net'
 import { afterEach, describe, expect, test, vi } from 'vitest'
 import type { BootstrapConfig } from '../../../src/common/base/acceptor.js'
 import { HoldfastError } from '../../../src/common/base/errors.js'
-import type { IncarnationId, ClusterId, NodeId } from '../../../src/common/base/ids.js'
+import type { ClusterId, IncarnationId, NodeId } from '../../../src/common/base/ids.js'
 import { limits } from '../../../src/common/base/limits.js'
 import type { Clock } from '../../../src/common/base/ports.js'
-import type { PeerFrame, PeerMessage } from '../../../src/store/replicas/ports.js'
 import { callBootstrap, callIdentify, callJoin } from '../../../src/server/peers/peer-calls.js'
 import { PING_INTERVAL_MS } from '../../../src/server/peers/peer-channel.js'
 import { startPeerServer } from '../../../src/server/peers/peer-server.js'
 import type { JoinResponse, PeerHandler, PeerIdentity } from '../../../src/server/peers/peer-types.js'
 import { GrpcPeers } from '../../../src/server/peers/peers.js'
-import { CLUSTER, ManualClock, logTo, Mailbox } from './support.js'
+import type { PeerFrame, PeerMessage } from '../../../src/store/replicas/ports.js'
+import { CLUSTER, logTo, Mailbox, ManualClock } from './support.js'
 
 const cleanups: (() => unknown)[] = []
 afterEach(async () => {
@@ -110,7 +110,13 @@ const later = {
   incarnation: 1_001 as IncarnationId,
   history: { incarnations: [1_000 as IncarnationId, 1_001 as IncarnationId], batches: [1, 2], rejoins: [] },
 }
-const envelope = { range: 1 as never, from: 1 as never, to: 2 as never, incarnation: 1_000 as IncarnationId, term: 3 as never }
+const envelope = {
+  range: 1 as never,
+  from: 1 as never,
+  to: 2 as never,
+  incarnation: 1_000 as IncarnationId,
+  term: 3 as never,
+}
 
 function heartbeat(round: number): PeerMessage {
   return { type: 'heartbeat', ...envelope, commit: 1 as never, allPersisted: 0 as never, round, quiesce: false }
@@ -225,7 +231,12 @@ describe('peer transport', () => {
     const between = { range: 1 as never, from: 1 as never, to: 2 as never, id: 7, sequence: 1, progress }
     const bytes = Buffer.alloc(1_000_000, 3)
     const chunk: PeerMessage = { type: 'snapshotChunk', ...between, last: true, since: progress, cost: 0, bytes }
-    peers.send(TWO, [heartbeat(1), chunk, { type: 'snapshotPull', ...between, hasClientLoad: false }, append(0, 70_000)])
+    peers.send(TWO, [
+      heartbeat(1),
+      chunk,
+      { type: 'snapshotPull', ...between, hasClientLoad: false },
+      append(0, 70_000),
+    ])
     await node.frames.find(({ messages }) => messages.some(({ type }) => type === 'snapshotChunk'))
     await node.frames.find(({ messages }) => messages.some(({ type }) => type === 'append'))
     const kinds = node.frames.items.filter(withMessages).map(({ messages }) => messages.map(({ type }) => type))
@@ -501,7 +512,9 @@ describe('calls between nodes without a session', () => {
     const document = { cluster: CLUSTER, nodes: [info], ranges: [range], tokens: [{ node: info.node, token: 't' }] }
     await callBootstrap(address, document)
     expect(bootstrapConfigs).toEqual([document])
-    await expect(callBootstrap(address, { ...document, ranges: [] })).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
+    await expect(callBootstrap(address, { ...document, ranges: [] })).rejects.toMatchObject({
+      code: 'INVALID_ARGUMENT',
+    })
     await expect(callIdentify('127.0.0.1:1')).rejects.toThrow('127.0.0.1:1: ')
   })
 
@@ -526,7 +539,11 @@ describe('incarnations', () => {
         return admitted
       },
     })
-    const history = { incarnations: [3 as IncarnationId, 1_000 as IncarnationId], batches: [1, 40], rejoins: [8 as IncarnationId] }
+    const history = {
+      incarnations: [3 as IncarnationId, 1_000 as IncarnationId],
+      batches: [1, 40],
+      rejoins: [8 as IncarnationId],
+    }
     const { peers } = dialler(identity(1, 9, { history }))
     peers.setPeer(identity(2, node.port).info)
     while (claims.length === 0) await new Promise((resolve) => setImmediate(resolve))
@@ -589,7 +606,9 @@ describe('incarnations', () => {
 
   test('a history that does not end with the current incarnation is malformed', async () => {
     const node = await listen(2)
-    const { peers, lines } = dialler(identity(1, 9, { history: { incarnations: [5 as IncarnationId], batches: [1], rejoins: [] } }))
+    const { peers, lines } = dialler(
+      identity(1, 9, { history: { incarnations: [5 as IncarnationId], batches: [1], rejoins: [] } }),
+    )
     peers.setPeer(identity(2, node.port).info)
     await lines.find((line) => line.includes("a node's history does not end with its current incarnation"))
   })

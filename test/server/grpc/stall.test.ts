@@ -1,12 +1,12 @@
 import { once } from 'node:events'
 import { Worker } from 'node:worker_threads'
 import { expect, test } from 'vitest'
+import { ClientCore } from '../../../src/client/core.js'
+import { GrpcConnector } from '../../../src/client/grpc/connector.js'
+import { newSessionId, realRandom } from '../../../src/client/real-ports.js'
 import type { Key } from '../../../src/common/base/ids.js'
 import { limits } from '../../../src/common/base/limits.js'
-import { ClientCore } from '../../../src/client/core.js'
-import { newSessionId, realRandom } from '../../../src/client/real-ports.js'
-import { GrpcConnector } from '../../../src/client/grpc/connector.js'
-import { ManualClock, key } from './support.js'
+import { key, ManualClock } from './support.js'
 
 const CALLS = 2_000
 const DEADLINE_MS = 300

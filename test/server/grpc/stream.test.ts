@@ -2,26 +2,26 @@ import type { Http2Session } from 'node:http2'
 import net from 'node:net'
 import type grpc from '@grpc/grpc-js'
 import { afterEach, describe, expect, test } from 'vitest'
+import { GrpcConnector } from '../../../src/client/grpc/connector.js'
 import { HoldfastError } from '../../../src/common/base/errors.js'
 import type { Version } from '../../../src/common/base/ids.js'
 import { limits } from '../../../src/common/base/limits.js'
 import { silentLogger } from '../../../src/common/base/ports.js'
-import { encodeRequests } from '../../../src/common/protocol/client-frames.js'
-import type { GetRequest, Reply, Request } from '../../../src/common/protocol/requests.js'
-import { REPLY_BYTES_MAX } from '../../../src/server/api/client-session.js'
-import { GrpcConnector } from '../../../src/client/grpc/connector.js'
 import { listen } from '../../../src/common/grpc/listener.js'
 import { streamMethods } from '../../../src/common/grpc/methods.js'
 import { trySetReceiveWindow } from '../../../src/common/grpc/receive-window.js'
+import { encodeRequests } from '../../../src/common/protocol/client-frames.js'
+import type { GetRequest, Reply, Request } from '../../../src/common/protocol/requests.js'
+import { REPLY_BYTES_MAX } from '../../../src/server/api/client-session.js'
 import {
   connectTo,
-  get,
-  ManualClock,
-  HELLO,
   fakeNode,
+  get,
+  HELLO,
   key,
   logTo,
   Mailbox,
+  ManualClock,
   put,
   rawStream,
   scan,
@@ -247,7 +247,12 @@ describe('a bad request is rejected with the field and the value, and the stream
       'INVALID_ARGUMENT',
       'session is "short", expected 22 characters of base64url',
     ],
-    ['sequence', withOrigin({ sequence: 0, lowestPending: 0 }), 'INVALID_ARGUMENT', 'sequence is 0, expected 1 or more'],
+    [
+      'sequence',
+      withOrigin({ sequence: 0, lowestPending: 0 }),
+      'INVALID_ARGUMENT',
+      'sequence is 0, expected 1 or more',
+    ],
     [
       'lowest',
       withOrigin({ lowestPending: 7 }),
@@ -305,7 +310,9 @@ describe('a client that exceeds a limit is rejected or disconnected, and the nod
     const head = get(0) as GetRequest
     const requests = { start: head.keys[0]!, end: null, after: head.seen, bytesMax: 1, waitMs: 0, keysOnly: false }
     const count = limits.clientRequestsInFlightMax + 1
-    client.connection.send(Array.from({ length: count }, (_, i) => ({ ...head, ...requests, kind: 'changes', id: i + 1 })))
+    client.connection.send(
+      Array.from({ length: count }, (_, i) => ({ ...head, ...requests, kind: 'changes', id: i + 1 })),
+    )
     client.connection.send([get(5_000)])
     expect(await client.replies.count(2)).toMatchObject([
       { id: count, error: { code: 'OVERLOADED' } },
@@ -461,7 +468,10 @@ function twice(): Request {
 
 function withOrigin(overrides: object): Request {
   const request = put(1)
-  return { ...request, origin: { ...(request.kind === 'write' ? request.origin : {}), ...overrides } } as unknown as Request
+  return {
+    ...request,
+    origin: { ...(request.kind === 'write' ? request.origin : {}), ...overrides },
+  } as unknown as Request
 }
 
 /** A proxy that passes bytes on until it is told to stop. */

@@ -1,17 +1,17 @@
 import http2 from 'node:http2'
 import grpc from '@grpc/grpc-js'
+import { GrpcConnector } from '../../../src/client/grpc/connector.js'
+import { realClock } from '../../../src/client/real-ports.js'
 import { AuditLog } from '../../../src/common/access/audit.js'
 import { ANYBODY, Principal } from '../../../src/common/access/principal.js'
 import type { ClusterId, NodeId, RangeId, Version } from '../../../src/common/base/ids.js'
 import { type Clock, type Logger, silentLogger } from '../../../src/common/base/ports.js'
 import type { ConnectionEvents } from '../../../src/common/grpc/connector-port.js'
-import { realClock } from '../../../src/client/real-ports.js'
+import { channelOptions, streamMethods } from '../../../src/common/grpc/methods.js'
 import type { Reply, ReplySink, Request, ServerHello } from '../../../src/common/protocol/requests.js'
 import { type ClientHandler, startClientServer } from '../../../src/server/api/client-server.js'
-import { GrpcConnector } from '../../../src/client/grpc/connector.js'
-import { channelOptions, streamMethods } from '../../../src/common/grpc/methods.js'
-import { ConditionVariable } from '../../support/condition-variable.js'
 import type { UnaryHandler } from '../../../src/server/api/unary/handlers.js'
+import { ConditionVariable } from '../../support/condition-variable.js'
 
 export const CLUSTER = '0123456789abcdef0123456789abcdef' as ClusterId
 export const NODE = { node: 1 as NodeId, clientAddress: '127.0.0.1:1', peerAddress: '127.0.0.1:2', pid: 3 }

@@ -2,15 +2,15 @@ import grpc from '@grpc/grpc-js'
 import loader from '@grpc/proto-loader'
 import healthPackage from 'grpc-health-check'
 import { afterEach, describe, expect, test } from 'vitest'
+import { init } from '../../../src/client/grpc/connector.js'
 import { HoldfastError } from '../../../src/common/base/errors.js'
 import type { RangeId, Version } from '../../../src/common/base/ids.js'
 import { limits } from '../../../src/common/base/limits.js'
-import { init } from '../../../src/client/grpc/connector.js'
 import { loadDefinitions } from '../../../src/common/grpc/proto-files.js'
-import { eventually } from '../../support/eventually.js'
-import { CLUSTER, fakeNode, Mailbox, NODE, serve, unaryCall } from './support.js'
 import type { Entry } from '../../../src/common/protocol/generated/holdfast.js'
 import type { UnaryHandler } from '../../../src/server/api/unary/handlers.js'
+import { eventually } from '../../support/eventually.js'
+import { CLUSTER, fakeNode, Mailbox, NODE, serve, unaryCall } from './support.js'
 
 const cleanups: (() => unknown)[] = []
 afterEach(async () => {
@@ -106,7 +106,10 @@ describe('a client generated from the .proto', () => {
     ).reply
     expect(page).toMatchObject({ entries: [wire], next: Buffer.from('l') })
     expect((await protoClient(address, 'Admin')('Split', { key: k })).reply).toMatchObject({ range: '12' })
-    expect(await protoClient(address, 'Admin')('TransferLeader', { range: 12, node: 3 })).toEqual({ error: null, reply: {} })
+    expect(await protoClient(address, 'Admin')('TransferLeader', { range: 12, node: 3 })).toEqual({
+      error: null,
+      reply: {},
+    })
     const value = { value: k, codec: 'utf8' }
     expect(requests).toEqual([
       { keyType: 'raw', key: k, weak: null },
@@ -291,7 +294,9 @@ describe('an error', () => {
 
   test('says that a result is larger than a message', async () => {
     const value = Buffer.alloc(limits.valueBytesMax)
-    const { address } = await start({ getMany: async () => ({ results: Array.from({ length: 6 }, () => ({ entry: { ...entry, value } })) }) })
+    const { address } = await start({
+      getMany: async () => ({ results: Array.from({ length: 6 }, () => ({ entry: { ...entry, value } })) }),
+    })
     const { error } = await protoClient(address, 'KeyValue')('GetMany', { keys: [Buffer.from('k')] })
     expect(error?.metadata.get('holdfast-code')).toEqual(['TOO_LARGE'])
   })

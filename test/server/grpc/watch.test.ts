@@ -7,7 +7,13 @@ import { protoWatch } from '../proto-client.js'
 import { fakeNode, serve } from './support.js'
 
 test('a Watch caller that stops reading pauses the source, misses nothing later, and gets an error when the node stops', async () => {
-  const change = { key: 'k' as Key, version: 1 as Version, codec: 'bytes', value: new Uint8Array(64 * 1024), deleted: false } as const
+  const change = {
+    key: 'k' as Key,
+    version: 1 as Version,
+    codec: 'bytes',
+    value: new Uint8Array(64 * 1024),
+    deleted: false,
+  } as const
   let produced = 0
   let closed = 0
   const { handler } = fakeNode({

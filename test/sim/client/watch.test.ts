@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest'
 import { decodeCursor, encodeCursor } from '../../../src/client/changes/cursor.js'
-import type { ChangeBatch, WatchOptions, Holdfast } from '../../../src/client/types.js'
+import type { ChangeBatch, Holdfast, WatchOptions } from '../../../src/client/types.js'
+import { CHANGE_LOG_STORAGE } from '../../../src/store/storage/state/keys.js'
+import type { DbRow } from '../../../src/store/storage/types.js'
 import { SimCluster, type SimClusterOptions } from '../../../src/testing/simulator/cluster.js'
 import { rawKey } from '../../../src/testing/simulator/workload/registers.js'
 import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
-import { CHANGE_LOG_STORAGE } from '../../../src/store/storage/state/keys.js'
-import type { DbRow } from '../../../src/store/storage/types.js'
 import { DATA } from '../../store/replicas/requests.js'
 
 async function startCluster(options: Partial<SimClusterOptions> = {}) {
@@ -122,7 +122,9 @@ describe('a watcher', () => {
   })
 
   it('is served by a replica that was created after the changes', async () => {
-    const { cluster, put, watch, currentCursor, preferredNode } = await startCluster({ limits: { sessionRetentionMs: 1_000 } })
+    const { cluster, put, watch, currentCursor, preferredNode } = await startCluster({
+      limits: { sessionRetentionMs: 1_000 },
+    })
     const from = await currentCursor()
     await put(1, 'a')
     await put(2, 'a')
@@ -137,7 +139,9 @@ describe('a watcher', () => {
   })
 
   it.each(['corrupt', 'missing'])('skips nothing if a change log record of its replica is %s', async (fault) => {
-    const { cluster, put, watch, currentCursor, preferredNode } = await startCluster({ limits: { stateSyncEveryBytes: 1 } })
+    const { cluster, put, watch, currentCursor, preferredNode } = await startCluster({
+      limits: { stateSyncEveryBytes: 1 },
+    })
     const from = await currentCursor()
     for (const value of [1, 2, 3]) await put(value, 'a')
     const { id, disk } = cluster.node(await preferredNode())
@@ -196,7 +200,9 @@ describe('a watcher', () => {
     await put(2, 'a')
     expect(await watch({ from }).take(1)).toEqual([['a=2']])
     const frontier = [{ ...decodeCursor(from).frontier[0]!, after: (after - 1) as typeof after }]
-    await expect(watch({ from: encodeCursor({ ...decodeCursor(from), frontier }) }).take(1)).rejects.toThrow(/start again/)
+    await expect(watch({ from: encodeCursor({ ...decodeCursor(from), frontier }) }).take(1)).rejects.toThrow(
+      /start again/,
+    )
   })
 
   it('does not linger while one of its ranges has enough changes for a batch', async () => {
@@ -270,7 +276,9 @@ describe('the cost of watchers', () => {
   })
 
   it('a thousand watchers share one copy of a change, and do not delay other calls of their client', async () => {
-    const { cluster, put, watch, currentCursor, queueLengths } = await startCluster({ limits: { clientRequestsInFlightMax: 8 } })
+    const { cluster, put, watch, currentCursor, queueLengths } = await startCluster({
+      limits: { clientRequestsInFlightMax: 8 },
+    })
     // Let the meta range apply its initial entries, so that they are not counted below.
     await cluster.runFor(3_000)
     const from = await currentCursor()
@@ -296,7 +304,9 @@ describe('the cost of watchers', () => {
     const watchers = Array.from({ length: 40 }, () => watch({ from }))
     const batches = await cluster.run(() => Promise.all(watchers.map(({ pull }) => pull().then(pull))))
     expect(batches.flatMap(formatChanges)).toEqual(watchers.map(() => 'a=1'))
-    expect(Object.keys(cluster.limitsHit)).toEqual(expect.arrayContaining(['changesWaitingMax', 'changesReadsInFlightMax']))
+    expect(Object.keys(cluster.limitsHit)).toEqual(
+      expect.arrayContaining(['changesWaitingMax', 'changesReadsInFlightMax']),
+    )
     cluster.checkNow()
     expect(cluster.violations).toEqual([])
   })

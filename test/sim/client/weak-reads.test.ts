@@ -271,15 +271,18 @@ describe('a stale read', () => {
     expect(await fixture.answer(request)).toBe(outcome)
   })
 
-  it.each([-3_600_000, 3_600_000])('respects the staleness bound when the clock of its node jumps by %i ms', async (jumpMs) => {
-    const fixture = await ReadFixture.open(14)
-    const lagging = fixture.others[0]!
-    fixture.isolate(lagging)
-    await fixture.put('news')
-    await fixture.cluster.runFor(5_000)
-    fixture.cluster.node(lagging).jumpClock(jumpMs)
-    expect(await fixture.read(lagging, stale(1_000))).not.toBe('before')
-  })
+  it.each([-3_600_000, 3_600_000])(
+    'respects the staleness bound when the clock of its node jumps by %i ms',
+    async (jumpMs) => {
+      const fixture = await ReadFixture.open(14)
+      const lagging = fixture.others[0]!
+      fixture.isolate(lagging)
+      await fixture.put('news')
+      await fixture.cluster.runFor(5_000)
+      fixture.cluster.node(lagging).jumpClock(jumpMs)
+      expect(await fixture.read(lagging, stale(1_000))).not.toBe('before')
+    },
+  )
 
   it('may return data older than the client has seen', async () => {
     const fixture = await ReadFixture.open(15)

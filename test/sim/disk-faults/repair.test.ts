@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest'
-import type { RangeId } from '../../../src/common/base/ids.js'
 import type { Holdfast } from '../../../src/client/types.js'
+import type { RangeId } from '../../../src/common/base/ids.js'
+import { rangeOfChangeLogKey, storageOf, versionOf } from '../../../src/store/storage/state/keys.js'
+import type { CorruptionRepair, DbRow } from '../../../src/store/storage/types.js'
 import { SimCluster, type SimClusterOptions } from '../../../src/testing/simulator/cluster.js'
 import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
-import { rangeOfChangeLogKey, storageOf, versionOf } from '../../../src/store/storage/state/keys.js'
-import type { DbRow, CorruptionRepair } from '../../../src/store/storage/types.js'
 
 const DATA = 2 as RangeId
 const KEYS = Array.from({ length: 20 }, (_, at) => `key ${String(at).padStart(2, '0')}`)
@@ -26,7 +26,9 @@ async function startWithData(seed: string, limits: SimClusterOptions['limits'] =
 
 /** Removes the newest record of this key from a node's disk. */
 function loseRecord(cluster: SimCluster, id: number, name: string): void {
-  const fixedChoice = { pick: (keys: readonly string[]) => keys.find((key) => key.includes(name)) } as unknown as SeededRandom
+  const fixedChoice = {
+    pick: (keys: readonly string[]) => keys.find((key) => key.includes(name)),
+  } as unknown as SeededRandom
   expect(cluster.node(id).disk.db.hide(fixedChoice)).toBe(true)
 }
 
@@ -247,7 +249,8 @@ describe('repair of a corrupt state from other replicas', () => {
     const db = cluster.client()
     const increment = (key: string) => cluster.run(() => db.increment(key, 1, { timeout: 20_000 }))
     const write = async (ms: number) => {
-      for (const untilMs = cluster.nowMs + ms; cluster.nowMs < untilMs; await cluster.runFor(10)) await increment('other')
+      for (const untilMs = cluster.nowMs + ms; cluster.nowMs < untilMs; await cluster.runFor(10))
+        await increment('other')
     }
     const versions = (id: number) =>
       cluster

@@ -15,7 +15,10 @@ function links(cluster: SimCluster, id: number): (readonly [string, string])[] {
  * Rolls a follower's disk back to the copy that `makeCopy` took, and crashes the leader. The other follower lacks an
  * acknowledged write, which would be lost if the two elected a leader. Asserts that the rolled-back node is rejected.
  */
-async function expectRollbackRejected(cluster: SimCluster, makeCopy: (victim: number) => Promise<DiskCopy>): Promise<void> {
+async function expectRollbackRejected(
+  cluster: SimCluster,
+  makeCopy: (victim: number) => Promise<DiskCopy>,
+): Promise<void> {
   await cluster.start()
   const db = cluster.client()
   await cluster.run(() => db.put('a', 'before'))

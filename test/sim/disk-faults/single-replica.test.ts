@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
+import type { Holdfast } from '../../../src/client/types.js'
 import type { HoldfastError } from '../../../src/common/base/errors.js'
 import type { RangeId } from '../../../src/common/base/ids.js'
-import type { Holdfast } from '../../../src/client/types.js'
 import { SimCluster } from '../../../src/testing/simulator/cluster.js'
 import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 
@@ -20,7 +20,9 @@ async function startWithData(seed: string) {
 /** Crashes the node, removes the record of one key from its disk, and restarts it. */
 async function loseRecord(cluster: SimCluster, name: string): Promise<void> {
   cluster.crash(1)
-  const fixedChoice = { pick: (keys: readonly string[]) => keys.find((key) => key.includes(name)) } as unknown as SeededRandom
+  const fixedChoice = {
+    pick: (keys: readonly string[]) => keys.find((key) => key.includes(name)),
+  } as unknown as SeededRandom
   expect(cluster.node(1).disk.db.hide(fixedChoice)).toBe(true)
   cluster.restart(1)
   expect(await cluster.runWhile(() => cluster.leaderOf(DATA) === null, 20_000)).toBe(true)

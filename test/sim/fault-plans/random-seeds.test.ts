@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { describeFailure, simulateSeed } from '../../../src/testing/simulator/simulation.js'
-import { SMOKE_SEEDS, DETERMINISM_SEEDS } from '../runner/ci-seeds.js'
+import { DETERMINISM_SEEDS, SMOKE_SEEDS } from '../runner/ci-seeds.js'
 
 describe('a simulated minute with faults', () => {
   it.each(SMOKE_SEEDS)('loses no acknowledged write and returns only correct reads (seed %i)', async (seed) => {

@@ -109,7 +109,14 @@ describe('a network fault for a node that is down', () => {
   })
 
   it('is postponed until the node is up, if the plan allows waiting', async () => {
-    const postponed: Fault = { atMs: 1_500, waitMs: 4_000, forMs: 100, kind: 'partition', shape: 'isolate', targets: [2] }
+    const postponed: Fault = {
+      atMs: 1_500,
+      waitMs: 4_000,
+      forMs: 100,
+      kind: 'partition',
+      shape: 'isolate',
+      targets: [2],
+    }
     const plan = planOf([crash, postponed], 3)
     const { violations, lastEvents } = await simulateSeed({ seed: 1, plan, keepEvents: 1_000_000 })
     expect(violations).toEqual([])

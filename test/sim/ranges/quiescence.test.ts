@@ -66,7 +66,12 @@ describe('quiescent ranges', () => {
       expect(activeCount(2, 3)).toBe(0)
       cluster[heal](1)
       await cluster.runFor(2_000)
-      expect([activeCount(1, 2, 3), terms(), cluster.whyNotCaughtUp, cluster.violations]).toEqual([0, expected, null, []])
+      expect([activeCount(1, 2, 3), terms(), cluster.whyNotCaughtUp, cluster.violations]).toEqual([
+        0,
+        expected,
+        null,
+        [],
+      ])
     },
   )
 

@@ -25,12 +25,14 @@ async function splitWhileNodeIsDown(cluster: SimCluster, splitKeys: readonly str
   const children: number[] = []
   for (const key of splitKeys) children.push((await cluster.run(() => db.cluster.split(key))).range)
   const written = await fill(cluster, 'b', 400, 500)
-  for (const prefix of splitKeys) for (const [key, value] of await fill(cluster, prefix, 400, 500)) written.set(key, value)
+  for (const prefix of splitKeys)
+    for (const [key, value] of await fill(cluster, prefix, 400, 500)) written.set(key, value)
   const others = [1, 2, 3].filter((id) => id !== lagging) as [number, number]
   return { lagging, others, children, written }
 }
 
-const replicaOn = (cluster: SimCluster, node: number, range: number) => cluster.node(node).store?.replica(range as RangeId)
+const replicaOn = (cluster: SimCluster, node: number, range: number) =>
+  cluster.node(node).store?.replica(range as RangeId)
 
 describe('a node that skips a split by receiving a later snapshot', () => {
   it('creates its voter of the child with the id from the split, before the child replaces that voter', async () => {
@@ -39,7 +41,10 @@ describe('a node that skips a split by receiving a later snapshot', () => {
     const [child] = children as [number]
     const before = replicasOf(cluster, child)
     cluster.restart(lagging)
-    const isRecovered = await cluster.runWhile(() => !(replicaOn(cluster, lagging, child)?.hasState && cluster.isCaughtUp), 10_000)
+    const isRecovered = await cluster.runWhile(
+      () => !(replicaOn(cluster, lagging, child)?.hasState && cluster.isCaughtUp),
+      10_000,
+    )
     expect(cluster.violations).toEqual([])
     expect([isRecovered, replicasOf(cluster, child)]).toEqual([true, before])
     expect(replicaOn(cluster, lagging, DATA)!.stateEpoch).toBeGreaterThan(0)

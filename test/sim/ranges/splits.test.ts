@@ -7,7 +7,10 @@ const numbers = (count: number) => Array.from({ length: count }, (_, at) => at)
 const VALUE = new Uint8Array(1_000)
 const limits = { splitBytes: 40_000, writeBufferBytesMax: 1_000_000 }
 
-async function withCluster(body: (db: Holdfast, cluster: SimCluster) => Promise<void>, extraLimits = {}): Promise<void> {
+async function withCluster(
+  body: (db: Holdfast, cluster: SimCluster) => Promise<void>,
+  extraLimits = {},
+): Promise<void> {
   const cluster = new SimCluster({ seed: 1, limits: { ...limits, ...extraLimits } })
   await cluster.start()
   await cluster.run(() => body(cluster.client(), cluster), 120_000)
@@ -25,7 +28,10 @@ describe('a range above splitBytes', () => {
   it('is halved until all ranges are below the limit, even if its keys are distributed unevenly', () =>
     withCluster(async (db, cluster) => {
       const keys = ['a', ...numbers(108).map((n) => `m${'-'.repeat(10)}${String(n ** 4).padStart(9, '0')}`), 'z']
-      const ends = [...(await splitKeysAfterWriting(db, cluster, keys)).map((splitKey) => keys.indexOf(splitKey as string)), keys.length]
+      const ends = [
+        ...(await splitKeysAfterWriting(db, cluster, keys)).map((splitKey) => keys.indexOf(splitKey as string)),
+        keys.length,
+      ]
       expect(ends.map((end, at) => end - (ends[at - 1] ?? 0)).map((size) => size > 20 && size < 36)).toEqual(
         Array(4).fill(true),
       )

@@ -1,13 +1,13 @@
 import { describe, expect, it, vi } from 'vitest'
+import { keys, shardNumber } from '../../../src/app/entity/rows.js'
+import { readAppRegistry } from '../../../src/app/host/routing/directory.js'
 import { consumer, task, workflow } from '../../../src/app/index.js'
-import { backupId } from '../../../src/server/backup/catalog.js'
-import { planRestore } from '../../../src/server/backup/restore.js'
+import { encodeKey } from '../../../src/client/data/keys.js'
 import { HoldfastError } from '../../../src/common/base/errors.js'
 import type { Version } from '../../../src/common/base/ids.js'
 import { versionAt, versionMs } from '../../../src/common/base/version.js'
-import { encodeKey } from '../../../src/client/data/keys.js'
-import { shardNumber, keys } from '../../../src/app/entity/rows.js'
-import { readAppRegistry } from '../../../src/app/host/routing/directory.js'
+import { backupId } from '../../../src/server/backup/catalog.js'
+import { planRestore } from '../../../src/server/backup/restore.js'
 import { SimCluster, type SimClusterOptions } from '../../../src/testing/simulator/cluster.js'
 import { SimHosts } from '../../../src/testing/simulator/hosts/hosts.js'
 import { checkRestores, startRestoredCluster } from '../../../src/testing/simulator/restore.js'
@@ -43,11 +43,15 @@ const numberedKeys = (prefix: string, count: number) => upTo(count).map((n) => `
 
 describe('a backup', () => {
   it('after the first contains only the keys written or deleted since, even if that history was garbage-collected', async () => {
-    const { cluster, db, put, snapshot, follow, kinds, check } = await startCluster({ limits: { historyRetentionMs: 1_000 } })
+    const { cluster, db, put, snapshot, follow, kinds, check } = await startCluster({
+      limits: { historyRetentionMs: 1_000 },
+    })
     await put(1, ...numberedKeys('a', 20), ...numberedKeys('z', 20))
     await snapshot()
     await put(2, 'a3', 'new')
-    await cluster.run(() => Promise.all([...numberedKeys('z', 12).map((key) => db.delete(key)), db.cluster.split('a5')]))
+    await cluster.run(() =>
+      Promise.all([...numberedKeys('z', 12).map((key) => db.delete(key)), db.cluster.split('a5')]),
+    )
     await cluster.runFor(20_000)
     const { chunks } = (await snapshot()).manifest
     expect(chunks.reduce((sum, { records }) => sum + records, 0)).toBe(14)
@@ -67,7 +71,9 @@ describe('a backup', () => {
     await put(2, 'a3')
     const writeChunk = vi.spyOn(backups.repository, 'writeChunk')
     await snapshot()
-    expect(writeChunk.mock.calls.flatMap(([, , chunk]) => chunk.map(({ value }) => value!.buffer.byteLength))).toEqual([1])
+    expect(writeChunk.mock.calls.flatMap(([, , chunk]) => chunk.map(({ value }) => value!.buffer.byteLength))).toEqual([
+      1,
+    ])
   })
 
   it('includes the writes of a range whose clock is ahead, and all later writes get higher versions', async () => {
@@ -176,7 +182,9 @@ describe('a backup', () => {
     const repository = backups.store.snapshotRepository()
     expect((await planRestore(repository, { ms: versionMs(to) })).version).toBe(to)
     const times = [first, versionMs(to)].map((ms) => new Date(ms).toISOString())
-    await expect(planRestore(repository, { ms: first + 5 })).rejects.toThrow(`nearest restorable times: ${times.join(' and ')}`)
+    await expect(planRestore(repository, { ms: first + 5 })).rejects.toThrow(
+      `nearest restorable times: ${times.join(' and ')}`,
+    )
     await expect(repository.catalog('0'.repeat(32))).rejects.toMatchObject({ code: 'WRONG_CLUSTER' })
   })
 })
@@ -188,7 +196,11 @@ describe('continuous backup', () => {
    * Runs three rounds of continuous backup while writing to both ranges, and returns the kinds of the resulting
    * backups. `between` is called with the number of the round that has just finished.
    */
-  async function runThreeRounds(fixture: Awaited<ReturnType<typeof startCluster>>, intervalMs: number, between = (_: number) => {}) {
+  async function runThreeRounds(
+    fixture: Awaited<ReturnType<typeof startCluster>>,
+    intervalMs: number,
+    between = (_: number) => {},
+  ) {
     const { cluster, db, backups, kinds, check } = fixture
     const stop = new AbortController()
     let rounds = 0
@@ -232,10 +244,9 @@ describe('continuous backup', () => {
 
   it('starts over with a full backup if the earlier backups are deleted', async () => {
     const fixture = await startCluster()
-    expect(await runThreeRounds(fixture, 500, (round) => void (round === 1 && fixture.backups.store.files.clear()))).toEqual([
-      'full',
-      'changes',
-    ])
+    expect(
+      await runThreeRounds(fixture, 500, (round) => void (round === 1 && fixture.backups.store.files.clear())),
+    ).toEqual(['full', 'changes'])
   })
 
   it('covers the time during which it was stopped, even if a snapshot was taken meanwhile', async () => {
@@ -336,9 +347,10 @@ describe('an app', () => {
     const [restoredHosts, restoredDb] = [new SimHosts(restored), restored.client()]
     const open = () => restoredHosts.add('host', { name: 'test', modules: [List, flow, slow, notes] })
     await restored.run(async () => {
-      expect([(await readAppRegistry(restoredDb, 'test')).hosts.size, await restoredDb.get(keys.hosts('no app', 'mine'))]).toEqual([
-        0, 1,
-      ])
+      expect([
+        (await readAppRegistry(restoredDb, 'test')).hosts.size,
+        await restoredDb.get(keys.hosts('no app', 'mine')),
+      ]).toEqual([0, 1])
       expect(await errorOf(open())).toMatch(/^PERMISSION_DENIED: .*holdfast app resume test/)
       await restoredDb.delete(keys.restored('test'))
       const app = await open()

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
+import { encodeKey } from '../../../src/client/data/keys.js'
+import type { Holdfast } from '../../../src/client/index.js'
 import { voterNodes } from '../../../src/common/base/descriptor.js'
 import { HoldfastError } from '../../../src/common/base/errors.js'
 import type { Logger } from '../../../src/common/base/ports.js'
 import { contains } from '../../../src/common/base/span.js'
-import { encodeKey } from '../../../src/client/data/keys.js'
-import type { Holdfast } from '../../../src/client/index.js'
 import { findGapOrOverlap } from '../../../src/testing/simulator/checkers/spans.js'
 import { SimCluster } from '../../../src/testing/simulator/cluster.js'
 import { descriptorsOf } from '../../../src/testing/simulator/health.js'
@@ -80,7 +80,8 @@ export class Disaster {
     assert.deepEqual(await this.#read(db), recoveredValues, 'a power cut after the recovery must not change the data')
     await this.#rejoinLostNodes(lost)
     const isReplicated = () =>
-      cluster.whyNotRecovered === null && [...descriptorsOf(cluster.nodes).values()].every((each) => voterNodes(each).length >= 3)
+      cluster.whyNotRecovered === null &&
+      [...descriptorsOf(cluster.nodes).values()].every((each) => voterNodes(each).length >= 3)
     for (let seconds = 0; !isReplicated(); seconds++) {
       assert(seconds < 120, `the ranges did not return to three replicas: ${cluster.whyNotRecovered}`)
       await cluster.runFor(1_000)
@@ -116,7 +117,8 @@ export class Disaster {
     const { id, endpoint } = random.pick(cluster.nodes)
     const disturbance = random.pick(['down', 'cut off', 'wiped', 'catching up', 'splitting', 'decommissioning'])
     if (disturbance === 'wiped') cluster.wipe(id)
-    else if (disturbance === 'cut off') for (const other of cluster.nodes) cluster.network.block(endpoint, other.endpoint)
+    else if (disturbance === 'cut off')
+      for (const other of cluster.nodes) cluster.network.block(endpoint, other.endpoint)
     else if (disturbance === 'decommissioning')
       await cluster.run(() =>
         cluster
@@ -219,7 +221,10 @@ export class Disaster {
     const rejected = new Set<number>()
     cluster.onRejected = ({ id }) => rejected.add(id)
     for (const id of lost) cluster.restart(id)
-    assert(await cluster.runWhile(() => rejected.size < lost.length, 5_000), 'a node that was declared lost was not rejected')
+    assert(
+      await cluster.runWhile(() => rejected.size < lost.length, 5_000),
+      'a node that was declared lost was not rejected',
+    )
     for (const id of lost) await cluster.run(() => cluster.rejoin(id))
     const hasRejoined = (id: number) => cluster.node(id).isAcceptedByAllPeers && cluster.node(id).recoveries.length > 0
     assert(

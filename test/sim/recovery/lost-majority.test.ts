@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
-import { META_RANGE, type RangeId } from '../../../src/common/base/ids.js'
-import { encodeKey } from '../../../src/client/data/keys.js'
 import { entity } from '../../../src/app/entity/definition.js'
+import { encodeKey } from '../../../src/client/data/keys.js'
+import { META_RANGE, type RangeId } from '../../../src/common/base/ids.js'
 import { SimCluster } from '../../../src/testing/simulator/cluster.js'
 import { SimHosts } from '../../../src/testing/simulator/hosts/hosts.js'
 import { expectValues, fill } from '../helpers.js'
@@ -40,7 +40,9 @@ describe('a recovery from a lost majority', () => {
     await cluster.runFor(3_000)
     await expect(recover([first])).rejects.toThrow('there is nothing to recover')
     for (const endpoint of cluster.clientEndpoints) cluster.network.block(endpoint, cluster.node(second).endpoint)
-    await expect(recover()).rejects.toThrow(`node ${second} is not lost: node ${survivor} has just received a message from it`)
+    await expect(recover()).rejects.toThrow(
+      `node ${second} is not lost: node ${survivor} has just received a message from it`,
+    )
     cluster.crash(second)
     await cluster.runFor(3_000)
     await expect(recover([first])).rejects.toThrow(`node ${second} does not answer`)

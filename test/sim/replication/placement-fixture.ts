@@ -1,6 +1,6 @@
 import { expect } from 'vitest'
-import type { NodeId, RangeId } from '../../../src/common/base/ids.js'
 import type { Holdfast, PlacementReport } from '../../../src/client/index.js'
+import type { NodeId, RangeId } from '../../../src/common/base/ids.js'
 import { SimCluster, type SimClusterOptions } from '../../../src/testing/simulator/cluster.js'
 import { rawKey } from '../../../src/testing/simulator/workload/registers.js'
 
@@ -43,7 +43,13 @@ export class PlacementFixture {
     for (; ; await this.sleep(170)) {
       const descriptor = this.replica(leader, range)?.descriptor
       if (descriptor === undefined || descriptor.replicas.map(({ node }) => node).join() === voters.join()) return
-      const operation = { type: 'placementOperation', kind: 'move', rule: 'decommissioning', to: null, voters: voters as NodeId[] } as const
+      const operation = {
+        type: 'placementOperation',
+        kind: 'move',
+        rule: 'decommissioning',
+        to: null,
+        voters: voters as NodeId[],
+      } as const
       this.cluster.node(leader === 1 ? 2 : 1).send(leader as NodeId, { ...descriptor, ...operation })
     }
   }

@@ -1,11 +1,11 @@
 import { describe, expect, it, vi } from 'vitest'
-import type { NodeId, RangeId } from '../../../src/common/base/ids.js'
 import type { PlacementReport } from '../../../src/client/index.js'
-import { MetaPublisher } from '../../../src/store/replicas/index/meta-publisher.js'
+import type { NodeId, RangeId } from '../../../src/common/base/ids.js'
 import { readinessOf } from '../../../src/server/monitoring/readiness.js'
-import { CHANGE_LOG_STORAGE, storageOf } from '../../../src/testing/simulator/storage-ids.js'
+import { MetaPublisher } from '../../../src/store/replicas/index/meta-publisher.js'
 import { rangeOfChangeLogKey } from '../../../src/store/storage/state/keys.js'
-import { rangeKeys, type PlacementFixture, withPlacementFixture } from './placement-fixture.js'
+import { CHANGE_LOG_STORAGE, storageOf } from '../../../src/testing/simulator/storage-ids.js'
+import { type PlacementFixture, rangeKeys, withPlacementFixture } from './placement-fixture.js'
 
 const replicaCounts = ({ nodes }: PlacementReport) => nodes.map(({ replicas }) => replicas)
 
@@ -110,14 +110,17 @@ it('a lost replica is replaced even if its node crashes again and the range quie
 
 describe('decommission', () => {
   it('does not finish while a move to the node may still complete', () =>
-    withPlacementFixture({ ranges: 1, nodes: 2, replicas: 1 }, async ({ db, untilDecommissioned, move, replica, untilBalanced }) => {
-      await untilBalanced()
-      await db.cluster.decommission(2)
-      const moved = move(2, [2])
-      await untilDecommissioned(2)
-      await moved
-      expect(replica(2, 2)?.id).toBeUndefined()
-    }))
+    withPlacementFixture(
+      { ranges: 1, nodes: 2, replicas: 1 },
+      async ({ db, untilDecommissioned, move, replica, untilBalanced }) => {
+        await untilBalanced()
+        await db.cluster.decommission(2)
+        const moved = move(2, [2])
+        await untilDecommissioned(2)
+        await moved
+        expect(replica(2, 2)?.id).toBeUndefined()
+      },
+    ))
 
   it('restarts if a decommissioned node turns out to have a voter', () =>
     withPlacementFixture({ ranges: 1, nodes: 2, replicas: 1 }, async ({ db, untilDecommissioned, move, until }) => {
@@ -132,7 +135,9 @@ describe('decommission', () => {
   it('deletes the change log of a moved range from the node', () =>
     withPlacementFixture({ ranges: 1, nodes: 4, replicas: 3 }, async ({ db, cluster, untilDecommissioned, sleep }) => {
       const changeLogKeys = () =>
-        [...cluster.node(1).disk.db.keys()].filter((key) => storageOf(key) === CHANGE_LOG_STORAGE && rangeOfChangeLogKey(key) === 2)
+        [...cluster.node(1).disk.db.keys()].filter(
+          (key) => storageOf(key) === CHANGE_LOG_STORAGE && rangeOfChangeLogKey(key) === 2,
+        )
       for (const key of rangeKeys(100)) await db.put(key, 1)
       await sleep(500)
       expect(changeLogKeys()).toHaveLength(100)
@@ -160,7 +165,9 @@ describe('decommission', () => {
 
   it('is rejected if no other node can take the replicas', () =>
     withPlacementFixture({ ranges: 1 }, async ({ db }) => {
-      await expect(db.cluster.decommission(3)).rejects.toThrow(/no other node can take .* ranges 1, 2.* node 1 already has a replica/)
+      await expect(db.cluster.decommission(3)).rejects.toThrow(
+        /no other node can take .* ranges 1, 2.* node 1 already has a replica/,
+      )
       await expect(db.cluster.decommission(4)).rejects.toThrow('there is no node 4; expected one of 1, 2, 3')
     }))
 
@@ -179,8 +186,7 @@ describe('decommission', () => {
       await idle.get('k11')
       const seen: unknown[] = []
       const watch = async () => {
-        for await (const { changes } of watcher.watch({ prefix: 'k', from: { snapshot: true } }))
-          seen.push(...changes)
+        for await (const { changes } of watcher.watch({ prefix: 'k', from: { snapshot: true } })) seen.push(...changes)
       }
       const latencies: number[] = []
       let isRunning = true
@@ -251,18 +257,21 @@ it('a dead node is replaced even if the allocator moves more often than deadAfte
   }))
 
 it('a new allocator does not count the time in which only it could not reach a node', () =>
-  withPlacementFixture({ ranges: 1, nodes: 4, replicas: 3 }, async ({ db, cluster, blockLink, untilBalanced, sleep }) => {
-    await db.cluster.configure({ deadAfter: 20_000 })
-    await untilBalanced()
-    await db.cluster.transferLeader({ range: 1, to: 2 })
-    blockLink(4, 1)
-    await sleep(25_000)
-    cluster.kill(4)
-    await db.cluster.transferLeader({ range: 1, to: 1 })
-    await sleep(6_000)
-    const { allocator, nodes } = await db.cluster.placement()
-    expect([allocator, nodes[3]!.health]).toEqual([1, 'suspect'])
-  }))
+  withPlacementFixture(
+    { ranges: 1, nodes: 4, replicas: 3 },
+    async ({ db, cluster, blockLink, untilBalanced, sleep }) => {
+      await db.cluster.configure({ deadAfter: 20_000 })
+      await untilBalanced()
+      await db.cluster.transferLeader({ range: 1, to: 2 })
+      blockLink(4, 1)
+      await sleep(25_000)
+      cluster.kill(4)
+      await db.cluster.transferLeader({ range: 1, to: 1 })
+      await sleep(6_000)
+      const { allocator, nodes } = await db.cluster.placement()
+      expect([allocator, nodes[3]!.health]).toEqual([1, 'suspect'])
+    },
+  ))
 
 it('a replica that waits for its first snapshot survives the loss of its leader', () =>
   withPlacementFixture({ ranges: 1, limits: { snapshotBytesPerSecond: 4_096 } }, async (fixture) => {
@@ -303,7 +312,12 @@ it('with one replica per range, a clock jump produces no versions that other nod
   }))
 
 describe('a node that has missed a split', () => {
-  const withSpareNode = { ranges: 1, nodes: 4, replicas: 3, limits: { logRetainedForFollowersBytes: 0, stateSyncEveryBytes: 1_000 } }
+  const withSpareNode = {
+    ranges: 1,
+    nodes: 4,
+    replicas: 3,
+    limits: { logRetainedForFollowersBytes: 0, stateSyncEveryBytes: 1_000 },
+  }
   const prepare = async ({ db, sleep }: PlacementFixture) => {
     for (const range of [1, 2]) await db.cluster.transferLeader({ range, to: 1 })
     await db.cluster.configure({ paused: true })

@@ -111,7 +111,11 @@ describe('replica replacement', () => {
   it.each([1, 2, 3, 4, 5, 6])(
     'completes without data loss while random nodes crash repeatedly (seed %i)',
     async (seed) => {
-      const cluster = await startCluster({ seed: `crashes ${seed}`, limits: { logRetainedForFollowersBytes: 40_000 }, syncMsMax: 4 })
+      const cluster = await startCluster({
+        seed: `crashes ${seed}`,
+        limits: { logRetainedForFollowersBytes: 40_000 },
+        syncMsMax: 4,
+      })
       const random = cluster.random.fork('crashes')
       const written = await fill(cluster, 'a', 150, 300)
       cluster.wipe(3)
@@ -244,9 +248,9 @@ describe('a voter that was removed', () => {
     const { term } = replica.raft
     await cluster.runFor(3_000)
     cluster.network.healAll()
-    expect(await cluster.runWhile(() => cluster.node(removed).store!.replica(DATA as RangeId) !== undefined, 10_000)).toBe(
-      true,
-    )
+    expect(
+      await cluster.runWhile(() => cluster.node(removed).store!.replica(DATA as RangeId) !== undefined, 10_000),
+    ).toBe(true)
     expect([replica.raft.term, replica.isLeader]).toEqual([term, true])
     // The removal must survive a restart.
     await cluster.runFor(1_000)

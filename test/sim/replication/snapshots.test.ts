@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import type { NodeId, RangeId } from '../../../src/common/base/ids.js'
 import type { LimitValues } from '../../../src/common/base/limits.js'
-import { SimCluster } from '../../../src/testing/simulator/cluster.js'
 import { storageOf } from '../../../src/store/storage/state/keys.js'
+import { SimCluster } from '../../../src/testing/simulator/cluster.js'
 import { Client, get, k, origin, put, v } from '../../store/replicas/requests.js'
 import { expectValues, fill } from '../helpers.js'
 
@@ -39,7 +39,8 @@ describe('a snapshot that outlasts the history retention', () => {
       for (const [key, value] of await fill(cluster, `b${round}`, 2, 100)) written.set(key, value)
       await cluster.runFor(1_000)
       if (round % 7 === 3) cluster.resetConnections(lagging)
-      if (round === 9) await cluster.run(() => cluster.client().cluster.transferLeader({ range: DATA, to: other as NodeId }))
+      if (round === 9)
+        await cluster.run(() => cluster.client().cluster.transferLeader({ range: DATA, to: other as NodeId }))
     }
     expect(isInstalled()).toBe(true)
     expect(cluster.nowMs - startMs).toBeGreaterThan(12_000)
@@ -98,7 +99,8 @@ describe('a node with an empty disk', () => {
         if (range > 10) await cluster.run(() => db.cluster.split(`${range}`))
         await fill(cluster, `${range}/`, KEYS_PER_RANGE, 10)
       }
-      const isHealthy = () => cluster.isCaughtUp && cluster.whyNotRecovered === null && sessionTables(cluster, 3).size === ranges + 1
+      const isHealthy = () =>
+        cluster.isCaughtUp && cluster.whyNotRecovered === null && sessionTables(cluster, 3).size === ranges + 1
       expect(await cluster.runWhile(() => !isHealthy(), 10_000)).toBe(true)
       cluster.wipe(3)
       const writes = countWrites(cluster, 3)
@@ -141,10 +143,18 @@ describe('a node with an empty disk', () => {
 })
 
 describe('a snapshot of 100 kB, with re-replication throttled to 10 kB/s', () => {
-  type Scenario = { readonly readsAt?: 'sender' | 'receiver'; readonly isIncremental?: true; readonly isNeededForQuorum?: true }
+  type Scenario = {
+    readonly readsAt?: 'sender' | 'receiver'
+    readonly isIncremental?: true
+    readonly isNeededForQuorum?: true
+  }
 
   async function isInstalledQuickly({ readsAt, isIncremental, isNeededForQuorum }: Scenario): Promise<boolean> {
-    const limits = { snapshotThrottledBytesPerSecond: 2_500, logRetainedForFollowersBytes: 0, stateSyncEveryBytes: 20_000 }
+    const limits = {
+      snapshotThrottledBytesPerSecond: 2_500,
+      logRetainedForFollowersBytes: 0,
+      stateSyncEveryBytes: 20_000,
+    }
     const cluster = await startCluster('pace', limits)
     const [[lagging, other], leader] = [followersOf(cluster), cluster.leaderOf(DATA)!]
     await fill(cluster, 'a', 1, 1)

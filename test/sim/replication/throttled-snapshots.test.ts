@@ -1,10 +1,10 @@
 import { afterEach, describe, expect, it, vi } from 'vitest'
 import type { NodeId, RangeId } from '../../../src/common/base/ids.js'
-import { SnapshotReceiver } from '../../../src/store/replicas/snapshots/receiver.js'
 import { PartialSnapshots } from '../../../src/store/replicas/snapshots/partial-snapshots.js'
+import { SnapshotReceiver } from '../../../src/store/replicas/snapshots/receiver.js'
 import { rawKey } from '../../../src/testing/simulator/workload/registers.js'
 import { Client, get } from '../../store/replicas/requests.js'
-import { rangeKeys, type PlacementFixture, withPlacementFixture } from './placement-fixture.js'
+import { type PlacementFixture, rangeKeys, withPlacementFixture } from './placement-fixture.js'
 
 afterEach(() => void vi.restoreAllMocks())
 
@@ -99,35 +99,42 @@ describe('under load, with a throttle of 20 kB/s, ranges of 200 kB move to a new
 describe('while a move occupies the only snapshot slot', () => {
   const slow = { snapshotThrottledBytesPerSecond: 2_000, logRetainedForFollowersBytes: 0, stateSyncEveryBytes: 1_000 }
 
-  it.each(['snapshotsOutMax', 'snapshotsInMax'])('of %s, a range still gets a snapshot that it needs for a quorum', (limit) =>
-    withPlacementFixture({ ranges: 2, limits: { ...slow, [limit]: 1 } }, async (fixture) => {
-      const { db, cluster, join, move, replica, sleep } = fixture
-      await db.cluster.configure({ paused: true })
-      await join()
-      for (const range of [1, 2, 3]) await db.cluster.transferLeader({ range, to: 1 })
-      await move(3, [1, 2, 4])
-      await db.batch(rowsOf('k10'))
-      const stop = startLoad(fixture, { 1: 'k10' })
-      await sleep(1_500)
-      void move(2, [1, 3, 4]).catch(() => {})
-      await sleep(4_000)
+  it.each(['snapshotsOutMax', 'snapshotsInMax'])(
+    'of %s, a range still gets a snapshot that it needs for a quorum',
+    (limit) =>
+      withPlacementFixture({ ranges: 2, limits: { ...slow, [limit]: 1 } }, async (fixture) => {
+        const { db, cluster, join, move, replica, sleep } = fixture
+        await db.cluster.configure({ paused: true })
+        await join()
+        for (const range of [1, 2, 3]) await db.cluster.transferLeader({ range, to: 1 })
+        await move(3, [1, 2, 4])
+        await db.batch(rowsOf('k10'))
+        const stop = startLoad(fixture, { 1: 'k10' })
+        await sleep(1_500)
+        void move(2, [1, 3, 4]).catch(() => {})
+        await sleep(4_000)
 
-      const { raft } = replica(4, 3)!
-      const dropMessages = vi.spyOn(raft, 'step').mockReturnValue(undefined)
-      await db.batch(rowsOf('k11'))
-      while (replica(1, 3)!.truncated <= raft.lastIndex + 1) await db.put('k11', 'x'.repeat(500))
-      dropMessages.mockRestore()
-      cluster.crash(2)
+        const { raft } = replica(4, 3)!
+        const dropMessages = vi.spyOn(raft, 'step').mockReturnValue(undefined)
+        await db.batch(rowsOf('k11'))
+        while (replica(1, 3)!.truncated <= raft.lastIndex + 1) await db.put('k11', 'x'.repeat(500))
+        dropMessages.mockRestore()
+        cluster.crash(2)
 
-      await db.put('k11', 1, { timeout: 5_000 })
-      expect(replica(4, 2)?.hasState, 'the move is still under way').toBe(false)
-      stop()
-    }),
+        await db.put('k11', 1, { timeout: 5_000 })
+        expect(replica(4, 2)?.hasState, 'the move is still under way').toBe(false)
+        stop()
+      }),
   )
 })
 
 it('a wiped node discards no partial snapshot, although each snapshot is renewed twice', () => {
-  const limits = { snapshotThrottledBytesPerSecond: 20_000, snapshotsOutMax: 1, snapshotMsMax: 3_000, historyRetentionMs: 7_500 }
+  const limits = {
+    snapshotThrottledBytesPerSecond: 20_000,
+    snapshotsOutMax: 1,
+    snapshotMsMax: 3_000,
+    historyRetentionMs: 7_500,
+  }
   return withPlacementFixture({ ranges: 16, limits }, async (fixture) => {
     const { db, cluster, replica, sleep } = fixture
     await db.cluster.configure({ paused: true })
@@ -141,7 +148,8 @@ it('a wiped node discards no partial snapshot, although each snapshot is renewed
     const dropped = vi.spyOn(PartialSnapshots.prototype, 'drop')
     cluster.wipe(3)
     cluster.restart(3)
-    const missing = () => rangeKeys(16).filter((_, at) => !cluster.node(3).store || !replica(3, 2 + at)?.hasState).length
+    const missing = () =>
+      rangeKeys(16).filter((_, at) => !cluster.node(3).store || !replica(3, 2 + at)?.hasState).length
     // Sending 16 x 360 kB at 80 kB/s takes 72 s.
     for (let second = 0; second < 110 && missing() > 0; second++) await sleep(1_000)
     stop()
@@ -164,6 +172,8 @@ it('the first snapshot of a range is throttled even if the receiver already has 
     const chunk = vi.spyOn(SnapshotReceiver.prototype, 'chunk')
     await move(child, [1, 2, 4])
     stop()
-    const unthrottled = chunk.mock.calls.map(([, each]) => each).filter(({ range, cost }) => range === child && cost === 0)
+    const unthrottled = chunk.mock.calls
+      .map(([, each]) => each)
+      .filter(({ range, cost }) => range === child && cost === 0)
     expect(unthrottled.map(({ bytes }) => bytes.length)).toEqual([])
   }))

@@ -1,13 +1,22 @@
 import type { Coverage } from '../../../src/testing/simulator/coverage.js'
 import type { CoverageCell } from '../../../src/testing/simulator/plans/directed.js'
 import { runKindOf } from '../../../src/testing/simulator/plans/run-kinds.js'
-import { REQUIRED_CELLS } from './coverage-exceptions.js'
-import { limitExceptions } from './limit-exceptions.js'
 import { ACTIVE_RUNS_MIN, CI_SEEDS, DETERMINISM_SEEDS } from './ci-seeds.js'
-import { REQUIRED_CLIENT_EVENTS } from './required-client-events.js'
+import { REQUIRED_CELLS } from './coverage-exceptions.js'
 import type { SimJob, SimOutcome } from './jobs.js'
+import { limitExceptions } from './limit-exceptions.js'
 import { runJobs } from './pool.js'
-import { coverageOf, formatCoverage, describeLowActivity, totalLimitHits, formatLimitHits, formatOutcome, totalClientCounts, formatSummary } from './report.js'
+import {
+  coverageOf,
+  describeLowActivity,
+  formatCoverage,
+  formatLimitHits,
+  formatOutcome,
+  formatSummary,
+  totalClientCounts,
+  totalLimitHits,
+} from './report.js'
+import { REQUIRED_CLIENT_EVENTS } from './required-client-events.js'
 import { SCENARIO_SEEDS } from './run-job.js'
 
 /**
@@ -46,7 +55,8 @@ export async function runCi({ processes, shrinkTo }: CiOptions): Promise<number>
   const limitsHit = totalLimitHits(outcomes)
   console.log(formatLimitHits(limitsHit))
   const low = REQUIRED_CELLS.filter((cell) => countOf(coverage, cell) < HITS_GOAL)
-  for (const cell of low) console.log(`${describeCell(cell)} ${countOf(coverage, cell)} times; the goal is ${HITS_GOAL}`)
+  for (const cell of low)
+    console.log(`${describeCell(cell)} ${countOf(coverage, cell)} times; the goal is ${HITS_GOAL}`)
   const rare = low.filter((cell) => countOf(coverage, cell) < HITS_MIN)
   const scenarioJobs = rare.flatMap((cell) => {
     const missing = HITS_MIN - countOf(coverage, cell)
@@ -62,15 +72,21 @@ export async function runCi({ processes, shrinkTo }: CiOptions): Promise<number>
   const unreached = [...limitsHit].filter(([name, count]) => count === 0 && limitExceptions[name] === undefined)
   const coverageGaps = [
     ...describeRareClientEvents(outcomes),
-    ...unreached.map(([name]) => `the limit ${name} was never reached; cover it, or list it in test/sim/runner/limit-exceptions.ts`),
-    ...(activeRuns < ACTIVE_RUNS_MIN ? [`only ${activeRuns} seeds had enough activity; expected ${ACTIVE_RUNS_MIN}`] : []),
+    ...unreached.map(
+      ([name]) => `the limit ${name} was never reached; cover it, or list it in test/sim/runner/limit-exceptions.ts`,
+    ),
+    ...(activeRuns < ACTIVE_RUNS_MIN
+      ? [`only ${activeRuns} seeds had enough activity; expected ${ACTIVE_RUNS_MIN}`]
+      : []),
     ...rare
       .filter((cell) => hits(cell) < HITS_MIN)
       .map((cell) => `${describeCell(cell)} ${hits(cell)} times, including scenarios; expected ${HITS_MIN}`),
   ]
   for (const message of coverageGaps) console.log(`FAILED ${message}`)
   const repeated = await run(DETERMINISM_SEEDS.map((seed) => ({ seed, twice: true, faultDurationMs: 12_000 })))
-  console.log(`run twice: ${repeated.outcomes.length} seeds, ${countFailures(repeated.outcomes)} differed; ${seconds(repeated.wallMs)}`)
+  console.log(
+    `run twice: ${repeated.outcomes.length} seeds, ${countFailures(repeated.outcomes)} differed; ${seconds(repeated.wallMs)}`,
+  )
   const failed = countFailures([...outcomes, ...repeated.outcomes, ...scenarioOutcomes])
   return failed > 0 || coverageGaps.length > 0 ? 1 : 0
 }
@@ -83,7 +99,9 @@ function describeIfInactive(outcome: SimOutcome): string[] {
 function describeRareClientEvents(outcomes: readonly SimOutcome[]): string[] {
   const counts = totalClientCounts(outcomes)
   const rare = REQUIRED_CLIENT_EVENTS.filter((event) => (counts.get(event) ?? 0) < HITS_MIN)
-  return rare.map((event) => `the client event '${event}' occurred ${counts.get(event) ?? 0} times; expected ${HITS_MIN}`)
+  return rare.map(
+    (event) => `the client event '${event}' occurred ${counts.get(event) ?? 0} times; expected ${HITS_MIN}`,
+  )
 }
 
 /** Runs a directed scenario for each fault in each phase. Returns an exit code. */

@@ -6,7 +6,11 @@ interface Exception extends CoverageCell {
 
 /** Faults that can't take effect in a phase, with the reasons. */
 const exceptions: readonly Exception[] = [
-  { name: 'snapshot corrupt', phase: 'idle', reason: 'the fault corrupts a snapshot in transit, so the cluster is not idle' },
+  {
+    name: 'snapshot corrupt',
+    phase: 'idle',
+    reason: 'the fault corrupts a snapshot in transit, so the cluster is not idle',
+  },
 ]
 
 /** The combinations of fault and phase that `npm run sim -- --ci` must cover. */

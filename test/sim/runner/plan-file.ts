@@ -3,9 +3,15 @@ import { formatArgument } from '../../../src/common/base/arguments.js'
 import { checkLimits, LIMIT_NAMES, limits } from '../../../src/common/base/limits.js'
 import { RARE_PATHS } from '../../../src/common/base/ports.js'
 import { PHASES } from '../../../src/testing/simulator/faults/phases.js'
-import { simulatedLimits } from '../../../src/testing/simulator/plans/random-limits.js'
-import { type Fault, type FaultAction, type FaultPlan, PARTITION_SHAPES, type FaultTarget } from '../../../src/testing/simulator/plans/fault-plan.js'
+import {
+  type Fault,
+  type FaultAction,
+  type FaultPlan,
+  type FaultTarget,
+  PARTITION_SHAPES,
+} from '../../../src/testing/simulator/plans/fault-plan.js'
 import { PLACEMENT_ACTIONS } from '../../../src/testing/simulator/plans/placement-actions.js'
+import { simulatedLimits } from '../../../src/testing/simulator/plans/random-limits.js'
 
 const FORMAT = 2
 
@@ -87,7 +93,12 @@ const kinds = {
   drift: z.strictObject({ kind: z.literal('drift'), ...timing, target, rate: z.number().gt(-1) }),
   link: z.strictObject({ kind: z.literal('link'), ...timing, target, direction, quality }),
   clog: z.strictObject({ kind: z.literal('clog'), ...timing, target, direction }),
-  connections: z.strictObject({ kind: z.literal('connections'), ...timing, target, how: z.enum(['reset', 'half open']) }),
+  connections: z.strictObject({
+    kind: z.literal('connections'),
+    ...timing,
+    target,
+    how: z.enum(['reset', 'half open']),
+  }),
   'slow reader': z.strictObject({
     kind: z.literal('slow reader'),
     ...timing,
@@ -138,7 +149,11 @@ const planSchema: z.ZodType<FaultPlan> = z
     for (const [at, fault] of faults.entries()) {
       for (const faultTarget of targetsOf(fault)) {
         if (faultTarget === 'leader' || faultTarget <= nodes) continue
-        context.addIssue({ code: 'custom', path: ['faults', at], message: `there is no node ${faultTarget} of ${nodes}` })
+        context.addIssue({
+          code: 'custom',
+          path: ['faults', at],
+          message: `there is no node ${faultTarget} of ${nodes}`,
+        })
       }
     }
   })

@@ -45,7 +45,8 @@ function runOnWorker<O>(worker: ChildProcess, job: Pick<SimJob, 'seed'>): Promis
     const onExit = (code: number | null, signal: string | null) =>
       finish(() => reject(new Error(`the worker that ran seed ${job.seed} exited with ${signal ?? code}`)))
     const onMessage = (outcome: O) => finish(() => resolve(outcome))
-    const onTimeout = () => finish(() => reject(new Error(`seed ${job.seed} did not finish within ${JOB_TIMEOUT_MS} ms`)))
+    const onTimeout = () =>
+      finish(() => reject(new Error(`seed ${job.seed} did not finish within ${JOB_TIMEOUT_MS} ms`)))
     const timer = setTimeout(onTimeout, JOB_TIMEOUT_MS)
     const finish = (settle: () => void) => {
       clearTimeout(timer)

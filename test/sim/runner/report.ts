@@ -3,8 +3,8 @@ import { Coverage } from '../../../src/testing/simulator/coverage.js'
 import { PHASES } from '../../../src/testing/simulator/faults/phases.js'
 import { FAULT_NAMES } from '../../../src/testing/simulator/plans/fault-groups.js'
 import { runKindOf } from '../../../src/testing/simulator/plans/run-kinds.js'
-import { limitExceptions } from './limit-exceptions.js'
 import type { SimOutcome } from './jobs.js'
+import { limitExceptions } from './limit-exceptions.js'
 
 /** A run with less activity than this proves little, and does not count towards coverage. */
 export const ACTIVITY_MIN = { acknowledged: 1_000, faults: 10, leaderChanges: 2, restarts: 1, ranges: 2 } as const

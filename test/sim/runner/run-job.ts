@@ -2,7 +2,6 @@ import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type CoverageCell, scenarioPlan } from '../../../src/testing/simulator/plans/directed.js'
 import { describePlan } from '../../../src/testing/simulator/plans/fault-plan.js'
-import { formatPlanFile } from './plan-file.js'
 import { kindOfViolation, shrinkPlan } from '../../../src/testing/simulator/plans/shrink.js'
 import {
   describeFailure,
@@ -11,6 +10,7 @@ import {
   simulateSeed,
 } from '../../../src/testing/simulator/simulation.js'
 import type { SimJob, SimOutcome } from './jobs.js'
+import { formatPlanFile } from './plan-file.js'
 
 /** The number of consecutive seeds that a directed scenario tries. */
 export const SCENARIO_SEEDS = 30
@@ -63,7 +63,11 @@ async function runSeed(job: SimJob): Promise<SimOutcome> {
 }
 
 function optionsOf({ seed, faultDurationMs, plan }: SimJob): SimulationOptions {
-  return { seed, ...(faultDurationMs === undefined ? {} : { faultDurationMs }), ...(plan === undefined ? {} : { plan }) }
+  return {
+    seed,
+    ...(faultDurationMs === undefined ? {} : { faultDurationMs }),
+    ...(plan === undefined ? {} : { plan }),
+  }
 }
 
 /** Runs the seed a second time. Describes the difference, or returns null if the results are identical. */

@@ -76,7 +76,9 @@ describe('a range was created by a split that this node skipped', () => {
     const skipped = skippedBy({})
     expect([skipped.mayHaveCreated(CHILD), skipped.wasCreatedBySkippedSplit(child)]).toEqual([true, true])
     expect(skipped.wasCreatedBySkippedSplit({ ...child, generation: 3 as Generation })).toBe(false)
-    expect(skippedBy({ vacated: { ...vacated, span: { start: k('a'), end: k('m') } } }).wasCreatedBySkippedSplit(child)).toBe(false)
+    expect(
+      skippedBy({ vacated: { ...vacated, span: { start: k('a'), end: k('m') } } }).wasCreatedBySkippedSplit(child),
+    ).toBe(false)
   })
 
   it('but not while the parent has the keys, or without such a snapshot', () => {
@@ -92,7 +94,10 @@ describe('a range was created by a split that this node skipped', () => {
   ])('but not if a replica of it %s', (_, options: { range?: RangeId; knows?: RangeId; lowest?: number }) => {
     const { range = CHILD } = options
     const skipped = skippedBy(options)
-    expect([skipped.mayHaveCreated(range), skipped.wasCreatedBySkippedSplit({ ...child, range })]).toEqual([false, false])
+    expect([skipped.mayHaveCreated(range), skipped.wasCreatedBySkippedSplit({ ...child, range })]).toEqual([
+      false,
+      false,
+    ])
   })
 })
 

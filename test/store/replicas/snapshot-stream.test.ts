@@ -103,7 +103,12 @@ function counting() {
   return { counted, metrics }
 }
 
-function senderFixture({ bytesPerSecond = 1e9, incarnation = 0, progress = [] as object[], voters = [] as number[] } = {}) {
+function senderFixture({
+  bytesPerSecond = 1e9,
+  incarnation = 0,
+  progress = [] as object[],
+  voters = [] as number[],
+} = {}) {
   const { counted, metrics } = counting()
   const state = new FakeState()
   const sent: PeerMessage[] = []

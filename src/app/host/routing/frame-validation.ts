@@ -3,7 +3,7 @@
  * again, and forwarded to another host.
  */
 
-import { anyOf, type Validator, exactly, isCount, listOf, objectOf, tupleOf } from '../../../common/base/checks.js'
+import { anyOf, exactly, isCount, listOf, objectOf, tupleOf, type Validator } from '../../../common/base/checks.js'
 import { isSafeMsgpack } from '../../../common/base/msgpack.js'
 import { isId } from '../../entity/definition.js'
 import { appLimits } from '../../entity/limits.js'
@@ -15,7 +15,8 @@ const REQUEST_BYTES_MAX = appLimits.messageBytesTarget + appLimits.rowBytesMax +
 
 const orNull = (check: Validator) => anyOf(exactly(null), check)
 const isFlag: Validator = (value) => typeof value === 'boolean'
-const isText: Validator = (value) => typeof value === 'string' && value.length <= TEXT_LENGTH_MAX && value.isWellFormed()
+const isText: Validator = (value) =>
+  typeof value === 'string' && value.length <= TEXT_LENGTH_MAX && value.isWellFormed()
 const isBytes = (value: unknown) => value instanceof Uint8Array
 const isValue = (value: unknown): value is Uint8Array =>
   isBytes(value) && value.length <= appLimits.rowBytesMax && isSafeMsgpack(value, 'value')
@@ -23,7 +24,10 @@ const isValue = (value: unknown): value is Uint8Array =>
 const isArguments: Validator = (value) => isValue(value) && (value[0]! >> 4 === 0x9 || value[0]! >> 1 === 0x6e)
 
 /** Builds a check for a union of objects that is discriminated by the field `op`. */
-function byOp(all: Readonly<Record<string, Record<string, Validator>>>, common: Record<string, Validator> = {}): Validator {
+function byOp(
+  all: Readonly<Record<string, Record<string, Validator>>>,
+  common: Record<string, Validator> = {},
+): Validator {
   const checks = new Map(
     Object.entries(all).map(([op, fields]) => [op, objectOf({ op: isText, ...common, ...fields })]),
   )
@@ -57,7 +61,8 @@ const hasFieldsOfRequest = byOp(
   } satisfies Record<HostRequest['op'], object>,
   { type: isText, id: isId },
 )
-const isRequest: Validator = (value) => hasFieldsOfRequest(value) && requestBytes(value as HostRequest) <= REQUEST_BYTES_MAX
+const isRequest: Validator = (value) =>
+  hasFieldsOfRequest(value) && requestBytes(value as HostRequest) <= REQUEST_BYTES_MAX
 
 const isJob = objectOf({
   ...{ type: isText, id: isId, name: isText, shard: isCount, task: isText, attempt: isCount, args: isBytes },

@@ -1,10 +1,10 @@
+import { decodeKey, isStoredKey } from '../../../client/data/keys.js'
+import { decodeValue } from '../../../client/data/values.js'
 import { assertNever } from '../../../common/base/assert.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import type { Key } from '../../../common/base/ids.js'
-import { decodeKey, isStoredKey } from '../../../client/data/keys.js'
-import { decodeValue } from '../../../client/data/values.js'
-import type { Write } from '../../../common/protocol/writes.js'
 import { checkMsgpack } from '../../../common/base/msgpack.js'
+import type { Write } from '../../../common/protocol/writes.js'
 
 /**
  * Rejects writes whose keys or values the SDK could not decode. Callers in other languages do their own encoding, and
@@ -32,8 +32,7 @@ export function checkDecodable(writes: readonly Write[]): void {
 
 function checkKey(key: Key): void {
   if (!isStoredKey(decodeKey(key))) return
-  const message =
-    'the key is not a valid tuple, which KEY_TYPE_TUPLE requires: encode it as one, or use KEY_TYPE_RAW'
+  const message = 'the key is not a valid tuple, which KEY_TYPE_TUPLE requires: encode it as one, or use KEY_TYPE_RAW'
   throw new HoldfastError('INVALID_ARGUMENT', message)
 }
 

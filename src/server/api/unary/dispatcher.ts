@@ -1,17 +1,17 @@
 import type grpc from '@grpc/grpc-js'
 import { limits } from '../../../common/base/limits.js'
 import type { Logger } from '../../../common/base/ports.js'
-import { decodeMessage, encodeMessage } from '../../../common/protocol/wire/frames.js'
-import { requiredVerbs } from '../../../common/grpc/declared-permissions.js'
 import { principalOf } from '../../../common/grpc/auth-interceptor.js'
-import { authMethods, adminMethods, keyValueMethods } from '../../../common/grpc/methods.js'
+import { requiredVerbs } from '../../../common/grpc/declared-permissions.js'
+import { adminMethods, authMethods, keyValueMethods } from '../../../common/grpc/methods.js'
 import { holdfastErrorOf, statusOf } from '../../../common/grpc/statuses.js'
-import { WatchStreams } from './watch-streams.js'
-import { checkResultSize, UnaryLoad } from './load.js'
 import * as proto from '../../../common/protocol/generated/holdfast.js'
+import { decodeMessage, encodeMessage } from '../../../common/protocol/wire/frames.js'
 import type { MethodCodecs } from '../../../common/protocol/wire/runtime.js'
 import { type AuthHandler, audited, type CallContext, type Handlers, type UnaryHandler } from './handlers.js'
+import { checkResultSize, UnaryLoad } from './load.js'
 import { requestChecks } from './request-checks.js'
+import { WatchStreams } from './watch-streams.js'
 
 type GrpcHandler = grpc.handleUnaryCall<Buffer, Buffer>
 type Run = (request: unknown, context: CallContext) => Promise<unknown>

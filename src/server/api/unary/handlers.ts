@@ -24,7 +24,10 @@ export interface CallContext {
  * Any other error becomes INTERNAL.
  */
 export type Handlers<Service> = {
-  readonly [Name in keyof Service]: (request: RequestOf<Service[Name]>, context: CallContext) => Promise<ResponseOf<Service[Name]>>
+  readonly [Name in keyof Service]: (
+    request: RequestOf<Service[Name]>,
+    context: CallContext,
+  ) => Promise<ResponseOf<Service[Name]>>
 }
 
 export interface WatchHandler {

@@ -81,7 +81,8 @@ function checkBounds({ start, end }: { start: Uint8Array; end: Uint8Array | null
 
 function checkCount(what: string, count: number): void {
   if (count === 0) invalid(`there are no ${what}, expected 1 or more`)
-  if (count > limits.batchOperationsMax) tooLarge(`there are ${count} ${what}, expected at most ${limits.batchOperationsMax}`)
+  if (count > limits.batchOperationsMax)
+    tooLarge(`there are ${count} ${what}, expected at most ${limits.batchOperationsMax}`)
 }
 
 function toHex(key: Uint8Array): string {

@@ -2,12 +2,12 @@ import type grpc from '@grpc/grpc-js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { limits } from '../../../common/base/limits.js'
 import type { Logger } from '../../../common/base/ports.js'
-import { decodeMessage, encodeMessage } from '../../../common/protocol/wire/frames.js'
 import { principalOf } from '../../../common/grpc/auth-interceptor.js'
 import { holdfastErrorOf, statusOf } from '../../../common/grpc/statuses.js'
-import { overloaded } from './load.js'
 import { WatchRequest, WatchResponse } from '../../../common/protocol/generated/holdfast.js'
+import { decodeMessage, encodeMessage } from '../../../common/protocol/wire/frames.js'
 import type { WatchHandler } from './handlers.js'
+import { overloaded } from './load.js'
 import { requestChecks } from './request-checks.js'
 
 type Call = grpc.ServerWritableStream<Buffer, Buffer>
@@ -49,7 +49,8 @@ export class WatchStreams {
       const failure = abort.signal.aborted
         ? new HoldfastError('UNAVAILABLE', 'the node is stopping')
         : holdfastErrorOf(error)
-      if (failure.code === 'INTERNAL') this.#logger.log('error', `${call.getPath()} failed: ${failure.message}`, { error })
+      if (failure.code === 'INTERNAL')
+        this.#logger.log('error', `${call.getPath()} failed: ${failure.message}`, { error })
       if (!call.cancelled) call.emit('error', statusOf(failure))
     } finally {
       this.#open.delete(abort)

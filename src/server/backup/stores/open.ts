@@ -1,14 +1,17 @@
-import { HoldfastError } from '../../../common/base/errors.js'
 import { stat } from 'node:fs/promises'
 import { basename, dirname, resolve } from 'node:path'
 import { invalidArgument } from '../../../common/base/arguments.js'
+import { HoldfastError } from '../../../common/base/errors.js'
 import { openNodeFiles } from '../../../store/storage/files-node.js'
 import { BackupRepository } from '../repository.js'
 import type { BackupStore } from '../store.js'
 import { filesStore } from './files.js'
 
 /** Runs `action` on the backups in a folder, or under `s3://bucket/prefix`. */
-export async function withRepository<T>(location: string, action: (repository: BackupRepository) => Promise<T>): Promise<T> {
+export async function withRepository<T>(
+  location: string,
+  action: (repository: BackupRepository) => Promise<T>,
+): Promise<T> {
   const store = await openStore(location)
   try {
     return await action(new BackupRepository(store))

@@ -41,7 +41,10 @@ export function s3Store(location: string): BackupStore {
     const isMisconfigured = error.name !== 'RequestTimeout' && MISCONFIGURATION_STATUSES.includes(status)
     // Once a write has succeeded, treat every error as transient, so that a continuous backup survives the renewal of
     // expired credentials.
-    const code = !hasWritten && (isMisconfigured || error.name === 'CredentialsProviderError') ? 'PERMISSION_DENIED' : 'UNAVAILABLE'
+    const code =
+      !hasWritten && (isMisconfigured || error.name === 'CredentialsProviderError')
+        ? 'PERMISSION_DENIED'
+        : 'UNAVAILABLE'
     throw new HoldfastError(code, `${location} can't be used: ${error.name}: ${error.message}`, { cause: error })
   }
   const list = async (folder: string, prefix: string) => {

@@ -60,10 +60,7 @@ export class PlacementAgent {
       return reply(
         errorReply(
           request.id,
-          failure(
-            'UNAVAILABLE',
-            'the allocator is not ready: it is still polling the nodes or saving settings',
-          ),
+          failure('UNAVAILABLE', 'the allocator is not ready: it is still polling the nodes or saving settings'),
         ),
       )
     }

@@ -1,4 +1,4 @@
-import { META_RANGE, type IncarnationId, type NodeId, type RangeId, type Version } from '../../../common/base/ids.js'
+import { type IncarnationId, META_RANGE, type NodeId, type RangeId, type Version } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
 import type { Buggify, Clock, Logger, Metrics, Random } from '../../../common/base/ports.js'
 import { neverBuggify, silentMetrics } from '../../../common/base/ports.js'
@@ -130,7 +130,13 @@ export class Maintenance {
       inUse,
     })
     const supportedBy = deps.maxRangeVersionOf
-    this.versions = new RangeVersions({ replicas: deps.recent, meta: () => deps.replicas.get(META_RANGE), supportedBy, markActive, logger })
+    this.versions = new RangeVersions({
+      replicas: deps.recent,
+      meta: () => deps.replicas.get(META_RANGE),
+      supportedBy,
+      markActive,
+      logger,
+    })
     const { lifecycle } = this
     const minReplicaId = (range: RangeId) => lifecycle.minReplicaId(range)
     const skippedSplits = new SkippedSplits({ replicas, wal, minReplicaId })

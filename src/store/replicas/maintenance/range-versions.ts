@@ -48,7 +48,11 @@ export class RangeVersions {
     if (to <= this.#clusterVersion) return done({ kind: 'done', version: meta.clock })
     const outdated = this.#outdatedNode(meta, to)
     if (outdated === undefined) return this.#raise(meta, to, done)
-    done(failed(failure('PERMISSION_DENIED', `node ${outdated} runs an older release, or is down: upgrade all nodes first`)))
+    done(
+      failed(
+        failure('PERMISSION_DENIED', `node ${outdated} runs an older release, or is down: upgrade all nodes first`),
+      ),
+    )
   }
 
   /** 0 while this node has no state of the meta range. */

@@ -153,7 +153,10 @@ export class StateSync {
     const ranges = replicas.map((replica) => ({ ...replica.truncationBounds, pinned: this.#pinned(replica) }))
     const truncateEarly = this.#buggify('log cut early')
     const { logRetainedForFollowersBytes, logRetainedForSnapshotsBytes: snapshotBytesMax } = this.#limits
-    const points = truncationPoints(ranges, { followerBytesMax: truncateEarly ? 0 : logRetainedForFollowersBytes, snapshotBytesMax })
+    const points = truncationPoints(ranges, {
+      followerBytesMax: truncateEarly ? 0 : logRetainedForFollowersBytes,
+      snapshotBytesMax,
+    })
     const truncatesPastSlowReplica = ranges.some(({ allPersisted }, at) => points[at]! > allPersisted)
     if (truncatesPastSlowReplica && !truncateEarly) this.#limits.hit('logRetainedForFollowersBytes')
     if (ranges.some(({ pinned }, at) => pinned !== null && points[at]! > pinned))

@@ -1,7 +1,7 @@
 import { HoldfastError } from '../../../common/base/errors.js'
 import type { Clock } from '../../../common/base/ports.js'
 import { BackupRepository } from '../../../server/backup/repository.js'
-import type { BackupStore, BackupFolder } from '../../../server/backup/store.js'
+import type { BackupFolder, BackupStore } from '../../../server/backup/store.js'
 import type { SeededRandom } from './random.js'
 
 const LATENCY_MS_MAX = 5
