@@ -5,7 +5,8 @@ import { findNemeses, findWorkloads, formatChoices } from '../runner/choices.js'
 import { runCommand, type Scope, UsageError } from '../runner/command.js'
 import { ciMixes, ciThresholds, type Mix, skipsAllowed } from '../runner/mixes.js'
 import { describeResult, summaryTable } from '../runner/report.js'
-import { type RunOptions, type RunResult, runJepsen } from '../runner/run.js'
+import { runJepsen } from '../runner/run.js'
+import type { RunOptions, RunResult } from '../runner/types.js'
 
 /** Low coverage thresholds for interactive runs, whose length is set by --time. */
 const INTERACTIVE_THRESHOLDS = { ok: 100, keys: 1, okPerKey: 1, readRatio: 0, unknownRatio: 0 }

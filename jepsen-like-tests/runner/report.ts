@@ -4,8 +4,8 @@ import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { formatOperation } from '../../src/testing/index.js'
-import type { RunOptions, RunResult } from './run.js'
 import { timelineHtml } from './timeline.js'
+import type { RunOptions, RunResult } from './types.js'
 
 /** Writes the results of a run: history.jsonl, faults.jsonl, summary.json, timeline.html. (The nodes' logs are there already.) */
 export async function writeReport(options: RunOptions, result: RunResult): Promise<void> {

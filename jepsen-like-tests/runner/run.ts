@@ -5,17 +5,18 @@ import { HistoryRecorder } from '../clients/history.js'
 import { differingDigests, STUCK_AFTER_MS, waitUntilHealthy } from '../cluster/health.js'
 import { eventually, type ProcessCluster } from '../cluster/processes.js'
 import type { Nemesis, NemesisContext } from '../nemeses/types.js'
-import type { Network, NetworkOptions } from '../network/types.js'
+import type { Network } from '../network/types.js'
 import { register } from '../workloads/register.js'
-import type { RunningWorkload, Violation, Workload } from '../workloads/types.js'
+import type { RunningWorkload, Violation } from '../workloads/types.js'
 import { checkKeys } from './checker.js'
 import { startTestCluster } from './cluster.js'
 import { messageOf, Scope } from './command.js'
-import { type CoverageThresholds, unmetThresholds } from './coverage.js'
+import { unmetThresholds } from './coverage.js'
 import { pick, seeded } from './random.js'
 import { writeHistory, writeReport } from './report.js'
 import { NemesisScheduler } from './scheduler.js'
-import { type SkippedNemesis, selectUsableNemeses } from './usable.js'
+import type { RunOptions, RunResult } from './types.js'
+import { selectUsableNemeses } from './usable.js'
 
 const CONNECTIONS = 4
 /** The default timeout of calls while faults are injected. */
@@ -26,33 +27,6 @@ const CALLS_AFTER_HEALING = 100
 /** The fraction of writes that clients abort after sending them, so that every history has indeterminate operations. */
 const ABORT_RATIO = 0.08
 const POLL_INTERVAL_MS = 100
-
-export interface RunOptions {
-  readonly name: string
-  readonly workloads: readonly Workload[]
-  /** Nemeses that this machine cannot run are skipped. */
-  readonly nemeses: readonly Nemesis[]
-  readonly seed: number
-  readonly nodes: number
-  /** The directory for the results. */
-  readonly out: string
-  readonly thresholds: CoverageThresholds
-  /** Receives progress messages. */
-  readonly log?: (line: string) => void
-  readonly createNetwork: (options: NetworkOptions, nemeses: readonly Nemesis[]) => Promise<Network>
-}
-
-export interface RunResult {
-  readonly name: string
-  readonly verdict: 'ok' | 'violated' | 'undecided'
-  readonly violations: readonly Violation[]
-  /** The reasons why the run is inconclusive, such as too few operations. */
-  readonly undecided: readonly string[]
-  readonly skipped: readonly SkippedNemesis[]
-  readonly history: HistoryRecorder
-  readonly scheduler: NemesisScheduler
-  readonly seconds: number
-}
 
 /**
  * Runs one Jepsen test: starts a cluster, runs the workloads while the nemeses inject faults, waits for recovery, does

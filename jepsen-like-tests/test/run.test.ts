@@ -10,7 +10,8 @@ import { ProxyNetwork } from '../network/proxies.js'
 import { findNemeses, findWorkloads } from '../runner/choices.js'
 import { Scope } from '../runner/command.js'
 import { summaryTable } from '../runner/report.js'
-import { type RunOptions, runJepsen } from '../runner/run.js'
+import { runJepsen } from '../runner/run.js'
+import type { RunOptions } from '../runner/types.js'
 import type { Workload } from '../workloads/types.js'
 
 const THRESHOLDS = { faultSeconds: 6, ok: 800, keys: 6, okPerKey: 30, readRatio: 0.4, unknownRatio: 0, secondsMax: 60 }
