@@ -1,5 +1,5 @@
 import { invalidArgument } from '../../common/base/arguments.js'
-import type { Site } from '../../store/replicas/store-options.js'
+import type { NodeSite } from '../../store/replicas/store-options.js'
 import { capacityBytesOf } from '../../store/storage/data-directory.js'
 
 const TIERS_MAX = 6
@@ -25,7 +25,7 @@ export function checkLocality(locality: readonly string[]): void {
 export async function siteOf(
   options: { dataDir: string; locality?: readonly string[] | undefined },
   host: string,
-): Promise<Site> {
+): Promise<NodeSite> {
   const { dataDir, locality = [] } = options
   return {
     locality: locality.some(isHost) ? locality : [...locality, `host=${host}`],

@@ -11,7 +11,7 @@ import type { NodeSecurity } from '../../common/protocol/status.js'
 import type { PeerRegistry } from '../../store/replicas/ports.js'
 import { knownState } from '../../store/replicas/state/known-state.js'
 import { Store } from '../../store/replicas/store.js'
-import type { Site } from '../../store/replicas/store-options.js'
+import type { NodeSite } from '../../store/replicas/store-options.js'
 import { replicaCodec } from '../../store/storage/codec/replica-codec.js'
 import type { DataDirectory } from '../../store/storage/data-directory.js'
 import type { Files } from '../../store/storage/files.js'
@@ -30,7 +30,7 @@ export interface OpenNodeOptions {
   /** Identity of a node that belongs to a cluster. */
   readonly identity: NodeIdentity
   readonly self: NodeInfo
-  readonly site: Site
+  readonly site: NodeSite
   readonly security: NodeSecurity
   readonly incarnation: IncarnationId
   /** Returns the last known incarnation of another node. */

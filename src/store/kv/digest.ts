@@ -2,7 +2,10 @@ import type { StateRecord } from './types.js'
 
 const MODULUS = 2 ** 48
 
-/** Adds records to the digest of a range. `digestOf` returns a record's checksum, at most 2^32 - 1. */
+/**
+ * Adds records to a range's digest: the running sum of the checksums of everything written to it, which replicas
+ * compare to detect divergence. `digestOf` returns a record's checksum, at most 2^32 - 1.
+ */
 export function addToDigest(
   digest: number,
   records: readonly StateRecord[],

@@ -66,7 +66,7 @@ export function decodeSettings(value: Uint8Array): ClusterSettings {
 
 function bytesOf(ascii: string): Uint8Array {
   const bytes = new Uint8Array(ascii.length)
-  for (let at = 0; at < ascii.length; at += 1) bytes[at] = ascii.charCodeAt(at)
+  for (let index = 0; index < ascii.length; index += 1) bytes[index] = ascii.charCodeAt(index)
   return bytes
 }
 
@@ -111,6 +111,6 @@ function withCanonicalOrder(value: Descriptor | NodeInfo): Descriptor | NodeInfo
 
 function decode(value: Uint8Array): unknown {
   let ascii = ''
-  for (let at = 0; at < value.length; at += 1) ascii += String.fromCharCode(value[at]!)
+  for (let index = 0; index < value.length; index += 1) ascii += String.fromCharCode(value[index]!)
   return JSON.parse(ascii)
 }

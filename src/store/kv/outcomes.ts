@@ -1,6 +1,9 @@
 import { assertNever } from '../../common/base/assert.js'
 import type { Outcome } from './types.js'
 
+// An outcome is the result of applying one command. Each range keeps recent outcomes in its session table, so that a
+// retried request gets its original result instead of being executed twice.
+
 /** The outcomes that the session table stores, and returns when the same request is retried. */
 export type RecordedOutcome = Exclude<
   Outcome,

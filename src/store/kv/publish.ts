@@ -31,6 +31,8 @@ const NOT_META_RANGE: Outcome = {
  *
  * Corrupt index rows are overwritten, since range leaders keep reporting until the index is correct. Corrupt counters
  * are not, because that could reuse an id.
+ *
+ * The meta range is the system range that tells clients and nodes where all other ranges are.
  */
 export function applyPublish(command: PublishCommand, range: RangeId, batch: EntryBatch): Outcome {
   if (range !== META_RANGE) return NOT_META_RANGE

@@ -20,15 +20,23 @@ interface Watermark {
 const NO_RESULTS: readonly WriteResult[] = []
 
 /**
- * One client session in a `SessionTable`. Outcomes are added in version order, so both collections are oldest first.
+ * The recent requests of one client and their outcomes, with which `SessionTable` deduplicates retries.
+ *
+ * The client numbers its requests. Each one also carries `lowestPending`, the lowest number that the client is still
+ * waiting for, so outcomes below it can be discarded. Outcomes are added in version order, so both collections here are
+ * oldest first.
  */
 export class Session {
+  /** Identifies the table that may change this session in place. Any other table must copy it first. */
   readonly owner: object
   readonly #outcomes: Map<number, CompactOutcome>
   /**
-   * A monotonic queue of the `lowestPending` values of unexpired requests, in descending order. The first is in effect,
-   * and the next takes over when the first expires. There is almost always just one. There are never more than there
-   * are outcomes, because the request that carried each value is still recorded.
+   * The session's `lowestPending` is the highest value that any unexpired request carried. This queue maintains that
+   * sliding-window maximum: values are in descending order, the first is in effect, and the next takes over when it
+   * expires. For example, if a request carrying 9 is followed by a delayed one carrying 7, the queue is [9, 7].
+   *
+   * There is almost always just one value. There are never more than there are outcomes, because the request that
+   * carried each value is still recorded.
    */
   readonly #watermarks: Watermark[]
 

@@ -14,17 +14,23 @@ export interface SessionDump {
 }
 
 /**
- * Records the outcomes of a range's executed requests, so that each is applied at most once (after thesis 6.3).
+ * Records the outcomes of a range's executed requests, so that each is applied at most once (Raft thesis 6.3). A
+ * request's `origin` identifies it across retries, by client session and sequence number.
  *
- * The contents depend only on the recorded outcomes and the expiry threshold. For each session, consider the outcomes
- * at or above the threshold: its `lowestPending` is the highest value that any of their requests carried, and outcomes
- * from that sequence number on are kept. So a table rebuilt from the change log equals one that was never rebuilt.
+ * Outcomes cannot be kept forever, but a retry whose outcome is gone must not run again. So an outcome is discarded in
+ * only two cases, and in both the retry is rejected:
+ *
+ * 1. The client reports a higher `lowestPending`, the lowest sequence number that it still waits for. Lower numbers are
+ *   rejected from then on.
+ * 2. The range's expiry threshold passes the outcome's version. Every attempt carries `firstSent`, a version from
+ *   before the first attempt, and is rejected if that is below the threshold. For example, a request first sent at 90
+ *   runs at 100. A threshold of 101 discards its outcome, and also rejects its retries because 90 < 101. For the same
+ *   reason, `lowestPending` values may expire too.
+ *
+ * After a restart the table is rebuilt from the outcomes in the range's change log, and must equal the tables of the
+ * other replicas. So its contents depend only on the recorded outcomes at or above the threshold. A session's
+ * `lowestPending` is the highest value that any of their requests carried, and outcomes from that number on are kept.
  * Rejections and retries are not in the change log, so they must not change the table.
- *
- * Nothing is executed twice, because an outcome is discarded in only two cases. If the session reports a higher
- * `lowestPending`, the sequence number is rejected from then on. If the threshold passes the outcome's version, it has
- * also passed the version that the client had seen when it first sent the request (`firstSent`), so a retry is rejected
- * too. The same argument covers expired `lowestPending` values.
  */
 export class SessionTable {
   readonly #sessions: Map<SessionId, Session>
@@ -55,13 +61,14 @@ export class SessionTable {
     assert(count >= 1, 'count must be at least 1', count)
     if (this.#size <= count) return null
     const versions = new Float64Array(this.#size)
-    let at = 0
+    let index = 0
     for (const session of this.#sessions.values()) {
-      for (const version of session.versions()) versions[at++] = version
+      for (const version of session.versions()) versions[index++] = version
     }
-    assert(at === this.#size, 'session table size is inconsistent', at, this.#size)
+    assert(index === this.#size, 'session table size is inconsistent', index, this.#size)
     versions.sort()
-    // Skip ties: outcomes at the threshold are kept, and an overtaken request shares the version of its overtaker.
+    // Several outcomes can share a version, because a write and the abandoned writes that it overtakes are recorded
+    // together. A threshold keeps all or none of them, so move on to the next version.
     let firstKept = this.#size - count
     while (firstKept < this.#size - 1 && versions[firstKept] === versions[firstKept - 1]) firstKept++
     return versions[firstKept] as Version

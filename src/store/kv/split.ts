@@ -48,7 +48,7 @@ export function splitDescriptor(command: SplitCommand, descriptor: Descriptor): 
       span: { start: command.at, end: span.end },
       generation,
       epoch: 0,
-      replicas: replicas.map(({ node, role }, at) => ({ replica: (at + 1) as ReplicaId, node, role })),
+      replicas: replicas.map(({ node, role }, index) => ({ replica: (index + 1) as ReplicaId, node, role })),
       nextReplica: (replicas.length + 1) as ReplicaId,
     },
   }
@@ -56,9 +56,9 @@ export function splitDescriptor(command: SplitCommand, descriptor: Descriptor): 
 
 /** One replica per node, in their order; a node with a voter and a learner counts as voter. */
 function onePerNode(replicas: readonly ReplicaDescriptor[]): readonly ReplicaDescriptor[] {
-  const isFirst = (at: number): boolean => replicas.findIndex(({ node }) => node === replicas[at]!.node) === at
+  const isFirst = (index: number): boolean => replicas.findIndex(({ node }) => node === replicas[index]!.node) === index
   const isVoter = (id: NodeId): boolean => replicas.some(({ node, role }) => node === id && role !== 'learner')
   return replicas
-    .filter((_, at) => isFirst(at))
+    .filter((_, index) => isFirst(index))
     .map((each) => ({ ...each, role: isVoter(each.node) ? 'voter' : 'learner' }))
 }

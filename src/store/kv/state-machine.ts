@@ -17,12 +17,12 @@ import { SessionTable } from './sessions.js'
 import { splitDescriptor, validateSplit } from './split.js'
 import type {
   ApplyReader,
-  Bookkeeping,
   ChangeLogRecord,
   Command,
   ExpiryThresholdCommand,
   GcThresholdCommand,
   Outcome,
+  RangeMetadata,
   RangeVersionCommand,
   SplitCommand,
   StateRecord,
@@ -46,9 +46,9 @@ export interface CommittedEntry {
   readonly commands: readonly Command[]
 }
 
-/** The range created by a split: its bookkeeping, and a copy of the parent's session table. */
+/** The range created by a split: its metadata, and a copy of the parent's session table. */
 export interface SplitEffect {
-  readonly bookkeeping: Bookkeeping
+  readonly bookkeeping: RangeMetadata
   readonly childSessions: SessionTable
 }
 
@@ -66,24 +66,28 @@ export interface AppliedEntry {
 }
 
 /**
- * The replicated state machine of one range. It does no I/O and is deterministic: the same bookkeeping, sessions,
+ * The replicated state machine of one range. It does no I/O and is deterministic: the same range metadata, sessions,
  * entries and reads produce the same records, change log, outcomes and digest. Every decodable command gets an outcome,
  * even an invalid one. It throws only if the log's versions do not increase, or if the log needs a range version that
  * this binary does not support.
  *
  * Each command is first looked up in the session table, so a retry gets its original outcome even if a split has since
  * moved its keys. Then the generation, span and conditions are checked, and the writes are applied.
+ *
+ * `bookkeeping` is a range's replicated metadata, such as its descriptor and GC threshold. A range's change log lists,
+ * for each applied Raft entry, the keys that it wrote and the outcomes of its requests. A request's `origin` identifies
+ * it across retries, by client session and sequence number.
  */
 export class RangeStateMachine {
   #sessions: SessionTable
   readonly #ports: StateMachinePorts
-  #bookkeeping: Bookkeeping
+  #bookkeeping: RangeMetadata
 
   /**
    * Pass `sessions` for a range that a split has just created (`SplitEffect.childSessions`). Otherwise the session
    * table starts empty, and must be restored from the change log before the first entry is applied.
    */
-  constructor(range: RangeId, bookkeeping: Bookkeeping, ports: StateMachinePorts, sessions?: SessionTable) {
+  constructor(range: RangeId, bookkeeping: RangeMetadata, ports: StateMachinePorts, sessions?: SessionTable) {
     assert(
       bookkeeping.descriptor.range === range,
       'bookkeeping belongs to another range',
@@ -102,7 +106,7 @@ export class RangeStateMachine {
   }
 
   /** The state after the last applied entry. Immutable: references to it stay valid. */
-  get bookkeeping(): Bookkeeping {
+  get bookkeeping(): RangeMetadata {
     return this.#bookkeeping
   }
 
@@ -212,14 +216,17 @@ export class RangeStateMachine {
   }
 
   /**
-   * Keeps one client's writes to a key in the order that it issued them, whatever route they took. Each write lists the
-   * earlier ones that may still be in flight. Those that the client is waiting for (`after`) must have been executed,
-   * and so, by induction, must everything they listed. Those that it has `abandoned` are recorded as overtaken unless
-   * already executed, so that a delayed copy never runs.
+   * Keeps one client's writes to a key in the order that it issued them, although retries can reorder them on the way.
+   * Each write lists the client's earlier writes that may still be in flight:
    *
-   * An overtaken write does not satisfy `after`. It may be a batch that was overtaken on one key, which says nothing
-   * about earlier writes to its other keys. By then the client has abandoned the batch, and lists those writes when it
-   * retries.
+   * - `after`: those that the client is still waiting for. This write is rejected unless they have been executed. They
+   *   passed the same check, so their own predecessors have been executed too.
+   * - `abandoned`: those that the client has given up on. Unless already executed, they are recorded as 'overtaken', so
+   *   that a delayed copy never runs.
+   *
+   * An overtaken write does not satisfy `after`, because it never passed this check. Suppose that write 1 sets x, batch
+   * 2 sets x and y, and write 3 sets x after 2. If a write to y overtakes 2, then 1 may still be in flight, so 3 is
+   * rejected. By then the client has abandoned 2, and lists 1 when it retries 3.
    */
   #arePredecessorsApplied(origin: Origin, { after }: WriteOrder): boolean {
     return after.every((sequence) => {
@@ -279,9 +286,11 @@ export class RangeStateMachine {
   }
 
   /**
-   * Drops the ancestors that are older than both thresholds. It uses the thresholds from before the current command, so
-   * that every node has until the next raise to garbage-collect those ancestors' change logs. The direct parent is
-   * always kept, to record where this range came from.
+   * Trims the lineage, the chain of ranges that this one was split from. An ancestor is dropped once its split is older
+   * than both the GC and the session expiry threshold, because its change log is then no longer needed.
+   *
+   * This uses the thresholds from before the current command, so that every node has until the next raise to
+   * garbage-collect those change logs. The direct parent is always kept, to record where this range came from.
    */
   #dropOldLineage(): void {
     const { lineage } = this.#bookkeeping

@@ -6,6 +6,9 @@ import type { Origin } from '../../common/protocol/origin.js'
 import type { WriteOrder } from '../../common/protocol/write.js'
 import type { Write, WriteResults } from '../../common/protocol/writes.js'
 
+// The commands that go into a range's Raft log, and the state and outcomes that applying them produces. A command's
+// `version` is its MVCC timestamp, which the leader assigns when it proposes the command.
+
 /**
  * An atomic batch: if every condition holds, all writes are applied, else none. Single puts and deletes are batches of
  * one.
@@ -13,9 +16,11 @@ import type { Write, WriteResults } from '../../common/protocol/writes.js'
 export interface WriteCommand {
   readonly kind: 'write'
   readonly version: Version
+  /** The client session and sequence number by which retries are recognized. Null if they are not deduplicated. */
   readonly origin: Origin | null
   /** The session's earlier writes that this one must be ordered after, if any. */
   readonly order?: WriteOrder | undefined
+  /** The range's generation as the client knew it. A split raises it, and the command is then rejected. */
   readonly generation: Generation
   readonly conditions: readonly Condition[]
   readonly writes: readonly Write[]
@@ -182,8 +187,10 @@ export interface SplitPosition {
  * The replicated metadata of a range, like `ReplicaState` in CockroachDB. It is kept in memory and in WAL checkpoints,
  * never in LevelDB. After a crash, LevelDB could hold metadata that is newer than records it has lost, and replay would
  * then reject commands that were already acknowledged.
+ *
+ * Fields and variables of this type are called `bookkeeping`.
  */
-export interface Bookkeeping {
+export interface RangeMetadata {
   readonly descriptor: Descriptor
   /** Timestamp of the last applied entry. */
   readonly clock: Version

@@ -201,7 +201,10 @@ function sizeOf(value: number): 1 | 2 | 4 {
   return value < 2 ** 8 ? 1 : value < 2 ** 16 ? 2 : 4
 }
 
-/** Whether this is the internal command that resets the id counters of a recovered meta range. */
+/**
+ * Whether this is the internal command that resets the id counters after the meta range lost its quorum and was
+ * recovered. It has no `origin`, that is, no client session.
+ */
 function setsCounters({ origin, writes }: WriteCommand): boolean {
   return origin === null && writes.every(({ key }) => isCounterKey(key))
 }

@@ -56,6 +56,7 @@ export interface AllocatorOperation {
 
 /** The complete input to placement decisions. `nodes` includes every node that a range refers to. */
 export interface ClusterView {
+  /** The replication factor: how many voters each range should have. */
   readonly replicas: number
   readonly nodes: readonly NodeView[]
   readonly ranges: readonly RangeView[]

@@ -6,6 +6,9 @@ import { CONCURRENCY_LIMITS, planUntilBalanced, previewOperations } from './plan
 import { ProjectedCluster, type ProjectedNode } from './projection.js'
 import { describeVoterCount, rebalanceThreshold, repair } from './replica-rules.js'
 
+// Explains the allocator's decisions to operators: which ranges have a placement problem, why a node cannot be emptied,
+// and why a range is where it is. Nothing here changes the cluster.
+
 const LISTED_RANGES_MAX = 5
 
 /** Lists the ranges that have too few live voters, or are stuck on a draining or decommissioning node. */
@@ -53,9 +56,9 @@ export function whyCannotVacate(
     { rules: [membership === 'decommissioning' ? repair : drain] },
   )
   const projection = new ProjectedCluster(end, CONCURRENCY_LIMITS)
-  const stuck = end.ranges.filter(({ voters, leader }, at) => {
+  const stuck = end.ranges.filter(({ voters, leader }, index) => {
     if (membership === 'draining') return leader === node
-    const isShort = voters.length < end.replicas && view.ranges[at]!.voters.includes(node)
+    const isShort = voters.length < end.replicas && view.ranges[index]!.voters.includes(node)
     return isShort || voters.some((each) => isBeingRemoved(projection.node(each)))
   })
   const [first] = stuck

@@ -8,6 +8,10 @@ import {
   type ProposedOperation,
 } from './projection.js'
 
+// The allocator's rules for placing leaders. Each looks at one range and proposes an operation, or returns null.
+// `planPlacement` runs them in priority order. `projection` is the cluster as it will be after the operations planned
+// so far. A host is a machine, which may run several nodes.
+
 /** Only nodes busier than this shed leaderships for load, because leaders on the same node share their fsyncs. */
 export const BUSY_PERCENT = 50
 /** Hosts' leadership counts may differ by this number or by this fraction of the mean, whichever is larger. */

@@ -78,13 +78,13 @@ export function minByScores<T>(items: readonly T[], scoresOf: (item: T) => reado
 }
 
 function isLower(a: readonly number[], b: readonly number[]): boolean {
-  for (let at = 0; at < a.length; at++) if (a[at] !== b[at]) return a[at]! < b[at]!
+  for (let index = 0; index < a.length; index++) if (a[index] !== b[index]) return a[index]! < b[index]!
   return false
 }
 
 /**
- * Scores the common prefix of two localities. One pair of voters sharing a wider tier outweighs all pairs in narrower
- * ones.
+ * Scores the failure domains that two nodes share. Each tier counts `PAIRS_MAX` times as much as the next narrower one,
+ * so that one more pair of voters in the same region is worse than any number of pairs in the same zone.
  */
 function localityOverlapOf(a: readonly string[], b: readonly string[], levels: number): number {
   let localityOverlap = 0
@@ -145,11 +145,11 @@ export class ProjectedCluster {
     }
     this.nodes = Object.values(this.#byId)
     this.eligibleNodes = this.nodes.filter((node) => whyIneligible(node) === null)
-    const operations = new Map(running.map((tryAdd) => [tryAdd.range, tryAdd]))
+    const operations = new Map(running.map((operation) => [operation.range, operation]))
     for (const range of ranges) {
       this.#addToTotals(range, 1)
-      const tryAdd = operations.get(range.range)
-      if (tryAdd !== undefined) this.#project(range, tryAdd)
+      const operation = operations.get(range.range)
+      if (operation !== undefined) this.#project(range, operation)
     }
     const eligibleHosts = new Set(this.eligibleNodes.map(({ host }) => host)).size
     this.mean = {
@@ -178,9 +178,9 @@ export class ProjectedCluster {
     voters: readonly NodeId[],
     replaced: NodeId | null = null,
   ): number {
-    let overlapWithVoters = 0
-    for (const voter of voters) if (voter !== replaced) overlapWithVoters += localityOverlap[voter]!
-    return overlapWithVoters
+    let overlap = 0
+    for (const voter of voters) if (voter !== replaced) overlap += localityOverlap[voter]!
+    return overlap
   }
 
   /** How a move would change the locality overlap among the voters. Negative means better diversity. */
@@ -209,9 +209,9 @@ export class ProjectedCluster {
     if (!this.#hasSlot(range, proposal)) return
     const voters = proposal.kind === 'move' ? votersAfterMove(range.voters, proposal) : range.voters
     const { kind, from, to, rule, reason } = proposal
-    const tryAdd = { kind, from, to, rule, reason: reason(), range: range.range, voters, bytes: range.bytes ?? 0 }
-    this.operations.push(tryAdd)
-    this.#project(range, tryAdd)
+    const operation = { kind, from, to, rule, reason: reason(), range: range.range, voters, bytes: range.bytes ?? 0 }
+    this.operations.push(operation)
+    this.#project(range, operation)
   }
 
   /** Rebalancing moves can take minutes, so each target node has one extra slot for an under-replicated range. */
@@ -230,12 +230,12 @@ export class ProjectedCluster {
     return isUnderReplicated({ live: this.countLive(voters), voters: voters.length })
   }
 
-  #project(range: RangeView, tryAdd: AllocatorOperation): void {
-    const { kind, from, to } = tryAdd
+  #project(range: RangeView, operation: AllocatorOperation): void {
+    const { kind, from, to } = operation
     this.#busyRanges.add(range.range)
     this.#addToTotals(range, -1)
-    this.#addToTotals(rangeAfter(range, tryAdd), 1)
-    if (tryAdd.isLate) return
+    this.#addToTotals(rangeAfter(range, operation), 1)
+    if (operation.isLate) return
     if (kind !== 'move') this.#leaderOperations++
     if (kind === 'move' && from !== null) this.node(from).movesOut++
     if (kind === 'move' && to !== null) this.node(to).movesIn++

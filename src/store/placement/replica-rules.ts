@@ -9,6 +9,13 @@ import {
   weightOf,
 } from './projection.js'
 
+// The allocator's rules for placing replicas. Each looks at one range and proposes a move, or returns null.
+// `planPlacement` runs them in priority order. `projection` is the cluster as it will be after the operations planned
+// so far.
+//
+// A node's weight is the size of its voters in bytes, plus a constant for each. Overlap scores the failure domains,
+// such as region and zone, that voters share: lower is better.
+
 /** A node sheds replicas once they fill more than this fraction of its disk. */
 const SHED_DISK_FRACTION = 0.85
 

@@ -9,10 +9,12 @@ interface IndexedConfiguration {
 }
 
 /**
- * The membership configurations in the log. The last one takes effect as soon as it is appended, committed or not
- * (thesis 4.1), and is undone if its entry is truncated. Waiting for the commit would be unsafe: a follower that has
- * the entry leaving a joint configuration, but has not heard that it is committed, could be elected by the old voters
- * in a term in which the new voters elect another leader.
+ * The membership configurations in the log. The last one takes effect as soon as it is appended, committed or not (Raft
+ * thesis 4.1), and is undone if its entry is truncated.
+ *
+ * Waiting for the commit would be unsafe, because replicas learn of commits at different times. A follower might have
+ * all the entries of a finished change without knowing that they are committed. It could then be elected by the old
+ * voters, in a term in which the new voters elect another leader.
  */
 export class ConfigurationHistory {
   /** Sorted by index and never empty. The first element is the latest configuration known to be committed. */

@@ -61,7 +61,10 @@ export class RaftCore {
   electionElapsed = 0
   /** While true, no timers run and ticks only advance the clock (see quiescence.ts). */
   isQuiescent = false
-  /** The incarnation of the current leader's node when this follower last quiesced; null if it has not. */
+  /**
+   * Identifies the process (incarnation) that ran the leader when this follower last quiesced, so that a restart of
+   * that node is noticed. Null if it has not quiesced under this leader.
+   */
   quiescedLeaderIncarnation: IncarnationId | null = null
   #electionTimeout: number
   /** Until this tick, a leader may hold a lease that relies on this replica. See `isInLease`. */
@@ -72,7 +75,10 @@ export class RaftCore {
   readonly leaderlessPeers = new Map<ReplicaId, LeaderlessPeer>()
   readonly #votesKnown: boolean
   eligibility: Eligibility = { mayCampaign: true, mayAssist: true, campaignsLate: false, needsSnapshot: false }
-  /** The voter on whose behalf this replica campaigns or leads, if any. See `Eligibility.mayAssist`. */
+  /**
+   * Set while this replica, which cannot serve requests itself, campaigns or leads only to bring that voter's log up to
+   * date and hand leadership to it. See `Eligibility.mayAssist`.
+   */
   assistedVoter: ReplicaId | null = null
   /** After a split, this replica votes only for `to` until `untilTick`. See `InitialState.start`. */
   readonly #voteRestriction: { readonly to: ReplicaId | null; readonly untilTick: number } | null

@@ -8,6 +8,10 @@ import { allVoters, isVoter, voteResult } from './quorum.js'
 import type { Candidate, Leader, PreCandidate, RoleState } from './roles.js'
 import type { PreVote, PreVoteReply, TimeoutNow, Vote, VoteReply } from './types.js'
 
+// Raft elections with pre-vote, from both the candidate's and the voter's side. "Thesis" is Ongaro's Raft dissertation.
+// Two nodes are "in contact" while each receives the other's node-level heartbeats, which continue while a range is
+// quiescent.
+
 /** Ticks until a non-leader's election timeout, or until it must resend a request if that is sooner. */
 export function ticksUntilElectionEvent(core: RaftCore, state: NonLeader): number {
   if (state.role === 'follower' && !core.isStartingUp)

@@ -4,6 +4,8 @@ import type { RaftCore } from './core.js'
 import { maybeQuiesceFollower } from './quiescence.js'
 import type { Append, Entry, Heartbeat } from './types.js'
 
+// How a Raft follower handles its leader's appends and heartbeats. "Thesis" is Ongaro's Raft dissertation.
+
 /** Handles AppendEntries from the leader of the current term (thesis 3.5, 3.6). */
 export function onAppend(core: RaftCore, message: Append): void {
   assert(message.term === core.term, 'append is not from the current term', message.term, core.term)

@@ -12,6 +12,9 @@ import type { Leader } from './roles.js'
 import { maybeAbortTransfer, maybeSendTimeoutNow, transferLeadership } from './transfer.js'
 import type { Configuration, EntryKind, HeartbeatReply } from './types.js'
 
+// The Raft leader's proposals, heartbeats, check-quorum and ReadIndex. Sending entries is in replication.ts. Each
+// broadcast of heartbeats is a numbered "round". "Thesis" is Ongaro's Raft dissertation.
+
 const NO_PAYLOAD = new Uint8Array(0)
 
 /**
@@ -130,6 +133,7 @@ export function ticksUntilHeartbeat({ clock, config }: RaftCore, { heartbeatsPau
 export function tickHeartbeat(core: RaftCore, leader: Leader): void {
   if (core.clock % core.config.heartbeatTicks !== 0 || core.clock <= leader.heartbeatsPausedUntil) return
   maybeAbortTransfer(core, leader)
+  // A replica that leads only to bring another voter up to date steps down if the transfer to that voter fails.
   const isAssistOver = core.assistedVoter !== null && leader.transfer === null
   if (core.isDiskStalled || isAssistOver || !hasQuorum(core, leader)) {
     core.becomeFollower({ term: core.term, leader: null })

@@ -3,20 +3,22 @@ import type { RaftCore } from './core.js'
 import type { PreVote } from './types.js'
 
 /**
- * Whether it is certain that no other replica is the leader, so that no lease exists and an election may start
- * immediately. This speeds up recovery from a power cut, when all replicas have restarted and would otherwise wait out
- * leases that they may have confirmed.
+ * Whether it is certain that no other replica is the leader, so that an election may start immediately.
  *
- * A voter only has to honour leases of terms before the one it votes in (thesis 6.4.1). A replica that requests a
- * pre-vote for term T does not lead any term below T, and never will, because it would have to campaign in that term.
- * This holds however late the request arrives, and across restarts, since the request is sent only once the sender's
- * term is durable. So once every other possible leader has requested a pre-vote for a term above the current one, no
- * lease exists, whatever a voter has forgotten.
+ * A restarted replica normally waits for an election timeout before it votes, because it may have confirmed a leader's
+ * lease just before it stopped. After a power cut all replicas would wait, although no leader is left.
  *
- * `electable` covers all possible leaders. A leader uses its lease only after committing an entry of its term, which
- * also commits the configuration that elected it. A replica without that configuration cannot be elected. A replica
- * with it counts that leader as electable until its removal is known to be committed, and by then the leader has
- * stepped down.
+ * The wait is skipped once every other possible leader has requested a pre-vote for a term above the current one. Say
+ * this replica is in term 5, and both its peers have requested pre-votes for term 6. Skipping is safe because:
+ *
+ * 1. A vote in term 6 only has to honour leases of terms up to 5 (Raft thesis 6.4.1).
+ * 2. Neither peer leads such a term, or it would not have asked. Nor will it ever, because its next campaign is for
+ *   term 6 or later. A request is sent only once the sender's term is durable, so this holds across restarts and
+ *   however late the request arrives.
+ * 3. No replica outside `electable` can hold a lease. A leader uses its lease only after committing an entry of its
+ *   term, which also commits the configuration that elected it. If this replica lacks that configuration, it cannot be
+ *   elected. If it has it, `electable` includes that leader until its removal is known to be committed, and by then the
+ *   leader has stepped down.
  */
 export function isLeaderless({ configurations, term, leaderlessPeers, self }: RaftCore): boolean {
   return configurations.electable.every((id) => id === self || (leaderlessPeers.get(id)?.term ?? -1) >= term)

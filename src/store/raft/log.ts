@@ -90,7 +90,7 @@ export class RaftLog implements CachedLog {
     if (index === this.#lastIndex) return this.#lastTerm
     if (index === this.#truncated.index) return this.#truncated.term
     if (index === this.#evictedIndex) return this.#evictedTerm
-    return index >= this.#first ? this.#at(index).term : this.#reader.term(index)
+    return index >= this.#first ? this.#entryAt(index).term : this.#reader.term(index)
   }
 
   has({ index, term }: { index: LogIndex; term: Term }): boolean {
@@ -143,7 +143,7 @@ export class RaftLog implements CachedLog {
     const previous = (index - 1) as LogIndex
     this.#lastTerm = this.term(previous)
     this.#lastIndex = previous
-    this.#lastTimestamp = previous >= this.#first ? this.#at(previous).timestamp : NO_VERSION
+    this.#lastTimestamp = previous >= this.#first ? this.#entryAt(previous).timestamp : NO_VERSION
     if (index <= this.#first) {
       this.#entries = []
       this.#head = 0
@@ -177,14 +177,15 @@ export class RaftLog implements CachedLog {
   /** Payload bytes of entries from..to, which must be in memory. */
   payloadBytes({ from, to }: { from: LogIndex; to: LogIndex }): number {
     let bytes = 0
-    for (let index = from; index <= to; index = (index + 1) as LogIndex) bytes += this.#at(index).payload.length
+    for (let index = from; index <= to; index = (index + 1) as LogIndex) bytes += this.#entryAt(index).payload.length
     return bytes
   }
 
   /** The memory used by the in-memory entries up to `index`. */
   bytesTo(index: LogIndex): number {
     let bytes = 0
-    for (let at = this.#first; at <= index; at = (at + 1) as LogIndex) bytes += sizeOf(this.#at(at))
+    for (let position = this.#first; position <= index; position = (position + 1) as LogIndex)
+      bytes += sizeOf(this.#entryAt(position))
     return bytes
   }
 
@@ -193,7 +194,7 @@ export class RaftLog implements CachedLog {
     assert(index <= this.#lastIndex, 'stable index is past the end of the log', index, this.#lastIndex)
     const bytesBefore = this.#stableBytes
     for (let next = Math.max(this.#stableIndex + 1, this.#first); next <= index; next += 1) {
-      this.#stableBytes += sizeOf(this.#at(next as LogIndex))
+      this.#stableBytes += sizeOf(this.#entryAt(next as LogIndex))
     }
     if (index > this.#stableIndex) this.#stableIndex = index
     this.#evictTo(Math.min(evictTo, this.#stableIndex) as LogIndex)
@@ -232,19 +233,19 @@ export class RaftLog implements CachedLog {
     const start = this.#slot(from)
     const stop = this.#slot(to) + 1
     let bytes = this.#entries[start]!.payload.length
-    let close = start + 1
-    while (close < stop && bytes + this.#entries[close]!.payload.length <= bytesMax) {
-      bytes += this.#entries[close]!.payload.length
-      close += 1
+    let end = start + 1
+    while (end < stop && bytes + this.#entries[end]!.payload.length <= bytesMax) {
+      bytes += this.#entries[end]!.payload.length
+      end += 1
     }
-    return this.#entries.slice(start, close)
+    return this.#entries.slice(start, end)
   }
 
   #slot(index: LogIndex): number {
     return this.#head + (index - this.#first)
   }
 
-  #at(index: LogIndex): Entry {
+  #entryAt(index: LogIndex): Entry {
     const entry = this.#entries[this.#slot(index)]
     assert(entry !== undefined && entry.index === index, 'not in memory', index, this.#first, this.#lastIndex)
     return entry

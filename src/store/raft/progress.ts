@@ -29,8 +29,9 @@ export class Progress {
   #unansweredIntervals = 0
   #hasLostEntries = false
   /**
-   * Used to detect lost entries: `#checkMatch` was the match index when heartbeat round `#checkRound` was sent. A round
-   * of 0 means that no check is pending.
+   * Used to detect a peer that has lost acknowledged entries. `#checkMatch` was its match index when heartbeat round
+   * `#checkRound` was sent, so its reply must report a log at least that long. A round of 0 means that no check is
+   * pending.
    */
   #checkRound = 0
   #checkMatch: LogIndex = NO_INDEX

@@ -10,6 +10,8 @@
 // 2. A leaderless replica is never silent: it requests votes or, if it cannot lead, sends `unquiesce`. Its node may
 //   pause it for a while to limit concurrent elections.
 // 3. Any such message unquiesces a follower, and makes a leader send heartbeats until the sender quiesces again.
+//
+// An incarnation is one run of a node's process, from start to exit.
 import type { ReplicaId } from '../../common/base/ids.js'
 import type { RaftCore } from './core.js'
 import type { Progress } from './progress.js'
@@ -149,9 +151,12 @@ export function needsFailover(core: RaftCore): boolean {
 }
 
 /**
- * Stops honouring the leader's lease once it has expired in real time, which on an overloaded node runs faster than
- * ticks. This is safe because a lease starts before its heartbeat arrives here. Heartbeats of earlier leaders arrived
- * earlier still, and any that is yet to arrive renews the lease.
+ * Stops honouring the leader's lease once its node has been silent for an election timeout in real time. Leases are
+ * normally counted in ticks, but ticks run slow on an overloaded node, which would delay the failover.
+ *
+ * This is safe because a leader counts its lease from when it sent a heartbeat, which is before that heartbeat arrived
+ * here. Heartbeats of earlier leaders arrived earlier still. If a delayed heartbeat arrives later, this replica starts
+ * honouring the lease again.
  */
 function maybeReleaseLease(core: RaftCore): void {
   if (core.liveness.isLeaseOver(core.leader!)) core.releaseLease()
@@ -173,12 +178,13 @@ export function awaitsSuccessor(core: RaftCore): boolean {
 }
 
 /**
- * Whether the successor of a failed leader may skip pre-vote. Node heartbeats have already shown, for all ranges
- * together, that a majority is in contact and cannot reach the leader.
+ * Whether the successor of a failed leader may skip pre-vote. Pre-vote answers two questions, and here both answers are
+ * already known:
  *
- * Unlike pre-vote, they do not compare logs. But the logs were equal when the range quiesced, and a new entry would
- * have unquiesced this replica while it was in contact, so the contact must have been lost only just now. If an entry
- * was lost at that moment, the cost is one extra term.
+ * 1. Has a majority lost the leader? Node heartbeats show that, for all ranges together.
+ * 2. Is this replica's log up to date? The logs were equal when the range quiesced, and a new entry would have
+ *   unquiesced this replica as long as it was in contact. So the shortcut applies only if contact was lost just now. If
+ *   an entry was missed at that very moment, the cost is one extra term.
  */
 export function maySkipPreVote(core: RaftCore): boolean {
   const { leader, liveness, self, config } = core

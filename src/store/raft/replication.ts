@@ -8,6 +8,9 @@ import type { Leader } from './roles.js'
 import { maybeSendTimeoutNow, stepDownAfterRemoval } from './transfer.js'
 import type { AppendAccepted, AppendRejected, Entry } from './types.js'
 
+// The leader's side of Raft log replication: sending appends, handling their replies and advancing the commit index.
+// `allPersisted` is the index up to which every replica, not just a quorum, has the log on disk.
+
 /** Sends each peer as many entries as its in-flight limits allow, unless they can be deferred. */
 export function sendAppends(core: RaftCore, leader: Leader): void {
   const toAll = sendsToAll(core, leader)
@@ -33,9 +36,9 @@ export function sendAppends(core: RaftCore, leader: Leader): void {
 }
 
 /**
- * Handles a peer whose next entry is truncated or blocked by a corrupt one. In the probe state, the probe skips ahead
- * to the first sendable entry, and the reply shows whether a snapshot is needed. In the replicate state, it certainly
- * is.
+ * Handles a peer whose next entry cannot be sent, because the log is truncated or corrupt there. If the peer is in the
+ * replicate state, it certainly lacks that entry and needs a snapshot. In the probe state `next` is only a guess, so
+ * the probe skips ahead to the first sendable entry, and the reply shows whether a snapshot is needed.
  */
 function skipUnsendableEntries(core: RaftCore, progress: Progress): void {
   const lowest = (core.log.unsendable + 1) as LogIndex

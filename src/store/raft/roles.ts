@@ -17,6 +17,7 @@ export interface Candidate {
   readonly role: 'candidate'
   /** Includes its own vote once that is durable. */
   readonly votes: Map<ReplicaId, boolean>
+  /** Whether voters should ignore the current leader's lease, as in a leadership transfer (see `Vote.transfer`). */
   readonly transfer: boolean
   /** True if the candidate skipped pre-vote on leaving quiescence, until it first retries its vote requests. */
   isFromQuiescence: boolean

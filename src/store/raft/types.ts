@@ -226,8 +226,9 @@ export interface Eligibility {
   /** If false, the replica steps down and does not campaign. It still votes and acknowledges appends. */
   readonly mayCampaign: boolean
   /**
-   * Allows a replica without `mayCampaign` to campaign on behalf of a voter whose log is too short to win. It then
-   * leads only until that voter has caught up, and transfers leadership to it.
+   * Allows a replica without `mayCampaign` to campaign on behalf of another voter. Suppose that A has the longest log
+   * but a corrupt state, B is intact but behind, and C is down. B cannot win A's vote, so the range would stay
+   * leaderless. Instead A leads just until B has caught up, and then transfers leadership to it.
    */
   readonly mayAssist: boolean
   /** Lengthens the election timeout, so that other replicas campaign first. */

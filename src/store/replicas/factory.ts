@@ -15,7 +15,7 @@ import type { Random } from '../../common/base/ports.js'
 import { maxVersion, nextVersion } from '../../common/base/version.js'
 import type { SessionTable } from '../kv/sessions.js'
 import type { SplitEffect } from '../kv/state-machine.js'
-import type { Bookkeeping, Command } from '../kv/types.js'
+import type { Command, RangeMetadata } from '../kv/types.js'
 import { EntryCache } from '../raft/entry-cache.js'
 import { Raft } from '../raft/raft.js'
 import type { HardState, InitialState, LogReader } from '../raft/types.js'
@@ -54,14 +54,20 @@ interface ReplicaFactoryDeps {
   readonly reachability: Reachability
 }
 
-/** Creates replicas and their Raft cores: from a checkpoint, from a split, or uninitialized to receive a snapshot. */
+/**
+ * Creates replicas and their Raft cores: from a checkpoint, from a split, or uninitialized to receive a snapshot.
+ *
+ * A checkpoint is the WAL record of how far a replica's applied state is durable. Replay after a restart begins there.
+ * `bookkeeping` is a range's replicated metadata, such as its descriptor and GC threshold. A replica's `storages` say
+ * under which storage id (a node-local LevelDB key prefix) each part of its span is stored.
+ */
 export class ReplicaFactory {
   readonly #deps: ReplicaFactoryDeps
-  readonly #tails: EntryCache
+  readonly #entryCache: EntryCache
 
   constructor(deps: ReplicaFactoryDeps) {
     this.#deps = deps
-    this.#tails = new EntryCache(deps.host.limits)
+    this.#entryCache = new EntryCache(deps.host.limits)
   }
 
   /**
@@ -156,7 +162,7 @@ export class ReplicaFactory {
     range: RangeId
     id: ReplicaId
     raftState: Omit<RecoveredRange, 'checkpoint'>
-    bookkeeping: Bookkeeping
+    bookkeeping: RangeMetadata
     sessions: SessionTable | null
     storages: Checkpoint['storages']
     invalidatedStorages?: Checkpoint['storages']
@@ -173,7 +179,7 @@ export class ReplicaFactory {
     const reader: LogReader = wal.reader(range)
     const hardState: HardState = raftState.hardState
     // The closures below live as long as the replica, and retain every variable that any of them captures. Capture only
-    // the descriptor, not the whole bookkeeping.
+    // the descriptor, not the whole range metadata.
     const { descriptor } = bookkeeping
     let replica: Replica | null = null
     const addressBook = new AddressBook(() => replica?.descriptor ?? descriptor)
@@ -208,7 +214,7 @@ export class ReplicaFactory {
       reader,
       {
         random,
-        entryCache: this.#tails,
+        entryCache: this.#entryCache,
         liveness: new RangeLiveness(this.#deps.reachability, addressBook),
         nextTimestamp: (above: Version) => replica?.timestampAbove(above) ?? maxVersion(nextVersion(above), host.now()),
         decodeConfiguration: (payload) => {
@@ -231,8 +237,8 @@ function intactConfigurations(raftState: Omit<RecoveredRange, 'checkpoint'>, abo
 
 const EMPTY_SPAN: Span = { start: '' as Key, end: '' as Key }
 
-/** Bookkeeping for a replica that is waiting for its first snapshot. `span` is the range's last known span. */
-export function placeholderBookkeeping(range: RangeId, span = EMPTY_SPAN): Bookkeeping {
+/** The range metadata for a replica that is waiting for its first snapshot. `span` is the range's last known span. */
+export function placeholderBookkeeping(range: RangeId, span = EMPTY_SPAN): RangeMetadata {
   return initialBookkeeping({
     range,
     span,
@@ -243,8 +249,8 @@ export function placeholderBookkeeping(range: RangeId, span = EMPTY_SPAN): Bookk
   })
 }
 
-/** The bookkeeping of a range before its first entry. */
-export function initialBookkeeping(descriptor: Descriptor): Bookkeeping {
+/** The metadata of a range before its first entry. */
+export function initialBookkeeping(descriptor: Descriptor): RangeMetadata {
   return {
     descriptor,
     clock: NO_VERSION,

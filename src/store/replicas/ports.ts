@@ -12,9 +12,15 @@ import type {
 } from '../../common/base/ids.js'
 import type { PlacementOperationKind, PlacementRule } from '../../common/base/placement.js'
 import type { PeerInventory, RecoveryRecord } from '../../common/base/recovery.js'
-import type { Bookkeeping } from '../kv/types.js'
+import type { RangeMetadata } from '../kv/types.js'
 import type { Entry, Message } from '../raft/types.js'
 import type { SnapshotPosition } from '../storage/types.js'
+
+// The messages that nodes exchange besides Raft's own, and the injected interfaces ("ports") through which the store
+// reaches its peers.
+//
+// An incarnation is one run of a node's process, from start to exit. A range's change log lists, for each applied Raft
+// entry, the keys that it wrote and the outcomes of its requests.
 
 /** Reports descriptors and node addresses to the meta range's leader. Repeated until the meta index contains them. */
 export interface ReportMessage {
@@ -140,8 +146,8 @@ export interface SnapshotOfferMessage extends BetweenReplicas {
   readonly index: LogIndex
   readonly entryTerm: Term
   readonly timestamp: Version
-  /** The range's bookkeeping as of `index`. */
-  readonly bookkeeping: Bookkeeping
+  /** The range's metadata as of `index`. */
+  readonly bookkeeping: RangeMetadata
   /** One of `URGENCY`. */
   readonly urgency: number
 }
@@ -206,7 +212,7 @@ export interface AbsentMessage extends AboutReplica {
 export interface RemovedMessage extends AboutReplica {
   readonly type: 'removed'
   /** Entries that the sender knows to be committed: the range's latest splits, and its last applied entry. */
-  readonly committed: Bookkeeping['splits']
+  readonly committed: RangeMetadata['splits']
 }
 
 /**

@@ -3,7 +3,7 @@ import type { Limits } from '../../common/base/limits.js'
 import type { Buggify } from '../../common/base/ports.js'
 import type { SessionTable } from '../kv/sessions.js'
 import type { AppliedEntry, RangeStateMachine, SplitEffect } from '../kv/state-machine.js'
-import type { Bookkeeping, Command, StateRecord } from '../kv/types.js'
+import type { Command, RangeMetadata, StateRecord } from '../kv/types.js'
 import type { Raft } from '../raft/raft.js'
 import type { Message } from '../raft/types.js'
 import type { Checkpoint, StateChunk, StateStore } from '../storage/types.js'
@@ -22,6 +22,7 @@ export interface ReplicaHost<R = never> {
   now(): Version
   monotonicMs(): number
   wallMs(): number
+  /** Lets the simulator force rare code paths, as in FoundationDB. */
   readonly buggify: Buggify
   send(replica: R, message: Message): void
   /** Includes the replica in the next loop iteration. */
@@ -48,13 +49,18 @@ export interface EntryCodec {
   decodeChunk(bytes: Uint8Array): StateChunk | null
 }
 
-/** The initial state from which `ReplicaFactory` constructs a replica. */
+/**
+ * The initial state from which `ReplicaFactory` constructs a replica.
+ *
+ * A replica's `storages` say under which storage id (a node-local LevelDB key prefix) each part of its span is stored.
+ * A checkpoint is the WAL record of how far a replica's applied state is durable. Replay after a restart begins there.
+ */
 export interface ReplicaInit {
   readonly range: RangeId
   readonly id: ReplicaId
   readonly raft: Raft
   readonly addressBook: AddressBook
-  readonly bookkeeping: Bookkeeping
+  readonly bookkeeping: RangeMetadata
   readonly sessions: SessionTable | null
   /** The storage ids that hold the replica's records. Empty if it has no state and is waiting for a snapshot. */
   readonly storages: Checkpoint['storages']

@@ -4,7 +4,7 @@ import { overlaps } from '../../common/base/span.js'
 import type { ReplicaStatus } from '../../common/protocol/status.js'
 import { neededChangeLogs } from '../kv/lineage.js'
 import type { RangeStateMachine } from '../kv/state-machine.js'
-import type { Bookkeeping, Command, Lineage } from '../kv/types.js'
+import type { Command, Lineage, RangeMetadata } from '../kv/types.js'
 import type { Raft } from '../raft/raft.js'
 import type { Entry, Message, Ready } from '../raft/types.js'
 import type { PersistedWrite } from '../raft/write-tracker.js'
@@ -18,7 +18,7 @@ import type { SnapshotOfferMessage } from './ports.js'
 import { Lease, leaseMsOf } from './reads/lease.js'
 import { ReadIndexQueue } from './reads/read-index-queue.js'
 import type { ReplicaHost, ReplicaInit, StagedState } from './replica-types.js'
-import { AppliedState } from './state/applied-state.js'
+import { ReplicaAppliedState } from './state/applied-state.js'
 import { Checkpoints } from './state/checkpoints.js'
 import type { Schedulable } from './timer-wheel.js'
 import { Proposals, settleAll } from './writes/proposals.js'
@@ -29,6 +29,11 @@ type SnapshotPosition = Pick<SnapshotOfferMessage, 'index' | 'entryTerm' | 'book
 /**
  * One node's replica of a range: its Raft core, its state machine, and the requests that wait for them. A replica does
  * nothing by itself. `Store` drives it, in each loop iteration for which it was marked active.
+ *
+ * "State" here means the applied data, as opposed to the Raft log. A corrupt state is "invalidated": kept on disk, but
+ * not used. A replica's `storages` say under which storage id (a node-local LevelDB key prefix) each part of its span
+ * is stored. `bookkeeping` is a range's replicated metadata, such as its descriptor and GC threshold. A checkpoint is
+ * the WAL record of how far a replica's applied state is durable. Replay after a restart begins there.
  */
 export class Replica implements WalClient, Schedulable {
   readonly range: RangeId
@@ -39,7 +44,7 @@ export class Replica implements WalClient, Schedulable {
   readonly reads: ReadIndexQueue
   readonly load: RangeLoad
   readonly retention: Retention
-  readonly #state: AppliedState
+  readonly #state: ReplicaAppliedState
   readonly #proposer: Proposer
   readonly #lease: Lease
   scheduledTick = 0
@@ -70,7 +75,7 @@ export class Replica implements WalClient, Schedulable {
     this.id = deps.id
     this.raft = deps.raft
     this.addressBook = deps.addressBook
-    this.#state = new AppliedState(host, deps, () => host.markActive(this))
+    this.#state = new ReplicaAppliedState(host, deps, () => host.markActive(this))
     this.#proposer = new Proposer({ host, raft: this.raft, state: this.#state, proposals: this.proposals })
     this.#checkpoints = new Checkpoints(deps)
     this.#isBeingRepaired = deps.isRepairable
@@ -120,11 +125,12 @@ export class Replica implements WalClient, Schedulable {
     return this.#state.stateEpoch
   }
 
-  /** Bookkeeping as of the last durable checkpoint; null if there is none yet. */
-  get durable(): Bookkeeping | null {
+  /** The range metadata as of the last durable checkpoint; null if there is none yet. */
+  get durable(): RangeMetadata | null {
     return this.#checkpoints.durable
   }
 
+  /** The chain of ranges that this one was split from, or null if no split created it. */
   get lineage(): Lineage | null {
     return this.machine.bookkeeping.lineage
   }
@@ -359,7 +365,7 @@ export class Replica implements WalClient, Schedulable {
    * Tells the Raft core that these entries are committed. Returns whether the replica now has entries that it can
    * apply.
    */
-  catchUpTo(committed: Bookkeeping['splits']): boolean {
+  catchUpTo(committed: RangeMetadata['splits']): boolean {
     if (!this.hasState) return false
     this.raft.learnCommitted(committed)
     const next = (this.applied + 1) as LogIndex

@@ -8,6 +8,8 @@ import type { Reply, ReplyError } from '../../common/protocol/requests.js'
 import type { Route } from '../../common/protocol/routes.js'
 import type { Outcome } from '../kv/types.js'
 
+// Builds the replies and errors that the store sends to clients.
+
 /** The result of a proposal: an outcome of apply, or an error. */
 export type ProposalResult = Outcome | { readonly kind: 'failed'; readonly error: ReplyError }
 

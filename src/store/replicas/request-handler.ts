@@ -74,6 +74,10 @@ export interface RequestHandlerDeps {
 /**
  * The store's entry point for client requests. It checks each request's route, leadership and version, then queues it
  * at its replica or rejects it. Replies go to the outbox.
+ *
+ * Requests carry `seen`, the highest version (MVCC timestamp) that their client has observed. A write gets a higher
+ * version, and a follower read waits until that one is applied. A read with `weak` set skips ReadIndex: it is a lease,
+ * follower or stale read. A write's `origin` is its session and sequence number, by which retries are recognized.
  */
 export class RequestHandler {
   readonly #deps: RequestHandlerDeps

@@ -306,9 +306,9 @@ export class StoreComponents {
   }
 
   /**
-   * Whether a version is too far in the future. A version that a local Raft log has reached is always accepted, because
-   * it may date from a time when the clocks were ahead. Checking log time is not enough: it falls back to the corrected
-   * clocks when the process restarts.
+   * Whether a version (an MVCC timestamp) is too far in the future to be genuine. A version that a local Raft log has
+   * reached is always accepted, because it may have been assigned while the clocks were ahead. Comparing with `LogTime`
+   * alone would reject it once the clocks are corrected and the process has restarted.
    */
   #isTooFarAhead(version: Version, limit = this.time.versionMax): boolean {
     if (version <= limit) return false

@@ -12,7 +12,7 @@ import type { Replica } from './replica.js'
 import type { EntryCodec } from './replica-types.js'
 
 /** A node's locality and capacity, which the allocator uses to place replicas. */
-export interface Site {
+export interface NodeSite {
   /** Locality tiers, from the widest failure domain down to the host. */
   readonly locality: readonly string[]
   /** The size of the node's disk, or null if it is unknown. */
@@ -24,7 +24,7 @@ export interface StoreOptions {
   readonly cluster: ClusterId
   /** This node's id and the addresses at which others reach it. */
   readonly self: NodeInfo
-  readonly site: Site
+  readonly site: NodeSite
   /** Used only for status reports. */
   readonly security?: NodeSecurity
   readonly incarnation: IncarnationId
@@ -54,6 +54,6 @@ export interface StoreOptions {
   onNode?(info: NodeInfo): void
   /** Called for a node that was decommissioned, once it is not connected. */
   onNodeLeft?(node: NodeId): void
-  /** For checkers and tests: called forevery entry that a replica of this node applies, in order. */
+  /** For checkers and tests: called for every entry that a replica of this node applies, in order. */
   onApplied?(replica: Replica, applied: AppliedEntry): void
 }

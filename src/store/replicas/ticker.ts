@@ -11,21 +11,25 @@ interface TickerHost {
 }
 
 /**
- * Converts real time into Raft ticks. A loop iteration gets at most one tick, so time during which the process was
- * stalled never counts towards a timeout. After a stall, ticks also pause for one heartbeat interval, so that messages
- * waiting in the sockets are handled before any replica campaigns. This pause happens at most once per election
- * timeout.
+ * Converts real time into Raft ticks.
  *
- * The invariant is that no timeout expires before the messages that arrived earlier have been handled. So a tick at
- * which a timeout expires waits for a loop iteration, which handles frames first, and no later tick overtakes it (test:
- * 'a tick with an expiring timeout runs in a loop iteration after the received frames'). An idle tick, at which nothing
- * expires, needs no iteration and counts as soon as its timer fires. Between two timers, the process has polled its
- * sockets and handled whatever arrived.
+ * If the process stalls, its leaders' heartbeats wait unread in the sockets. Counting the stall as elapsed ticks would
+ * make every follower campaign. So no timeout may expire before the messages that arrived earlier have been handled.
+ * Three rules ensure that:
  *
- * Consecutive idle ticks are coalesced into one timer, because wake-ups are most of an idle node's CPU cost. Coalesced
- * ticks that have elapsed are counted before any input is handled. Counted afterwards, they would shorten the timeouts
- * that the input starts, and leases rely on those (test: 'that share a timer are counted before an input, not after
- * it'). If the timer is overdue, the process has stalled and none of them counts.
+ * 1. An iteration of the store's main loop gets at most one tick, however much time has passed.
+ * 2. A tick at which a timeout expires waits for an iteration, which handles messages first. No later tick overtakes it
+ *   (test: 'a tick with an expiring timeout runs in a loop iteration after the received frames').
+ * 3. After a stall, ticks pause for one heartbeat interval while the sockets are read. This happens at most once per
+ *   election timeout.
+ *
+ * An idle tick, at which nothing expires, needs no iteration and counts as soon as its timer fires. Between two timers,
+ * the process has polled its sockets and handled whatever arrived.
+ *
+ * Wake-ups are most of an idle node's CPU cost, so consecutive idle ticks are coalesced into one timer. If a message
+ * arrives three ticks into such a wait, those three are counted before it is handled. Counted afterwards, they would
+ * shorten a timeout that the message starts, and leases rely on those (test: 'that share a timer are counted before an
+ * input, not after it'). If the timer is overdue, the process has stalled and none of them counts.
  */
 export class Ticker {
   readonly #clock: Clock

@@ -29,11 +29,11 @@ export class TimerWheel<T extends Schedulable> {
   schedule(item: T, now: number): void {
     const { dueAt } = item
     if (dueAt === Number.POSITIVE_INFINITY) return
-    const at = Math.min(dueAt, now + TICKS_AHEAD - 1)
-    assert(at > now, 'due in the past', dueAt, now)
-    if (item.scheduledTick > now && item.scheduledTick <= at) return
-    item.scheduledTick = at
-    this.#bucket(at).push(item)
+    const tick = Math.min(dueAt, now + TICKS_AHEAD - 1)
+    assert(tick > now, 'due in the past', dueAt, now)
+    if (item.scheduledTick > now && item.scheduledTick <= tick) return
+    item.scheduledTick = tick
+    this.#bucket(tick).push(item)
   }
 
   /** Whether any item is due at `tick`, which must be one of the next few ticks. Query ticks in ascending order. */
@@ -49,7 +49,7 @@ export class TimerWheel<T extends Schedulable> {
   }
 
   /**
-   * Removes and returns the items that may be due at `tick`. Call it forevery tick, unless `hasDue` returned false.
+   * Removes and returns the items that may be due at `tick`. Call it for every tick, unless `hasDue` returned false.
    */
   take(tick: number): readonly T[] {
     const found = this.#bucket(tick)

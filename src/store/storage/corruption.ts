@@ -9,6 +9,13 @@ import {
 } from './state/keys.js'
 import type { CorruptionRepair, KeyBounds, StateCorruption, StateExtent, StateGap } from './types.js'
 
+// Calculations on the node's record of what is corrupt in LevelDB. A gap is an interval of LevelDB keys in which
+// corruption has destroyed records.
+//
+// LevelDB holds the change logs first, ordered by range id, and then the MVCC records, ordered by storage id (the key
+// prefix of one copy of a range's data). One gap can therefore affect several change logs and storage ids, and is
+// cleared piece by piece as they are repaired.
+
 /** Describes a gap in terms of the storage ids and change logs that may have lost records in it. */
 export function corruptionFromGap(
   gap: StateGap,

@@ -155,10 +155,10 @@ class NodeWalFile implements WalFile {
 
 async function fillWithZeros(handle: FileHandle, size: number): Promise<void> {
   const zeros = new Uint8Array(Math.min(FILL_BYTES, size))
-  for (let at = 0; at < size; ) {
-    const { bytesWritten } = await handle.write(zeros, 0, Math.min(zeros.length, size - at), at)
+  for (let offset = 0; offset < size; ) {
+    const { bytesWritten } = await handle.write(zeros, 0, Math.min(zeros.length, size - offset), offset)
     await handle.datasync()
-    at += bytesWritten
+    offset += bytesWritten
   }
   await handle.sync()
 }

@@ -7,6 +7,9 @@ import { decodeChecksummedJson, encodeChecksummedJson, parseObject } from './che
 import type { Files } from './files.js'
 import { WAL_DIRECTORY } from './wal/segments.js'
 
+// node.json says which cluster and node a data directory belongs to. It also lists every start of the node (its
+// "incarnations"), which lets the node and its peers detect a directory that was restored from an old copy.
+
 /** One start of the node's process. `counter` begins at 1, and `batch` is the WAL batch that recorded the start. */
 export interface IncarnationRecord {
   readonly counter: number

@@ -37,7 +37,7 @@ export async function takeLock(directory: string): Promise<() => Promise<void>> 
   } catch (error) {
     await release()
     throw isLocked(error as Error)
-      ? inUseError(directory, await subjectOf(name))
+      ? inUseError(directory, await describeHolder(name))
       : cannotLockError(directory, error as Error)
   }
 }
@@ -117,7 +117,7 @@ async function clear(path: string): Promise<void> {
 }
 
 /** Describes the lock's holder for an error message. `LOCK` may briefly name the previous holder. */
-async function subjectOf(name: string): Promise<string> {
+async function describeHolder(name: string): Promise<string> {
   const [, pid, start] = /^(\d{1,10}) (\S+)\n$/.exec((await readOrNull(name)) ?? '') ?? []
   if (pid === undefined) return 'another process'
   if (Number(pid) !== process.pid && (await startTime(Number(pid))) === start) return `process ${pid}`

@@ -17,6 +17,10 @@ import type { NodeRecord, Wal } from './types.js'
 import { WalDataLossError } from './wal/data-loss-error.js'
 import { openWal } from './wal/wal.js'
 
+// node.json holds the node's identity and lists its incarnations. An incarnation is one run of a node's process, from
+// start to exit. Both node.json and the WAL store the directory token, a random id which shows that they belong
+// together.
+
 export interface MemberWalDeps {
   readonly dataDir: string
   readonly files: Files

@@ -63,6 +63,8 @@ export interface PeerIncarnationsOptions {
  *   the connected one wins for as long as it keeps sending, whatever the newcomer's history.
  * 3. A recovery from quorum loss declared it lost, so its replicas belong to Raft groups that were replaced. It is
  *   accepted again once it has a rejoin mark newer than the recovery. peers.json stores the recovery records too.
+ *
+ * A rejoin mark is a timestamped id that a node adds to its history whenever it discards all its replicas.
  */
 export class PeerIncarnations {
   readonly #files: Files
@@ -87,13 +89,13 @@ export class PeerIncarnations {
   private constructor(
     files: Files,
     { clock, writeIntervalMs = WRITE_INTERVAL_MS }: PeerIncarnationsOptions,
-    seen: Map<NodeId, PeerRecord>,
+    known: Map<NodeId, PeerRecord>,
     records: readonly RecoveryRecord[] = [],
   ) {
     this.#files = files
     this.#clock = clock
     this.#writeIntervalMs = writeIntervalMs
-    this.#peers = seen
+    this.#peers = known
     this.#records = records
     this.#durableRecords = records
   }
@@ -118,7 +120,7 @@ export class PeerIncarnations {
     return new PeerIncarnations(
       files,
       options,
-      new Map(peers.map(({ node, ...seen }) => [node, seen])),
+      new Map(peers.map(({ node, ...known }) => [node, known])),
       contents.recoveries as RecoveryRecord[] | undefined,
     )
   }
@@ -242,9 +244,9 @@ export class PeerIncarnations {
    */
   onFrame({ node, incarnation, batch }: { node: NodeId; incarnation: IncarnationId; batch: number }): void {
     this.#lastFrames.set(node, { incarnation, atMs: this.#clock.monotonicMs() })
-    const seen = this.#peers.get(node)
-    if (seen === undefined || seen.incarnation !== incarnation || batch <= seen.batch) return
-    seen.batch = batch
+    const known = this.#peers.get(node)
+    if (known === undefined || known.incarnation !== incarnation || batch <= known.batch) return
+    known.batch = batch
     this.#isDirty = true
     if (this.#isClosed) return
     this.#cancelWrite ??= this.#clock.setTimer(this.#writeIntervalMs, () => {
@@ -270,7 +272,7 @@ export class PeerIncarnations {
   async #write(): Promise<void> {
     if (!this.#isDirty) return
     this.#isDirty = false
-    const peers = [...this.#peers].map(([node, seen]) => ({ node, ...seen }))
+    const peers = [...this.#peers].map(([node, known]) => ({ node, ...known }))
     const recoveries = this.#records
     try {
       await this.#files.replace(FILE, encodeChecksummedJson({ format: FORMAT, peers, recoveries }))
@@ -288,11 +290,12 @@ export class PeerIncarnations {
 function rejectRollback(known: PeerRecord, { node, history: { incarnations, batches, rejoins } }: PeerClaim): void {
   const latest = rejoins.at(-1)
   if (latest !== undefined && !known.rejoins.includes(latest)) return
-  const at = incarnations.indexOf(known.incarnation)
-  if (at < 0) throw rollbackError(node, 'in an incarnation that its data directory does not contain')
-  // Check the incarnation that follows the known one, not the current one: an old copy that is restarted often enough
-  // reaches high batch numbers too.
-  const next = batches[at + 1]
+  const index = incarnations.indexOf(known.incarnation)
+  if (index < 0) throw rollbackError(node, 'in an incarnation that its data directory does not contain')
+  // A rollback within one incarnation shows in the batch numbers. If the peer was seen at batch 500 but recorded its
+  // next start in batch 300, its WAL lost the batches in between. Check that next start, not the current one: an old
+  // copy that is restarted often enough reaches high batch numbers too.
+  const next = batches[index + 1]
   if (next === undefined || next > known.batch) return
   throw rollbackError(
     node,

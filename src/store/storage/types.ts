@@ -1,7 +1,7 @@
 import type { Span } from '../../common/base/descriptor.js'
 import type { Generation, Key, LogIndex, RangeId, ReplicaId, StorageId, Term, Version } from '../../common/base/ids.js'
 import type { Row } from '../../common/protocol/rows.js'
-import type { Bookkeeping, ChangeLogRecord, StateRecord, StoredValue } from '../kv/types.js'
+import type { ChangeLogRecord, RangeMetadata, StateRecord, StoredValue } from '../kv/types.js'
 import type { Entry, HardState, LogReader } from '../raft/types.js'
 
 // A node stores its data in two places. The write-ahead log (`Wal`) holds the Raft logs and checkpoints of all its
@@ -148,7 +148,10 @@ export interface OpenedStateDb {
 
 // ---- The write-ahead log ----
 
-/** A span that a replica used to cover, and the generation of its range at that time. */
+/**
+ * The span and generation that a replica had before it may have missed a split, because it installed a snapshot or was
+ * removed. It lets the node create the replicas that the split would have created (see `SkippedSplits`).
+ */
 export interface VacatedSpan {
   readonly span: Span
   readonly generation: Generation
@@ -161,7 +164,7 @@ export interface VacatedSpan {
 export interface Checkpoint {
   readonly replica: ReplicaId
   readonly applied: { readonly index: LogIndex; readonly term: Term }
-  readonly bookkeeping: Bookkeeping
+  readonly bookkeeping: RangeMetadata
   /** For each part of the span, the storage id of its records. */
   readonly storages: readonly { readonly span: Span; readonly storage: StorageId }[]
   /**

@@ -10,7 +10,7 @@ import type { Route } from '../../../src/common/protocol/routes.js'
 import type { Row } from '../../../src/common/protocol/rows.js'
 import type { NodeStatus } from '../../../src/common/protocol/status.js'
 import type { Write } from '../../../src/common/protocol/writes.js'
-import type { Bookkeeping, Lineage } from '../../../src/store/kv/types.js'
+import type { Lineage, RangeMetadata } from '../../../src/store/kv/types.js'
 import type { Entry } from '../../../src/store/raft/types.js'
 import type { PeerMessage, SnapshotProgress } from '../../../src/store/replicas/ports.js'
 
@@ -291,7 +291,7 @@ const entry = record({
   kind: fc.constantFrom('noop', 'commands', 'configuration'),
   payload: bytes,
 }) as fc.Arbitrary<Entry>
-const bookkeeping = record<Bookkeeping>({
+const bookkeeping = record<RangeMetadata>({
   descriptor,
   clock: version,
   expiryThreshold: version,

@@ -20,7 +20,7 @@ import type { Write } from '../../../src/common/protocol/writes.js'
 import type { SessionTable } from '../../../src/store/kv/sessions.js'
 import type { AppliedEntry } from '../../../src/store/kv/state-machine.js'
 import { type CommittedEntry, RangeStateMachine, type StateMachinePorts } from '../../../src/store/kv/state-machine.js'
-import type { Bookkeeping, ChangeLogRecord, Command, StoredValue, WriteCommand } from '../../../src/store/kv/types.js'
+import type { ChangeLogRecord, Command, RangeMetadata, StoredValue, WriteCommand } from '../../../src/store/kv/types.js'
 
 export const RANGE = 2 as RangeId
 export const v = (version: number) => version as Version
@@ -52,7 +52,7 @@ export function descriptor(overrides: Partial<Descriptor> = {}): Descriptor {
   }
 }
 
-export function bookkeeping(overrides: Partial<Bookkeeping> = {}): Bookkeeping {
+export function bookkeeping(overrides: Partial<RangeMetadata> = {}): RangeMetadata {
   return {
     descriptor: descriptor(),
     clock: v(0),
@@ -118,7 +118,7 @@ export class Harness {
   readonly lost = new Set<Key>()
   #index = 0
 
-  constructor(start: Bookkeeping = bookkeeping(), latest = new Map<Key, StoredValue>(), sessions?: SessionTable) {
+  constructor(start: RangeMetadata = bookkeeping(), latest = new Map<Key, StoredValue>(), sessions?: SessionTable) {
     this.machine = new RangeStateMachine(start.descriptor.range, start, PORTS, sessions)
     this.latest = latest
   }

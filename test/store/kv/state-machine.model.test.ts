@@ -17,7 +17,7 @@ import type { Write } from '../../../src/common/protocol/writes.js'
 import { neededAncestors } from '../../../src/store/kv/lineage.js'
 import type { AppliedEntry } from '../../../src/store/kv/state-machine.js'
 import { type CommittedEntry, RangeStateMachine } from '../../../src/store/kv/state-machine.js'
-import type { Bookkeeping, ChangeLogRecord, Command, Outcome, StateRecord } from '../../../src/store/kv/types.js'
+import type { ChangeLogRecord, Command, Outcome, RangeMetadata, StateRecord } from '../../../src/store/kv/types.js'
 import { times } from '../../support/property.js'
 import { bookkeeping, bytes, k, origin, PORTS, RANGE, span, v } from './helpers.js'
 import { ModelRange } from './model.js'
@@ -104,13 +104,13 @@ interface RangeUnderTest {
   readonly model: ModelRange
   /** The state after the creation and after each entry, from which a restart can begin. */
   readonly history: {
-    readonly bookkeeping: Bookkeeping
+    readonly bookkeeping: RangeMetadata
     readonly entry: CommittedEntry | null
     readonly applied: AppliedEntry | null
   }[]
 }
 
-const newMachine = (start: Bookkeeping) => new RangeStateMachine(start.descriptor.range, start, PORTS)
+const newMachine = (start: RangeMetadata) => new RangeStateMachine(start.descriptor.range, start, PORTS)
 /** Drops the human-readable reason, which the model does not reproduce. */
 const plain = (outcome: Outcome) => ('reason' in outcome ? { kind: outcome.kind } : outcome)
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import type { RangeId } from '../../../src/common/base/ids.js'
-import type { Bookkeeping, Lineage } from '../../../src/store/kv/types.js'
+import type { Lineage, RangeMetadata } from '../../../src/store/kv/types.js'
 import type { Replica } from '../../../src/store/replicas/replica.js'
 import { localAncestorLogEnd } from '../../../src/store/replicas/snapshots/ancestor-logs.js'
 import type { ChangeLogSpan } from '../../../src/store/storage/types.js'
@@ -22,13 +22,13 @@ function bookkeepingOf({
   clock = 99,
   expiryThreshold = 10,
   gcThreshold = 10,
-}: Fake): Bookkeeping {
+}: Fake): RangeMetadata {
   const lineage = ancestors.reduce<Lineage | null>(
     (before, [from, to]) => ({ range: from as RangeId, to: v(to), before }),
     null,
   )
   const rest = { clock: v(clock), expiryThreshold: v(expiryThreshold), gcThreshold: v(gcThreshold), lineage }
-  return { descriptor: { range }, ...rest } as unknown as Bookkeeping
+  return { descriptor: { range }, ...rest } as unknown as RangeMetadata
 }
 
 /** Range 5 was split from 4, that from 3, and that from 2. */

@@ -2,8 +2,8 @@ import { describe, expect, it } from 'vitest'
 import type { RangeId } from '../../../src/common/base/ids.js'
 import { limits as usual } from '../../../src/common/base/limits.js'
 import { LAST_VERSION } from '../../../src/common/base/version.js'
-import type { Bookkeeping } from '../../../src/store/kv/types.js'
-import { GarbageCollector } from '../../../src/store/replicas/maintenance/garbage-collector.js'
+import type { RangeMetadata } from '../../../src/store/kv/types.js'
+import { GcScheduler } from '../../../src/store/replicas/maintenance/garbage-collector.js'
 import type { Replica } from '../../../src/store/replicas/replica.js'
 import { k, v } from './requests.js'
 
@@ -12,7 +12,7 @@ const range = 2 as RangeId
 const limits = { ...usual, gcPassKeysMax: 0 }
 
 describe('garbage collection', () => {
-  type State = ConstructorParameters<typeof GarbageCollector>[0]['state']
+  type State = ConstructorParameters<typeof GcScheduler>[0]['state']
   const idle: State = {
     gc: (_, done) => done({ read: 0, deleted: 0, next: null, deferredKeys: [] }),
     gcChangeLog: (_, done) => done(0, false),
@@ -36,7 +36,7 @@ describe('garbage collection', () => {
       addedCount: 0,
       awaitsSplitReplay: () => false,
     }
-    new GarbageCollector({
+    new GcScheduler({
       limits,
       state: { ...idle, gcChangeLog },
       replicas,
@@ -64,7 +64,7 @@ describe('garbage collection', () => {
   /** Creates a collector over fake replicas. `left` lists ranges that have only a change log on this node. */
   function createCollector(fakes: readonly Fake[], left: readonly number[] = []) {
     const span = { start: k('a'), end: k('z') }
-    const snapshots: Bookkeeping[] = []
+    const snapshots: RangeMetadata[] = []
     const replicas = fakes.map((fake) => ({
       ...fake,
       stateEpoch: 0,
@@ -102,7 +102,7 @@ describe('garbage collection', () => {
     const lifecycle = { all: [...map.values()], addedCount: 0, awaitsSplitReplay: (of: RangeId) => of === 13 }
     const sync = (done: () => void) => syncs.push(done)
     const monotonicMs = () => clock.nowMs
-    const collector = new GarbageCollector({
+    const collector = new GcScheduler({
       limits,
       state,
       replicas: map,
@@ -150,7 +150,7 @@ describe('garbage collection', () => {
     }) as unknown as Replica
     const steps: string[] = []
     let nowMs = 0
-    const collector = new GarbageCollector({
+    const collector = new GcScheduler({
       limits,
       state: {
         ...idle,
@@ -222,7 +222,7 @@ describe('garbage collection', () => {
       lineage: { range: 2, to: 35, before: null },
     }
     const { collector, changeLogs, snapshots } = createCollector([], [2])
-    snapshots.push(incoming as unknown as Bookkeeping)
+    snapshots.push(incoming as unknown as RangeMetadata)
     collector.poll()
     expect(changeLogs).toEqual(['3 up to 29', '2 up to 29'])
   })

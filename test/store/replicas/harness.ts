@@ -34,7 +34,7 @@ export interface StoreHarnessOptions {
   /** Limits that differ from production. Default: a small cache, and no automatic state sync. */
   readonly limits?: Partial<LimitValues>
   readonly clockOffsetMs?: number
-  /** Called forevery applied entry, also after restarts of the node. */
+  /** Called for every applied entry, also after restarts of the node. */
   onApplied?(replica: Replica, applied: AppliedEntry): void
 }
 
@@ -252,7 +252,7 @@ export class StoreHarness {
     }
   }
 
-  /** Calls `listener` forevery message that is sent. */
+  /** Calls `listener` for every message that is sent. */
   onSent(listener: (to: NodeId, message: PeerMessage) => void): void {
     this.#onSent = listener
   }

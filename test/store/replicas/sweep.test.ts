@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import type { RangeId, StorageId } from '../../../src/common/base/ids.js'
 import { limits } from '../../../src/common/base/limits.js'
-import type { Bookkeeping, ChangeLogRecord, Lineage } from '../../../src/store/kv/types.js'
+import type { ChangeLogRecord, Lineage, RangeMetadata } from '../../../src/store/kv/types.js'
 import { type SweepDeps, sweep } from '../../../src/store/replicas/maintenance/sweep.js'
 import { k, v } from './requests.js'
 
@@ -29,7 +29,7 @@ function secondSweep({ keys, ancestors = 0, pages = 1 }: { keys: string[]; ances
       lineage,
       gcThreshold,
       clock: gcThreshold,
-    } as Bookkeeping
+    } as RangeMetadata
     return { replica, durable, gcThreshold: v(gcThreshold) }
   }
   sweep({ state, limits }, { ...upTo(1), last: null }, ({ baseline }) =>

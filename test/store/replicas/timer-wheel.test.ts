@@ -12,7 +12,7 @@ class Item implements Schedulable {
   }
 }
 
-it('reports forevery tick whether an item is due, and returns the due ones, even if their time has changed', () => {
+it('reports for every tick whether an item is due, and returns the due ones, even if their time has changed', () => {
   const change = fc.record({ at: fc.nat(400), item: fc.nat(5), in: fc.integer({ min: 1, max: 150 }) })
   const run = (changes: readonly { at: number; item: number; in: number }[]) => {
     const ticks = new TimerWheel<Item>()

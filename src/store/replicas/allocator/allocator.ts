@@ -42,6 +42,7 @@ export interface AllocatorDeps {
   unreachableTicks(node: NodeId): number
   /** `to` may be this node. */
   send(to: NodeId, message: StatsRequestMessage | PlacementOperationMessage): void
+  /** Sets the nodes that should have a replica of the meta range. Those without a voter get a permanent learner. */
   setMetaStandbys(nodes: readonly NodeId[]): void
   markActive(replica: Replica): void
 }
@@ -60,6 +61,7 @@ export class Allocator {
   /** The last cycle in which each node was active, and so could have become the target of an operation. */
   readonly #activeAt = new Map<NodeId, number>()
   #cycles = 0
+  /** The inputs of the last planning pass if it found nothing to do (else ''), and the earliest cycle for the next. */
   #lastPass = { fingerprint: '', nextCycle: 0 }
   #isSaving = false
 
@@ -138,7 +140,7 @@ export class Allocator {
     const nodes = this.#nodes.map((node) => ({
       ...node,
       busyPercent: node.busyPercent > BUSY_PERCENT,
-      isVacated: this.#isVacated(node),
+      isVacated: this.#isEmptied(node),
     }))
     const fingerprint = JSON.stringify([nodes, index.revision, this.poller.revision, this.operations.revision])
     if (fingerprint === this.#lastPass.fingerprint) return
@@ -200,7 +202,7 @@ export class Allocator {
       const { node, membership } = each
       // A recovery or a long-delayed operation can put a voter on a decommissioned node.
       if (membership === 'decommissioned') return ranges.some(({ voters }) => voters.includes(node))
-      if (!this.#isVacated(each) || running.some(({ from, to }) => from === node || to === node)) return false
+      if (!this.#isEmptied(each) || running.some(({ from, to }) => from === node || to === node)) return false
       return hasNoVoters(node, this.#descriptors)
     })
     if (changed === undefined) return null
@@ -212,7 +214,7 @@ export class Allocator {
    * Whether the node is decommissioning, reports no data, and can no longer receive any from an earlier operation, even
    * one from a previous allocator.
    */
-  #isVacated(view: NodeView): boolean {
+  #isEmptied(view: NodeView): boolean {
     const { node, membership } = view
     if (membership !== 'decommissioning' || this.#cycles < (this.#activeAt.get(node) ?? 0) + DECOMMISSION_CYCLES_MIN)
       return false
@@ -283,8 +285,8 @@ export class Allocator {
  */
 function hasNoVoters(node: NodeId, descriptors: readonly Descriptor[]): boolean {
   return descriptors.every(
-    ({ span, replicas }, at) =>
-      span.end === (descriptors[at + 1]?.span.start ?? null) &&
+    ({ span, replicas }, index) =>
+      span.end === (descriptors[index + 1]?.span.start ?? null) &&
       replicas.every((each) => each.node !== node || each.role === 'learner'),
   )
 }

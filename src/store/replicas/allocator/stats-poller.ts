@@ -13,6 +13,7 @@ interface PolledNode {
   missed: number
   /** How long the node had been unreachable before the first poll. Reset to 0 when it responds. */
   silentBeforeMs: number
+  /** A node that returns after being suspect counts as 'joining' until this poll. */
   joiningUntil: number
 }
 
@@ -27,8 +28,9 @@ export class StatsPoller {
   revision = 0
 
   /**
-   * `silentMs` returns how long a node has been unreachable from all others. Without it, a dead node would never be
-   * replaced if the allocator moved more often than the dead-after timeout.
+   * `silentMs` returns how long a node has been unreachable from all others. A new allocator starts its dead-after
+   * countdown from there. If it started from zero, frequent changes of the meta range's leader would keep a dead node
+   * from ever being replaced.
    */
   constructor(pollIntervalMs: number, silentMs: (node: NodeId) => number) {
     this.#pollIntervalMs = pollIntervalMs

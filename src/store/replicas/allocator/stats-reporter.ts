@@ -2,7 +2,7 @@ import { META_RANGE, type NodeId, type RangeId, type Term } from '../../../commo
 import { scanIntervalFactor } from '../maintenance/jobs.js'
 import type { RangeStats, StatsRequestMessage, StatsResponseMessage } from '../ports.js'
 import type { Replica } from '../replica.js'
-import type { Site } from '../store-options.js'
+import type { NodeSite } from '../store-options.js'
 
 const RANGES_PER_MESSAGE = 2_000
 const FULL_SCAN_POLLS = 5
@@ -13,7 +13,7 @@ const FULL_SCAN_POLLS = 5
 const SIGNIFICANT_FRACTION = 1 / 5
 
 export interface StatsReporterDeps {
-  readonly site: Site
+  readonly site: NodeSite
   readonly replicas: ReadonlyMap<RangeId, Replica>
   bytesOf(replica: Replica): number | null
   busyShare(): number

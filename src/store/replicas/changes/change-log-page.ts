@@ -20,22 +20,27 @@ export interface ChangeLogPageDeps {
 export type ChangeLogPageResult = ChangePage | 'corrupt' | 'outdated' | 'compacted'
 
 /**
- * Whether the change log is complete above `after`. It is retained from the GC threshold on, inclusive. That matters
- * for an idle range: a new cursor has the version of the last write, however old, and the threshold rises to the
- * version just after it.
+ * Whether the replica can still list every change after version `after`. A range's change log lists, for each applied
+ * Raft entry, the keys that it wrote and the outcomes of its requests.
+ *
+ * The log is retained from the GC threshold on, inclusive, hence the `+ 1`. That matters for an idle range. If its last
+ * write has version 100, the threshold eventually rises to 101, yet a new watch still starts after 100.
  */
 export function hasChangeLogAbove({ machine }: Replica, after: Version): boolean {
   return after + 1 >= machine.bookkeeping.gcThreshold
 }
 
 /**
- * Reads a page of changes from disk. The change log of the range, or of an ancestor, supplies the keys and versions,
- * and the MVCC records supply the values. `after` must satisfy `hasChangeLogAbove` and be below the replica's clock.
+ * Reads a page of changes from disk, for a watcher that is behind. The change log of the range, or of a range that it
+ * was split from, supplies the keys and versions. The MVCC records supply the values. `after` must satisfy
+ * `hasChangeLogAbove` and be below the replica's clock (its last applied version).
  *
- * No change is skipped. Every replica has the change logs and all records above its GC threshold (snapshots carry them,
- * see `snapshotSlices`), or else the state store knows of the gap and fails the read. That data is deleted only after
- * the threshold has risen, the state was replaced, or the keys have left the range. None of these is ever undone, so it
- * is enough to check them after reading.
+ * A watch must never skip a change. Every replica starts out with all the data above its GC threshold, because
+ * snapshots carry it (see `snapshotSlices`). Data can then go missing in two ways:
+ *
+ * - It is lost to corruption. The state store knows of that, and fails the read.
+ * - It is deleted during the read, because the threshold rose, a snapshot replaced the state, or a split took the keys
+ *   away. None of these is ever undone, so it is enough to check `isRetained` after reading.
  */
 export function readChangeLogPage(
   { limits, state }: ChangeLogPageDeps,
@@ -51,13 +56,13 @@ export function readChangeLogPage(
     hasChangeLogAbove(replica, after) &&
     !isCompacted()
 
-  const readRecords = (names: readonly RecordId[], { upTo, bytesMax }: { upTo: Version; bytesMax: number }): void =>
-    state.readRecordsById(names, { bytesMax, isRetained }, (records) => {
+  const readRecords = (recordIds: readonly RecordId[], { upTo, bytesMax }: { upTo: Version; bytesMax: number }): void =>
+    state.readRecordsById(recordIds, { bytesMax, isRetained }, (records) => {
       if (!isRetained()) return done('outdated')
       if (records === null) return done('corrupt')
-      const unread = names[records.length]?.version
-      if (unread === names[0]!.version) {
-        const command = names.filter(({ version }) => version === unread)
+      const unread = recordIds[records.length]?.version
+      if (unread === recordIds[0]!.version) {
+        const command = recordIds.filter(({ version }) => version === unread)
         return readRecords(command, { upTo: unread, bytesMax: Number.POSITIVE_INFINITY })
       }
       const completeRecords = records.filter(({ version }) => version !== unread)
@@ -70,13 +75,13 @@ export function readChangeLogPage(
     if (changeLog === null) return done('corrupt')
     if (more) limits.hit('changesLogReadBytes')
     const upTo = more ? changeLog.at(-1)!.timestamp : slice.to
-    const names = changeLog
+    const recordIds = changeLog
       .flatMap(({ changes }) => changes)
       .filter(({ key, version }) => version > after && contains(request, key))
       .map(({ key, version }) => ({ storage: replica.storageOf(key), key, version }))
-    if (names.length === 0) return done({ changes: [], upTo })
-    oldestChange = names[0]!.version
+    if (recordIds.length === 0) return done({ changes: [], upTo })
+    oldestChange = recordIds[0]!.version
     if (isCompacted()) done('compacted')
-    else readRecords(names, { upTo, bytesMax: request.bytesMax })
+    else readRecords(recordIds, { upTo, bytesMax: request.bytesMax })
   })
 }

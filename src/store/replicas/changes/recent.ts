@@ -50,8 +50,8 @@ export class RecentChanges {
 
   *between({ after, upTo }: { after: Version; upTo: Version }, span: Span): Iterable<StoredChange> {
     const end = this.#firstAbove(upTo)
-    for (let at = this.#firstAbove(after); at < end; at++) {
-      if (contains(span, this.#changes[at]!.key)) yield this.#changes[at]!
+    for (let index = this.#firstAbove(after); index < end; index++) {
+      if (contains(span, this.#changes[index]!.key)) yield this.#changes[index]!
     }
   }
 

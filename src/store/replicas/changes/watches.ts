@@ -47,7 +47,10 @@ interface Poll {
 }
 
 interface WatchedRange {
-  /** `recent` and `waiting` are valid only while the replica has this state epoch and generation. */
+  /**
+   * `recent` and `waiting` are valid only while the replica has these values. The state epoch changes when its state is
+   * replaced or found corrupt, and the generation when the range splits.
+   */
   readonly stateEpoch: number
   readonly generation: number
   readonly recent: RecentChanges
@@ -68,6 +71,9 @@ interface WatchedRange {
  * To a partitioned replica, its range looks idle. So a watched replica that applies nothing asks the leader for an
  * empty entry, and rejects its watchers if none arrives. These entries also keep an idle watcher's cursor above the GC
  * threshold, which rises to just above the last write.
+ *
+ * A replica's `clock` is the version (MVCC timestamp) of its last applied entry. A range's change log lists, for each
+ * applied Raft entry, the keys that it wrote and the outcomes of its requests.
  */
 export class Watches {
   readonly #deps: WatchesDeps

@@ -7,8 +7,9 @@ import { DESCRIPTOR_SPAN, NODE_SPAN, SETTINGS_SPAN } from '../../kv/meta.js'
 import type { StateStore } from '../../storage/types.js'
 
 /**
- * Reads the descriptors, nodes and settings that are stored in the meta range. `done` gets null if a record is corrupt.
- * Permanently lost records are skipped.
+ * Reads the descriptors, nodes and settings that are stored in the meta range, as of version `from.at`. `from.storage`
+ * is the LevelDB key prefix of the local replica. `done` gets null if a record is corrupt. Permanently lost records are
+ * skipped.
  */
 export function readIndex(
   { state, limits }: { readonly state: Pick<StateStore, 'scan'>; readonly limits: Limits },

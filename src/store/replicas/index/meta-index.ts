@@ -14,8 +14,8 @@ import {
 import type { StateRecord } from '../../kv/types.js'
 
 /**
- * The content of the meta range in memory, on the nodes that have a replica of it. Updated when its state machine
- * applies an entry.
+ * An in-memory copy of the meta range, the system range that lists all range descriptors, nodes and cluster settings.
+ * It is updated whenever this node's replica of that range applies an entry.
  */
 export class MetaIndex {
   #ranges = new RangeMap<Descriptor>((descriptor) => descriptor)

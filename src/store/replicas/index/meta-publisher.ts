@@ -24,6 +24,7 @@ export interface MetaPublisherDeps {
   readonly replicas: ReadonlyMap<RangeId, Replica>
   /** The nodes to ask if this node has no replica of the meta range. */
   readonly others: () => readonly NodeId[]
+  /** Whether a loss-of-quorum recovery has declared the node lost, so that peers reject it. */
   isFenced(node: NodeId): boolean
   send(to: NodeId, message: PeerMessage): void
   markActive(replica: Replica): void
@@ -192,9 +193,9 @@ export class MetaPublisher {
 /** Returns as many descriptors as fit into one message, and at least one. Their boundary keys can be long. */
 function limitToOneMessage(descriptors: readonly Descriptor[], limits: Limits): readonly Descriptor[] {
   let bytes = 0
-  const end = descriptors.findIndex((descriptor, at) => {
+  const end = descriptors.findIndex((descriptor, index) => {
     bytes += descriptorBytes(descriptor)
-    return at > 0 && limits.exceeds('reportBytesMax', bytes)
+    return index > 0 && limits.exceeds('reportBytesMax', bytes)
   })
   return end < 0 ? descriptors : descriptors.slice(0, end)
 }

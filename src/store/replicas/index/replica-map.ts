@@ -30,7 +30,7 @@ export class ReplicaMap extends Map<RangeId, Replica> {
    * other.
    */
   overlapping(span: Span, limit: number, matches: (replica: Replica) => boolean): Replica[] {
-    const replicaAt = (at: number) => this.get(this.#sorted[at]!.range)!
+    const replicaAt = (index: number) => this.get(this.#sorted[index]!.range)!
     let at = Math.max(0, this.#countUpTo(span.start) - 1)
     while (at > 0 && !matches(replicaAt(at))) at--
     const found: Replica[] = []
@@ -45,8 +45,8 @@ export class ReplicaMap extends Map<RangeId, Replica> {
     const replica = this.get(range)
     if (replica === undefined) return
     this.counters.delete(replica)
-    const at = this.#sorted.findIndex((each) => each.range === range)
-    this.#sorted.splice(at, 1)
+    const index = this.#sorted.findIndex((each) => each.range === range)
+    this.#sorted.splice(index, 1)
   }
 
   #countUpTo(key: Key): number {

@@ -18,7 +18,9 @@ interface Candidate {
   readonly at: Key
   left: number
   right: number
+  /** The load of the requests whose lowest key, or key group, is the candidate itself. */
   exact: number
+  /** The load of the requests that have keys on both sides. */
   spanning: number
 }
 

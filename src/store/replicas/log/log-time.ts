@@ -11,10 +11,12 @@ import { versionAt, versionMs } from '../../../common/base/version.js'
 const CLOCK_GAP_MS = 1_000
 
 /**
- * Log time: this node's estimate of the cluster's time, from which commands get their versions. It is unknown until the
- * clocks of a majority have been observed. Otherwise a node whose clock is an hour ahead would assign versions from the
- * future, and versions never decrease. Waiting delays no write, because a leader has heard from a majority by the time
- * it is elected.
+ * Log time is this node's estimate of the cluster's time. Commands get their versions (MVCC timestamps) from it when
+ * they are proposed to a Raft log.
+ *
+ * The local clock alone is not good enough. Versions never decrease, so one leader whose clock is an hour ahead would
+ * push its range an hour into the future. Log time is therefore unknown until the clocks of a majority have been
+ * observed. Waiting delays no write, because a leader has heard from a majority by the time it is elected.
  */
 export class LogTime {
   readonly #clock: Pick<Clock, 'wallMs' | 'monotonicMs'>
@@ -65,8 +67,8 @@ export class LogTime {
   }
 
   /**
-   * The highest version to which a log may be advanced for a reader: as far ahead of log time as `versionMax` is ahead of the
-   * clocks.
+   * Log time plus `versionAheadMsMax`. A reader may ask a leader to advance its Raft log to some version with an empty
+   * entry, but not beyond this one.
    */
   get horizon(): Version {
     return versionAt(versionMs(this.#now) + this.#aheadMsMax)

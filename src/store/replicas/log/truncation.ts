@@ -75,15 +75,15 @@ function truncateLargest(
   points: LogIndex[],
   { bytesMax, pointOf }: { bytesMax: number; pointOf(range: TruncationBounds): number },
 ): void {
-  const kept = ranges.map((range, at) => range.bytesAbove(points[at]!))
+  const kept = ranges.map((range, index) => range.bytesAbove(points[index]!))
   let total = kept.reduce((sum, bytes) => sum + bytes, 0)
-  const largestFirst = ranges.map((_, at) => at).sort((a, b) => kept[b]! - kept[a]!)
-  for (const at of largestFirst) {
+  const largestFirst = ranges.map((_, index) => index).sort((a, b) => kept[b]! - kept[a]!)
+  for (const index of largestFirst) {
     if (total <= bytesMax) break
-    const range = ranges[at]!
+    const range = ranges[index]!
     const point = pointOf(range) as LogIndex
-    if (point <= points[at]!) continue
-    points[at] = point
-    total -= kept[at]! - range.bytesAbove(point)
+    if (point <= points[index]!) continue
+    points[index] = point
+    total -= kept[index]! - range.bytesAbove(point)
   }
 }

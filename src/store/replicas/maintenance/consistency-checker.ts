@@ -24,6 +24,8 @@ interface Comparison {
  * Detects replicas whose state has diverged. From time to time the leader puts a `digest` command into the log. Each
  * replica sends all others its digest as of that entry, and a replica that a majority of the voters contradicts knows
  * that it has diverged. The leader has no special role, as it may be the diverged one.
+ *
+ * A digest is the running sum of the checksums of all records written to the range.
  */
 export class ConsistencyChecker {
   readonly #deps: ConsistencyCheckerDeps

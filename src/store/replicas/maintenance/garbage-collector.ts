@@ -2,7 +2,7 @@ import type { RangeId, Version } from '../../../common/base/ids.js'
 import { NO_VERSION } from '../../../common/base/ids.js'
 import { overlaps } from '../../../common/base/span.js'
 import { LAST_VERSION } from '../../../common/base/version.js'
-import type { Bookkeeping, Lineage } from '../../kv/types.js'
+import type { Lineage, RangeMetadata } from '../../kv/types.js'
 import type { StateStore } from '../../storage/types.js'
 import type { Replica } from '../replica.js'
 import type { ReplicaLifecycle } from '../state/lifecycle.js'
@@ -17,6 +17,7 @@ import { type SweepBaseline, type SweepDeps, sweep } from './sweep.js'
 const COOLDOWN_MS_PER_PASS = 60
 
 interface LastSweep {
+  /** The replica's `stateEpoch` at the sweep. It changes when a snapshot replaces the state. */
   readonly stateEpoch: number
   readonly gcThreshold: Version
   readonly cooldownUntilMs: number
@@ -36,24 +37,31 @@ interface ChangeLogPin {
   readonly below: Version
 }
 
-interface GarbageCollectorDeps extends SweepDeps {
+interface GcSchedulerDeps extends SweepDeps {
   readonly state: SweepDeps['state'] & Pick<StateStore, 'gcChangeLog' | 'discoverChangeLogs' | 'changeLogs'>
   readonly replicas: ReadonlyMap<RangeId, Replica>
   readonly lifecycle: Pick<ReplicaLifecycle, 'all' | 'awaitsSplitReplay' | 'addedCount'>
   /** Calls `done` after a complete state sync that starts after this call. */
   sync(done: () => void): void
-  /** The bookkeeping of snapshots being sent or received. Their data is protected like that of local replicas. */
-  snapshots(): readonly Bookkeeping[]
+  /** The range metadata of snapshots being sent or received. Their data is protected like that of local replicas. */
+  snapshots(): readonly RangeMetadata[]
   monotonicMs(): number
 }
 
 /**
- * MVCC garbage collection. It deletes old versions and change log records in the background, range by range and in
- * bounded passes. It uses the thresholds of the last durable checkpoint, so that replay after a crash still finds what
- * it needs. A snapshot in progress holds its span at the thresholds that it started with.
+ * Decides what MVCC garbage collection may delete on this node, and when. The state store does the deleting. Each round
+ * has two phases:
+ *
+ * 1. Sweep each range whose GC threshold has risen: delete its old versions, in a series of bounded passes.
+ * 2. Trim the change logs, which list the keys and request outcomes of each applied entry. A range also reads the
+ *   change logs of the ranges that it was split from (its lineage). So each replica and snapshot "pins" the logs that
+ *   it needs, and a log is deleted only up to its lowest pin.
+ *
+ * The thresholds come from each replica's last durable checkpoint (`durable`), so that replay after a crash still finds
+ * what it needs. A snapshot in progress holds its span at the thresholds that it started with.
  */
-export class GarbageCollector {
-  readonly #deps: GarbageCollectorDeps
+export class GcScheduler {
+  readonly #deps: GcSchedulerDeps
   /**
    * Each replica's last sweep since startup. It is ignored once a snapshot is installed, which brings old versions of
    * its own.
@@ -73,7 +81,7 @@ export class GarbageCollector {
   #running = false
   #hasListedChangeLogs = false
 
-  constructor(deps: GarbageCollectorDeps) {
+  constructor(deps: GcSchedulerDeps) {
     this.#deps = deps
   }
 
@@ -159,7 +167,7 @@ export class GarbageCollector {
    * The range's GC threshold, lowered to that of any overlapping snapshot. Spans are compared instead of ids, because
    * the range may have been split off after the snapshot began.
    */
-  #effectiveThreshold({ descriptor, gcThreshold }: Bookkeeping): Version {
+  #effectiveThreshold({ descriptor, gcThreshold }: RangeMetadata): Version {
     const sent = this.#deps.snapshots().filter((each) => overlaps(each.descriptor.span, descriptor.span))
     return Math.min(gcThreshold, ...sent.map((each) => each.gcThreshold)) as Version
   }
@@ -233,6 +241,6 @@ function lowestPins(pins: ChangeLogPin[]): ReadonlyMap<RangeId, Version> {
 }
 
 /** The version up to which a range no longer needs its change log. */
-function collectable({ expiryThreshold, gcThreshold }: Bookkeeping): Version {
+function collectable({ expiryThreshold, gcThreshold }: RangeMetadata): Version {
   return Math.max(NO_VERSION, Math.min(expiryThreshold, gcThreshold) - 1) as Version
 }

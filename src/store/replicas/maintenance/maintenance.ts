@@ -25,7 +25,7 @@ import { ConsistencyChecker } from './consistency-checker.js'
 import type { DiskSpace } from './disk-space.js'
 import { Drain } from './drain.js'
 import { EntryRepair } from './entry-repair.js'
-import { GarbageCollector } from './garbage-collector.js'
+import { GcScheduler } from './garbage-collector.js'
 import { JobScheduler, type PeriodicJob, scanIntervalFactor } from './jobs.js'
 import { RangeVersions } from './range-versions.js'
 import { Splitter } from './splitter.js'
@@ -214,12 +214,12 @@ export class Maintenance {
     const sync = (done: () => void) => stateSync.start(done)
     const snapshots = () => [...this.sender.pinnedStates, ...this.receiver.pinnedStates]
     this.scheduler = this.#jobs(
-      new GarbageCollector({ limits, state, replicas, lifecycle, snapshots, sync, monotonicMs }),
+      new GcScheduler({ limits, state, replicas, lifecycle, snapshots, sync, monotonicMs }),
       new ThresholdAdvancer({ ...deps, replicas: deps.recent }),
     )
   }
 
-  #jobs(collector: GarbageCollector, thresholds: ThresholdAdvancer): JobScheduler {
+  #jobs(collector: GcScheduler, thresholds: ThresholdAdvancer): JobScheduler {
     const { sender, receiver, repair, stateRepair, membership, consistency, versions } = this
     const { now, recent, diskSpace, stateSync } = this.#deps
     const fullScanJob = (everyTicks: number, run: () => void): PeriodicJob => ({
@@ -260,7 +260,7 @@ export class Maintenance {
    * Garbage collection uses the thresholds of the last durable checkpoint. A node with few writes rarely checkpoints,
    * so this requests a sync when they have risen.
    */
-  #runGc(collector: GarbageCollector): void {
+  #runGc(collector: GcScheduler): void {
     this.lifecycle.deleteOrphanedData()
     if ([...this.#deps.replicas.values()].some(hasUncheckpointedThresholds)) this.#deps.stateSync.request()
     collector.poll()

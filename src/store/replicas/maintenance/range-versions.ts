@@ -21,6 +21,8 @@ export interface RangeVersionsDeps {
  * Raises range versions after a rolling upgrade (decision 0015). The meta range's version serves as the cluster version,
  * and only `finalizeUpgrade` raises it. The leaders of the other ranges then follow. Until that happens, entries keep
  * their old semantics and every node can be rolled back.
+ *
+ * A range version is a replicated number that selects how the range applies commands. It is unrelated to MVCC versions.
  */
 export class RangeVersions {
   readonly #deps: RangeVersionsDeps

@@ -6,13 +6,15 @@ import { OldestReadTracker } from '../reads/oldest-read-tracker.js'
 import { WriteTimeline } from './write-timeline.js'
 
 /**
- * Computes how far a range's GC threshold and session expiry threshold may advance. `ThresholdAdvancer` proposes the
- * results.
+ * Computes how far a range may advance its GC threshold, below which old MVCC versions are deleted, and its session
+ * expiry threshold, below which request outcomes are forgotten. `ThresholdAdvancer` proposes the results.
  *
- * Ages are measured on the monotonic clock. Log time may start a day behind and then be corrected, which would expire
- * everything in an instant. The local clock only affects what is proposed: all replicas apply the threshold in the
- * command, and any threshold is safe, because a request for older data gets an error. A replica that has just started
- * does not know the age of its data, and so retains it longer.
+ * Versions are timestamps, but they do not reliably tell the age of data: if the cluster's clocks start a day behind
+ * and are then corrected, everything looks a day old. So ages are measured on the local monotonic clock. A replica that
+ * has just started does not know the age of its data, and retains it longer.
+ *
+ * Using a local clock is safe because it only affects what is proposed. All replicas apply the threshold in the
+ * command, and a request for older data gets an error.
  */
 export class Retention {
   readonly readers: OldestReadTracker
@@ -22,6 +24,7 @@ export class Retention {
   readonly #history: WriteTimeline
   /** Covers the longest period for which readers can pin history. */
   readonly #pinnedHistory: WriteTimeline
+  /** The version of the range's last write. */
   #written: Version
   #nextSampleMs = 0
 

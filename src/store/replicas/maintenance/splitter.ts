@@ -87,8 +87,8 @@ export class Splitter {
       }
       return this.#deps.state.estimateSplit(
         { ...replica.storages[0]!, aboveBytes: Number.POSITIVE_INFINITY },
-        (halving) => {
-          if (halving !== null) this.#measured.set(replica, { bytes: halving.bytes, settledAt: null })
+        (estimate) => {
+          if (estimate !== null) this.#measured.set(replica, { bytes: estimate.bytes, settledAt: null })
           this.#changed.delete(replica)
           this.#measureChanged()
         },
@@ -114,7 +114,7 @@ export class Splitter {
     const every = Math.ceil(leaders.length / IDLE_PER_ROUND)
     const offset = this.#rounds++ % every
     this.#round = leaders.filter(
-      (each, at) => at % every === offset || each.applied !== this.#measured.get(each)?.settledAt,
+      (each, index) => index % every === offset || each.applied !== this.#measured.get(each)?.settledAt,
     )
     this.#measureNext(this.#round)
   }
@@ -127,10 +127,10 @@ export class Splitter {
       return
     }
     const { applied, descriptor, storages } = replica
-    this.#deps.state.estimateSplit({ ...storages[0]!, aboveBytes: this.#deps.limits.splitBytes }, (halving) => {
-      if (halving !== null) {
-        const isSplit = this.#maybeSplit(replica, descriptor.generation, halving)
-        this.#measured.set(replica, { bytes: halving.bytes, settledAt: isSplit ? null : applied })
+    this.#deps.state.estimateSplit({ ...storages[0]!, aboveBytes: this.#deps.limits.splitBytes }, (estimate) => {
+      if (estimate !== null) {
+        const isSplit = this.#maybeSplit(replica, descriptor.generation, estimate)
+        this.#measured.set(replica, { bytes: estimate.bytes, settledAt: isSplit ? null : applied })
       }
       this.#measureNext(round)
     })

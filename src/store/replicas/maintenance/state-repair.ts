@@ -5,7 +5,7 @@ import type { Logger } from '../../../common/base/ports.js'
 import { compareEnds, contains } from '../../../common/base/span.js'
 import { LAST_VERSION, maxVersion } from '../../../common/base/version.js'
 import { descendsFrom } from '../../kv/lineage.js'
-import type { Bookkeeping } from '../../kv/types.js'
+import type { RangeMetadata } from '../../kv/types.js'
 import type { Checkpoint, SnapshotPosition, StateChunk, StateSlice, StateStore } from '../../storage/types.js'
 import type { FetchedRecordsMessage, FetchRecordsMessage, FoundRecords, PeerMessage } from '../ports.js'
 import type { Replica } from '../replica.js'
@@ -56,21 +56,20 @@ interface Repair {
 }
 
 /**
- * Repairs a corrupt state by fetching only its missing records from other replicas. The cost is proportional to the
- * corruption, and a range recovers even if all its replicas are corrupt in different places.
+ * Repairs a replica's corrupt state by fetching only the missing records (its "gaps") from other replicas. The cost is
+ * proportional to the corruption, and a range recovers even if all its replicas are corrupt in different places. The
+ * work is divided into slices. A slice is either the MVCC records of a key span or a version interval of a change log.
  *
- * The state is invalidated during the repair, so it stays at one applied index, with clock C. The repaired state is
- * equivalent to the original because:
+ * The replica applies nothing during the repair, so its clock, the version of its last applied entry, stays at some
+ * value C. The replica that supplies the records may differ from it in three ways:
  *
- * - Records are immutable, and no more are written at or below C. So any replica whose clock is at least C has all
- *   records up to C, except those that it has garbage collected. That includes a replica that is itself invalidated
- *   because of other gaps.
- * - A source with GC threshold T has everything that reads at T or later need. If T is at most C, that includes each
- *   key's newest record as of C, on which later entries depend. The repaired replica adopts T as its own threshold, and
- *   rejects reads below it.
- * - Local records of the fetched keys that the source does not have are deleted. Otherwise, if the source has collected
- *   a tombstone, the value beneath it would reappear.
- * - The same reasoning applies to a change log, which is complete above the source's thresholds.
+ * - It may be further ahead. That is harmless: records are immutable and no more are written at or below C, so any
+ *   replica whose clock is at least C can supply them. It may even have other gaps of its own.
+ * - It may have garbage collected more, up to a threshold T. T must be at most C, so that it still has each key's
+ *   newest record as of C, on which later entries depend. The repaired replica adopts T as its own threshold, and
+ *   rejects reads below it. Likewise, a change log is complete only above the source's thresholds.
+ * - It may have collected a tombstone that was lost here, while the value beneath still exists here. That value would
+ *   reappear, so local records of the fetched keys are deleted unless the source has them too.
  *
  * The replica with the highest clock can be repaired only by replicas that have caught up with it. This cannot
  * deadlock: the others are repaired first, and then one of them becomes the leader and applies all committed entries.
@@ -306,7 +305,7 @@ export class StateRepair {
  * The replica's effective thresholds. Until a repaired state is back in use, its raised GC threshold is only in the
  * checkpoint.
  */
-function thresholdsOf({ machine, durable }: Replica): Pick<Bookkeeping, 'expiryThreshold' | 'gcThreshold'> {
+function thresholdsOf({ machine, durable }: Replica): Pick<RangeMetadata, 'expiryThreshold' | 'gcThreshold'> {
   const { expiryThreshold, gcThreshold } = machine.bookkeeping
   return { expiryThreshold, gcThreshold: maxVersion(gcThreshold, durable?.gcThreshold ?? NO_VERSION) }
 }

@@ -1,9 +1,15 @@
 import type { Key, Version } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
 import { contains, isValid } from '../../../common/base/span.js'
-import type { Bookkeeping } from '../../kv/types.js'
+import type { RangeMetadata } from '../../kv/types.js'
 import type { Checkpoint, StateStore } from '../../storage/types.js'
 import { changeLogAbove } from '../snapshots/plan.js'
+
+// A sweep is one MVCC garbage collection of a whole range. It runs as a series of passes, each of bounded size. A full
+// sweep scans every key. An incremental sweep seeks only to the keys written since the previous sweep, which it finds
+// in the change log (the range's list of the keys that each entry wrote).
+//
+// A replica's `storages` say under which storage id (a node-local LevelDB key prefix) each part of its span is stored.
 
 /** Scales the change log page size, so that reading one page does not cost much more than scanning the whole range. */
 const CHANGE_LOG_BYTES_PER_SEEK = 1_024
@@ -16,7 +22,7 @@ export interface SweepDeps {
 /** The result of a sweep, which allows the next one to be incremental. */
 export interface SweepBaseline {
   /** The range metadata that the sweep used. Up to its GC threshold, only the `deferred` keys still have garbage. */
-  readonly bookkeeping: Bookkeeping
+  readonly bookkeeping: RangeMetadata
   /** Keys whose tombstones could not be deleted yet. The next sweep visits them again. */
   readonly deferred: readonly Key[]
   /** If more keys than this have changed, a full scan is cheaper. */
@@ -26,7 +32,7 @@ export interface SweepBaseline {
 interface SweepRequest {
   readonly replica: { readonly storages: Checkpoint['storages'] }
   /** The range's replicated metadata as of its last durable checkpoint. */
-  readonly durable: Bookkeeping
+  readonly durable: RangeMetadata
   readonly gcThreshold: Version
   /** The previous sweep, or null for a full scan. The change logs above its GC threshold must still exist. */
   readonly last: SweepBaseline | null
@@ -139,10 +145,10 @@ function planPasses(keys: readonly Key[], storages: Checkpoint['storages'], { gc
   return storages.flatMap(({ storage, span }): (Checkpoint['storages'][number] & { keys?: readonly Key[] })[] => {
     const storageKeys = keys.filter((key) => contains(span, key))
     const length = Math.ceil(storageKeys.length / keysPerPass)
-    return Array.from({ length }, (_, at) => ({
+    return Array.from({ length }, (_, index) => ({
       storage,
       span,
-      keys: storageKeys.slice(at * keysPerPass, (at + 1) * keysPerPass),
+      keys: storageKeys.slice(index * keysPerPass, (index + 1) * keysPerPass),
     }))
   })
 }

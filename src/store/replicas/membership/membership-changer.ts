@@ -44,6 +44,7 @@ interface LeaderState {
   readonly inviteNonces: Map<NodeId, number>
   /** The descriptor at the last poll, used to notify replicas that have been removed since. */
   descriptor: Descriptor
+  /** A recent commit index that a replica must reach to count as caught up, and the poll that sampled it. */
   catchUpTarget: { readonly commit: LogIndex; readonly poll: number }
   transferAttempts: { readonly count: number; readonly nextPoll: number }
 }
@@ -53,9 +54,15 @@ interface LeaderState {
  * It also replaces replicas that are permanently lost, because a disk was wiped or a WAL may have lost votes (see
  * `nextChange`).
  *
- * A lost replica's id is never reused, because it may have voted. Its node reports `absent`, is asked with `place`
- * whether it would accept a new replica, and replies `vacant`. The range then adds a learner under a new id, promotes
- * it, and removes the old id.
+ * A lost replica may have voted, so its id is never reused. It is replaced as follows:
+ *
+ * 1. Its node answers a Raft message with `absent`: "I do not have this replica".
+ * 2. The leader sends `place` without a nonce: "would you accept a new one?"
+ * 3. The node replies `vacant`, with a nonce: "yes, I have no replica in that span".
+ * 4. The leader adds a learner under a new id, and sends `place` with that id and the nonce. The node creates it.
+ * 5. Once the learner has caught up, it is promoted and the old id is removed.
+ *
+ * For a move, `invite` and `inviteAccepted` take the place of steps 1 to 3.
  *
  * The new id is sent to the node only after the entry that assigns it is applied. Until then, another leader could
  * overwrite that entry and assign the same id to another node.
@@ -224,9 +231,12 @@ export class MembershipChanger {
   }
 
   /**
-   * An outgoing leader transfers leadership instead of leaving the joint configuration itself. This ensures that the
-   * replica which completes the change stays in the range and has a state. Acknowledgements would not prove that,
-   * because replicas without a state send them too. It also leaves no write with an unknown outcome.
+   * Hands leadership to another voter when this leader is the one being removed, so that the successor leaves the joint
+   * configuration.
+   *
+   * If this leader completed the change itself, it might remove the last usable copy: replicas that have lost their
+   * applied state still acknowledge entries. A successor that completes it certainly has a state, and stays in the
+   * range. A transfer also leaves no write with an unknown outcome.
    */
   #transferLeadership(replica: Replica, leaderState: LeaderState): void {
     const { count, nextPoll } = leaderState.transferAttempts

@@ -58,9 +58,11 @@ export class OrphanedReplicas {
   }
 
   /**
-   * Removes the replica, unless it still has committed entries to apply. One of them may be a split that it
-   * acknowledged. It then counts as a copy of the child range, whose keys would be deleted with it (decision 0014). So
-   * it applies the entries first, and a later notice removes it.
+   * Handles a notice that a local replica was removed from its range. If the replica still has committed entries to
+   * apply, it does that first, and a later notice removes it.
+   *
+   * The reason is that one of those entries may be a split. The new range counts on this node for a copy of its keys,
+   * but until the split is applied they belong to this replica and would be deleted with it (decision 0014).
    */
   onRemoved({ range, replica: id, committed }: RemovedMessage): void {
     const replica = this.#deps.replicas.get(range)

@@ -24,9 +24,13 @@ export interface ReplicaCreatorDeps {
 /**
  * Creates replicas on this node at a leader's request. It is the counterpart of the leader's `MembershipChanger`.
  *
- * The node reports replicas that it does not have, and hands out a nonce. It creates a replica only for a nonce of its
- * current incarnation, and only once, so a delayed or duplicate `place` message cannot resurrect a former replica. A
- * range from a skipped split needs no nonce, because it never had a replica on this node (see `SkippedSplits`).
+ * When a leader addresses a replica that is not here, the node replies `absent`. The leader asks with `place` whether
+ * it would accept a new one, and the node agrees with `vacant`, which carries a nonce. A second `place`, with that
+ * nonce and a new replica id, creates the replica.
+ *
+ * A nonce works only once, and only until the process restarts. Otherwise a delayed or duplicate `place` could
+ * resurrect a former replica without its votes. No nonce is needed for a range whose split this node never applied,
+ * because that range never had a replica here (see `SkippedSplits`).
  */
 export class ReplicaCreator {
   readonly #deps: ReplicaCreatorDeps
@@ -64,8 +68,9 @@ export class ReplicaCreator {
     const local = replicas.get(range)
     // A learner never requests votes, so this may be how it learns of its removal.
     if (local !== undefined && isRemovedFrom(local, descriptor)) this.#deps.discard(local)
-    // A tombstoned id is also reported as vacant. The range may still list it, if the learner that caused the tombstone
-    // was later dropped.
+    // This node never recreates an id that it has removed (tombstoned), yet the range may still list one. That happens
+    // if a learner with a higher id was created here, which tombstones all lower ids, and was later dropped. Reporting
+    // the id as vacant makes the leader replace it.
     const isTombstoned = replica < this.#deps.minReplicaId(range)
     if (this.#created.get(range) === replica && !isTombstoned) return
     if (replicas.has(range) || this.#overlapsLocalReplica(descriptor)) return

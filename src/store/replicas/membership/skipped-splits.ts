@@ -6,13 +6,14 @@ import type { VacatedSpan, Wal } from '../../storage/types.js'
 interface LocalReplica {
   readonly id: ReplicaId
   readonly descriptor: Descriptor
+  /** The span that the replica had before a snapshot that may have skipped a split, or null. */
   readonly vacated: VacatedSpan | null
 }
 
 /**
- * A snapshot that raises a replica's generation may have skipped splits, so the replica has *vacated* keys that now
- * belong to other ranges. Returns its span and generation from before such a snapshot. Returns null if the generation
- * is unchanged, or the replica was not a member of the range.
+ * Returns the replica's span and generation from before a snapshot, if the snapshot may have skipped splits. Splits
+ * raise the generation, and give keys to other ranges: the replica has "vacated" those keys. Returns null if the
+ * generation is unchanged, or the replica was not a member of the range.
  */
 export function vacatedBy(
   id: ReplicaId,
@@ -31,20 +32,24 @@ function spanIfMember(id: ReplicaId, { replicas, span, generation }: Descriptor)
 }
 
 /**
- * Decides whether this node may create a voter for a range whose split it never applied. That happens when the node was
- * down and then caught up through a snapshot of the parent range.
+ * Decides whether this node may create a voter for a range whose split it never applied.
  *
- * Applying a split creates the child's voters. If a node skips it, the child is one voter short, and replacing that
- * voter under a new id takes a quorum of the others. Creating an empty voter under the original id needs no quorum, but
- * is safe only if that id has never voted or acknowledged an entry (decision 0012). Two facts prove this:
+ * Suppose that range [a, z) splits at m while this node is down. The node then catches up through a snapshot of the
+ * parent, now [a, m), so it never applies the split and never creates its voter of the child [m, z). The child is one
+ * voter short, and replacing that voter under a new id takes a quorum of the others.
  *
- * 1. The child was created after this node's WAL was. `vacated` shows that, within this WAL, the local replica of the
- *   parent was a member of its range and held the child's keys at a lower generation. So the split comes after the
- *   entry that assigned that replica's id, and the id is no older than the WAL: a node that loses its WAL also loses
- *   `vacated`, and gets new ids that appear only in later descriptors. Membership is required because a new replica may
- *   install a state that predates its own id, and even the loss of the WAL.
- * 2. The WAL has no trace of the child. It records every vote and acknowledgement since it was created, and drops a
- *   range's records only in exchange for a tombstone.
+ * Creating an empty voter under the original id needs no quorum. But it is safe only if that id has never voted or
+ * acknowledged an entry, not even on a disk that was since wiped (decision 0012). Two facts together prove this:
+ *
+ * 1. The current WAL has no trace of the child. A WAL records every vote and acknowledgement, and drops a range's
+ *   records only in exchange for a tombstone.
+ * 2. No earlier WAL can have known the child, because the split happened after the current WAL was created.
+ *
+ * The evidence for the second fact is `vacated`: the parent's span and generation before the snapshot, here [a, z). It
+ * is recorded only if the descriptor of that time listed the local replica, so the split came after that replica's id
+ * was assigned. The id in turn is no older than the WAL, because a node that loses its WAL loses `vacated` too and gets
+ * new ids. Being listed matters because a new replica may install a state that predates its own id, and even the loss
+ * of the WAL.
  *
  * The argument also holds if the parent's replica was removed before it reached the split, because the range moved
  * while the node was down. Its tombstone then preserves `vacated`.

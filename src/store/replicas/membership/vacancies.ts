@@ -13,8 +13,11 @@ interface Vacancy {
 }
 
 /**
- * Tracks the `vacant` reports that a range's leader has received in its term, to decide when a replica is permanently
- * lost.
+ * Lets a range's leader decide when a replica is permanently lost, for example because its disk was wiped.
+ *
+ * A node sends `vacant` to say that it lacks a replica which the descriptor lists, and would accept a new one. The
+ * report carries a nonce, which the leader must send back to have the new replica created. This class tracks the
+ * reports of one Raft term.
  */
 export class Vacancies {
   readonly #vacancies = new Map<ReplicaId, Vacancy>()

@@ -6,12 +6,13 @@ import type { NodeHeartbeatMessage } from '../ports.js'
 /** If a node reappears after this many election timeouts, it may have been on the other side of a partition. */
 const PARTITION_TIMEOUTS = 10
 /**
- * On an overloaded node, ticks run slower than real time. Once a peer has been silent for this multiple of the timeout
- * in real time, the number of silent ticks required is divided by the same factor (decision 0045).
+ * On an overloaded node ticks run slower than real time, which would delay failure detection. So once a peer has been
+ * silent for twice the timeout in real time, half the usual number of silent ticks is enough (decision 0045).
  */
 const SLOWDOWN = 2
 
 interface Heartbeat {
+  /** Identifies the sender's process. It changes with every restart. */
   readonly incarnation: IncarnationId
   readonly reachable: readonly NodeId[]
   readonly tick: number
@@ -42,8 +43,11 @@ export class Reachability {
    */
   readonly #lastFrameMs = new Map<NodeId, number>()
   readonly #heartbeats = new Map<NodeId, Heartbeat>()
+  /** For each node, the tick of its last heartbeat that listed this node as reachable. */
   readonly #lastContact = new Map<NodeId | null, number>()
+  /** For each node, the last tick at which this node heard from it, or a peer reported doing so. */
   readonly #lastSeenByAnyNode = new Map<NodeId, number>()
+  /** The last tick at which a long-absent node reappeared, which suggests that a partition healed. */
   #rejoinedTick = 0
   /** Peers whose connection is down. Heartbeats that still arrive from them are ignored. */
   readonly #disconnected = new Set<NodeId>()

@@ -6,8 +6,8 @@ const ROTATION_SIZE = 400
 
 /**
  * The subset of replicas that frequent background jobs visit, so that their cost does not grow with the number of idle
- * ranges. It holds the replicas that were active in this second or the previous one, plus a rotating batch of all
- * replicas. With 10,000 quiescent replicas, each is visited every 25 seconds.
+ * ranges. It holds the replicas that were active in this one-second period or the previous one. A rotating batch of all
+ * replicas is added, so that idle ones are not neglected: with 10,000 of them, each is visited every 25 seconds.
  */
 export class RecentReplicas {
   readonly #all: ReadonlyMap<RangeId, Replica>

@@ -1,5 +1,6 @@
 import type { Replica } from '../replica.js'
 
+/** A backlog of Raft entries: the total over all replicas, and the largest of any one. */
 export interface Lag {
   readonly sum: number
   readonly max: number

@@ -11,8 +11,8 @@ const MEMBERSHIP_PROBE_BATCH = 100
 const SECOND_PASS_BATCH = 1_000
 const FIRST_PASS_BATCH = 5_000
 /**
- * The weight of an orderly election, in which the followers of a failed leader agree on the candidate and so need few
- * messages.
+ * How much an orderly election counts towards `unquiescingMax`; any other counts as 1. An election is orderly if the
+ * followers of a failed leader agree on the candidate beforehand, and so need few messages.
  */
 const ORDERLY_WEIGHT = 1 / 4
 /** The delay before the second pass, in heartbeat intervals. It lets the first pass's elections finish undisturbed. */
@@ -54,6 +54,7 @@ export class UnquiesceQueue {
   #pausedUntil: number | null = null
   #elections: Election[] = []
   #electionWeight = 0
+  /** The ranges that `probeMembership` has yet to visit in its current rotation. */
   #unprobed: RangeId[] = []
 
   constructor(deps: UnquiesceQueueDeps, reachability: Reachability) {

@@ -15,6 +15,7 @@ const KEY_OVERHEAD_BYTES = 256
 type Page = Parameters<StateStore['scan']>[0]
 
 interface DiskRead {
+  /** How much the read counts towards `coldReadsInFlightMax`: one per key, or one for a scan page. */
   readonly weight: number
   start(): void
 }

@@ -32,10 +32,10 @@ export class OldestReadTracker {
     return this.#hasKnownRead
   }
 
-  record(at: Version): void {
+  record(version: Version): void {
     this.#maybeRotate()
-    this.#hasKnownRead ||= at > NO_VERSION
-    if (this.#lowest === null || at < this.#lowest) this.#lowest = at
+    this.#hasKnownRead ||= version > NO_VERSION
+    if (this.#lowest === null || version < this.#lowest) this.#lowest = version
   }
 
   /** Call this on a new leader, which does not know the reads that were reported to its predecessor. */

@@ -48,6 +48,9 @@ interface VersionedRead {
 
 /**
  * Executes gets and scans, from memory or disk, once `ReadIndexQueue` or `FollowerReads` has found them safe to serve.
+ *
+ * A read sees the data as of one MVCC version, `at`. By default that is `replica.clock`, the version of the last
+ * applied entry.
  */
 export class ReadExecutor {
   readonly #deps: ReadExecutorDeps
@@ -101,7 +104,9 @@ export class ReadExecutor {
     const version = replica.clock
     const records = request.keys.map((key) => ({ key, storage: replica.storageOf(key) }))
     const cached = records.map((record) => this.#deps.state.peek(record))
-    const lookups = records.filter((_, at) => cached[at] === undefined).map((record) => ({ ...record, upTo: version }))
+    const lookups = records
+      .filter((_, index) => cached[index] === undefined)
+      .map((record) => ({ ...record, upTo: version }))
     const answer = (found: readonly (StoredValue | null)[]): void => {
       const rows = this.#rows(request.keys, cached, found)
       this.#deps.outbox.reply(sink, { kind: 'rows', id: request.id, version, rows })
@@ -133,8 +138,8 @@ export class ReadExecutor {
     const rows: (Row | null)[] = []
     const rest = found.values()
     let bytes = 0
-    for (const [at, key] of keys.entries()) {
-      const stored = cached[at] === undefined ? rest.next().value : cached[at]
+    for (const [index, key] of keys.entries()) {
+      const stored = cached[index] === undefined ? rest.next().value : cached[index]
       if (stored === undefined) break
       const row = toRow(key, stored)
       bytes += ROW_OVERHEAD_BYTES + key.length + (row?.value.length ?? 0)

@@ -123,6 +123,7 @@ export class ReadIndexQueue {
   }
 }
 
+/** `weak` is set on a read that opts out of ReadIndex, and names what it relies on instead. */
 function wantsLease({ request }: PendingRead): boolean {
   return request.weak?.kind === 'leaderLease'
 }

@@ -5,7 +5,7 @@ import { META_RANGE, NO_VERSION } from '../../../common/base/ids.js'
 import type { IdCounters } from '../../../common/base/recovery.js'
 import { maxVersion, nextVersion, versionAt } from '../../../common/base/version.js'
 import { counterKey, encodeMeta } from '../../kv/meta.js'
-import type { Bookkeeping } from '../../kv/types.js'
+import type { RangeMetadata } from '../../kv/types.js'
 import type { Entry } from '../../raft/types.js'
 import type { Checkpoint, WalItem } from '../../storage/types.js'
 import { EMPTY_RAFT_STATE, initialBookkeeping, LOG_START } from '../factory.js'
@@ -20,9 +20,12 @@ export interface ReplacementRange {
 }
 
 /**
- * Replaces `source` with new ranges over the same stored records, each with a single voter on this node. Without a
- * source, the new ranges are empty. The source's tombstone and the new checkpoints are written in one WAL batch, so the
- * switch is atomic across a crash.
+ * The last step of a loss-of-quorum recovery. Replaces `source`, a surviving replica of a range without a quorum, with
+ * new ranges over the same stored records. Each has a single voter, on this node. If no replica survived, `source` is
+ * null and the new ranges are empty. `next` holds the fresh ids that the recovery planner chose.
+ *
+ * The source's tombstone and the new ranges' checkpoints are written in one WAL batch, so the switch is atomic across a
+ * crash.
  */
 export function forceQuorum(
   deps: RecoveryDeps,
@@ -46,7 +49,8 @@ export function forceQuorum(
   })
   const items = created.flatMap((each) => each.items)
   const open = (): void => {
-    // The new, higher clock exposes committed records left by an unfinished snapshot or from before a crash.
+    // LevelDB may hold committed records that the source had not applied, from an unfinished snapshot or from before a
+    // crash. The new ranges read at a higher version and will see them, so the caches must be invalidated.
     assert(state.tryActivateIngested(storages), 'a removed replica wrote after the state sync', source?.range)
     for (const { range, checkpoint, raftState } of created) {
       const replica = factory.fromCheckpoint(range, raftState, checkpoint)
@@ -69,7 +73,7 @@ export function forceQuorum(
 function bookkeepingOf(
   { self, time, clock }: RecoveryDeps,
   { source, replacement, next }: { source: Replica | null; replacement: ReplacementRange; next: IdCounters },
-): Bookkeeping {
+): RangeMetadata {
   const replica = replacement.range === META_RANGE ? next.metaReplica : (1 as ReplicaId)
   const descriptor: Descriptor = {
     ...replacement,
@@ -86,7 +90,7 @@ function bookkeepingOf(
 }
 
 /** The first entry of a recovered meta range. It raises the id counters past any allocations that were lost. */
-function countersEntry({ codec }: RecoveryDeps, { clock, descriptor }: Bookkeeping, next: IdCounters): Entry {
+function countersEntry({ codec }: RecoveryDeps, { clock, descriptor }: RangeMetadata, next: IdCounters): Entry {
   const version = nextVersion(clock)
   const writes = (['range', 'node'] as const).map(
     (counter) => ({ kind: 'put', key: counterKey(counter), codec: 'json', value: encodeMeta(next[counter]) }) as const,

@@ -15,8 +15,12 @@ import { highestIds, inventoryOf } from './inventory.js'
 import { runRecoverySteps } from './steps.js'
 
 /**
- * The node side of loss-of-quorum recovery (decision 0038). It reports this node's inventory, stores recovery records
- * and executes steps. The client makes all decisions, with `planRecovery`.
+ * The node side of loss-of-quorum recovery (decision 0038). The client makes all decisions, with `planRecovery`, and
+ * sends three kinds of command:
+ *
+ * - 'inventory': list this node's replicas and peers.
+ * - 'record': store which nodes are declared lost, so that they are rejected if they return.
+ * - 'steps': rebuild ranges from this node's surviving replicas.
  */
 export class RecoveryHandler {
   readonly #deps: RecoveryDeps
@@ -63,8 +67,8 @@ export class RecoveryHandler {
   }
 
   /**
-   * Replica moves change the clock quorum. Computing it visits every replica, so skip that while the index is
-   * unchanged.
+   * Calls `updateClockQuorum` if replicas may have moved, or the cluster time is unknown. That call visits every
+   * replica, so it is skipped otherwise.
    */
   maybeUpdateClockQuorum(): void {
     const { index, time } = this.#deps
@@ -72,7 +76,10 @@ export class RecoveryHandler {
     this.#countedRevision = index.revision
   }
 
-  /** Tells `LogTime` the number of nodes whose clocks it needs a majority of. Nodes declared lost do not count. */
+  /**
+   * The cluster time is estimated from the clocks of a majority of nodes. This tells `LogTime` how many nodes there are
+   * to take a majority of. Nodes declared lost do not count, or the survivors could never learn the time.
+   */
   updateClockQuorum(): void {
     const { replicas, nodes, peerRegistry, time } = this.#deps
     const lost = new Set(peerRegistry.peers.filter(({ isFenced }) => isFenced).map(({ node }) => node))

@@ -12,8 +12,12 @@ import { highestIds, replayLimitOf } from './inventory.js'
 const IDS_WAIT_MS = 3_000
 
 /**
- * Executes this node's recovery steps and then calls `done`. Steps that are outdated or cannot get range ids are
- * skipped; the next inventory shows the client what is left to do.
+ * Executes this node's part of a loss-of-quorum recovery, which the client has planned, and then calls `done`. A
+ * 'replay' step makes a surviving replica apply its whole log, committed or not. A 'forceQuorum' step turns it into new
+ * ranges with a single voter.
+ *
+ * Steps that are outdated or cannot get range ids are skipped. The client sees what is left to do when it next lists
+ * this node's replicas.
  */
 export function runRecoverySteps(
   deps: RecoveryDeps,

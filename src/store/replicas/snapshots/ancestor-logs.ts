@@ -2,27 +2,33 @@ import type { RangeId, Version } from '../../../common/base/ids.js'
 import { NO_VERSION } from '../../../common/base/ids.js'
 import { maxVersion } from '../../../common/base/version.js'
 import { neededAncestors } from '../../kv/lineage.js'
-import type { Bookkeeping, Lineage } from '../../kv/types.js'
+import type { Lineage, RangeMetadata } from '../../kv/types.js'
 import type { StateStore } from '../../storage/types.js'
 import type { Replica } from '../replica.js'
 import { changeLogAbove, changeLogStart, NO_PROGRESS } from './plan.js'
 
 /**
- * Returns the version up to which this node already has the change logs that a range inherits from its ancestors, so
- * that a snapshot can omit them. Otherwise a node that receives a chain of n split ranges would be sent n²/2 change
- * logs (tested in test/sim/replication/snapshots.test.ts).
+ * Returns the version up to which this node already has the history that an incoming snapshot would carry, so that the
+ * sender can omit it.
  *
- * The local copy belongs to a related replica. A range is split off only once, so two ranges with a common ancestor
- * share their history up to that point. The related replica has all of it above its own thresholds, so these must not
- * be higher than the incoming range's.
+ * A range's history from before it was split off is in the change logs of its ancestors, and a snapshot includes those.
+ * If A split off B and B split off C, the snapshots of all three would carry A's log. A chain of n ranges would
+ * transfer n²/2 logs (tested in test/sim/replication/snapshots.test.ts).
  *
- * The records survive even if that replica is removed. `SnapshotReceiver.pinnedStates` already includes the incoming
- * range, and the garbage collector checks it right before each delete. A delete that is already running was approved
- * while the related replica existed, so it only affects records below that replica's thresholds. If the change logs are
- * found corrupt after this call, the snapshot is not installed (see `ReplicaLifecycle`).
+ * So the receiver looks for a local replica with a common ancestor. A range is split off only once, so the two share
+ * their history up to the point where they parted. That replica keeps history only above its own GC and session expiry
+ * thresholds, so these must not be higher than the incoming range's.
+ *
+ * The shared records cannot go missing unnoticed during the transfer, even if that replica is removed:
+ *
+ * - Before each delete, the garbage collector checks `SnapshotReceiver.pinnedStates`, which already includes the
+ *   incoming range.
+ * - A delete that is already running was approved while the related replica existed, so it only affects records below
+ *   that replica's thresholds.
+ * - If the change logs are found corrupt, the snapshot is not installed (see `ReplicaLifecycle`).
  */
 export function localAncestorLogEnd(
-  bookkeeping: Bookkeeping,
+  bookkeeping: RangeMetadata,
   { replicas, state }: { replicas: ReadonlyMap<RangeId, Replica>; state: Pick<StateStore, 'hasChangeLogGap'> },
 ): Version {
   const ends = new Map(neededAncestors(bookkeeping).map(({ range, to }) => [range, to]))
@@ -39,7 +45,7 @@ export function localAncestorLogEnd(
 }
 
 /** Whether another range keeps its change logs at least as long as this one. */
-function retainsAtLeast({ expiryThreshold, gcThreshold }: Bookkeeping, other: Bookkeeping): boolean {
+function retainsAtLeast({ expiryThreshold, gcThreshold }: RangeMetadata, other: RangeMetadata): boolean {
   return other.expiryThreshold <= expiryThreshold && other.gcThreshold <= gcThreshold
 }
 
@@ -47,7 +53,7 @@ function retainsAtLeast({ expiryThreshold, gcThreshold }: Bookkeeping, other: Bo
  * The version up to which a range shares its history with the incoming range. `ends` maps each ancestor of the incoming
  * range to the version of its split.
  */
-function sharedHistoryEnd(ends: ReadonlyMap<RangeId, Version>, { descriptor, clock, lineage }: Bookkeeping): Version {
+function sharedHistoryEnd(ends: ReadonlyMap<RangeId, Version>, { descriptor, clock, lineage }: RangeMetadata): Version {
   const own: Lineage = { range: descriptor.range, to: clock, before: lineage }
   for (let slice: Lineage | null = own; slice !== null; slice = slice.before) {
     const end = ends.get(slice.range)

@@ -3,12 +3,15 @@ import type { RangeId, StorageId } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
 import { difference } from '../../../common/base/span.js'
 import { addToDigest } from '../../kv/digest.js'
-import type { Bookkeeping, StateRecord } from '../../kv/types.js'
+import type { RangeMetadata, StateRecord } from '../../kv/types.js'
 import type { Checkpoint } from '../../storage/types.js'
 import type { SnapshotOfferMessage, SnapshotProgress } from '../ports.js'
 import type { Replica } from '../replica.js'
 import { clipStorages } from '../state/storages.js'
 import { canResumeFrom } from './plan.js'
+
+// A full snapshot copies a whole range, and is written under a new storage id (a node-local LevelDB key prefix). An
+// incremental snapshot adds only newer records to the replica's existing state. Either can be interrupted and resumed.
 
 /** Where the records of a snapshot are written. */
 export interface SnapshotTarget {
@@ -25,15 +28,16 @@ export interface PartialSnapshot {
   readonly replica: Replica
   readonly target: SnapshotTarget
   readonly progress: SnapshotProgress
-  /** The bookkeeping of the newest snapshot that contributed data. */
-  readonly bookkeeping: Bookkeeping
+  /** The range metadata of the newest snapshot that contributed data. */
+  readonly bookkeeping: RangeMetadata
   /** Null for a full snapshot, whose digest cannot be recomputed because it lacks the garbage-collected records. */
   readonly digests: RunningDigests | null
 }
 
 /**
- * Digests of the replica's state plus the received records (see `Bookkeeping.digest`). `upTo` covers the versions up to
- * `progress.upTo`. `withNext` also covers the received part of the following entry.
+ * Running sums of the record checksums of the replica's state plus what it has received. At the end, the sum must equal
+ * the sender's `RangeMetadata.digest`. A chunk can end in the middle of a Raft entry's records, hence two sums: `upTo`
+ * covers the complete entries, up to version `progress.upTo`, and `withNext` includes the incomplete one.
  */
 interface RunningDigests {
   readonly upTo: number
@@ -80,8 +84,8 @@ export class PartialSnapshots {
     return this.#retained.size
   }
 
-  /** The bookkeeping of retained snapshots, which protects their change logs from garbage collection. */
-  get pinnedStates(): readonly Bookkeeping[] {
+  /** The range metadata of retained snapshots, which protects their change logs from garbage collection. */
+  get pinnedStates(): readonly RangeMetadata[] {
     return [...this.#retained.values()].map(({ partial }) => partial.bookkeeping)
   }
 

@@ -2,9 +2,20 @@ import type { Key, Version } from '../../../common/base/ids.js'
 import { NO_VERSION } from '../../../common/base/ids.js'
 import { LAST_VERSION, maxVersion } from '../../../common/base/version.js'
 import { neededAncestors } from '../../kv/lineage.js'
-import type { Bookkeeping } from '../../kv/types.js'
+import type { RangeMetadata } from '../../kv/types.js'
 import type { Checkpoint, SnapshotPosition, StateSlice } from '../../storage/types.js'
 import type { SnapshotProgress } from '../ports.js'
+
+// Works out which data a snapshot must contain, as a list of slices. A slice is either the MVCC records of a key span
+// or a version interval of a change log.
+//
+// A range's change log lists, for each applied Raft entry, the keys that it wrote and the outcomes of its requests.
+// History from before a split stays in the parent's change log, so a snapshot includes parts of its ancestors' logs
+// too.
+//
+// The receiver's progress says what it already has. For example, `upTo: 100` with `after` at key m means that it has
+// the change log up to version 100, and the records up to that version for the keys up to m. It still needs the changes
+// since 100, and all keys after m.
 
 export type ChangeLogSlice = StateSlice & { readonly kind: 'changeLog' }
 
@@ -12,7 +23,7 @@ export type ChangeLogSlice = StateSlice & { readonly kind: 'changeLog' }
  * The change log records from which a range's sessions are rebuilt: its own and those of the ranges it was split from,
  * above the session expiry threshold.
  */
-export function sessionChangeLog(bookkeeping: Bookkeeping): readonly ChangeLogSlice[] {
+export function sessionChangeLog(bookkeeping: RangeMetadata): readonly ChangeLogSlice[] {
   return changeLogAbove(bookkeeping, below(bookkeeping.expiryThreshold))
 }
 
@@ -22,7 +33,7 @@ function below(threshold: Version): Version {
 }
 
 /** The change log slices above version `above`, of the range's ancestors and the range itself, oldest first. */
-export function changeLogAbove(bookkeeping: Bookkeeping, above: Version): readonly ChangeLogSlice[] {
+export function changeLogAbove(bookkeeping: RangeMetadata, above: Version): readonly ChangeLogSlice[] {
   const { descriptor, clock } = bookkeeping
   const slices: ChangeLogSlice[] = []
   let from = above
@@ -50,7 +61,7 @@ export function isSameProgress(a: SnapshotProgress, b: SnapshotProgress): boolea
  * Whether an incremental snapshot can bring a receiver from `progress` to this state. That takes every version above
  * `progress.upTo`, including tombstones, and these exist as long as the GC threshold has not passed it.
  */
-export function canResumeFrom(progress: SnapshotProgress, { gcThreshold, clock }: Bookkeeping): boolean {
+export function canResumeFrom(progress: SnapshotProgress, { gcThreshold, clock }: RangeMetadata): boolean {
   return progress.upTo <= clock && (progress.upTo >= gcThreshold || !includesKeys(progress))
 }
 
@@ -62,7 +73,7 @@ export function canResumeFrom(progress: SnapshotProgress, { gcThreshold, clock }
  * incremental snapshots itself.
  */
 export function snapshotSlices(
-  bookkeeping: Bookkeeping,
+  bookkeeping: RangeMetadata,
   storages: Checkpoint['storages'],
   progress: SnapshotProgress,
 ): readonly StateSlice[] {
@@ -73,7 +84,7 @@ export function snapshotSlices(
 
 /** The version above which the change log is sent. */
 export function changeLogStart(
-  { expiryThreshold, gcThreshold }: Pick<Bookkeeping, 'expiryThreshold' | 'gcThreshold'>,
+  { expiryThreshold, gcThreshold }: Pick<RangeMetadata, 'expiryThreshold' | 'gcThreshold'>,
   { upTo }: SnapshotProgress,
 ): Version {
   return maxVersion(upTo, below(expiryThreshold < gcThreshold ? expiryThreshold : gcThreshold))

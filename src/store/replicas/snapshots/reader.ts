@@ -1,6 +1,6 @@
 import { type Key, NO_VERSION, type Version } from '../../../common/base/ids.js'
 import { contains, isBefore } from '../../../common/base/span.js'
-import type { Bookkeeping, ChangeLogRecord } from '../../kv/types.js'
+import type { ChangeLogRecord, RangeMetadata } from '../../kv/types.js'
 import type { Checkpoint, RecordId, SnapshotPosition, StateChunk, StateSlice, StateStore } from '../../storage/types.js'
 import type { SnapshotProgress } from '../ports.js'
 import { type ChangeLogSlice, includesKeys, snapshotSlices } from './plan.js'
@@ -40,6 +40,9 @@ const CHANGE_LOG_SHARE = 1 / 8
  * records are immutable, newer ones are above the snapshot's clock, and nothing above its thresholds is garbage
  * collected. However, a deletion that started earlier may still take effect, so reading a chunk twice can give
  * different results. Read each chunk only once.
+ *
+ * The snapshot's clock is the version of its last entry. Its data is a list of slices (see `snapshotSlices`): first
+ * intervals of the change log, which lists the keys that each entry wrote, and then the MVCC records of key spans.
  */
 export class SnapshotReader {
   readonly #state: Pick<StateStore, 'readSnapshot' | 'readChangeLog' | 'readRecordsById'>
@@ -55,7 +58,7 @@ export class SnapshotReader {
   constructor(
     state: Pick<StateStore, 'readSnapshot' | 'readChangeLog' | 'readRecordsById'>,
     source: {
-      bookkeeping: Bookkeeping
+      bookkeeping: RangeMetadata
       storages: Checkpoint['storages']
       progress: SnapshotProgress
       bytesMax(): number
@@ -120,14 +123,14 @@ export class SnapshotReader {
     const page = { range, from: cursor.afterChangeLog ?? from, to, bytesMax }
     this.#state.readChangeLog(page, (found, more) => {
       if (found === null) return done(null)
-      const names = found.map((record) => this.#referencedRecords(record, cursor.after))
-      const wanted = names.flat().slice(cursor.recordsRead)
+      const recordIds = found.map((record) => this.#referencedRecords(record, cursor.after))
+      const wanted = recordIds.flat().slice(cursor.recordsRead)
       const take = (records: StateChunk['records'] | null): void => {
         if (records === null) return done(null)
         let recordsRead = cursor.recordsRead + records.length
         let completeCount = 0
-        while (completeCount < found.length && recordsRead >= names[completeCount]!.length)
-          recordsRead -= names[completeCount++]!.length
+        while (completeCount < found.length && recordsRead >= recordIds[completeCount]!.length)
+          recordsRead -= recordIds[completeCount++]!.length
         const changeLogs = found.slice(0, completeCount).map((record) => ({ range, record }))
         const afterChangeLog = changeLogs.at(-1)?.record.timestamp ?? cursor.afterChangeLog
         const position = { ...cursor, afterChangeLog, recordsRead }

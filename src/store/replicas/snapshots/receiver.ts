@@ -5,7 +5,7 @@ import type { Limits } from '../../../common/base/limits.js'
 import type { Buggify, Logger, Metrics } from '../../../common/base/ports.js'
 import { contains, overlaps } from '../../../common/base/span.js'
 import { maxVersion } from '../../../common/base/version.js'
-import type { Bookkeeping, StateRecord } from '../../kv/types.js'
+import type { RangeMetadata, StateRecord } from '../../kv/types.js'
 import type { ChangeLogSpan, StateBatch, StateChunk, StateStore } from '../../storage/types.js'
 import type {
   PeerMessage,
@@ -93,6 +93,10 @@ interface IncomingSnapshot {
  * the next transfer can resume it. Only the change log is written in place. Change log records that the snapshot does
  * not contain are deleted, or a diverged replica would remember requests that the range never executed (tested in
  * test/sim/disk-faults/divergence.test.ts).
+ *
+ * A replica's `clock` is the version (MVCC timestamp) of its last applied entry. A storage id is the node-local LevelDB
+ * key prefix under which one copy of a range's records is stored. A range's change log lists, for each applied Raft
+ * entry, the keys that it wrote and the outcomes of its requests.
  */
 export class SnapshotReceiver {
   readonly #deps: SnapshotReceiverDeps
@@ -135,11 +139,11 @@ export class SnapshotReceiver {
   }
 
   /**
-   * The bookkeeping of incoming snapshots, which protects their change logs from garbage collection. No local replica
+   * The metadata of incoming snapshots, which protects their change logs from garbage collection. No local replica
    * needs those change logs before the snapshot is installed, so they could otherwise be deleted, and the range's
    * session outcomes with them.
    */
-  get pinnedStates(): readonly Bookkeeping[] {
+  get pinnedStates(): readonly RangeMetadata[] {
     return [...[...this.#incoming.values()].map(({ offer }) => offer.bookkeeping), ...this.#partials.pinnedStates]
   }
 
@@ -322,9 +326,11 @@ export class SnapshotReceiver {
   }
 
   /**
-   * Installs a complete snapshot. That replaces the replica's digest with the sender's, which after an incremental
-   * snapshot would hide any earlier divergence from consistency checks. So the digest of the old state plus the
-   * received records is verified first.
+   * Installs a complete snapshot.
+   *
+   * Replicas detect divergence by comparing digests, the running sums of their records' checksums. Installing a
+   * snapshot adopts the sender's digest. An incremental snapshot keeps the local records, so if those had diverged, the
+   * evidence would be gone. The local digest plus the received records must therefore match the sender's first.
    */
   #install(incoming: IncomingSnapshot, partial: PartialSnapshot): void {
     const { replica, offer } = incoming

@@ -3,7 +3,7 @@ import { NO_INDEX } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
 import type { Logger, Metrics } from '../../../common/base/ports.js'
 import { withoutObsoleteAncestors } from '../../kv/lineage.js'
-import type { Bookkeeping } from '../../kv/types.js'
+import type { RangeMetadata } from '../../kv/types.js'
 import type { Checkpoint, StateChunk, StateStore } from '../../storage/types.js'
 import type {
   PeerMessage,
@@ -104,11 +104,14 @@ interface CatchingUpReplica {
  * Sends snapshots of local replicas to other nodes, a few at a time (see `hasSlot`) and under a shared rate limit. The
  * sender offers a snapshot, and the receiver pulls it chunk by chunk.
  *
- * The snapshot at an index consists of the range's bookkeeping at that index and all records up to its clock. Records
+ * The snapshot at an index consists of the range's metadata at that index and all records up to its clock. Records
  * are immutable, so a snapshot can be read slowly while writes continue.
  *
  * A snapshot holds back garbage collection and log truncation. So after `snapshotMsMax` it is replaced by a snapshot of
  * the current state, which resumes from the receiver's progress.
+ *
+ * The clock is the version of the last applied entry. A replica's `storages` say under which storage id (a node-local
+ * LevelDB key prefix) each part of its span is stored.
  */
 export class SnapshotSender {
   readonly #deps: SnapshotSenderDeps
@@ -158,8 +161,8 @@ export class SnapshotSender {
     return this.#inUse.flatMap(({ storages }) => storages)
   }
 
-  /** The bookkeeping of outgoing snapshots, which protects their data from garbage collection. */
-  get pinnedStates(): readonly Bookkeeping[] {
+  /** The range metadata of outgoing snapshots, which protects their data from garbage collection. */
+  get pinnedStates(): readonly RangeMetadata[] {
     return this.#inUse.map(({ offer }) => offer.bookkeeping)
   }
 

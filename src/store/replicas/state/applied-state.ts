@@ -24,8 +24,10 @@ interface Lookup {
  * A replica's applied state: its state machine and the storages that hold its records. The state machine is
  * synchronous, so this class fetches the records that an entry reads before applying it, and then writes the results to
  * the state store.
+ *
+ * A replica's `storages` say under which storage id (a node-local LevelDB key prefix) each part of its span is stored.
  */
-export class AppliedState {
+export class ReplicaAppliedState {
   readonly #range: RangeId
   readonly #host: Pick<ReplicaHost, 'state' | 'codec' | 'walBatch'>
   readonly #self: Pick<ReplicaInit, 'id' | 'raft'>
@@ -145,9 +147,9 @@ export class AppliedState {
       { latest: (key) => this.#latest(key), lost: this.#lost },
     )
     let { changeLog: changeLogRecord } = applied
-    for (const [at, { kind }] of applied.outcomes.entries()) {
+    for (const [index, { kind }] of applied.outcomes.entries()) {
       if (kind === 'lost')
-        changeLogRecord = withChanges(changeLogRecord, entry.timestamp, this.#markWritesLost(commands[at]!))
+        changeLogRecord = withChanges(changeLogRecord, entry.timestamp, this.#markWritesLost(commands[index]!))
     }
     this.#prefetched = null
     this.#lost = NONE
@@ -169,8 +171,8 @@ export class AppliedState {
       // A record is corrupt. The state store reports that separately, and the state is then invalidated.
       if (found === null) return
       this.#fetching = false
-      missing.forEach(({ key }, at) => {
-        prefetched.set(key, found[at] ?? null)
+      missing.forEach(({ key }, index) => {
+        prefetched.set(key, found[index] ?? null)
       })
       this.#prefetched = prefetched
       this.#onFetched()
@@ -178,9 +180,13 @@ export class AppliedState {
   }
 
   /**
-   * Handles a command whose outcome depends on lost data. It may have been applied and acknowledged before the loss, so
-   * the keys that it writes are marked as lost too (tested in test/sim/disk-faults/single-replica.test.ts). Returns those keys, which
-   * must go into the change log so that watchers do not silently skip the command.
+   * Handles a command that could not be evaluated because it reads a key lost to corruption, in a range with no other
+   * copy.
+   *
+   * During replay, such a command may already have succeeded and been acknowledged before the loss. If it was "set y if
+   * x is 1" and x is lost, the old value of y can no longer be trusted either. So the keys that it writes are marked as
+   * lost too (tested in test/sim/disk-faults/single-replica.test.ts). Returns those keys, which must go into the change
+   * log so that watchers do not silently skip the command.
    */
   #markWritesLost(command: Command): ChangeLogRecord['changes'] {
     const { version } = command

@@ -1,7 +1,7 @@
 import { assert } from '../../../common/base/assert.js'
 import type { LogIndex, Term } from '../../../common/base/ids.js'
 import { NO_INDEX, NO_TERM } from '../../../common/base/ids.js'
-import type { Bookkeeping } from '../../kv/types.js'
+import type { RangeMetadata } from '../../kv/types.js'
 import type { Entry } from '../../raft/types.js'
 import type { Checkpoint, VacatedSpan } from '../../storage/types.js'
 import { RaftLogSize } from '../log/truncation.js'
@@ -16,6 +16,9 @@ const START: LogPosition = { index: NO_INDEX, term: NO_TERM }
 /**
  * Tracks a replica's checkpoints in the WAL, and the truncation point of its Raft log. `StateSync` writes the
  * checkpoints.
+ *
+ * A checkpoint is the WAL record of how far a replica's applied state is durable. Replay after a restart begins there.
+ * It includes the range's metadata (`bookkeeping`) and the LevelDB key prefixes that hold its records (`storages`).
  */
 export class Checkpoints {
   #truncated: LogPosition
@@ -43,8 +46,8 @@ export class Checkpoints {
     return this.#truncated
   }
 
-  /** Bookkeeping as of the last durable checkpoint; null if there is none yet. */
-  get durable(): Bookkeeping | null {
+  /** The range metadata as of the last durable checkpoint; null if there is none yet. */
+  get durable(): RangeMetadata | null {
     return this.#coversCurrentState ? this.#durableCheckpoint!.bookkeeping : null
   }
 

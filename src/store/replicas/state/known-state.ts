@@ -14,7 +14,11 @@ export interface KnownState {
   readonly isComplete: boolean
 }
 
-/** Summarizes the recovered WAL for the state store's startup checks. */
+/**
+ * Summarizes the recovered WAL for the state store's startup checks.
+ *
+ * A range's change log lists, for each applied Raft entry, the keys that it wrote and the outcomes of its requests.
+ */
 export function knownState({ recovered }: Pick<Wal, 'recovered'>): KnownState {
   const ranges = [...recovered.values()]
   const checkpoints = ranges.flatMap(({ checkpoint }) => checkpoint ?? [])

@@ -27,6 +27,18 @@ import { OrphanedData } from './orphaned-data.js'
 import { restoreSessions } from './sessions-restore.js'
 import type { StateSync } from './state-sync.js'
 
+// Terms used in this file:
+// - A replica's state is its applied data in LevelDB, as opposed to its Raft log.
+// - A replica's `storages` say under which storage id (a node-local LevelDB key prefix) each part of its span is
+//   stored.
+// - A checkpoint is the WAL record of how far a replica's applied state is durable. Replay after a restart begins
+//   there.
+// - A state sync makes everything applied so far durable in LevelDB, and then checkpoints the replicas (see
+//   `StateSync`).
+// - A tombstone is the WAL record that a replica was removed.
+// - A range's change log lists, for each applied Raft entry, the keys that it wrote and the outcomes of its requests.
+// - A gap is an interval of LevelDB keys in which corruption has destroyed records.
+
 export interface ReplicaLifecycleDeps {
   readonly limits: Limits
   readonly replicas: Map<RangeId, Replica>
@@ -100,8 +112,9 @@ export class ReplicaLifecycle {
    */
   readonly #corruptStagingStorages = new Set<StorageId>()
   /**
-   * Maps each corrupt change log to the next free storage id at the time of the report. A snapshot with a lower storage
-   * id started earlier, so the change log records that it wrote may be affected.
+   * Maps each corrupt change log to the next free storage id at the time of the report. Each full snapshot takes a new,
+   * higher id, so the ids tell which came first. A snapshot with a lower id began before the report, and the change log
+   * records that it wrote may be affected.
    */
   readonly #corruptChangeLogs = new Map<RangeId, StorageId>()
 
@@ -465,5 +478,5 @@ export class ReplicaLifecycle {
 }
 
 function storagesBelow(next: StorageId): readonly StorageId[] {
-  return Array.from({ length: next - 1 }, (_, at) => (at + 1) as StorageId)
+  return Array.from({ length: next - 1 }, (_, index) => (index + 1) as StorageId)
 }

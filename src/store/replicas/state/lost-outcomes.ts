@@ -12,11 +12,16 @@ interface LostOutcomesDeps {
 }
 
 /**
- * Recovers sole voters that have lost part of their change log, and with it the outcomes that deduplicate retries. As
- * soon as such a replica leads, and before it accepts a write, it raises its session expiry threshold. A request that
- * may already have been answered is then rejected instead of executed twice. The replica also raises its GC threshold,
- * so that watchers get an error instead of skipping the lost changes. After that, the lost records are no longer
- * needed.
+ * Recovers a range's only voter after corruption has destroyed part of its change log. A range's change log lists, for
+ * each applied Raft entry, the keys that it wrote and the outcomes of its requests.
+ *
+ * With no other copy to repair it from, a retried request could be executed twice, and a watcher could miss changes. So
+ * as soon as the replica leads, and before it accepts a write, it raises two thresholds to the present:
+ *
+ * - the session expiry threshold, so that retries of older requests are rejected;
+ * - the GC threshold, so that watchers at older versions get an error.
+ *
+ * After that, the lost records are no longer needed.
  */
 export class LostOutcomes {
   readonly #deps: LostOutcomesDeps

@@ -6,6 +6,8 @@ import type { Routes } from '../index/routes.js'
 import type { Replica } from '../replica.js'
 import { failure } from '../replies.js'
 
+// Log messages and errors for a replica whose state, its applied data in LevelDB, is missing or corrupt.
+
 /** Like `isSoleVoter`, for the replica that a checkpoint describes. */
 export function isSoleVoterIn({ replica, bookkeeping }: Checkpoint): boolean {
   const voters = bookkeeping.descriptor.replicas.filter(({ role }) => role !== 'learner')

@@ -4,6 +4,11 @@ import type { StateSlice } from '../../storage/types.js'
 import type { Replica } from '../replica.js'
 import { type ChangeLogSlice, NO_PROGRESS, snapshotSlices } from '../snapshots/plan.js'
 
+// The state store remembers where corruption has destroyed records, until they are rewritten or no replica needs them.
+// These functions work out what is still needed, as slices. A slice is either the MVCC records of a key span or a
+// version interval of a change log. A range needs its own change log and parts of those of the ranges that it was split
+// from.
+
 /**
  * The slices of the state store that these replicas need, now or after a restart from their last checkpoints.
  * Overlapping change log slices are merged, because a chain of n splits would otherwise yield n²/2 of them.

@@ -21,12 +21,17 @@ import type { EntryCodec } from '../replica-types.js'
 import { isSoleVoterIn, logLostState, logUnrepairableState } from './lost-state.js'
 import { restoreAllSessions } from './sessions-restore.js'
 
+// A checkpoint is the WAL record of how far a replica's applied state is durable. Replay after a restart begins there.
+// Its `storages` list the storage ids (LevelDB key prefixes) that hold the replica's records, and are empty if it has
+// none.
+
 interface OpenReplicasDeps {
   readonly limits: Limits
   readonly self: NodeInfo
   readonly bootstrap: BootstrapConfig
   readonly wal: Wal
   readonly state: StateStore
+  /** The result of the integrity check when LevelDB was opened. */
   readonly stateVerdict: StateDbHealth
   readonly writer: WalWriter
   readonly factory: ReplicaFactory

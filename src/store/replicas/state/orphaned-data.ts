@@ -15,6 +15,8 @@ type SpansByStorage = ReadonlyMap<StorageId, readonly Span[]>
  *
  * Unreferenced data can never be referenced again, because storage ids are not reused and the spans under an id only
  * shrink.
+ *
+ * A storage id is the node-local LevelDB key prefix under which one copy of a range's records is stored.
  */
 export class OrphanedData {
   readonly #state: Pick<StateStore, 'dropStorage'>
@@ -38,7 +40,7 @@ export class OrphanedData {
   deleteUnreferenced(): void {
     const listed = [...this.#replicas()].flatMap(({ referencedStorages: referenced }) => referenced)
     // Return early if nothing changed. Sorting the spans of 10,000 ranges would block the node for about 100 ms.
-    if (listed.length === this.#listed?.length && this.#listed.every((slice, at) => slice === listed[at])) return
+    if (listed.length === this.#listed?.length && this.#listed.every((slice, index) => slice === listed[index])) return
     this.#listed = listed
     const referenced = groupByStorage(listed)
     for (const [storage, spans] of this.#referenced) {

@@ -6,7 +6,7 @@ import { maxVersion } from '../../../common/base/version.js'
 import type { Row } from '../../../common/protocol/rows.js'
 import { descendsFrom } from '../../kv/lineage.js'
 import { RangeStateMachine, type StateMachinePorts } from '../../kv/state-machine.js'
-import type { Bookkeeping } from '../../kv/types.js'
+import type { RangeMetadata } from '../../kv/types.js'
 import type { Checkpoint, StateSlice, StateStore } from '../../storage/types.js'
 import { readIndex } from '../index/index-rows.js'
 import type { MetaIndex } from '../index/meta-index.js'
@@ -16,6 +16,12 @@ import { NO_PROGRESS, snapshotSlices } from '../snapshots/plan.js'
 import type { ReplicaLifecycle } from './lifecycle.js'
 import { restoreSessions } from './sessions-restore.js'
 import type { StateSync } from './state-sync.js'
+
+// When corruption destroys an interval of a replica's records (a "gap"), its applied state is invalidated: kept on
+// disk, but not used. This file handles the end of the repair.
+//
+// A checkpoint is the WAL record of how far a replica's applied state is durable. Replay after a restart begins there.
+// A state sync makes everything applied so far durable in LevelDB, and then checkpoints the replicas (see `StateSync`).
 
 export interface RepairFinalizerDeps {
   readonly limits: Limits
@@ -126,7 +132,7 @@ export class RepairFinalizer {
   }
 
   #restore(
-    bookkeeping: Bookkeeping,
+    bookkeeping: RangeMetadata,
     replica: Replica,
     done: (machine: RangeStateMachine | null, rows: readonly Row[]) => void,
   ): void {

@@ -5,6 +5,12 @@ import type { ChangeLogRecord } from '../../kv/types.js'
 import type { ChangeLogSpan, StateStore } from '../../storage/types.js'
 import { sessionChangeLog } from '../snapshots/plan.js'
 
+// A range's session table holds the outcomes of recent requests, to deduplicate retries. It lives only in memory, and
+// is rebuilt from the change log, which stores the outcomes of each applied entry.
+//
+// Outcomes from before a split are in the parent's change log. If B was split off A at version 100, B replays two
+// slices: A's log up to 100, and then its own. A needs that first slice too, so it is read once for both.
+
 /** Each read holds a LevelDB iterator and its buffers. */
 const CONCURRENT_READS_MAX = 64
 

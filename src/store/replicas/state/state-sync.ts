@@ -9,6 +9,7 @@ import type { Replica } from '../replica.js'
 interface PendingCheckpoint {
   readonly range: RangeId
   readonly replica: Replica
+  /** The replica's `stateEpoch` at capture. It changes if the state is replaced or found corrupt. */
   readonly stateEpoch: number
   readonly checkpoint: Checkpoint
 }
@@ -17,7 +18,7 @@ interface PendingCheckpoint {
  * Syncs the state store and writes checkpoints. A range's checkpoint records the index up to which its state is
  * durable, and replay after a restart begins there. The order of the steps makes this safe:
  *
- * 1. In one loop iteration, capture the bookkeeping of every range at its applied index.
+ * 1. In one loop iteration, capture the metadata of every range at its applied index.
  * 2. Sync the state store, which makes everything applied so far durable.
  * 3. Write the captured checkpoints to the WAL. They share one batch, because a split's child must have a checkpoint as
  *   soon as its parent's checkpoint is past the split.
@@ -157,14 +158,14 @@ export class StateSync {
       followerBytesMax: truncateEarly ? 0 : logRetainedForFollowersBytes,
       snapshotBytesMax,
     })
-    const truncatesPastSlowReplica = ranges.some(({ allPersisted }, at) => points[at]! > allPersisted)
+    const truncatesPastSlowReplica = ranges.some(({ allPersisted }, index) => points[index]! > allPersisted)
     if (truncatesPastSlowReplica && !truncateEarly) this.#limits.hit('logRetainedForFollowersBytes')
-    if (ranges.some(({ pinned }, at) => pinned !== null && points[at]! > pinned))
+    if (ranges.some(({ pinned }, index) => pinned !== null && points[index]! > pinned))
       this.#limits.hit('logRetainedForSnapshotsBytes')
-    return replicas.flatMap((replica, at) => {
-      if (!replica.needsCheckpoint(points[at]!)) return []
+    return replicas.flatMap((replica, index) => {
+      if (!replica.needsCheckpoint(points[index]!)) return []
       const { range, stateEpoch } = replica
-      return [{ range, replica, stateEpoch, checkpoint: replica.checkpoint(points[at]!) }]
+      return [{ range, replica, stateEpoch, checkpoint: replica.checkpoint(points[index]!) }]
     })
   }
 

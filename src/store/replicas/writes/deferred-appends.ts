@@ -10,10 +10,12 @@ interface Leader {
 }
 
 /**
- * Tracks the leaders that have deferred their appends to followers which are not needed for a quorum (decision 0026).
- * If there are few such leaders, they send the appends in the next round, a few milliseconds later. If writes are
- * spread over many ranges, that would still cost one message per entry. The leaders then wait for their next heartbeat,
- * unless a commit is overdue.
+ * Decides when leaders send their deferred appends. A leader sends a new entry immediately only to enough followers for
+ * a quorum, and defers it for the others so that several entries can share a message (decision 0026).
+ *
+ * If few leaders have deferred appends, they send them at the next `takeDue`, a few milliseconds later. If writes are
+ * spread over many ranges, each range collects only one entry in that time, and nothing is saved. The leaders then wait
+ * for their next heartbeat, unless an entry has stayed uncommitted since the previous check.
  */
 export class DeferredAppends<T extends Leader> {
   /** Maps each leader to its last log index at the previous check. */

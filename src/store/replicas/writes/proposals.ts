@@ -11,7 +11,7 @@ export interface Proposal {
   make(version: Version): Command
   settle(settled: ProposalResult): void
   readonly bytes: number
-  /** The command's version must be higher than this one. */
+  /** The highest version that the client has seen. The command gets a higher one, which preserves causal order. */
   readonly seen: Version
   /** In milliseconds of the monotonic clock. After this time the proposal is rejected instead of proposed. */
   readonly expiresAt: number
@@ -118,18 +118,18 @@ export class Proposals {
   }
 
   /** The commands of an entry that this node proposed, which saves decoding them. */
-  commandsAt(at: { index: LogIndex; term: Term }): readonly Command[] | null {
-    const entry = this.#inFlight.get(at.index)
-    return entry?.term === at.term ? entry.commands : null
+  commandsAt(position: { index: LogIndex; term: Term }): readonly Command[] | null {
+    const entry = this.#inFlight.get(position.index)
+    return entry?.term === position.term ? entry.commands : null
   }
 
   /** The proposals of the applied entry, if this node proposed it. Null if another leader's entry is at this index. */
-  takeApplied(at: { index: LogIndex; term: Term }): ProposedEntry | null {
-    const entry = this.#inFlight.get(at.index)
+  takeApplied(position: { index: LogIndex; term: Term }): ProposedEntry | null {
+    const entry = this.#inFlight.get(position.index)
     if (entry === undefined) return null
-    this.#inFlight.delete(at.index)
+    this.#inFlight.delete(position.index)
     this.#bytes -= entry.bytes
-    if (entry.term === at.term) return entry
+    if (entry.term === position.term) return entry
     const error = failure('NOT_LEADER', 'the write was not committed because a new leader overwrote its log entry')
     for (const proposal of entry.proposals) proposal.settle(failed(error))
     return null
@@ -156,5 +156,5 @@ export function settleAll(
   outcomes: readonly ProposalResult[],
 ): void {
   assert(proposals.length === outcomes.length, 'one outcome per command', proposals.length, outcomes.length)
-  for (let at = 0; at < proposals.length; at++) proposals[at]!.settle(outcomes[at]!)
+  for (let index = 0; index < proposals.length; index++) proposals[index]!.settle(outcomes[index]!)
 }

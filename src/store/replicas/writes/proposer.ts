@@ -6,7 +6,7 @@ import type { Command } from '../../kv/types.js'
 import type { Raft } from '../../raft/raft.js'
 import { configurationOf, isSameConfiguration } from '../configuration.js'
 import type { ReplicaHost } from '../replica-types.js'
-import type { AppliedState } from '../state/applied-state.js'
+import type { ReplicaAppliedState } from '../state/applied-state.js'
 import type { Proposals } from './proposals.js'
 
 const NO_PAYLOAD = new Uint8Array(0)
@@ -14,7 +14,7 @@ const NO_PAYLOAD = new Uint8Array(0)
 interface ProposerDeps {
   readonly host: ReplicaHost
   readonly raft: Raft
-  readonly state: AppliedState
+  readonly state: ReplicaAppliedState
   readonly proposals: Proposals
 }
 
@@ -26,7 +26,7 @@ interface ProposerDeps {
 export class Proposer {
   readonly #host: ReplicaHost
   readonly #raft: Raft
-  readonly #state: AppliedState
+  readonly #state: ReplicaAppliedState
   readonly #proposals: Proposals
   /** The highest version that this node has assigned to a command of this range. */
   #lastProposed: Version
@@ -63,10 +63,10 @@ export class Proposer {
     const { commands, proposals, bytes } = taken
     const timestamp = commands.at(-1)!.version
     const payload = this.#host.codec.encodeCommands(commands)
-    const at = this.#raft.propose({ kind: 'commands', timestamp, payload })
-    assert(at !== null, 'a leader that can propose must accept the entry', this.#descriptor.range)
+    const position = this.#raft.propose({ kind: 'commands', timestamp, payload })
+    assert(position !== null, 'a leader that can propose must accept the entry', this.#descriptor.range)
     this.#lastProposed = timestamp
-    this.#proposals.proposed(at.index, { term: at.term, commands, proposals, bytes })
+    this.#proposals.proposed(position.index, { term: position.term, commands, proposals, bytes })
     this.#state.prefetch(commands)
   }
 
@@ -104,7 +104,7 @@ export class Proposer {
     if (!this.#raft.canPropose() || this.#raft.lastTimestamp >= version) return
     const timestamp = maxVersion(this.timestampAbove(this.#raft.lastTimestamp), version)
     this.#lastProposed = timestamp
-    const at = this.#raft.propose({ kind: 'noop', timestamp, payload: NO_PAYLOAD })
-    assert(at !== null, 'a leader that can propose must accept the entry', this.#descriptor.range)
+    const position = this.#raft.propose({ kind: 'noop', timestamp, payload: NO_PAYLOAD })
+    assert(position !== null, 'a leader that can propose must accept the entry', this.#descriptor.range)
   }
 }

@@ -71,7 +71,7 @@ export class RangeIdPool {
     const count = this.#unanswered.get(request)
     if (first === null || count === undefined) return
     this.#unanswered.delete(request)
-    for (let at = 0; at < count; at++) this.#ids.push((first + at) as RangeId)
+    for (let index = 0; index < count; index++) this.#ids.push((first + index) as RangeId)
     while (this.#waiting.length > 0 && this.#ids.length > 0) this.#waiting.shift()!.use(this.#ids.shift()!)
     if (this.isWaiting) this.#send()
   }

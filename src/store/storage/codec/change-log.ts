@@ -12,6 +12,8 @@ import { readPayloadHeader, writePayloadHeader } from './header.js'
 
 // Layout of a change log record's value: header (see header.ts), timestamp, request outcomes, changed keys, and a
 // CRC-32 that covers the physical key and all of the above.
+//
+// A range's change log lists, for each applied Raft entry, the keys that it wrote and the outcomes of its requests.
 
 const CHECKSUM_BYTES = 4
 

@@ -5,6 +5,9 @@ import type { ByteReader, ByteWriter } from '../../../common/protocol/log/bytes.
 import { CorruptionError, UnknownFormatError } from '../../../common/protocol/log/errors.js'
 import type { Origin } from '../../../common/protocol/origin.js'
 
+// Binary encodings of the structures inside Raft entries and change log records. A request's `origin` identifies it
+// across retries, by client session and sequence number.
+
 /**
  * Dictionary-encodes the session ids in one payload: each is written in full the first time, and as a small index after
  * that.

@@ -30,12 +30,12 @@ export function writeRecordValue(
   bytes[valueAt + 1] = record.value === null ? TOMBSTONE : 0
   bytes[valueAt + 2] = 0
   bytes[valueAt + 3] = codecNumber(record.codec)
-  let at = valueAt + HEADER_BYTES
+  let offset = valueAt + HEADER_BYTES
   if (record.value !== null) {
-    bytes.set(record.value, at)
-    at += record.value.length
+    bytes.set(record.value, offset)
+    offset += record.value.length
   }
-  return bytes.writeUInt32BE(crc32(bytes.subarray(keyAt, at)), at)
+  return bytes.writeUInt32BE(crc32(bytes.subarray(keyAt, offset)), offset)
 }
 
 export interface RecordValue {

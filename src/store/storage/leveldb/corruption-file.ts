@@ -23,6 +23,8 @@ export function quarantineDirectory(directory: string): string {
  * Persists the known corruption of the state database until it is repaired. A later start could not rediscover it,
  * because compactions and table repairs leave valid checksums. If the file is deleted, the missing records count as
  * never written.
+ *
+ * A gap is an interval of LevelDB keys in which corruption has destroyed records.
  */
 export class CorruptionFile {
   readonly #directory: string

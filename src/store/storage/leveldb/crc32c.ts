@@ -9,9 +9,9 @@ for (let byte = 0; byte < 256; byte++) {
   for (let bit = 0; bit < 8; bit++) crc = (crc & 1) !== 0 ? (crc >>> 1) ^ POLYNOMIAL : crc >>> 1
   tables[byte] = crc
 }
-for (let at = 256; at < tables.length; at++) {
-  const before = tables[at - 256]!
-  tables[at] = (before >>> 8) ^ tables[before & 0xff]!
+for (let index = 256; index < tables.length; index++) {
+  const before = tables[index - 256]!
+  tables[index] = (before >>> 8) ^ tables[before & 0xff]!
 }
 
 /**
@@ -35,20 +35,21 @@ function masked(crc: number): number {
 
 export function crc32c(bytes: Uint8Array, from: number, end: number): number {
   let crc = -1
-  let at = from
-  for (; at + 8 <= end; at += 8) {
-    const low = crc ^ (bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24))
+  let offset = from
+  for (; offset + 8 <= end; offset += 8) {
+    const low =
+      crc ^ (bytes[offset]! | (bytes[offset + 1]! << 8) | (bytes[offset + 2]! << 16) | (bytes[offset + 3]! << 24))
     crc =
       tables[1792 + (low & 0xff)]! ^
       tables[1536 + ((low >>> 8) & 0xff)]! ^
       tables[1280 + ((low >>> 16) & 0xff)]! ^
       tables[1024 + (low >>> 24)]! ^
-      tables[768 + bytes[at + 4]!]! ^
-      tables[512 + bytes[at + 5]!]! ^
-      tables[256 + bytes[at + 6]!]! ^
-      tables[bytes[at + 7]!]!
+      tables[768 + bytes[offset + 4]!]! ^
+      tables[512 + bytes[offset + 5]!]! ^
+      tables[256 + bytes[offset + 6]!]! ^
+      tables[bytes[offset + 7]!]!
   }
-  for (; at < end; at++) crc = (crc >>> 8) ^ tables[(crc ^ bytes[at]!) & 0xff]!
+  for (; offset < end; offset++) crc = (crc >>> 8) ^ tables[(crc ^ bytes[offset]!) & 0xff]!
   return ~crc >>> 0
 }
 
@@ -58,11 +59,11 @@ export function crc32c(bytes: Uint8Array, from: number, end: number): number {
  */
 export function findBlockEnd(bytes: Buffer, from: number): number | null {
   let crc = -1
-  for (let at = from; at + 4 < bytes.length; at++) {
-    const byte = bytes[at]!
+  for (let offset = from; offset + 4 < bytes.length; offset++) {
+    const byte = bytes[offset]!
     crc = (crc >>> 8) ^ tables[(crc ^ byte) & 0xff]!
     // The last byte of a block is its compression type, of which there are two.
-    if (byte < 2 && at > from && masked(~crc >>> 0) === bytes.readUInt32LE(at + 1)) return at + 1
+    if (byte < 2 && offset > from && masked(~crc >>> 0) === bytes.readUInt32LE(offset + 1)) return offset + 1
   }
   return null
 }
@@ -93,10 +94,10 @@ export function correctBitFlip(bytes: Uint8Array, { from, end, checksumAt }: Che
   }
   const rotated = stored - MASK_DELTA
   let syndrome = ((rotated >>> 17) | (rotated << 15)) ^ crc32c(bytes, from, end)
-  for (let at = end - 1; at >= from; at--) {
+  for (let offset = end - 1; offset >= from; offset--) {
     for (let bit = 1; bit < 256; bit *= 2) {
       if (tables[bit] !== (syndrome | 0)) continue
-      bytes[at]! ^= bit
+      bytes[offset]! ^= bit
       return true
     }
     const index = reverseTable[syndrome >>> 24]!

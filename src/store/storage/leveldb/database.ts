@@ -100,6 +100,9 @@ export interface LevelDbDeps {
 /**
  * Implements `StateDb` on LevelDB, adding sync markers, the background scrub and the repair of corrupt tables. Use
  * `openStateDb` to create one.
+ *
+ * A sync marker is a numbered key that is written to LevelDB with each sync. The WAL records the number, so a database
+ * without that key has lost synced data. The scrub verifies the checksums of table files.
  */
 export class LevelDb implements StateDb {
   readonly #deps: LevelDbDeps

@@ -1,7 +1,7 @@
 import { CorruptionError } from '../../../common/protocol/log/errors.js'
 import type { StateCorruption, StateExtent } from '../types.js'
 import { checkLogs } from './log-check.js'
-import { type LiveTable, listNumberedFiles, type Manifest, readManifest } from './manifest.js'
+import { type LevelManifest, type LiveTable, listNumberedFiles, readManifest } from './manifest.js'
 import { repairLogs } from './repair-logs.js'
 import { repairTables } from './repair-tables.js'
 import { TableFile } from './table-file.js'
@@ -18,8 +18,12 @@ export interface InspectionResult {
 }
 
 interface InspectOptions {
+  /** Upper bounds on what the database holds, used to work out which ranges a corrupt block affects. */
   readonly extent: StateExtent
-  /** A key written after everything that must be present (see `checkLogs`). */
+  /**
+   * A key that was written after all the data that must be present. Corruption in LevelDB's log before this key is data
+   * loss. After it, it is only a torn tail (see `checkLogs`).
+   */
   readonly sentinelKey: Uint8Array | null
   /** Roughly how many bytes of tables to verify. */
   readonly bytesMax: number
@@ -79,7 +83,7 @@ function emptyInspection(problem: string | null): InspectionResult {
 /** Verifies tables, newest first, until about `bytesMax` bytes have been read. */
 async function verifyTables(
   directory: string,
-  manifest: Manifest,
+  manifest: LevelManifest,
   bytesMax: number,
 ): Promise<{ corruptTables: Map<LiveTable, string>; verifiedTables: number[] }> {
   const corruptTables = new Map<LiveTable, string>()

@@ -1,6 +1,6 @@
 import { CorruptionError } from '../../../common/protocol/log/errors.js'
 import { readLogFile } from './log-format.js'
-import { listNumberedFiles, type Manifest, readWholeFile } from './manifest.js'
+import { type LevelManifest, listNumberedFiles, readWholeFile } from './manifest.js'
 import { readBytes, readUint32 } from './varint.js'
 
 const SEQUENCE_BYTES = 8
@@ -33,7 +33,7 @@ export interface LogCheck {
  */
 export async function checkLogs(
   directory: string,
-  manifest: Manifest,
+  manifest: LevelManifest,
   sentinelKey: Uint8Array | null,
 ): Promise<LogCheck> {
   const logs = (await listNumberedFiles(directory, '.log')).filter(({ number }) => number >= manifest.logNumber)
@@ -78,11 +78,11 @@ function readBatch(
   const sequence = readUint32(bytes, 0) + readUint32(bytes, 4) * 0x1_0000_0000
   const count = readUint32(bytes, SEQUENCE_BYTES)
   let containsSentinel = false
-  let at = HEADER_BYTES
+  let offset = HEADER_BYTES
   for (let remaining = count; remaining > 0; remaining--) {
-    const kind = bytes[at]
-    const key = readBytes(bytes, at + 1)
-    at = kind === PUT ? readBytes(bytes, key.end).end : key.end
+    const kind = bytes[offset]
+    const key = readBytes(bytes, offset + 1)
+    offset = kind === PUT ? readBytes(bytes, key.end).end : key.end
     containsSentinel ||= sentinelKey !== null && Buffer.compare(key.value, sentinelKey) === 0
   }
   return { sequence, count, containsSentinel }

@@ -26,35 +26,35 @@ export type LogFileItem =
  */
 export function* readLogFile(file: Uint8Array, from = 0): Generator<LogFileItem> {
   let fragments: Uint8Array[] | null = null
-  for (let at = from; at < file.length; ) {
-    const blockEnd = Math.min(file.length, at - (at % BLOCK_BYTES) + BLOCK_BYTES)
-    if (BLOCK_BYTES - (at % BLOCK_BYTES) < HEADER_BYTES) {
-      at = blockEnd
+  for (let offset = from; offset < file.length; ) {
+    const blockEnd = Math.min(file.length, offset - (offset % BLOCK_BYTES) + BLOCK_BYTES)
+    if (BLOCK_BYTES - (offset % BLOCK_BYTES) < HEADER_BYTES) {
+      offset = blockEnd
       continue
     }
-    const problem = checkFragment(file, at, blockEnd)
+    const problem = checkFragment(file, offset, blockEnd)
     if (problem !== null) {
-      yield { kind: 'bad', problem: `${problem} at ${at}` }
+      yield { kind: 'bad', problem: `${problem} at ${offset}` }
       fragments = null
-      at = blockEnd
+      offset = blockEnd
       continue
     }
-    const type = file[at + TYPE_AT]!
-    const length = lengthAt(file, at)
-    const data = file.subarray(at + HEADER_BYTES, at + HEADER_BYTES + length)
+    const type = file[offset + TYPE_AT]!
+    const length = lengthAt(file, offset)
+    const data = file.subarray(offset + HEADER_BYTES, offset + HEADER_BYTES + length)
     if ((type === FULL || type === FIRST) !== (fragments === null)) {
-      yield { kind: 'bad', problem: `a fragment of an incomplete record at ${at}` }
+      yield { kind: 'bad', problem: `a fragment of an incomplete record at ${offset}` }
       if (type !== FULL && type !== FIRST) fragments = null
     }
-    at += HEADER_BYTES + length
+    offset += HEADER_BYTES + length
     if (type === FULL) {
       fragments = null
-      yield { kind: 'record', bytes: data, end: at }
+      yield { kind: 'record', bytes: data, end: offset }
     } else if (type === FIRST) fragments = [data]
     else if (fragments !== null) {
       fragments.push(data)
       if (type !== LAST) continue
-      yield { kind: 'record', bytes: Buffer.concat(fragments), end: at }
+      yield { kind: 'record', bytes: Buffer.concat(fragments), end: offset }
       fragments = null
     }
   }
@@ -64,20 +64,20 @@ export function* readLogFile(file: Uint8Array, from = 0): Generator<LogFileItem>
 /** Corrects, in place, every fragment whose checksum is wrong because of one flipped bit. Returns whether there was any. */
 export function correctBitFlips(file: Uint8Array): boolean {
   let isCorrected = false
-  for (let at = 0; at + HEADER_BYTES <= file.length; ) {
-    const blockEnd = Math.min(file.length, at - (at % BLOCK_BYTES) + BLOCK_BYTES)
-    if (at + HEADER_BYTES > blockEnd) {
-      at = blockEnd
+  for (let offset = 0; offset + HEADER_BYTES <= file.length; ) {
+    const blockEnd = Math.min(file.length, offset - (offset % BLOCK_BYTES) + BLOCK_BYTES)
+    if (offset + HEADER_BYTES > blockEnd) {
+      offset = blockEnd
       continue
     }
-    if (checkFragment(file, at, blockEnd) !== null) {
-      if (!correctFragment(file, at, blockEnd)) {
-        at = blockEnd
+    if (checkFragment(file, offset, blockEnd) !== null) {
+      if (!correctFragment(file, offset, blockEnd)) {
+        offset = blockEnd
         continue
       }
       isCorrected = true
     }
-    at += HEADER_BYTES + lengthAt(file, at)
+    offset += HEADER_BYTES + lengthAt(file, offset)
   }
   return isCorrected
 }
@@ -86,29 +86,29 @@ export function correctBitFlips(file: Uint8Array): boolean {
  * Corrects one flipped bit in a fragment. The checksum does not cover the length field, so each of its bits is tried
  * separately.
  */
-function correctFragment(file: Uint8Array, at: number, blockEnd: number): boolean {
-  const end = at + HEADER_BYTES + lengthAt(file, at)
-  if (end <= blockEnd && correctBitFlip(file, { from: at + TYPE_AT, end, checksumAt: at })) return true
+function correctFragment(file: Uint8Array, offset: number, blockEnd: number): boolean {
+  const end = offset + HEADER_BYTES + lengthAt(file, offset)
+  if (end <= blockEnd && correctBitFlip(file, { from: offset + TYPE_AT, end, checksumAt: offset })) return true
   for (let bit = 0; bit < 16; bit++) {
-    const byteAt = at + LENGTH_AT + (bit >> 3)
+    const byteAt = offset + LENGTH_AT + (bit >> 3)
     file[byteAt]! ^= 1 << (bit & 7)
-    if (checkFragment(file, at, blockEnd) === null) return true
+    if (checkFragment(file, offset, blockEnd) === null) return true
     file[byteAt]! ^= 1 << (bit & 7)
   }
   return false
 }
 
-function checkFragment(file: Uint8Array, at: number, blockEnd: number): string | null {
-  if (at + HEADER_BYTES > blockEnd) return 'a truncated header'
-  const end = at + HEADER_BYTES + lengthAt(file, at)
+function checkFragment(file: Uint8Array, offset: number, blockEnd: number): string | null {
+  if (offset + HEADER_BYTES > blockEnd) return 'a truncated header'
+  const end = offset + HEADER_BYTES + lengthAt(file, offset)
   if (end > blockEnd) return 'a fragment that is longer than its block'
-  const type = file[at + TYPE_AT]!
+  const type = file[offset + TYPE_AT]!
   if (type < FULL || type > LAST) return `a fragment of unknown type ${type}`
-  return maskedCrc32c(file, at + TYPE_AT, end) === readUint32(file, at) ? null : 'a wrong checksum'
+  return maskedCrc32c(file, offset + TYPE_AT, end) === readUint32(file, offset) ? null : 'a wrong checksum'
 }
 
-function lengthAt(file: Uint8Array, at: number): number {
-  return file[at + LENGTH_AT]! | (file[at + LENGTH_AT + 1]! << 8)
+function lengthAt(file: Uint8Array, offset: number): number {
+  return file[offset + LENGTH_AT]! | (file[offset + LENGTH_AT + 1]! << 8)
 }
 
 /** Encodes a LevelDB log file that contains a single record. */

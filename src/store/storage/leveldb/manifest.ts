@@ -32,7 +32,8 @@ export interface LiveTable {
   readonly largest: Uint8Array
 }
 
-export interface Manifest {
+/** The contents of LevelDB's MANIFEST, the file that lists the tables and log files which make up the database. */
+export interface LevelManifest {
   readonly name: string
   /** Log files from this number on are replayed when the database is opened. */
   readonly logNumber: number
@@ -43,7 +44,7 @@ export interface Manifest {
 }
 
 /** Reads the MANIFEST that CURRENT names. Resolves to null if there is no database. Throws CorruptionError. */
-export async function readManifest(directory: string): Promise<Manifest | null> {
+export async function readManifest(directory: string): Promise<LevelManifest | null> {
   const name = await currentName(directory)
   if (name === null) return null
   const edits = new ManifestReplay(name)
@@ -143,7 +144,7 @@ class ManifestReplay {
   comparator: Uint8Array = new Uint8Array()
   readonly tables = new Map<number, LiveTable>()
   #bytes: Uint8Array = new Uint8Array()
-  #at = 0
+  #offset = 0
   /** The file offset after the last applied edit. */
   end = 0
 
@@ -188,8 +189,8 @@ class ManifestReplay {
 
   #applyEdit(bytes: Uint8Array): void {
     this.#bytes = bytes
-    this.#at = 0
-    while (this.#at < bytes.length) this.#field(this.#number())
+    this.#offset = 0
+    while (this.#offset < bytes.length) this.#field(this.#number())
   }
 
   #field(tag: number): void {
@@ -234,14 +235,14 @@ class ManifestReplay {
   }
 
   #number(): number {
-    const { value, end } = readVarint(this.#bytes, this.#at)
-    this.#at = end
+    const { value, end } = readVarint(this.#bytes, this.#offset)
+    this.#offset = end
     return value
   }
 
   #slice(): Uint8Array {
-    const { value, end } = readBytes(this.#bytes, this.#at)
-    this.#at = end
+    const { value, end } = readBytes(this.#bytes, this.#offset)
+    this.#offset = end
     return value
   }
 }

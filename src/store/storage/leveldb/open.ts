@@ -20,7 +20,12 @@ export interface OpenStateDbOptions {
    * another node and counts as lost.
    */
   readonly directoryToken: string
-  /** The last sync marker recorded in the WAL, or 0. A database without this marker is stale and counts as lost. */
+  /**
+   * The last sync marker recorded in the WAL, or 0. A database without this marker is stale and counts as lost.
+   *
+   * A sync marker is a numbered key that is written to LevelDB with each sync. The WAL records the number, so a
+   * database without that key has lost synced data.
+   */
   readonly marker: number
   /**
    * Verify every table before serving, which takes about a minute per 10 GB. Set this after an unclean shutdown, which

@@ -19,6 +19,7 @@ import { writeVarint } from './varint.js'
 export interface RebuiltTable {
   /** The new table, or null if no block was intact. */
   readonly replacement: (Pick<LiveTable, 'smallest' | 'largest'> & { readonly file: Uint8Array }) | null
+  /** The key intervals of the blocks that had to be dropped. */
   readonly gaps: readonly Omit<StateGap, 'upTo'>[]
 }
 
@@ -80,9 +81,9 @@ function compare(a: Uint8Array, b: Uint8Array): number {
  * each single-bit correction of it is tried until it points to a valid index block.
  */
 function handlesOf(file: Buffer): readonly BlockHandle[] | null {
-  const at = file.length - FOOTER_BYTES
-  if (at < 0) return null
-  const footer = file.subarray(at)
+  const offset = file.length - FOOTER_BYTES
+  if (offset < 0) return null
+  const footer = file.subarray(offset)
   for (let bit = -1; bit < 8 * FOOTER_BYTES; bit++) {
     const candidate = Buffer.from(footer)
     if (bit >= 0) candidate[bit >> 3]! ^= 1 << (bit & 7)
@@ -176,7 +177,7 @@ function buildBlock(entries: readonly BlockEntry[]): Buffer {
     }
   }
   const tail = Buffer.alloc(4 * restarts.length + 4 + TRAILER_BYTES)
-  for (const [at, restart] of [...restarts, restarts.length].entries()) tail.writeUInt32LE(restart, 4 * at)
+  for (const [index, restart] of [...restarts, restarts.length].entries()) tail.writeUInt32LE(restart, 4 * index)
   const block = Buffer.concat([...chunks, tail])
   const end = block.length - 4
   block.writeUInt32LE(maskedCrc32c(block, 0, end), end)

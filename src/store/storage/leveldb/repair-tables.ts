@@ -6,7 +6,7 @@ import { readChangeLogRecord, readRecord } from '../state/read-record.js'
 import type { StateCorruption, StateExtent, StateGap } from '../types.js'
 import { isUnreadable } from '../unreadable.js'
 import { quarantineDirectory } from './corruption-file.js'
-import { type LiveTable, type Manifest, tableName, userKey } from './manifest.js'
+import { type LevelManifest, type LiveTable, tableName, userKey } from './manifest.js'
 import { type RebuiltTable, rebuildTable, tableOfKeys } from './rebuild-table.js'
 import { isReservedKey } from './reserved-keys.js'
 import { syncDirectory } from './sync-files.js'
@@ -30,9 +30,11 @@ export interface RepairOptions {
   readonly corruptTables: ReadonlyMap<LiveTable, string>
   readonly extent: StateExtent
   /**
-   * The keys of the latest sync markers, ascending. Any that fall into a gap are rewritten, or the next start would
-   * discard the whole database as stale. That is safe because all the data they vouch for either exists or is recorded
-   * as corrupt.
+   * The keys of the latest sync markers, ascending. A sync marker is a numbered key that is written to LevelDB with
+   * each sync. The WAL records the number, so a database without that key has lost synced data.
+   *
+   * A marker in a corrupt block is rewritten, or the next start would discard the whole database as stale. That is safe
+   * because all the data written before it either exists or is recorded as corrupt.
    */
   readonly markers: readonly Uint8Array[]
 }
@@ -43,7 +45,7 @@ export interface RepairOptions {
  */
 export async function repairTables(
   directory: string,
-  manifest: Manifest,
+  manifest: LevelManifest,
   { corruptTables, extent, markers }: RepairOptions,
 ): Promise<TableRepair> {
   const tables = new Map(manifest.tables.map((table) => [table.number, table]))
@@ -123,9 +125,9 @@ async function readBestEffort(path: string): Promise<Buffer | null> {
   const file = await open(path)
   try {
     const bytes = Buffer.alloc((await file.stat()).size)
-    for (let at = 0; at < bytes.length; at += SECTOR_BYTES) {
-      const length = Math.min(SECTOR_BYTES, bytes.length - at)
-      await file.read(bytes, at, length, at).catch((error: unknown) => {
+    for (let offset = 0; offset < bytes.length; offset += SECTOR_BYTES) {
+      const length = Math.min(SECTOR_BYTES, bytes.length - offset)
+      await file.read(bytes, offset, length, offset).catch((error: unknown) => {
         if (!isUnreadable(error)) throw error
       })
     }

@@ -3,6 +3,10 @@ import { readUint56, writeUint56 } from '../../../common/protocol/log/bytes.js'
 // Reserved keys sort after all records and have empty values. There are two kinds:
 //   sync marker:      FF FF FF FF, then the marker's number (7 bytes, at most 53 bits)
 //   directory token:  FF FF FF FF FF, then the token
+//
+// A sync marker is a numbered key that is written to LevelDB with each sync. The WAL records the number, so a database
+// without that key has lost synced data. The directory token is the random id of the data directory, and exposes a
+// database that belongs to another node.
 
 const PREFIX_BYTES = 4
 const NUMBER_BYTES = 7

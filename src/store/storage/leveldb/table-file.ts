@@ -20,7 +20,7 @@ export class TableFile {
   readonly #pause: Pause | undefined
   #chunk = Buffer.allocUnsafeSlow(CHUNK_BYTES)
   /** The file offset of the buffered chunk. */
-  #at = 0
+  #offset = 0
   #length = 0
 
   /** Resolves to null if the file does not exist. */
@@ -48,8 +48,8 @@ export class TableFile {
 
   /** Returns a view that the next call may overwrite. Data within the buffered chunk is not read again. */
   async read(from: number, to: number): Promise<Buffer> {
-    if (from < this.#at || to > this.#at + this.#length) await this.#fill(from, to)
-    return this.#chunk.subarray(from - this.#at, to - this.#at)
+    if (from < this.#offset || to > this.#offset + this.#length) await this.#fill(from, to)
+    return this.#chunk.subarray(from - this.#offset, to - this.#offset)
   }
 
   close(): Promise<void> {
@@ -58,7 +58,7 @@ export class TableFile {
 
   async #fill(from: number, to: number): Promise<void> {
     if (to - from > this.#chunk.length) this.#chunk = Buffer.allocUnsafeSlow(to - from)
-    this.#at = from
+    this.#offset = from
     this.#length = 0
     while (this.#length < to - from) {
       const free = this.#chunk.length - this.#length

@@ -47,8 +47,8 @@ export function writeFooter(metaindex: Uint8Array, index: Uint8Array): Buffer {
   return footer
 }
 
-function handleAt(bytes: Uint8Array, at: number): { block: BlockHandle; end: number } {
-  const { value: offset, end: sizeAt } = readVarint(bytes, at)
+function handleAt(bytes: Uint8Array, position: number): { block: BlockHandle; end: number } {
+  const { value: offset, end: sizeAt } = readVarint(bytes, position)
   const { value: size, end } = readVarint(bytes, sizeAt)
   return { block: { offset, size }, end }
 }
@@ -63,8 +63,8 @@ export function blockContents(stored: Uint8Array): Uint8Array {
 export function* entriesOf(block: Uint8Array): Generator<BlockEntry> {
   const end = block.length - 4 - 4 * readUint32(block, block.length - 4)
   let previousKey: Uint8Array = new Uint8Array()
-  for (let at = 0; at < end; ) {
-    const shared = readVarint(block, at)
+  for (let offset = 0; offset < end; ) {
+    const shared = readVarint(block, offset)
     const unshared = readVarint(block, shared.end)
     const { value: length, end: keyAt } = readVarint(block, unshared.end)
     const valueAt = keyAt + unshared.value
@@ -73,7 +73,7 @@ export function* entriesOf(block: Uint8Array): Generator<BlockEntry> {
     const key = Buffer.concat([previousKey.subarray(0, shared.value), block.subarray(keyAt, valueAt)])
     yield { key, value: block.subarray(valueAt, valueAt + length) }
     previousKey = key
-    at = valueAt + length
+    offset = valueAt + length
   }
 }
 

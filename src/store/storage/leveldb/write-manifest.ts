@@ -2,7 +2,7 @@ import { open, rename } from 'node:fs/promises'
 import { join } from 'node:path'
 import { ByteWriter } from '../../../common/protocol/log/bytes.js'
 import { writeLogFile } from './log-format.js'
-import { type LiveTable, type Manifest, Tag } from './manifest.js'
+import { type LevelManifest, type LiveTable, Tag } from './manifest.js'
 import { syncDirectory } from './sync-files.js'
 
 /**
@@ -12,7 +12,7 @@ import { syncDirectory } from './sync-files.js'
  */
 export async function writeManifest(
   directory: string,
-  manifest: Manifest,
+  manifest: LevelManifest,
   { tables, nextFile }: { readonly tables: readonly LiveTable[]; readonly nextFile: number },
 ): Promise<void> {
   const name = `MANIFEST-${String(nextFile).padStart(6, '0')}`

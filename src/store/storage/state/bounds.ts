@@ -3,6 +3,9 @@ import type { StorageId } from '../../../common/base/ids.js'
 import type { ChangeLogSpan, KeyBounds, StateSlice } from '../types.js'
 import { changeLogKey, endOfStorage, startOfKey } from './keys.js'
 
+// Converts spans of user keys and intervals of change logs to bounds on physical keys, the keys as LevelDB stores them
+// (see keys.ts). A storage id is the node-local LevelDB key prefix under which one copy of a range's records is stored.
+
 export type { KeyBounds }
 
 /** The physical bounds of all MVCC records in a key span. */

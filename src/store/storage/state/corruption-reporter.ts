@@ -7,8 +7,9 @@ import type { StateCorruption, StateDb } from '../types.js'
  * Persists, logs and reports corruption found at runtime. It must be persisted because a compaction rewrites corrupt
  * blocks with valid checksums, which would hide it from the next start.
  *
- * Each gap is reported once, however many reads hit it. Once per storage id would not be enough: ranges can share an
- * id, and one that has no other copy may keep running with a known gap when a new gap affects another.
+ * Each gap (an interval of destroyed records) is reported once, however many reads hit it. Reporting once per storage
+ * id (a range's key prefix in LevelDB) would not be enough, because both sides of a split share one. If one side has no
+ * other copy and keeps running with a known gap, a new gap in the other side must still be reported.
  */
 export class CorruptionReporter {
   readonly #db: StateDb

@@ -13,6 +13,8 @@ const ATTEMPTS_MAX = 4
 /**
  * Runs LevelDB reads through the read barrier. If a read hits a corrupt table, the table is repaired and the read is
  * retried.
+ *
+ * The read barrier is a readers-writer lock on LevelDB: while it is closed, no read runs (see `ReadBarrier`).
  */
 export class DbReader {
   readonly #db: Pick<StateDb, 'findCorruptTable'>

@@ -28,6 +28,8 @@ interface Deletion {
  *
  * After a delete has waited, later deletes skip waiting for an equally long period. Otherwise hundreds of ranges with a
  * few records to delete each would take minutes.
+ *
+ * The read barrier is a readers-writer lock on LevelDB: while it is closed, no read runs (see `ReadBarrier`).
  */
 export class DeleteScheduler {
   readonly #db: StateDb

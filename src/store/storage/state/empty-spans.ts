@@ -14,7 +14,9 @@ interface EmptySpan extends Span {
  * the written key.
  */
 export interface TrackedScan {
+  /** The LevelDB key prefix of the range being scanned. */
   readonly storage: StorageId
+  /** The MVCC version at which the scan reads. */
   readonly at: Version
   readonly reverse: boolean
   span: Span

@@ -8,9 +8,11 @@ import type { SnapshotIngester } from './ingest.js'
 import { afterVersion, recordKey, startOfStorage, versionOf } from './keys.js'
 
 /**
- * Fills gaps with records from other replicas. Some of those records may have been garbage-collected here earlier, so
- * they are written with the read barrier closed (see SnapshotIngester). A gap stays recorded until its repair is
- * durable, so a crash only restarts the repair.
+ * Writes records fetched from other replicas into gaps, the key intervals in which corruption has destroyed the local
+ * records. A gap stays recorded until its repair is durable, so a crash only restarts the repair.
+ *
+ * Some of the fetched records may have been garbage-collected here earlier. Rewriting a deleted key during a read can
+ * trigger a LevelDB bug (see `ReadBarrier`), so reads are blocked during these writes.
  */
 export class StateGapFiller implements GapFiller {
   readonly #db: Pick<StateDb, 'gaps' | 'markRepaired'>

@@ -20,6 +20,10 @@ const MAX_KEY = '\xff'.repeat(5) as Key
 /**
  * Tells reads whether they touch a gap: a key interval in which corruption has destroyed records. Normally there are no
  * gaps.
+ *
+ * Gaps are bounded by physical LevelDB keys, which consist of a storage id (the prefix of one copy of a range), the
+ * user key and the version. A gap's `upTo` is the highest version that it may have held, so records written later are
+ * unaffected.
  */
 export class GapIndex {
   readonly #db: Pick<StateDb, 'gaps'>
@@ -37,9 +41,9 @@ export class GapIndex {
    * may be lost.
    */
   lostLookups(lookups: readonly KeyLookup[], found: readonly (StoredValue | null)[]): readonly KeyLookup[] {
-    return lookups.flatMap((lookup, at) => {
+    return lookups.flatMap((lookup, index) => {
       const { storage, key, upTo } = lookup
-      const stored = found[at] ?? null
+      const stored = found[index] ?? null
       const lt = stored === null ? endOfKey(storage, key) : recordKey(storage, key, stored.version)
       const bounds = { gte: recordKey(storage, key, upTo), lt }
       const gaps = this.#db.gaps.filter(
@@ -94,16 +98,16 @@ export class GapIndex {
   /** For a page that begins in a gap, returns the key at which reading can resume, limited to the page's span. */
   resumeKey({ storage, span, reverse }: Page): Key {
     const end = reverse ? span.start : (span.end ?? MAX_KEY)
-    let at = reverse ? (span.end ?? MAX_KEY) : span.start
+    let key = reverse ? (span.end ?? MAX_KEY) : span.start
     const gaps = this.#db.gaps.map((gap) => userKeysOf(gap, storage))
-    for (let isInGap = true; isInGap && at !== end; ) {
+    for (let isInGap = true; isInGap && key !== end; ) {
       const gap = gaps.find(({ first, afterLast }) =>
-        reverse ? first < at && at <= afterLast : first <= at && at < afterLast,
+        reverse ? first < key && key <= afterLast : first <= key && key < afterLast,
       )
       isInGap = gap !== undefined
-      if (gap !== undefined) at = reverse ? max(gap.first, end) : min(gap.afterLast, end)
+      if (gap !== undefined) key = reverse ? max(gap.first, end) : min(gap.afterLast, end)
     }
-    return at
+    return key
   }
 }
 

@@ -20,7 +20,12 @@ interface StorageSpan {
   readonly span: Span
 }
 
-/** Deletes data that can no longer be read: old MVCC versions, old change log records and unused storage ids. */
+/**
+ * Deletes data that can no longer be read: old MVCC versions, old change log records and unused storage ids.
+ *
+ * A storage id is the node-local LevelDB key prefix under which one copy of a range's records is stored. This class
+ * does the reads and deletes. The caller decides which thresholds are safe (see `GcScheduler`).
+ */
 export class GarbageCollector {
   readonly #db: StateDb
   readonly #limits: Limits
@@ -78,17 +83,17 @@ export class GarbageCollector {
     let deleted = 0
     const end = (next: Key | null) =>
       done({ read, deleted, next, deferredKeys: passes.flatMap(({ deferredKeys }) => deferredKeys) })
-    const next = (at: number): void => {
-      const pass = passes[at]
+    const next = (index: number): void => {
+      const pass = passes[index]
       if (pass === undefined) return end(passes.at(-1)?.next ?? null)
       this.#readThrottled(pass.bounds, storedRow, (found) => {
         if (found === null) return end(null)
         read += found.length
         const step = pass.process(found)
         garbage.push(...step.garbage)
-        const proceed = (): void => next(step.finished ? at + 1 : at)
+        const proceed = (): void => next(step.finished ? index + 1 : index)
         // Every delete blocks all reads, so passes over single keys share one delete.
-        const mayWait = at + 1 < passes.length && garbage.length < this.#limits.stateReadRowsMax
+        const mayWait = index + 1 < passes.length && garbage.length < this.#limits.stateReadRowsMax
         if (garbage.length === 0 || mayWait) return proceed()
         deleted += garbage.length
         // Record the span both before and after the delete, because a sync that starts in between may not cover it.

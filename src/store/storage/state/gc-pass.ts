@@ -17,6 +17,7 @@ export interface GcWork {
   readonly span: Span
   readonly keys?: readonly Key[]
   readonly gcThreshold: Version
+  /** The version up to which the range's applied state is durable. Replay after a crash starts there. */
   readonly checkpointVersion: Version
 }
 

@@ -23,10 +23,12 @@ export class SnapshotIngester {
   }
 
   /**
-   * Writes one chunk. By default it closes the read barrier only for change log records: the same keys may have been
-   * garbage-collected here before, and a read that spans the rewrite could make LevelDB resurrect the delete (see
-   * read-barrier.ts). MVCC records under a new storage id or above the applied version never existed before. Pass
-   * `exclusive` for records that may have.
+   * Writes one chunk. With `alone`, no read runs during the write.
+   *
+   * That is necessary if the same LevelDB keys may have been deleted here before, because a read that overlaps the
+   * rewrite could make LevelDB resurrect the delete (see read-barrier.ts). It is the default for chunks with change log
+   * records, whose keys are the same in every copy of a range. A snapshot's MVCC records never existed here: they have
+   * a new key prefix, or versions that the replica has not applied yet.
    */
   write(batch: StateBatch, done: () => void, { alone: exclusive = batch.changeLogs.length > 0 } = {}): void {
     const { records, changeLogs } = batch

@@ -9,6 +9,9 @@ import { CorruptionError } from '../../../common/protocol/log/errors.js'
 // version (7 bytes). Records therefore sort by user key, and then from newest to oldest.
 //
 // Change log record: storage id 0, range id (7 bytes), timestamp (7 bytes).
+//
+// A storage id is the node-local LevelDB key prefix under which one copy of a range's records is stored. A range's
+// change log lists, for each applied Raft entry, the keys that it wrote and the outcomes of its requests.
 
 const STORAGE_BYTES = 4
 const TERMINATOR_BYTES = 2
@@ -27,19 +30,23 @@ export function recordKeyLength(key: string): number {
   return length
 }
 
-/** Writes a record's physical key at offset `at`, and returns the offset after it. */
+/** Writes a record's physical key at `offset`, and returns the offset after it. */
 export function writeRecordKey(
   bytes: Uint8Array,
-  at: number,
+  offset: number,
   record: { storage: StorageId; key: string; version: Version },
 ): number {
-  const end = writeKeyPart(bytes, at, record)
+  const end = writeKeyPart(bytes, offset, record)
   writeUint56(bytes, end, VERSION_MAX - record.version)
   return end + VERSION_BYTES
 }
 
-function writeKeyPart(bytes: Uint8Array, at: number, { storage, key }: { storage: StorageId; key: string }): number {
-  let end = writeStorage(bytes, at, storage)
+function writeKeyPart(
+  bytes: Uint8Array,
+  offset: number,
+  { storage, key }: { storage: StorageId; key: string },
+): number {
+  let end = writeStorage(bytes, offset, storage)
   for (let i = 0; i < key.length; i++) {
     const char = key.charCodeAt(i)
     bytes[end++] = char
@@ -50,12 +57,12 @@ function writeKeyPart(bytes: Uint8Array, at: number, { storage, key }: { storage
   return end
 }
 
-function writeStorage(bytes: Uint8Array, at: number, storage: number): number {
-  bytes[at] = storage >>> 24
-  bytes[at + 1] = storage >>> 16
-  bytes[at + 2] = storage >>> 8
-  bytes[at + 3] = storage
-  return at + STORAGE_BYTES
+function writeStorage(bytes: Uint8Array, offset: number, storage: number): number {
+  bytes[offset] = storage >>> 24
+  bytes[offset + 1] = storage >>> 16
+  bytes[offset + 2] = storage >>> 8
+  bytes[offset + 3] = storage
+  return offset + STORAGE_BYTES
 }
 
 /** The physical key of `key` at `version`: that version and all older ones are at or after it. */

@@ -39,6 +39,8 @@ const SLOTS_MIN = 8
  *
  * It uses a fixed amount of memory in two allocations: a ring buffer in which new records overwrite the oldest, and an
  * open-addressing hash index. V8's garbage collector therefore has no objects to trace.
+ *
+ * Records are looked up by storage id (their range's key prefix in LevelDB) and key.
  */
 export class LatestCache {
   readonly #limits: CacheLimits
@@ -79,14 +81,14 @@ export class LatestCache {
     const slot = this.#find(storage, key, hashOf(storage, key))
     if (slot < 0) return undefined
     const words = this.#words
-    const at = this.#slots[slot]! - 1
-    const flags = words[at + FLAGS]!
+    const offset = this.#slots[slot]! - 1
+    const flags = words[offset + FLAGS]!
     if ((flags & ABSENT) !== 0) return null
-    const version = (words[at + VERSION_HIGH]! * TWO_32 + (words[at + VERSION_LOW]! >>> 0)) as Version
+    const version = (words[offset + VERSION_HIGH]! * TWO_32 + (words[offset + VERSION_LOW]! >>> 0)) as Version
     const codec = storedCodecOf(flags & CODEC_MASK)
     if ((flags & TOMBSTONE) !== 0) return { version, value: null, codec }
-    const from = (at + HEADER_WORDS) * WORD + words[at + KEY_LENGTH]!
-    const length = words[at + VALUE_LENGTH]!
+    const from = (offset + HEADER_WORDS) * WORD + words[offset + KEY_LENGTH]!
+    const length = words[offset + VALUE_LENGTH]!
     const value = Buffer.allocUnsafe(length)
     value.set(this.#ring.subarray(from, from + length))
     return { version, value, codec }
@@ -103,23 +105,23 @@ export class LatestCache {
     if (this.#limits.exceeds('latestCacheValueBytesMax', valueLength)) return
     const length = HEADER_WORDS + Math.ceil((key.length + valueLength) / WORD)
     if (!this.#reserve(length)) return
-    const at = this.#head
+    const offset = this.#head
     this.#head += length
     this.#used += length
     const words = this.#words
-    words[at + LENGTH] = length
-    words[at + HASH] = hash
-    words[at + STORAGE] = storage
-    words[at + KEY_LENGTH] = key.length
-    words[at + VALUE_LENGTH] = valueLength
-    words[at + VERSION_HIGH] = record === null ? 0 : Math.floor(record.version / TWO_32)
-    words[at + VERSION_LOW] = record === null ? 0 : record.version
-    words[at + FLAGS] = record === null ? ABSENT : codecNumber(record.codec) | (value === null ? TOMBSTONE : 0)
+    words[offset + LENGTH] = length
+    words[offset + HASH] = hash
+    words[offset + STORAGE] = storage
+    words[offset + KEY_LENGTH] = key.length
+    words[offset + VALUE_LENGTH] = valueLength
+    words[offset + VERSION_HIGH] = record === null ? 0 : Math.floor(record.version / TWO_32)
+    words[offset + VERSION_LOW] = record === null ? 0 : record.version
+    words[offset + FLAGS] = record === null ? ABSENT : codecNumber(record.codec) | (value === null ? TOMBSTONE : 0)
     const ring = this.#ring
-    let byte = (at + HEADER_WORDS) * WORD
+    let byte = (offset + HEADER_WORDS) * WORD
     for (let i = 0; i < key.length; i++) ring[byte++] = key.charCodeAt(i)
     if (value !== null) ring.set(value, byte)
-    this.#insertSlot(hash, at)
+    this.#insertSlot(hash, offset)
   }
 
   /** Invalidates everything cached for the storage id, in constant time. */
@@ -130,24 +132,25 @@ export class LatestCache {
   #find(storage: StorageId, key: string, hash: number): number {
     const words = this.#words
     for (let slot = hash & this.#mask; this.#slots[slot] !== 0; slot = (slot + 1) & this.#mask) {
-      const at = this.#slots[slot]! - 1
-      if (words[at + HASH] === hash && words[at + STORAGE] === (storage | 0) && this.#hasKey(at, key)) return slot
+      const offset = this.#slots[slot]! - 1
+      if (words[offset + HASH] === hash && words[offset + STORAGE] === (storage | 0) && this.#hasKey(offset, key))
+        return slot
     }
     return -1
   }
 
-  #hasKey(at: number, key: string): boolean {
-    if (this.#words[at + KEY_LENGTH] !== key.length) return false
+  #hasKey(offset: number, key: string): boolean {
+    if (this.#words[offset + KEY_LENGTH] !== key.length) return false
     const ring = this.#ring
-    const from = (at + HEADER_WORDS) * WORD
+    const from = (offset + HEADER_WORDS) * WORD
     for (let i = 0; i < key.length; i++) if (ring[from + i] !== key.charCodeAt(i)) return false
     return true
   }
 
-  #insertSlot(hash: number, at: number): void {
+  #insertSlot(hash: number, offset: number): void {
     let slot = hash & this.#mask
     while (this.#slots[slot] !== 0) slot = (slot + 1) & this.#mask
-    this.#slots[slot] = at + 1
+    this.#slots[slot] = offset + 1
     this.#live++
   }
 
@@ -194,11 +197,11 @@ export class LatestCache {
   #evictOldest(): void {
     assert(this.#used > 0, 'nothing to evict')
     this.#limits.hit('latestCacheBytes')
-    const at = this.#tail
-    const length = this.#words[at + LENGTH]!
-    if (length > 0 && (this.#words[at + FLAGS]! & DEAD) === 0) {
-      let slot = this.#words[at + HASH]! & this.#mask
-      while (this.#slots[slot] !== at + 1) slot = (slot + 1) & this.#mask
+    const offset = this.#tail
+    const length = this.#words[offset + LENGTH]!
+    if (length > 0 && (this.#words[offset + FLAGS]! & DEAD) === 0) {
+      let slot = this.#words[offset + HASH]! & this.#mask
+      while (this.#slots[slot] !== offset + 1) slot = (slot + 1) & this.#mask
       this.#removeSlot(slot)
     }
     this.#used -= Math.abs(length)

@@ -21,6 +21,7 @@ const EMPTY_SPAN_COST_MIN = 1 / 64
 export interface ScanPageRequest {
   readonly storage: StorageId
   readonly span: Span
+  /** The MVCC version at which to read. */
   readonly at: Version
   readonly reverse: boolean
   readonly limit: number

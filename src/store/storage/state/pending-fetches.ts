@@ -11,7 +11,11 @@ export interface PendingFetch {
   readers: number
 }
 
-/** Tracks the keys being read from LevelDB, so that a slow read cannot overwrite a newer write in the cache. */
+/**
+ * Tracks the keys being read from LevelDB, so that a slow read cannot overwrite a newer write in the cache.
+ *
+ * A storage id is the node-local LevelDB key prefix under which one copy of a range's records is stored.
+ */
 export class PendingFetches {
   readonly #pending = new Map<StorageId, Map<string, PendingFetch>>()
 

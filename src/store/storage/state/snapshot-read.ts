@@ -8,6 +8,9 @@ import { singleKeyBounds } from './bounds.js'
 import { afterVersion, changeLogKey, endOfStorage, recordKey, startOfKey } from './keys.js'
 import { readChangeLogRecord, readRecord } from './read-record.js'
 
+// Paged reads of raw MVCC records and change log records from LevelDB, for snapshots, repairs and watches. Unlike a
+// scan, they return old versions and tombstones too.
+
 interface Source {
   readonly db: Pick<StateDb, 'range'>
   readonly limits: Limits
@@ -67,8 +70,8 @@ export function readRecordsById(
     const seeks = batch.map(({ storage, key, version }) => singleKeyBounds(recordKey(storage, key, version)))
     db.seek(seeks, (error, found) => {
       if (error !== null) return done(error, [], null)
-      for (const [at, { gte }] of seeks.entries()) {
-        const row = found[at] ?? null
+      for (const [index, { gte }] of seeks.entries()) {
+        const row = found[index] ?? null
         if (row === null && isRetained?.() === false) return done(null, records, null)
         if (row === null)
           return done(new CorruptionError('a record that the change log refers to is missing', gte), [], null)

@@ -62,11 +62,11 @@ function* findSplit({ start, end }: Span, aboveBytes: number): Search<SplitEstim
   const after = group === null ? (`${middle}\0` as Key) : nextKeyGroup(group)
   const next = end === null || after < end ? yield* keyOf('first', { start: after, end }) : undefined
   let split = { key: group ?? middle, smallerBytes: 0 }
-  for (const at of [split.key, next && (keyGroupOf(next) ?? next)]) {
-    if (at === undefined || at <= start) continue
-    const before = yield* sizeOf({ start, end: at })
+  for (const key of [split.key, next && (keyGroupOf(next) ?? next)]) {
+    if (key === undefined || key <= start) continue
+    const before = yield* sizeOf({ start, end: key })
     const smallerBytes = Math.min(before, bytes - before)
-    if (smallerBytes > split.smallerBytes) split = { key: at, smallerBytes }
+    if (smallerBytes > split.smallerBytes) split = { key: key, smallerBytes }
   }
   return { bytes, split }
 }

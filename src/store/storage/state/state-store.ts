@@ -69,6 +69,10 @@ export interface StateStoreOptions {
  * Creates the node's state store on top of an open database. Writes go through the write buffer and a flush queue to
  * LevelDB. Point reads try the cache and the write buffer first, and scans wait for earlier writes to be flushed.
  * Closing the store closes `db`.
+ *
+ * The `StateStore` interface documents the methods. A storage id is the node-local LevelDB key prefix under which one
+ * copy of a range's records is stored. A range's change log lists, for each applied Raft entry, the keys that it wrote
+ * and the outcomes of its requests. A gap is an interval of LevelDB keys in which corruption has destroyed records.
  */
 export function openStateStore(options: StateStoreOptions): StateStore {
   return new LevelStateStore(options)
@@ -191,11 +195,14 @@ class LevelStateStore implements StateStore {
   }
 
   /**
-   * A record in the write buffer is newer than anything in LevelDB at or below `upTo`: batches are flushed in order,
-   * and after a crash LevelDB can have newer records only above `upTo`, which replay has not reached yet.
+   * Answers what it can from the write buffer, and prepares LevelDB seeks for the other keys.
    *
-   * The keys are registered as pending now rather than at `start`. Otherwise the older record could replace, in the
-   * cache, a write made in between.
+   * A hit in the write buffer needs no seek, because batches are flushed in order and so LevelDB has only older
+   * versions. During replay after a crash it may have newer ones too, but those are above `upTo` and must not be seen
+   * yet.
+   *
+   * The keys are registered as pending now rather than at `start`. Otherwise a write in between would go unnoticed, and
+   * the older result of the fetch would replace it in the cache.
    */
   prepareFetch(lookups: readonly KeyLookup[]): PreparedFetch {
     const results: (StoredValue | null)[] = []
@@ -347,7 +354,7 @@ class LevelStateStore implements StateStore {
     done: (records: readonly StateRecord[] | null) => void,
   ): void {
     const bounds = ids.map(({ storage, key, version }) => singleKeyBounds(recordKey(storage, key, version)))
-    if (ids.some(({ version }, at) => this.#gaps.mayLackRecord(bounds[at]!, version))) return done(null)
+    if (ids.some(({ version }, index) => this.#gaps.mayLackRecord(bounds[index]!, version))) return done(null)
     this.#read<StateRecord, null>(
       'records referenced by a change log',
       enclosingBounds(bounds),

@@ -8,8 +8,11 @@ interface DeletedSpan {
 }
 
 /**
- * Tracks the key spans with deletes that a power failure could still undo. GcPass must keep the tombstones in them
- * until a sync that started after the deletes has completed.
+ * Tracks the key spans in which garbage collection has deleted records since the last completed sync.
+ *
+ * A power failure can undo an unsynced delete yet preserve a later one. If it undid the delete of an old value but not
+ * that of the MVCC tombstone above it, the key would reappear. So `GcPass` keeps the tombstones in these spans until a
+ * sync that started after the deletes has completed.
  */
 export class UnsyncedDeletes {
   #sinceLastSync: Map<StorageId, DeletedSpan[]> = new Map()

@@ -4,6 +4,13 @@ import type { Lineage } from '../../kv/types.js'
 import type { Checkpoint, VacatedSpan } from '../types.js'
 import { dataView, getU64, setU64 } from './layout.js'
 
+// Encodes the variable-length bodies of WAL records. A checkpoint is the WAL record of how far a replica's applied
+// state is durable. Replay after a restart begins there.
+//
+// A checkpoint includes the range's lineage, the chain of ranges that it was split from. Storing each chain in full
+// would take quadratic space. So if C was split from B and B from A, C's checkpoint holds only "split from B", and "B
+// was split from A" is a separate lineage record that all descendants of B share.
+
 // msgpackr's record extension is off, because it would make a body depend on the bodies packed before it.
 const packr = new Packr({ useRecords: false })
 
@@ -42,6 +49,7 @@ export function unpackCheckpoint(body: Uint8Array, ancestryOf: (range: RangeId) 
   }
 }
 
+/** Encodes the body of a tombstone: the span that the removed replica used to cover. */
 export function packVacated(vacated: VacatedSpan): Uint8Array {
   return new Uint8Array(packr.pack(vacated))
 }

@@ -10,7 +10,9 @@ import { isDrop, lineageLinkOf, lineageRecord, nodeOf, nodeRecord, tombstoneReco
 /** The in-memory index of everything that is live in the WAL. Recovery builds it, and each synced batch updates it. */
 export class WalContents {
   readonly #ranges = new Map<RangeId, RangeLog>()
+  /** For each range whose replica was removed, the lowest replica id allowed from now on. */
   readonly #tombstones = new Map<RangeId, ReplicaId>()
+  /** The spans that removed replicas used to cover (see `VacatedSpan`). */
   readonly #vacated = new Map<RangeId, VacatedSpan>()
   /**
    * For each range created by a split, its parent and the version of the split. Kept for all ancestors of existing
@@ -175,16 +177,16 @@ export class WalContents {
    */
   #ancestryOf(range: RangeId, cache: Map<RangeId, Lineage>): Lineage | null {
     const links: (readonly [RangeId, Ancestor])[] = []
-    let at = range
+    let ancestor = range
     for (
-      let link = this.#lineageLinks.get(at);
-      link !== undefined && !cache.has(at);
-      link = this.#lineageLinks.get(at)
+      let link = this.#lineageLinks.get(ancestor);
+      link !== undefined && !cache.has(ancestor);
+      link = this.#lineageLinks.get(ancestor)
     ) {
-      links.push([at, link])
-      at = link.range
+      links.push([ancestor, link])
+      ancestor = link.range
     }
-    let lineage = cache.get(at) ?? null
+    let lineage = cache.get(ancestor) ?? null
     for (const [child, link] of links.reverse()) {
       lineage = { ...link, before: lineage }
       cache.set(child, lineage)

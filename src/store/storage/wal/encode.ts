@@ -35,7 +35,7 @@ export interface BatchLocation {
   readonly segment: number
   readonly offset: number
   readonly segmentBytes: number
-  /** See BatchHeader. */
+  /** The next batch is at most 2^nextSizeLog2 bytes long, which bounds recovery's search for a torn write. */
   readonly nextSizeLog2: number
 }
 
@@ -46,6 +46,10 @@ const SMALL_BATCHES_BEFORE_SHRINK = 256
  * Encodes WAL batches directly into memory shared with the sync thread, so that each payload is copied only once. Each
  * `encode` overwrites the previous batch. Oversized batches use an ordinary buffer instead, which can be freed promptly
  * (see SyncThread.write).
+ *
+ * A batch consists of a table of contents, the records, and a second ("back") copy of the table at offset `backAt`. The
+ * back copy also lists the "sparse" sectors, whose real content is zeros, so that recovery does not mistake them for a
+ * torn write. See layout.ts.
  */
 export class BatchEncoder {
   readonly #shared = new Uint8Array(new SharedArrayBuffer(STAGING_BYTES))
@@ -101,16 +105,16 @@ export class BatchEncoder {
 
   #writeRecords(records: readonly WalRecord[], recordsAt: number): number[] {
     const offsets: number[] = []
-    let at = recordsAt
+    let offset = recordsAt
     let rowAt = HEADER_BYTES
     for (const record of records) {
       assert(record.length === record.body.length, 'record length differs from the length of its body')
-      writeRow(this.#view, at, 0, record)
-      this.#staging.set(record.body, at + RECORD_HEADER_BYTES)
-      this.#view.setUint32(at, recordCrc(this.#staging, at, record.length), true)
-      writeRow(this.#view, rowAt, at, record)
-      offsets.push(at)
-      at += RECORD_HEADER_BYTES + record.length
+      writeRow(this.#view, offset, 0, record)
+      this.#staging.set(record.body, offset + RECORD_HEADER_BYTES)
+      this.#view.setUint32(offset, recordCrc(this.#staging, offset, record.length), true)
+      writeRow(this.#view, rowAt, offset, record)
+      offsets.push(offset)
+      offset += RECORD_HEADER_BYTES + record.length
       rowAt += ROW_BYTES
     }
     return offsets
@@ -128,9 +132,9 @@ export class BatchEncoder {
       const sparse = sector < last && isSparse(this.#staging, sector * SECTOR_BYTES)
       if (sparse && start < 0) start = sector
       if (sparse || start < 0) continue
-      const at = area.at + runs * SPARSE_RUN_BYTES
-      this.#view.setUint32(at, start, true)
-      this.#view.setUint32(at + 4, sector - start, true)
+      const offset = area.at + runs * SPARSE_RUN_BYTES
+      this.#view.setUint32(offset, start, true)
+      this.#view.setUint32(offset + 4, sector - start, true)
       runs += 1
       start = -1
     }

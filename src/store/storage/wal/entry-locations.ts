@@ -46,9 +46,9 @@ export class EntryLocationTable {
   }
 
   get(index: number): EntryLocation {
-    const at = this.#offsetOf(index)
+    const offset = this.#offsetOf(index)
     const words = this.#words
-    return { segment: words[at]!, offset: words[at + 1]!, length: words[at + 2]!, term: this.#term(at) }
+    return { segment: words[offset]!, offset: words[offset + 1]!, length: words[offset + 2]!, term: this.#term(offset) }
   }
 
   term(index: number): number {
@@ -82,12 +82,12 @@ export class EntryLocationTable {
     return this.#words.length / WORDS
   }
 
-  #write(at: number, location: EntryLocation): void {
-    this.#words[at] = location.segment
-    this.#words[at + 1] = location.offset
-    this.#words[at + 2] = location.length
-    this.#words[at + 3] = location.term >>> 0
-    this.#words[at + 4] = Math.floor(location.term / 2 ** 32)
+  #write(offset: number, location: EntryLocation): void {
+    this.#words[offset] = location.segment
+    this.#words[offset + 1] = location.offset
+    this.#words[offset + 2] = location.length
+    this.#words[offset + 3] = location.term >>> 0
+    this.#words[offset + 4] = Math.floor(location.term / 2 ** 32)
   }
 
   #slot(position: number): number {
@@ -100,9 +100,9 @@ export class EntryLocationTable {
     return this.#slot(position)
   }
 
-  #term(at: number): number {
-    const low = this.#words[at + 3]!
-    const high = this.#words[at + 4]!
+  #term(offset: number): number {
+    const low = this.#words[offset + 3]!
+    const high = this.#words[offset + 4]!
     // Avoid the multiplication when possible: V8 would box the result as a double, and with it every term copied from
     // it.
     return high === 0 ? low : high * 2 ** 32 + low

@@ -23,6 +23,13 @@ import {
   writeRow,
 } from './layout.js'
 
+// Verifies WAL batches at startup, and tells a torn write from corruption. A torn batch was never acknowledged and can
+// be dropped, whereas a corrupt one may hold acknowledged writes.
+//
+// Segments are zero-filled in advance, so a sector that is still zero indicates a torn write. Each batch has a table of
+// contents (TOC) at its front and a copy at its back. The back copy also lists the "sparse" sectors, whose real content
+// is zeros. `at` and `…At` are byte offsets.
+
 /** The content of a segment file. */
 export interface SegmentImage {
   readonly segment: number

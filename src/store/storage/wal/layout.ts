@@ -100,77 +100,77 @@ type PerCopyFields = Pick<BatchHeader, 'copy' | 'contentsCrc'>
 
 function writeHeader(
   view: DataView,
-  at: number,
+  offset: number,
   header: Omit<BatchHeader, keyof PerCopyFields>,
   perCopy: PerCopyFields,
 ): void {
-  view.setUint32(at, MAGIC, true)
-  view.setUint16(at + 4, WAL_FORMAT, true)
-  view.setUint8(at + 6, perCopy.copy)
-  view.setUint8(at + 7, header.nextSizeLog2)
-  setU64(view, at + 8, header.number)
-  view.setUint32(at + 16, header.segment, true)
-  view.setUint32(at + 20, header.offset, true)
-  view.setUint32(at + 24, header.length, true)
-  view.setUint32(at + 28, header.rows, true)
-  view.setUint32(at + 32, header.recordsEnd, true)
-  view.setUint32(at + 36, header.backAt, true)
-  view.setUint32(at + 40, header.sparseRuns, true)
-  view.setUint32(at + 44, header.segmentBytes, true)
-  view.setUint32(at + 48, perCopy.contentsCrc, true)
-  view.setUint32(at + 52, headerCrc(view, at), true)
+  view.setUint32(offset, MAGIC, true)
+  view.setUint16(offset + 4, WAL_FORMAT, true)
+  view.setUint8(offset + 6, perCopy.copy)
+  view.setUint8(offset + 7, header.nextSizeLog2)
+  setU64(view, offset + 8, header.number)
+  view.setUint32(offset + 16, header.segment, true)
+  view.setUint32(offset + 20, header.offset, true)
+  view.setUint32(offset + 24, header.length, true)
+  view.setUint32(offset + 28, header.rows, true)
+  view.setUint32(offset + 32, header.recordsEnd, true)
+  view.setUint32(offset + 36, header.backAt, true)
+  view.setUint32(offset + 40, header.sparseRuns, true)
+  view.setUint32(offset + 44, header.segmentBytes, true)
+  view.setUint32(offset + 48, perCopy.contentsCrc, true)
+  view.setUint32(offset + 52, headerCrc(view, offset), true)
 }
 
-/** Returns null if there is no valid header at `at`. The caller must check `format`. */
-export function readHeader(view: DataView, at: number): (BatchHeader & { readonly format: number }) | null {
-  if (at + HEADER_BYTES > view.byteLength) return null
-  if (view.getUint32(at, true) !== MAGIC) return null
-  if (view.getUint32(at + 52, true) !== headerCrc(view, at)) return null
+/** Returns null if there is no valid header at `offset`. The caller must check `format`. */
+export function readHeader(view: DataView, offset: number): (BatchHeader & { readonly format: number }) | null {
+  if (offset + HEADER_BYTES > view.byteLength) return null
+  if (view.getUint32(offset, true) !== MAGIC) return null
+  if (view.getUint32(offset + 52, true) !== headerCrc(view, offset)) return null
   return {
-    format: view.getUint16(at + 4, true),
-    copy: view.getUint8(at + 6),
-    nextSizeLog2: view.getUint8(at + 7),
-    number: getU64(view, at + 8),
-    segment: view.getUint32(at + 16, true),
-    offset: view.getUint32(at + 20, true),
-    length: view.getUint32(at + 24, true),
-    rows: view.getUint32(at + 28, true),
-    recordsEnd: view.getUint32(at + 32, true),
-    backAt: view.getUint32(at + 36, true),
-    sparseRuns: view.getUint32(at + 40, true),
-    segmentBytes: view.getUint32(at + 44, true),
-    contentsCrc: view.getUint32(at + 48, true),
+    format: view.getUint16(offset + 4, true),
+    copy: view.getUint8(offset + 6),
+    nextSizeLog2: view.getUint8(offset + 7),
+    number: getU64(view, offset + 8),
+    segment: view.getUint32(offset + 16, true),
+    offset: view.getUint32(offset + 20, true),
+    length: view.getUint32(offset + 24, true),
+    rows: view.getUint32(offset + 28, true),
+    recordsEnd: view.getUint32(offset + 32, true),
+    backAt: view.getUint32(offset + 36, true),
+    sparseRuns: view.getUint32(offset + 40, true),
+    segmentBytes: view.getUint32(offset + 44, true),
+    contentsCrc: view.getUint32(offset + 48, true),
   }
 }
 
 /** Writes a TOC row, whose first word is the record's offset, or a record header, whose first word is its checksum. */
-export function writeRow(view: DataView, at: number, firstWord: number, row: TocRow): void {
-  view.setUint32(at, firstWord, true)
-  view.setUint32(at + 4, row.length, true)
-  setU64(view, at + 8, row.range)
-  setU64(view, at + 16, row.index)
-  setU64(view, at + 24, row.term)
-  setU64(view, at + 32, row.timestamp)
-  view.setUint8(at + 40, recordTypes.indexOf(row.type) + 1)
-  view.setUint8(at + 41, row.kind === null ? 0 : entryKinds.indexOf(row.kind) + 1)
-  view.setUint16(at + 42, 0, true)
+export function writeRow(view: DataView, offset: number, firstWord: number, row: TocRow): void {
+  view.setUint32(offset, firstWord, true)
+  view.setUint32(offset + 4, row.length, true)
+  setU64(view, offset + 8, row.range)
+  setU64(view, offset + 16, row.index)
+  setU64(view, offset + 24, row.term)
+  setU64(view, offset + 32, row.timestamp)
+  view.setUint8(offset + 40, recordTypes.indexOf(row.type) + 1)
+  view.setUint8(offset + 41, row.kind === null ? 0 : entryKinds.indexOf(row.kind) + 1)
+  view.setUint16(offset + 42, 0, true)
 }
 
 /** Call this only for bytes whose checksum is correct. */
-export function readRow(view: DataView, at: number): LocatedTocRow {
-  const type = recordTypes[view.getUint8(at + 40) - 1]
-  const kindCode = view.getUint8(at + 41)
+export function readRow(view: DataView, offset: number): LocatedTocRow {
+  const type = recordTypes[view.getUint8(offset + 40) - 1]
+  const kindCode = view.getUint8(offset + 41)
   const kind = kindCode === 0 ? null : entryKinds[kindCode - 1]
-  assert(type !== undefined && kind !== undefined, 'unknown WAL record type', view.getUint16(at + 40, true))
+  assert(type !== undefined && kind !== undefined, 'unknown WAL record type', view.getUint16(offset + 40, true))
   return {
     type,
     kind,
-    offset: view.getUint32(at, true),
-    length: view.getUint32(at + 4, true),
-    range: getU64(view, at + 8),
-    index: getU64(view, at + 16),
-    term: getU64(view, at + 24),
-    timestamp: getU64(view, at + 32),
+    offset: view.getUint32(offset, true),
+    length: view.getUint32(offset + 4, true),
+    range: getU64(view, offset + 8),
+    index: getU64(view, offset + 16),
+    term: getU64(view, offset + 24),
+    timestamp: getU64(view, offset + 32),
   }
 }
 
@@ -187,9 +187,9 @@ export function writeHeaders(bytes: Uint8Array, view: DataView, header: Omit<Bat
   writeHeader(view, backAt, header, { copy: BACK, contentsCrc: backCrc })
 }
 
-/** Checksum of the record at `at`, over everything after the checksum itself. */
-export function recordCrc(bytes: Uint8Array, at: number, bodyBytes: number): number {
-  return crc32(bytes.subarray(at + 4, at + RECORD_HEADER_BYTES + bodyBytes))
+/** Checksum of the record at `offset`, over everything after the checksum itself. */
+export function recordCrc(bytes: Uint8Array, offset: number, bodyBytes: number): number {
+  return crc32(bytes.subarray(offset + 4, offset + RECORD_HEADER_BYTES + bodyBytes))
 }
 
 export function checksum(bytes: Uint8Array, from: number, to: number): number {
@@ -200,9 +200,9 @@ export function checksum(bytes: Uint8Array, from: number, to: number): number {
  * Whether the sector has at most one non-zero byte. Such a sector looks unwritten, or would after a single corrupt
  * byte.
  */
-export function isSparse(bytes: Uint8Array, at: number): boolean {
+export function isSparse(bytes: Uint8Array, offset: number): boolean {
   let written = 0
-  for (let position = at; position < at + SECTOR_BYTES; position += 1) {
+  for (let position = offset; position < offset + SECTOR_BYTES; position += 1) {
     if (bytes[position] !== 0) written += 1
     if (written === 2) return false
   }
@@ -212,22 +212,22 @@ export function isSparse(bytes: Uint8Array, at: number): boolean {
 const zeros = new Uint8Array(64 * 1024)
 
 export function isZero(bytes: Uint8Array, from: number, to: number): boolean {
-  for (let at = from; at < to; at += zeros.length) {
-    const chunk = bytes.subarray(at, Math.min(to, at + zeros.length))
+  for (let offset = from; offset < to; offset += zeros.length) {
+    const chunk = bytes.subarray(offset, Math.min(to, offset + zeros.length))
     if (Buffer.compare(chunk, zeros.subarray(0, chunk.length)) !== 0) return false
   }
   return true
 }
 
-function headerCrc(view: DataView, at: number): number {
-  return crc32(new Uint8Array(view.buffer, view.byteOffset + at, HEADER_BYTES - 4))
+function headerCrc(view: DataView, offset: number): number {
+  return crc32(new Uint8Array(view.buffer, view.byteOffset + offset, HEADER_BYTES - 4))
 }
 
-export function setU64(view: DataView, at: number, value: number): void {
-  view.setUint32(at, value >>> 0, true)
-  view.setUint32(at + 4, Math.floor(value / 2 ** 32), true)
+export function setU64(view: DataView, offset: number, value: number): void {
+  view.setUint32(offset, value >>> 0, true)
+  view.setUint32(offset + 4, Math.floor(value / 2 ** 32), true)
 }
 
-export function getU64(view: DataView, at: number): number {
-  return view.getUint32(at + 4, true) * 2 ** 32 + view.getUint32(at, true)
+export function getU64(view: DataView, offset: number): number {
+  return view.getUint32(offset + 4, true) * 2 ** 32 + view.getUint32(offset, true)
 }

@@ -26,6 +26,10 @@ const initialHardState: HardState = { term: 0 as Term, vote: null, commit: 0 as 
 /**
  * The in-memory index of one range's data in the WAL: its hard state, its checkpoint and the locations of its Raft
  * entries.
+ *
+ * A checkpoint is the WAL record of how far a replica's applied state is durable. Replay after a restart begins there.
+ * Each new segment starts with a preamble that repeats the hard state and checkpoint, so that older segments can be
+ * deleted.
  */
 export class RangeLog {
   readonly #segmentRefs: SegmentRefs

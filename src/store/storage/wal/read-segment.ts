@@ -68,10 +68,13 @@ export class SegmentReader implements SegmentImage {
 
   #readBlocks(): number[] {
     const unreadable: number[] = []
-    for (let at = 0; at < this.bytes.length; at += BLOCK_BYTES) {
-      const block = readBlock(this.#file, at)
-      if (block === null) unreadable.push(at)
-      this.bytes.set(block ?? new Uint8Array(Math.min(BLOCK_BYTES, this.bytes.length - at)).fill(PLACEHOLDER), at)
+    for (let offset = 0; offset < this.bytes.length; offset += BLOCK_BYTES) {
+      const block = readBlock(this.#file, offset)
+      if (block === null) unreadable.push(offset)
+      this.bytes.set(
+        block ?? new Uint8Array(Math.min(BLOCK_BYTES, this.bytes.length - offset)).fill(PLACEHOLDER),
+        offset,
+      )
     }
     return unreadable
   }

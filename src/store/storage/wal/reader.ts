@@ -36,10 +36,10 @@ export class RangeReader implements LogReader {
   entries(bounds: { from: LogIndex; to: LogIndex; bytesMax: number }): readonly Entry[] {
     const located = this.#find(bounds)
     const entries: Entry[] = []
-    for (let at = 0; at < located.length; ) {
-      const end = this.#endOfRun(located, at)
-      this.#read(located.slice(at, end), entries)
-      at = end
+    for (let index = 0; index < located.length; ) {
+      const end = this.#endOfRun(located, index)
+      this.#read(located.slice(index, end), entries)
+      index = end
     }
     return entries
   }
@@ -67,11 +67,11 @@ export class RangeReader implements LogReader {
     return located
   }
 
-  /** Returns the exclusive end of the run of entries, starting at `at`, that lie close enough together for one read. */
-  #endOfRun(located: readonly LocatedEntry[], at: number): number {
-    const first = located[at]!.location
+  /** Returns the exclusive end of the run of entries from `index` on that lie close enough together for one read. */
+  #endOfRun(located: readonly LocatedEntry[], index: number): number {
+    const first = located[index]!.location
     let last = first
-    let end = at + 1
+    let end = index + 1
     for (; end < located.length; end += 1) {
       const { location } = located[end]!
       const gap = location.offset - endOf(last)
@@ -94,17 +94,17 @@ export class RangeReader implements LogReader {
     }
     const view = dataView(bytes)
     for (const { index, location } of located) {
-      const at = location.offset - start
-      const bodyEnd = at + RECORD_HEADER_BYTES + location.length
-      if (bodyEnd > bytes.length || view.getUint32(at, true) !== recordCrc(bytes, at, location.length)) {
+      const offset = location.offset - start
+      const bodyEnd = offset + RECORD_HEADER_BYTES + location.length
+      if (bodyEnd > bytes.length || view.getUint32(offset, true) !== recordCrc(bytes, offset, location.length)) {
         const entryName = `entry ${index} of range ${this.#range}`
         return this.#fatal(`the WAL is corrupt: ${path} at offset ${location.offset} (${entryName})`)
       }
-      const row = readRow(view, at)
+      const row = readRow(view, offset)
       const isSame = row.range === this.#range && row.index === index && row.term === location.term
       assert(isSame && row.kind !== null, 'found a different entry at the indexed location', row)
       // Copy the payload, because a view would keep the whole read buffer alive.
-      const payload = bytes.slice(at + RECORD_HEADER_BYTES, bodyEnd)
+      const payload = bytes.slice(offset + RECORD_HEADER_BYTES, bodyEnd)
       entries.push({ index, term: row.term as Term, timestamp: row.timestamp as Version, kind: row.kind, payload })
     }
   }

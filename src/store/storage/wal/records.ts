@@ -5,6 +5,10 @@ import type { NodeRecord, VacatedSpan } from '../types.js'
 import { packToken, packVacated, unpackToken } from './bodies.js'
 import type { TocRow } from './layout.js'
 
+// Builds and decodes each type of WAL record. All types share one fixed-size row, whose fields are named after those of
+// a Raft entry: `index`, `term` and `timestamp`. The other types store their own numbers in those fields, as each
+// function describes.
+
 /** A WAL record: its row in the table of contents, and its body. */
 export interface WalRecord extends TocRow {
   readonly body: Uint8Array

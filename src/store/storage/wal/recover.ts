@@ -141,8 +141,8 @@ const ZEROS_BYTES = 1024 * 1024
 
 async function zeroFill(segment: Segment, { from, to }: { from: number; to: number }): Promise<void> {
   const zeros = new Uint8Array(new SharedArrayBuffer(Math.min(ZEROS_BYTES, to - from)))
-  for (let at = from; at < to; at += zeros.length) {
-    await writeAndSync(segment, zeros.subarray(0, Math.min(zeros.length, to - at)), at)
+  for (let offset = from; offset < to; offset += zeros.length) {
+    await writeAndSync(segment, zeros.subarray(0, Math.min(zeros.length, to - offset)), offset)
   }
 }
 

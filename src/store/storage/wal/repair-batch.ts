@@ -18,12 +18,15 @@ import {
  * A corrupt record body is replaced by padding with a deliberately wrong checksum. The record therefore stays marked as
  * corrupt, but none of its sectors looks unwritten. Otherwise, if the batch were the last one, a later recovery would
  * mistake it for a torn write and drop it.
+ *
+ * A batch stores that table twice, at its front and its back. Recovery takes a sector of zeros for unwritten, unless
+ * the back copy lists it as "sparse" (see layout.ts).
  */
-export function repairBatch(image: SegmentImage, at: number, batch: InspectedBatch): Uint8Array {
+export function repairBatch(image: SegmentImage, offset: number, batch: InspectedBatch): Uint8Array {
   const { header, rows, corruptRows, hasBackToc } = batch
   const bytes = new Uint8Array(header.length)
   const view = dataView(bytes)
-  bytes.set(image.bytes.subarray(at, at + header.length))
+  bytes.set(image.bytes.subarray(offset, offset + header.length))
   for (const [position, row] of rows.entries()) {
     const bodyAt = row.offset + RECORD_HEADER_BYTES
     const isCorrupt = corruptRows.has(position)

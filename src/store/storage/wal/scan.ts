@@ -27,7 +27,7 @@ export interface LastBatch {
   readonly at: number
   readonly length: number
   readonly number: number
-  /** See BatchHeader. */
+  /** The next batch is at most 2^nextSizeLog2 bytes long, which bounds the search for a torn write. */
   readonly nextSizeLog2: number
 }
 
@@ -85,14 +85,14 @@ export class WalScanner {
   }
 
   /**
-   * Reads the batch at `at` and one more block. If no valid header gives its length, the limit declared by the previous
+   * Reads the batch at `offset` and one more block. If no valid header gives its length, the limit set by the previous
    * batch is used.
    */
-  #read(image: SegmentReader, at: number): void {
+  #read(image: SegmentReader, offset: number): void {
     const { length } = image.unreadable
-    image.readTo(at + BLOCK_BYTES)
-    const bytes = readHeader(image.view, at)?.length ?? 2 ** this.#nextSizeLog2
-    image.readTo(at + bytes + BLOCK_BYTES)
+    image.readTo(offset + BLOCK_BYTES)
+    const bytes = readHeader(image.view, offset)?.length ?? 2 ** this.#nextSizeLog2
+    image.readTo(offset + bytes + BLOCK_BYTES)
     if (image.unreadable.length === length) return
     const blocks = { path: image.path, at: image.unreadable[0], blocks: image.unreadable.length }
     this.#logger.log('warn', 'part of the WAL cannot be read', blocks)

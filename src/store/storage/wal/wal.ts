@@ -125,8 +125,9 @@ class SegmentedWal implements Wal {
   }
 
   /**
-   * Writes an empty batch whose header raises the size limit for the next one. It always fits, because a batch that
-   * fills its segment sets no limit.
+   * Makes room for an unusually large batch. Each batch header declares a size limit for the next batch, so that
+   * recovery knows how far to look for a torn write. This writes an empty batch that declares a higher limit. It always
+   * fits into the segment, because a batch that fills its segment sets no limit.
    */
   #raiseSizeLimit(bytes: number, done: () => void): void {
     this.#options.limits.hit('walLookaheadBytes')
@@ -210,13 +211,13 @@ class SegmentedWal implements Wal {
    * Applies a batch to the in-memory index. This must wait for the sync, because until then the batch may not be on
    * disk.
    */
-  #onSynced(segment: Segment, { records, offsets, length }: EncodedWalBatch, at: number): void {
+  #onSynced(segment: Segment, { records, offsets, length }: EncodedWalBatch, offset: number): void {
     for (const [position, record] of records.entries()) {
-      const location = { segment: segment.sequence, offset: at + offsets[position]! }
+      const location = { segment: segment.sequence, offset: offset + offsets[position]! }
       this.#contents.apply(record, record.body, location)
     }
     this.#nextBatchNumber += 1
-    this.#offset = at + length
+    this.#offset = offset + length
     this.#appendedBytes += length
     this.#deleteUnusedSegments()
     this.#segments.prepareNext(this.#nextSegmentBytes)
