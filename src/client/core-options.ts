@@ -3,6 +3,7 @@ import type { Limits } from '../common/base/limits.js'
 import type { Clock, Logger, Random } from '../common/base/ports.js'
 import type { Connector } from '../common/grpc/connector-port.js'
 
+/** The settings and injected dependencies of `ClientCore`. `connect` passes real ones, and the simulator its own. */
 export interface ClientCoreOptions {
   readonly connector: Connector
   /** host:port of one or more nodes; the client learns the addresses of the others from them. */

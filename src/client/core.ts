@@ -139,7 +139,10 @@ export class ClientCore {
     })
   }
 
-  /** See `Holdfast.watch`. The timeout applies to each request, and defaults to the maximum. */
+  /**
+   * The low-level form of `Holdfast.watch`, named after the `changes` requests that it polls with. The timeout applies
+   * to each request, and defaults to the maximum.
+   */
   changes(request: FeedRequest, call: CoreCallOptions = {}): AsyncIterable<StoredBatch> {
     const deps: FeedDeps = {
       limits: this.#limits,
@@ -151,7 +154,10 @@ export class ClientCore {
     return new ChangeFeed(deps, request, call).batches()
   }
 
-  /** See `FeedDeps.changesPage`. */
+  /**
+   * Makes one poll of a watch: reads changes from the first range of the span. Pass the returned `rotation` to reach
+   * the same replica next time.
+   */
   changesPage(body: ChangesBody, call: CoreCallOptions): ReturnType<FeedDeps['changesPage']> {
     return new Promise((resolve, reject) => {
       this.#dispatcher.start(body, call, {

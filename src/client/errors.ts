@@ -52,9 +52,11 @@ export interface CallProgress {
 }
 
 /**
- * The error for the caller when a call ends with `error`. If an earlier attempt of a mutation may have been executed,
- * the outcome is unknown, whatever the last reply said. A failed condition is definite, though: the session remembers
- * one outcome per request, so no earlier attempt had another one.
+ * Returns the error that the caller sees when a call ends with `error`.
+ *
+ * An error reply describes only one attempt. If an earlier attempt of a mutation was never answered, it may have been
+ * executed, so the result is OUTCOME_UNKNOWN. CONDITION_FAILED is the exception: ranges deduplicate retries, so if an
+ * earlier attempt had succeeded, this one would have reported that success.
  */
 export function finalError(progress: CallProgress, error: HoldfastError): HoldfastError {
   if (!progress.mutation || progress.unanswered === 0 || error.code === 'CONDITION_FAILED') return error

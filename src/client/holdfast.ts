@@ -217,8 +217,8 @@ export class HoldfastClient implements Holdfast {
     checkOptions('batch', options)
     const conditions: Condition[] = []
     const writes: Write[] = []
-    for (const [at, operation] of operations.entries()) {
-      expectArgument(`operations[${at}]`, operation, 'an object')
+    for (const [index, operation] of operations.entries()) {
+      expectArgument(`operations[${index}]`, operation, 'an object')
       checkOptions(kindOf(operation), operation)
       const codec = operation.codec ?? options.codec ?? this.#codec
       if ('put' in operation) {

@@ -166,12 +166,12 @@ export function rangeInfo({ descriptor, leader }: Route): RangeInfo {
 }
 
 /**
- * Searches the nodes' replicas for a range. `isAbsent` means that no replica exists, and that the range's creation was
- * not acknowledged before the poll.
+ * Searches the status reports of all nodes for a range. `isAbsent` is true only if the range certainly did not exist
+ * when the poll began.
  *
- * To conclude that, every node must have answered, and every range must have a leader that is in the highest term known
- * to its replicas and has applied its whole log. That log contains every committed split (section 5.4 of the Raft
- * paper), and only splits create ranges.
+ * Finding no replica does not prove that, because a committed split may not have been applied yet. So every node must
+ * have answered, and every range must have a leader, in the highest known term, that has applied its whole log. A
+ * leader's log contains every committed split (section 5.4 of the Raft paper), and only splits create ranges.
  */
 export function locateRange(
   answers: readonly StatusAnswer[],

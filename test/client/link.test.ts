@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { type LinkOwner, NodeLink } from '../../src/client/routing/link.js'
 import { limits } from '../../src/common/base/limits.js'
 import { silentLogger } from '../../src/common/base/ports.js'
-import { TimerWheel } from '../../src/common/base/timer-wheel.js'
+import { HashedTimerWheel } from '../../src/common/base/timer-wheel.js'
 import type { Connector } from '../../src/common/grpc/connector-port.js'
 import { constantRandom, FakeClock } from './fake-clock.js'
 
@@ -18,7 +18,7 @@ function refused() {
     },
   }
   const owner = { onDown() {} } as unknown as LinkOwner
-  const wheel = new TimerWheel(clock)
+  const wheel = new HashedTimerWheel(clock)
   const link = new NodeLink(
     'node-1:7400',
     { limits, connector, clock, logger: silentLogger, random: constantRandom, wheel },

@@ -7,18 +7,24 @@ const NO_CALLS: readonly Call[] = []
 const EMPTY_BODY: CallBody = { kind: 'write', origin: null, conditions: [], writes: [], returnCurrent: false }
 
 /**
- * Makes one client's calls on a key take effect in the order in which they were made.
+ * Makes one client's calls on a key take effect in the order in which they were made (decision 0022).
  *
- * Writes to a key are pipelined: they are sent and retried in order, without waiting for replies. Each request lists
- * the earlier writes that may still be in flight, and the range either executes it after them or rejects it with
- * OUT_OF_ORDER. So a lost, rejected or delayed request is never overtaken. An abandoned write (one that ended with an
- * unknown outcome) stays in these lists until it certainly cannot be executed any more.
+ * Suppose that a caller starts `put(k, 1)` and `put(k, 2)` without awaiting them. If the first is delayed or retried,
+ * it could overwrite the second. Waiting for each reply would be slow, so writes are pipelined, and each request lists
+ * the sequence numbers of the earlier writes that it depends on:
+ *
+ * - `after` lists writes that are still open (have not ended). Until they are executed, the range rejects the request
+ *   with OUT_OF_ORDER.
+ * - `abandoned` lists writes that ended with an unknown outcome, and may still be in flight. The range makes sure that
+ *   they are not executed later.
+ *
+ * To build these lists, this class keeps a linked list of writes for each key.
  *
  * A read is sent once the earlier writes to its keys have ended. Nothing waits for a read, so it may see writes that
  * were called after it.
  */
 export class CallOrder {
-  readonly #newest = new Map<Key, WritePosition>()
+  readonly #newestWriteByKey = new Map<Key, WritePosition>()
   /** Writes that ended with an unknown outcome, and that later writes must still list. */
   readonly #abandoned = new Set<Call>()
   #sendCount = 0
@@ -30,7 +36,8 @@ export class CallOrder {
   }
 
   /**
-   * Drops ended writes below the lowest open sequence: every request carries that number, so ranges reject older ones.
+   * Forgets the abandoned writes below `lowest`, the lowest sequence number that the client still waits for. Every
+   * request carries that number, and ranges reject writes below it, so these need not be listed any more.
    */
   discardBelow(lowest: number): void {
     if (lowest === this.#lowest) return
@@ -46,7 +53,7 @@ export class CallOrder {
       for (const { key } of body.writes) this.#append(call, key, positions)
       for (const { key } of body.conditions) this.#append(call, key, positions)
       call.positions = positions
-    } else if (this.#newest.size > 0) {
+    } else if (this.#newestWriteByKey.size > 0) {
       for (const write of this.#writesFor(body)) awaitWrite(call, write)
     }
   }
@@ -89,15 +96,17 @@ export class CallOrder {
   orderOf(call: Call, lowest: number, sequenceOf: (write: Call) => number): WriteOrder | undefined {
     if (call.positions.every(({ earlier }) => earlier === null)) return undefined
     const after = new Set<number>()
-    const overtakes = new Set<number>()
+    const abandonedSequences = new Set<number>()
     for (const position of call.positions) {
       let before = position.earlier
       for (; before?.call.isDone === true; before = before.earlier) {
-        if (before.call.sequence >= lowest) overtakes.add(before.call.sequence)
+        if (before.call.sequence >= lowest) abandonedSequences.add(before.call.sequence)
       }
       if (before !== null) after.add(sequenceOf(before.call))
     }
-    return after.size + overtakes.size === 0 ? undefined : { after: [...after], abandoned: [...overtakes] }
+    return after.size + abandonedSequences.size === 0
+      ? undefined
+      : { after: [...after], abandoned: [...abandonedSequences] }
   }
 
   /**
@@ -142,21 +151,22 @@ export class CallOrder {
   }
 
   #append(call: Call, key: Key, positions: WritePosition[]): void {
-    const newest = this.#newest.get(key) ?? null
+    const newest = this.#newestWriteByKey.get(key) ?? null
     if (newest?.call === call) return
     const position = { call, key, earlier: newest, later: null }
     if (newest !== null) newest.later = position
-    this.#newest.set(key, position)
+    this.#newestWriteByKey.set(key, position)
     positions.push(position)
   }
 
   /** The writes that a read must see. */
   #writesFor(body: CallBody): readonly Call[] {
     if ((body.kind !== 'get' && body.kind !== 'scan') || body.weak?.kind === 'stale') return []
-    if (body.kind === 'get') return distinct(body.keys.map((key) => latestOpenWrite(this.#newest.get(key) ?? null)))
+    if (body.kind === 'get')
+      return distinct(body.keys.map((key) => latestOpenWrite(this.#newestWriteByKey.get(key) ?? null)))
     // Later pages of a scan are read at the version of the first.
     if (body.at !== null && body.at !== undefined) return []
-    return distinct([...this.#newest.values()].filter(({ key }) => contains(body, key)).map(latestOpenWrite))
+    return distinct([...this.#newestWriteByKey.values()].filter(({ key }) => contains(body, key)).map(latestOpenWrite))
   }
 
   #abandon(call: Call): void {
@@ -171,8 +181,8 @@ export class CallOrder {
     for (const { key, earlier, later } of positions) {
       if (earlier !== null) earlier.later = later
       if (later !== null) later.earlier = earlier
-      else if (earlier !== null) this.#newest.set(key, earlier)
-      else this.#newest.delete(key)
+      else if (earlier !== null) this.#newestWriteByKey.set(key, earlier)
+      else this.#newestWriteByKey.delete(key)
     }
   }
 }

@@ -6,7 +6,7 @@ import { NO_VERSION } from '../../common/base/ids.js'
 import type { Limits } from '../../common/base/limits.js'
 import { afterPendingInput } from '../../common/base/pending-input.js'
 import type { Clock } from '../../common/base/ports.js'
-import type { TimerWheel } from '../../common/base/timer-wheel.js'
+import type { HashedTimerWheel } from '../../common/base/timer-wheel.js'
 import { requestBytes } from '../../common/protocol/operations.js'
 import type { Reply } from '../../common/protocol/requests.js'
 import { cancelled, finalError, isDefinite } from '../errors.js'
@@ -19,9 +19,10 @@ import { SequenceAllocator } from './sequences.js'
 export interface CallTrackerDeps extends CallOwner {
   readonly limits: Limits
   readonly clock: Clock
-  readonly wheel: TimerWheel
+  readonly wheel: HashedTimerWheel
   readonly session: SessionId
   readonly defaultTimeoutMs: number
+  /** Whether independent callers share the client. Their calls on a key are then not ordered. */
   readonly isShared: boolean
   /** Routes and sends a call that has been admitted. */
   dispatch(call: Call): void
@@ -30,8 +31,8 @@ export interface CallTrackerDeps extends CallOwner {
 }
 
 /**
- * Manages the lifecycle of a client's calls: admission, session sequences, cancellation and completion. Routing and
- * retries are the job of the `Dispatcher`.
+ * Manages the lifecycle of a client's calls: admission control, the sequence numbers by which ranges deduplicate
+ * retried writes, cancellation and completion. Routing and retries are the job of the `Dispatcher`.
  */
 export class CallTracker {
   readonly #deps: CallTrackerDeps
@@ -39,7 +40,7 @@ export class CallTracker {
   readonly #sequences = new SequenceAllocator()
   readonly #admission: Admission<Call>
   readonly order = new CallOrder()
-  #seen: Version = NO_VERSION
+  #highestSeenVersion: Version = NO_VERSION
   #isClosed = false
 
   constructor(deps: CallTrackerDeps) {
@@ -47,13 +48,16 @@ export class CallTracker {
     this.#admission = new Admission(deps.limits, (call) => this.#onAdmitted(call))
   }
 
-  /** Highest version in any reply. */
+  /**
+   * The highest version (MVCC timestamp) in any reply so far. Every request to a range carries it as a causality token.
+   */
   get seen(): Version {
-    return this.#seen
+    return this.#highestSeenVersion
   }
 
+  /** Raises `seen` to this version. */
   see(version: Version): void {
-    if (version > this.#seen) this.#seen = version
+    if (version > this.#highestSeenVersion) this.#highestSeenVersion = version
   }
 
   start(body: CallBody, options: CoreCallOptions, completion: Completion): void {
@@ -98,13 +102,13 @@ export class CallTracker {
     const { session } = this.#deps
     const { lowest } = this.#sequences
     const order = this.order.orderOf(call, lowest, (write) => this.#sequenceOf(write))
-    return { id, timeoutMs: Math.max(1, remainingMs), seen: this.#seen, session, lowest, order }
+    return { id, timeoutMs: Math.max(1, remainingMs), seen: this.#highestSeenVersion, session, lowest, order }
   }
 
   #sequenceOf(call: Call): number {
     if (call.sequence === 0) {
       call.sequence = this.#sequences.open()
-      call.firstSent = this.#seen
+      call.firstSent = this.#highestSeenVersion
     }
     return call.sequence
   }
@@ -121,7 +125,10 @@ export class CallTracker {
     call.completion.resolve(answer, call)
   }
 
-  /** Handles a late reply to an abandoned write. Later writes may then no longer have to list it. */
+  /**
+   * Handles a late reply to a write that already ended with an unknown outcome. Once its outcome is certain, later
+   * writes to its keys no longer need to guard against it (see `CallOrder`).
+   */
   onLateReply(call: Call, reply: Reply): void {
     if (reply.kind !== 'error' || reply.error.code === 'CONDITION_FAILED') this.order.markSettled(call, true)
     else if (isDefinite(reply.error.code) && --call.unanswered === 0) this.order.markSettled(call, false)

@@ -15,7 +15,10 @@ export interface CoreCallOptions {
   readonly timeout?: Duration | undefined
   /** Cancels the call. A write that was already sent ends with OUTCOME_UNKNOWN. */
   readonly signal?: AbortSignal | undefined
-  /** The consistency level of a read. Undefined means linearizable. */
+  /**
+   * Selects a consistency level weaker than linearizable: a lease, follower or stale read. Undefined means
+   * linearizable.
+   */
   readonly weak?: WeakRead | undefined
 }
 
@@ -25,8 +28,8 @@ export interface GetBody extends RequestBodyOf<'get'> {
 }
 
 /**
- * A leadership transfer. It carries the range's route as one node reported it, because others may not know the range
- * yet.
+ * A leadership transfer. `found` is the range's route as one node reported it. The call keeps it because other nodes
+ * may not know the range yet.
  */
 export interface TransferBody extends RequestBodyOf<'transfer'> {
   readonly found: Route
@@ -56,7 +59,10 @@ export interface HelloBody {
   readonly kind: 'hello'
 }
 
-/** A call that is routed to a range. The `origin` and `order` of writes and splits are filled in when they are sent. */
+/**
+ * A call that is routed to a range. The `origin` (deduplication id) of a write or split, and the `order` of a write,
+ * are filled in when it is sent.
+ */
 export type RangeBody =
   | GetBody
   | ChangesBody
@@ -125,7 +131,11 @@ export type CallState = 'waiting' | 'blocked' | 'unrouted' | 'queued' | 'sent' |
 
 const NO_POSITIONS: readonly WritePosition[] = []
 
-/** A call from start to end, over all attempts. */
+/**
+ * The state of one SDK call, from its start to its end. A call makes one or more attempts, each of which is a request
+ * to one node. `CallTracker` starts and ends calls, and `Dispatcher` routes and retries them. One timer serves for the
+ * deadline, the attempt timeout and the backoff.
+ */
 export class Call extends WheelTimer {
   readonly #owner: CallOwner
   /** Replaced only when a get is divided, or continues with the rest of its keys. */
@@ -140,7 +150,10 @@ export class Call extends WheelTimer {
   inFlight: Attempt[] = []
   /** Attempts without a definite answer: those in `inFlight`, plus those whose connection was lost. */
   unanswered = 0
-  /** Sequence in the session; 0 before the first attempt, and for calls that are not mutations. */
+  /**
+   * The sequence number by which ranges deduplicate retries. It is 0 before the first attempt, and for calls that are
+   * not mutations.
+   */
   sequence = 0
   /**
    * The highest version seen when the sequence was assigned. A range uses it to tell whether the call's outcome may
@@ -161,14 +174,15 @@ export class Call extends WheelTimer {
   admitted = false
   /** Removes the listener from the caller's AbortSignal. */
   unlisten: (() => void) | null = null
-  /**
-   * The next five fields belong to `CallOrder`. A write has its positions, the writes and reads that it blocks, and a
-   * counter value from when it was last sent. A read has the number of writes that block it.
-   */
+  /** A write's place in the list of writes to each of its keys. This and the next four fields belong to `CallOrder`. */
   positions: readonly WritePosition[] = NO_POSITIONS
+  /** The later writes that wait for this write to be sent. */
   blockedWrites: Call[] | null = null
+  /** The reads that wait for this write to end. */
   blockedReads: Set<Call> | null = null
+  /** Orders writes by when they were last sent. It is 0 before the first attempt. */
   sendOrder = 0
+  /** For a read, the number of writes that it still waits for. */
   blockerCount = 0
   /** All calls that one get was divided into, including this one; null: it was not divided. */
   parts: Call[] | null = null

@@ -2,7 +2,7 @@ import { assert, assertNever } from '../../common/base/assert.js'
 import type { Span } from '../../common/base/descriptor.js'
 import type { Key, SessionId, Version } from '../../common/base/ids.js'
 import { intersection } from '../../common/base/span.js'
-import type { Origin } from '../../common/protocol/origin.js'
+import type { RequestOrigin } from '../../common/protocol/origin.js'
 import { type Request, rangeRequest, type RangeBody as WireRangeBody } from '../../common/protocol/requests.js'
 import type { ScanBody } from '../../common/protocol/scan.js'
 import type { WriteOrder } from '../../common/protocol/write.js'
@@ -12,6 +12,7 @@ import type { Call, RangeBody } from './call.js'
 export interface SendContext {
   readonly id: number
   readonly timeoutMs: number
+  /** The highest version (MVCC timestamp) in any reply that the client has received. */
   readonly seen: Version
   readonly session: SessionId
   /** Lowest sequence that the client still waits for. */
@@ -20,7 +21,7 @@ export interface SendContext {
   readonly order: WriteOrder | undefined
 }
 
-/** The request for a call, according to its route. */
+/** Builds the wire request for the next attempt of a call, addressed to the range in the call's current route. */
 export function requestOf(call: Call, context: SendContext): Request {
   const { id, timeoutMs, seen } = context
   const { body, route } = call
@@ -46,7 +47,8 @@ function requestBodyOf(call: Call, body: RangeBody, range: Span, context: SendCo
     case 'changes': {
       const { after, bytesMax, keysOnly } = body
       const span = pageSpan(body, range)
-      // The rest of the span is requested only after this reply.
+      // A watch poll must not wait if this range covers only part of its span, because the rest is requested only after
+      // this reply.
       return { kind: 'changes', ...span, after, bytesMax, keysOnly, waitMs: span.end === body.end ? body.waitMs : 0 }
     }
     case 'transfer':
@@ -67,7 +69,8 @@ export function pageSpan(request: Pick<ScanBody, 'start' | 'end'>, range: Span):
   return part
 }
 
-function originOf(call: Call, context: SendContext): Origin {
+/** Builds the id by which a range recognizes retries of this call. */
+function originOf(call: Call, context: SendContext): RequestOrigin {
   assert(
     call.sequence >= context.lowest,
     'a request must not be sent after its sequence has settled',

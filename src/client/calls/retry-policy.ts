@@ -6,7 +6,10 @@ import type { Attempt } from './call.js'
 export type RetryDecision =
   /** End the call with this error. */
   | { readonly kind: 'fail' }
-  /** No attempt was executed: retry with a new sequence. */
+  /**
+   * The range has expired this session's deduplication state, but no attempt was executed, so it is safe to retry under
+   * a new sequence number.
+   */
   | { readonly kind: 'newSequence' }
   /** A newer attempt is in flight: wait for its reply. */
   | { readonly kind: 'wait' }
@@ -17,8 +20,9 @@ export type RetryDecision =
   | { readonly kind: 'backoff'; readonly atLeastMs: number }
 
 /**
- * Decides how to handle an error reply, and counts the attempt as answered if the error is definite. `hasLeaderHint`
- * returns whether the reply names another, usable node as the leader.
+ * Decides how to handle an error reply. If the error is definite (it proves that this attempt was not executed), the
+ * attempt stops counting as unanswered. `hasLeaderHint` returns whether the reply names another, usable node as the
+ * leader.
  */
 export function decideRetry(attempt: Attempt, rejection: ReplyError, hasLeaderHint: () => boolean): RetryDecision {
   const { call } = attempt

@@ -1,6 +1,10 @@
 import { assert } from '../../common/base/assert.js'
 
-/** Allocates the sequences of a session, and tracks the lowest one still in use: ranges discard outcomes below it. */
+/**
+ * Numbers the writes of a client session. Ranges remember the outcome of each write under its sequence number, to
+ * deduplicate retries. The allocator also tracks the lowest number still in use, which tells ranges which outcomes they
+ * may discard.
+ */
 export class SequenceAllocator {
   #next = 1
   #lowest = 1

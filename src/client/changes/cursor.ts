@@ -4,7 +4,10 @@ import { encode } from '../../common/protocol/wire/frames.js'
 import { Reader, WireError } from '../../common/protocol/wire/reader.js'
 import { bytes, fixed64 } from '../../common/protocol/wire/writer.js'
 
-/** The keys from `start` up to the next entry's `start` have been delivered up to version `after`. */
+/**
+ * One entry of a watch's frontier, which records its progress separately for each part of the watched span. The keys
+ * from `start` up to the next entry's `start` have been delivered up to version `after`.
+ */
 export interface FrontierEntry {
   readonly start: Key
   readonly after: Version
@@ -20,8 +23,8 @@ export interface WatchPosition {
   readonly frontier: readonly FrontierEntry[]
   readonly end: Key
   /**
-   * The key at which the snapshot continues, at the version of the only frontier entry. Null if no snapshot is in
-   * progress.
+   * The key at which the initial snapshot continues, or null if none is in progress. During a snapshot the frontier has
+   * a single entry, whose version is that of the snapshot.
    */
   readonly snapshotFrom: Key | null
 }
@@ -70,6 +73,7 @@ function read(reader: Reader): WatchPosition {
 }
 
 function isWellFormed({ frontier, end, snapshotFrom }: WatchPosition): boolean {
-  if (frontier.length === 0 || frontier.some(({ start }, at) => start >= (frontier[at + 1]?.start ?? end))) return false
+  if (frontier.length === 0 || frontier.some(({ start }, index) => start >= (frontier[index + 1]?.start ?? end)))
+    return false
   return snapshotFrom === null || (frontier.length === 1 && frontier[0]!.start <= snapshotFrom && snapshotFrom < end)
 }

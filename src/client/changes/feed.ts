@@ -8,8 +8,9 @@ import { ChangePoller } from './poller.js'
 import type { FeedDeps, FeedRequest, StoredBatch } from './ports.js'
 
 /**
- * The change feed behind one watch. It finds the starting position, reads the snapshot if requested, and then follows
- * changes.
+ * The change feed behind one call of `watch()`. It finds the starting position, scans the existing rows if a snapshot
+ * was requested, and then polls the ranges for changes. Its position is a frontier: for each part of the span, the
+ * version (MVCC timestamp) up to which changes have been delivered.
  */
 export class ChangeFeed {
   readonly #deps: FeedDeps
@@ -65,8 +66,8 @@ export class ChangeFeed {
   }
 
   /**
-   * Reads one key from each range of the span at version `at` (null for the latest), which pins that version. Returns
-   * the versions read.
+   * Reads one key from each range of the span at version `at` (null for the latest). A read pins its version, which
+   * protects it from MVCC garbage collection for a while. Returns the version that each range was read at.
    */
   async #pinRanges(at: Version | null, call: CoreCallOptions): Promise<readonly FrontierEntry[]> {
     const { end } = this.#options

@@ -18,7 +18,10 @@ export interface WatchSegment {
   /** The changes that were received but not yet delivered. */
   readonly changes: StoredChange[]
   bytes: number
-  /** No command after this version wrote both to this segment and to an earlier one. */
+  /**
+   * The version of the split that separated this segment from its left neighbour, or LAST_VERSION while that is
+   * unknown. Only writes up to this version can have keys in both.
+   */
   splitVersion: Version
 }
 
@@ -33,7 +36,7 @@ export interface BatchSize {
   readonly bytesMax: number
 }
 
-/** A change with the index of its segment. */
+/** A change, and in `at` the index of its segment. */
 interface IndexedChange {
   readonly change: StoredChange
   readonly at: number
@@ -42,10 +45,12 @@ interface IndexedChange {
 /**
  * Merges the changes from all ranges of a watched span into batches, without dividing an atomic write.
  *
- * Ranges do not wait for each other, except for writes made before a split, of which the left and right range each
- * return only their own keys. So a change is delivered once every segment that shared its range at that time has been
- * received up to its version. Each segment can always reach that version, because both ranges inherit the clock at the
- * split.
+ * Normally a write lies in one range, so each range's changes can be delivered as they arrive. Splits are the
+ * exception. Suppose that a write changed keys a and z at version 5, and the range split at m at version 8. A watcher
+ * that is catching up now gets a from the left range and z from the right one, and must deliver them together.
+ *
+ * So a change is held back until every segment that shared its range at the time has been received up to the change's
+ * version. This cannot block forever: both ranges inherit the clock at the split, so both can report up to version 8.
  */
 export class ChangeMerger {
   readonly #segments: WatchSegment[]
@@ -97,7 +102,11 @@ export class ChangeMerger {
     this.#segments.splice(this.#segments.indexOf(segment) + 1, 0, rest)
   }
 
-  /** For each segment, the version up to which its changes may be delivered. */
+  /**
+   * Returns each segment's horizon: the version up to which its changes may be delivered. That is what it has received,
+   * but no more than the horizon of a neighbour that has not reached the split between them. Two passes propagate this
+   * limit to the right and to the left.
+   */
   #horizons(): readonly number[] {
     const horizons: number[] = this.#segments.map(({ upTo }) => upTo)
     const holdBack = ({ at, by }: { at: number; by: number }): void => {

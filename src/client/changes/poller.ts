@@ -19,16 +19,18 @@ interface PollState {
 }
 
 /**
- * Follows the changes after a position, with one long poll at a time per range. Requests are sent only during `next`,
- * which provides backpressure: a caller that stops reading buffers at most one batch plus two pages per range, and
- * costs the nodes nothing.
+ * Fetches the changes for a watch, with one long poll (a `changes` request) at a time per segment, which is the part of
+ * the watched span in one range. `ChangeMerger` turns the replies into batches.
+ *
+ * Requests are sent only during `next`, which provides backpressure: a caller that stops reading buffers at most one
+ * batch plus two pages per range, and costs the nodes nothing.
  */
 export class ChangePoller {
   readonly #deps: FeedDeps
   readonly #options: FeedRequest
   readonly #call: CoreCallOptions
   readonly #merger: ChangeMerger
-  readonly #sources = new Map<WatchSegment, PollState>()
+  readonly #polls = new Map<WatchSegment, PollState>()
   #failure: Error | null = null
   #wake: () => void = () => {}
   readonly #unlisten: () => void
@@ -69,18 +71,19 @@ export class ChangePoller {
 
   close(): void {
     this.#unlisten()
-    for (const { abort } of this.#sources.values()) abort.abort()
+    for (const { abort } of this.#polls.values()) abort.abort()
   }
 
   #startPolls(): void {
     const { segments } = this.#merger
     const share = Math.max(PAGE_BYTES_MIN, Math.floor(this.#options.bytesMax / segments.length))
-    // A single busy range must be able to fill the batch, or it would yield only its share for each wait.
+    // While a batch lingers to fill up, keep polling ranges that have already used their share. Otherwise a single busy
+    // range could never fill it.
     const isFilling =
       this.#options.lingerMs > 0 && segments.reduce((sum, { bytes }) => sum + bytes, 0) < this.#options.bytesMax
     for (const segment of segments) {
-      const source = this.#sources.get(segment) ?? { abort: new AbortController(), rotation: null, isInFlight: false }
-      this.#sources.set(segment, source)
+      const source = this.#polls.get(segment) ?? { abort: new AbortController(), rotation: null, isInFlight: false }
+      this.#polls.set(segment, source)
       if (!source.isInFlight && (isFilling || segment.bytes < share)) void this.#read(segment, source, share)
     }
   }
@@ -93,7 +96,8 @@ export class ChangePoller {
       end: segment.end,
       after: segment.upTo,
       bytesMax: Math.min(share, limits.changesBytesMax),
-      // The first request must not wait: adjacent segments are held back until its reply reports the split version.
+      // The first request must not wait. Until its reply says when the range was split off, the merger holds back the
+      // changes of adjacent segments.
       waitMs: source.rotation === null ? 0 : limits.changesWaitMs,
       keysOnly: this.#options.keysOnly,
       rotation: source.rotation ?? 0,

@@ -18,6 +18,7 @@ export interface FeedDeps extends Pick<SpanScannerDeps, 'scanPage'> {
   changesPage(body: ChangesBody, call: CoreCallOptions): Promise<SegmentPage & { readonly rotation: number }>
 }
 
+/** The validated options of `watch()`, with its bounds converted to stored keys. */
 export interface FeedRequest extends BatchSize {
   readonly start: Key
   readonly end: Key

@@ -110,12 +110,12 @@ class EncodableVisitor {
     if (extra !== undefined) this.#reject(`an array with a property ${extra}`)
     if (length > 0 && names[length - 1] !== String(length - 1)) this.#reject('an array with holes')
     let copy: unknown[] | null = null
-    for (let at = 0; at < length; at++) {
-      const inner = value[at]
-      const encodable = this.#visitChild(at, inner)
+    for (let index = 0; index < length; index++) {
+      const inner = value[index]
+      const encodable = this.#visitChild(index, inner)
       if (Object.is(encodable, inner)) continue
       copy ??= [...value]
-      copy[at] = encodable
+      copy[index] = encodable
     }
     return copy ?? value
   }

@@ -33,8 +33,9 @@ interface RecoveryView {
 }
 
 /**
- * Coordinates loss-of-quorum recovery from the client. It repeatedly collects the inventories of the surviving nodes,
- * computes a plan and has the nodes execute it, until every range has a quorum (decision 0038).
+ * Coordinates loss-of-quorum recovery from the client (decision 0038). It repeatedly collects each surviving node's
+ * inventory (a report on its replicas and peers), computes a plan and has the nodes execute it, until every range has a
+ * quorum.
  */
 export class RecoveryCoordinator {
   readonly #deps: RecoveryCoordinatorDeps
@@ -55,9 +56,9 @@ export class RecoveryCoordinator {
   }
 
   /**
-   * Runs the recovery. No step is executed before every survivor has persisted a record that covers it. So even if the
-   * recovery is interrupted, possible data loss is on record, and no lost node can complete a quorum of a range that is
-   * being replaced.
+   * Runs the recovery. Before any step, every survivor must persist a recovery record, which lists the writes that may
+   * be lost and fences off the lost nodes, so that the survivors reject them. Even if the recovery is then interrupted,
+   * the data loss is documented, and a returning node cannot revive a range that is being replaced.
    */
   async apply(lost: readonly NodeId[]): Promise<RecoveryPlan> {
     const { clock, send } = this.#deps
@@ -76,7 +77,8 @@ export class RecoveryCoordinator {
       if (progress.fingerprint !== fingerprintOf(now))
         progress = { fingerprint: fingerprintOf(now), atMs: clock.monotonicMs() }
       if (clock.monotonicMs() - progress.atMs > STALLED_MS) throw stalledError(plan)
-      // A source may lose its state meanwhile: then older writes are missing, too.
+      // The loss can grow between passes, if a replica that is being recovered from loses its state. Report the worst
+      // case.
       worst = mergeLosses(worst, plan.losses)
       if (record === null || !coversLosses(record.losses, plan.losses)) {
         record = createRecoveryRecord(inventories, { nowMs: clock.wallMs(), lost: unreachable, losses: plan.losses })

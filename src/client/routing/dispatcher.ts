@@ -3,7 +3,7 @@ import { HoldfastError } from '../../common/base/errors.js'
 import type { Version } from '../../common/base/ids.js'
 import type { Limits } from '../../common/base/limits.js'
 import { type Clock, type Random, silentLogger } from '../../common/base/ports.js'
-import { TimerWheel } from '../../common/base/timer-wheel.js'
+import { HashedTimerWheel } from '../../common/base/timer-wheel.js'
 import type { Reply, ReplyError, Request, ServerHello } from '../../common/protocol/requests.js'
 import type { Route } from '../../common/protocol/routes.js'
 import type {
@@ -45,8 +45,9 @@ const BACKOFFS_PER_LOOKUP = 4
 const LEADERLESS_LOOKUP_MS = 500
 
 /**
- * Routes every call: finds its range, chooses a node, handles the reply or retries. Calls are only queued at first; at
- * the end of the tick each link is flushed once, so that all requests of one tick to one node are sent in one message.
+ * Routes and retries the calls of a client, like CockroachDB's DistSender. It finds a call's range, chooses a node,
+ * queues the call on the link (connection) to that node, and handles the reply. Each link is flushed once at the end of
+ * the event loop tick, so that all requests of one tick to one node share a message.
  */
 export class Dispatcher implements CallOwner, LinkOwner {
   readonly #limits: Limits
@@ -57,7 +58,7 @@ export class Dispatcher implements CallOwner, LinkOwner {
   readonly #attemptTimeoutMs: number
   readonly #clock: Clock
   readonly #random: Random
-  readonly wheel: TimerWheel
+  readonly wheel: HashedTimerWheel
   readonly #calls: CallTracker
   readonly #finder: RouteFinder
   readonly #discovery: NodeDiscovery
@@ -75,7 +76,7 @@ export class Dispatcher implements CallOwner, LinkOwner {
     this.#attemptTimeoutMs = 2 * limits.electionTicksMax * limits.tickMs
     this.#clock = clock
     this.#random = random
-    this.wheel = new TimerWheel(clock)
+    this.wheel = new HashedTimerWheel(clock)
     this.#calls = new CallTracker({
       limits,
       clock,
@@ -104,7 +105,9 @@ export class Dispatcher implements CallOwner, LinkOwner {
     return this.#links
   }
 
-  /** Highest version in any reply. */
+  /**
+   * The highest version (MVCC timestamp) in any reply so far. Every request to a range carries it as a causality token.
+   */
   get seen(): Version {
     return this.#calls.seen
   }
@@ -419,9 +422,9 @@ export class Dispatcher implements CallOwner, LinkOwner {
 
 /** Removes an attempt from its call's in-flight list. Returns false if it was not there. */
 function removeInFlight(attempt: Attempt): boolean {
-  const at = attempt.call.inFlight.indexOf(attempt)
-  if (at >= 0) attempt.call.inFlight.splice(at, 1)
-  return at >= 0
+  const index = attempt.call.inFlight.indexOf(attempt)
+  if (index >= 0) attempt.call.inFlight.splice(index, 1)
+  return index >= 0
 }
 
 function unreachable(link: CallLink): HoldfastError {

@@ -80,9 +80,11 @@ export class LinkPool {
   }
 
   /**
-   * The link to a node; undefined: the node is unknown. The address at which it last answered is used until it answers
-   * at another one: its advertised address may not be reachable from here (published ports of containers, tunnels), so
-   * that is only tried in addition.
+   * Returns the link to a node, or undefined if the node is unknown.
+   *
+   * A node's advertised address may be unreachable from this client, for example behind a tunnel or a container's
+   * published port. So the address at which the node last answered is preferred. While that link is down, the
+   * advertised address is dialled too, and takes over if the node answers there.
    */
   forNode(node: NodeId): NodeLink | undefined {
     const connected = this.#byNode.get(node)

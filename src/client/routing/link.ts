@@ -2,7 +2,7 @@ import { HoldfastError } from '../../common/base/errors.js'
 import type { ClusterId, NodeId } from '../../common/base/ids.js'
 import type { Limits } from '../../common/base/limits.js'
 import type { Clock, Logger, Random } from '../../common/base/ports.js'
-import { type TimerWheel, WheelTimer } from '../../common/base/timer-wheel.js'
+import { type HashedTimerWheel, WheelTimer } from '../../common/base/timer-wheel.js'
 import type { ClientConnection, Connector } from '../../common/grpc/connector-port.js'
 import type { Reply, Request, ServerHello } from '../../common/protocol/requests.js'
 import type { Attempt, Call, CallLink } from '../calls/call.js'
@@ -23,7 +23,7 @@ export interface NodeLinkDeps {
   readonly clock: Clock
   readonly logger: Logger
   readonly random: Random
-  readonly wheel: TimerWheel
+  readonly wheel: HashedTimerWheel
 }
 
 /**
@@ -42,7 +42,11 @@ export interface LinkOwner {
   flushSoon(link: NodeLink): void
 }
 
-/** The connection to one address: its queue, its unanswered requests, and whether the node is responsive. */
+/**
+ * A client's connection to one node address, which is reopened on demand. The link batches queued calls, and matches
+ * replies to requests. If the node owes replies but sends nothing for an election timeout, the link is marked silent,
+ * and its calls fail over to other nodes.
+ */
 export class NodeLink extends WheelTimer implements CallLink {
   readonly address: string
   /** The node at this address; null until it has accepted a connection. */

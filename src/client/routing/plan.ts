@@ -68,9 +68,11 @@ function planWrite(call: Call, body: WriteBody, routes: RouteCache): RoutingPlan
 }
 
 /**
- * If the cache has another range at this place, there are two explanations: it is newer, and the requested range no
- * longer exists; or a lagging node reported it, as it was before a split. The cache never replaces a newer route by an
- * older one, so adding the requested range tells which is true.
+ * Routes a leadership transfer, which names its range by id. `found` is the route that a node reported for that id.
+ *
+ * The cache may hold a different range at that start key. Either the cached route is newer, and the requested range no
+ * longer exists, or it is a stale route from before a split. To find out, `found` is offered to the cache, which keeps
+ * the newer of the two.
  */
 function planTransfer({ found }: TransferBody, routes: RouteCache): RoutingPlan {
   const { range, span } = found.descriptor

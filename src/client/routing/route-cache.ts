@@ -63,8 +63,9 @@ export class RouteCache {
 }
 
 /**
- * A key below `end`, so close that hardly any range starts between them. The exact predecessor does not exist unless
- * `end` ends with a zero byte, because there is always a longer key.
+ * Returns a key just below `end`, to look up the range in which a reverse scan starts. Most keys have no exact
+ * predecessor (below "b" are "a\xff", "a\xff\xff" and so on), so the result is only close enough that a range boundary
+ * between the two is very unlikely.
  */
 export function keyBelow(end: Key | null): Key {
   if (end === null) return '\xff\xff\xff\xff' as Key

@@ -1,6 +1,6 @@
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Key } from '../../common/base/ids.js'
-import { type TimerWheel, WheelTimer } from '../../common/base/timer-wheel.js'
+import { type HashedTimerWheel, WheelTimer } from '../../common/base/timer-wheel.js'
 import type { Call, Completion, RoutesBody } from '../calls/call.js'
 import type { RouteCache } from './route-cache.js'
 
@@ -9,7 +9,7 @@ const RETRY_PAUSE_MS = 50
 
 export interface RouteFinderDeps {
   readonly cache: RouteCache
-  readonly wheel: TimerWheel
+  readonly wheel: HashedTimerWheel
   nowMs(): number
   /** Sends a lookup to any node. The returned routes are in the cache before `completion` is called. */
   requestRoutes(body: RoutesBody, completion: Completion): void

@@ -3,7 +3,7 @@ import type { Key, Version } from '../../common/base/ids.js'
 import type { Limits } from '../../common/base/limits.js'
 import type { Clock } from '../../common/base/ports.js'
 import { compareEnds, contains, isValid } from '../../common/base/span.js'
-import { type TimerWheel, WheelTimer } from '../../common/base/timer-wheel.js'
+import { type HashedTimerWheel, WheelTimer } from '../../common/base/timer-wheel.js'
 import type { Row } from '../../common/protocol/rows.js'
 import type { CoreCallOptions } from '../calls/call.js'
 import type { Page, PageRequest } from './pages.js'
@@ -14,7 +14,7 @@ export const PIN_RENEWALS = 3
 export interface SpanScannerDeps {
   readonly limits: Limits
   readonly clock: Pick<Clock, 'monotonicMs'>
-  readonly wheel: TimerWheel
+  readonly wheel: HashedTimerWheel
   scanPage(page: PageRequest, call: CoreCallOptions): Promise<Page>
 }
 

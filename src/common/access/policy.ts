@@ -27,7 +27,10 @@ export interface Role {
   readonly permissions: readonly string[]
 }
 
-/** The users and roles of a cluster: one value of the meta range (decision 0041). */
+/**
+ * The users and roles of a cluster. They are stored as a single value in the meta range, which holds the cluster's own
+ * metadata (decision 0041).
+ */
 export interface Policy {
   readonly users: readonly User[]
   readonly roles: readonly Role[]

@@ -19,7 +19,10 @@ export interface Ballot {
   readonly token: string
 }
 
-/** The Paxos acceptor state of a node that has no cluster yet. The node persists it before replying. */
+/**
+ * The Paxos acceptor state of a node that has no cluster yet. The node persists it before replying. `accepted.document`
+ * is the bootstrap config that the node last accepted.
+ */
 export interface AcceptorState {
   /** The node ignores attempts with a lower ballot. */
   readonly promised: Ballot
@@ -46,7 +49,7 @@ export function handleAccept(acceptor: AcceptorState, ballot: Ballot, document: 
   return isOlderBallot(ballot, acceptor.promised) ? acceptor : { promised: ballot, accepted: { ballot, document } }
 }
 
-/** How many of the members named in a document make a majority. */
+/** How many of the members listed in a bootstrap config make a majority. */
 export function bootstrapQuorum({ tokens }: BootstrapConfig): number {
   return Math.floor(tokens.length / 2) + 1
 }

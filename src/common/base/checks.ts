@@ -17,7 +17,7 @@ export function listOf(check: Validator): Validator {
 
 export function tupleOf(...checks: readonly Validator[]): Validator {
   return (value) =>
-    Array.isArray(value) && value.length === checks.length && checks.every((check, at) => check(value[at]))
+    Array.isArray(value) && value.length === checks.length && checks.every((check, index) => check(value[index]))
 }
 
 /** Matches a plain object that has only these fields. A missing field is checked as undefined. */

@@ -9,7 +9,10 @@ export interface ClockReading {
   readonly monotonicMs: number
 }
 
-/** Log time runs at most this much faster or slower than the monotonic clock while it converges on the median. */
+/**
+ * Log time (see {@link LogClock}) runs at most this much faster or slower than the monotonic clock while it converges
+ * on the median of the nodes' wall clocks.
+ */
 const SLEW = 1 / 10
 /**
  * If log time lags the median by more than this, it started from wrong clocks, or all clocks were wrong and have been
@@ -17,7 +20,8 @@ const SLEW = 1 / 10
  */
 const LAG_MS_MAX = 1_000
 /**
- * How long such a lag must last before log time jumps forward. During this long after its start, it jumps immediately.
+ * How long such a lag must last before log time jumps forward. It is also the length of the warm-up period after log
+ * time is first read, during which log time jumps without waiting.
  */
 const JUMP_AFTER_MS = 10_000
 /** The clock of a node that has been silent for this long is ignored, if enough other nodes remain. */
@@ -43,17 +47,19 @@ interface PeerOffsets {
 }
 
 /**
- * Provides the physical part of the hybrid logical clock, called log time. (For the logical part, a leader assigns
- * versions above every version it has seen.)
+ * Provides "log time", the physical part of the hybrid logical clock from which versions (MVCC timestamps) are made.
+ * For the logical part, a leader assigns versions above every version that it has seen.
  *
- * Log time follows the lower median of the wall clocks of all known nodes, including this one. It advances with the
- * monotonic clock, and converges on the median by running up to 10% faster or slower. One clock that jumps, or starts
- * an hour off, therefore creates no versions that other nodes reject. Log time never goes back, so its first value
- * cannot be corrected downwards: a cluster member reads it only after observing a majority of clocks (`isKnown`).
+ * A node cannot simply use its own wall clock: if that were an hour fast, other nodes would reject its versions. So log
+ * time follows the median of the wall clocks of all known nodes, including this one. With an even number of clocks
+ * there are two medians, and log time uses the lower. The rules are:
  *
- * That majority may be two clocks, one of them a day slow. Log time then starts a day behind, and slewing would take
- * ten days to catch up. So it jumps forward: immediately if it has just started, otherwise once the lag has persisted.
- * Such jumps do not shorten history retention, which is measured on the monotonic clock.
+ * - Log time advances with the monotonic clock, and slews towards the median by running up to 10% faster or slower.
+ * - It never goes back, so a first value that is too high cannot be undone. A cluster member therefore reads it only
+ *   after observing a majority of the clocks (`isKnown`).
+ * - It may jump forward. If the first majority is two clocks, one of them a day slow, log time starts a day behind, and
+ *   slewing would take ten days. So it jumps: immediately if it has just started, otherwise once the lag has persisted.
+ *   Jumps do not shorten history retention, which is measured on the monotonic clock.
  *
  * `versionMax` is the highest version accepted from other nodes and clients. It follows the upper median, so that a
  * node with a slow clock does not reject versions that the others created.
@@ -118,7 +124,7 @@ export class LogClock {
    */
   invalidateReadings(): void {
     if (this.#nodes > 1) this.#readings.clear()
-    for (const observe of this.#readings.values()) observe.isSuspect = true
+    for (const reading of this.#readings.values()) reading.isSuspect = true
     this.#startedAtMs = null
     this.#behindSinceMs = null
     this.#clearCache()
@@ -201,9 +207,9 @@ export class LogClock {
     let before = 0
     while (before < offsetsMs.length && offsetsMs[before]! + monotonicMs < own.wallMs) before++
     // Indexes the sorted wall clocks: those of the peers, with this node's own inserted at index `before`.
-    const wallMs = (at: number): number => {
-      if (at === before) return own.wallMs
-      return offsetsMs[at < before ? at : at - 1]! + monotonicMs
+    const wallMs = (index: number): number => {
+      if (index === before) return own.wallMs
+      return offsetsMs[index < before ? index : index - 1]! + monotonicMs
     }
     const lowerMs = wallMs(offsetsMs.length >>> 1)
     const medianMs = wallMs((offsetsMs.length + 1) >>> 1)
@@ -218,7 +224,7 @@ export class LogClock {
    */
   #selectOffsets({ monotonicMs }: ClockReading): PeerOffsets {
     const newestFirst = [...this.#readings.values()].sort((a, b) => b.atMs - a.atMs)
-    const selected = newestFirst.filter((observe, at) => isFresh(observe, monotonicMs) || at + 1 < this.#nodes)
+    const selected = newestFirst.filter((reading, index) => isFresh(reading, monotonicMs) || index + 1 < this.#nodes)
     const expiries = newestFirst.map(({ atMs }) => atMs + READING_TTL_MS).filter((atMs) => atMs > monotonicMs)
     return {
       offsetsMs: selected.map(({ offsetMs }) => offsetMs).sort((a, b) => a - b),

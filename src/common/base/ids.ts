@@ -25,7 +25,10 @@ export type LogIndex = Brand<number, 'LogIndex'>
 export type Version = Brand<number, 'Version'>
 /** Counts the changes of a range's span (split, merge). */
 export type Generation = Brand<number, 'Generation'>
-/** Identifies one copy of a replica's state in a node's state store; never reused on that node. */
+/**
+ * The prefix under which a replica's records are kept in the node's LevelDB. A full snapshot is received under a new
+ * id, so that it does not disturb the current state. A node never reuses an id.
+ */
 export type StorageId = Brand<number, 'StorageId'>
 
 /**

@@ -19,18 +19,18 @@ export function keyGroupOf(key: Key): Key | null {
 }
 
 /** Whether a split at this key would separate keys of one group. */
-export function splitsKeyGroup(at: Key): boolean {
-  const group = keyGroupOf(at)
-  return group !== null && at.length > group.length
+export function splitsKeyGroup(splitKey: Key): boolean {
+  const group = keyGroupOf(splitKey)
+  return group !== null && splitKey.length > group.length
 }
 
 /**
- * Adjusts the requested split key `at` so that it does not divide a key group. Returns the start of the key's group, or
- * the start of the next group if the range begins with this one. Returns null if the span covers only this group.
+ * Adjusts a requested split key so that it does not divide a key group. Returns the start of the key's group, or the
+ * start of the next group if the range begins with this one. Returns null if the span covers only this group.
  */
-export function splitPoint(at: Key, span: Span): Key | null {
-  const group = keyGroupOf(at)
-  if (group === null || at === group) return at
+export function splitPoint(splitKey: Key, span: Span): Key | null {
+  const group = keyGroupOf(splitKey)
+  if (group === null || splitKey === group) return splitKey
   if (group > span.start) return group
   const next = nextKeyGroup(group)
   return isBefore(next, span.end) ? next : null

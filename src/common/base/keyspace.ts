@@ -22,7 +22,7 @@ export function storedKey(keyspace: number, bytes: string): Key {
 export function splitStoredKey(key: Key): { keyspace: number; bytes: string } {
   assert(key.length >= ID_BYTES, 'a stored key begins with its key space', key.length)
   let keyspace = 0
-  for (let at = 0; at < ID_BYTES; at += 1) keyspace = keyspace * 256 + key.charCodeAt(at)
+  for (let offset = 0; offset < ID_BYTES; offset += 1) keyspace = keyspace * 256 + key.charCodeAt(offset)
   return { keyspace, bytes: key.slice(ID_BYTES) }
 }
 

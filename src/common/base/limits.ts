@@ -57,7 +57,10 @@ const defaults = {
    * size.
    */
   scanReadBytesMax: 4 * MiB,
-  /** Size of a page of changes: keys and values, plus 128 bytes each. A larger single command is sent alone. */
+  /**
+   * Size of a page of changes (the reply to one poll of a watch): keys and values, plus 128 bytes each. A larger single
+   * command is sent alone.
+   */
   changesBytesMax: 1 * MiB,
   /** How much of the change log is read for one page of changes. */
   changesLogReadBytes: 128 * KiB,
@@ -92,8 +95,8 @@ const defaults = {
   /** Cache of the newest records of recently used keys, index included. */
   latestCacheBytes: 64 * MiB,
   /**
-   * Spans of a storage id in which scans found only deleted records, and which they skip from then on. Every write is
-   * compared with all of them.
+   * Scans remember spans in which they found only deleted records, and skip them from then on. This limits the number
+   * of such spans per storage id (a replica's key prefix in LevelDB), because every write is compared with all of them.
    */
   emptySpansMax: 16,
   /** Spans of a storage id with deletes that are not synced yet; if there are more, they are combined into one. */
@@ -119,9 +122,15 @@ const defaults = {
 
   appendMessagesInFlightMax: 64,
   appendBytesInFlightMax: 8 * MiB,
-  /** Entries that are not needed for a commit are sent to a replica a few milliseconds later, unless they have this many bytes. */
+  /**
+   * A leader delays small appends to followers that it does not need for a quorum, in order to batch them (decision
+   * 0026). Appends of this size are never deferred.
+   */
   deferredBytesMax: 64 * KiB,
-  /** If more ranges of a node have such entries, these wait for the next heartbeat. */
+  /**
+   * If more ranges of a node than this have deferred appends, the appends wait for the next heartbeat instead of a few
+   * milliseconds.
+   */
   promptDeferralsMax: 8,
   /**
    * Raft entries cached in memory after they reach the WAL, over all ranges. They serve apply and slightly lagging
@@ -169,8 +178,8 @@ const defaults = {
    */
   reportBytesMax: 512 * KiB,
   /**
-   * Splits that a range remembers. A replica that missed more of them can no longer tell that an older one in its log is
-   * committed.
+   * How many of its latest splits a range lists in its snapshots. The list tells the receiver that a split in its own
+   * log is committed, and must be applied before the snapshot (decision 0014).
    */
   splitsRememberedMax: 100,
   /** Ranges in one reply to a lookup of routes. */
@@ -194,7 +203,8 @@ const defaults = {
   timeoutMsMax: 600_000,
   sessionRetentionMs: 600_000,
   /**
-   * Outcomes that one range remembers; above it a command discards the oldest early. Each session keeps at least one.
+   * Outcomes of writes that one range remembers in order to deduplicate retries. Above this number the oldest are
+   * discarded early, but each client session keeps at least one.
    */
   sessionOutcomesMax: 250_000,
   /** Versions overwritten longer ago than this may be garbage-collected, unless a read pins them. */

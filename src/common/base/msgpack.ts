@@ -97,7 +97,7 @@ class MsgpackScanner {
   #uint(length: number): number {
     this.#skip(length)
     let value = 0
-    for (let at = this.#offset - length; at < this.#offset; at++) value = 256 * value + this.#bytes[at]!
+    for (let offset = this.#offset - length; offset < this.#offset; offset++) value = 256 * value + this.#bytes[offset]!
     return value
   }
 }

@@ -1,9 +1,12 @@
 import { HoldfastError } from './errors.js'
 
 /**
- * The newest range version that this binary supports. How a command is applied depends on the version in the range's
- * replicated state, never on the binary, so that replicas on different releases stay identical. A Raft command raises
- * the version after an operator has finalized the upgrade (decision 0015).
+ * The newest range version that this binary supports. A range version is a feature gate like CockroachDB's cluster
+ * version, and is unrelated to the MVCC versions of keys.
+ *
+ * How a command is applied depends on the version in the range's replicated state, never on the binary, so that
+ * replicas on different releases stay identical. A Raft command raises the version after an operator has finalized the
+ * upgrade (decision 0015).
  *
  * To change how commands are applied, increment this number, list the change below, and make the code check the range's
  * version.

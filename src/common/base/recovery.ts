@@ -25,7 +25,9 @@ export interface ReplicaInventory {
   readonly state: 'intact' | 'repairing' | 'corrupt' | 'none'
   /** Whether the replica is the leader and has committed an entry in its term. */
   readonly isServing: boolean
+  /** The version (MVCC timestamp) of the last applied entry. */
   readonly clock: Version
+  /** The index up to which the Raft log has been truncated. */
   readonly truncated: LogIndex
   readonly applied: LogIndex
   /** The last entry that the replica could apply: the end of its log, or the entry before a corrupt one. */
@@ -34,14 +36,19 @@ export interface ReplicaInventory {
   readonly isLogCorrupt: boolean
 }
 
-/** A node with a marker for each time it has rejoined. A node declared lost is readmitted only after a later rejoin. */
+/**
+ * A node and its rejoins. To rejoin is to discard all replicas and return under the same node id (`holdfast node
+ * rejoin`), and each rejoin adds a marker to the list. A node that was declared lost is readmitted only after a later
+ * rejoin.
+ */
 export interface NodeRejoins {
   readonly node: NodeId
   readonly rejoins: readonly IncarnationId[]
 }
 
 /**
- * Used as the only rejoin marker of a node id that a recovery retires as a precaution, in case an unknown node has it.
+ * A recovery also retires some node ids as a precaution, in case they belong to nodes that no survivor knows. It lists
+ * such an id as lost, with this value as its only rejoin marker.
  */
 export const RESERVED_ID_MARKER = 0 as IncarnationId
 
@@ -70,6 +77,7 @@ export interface NodeInventory {
   readonly node: NodeId
   readonly replicas: readonly ReplicaInventory[]
   readonly peers: readonly PeerInventory[]
+  /** The highest ids that this node knows to be in use. */
   readonly highest: IdCounters
   readonly records: readonly RecoveryRecord[]
 }
@@ -109,8 +117,8 @@ export type RecoveryStep =
 /** A request from the client that coordinates a recovery to a surviving node. */
 export type RecoveryCommand =
   /**
-   * Requests a page of the node's inventory as JSON. Offset 0 takes a new inventory, which later pages select by
-   * `reader`.
+   * Requests a page of the node's inventory as JSON. Offset 0 takes a new inventory. `reader` is an id chosen by the
+   * client, which ties the later pages to that same inventory.
    */
   | { readonly kind: 'inventory'; readonly reader: number; readonly offset: number }
   | { readonly kind: 'record'; readonly record: RecoveryRecord }

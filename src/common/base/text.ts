@@ -10,8 +10,8 @@ const ASCII = /^[\0-\x7f]*$/
 export function utf8FromText(text: string): string | null {
   if (ASCII.test(text)) return text
   let bytes = ''
-  for (let at = 0; at < text.length; at += 1) {
-    const point = text.codePointAt(at)!
+  for (let offset = 0; offset < text.length; offset += 1) {
+    const point = text.codePointAt(offset)!
     if (point < 0x80) bytes += String.fromCharCode(point)
     else if (point < 0x800) bytes += String.fromCharCode(0xc0 | (point >> 6), tail(point))
     else if (point < 0x10000) {
@@ -19,7 +19,7 @@ export function utf8FromText(text: string): string | null {
       bytes += String.fromCharCode(0xe0 | (point >> 12), tail(point >> 6), tail(point))
     } else {
       bytes += String.fromCharCode(0xf0 | (point >> 18), tail(point >> 12), tail(point >> 6), tail(point))
-      at += 1
+      offset += 1
     }
   }
   return bytes
@@ -32,12 +32,12 @@ export function utf8FromText(text: string): string | null {
 export function textFromUtf8(bytes: string): string | null {
   if (ASCII.test(bytes)) return bytes
   let text = ''
-  for (let at = 0; at < bytes.length; ) {
-    const first = bytes.charCodeAt(at)
+  for (let offset = 0; offset < bytes.length; ) {
+    const first = bytes.charCodeAt(offset)
     const length = first < 0x80 ? 1 : first < 0xc2 ? 0 : first < 0xe0 ? 2 : first < 0xf0 ? 3 : first < 0xf5 ? 4 : 0
-    if (length === 0 || at + length > bytes.length) return null
+    if (length === 0 || offset + length > bytes.length) return null
     let point = length === 1 ? first : first & (0xff >> (length + 1))
-    for (let next = at + 1; next < at + length; next += 1) {
+    for (let next = offset + 1; next < offset + length; next += 1) {
       const byte = bytes.charCodeAt(next)
       if (byte < 0x80 || byte > 0xbf) return null
       point = (point << 6) | (byte & 0x3f)
@@ -45,7 +45,7 @@ export function textFromUtf8(bytes: string): string | null {
     const tooShort = (length === 3 && point < 0x800) || (length === 4 && point < 0x10000)
     if (tooShort || point > 0x10ffff || (point >= 0xd800 && point <= 0xdfff)) return null
     text += String.fromCodePoint(point)
-    at += length
+    offset += length
   }
   return text
 }

@@ -6,8 +6,8 @@ const SLOT_MS = 4
 const SLOTS = 1_024
 
 /**
- * Base class for objects that have one timer on a {@link TimerWheel}. The object is its own list node, so arming and
- * disarming allocate nothing.
+ * Base class for objects that have one timer on a {@link HashedTimerWheel}. The object is its own list node, so arming
+ * and disarming allocate nothing.
  */
 export abstract class WheelTimer {
   /**
@@ -28,22 +28,23 @@ export abstract class WheelTimer {
   abstract onDue(nowMs: number): void
 }
 
-class Head extends WheelTimer {
+class SlotSentinel extends WheelTimer {
   override onDue(): void {
     assert(false, 'the head of a slot is never due')
   }
 }
 
 /**
- * A hashed timing wheel (Varghese and Lauck 1987, scheme 6): one timer of the clock serves all open calls. Timers fire
- * up to 4 ms late, never early.
+ * A hashed timing wheel (Varghese and Lauck 1987, scheme 6), which runs the timeouts of thousands of calls on a single
+ * timer of the clock. Time is divided into slots of 4 ms, each with a linked list of timers. A timer fires up to 4 ms
+ * late, never early.
  *
- * If the clock's timer fires later than that, the process was paused: then input that arrived meanwhile is handled
- * before any timeout.
+ * If the clock's timer fires later than that, the process was paused. Input that arrived meanwhile is then handled
+ * first, so that a call whose reply is already waiting does not time out.
  */
-export class TimerWheel {
+export class HashedTimerWheel {
   readonly #clock: Clock
-  readonly #heads: readonly Head[]
+  readonly #heads: readonly SlotSentinel[]
   #armedCount = 0
   /** Slots up to this one have been processed. */
   #processedSlot = 0
@@ -53,7 +54,7 @@ export class TimerWheel {
 
   constructor(clock: Clock) {
     this.#clock = clock
-    this.#heads = Array.from({ length: SLOTS }, () => new Head())
+    this.#heads = Array.from({ length: SLOTS }, () => new SlotSentinel())
   }
 
   /** Starts the timer, or moves it to `dueMs` (monotonic time). */
@@ -93,7 +94,7 @@ export class TimerWheel {
     this.#cancelTimer = null
   }
 
-  #head(slot: number): Head {
+  #head(slot: number): SlotSentinel {
     return this.#heads[slot % SLOTS]!
   }
 

@@ -1,13 +1,19 @@
 import { HoldfastError } from './errors.js'
 
 /**
- * Numbers and bigints of any size as self-delimiting binary strings that sort in numeric order.
+ * The range of the first byte of an encoded number. This file encodes the numbers and bigints in tuple keys as
+ * self-delimiting binary strings whose byte order is their numeric order.
  *
- * A value other than zero is ±1.m * 2^e. One code byte holds the sign and exponents from 0 to 63; other exponents take
- * two more bytes. Then come the bits of m without trailing zeros, six to a byte, in the upper six bits. The lower two
- * bits say what follows: nothing, and the value is a number (0); nothing, and it is a bigint (1); more bytes (2). So 1,
- * 1n and 1.5 sort in this order and have different keys. For negative values all bytes after the code are inverted; 0
- * and 1 are swapped before that, so that a number sorts before the equal bigint here, too.
+ * A value other than zero is written as ±1.m * 2^e, in two parts:
+ *
+ * - The head is a code byte for the sign and the exponent. Exponents outside 0 to 63 take two more bytes.
+ * - The body holds the bits of m, without trailing zeros, in groups of six. Each byte is one group followed by a
+ *   two-bit mark: 2 if more bytes follow, 0 at the end of a number, and 1 at the end of a bigint.
+ *
+ * For example, 1 is `55 00`, 1n is `55 01` and 1.5 is `55 80`, so they are distinct keys and sort in this order.
+ *
+ * For negative values, all bytes after the code are inverted, which reverses their order. The marks 0 and 1 are swapped
+ * first, so that a number still sorts before the equal bigint.
  */
 export const NUMBER_CODES = { first: 0x10, last: 0x96 } as const
 
@@ -55,22 +61,22 @@ export function encodeBigint(value: bigint): string | undefined {
   const octal = ((magnitude - (1n << BigInt(exponent))) << padding).toString(8)
   const digits = octal.padStart(Math.ceil(exponent / 6) * 2, '0')
   const groups: number[] = []
-  for (let at = 0; at < digits.length; at += 2) groups.push(Number.parseInt(digits.slice(at, at + 2), 8))
+  for (let index = 0; index < digits.length; index += 2) groups.push(Number.parseInt(digits.slice(index, index + 2), 8))
   return head(exponent, negative) + body(groups, negative, BIGINT)
 }
 
 /**
- * Decodes the number that begins at `at`. For other bytes it throws INVALID_ARGUMENT or returns a value whose encoding
- * differs.
+ * Decodes the number that begins at `index`. Malformed bytes either throw INVALID_ARGUMENT or yield a value that
+ * encodes differently, which `decodeTuple` detects by encoding the result again.
  */
-export function decodeNumber(bytes: string, at: number): { value: number | bigint; end: number } {
-  const code = bytes.charCodeAt(at)
+export function decodeNumber(bytes: string, index: number): { value: number | bigint; end: number } {
+  const code = bytes.charCodeAt(index)
   if (code === NEGATIVE_INFINITY || code === POSITIVE_INFINITY) {
-    return { value: code === POSITIVE_INFINITY ? Infinity : -Infinity, end: at + 1 }
+    return { value: code === POSITIVE_INFINITY ? Infinity : -Infinity, end: index + 1 }
   }
-  if (code === ZERO) return { value: bytes.charCodeAt(at + 1) === BIGINT ? 0n : 0, end: at + 2 }
+  if (code === ZERO) return { value: bytes.charCodeAt(index + 1) === BIGINT ? 0n : 0, end: index + 2 }
   const negative = code < ZERO
-  const { exponent, from } = readExponent(bytes, at, negative)
+  const { exponent, from } = readExponent(bytes, index, negative)
   const { groups, kind, end } = readBody(bytes, from, negative)
   const magnitude = kind === BIGINT ? bigintOf(groups, exponent) : doubleOf(groups, exponent)
   return { value: negative ? -magnitude : magnitude, end }
@@ -116,7 +122,7 @@ function body(groups: readonly number[], negative: boolean, kind: Kind): string 
   let last = groups.length - 1
   while (last > 0 && groups[last] === 0) last -= 1
   let bytes = ''
-  for (let at = 0; at < last; at += 1) bytes += String.fromCharCode(groupByte(groups[at]!, MORE, negative))
+  for (let index = 0; index < last; index += 1) bytes += String.fromCharCode(groupByte(groups[index]!, MORE, negative))
   return bytes + String.fromCharCode(groupByte(groups[last] ?? 0, lastMark(negative, kind), negative))
 }
 
@@ -129,33 +135,33 @@ function lastMark(negative: boolean, kind: Kind): number {
   return negative ? 1 - kind : kind
 }
 
-function readExponent(bytes: string, at: number, negative: boolean): { exponent: number; from: number } {
-  const code = bytes.charCodeAt(at)
-  if (code > NEGATIVE_LARGE && code <= NEGATIVE) return { exponent: NEGATIVE - code, from: at + 1 }
-  if (code >= POSITIVE && code < POSITIVE_LARGE) return { exponent: code - POSITIVE, from: at + 1 }
-  if (at + 3 > bytes.length) throw truncatedError()
-  const encoded = bytes.charCodeAt(at + 1) * 256 + bytes.charCodeAt(at + 2)
+function readExponent(bytes: string, index: number, negative: boolean): { exponent: number; from: number } {
+  const code = bytes.charCodeAt(index)
+  if (code > NEGATIVE_LARGE && code <= NEGATIVE) return { exponent: NEGATIVE - code, from: index + 1 }
+  if (code >= POSITIVE && code < POSITIVE_LARGE) return { exponent: code - POSITIVE, from: index + 1 }
+  if (index + 3 > bytes.length) throw truncatedError()
+  const encoded = bytes.charCodeAt(index + 1) * 256 + bytes.charCodeAt(index + 2)
   const biased = negative ? EXPONENT_MAX - encoded : encoded
   const small = code === NEGATIVE_SMALL || code === POSITIVE_SMALL
-  return { exponent: small ? biased - SMALL_BIAS : biased, from: at + 3 }
+  return { exponent: small ? biased - SMALL_BIAS : biased, from: index + 3 }
 }
 
 function readBody(bytes: string, from: number, negative: boolean): { groups: number[]; kind: Kind; end: number } {
   const groups: number[] = []
-  for (let at = from; at < bytes.length; at += 1) {
-    const byte = negative ? bytes.charCodeAt(at) ^ 0xff : bytes.charCodeAt(at)
+  for (let index = from; index < bytes.length; index += 1) {
+    const byte = negative ? bytes.charCodeAt(index) ^ 0xff : bytes.charCodeAt(index)
     const mark = byte & 3
     if (mark > MORE)
       throw new HoldfastError('INVALID_ARGUMENT', 'this is not a tuple key: a number has an unknown mark')
     groups.push(byte >>> 2)
-    if (mark !== MORE) return { groups, kind: (mark === 1) !== negative ? BIGINT : NUMBER, end: at + 1 }
+    if (mark !== MORE) return { groups, kind: (mark === 1) !== negative ? BIGINT : NUMBER, end: index + 1 }
   }
   throw truncatedError()
 }
 
 function doubleOf(groups: readonly number[], exponent: number): number {
   let mantissa = 1
-  for (let at = 0; at < groups.length; at += 1) mantissa += groups[at]! * 2 ** (-6 * (at + 1))
+  for (let index = 0; index < groups.length; index += 1) mantissa += groups[index]! * 2 ** (-6 * (index + 1))
   return mantissa * 2 ** exponent
 }
 

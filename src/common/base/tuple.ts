@@ -40,20 +40,20 @@ export function encodeTuple(tuple: readonly TupleElement[]): string {
 /** The inverse of `encodeTuple`. Throws INVALID_ARGUMENT for any other bytes. */
 export function decodeTuple(bytes: string): TupleElement[] {
   const elements: TupleElement[] = []
-  for (let at = 0; at < bytes.length; ) {
-    const { element, end } = decodeElement(bytes, at, 1)
+  for (let offset = 0; offset < bytes.length; ) {
+    const { element, end } = decodeElement(bytes, offset, 1)
     elements.push(element)
-    at = end
+    offset = end
   }
   if (encodeTuple(elements) !== bytes) throw malformed('it is not in canonical form')
   return elements
 }
 
-/** Where the element that begins at `at` ends, if it is a nested tuple; null for anything else. */
-export function nestedEnd(bytes: string, at: number): number | null {
-  if (bytes.charCodeAt(at) !== NESTED) return null
+/** Where the element that begins at `offset` ends, if it is a nested tuple; null for anything else. */
+export function nestedEnd(bytes: string, offset: number): number | null {
+  if (bytes.charCodeAt(offset) !== NESTED) return null
   try {
-    return decodeElement(bytes, at, 1).end
+    return decodeElement(bytes, offset, 1).end
   } catch (error) {
     if (error instanceof HoldfastError) return null
     throw error
@@ -104,31 +104,31 @@ function encodeNested(tuple: readonly unknown[], path: readonly number[]): strin
   return bytes + END
 }
 
-function decodeElement(bytes: string, at: number, depth: number): { element: TupleElement; end: number } {
-  const code = bytes.charCodeAt(at)
+function decodeElement(bytes: string, offset: number, depth: number): { element: TupleElement; end: number } {
+  const code = bytes.charCodeAt(offset)
   if (code >= NUMBER_CODES.first && code <= NUMBER_CODES.last) {
-    const { value, end } = decodeNumber(bytes, at)
+    const { value, end } = decodeNumber(bytes, offset)
     return { element: value, end }
   }
   switch (code) {
     case NULL:
-      return { element: null, end: at + 1 }
+      return { element: null, end: offset + 1 }
     case FALSE:
-      return { element: false, end: at + 1 }
+      return { element: false, end: offset + 1 }
     case TRUE:
-      return { element: true, end: at + 1 }
+      return { element: true, end: offset + 1 }
     case BYTES: {
-      const { content, end } = readEscaped(bytes, at + 1)
+      const { content, end } = readEscaped(bytes, offset + 1)
       return { element: bytesFromBinary(content), end }
     }
     case STRING: {
-      const { content, end } = readEscaped(bytes, at + 1)
+      const { content, end } = readEscaped(bytes, offset + 1)
       const text = textFromUtf8(content)
       if (text === null) throw malformed('a string in it is not UTF-8')
       return { element: text, end }
     }
     case NESTED:
-      return decodeNested(bytes, at + 1, depth)
+      return decodeNested(bytes, offset + 1, depth)
     default:
       throw malformed(`no element begins with byte ${code}`)
   }
@@ -137,11 +137,11 @@ function decodeElement(bytes: string, at: number, depth: number): { element: Tup
 function decodeNested(bytes: string, from: number, depth: number): { element: TupleElement[]; end: number } {
   if (depth > DEPTH_MAX) throw malformed(`it is nested more than ${DEPTH_MAX} deep`)
   const elements: TupleElement[] = []
-  for (let at = from; at < bytes.length; ) {
-    if (bytes[at] === END) return { element: elements, end: at + 1 }
-    const { element, end } = decodeElement(bytes, at, depth + 1)
+  for (let offset = from; offset < bytes.length; ) {
+    if (bytes[offset] === END) return { element: elements, end: offset + 1 }
+    const { element, end } = decodeElement(bytes, offset, depth + 1)
     elements.push(element)
-    at = end
+    offset = end
   }
   throw malformed('it is cut off within a nested tuple')
 }
@@ -161,13 +161,13 @@ function readEscaped(bytes: string, from: number): { content: string; end: numbe
 
 function binaryFromBytes(bytes: Uint8Array): string {
   let binary = ''
-  for (let at = 0; at < bytes.length; at += 1) binary += String.fromCharCode(bytes[at]!)
+  for (let offset = 0; offset < bytes.length; offset += 1) binary += String.fromCharCode(bytes[offset]!)
   return binary
 }
 
 function bytesFromBinary(binary: string): Uint8Array {
   const bytes = new Uint8Array(binary.length)
-  for (let at = 0; at < binary.length; at += 1) bytes[at] = binary.charCodeAt(at)
+  for (let offset = 0; offset < binary.length; offset += 1) bytes[offset] = binary.charCodeAt(offset)
   return bytes
 }
 

@@ -4,7 +4,10 @@ import type { Codec } from './codecs.js'
 import * as proto from './generated/holdfast.js'
 import type { Operation } from './operation.js'
 
-/** Requests the changes of a span with versions above `after`, from any replica of one range. */
+/**
+ * One long poll of a watch. The SDK implements `watch()` by sending these `changes` requests in a loop. Each asks any
+ * replica of one range for the writes to a span with versions (MVCC timestamps) above `after`.
+ */
 export interface ChangesBody {
   readonly kind: 'changes'
   readonly start: Key
@@ -35,8 +38,9 @@ export interface ChangesReplyBody {
   readonly kind: 'changed'
   readonly changes: readonly StoredChange[]
   /**
-   * The version of the range split at `start`, or LAST_VERSION if the replica knows of no such split. Commands up to
-   * this version may also have written keys below `start`.
+   * The version at which a split made `start` a range boundary, or LAST_VERSION if the replica knows of no such split.
+   * An atomic batch up to this version may have keys on both sides of `start`, so the client must combine it with the
+   * changes of the neighbouring range.
    */
   readonly splitVersion: Version
 }

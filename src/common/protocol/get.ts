@@ -9,7 +9,10 @@ import { readWeak, type WeakRead, writeWeak } from './weak-read.js'
 export interface GetBody {
   readonly kind: 'get'
   readonly keys: readonly Key[]
-  /** The consistency of the read. It is linearizable if this is undefined. */
+  /**
+   * Selects a consistency level weaker than linearizable: a lease, follower or stale read. Undefined means
+   * linearizable.
+   */
   readonly weak?: WeakRead | undefined
 }
 

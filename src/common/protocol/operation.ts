@@ -20,8 +20,11 @@ export interface Operation<Req, Res> {
   /** The tags of the operation's fields in the protobuf messages Request and Reply. */
   readonly tags: { readonly request: number; readonly reply: number }
   /**
-   * A 'read' has no effects and can be cancelled. A 'mutation' has effects that a retry must not repeat. An 'inquiry'
-   * goes to one particular node instead of a range, and is safe to repeat.
+   * Determines how the request is routed and retried:
+   *
+   * - 'read': goes to a range, has no effects, and can be cancelled.
+   * - 'mutation': goes to a range, and has effects that a retry must not repeat.
+   * - 'inquiry': is answered by the receiving node itself instead of a range, like `status`, and is safe to repeat.
    */
   readonly type: 'read' | 'mutation' | 'inquiry'
   readonly replyKind: Kind<Res>

@@ -5,22 +5,26 @@ import type { Reader } from './wire/reader.js'
 import type { Writer } from './wire/writer.js'
 
 /**
- * Identifies a write within a client session, so that it is applied at most once however often it is retried. A write
- * without an origin is not deduplicated.
+ * The deduplication id of a write: the client session that it comes from, and its number in that session (Raft thesis
+ * 6.3). A range remembers the outcome of each write under this id, and answers a retry with that outcome instead of
+ * applying it again. A write without an origin is not deduplicated.
  */
-export interface Origin {
+export interface RequestOrigin {
   readonly session: SessionId
   /** The number of the write within its session, starting at 1. */
   readonly sequence: number
-  /** Highest version the client had seen when it first sent this request. */
+  /**
+   * The highest version (MVCC timestamp) that the client had seen when it first sent this request. Any execution of the
+   * request has a higher version, so a range can tell whether its outcome may already have expired.
+   */
   readonly firstSent: Version
-  /** Lowest sequence the client still waits for: outcomes below it are discarded. */
+  /** The lowest sequence number that the client still waits for. The range may discard the outcomes below it. */
   readonly lowestPending: number
 }
 
 const ORIGIN = proto.OriginTags
 
-export function writeOrigin(writer: Writer, tag: number, origin: Origin | null): void {
+export function writeOrigin(writer: Writer, tag: number, origin: RequestOrigin | null): void {
   if (origin === null) return
   writer.open(tag)
   writer.latin1(ORIGIN.session, origin.session)
@@ -33,7 +37,7 @@ export function writeOrigin(writer: Writer, tag: number, origin: Origin | null):
 /** Consecutive requests usually belong to the same session, so the decoder reuses the previous id string. */
 let lastSession = ''
 
-export function readOrigin(reader: Reader): Origin {
+export function readOrigin(reader: Reader): RequestOrigin {
   const outer = reader.enter()
   let session = ''
   let sequence = 0
@@ -53,7 +57,7 @@ export function readOrigin(reader: Reader): Origin {
 
 const SESSION = /^[\w-]{22}$/
 
-export function checkOrigin(origin: Origin | null): void {
+export function checkOrigin(origin: RequestOrigin | null): void {
   if (origin === null) return
   if (!SESSION.test(origin.session)) {
     invalid(`session is ${JSON.stringify(origin.session.slice(0, 40))}, expected 22 characters of base64url`)

@@ -3,8 +3,9 @@ import * as proto from './generated/holdfast.js'
 import type { Operation } from './operation.js'
 
 /**
- * A command to one node during recovery from loss of quorum. The reply only says that the command was accepted. The node
- * rejects further commands until it is done, and its inventory then shows the effect.
+ * A command to one node during recovery from loss of quorum. The reply only says that the command was accepted. The
+ * node rejects further commands until it is done. Its inventory (its report on the replicas that it holds) then shows
+ * the effect.
  */
 export interface RecoverBody {
   readonly kind: 'recover'
@@ -19,7 +20,7 @@ export interface RecoverReplyBody {
 
 export const recover: Operation<RecoverBody, RecoverReplyBody> = {
   tags: { request: proto.RequestTags.recover, reply: proto.ReplyTags.recovering },
-  type: 'inquiry',
+  type: 'inquiry', // Answered by the receiving node itself, not by a range.
   replyKind: 'recovering',
   keysOf: () => [],
   bytesOf: ({ command }) => JSON.stringify(command).length,

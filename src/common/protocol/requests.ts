@@ -31,8 +31,15 @@ export interface RequestHeader {
 /** Fields of every request to a range. */
 export interface RangeRequestHeader extends RequestHeader {
   readonly range: RangeId
+  /**
+   * The range's generation in the client's cached route. Every split increments it, so the node can detect a stale
+   * route.
+   */
   readonly generation: Generation
-  /** Highest version the client has seen. */
+  /**
+   * The highest version (MVCC timestamp) in any reply that the client has received. It is a causality token: the
+   * client's writes get higher versions, and its follower reads include everything up to it.
+   */
   readonly seen: Version
 }
 

@@ -30,7 +30,7 @@ export interface Route {
 
 export const routes: Operation<RoutesBody, RoutesReplyBody> = {
   tags: { request: proto.RequestTags.routes, reply: proto.ReplyTags.routes },
-  type: 'inquiry',
+  type: 'inquiry', // Answered by the receiving node itself, not by a range.
   replyKind: 'routes',
   keysOf: () => [],
   bytesOf: () => 0,

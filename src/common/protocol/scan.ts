@@ -21,7 +21,10 @@ export interface ScanBody {
   readonly at: Version | null
   /** Return rows without values. */
   readonly keysOnly: boolean
-  /** The consistency of the read. It is linearizable if this is undefined. */
+  /**
+   * Selects a consistency level weaker than linearizable: a lease, follower or stale read. Undefined means
+   * linearizable.
+   */
   readonly weak?: WeakRead | undefined
 }
 

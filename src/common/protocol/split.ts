@@ -3,12 +3,13 @@ import { checkWritable } from './checks.js'
 import * as proto from './generated/holdfast.js'
 import type { ByteReader, ByteWriter } from './log/bytes.js'
 import type { Operation } from './operation.js'
-import { checkOrigin, type Origin } from './origin.js'
+import { checkOrigin, type RequestOrigin } from './origin.js'
 
 /** Splits a range in two. The node chooses the new range's id. */
 export interface SplitBody {
   readonly kind: 'split'
-  readonly origin: Origin | null
+  /** The client session and sequence number by which retries are deduplicated, or null if they are not. */
+  readonly origin: RequestOrigin | null
   /** First key of the new range. */
   readonly at: Key
 }
@@ -36,8 +37,7 @@ export const split: Operation<SplitBody, SplitReplyBody> = {
 }
 
 /**
- * The part of a split that is specific to it in the Raft log. Origin, version and generation are stored for every
- * command.
+ * The fields of a split command in the Raft log, besides those that every command has (origin, version and generation).
  */
 interface LoggedSplit {
   readonly at: Key

@@ -55,7 +55,7 @@ export interface NodeStatus {
 
 export const status: Operation<StatusBody, StatusReplyBody> = {
   tags: { request: proto.RequestTags.status, reply: proto.ReplyTags.status },
-  type: 'inquiry',
+  type: 'inquiry', // Answered by the receiving node itself, not by a range.
   replyKind: 'status',
   keysOf: () => [],
   bytesOf: () => 0,

@@ -3,7 +3,8 @@ import type { Reader } from './wire/reader.js'
 import type { Writer } from './wire/writer.js'
 
 /**
- * A read that skips the round trip to the followers which a linearizable read needs.
+ * A read with weaker consistency than the default, which is linearizable. It saves the leader's round trip to its
+ * followers (ReadIndex).
  *
  * - 'leaderLease': the leader answers on its own while its lease is valid.
  * - 'follower': any replica answers once it has applied everything that the client has seen.

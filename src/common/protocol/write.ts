@@ -15,7 +15,7 @@ import * as proto from './generated/holdfast.js'
 import type { ByteReader, ByteWriter } from './log/bytes.js'
 import { UnknownFormatError } from './log/errors.js'
 import type { CheckContext, Operation } from './operation.js'
-import { checkOrigin, type Origin, readOrigin, writeOrigin } from './origin.js'
+import { checkOrigin, type RequestOrigin, readOrigin, writeOrigin } from './origin.js'
 import {
   decodeLogWrite,
   encodeLogWrite,
@@ -32,7 +32,7 @@ import {
 export interface WriteBody {
   readonly kind: 'write'
   /** The client session and sequence number by which retries are deduplicated, or null if they are not. */
-  readonly origin: Origin | null
+  readonly origin: RequestOrigin | null
   /** Ordering constraints, or undefined if no earlier write of the session affects this one. */
   readonly order?: WriteOrder | undefined
   readonly conditions: readonly Condition[]
@@ -42,8 +42,8 @@ export interface WriteBody {
 }
 
 /**
- * Orders a write after earlier writes of its session that touch the same keys and whose outcome the client does not
- * know yet.
+ * Keeps a client's pipelined writes to a key in order, even if some are delayed or retried. It lists, by sequence
+ * number, the session's earlier writes to the same keys whose outcome the client does not know yet.
  */
 export interface WriteOrder {
   /**
@@ -99,7 +99,7 @@ export const write: Operation<WriteBody, WriteReplyBody> = {
     for (const sequence of order.abandoned) writer.optionalUint(WRITE.abandoned, sequence)
   },
   readRequest(reader) {
-    let origin: Origin | null = null
+    let origin: RequestOrigin | null = null
     const conditions: Condition[] = []
     const writes: Write[] = []
     let returnCurrent = false
@@ -125,8 +125,7 @@ const RETURN_CURRENT = 1
 const HAS_ORDER = 2
 
 /**
- * The part of a batch that is specific to it in the Raft log. Origin, version and generation are stored for every
- * command.
+ * The fields of a batch command in the Raft log, besides those that every command has (origin, version and generation).
  */
 type LoggedBatch = Omit<WriteBody, 'kind' | 'origin'>
 

@@ -7,11 +7,11 @@ import { isBefore, isValid, overlaps } from '../base/span.js'
 export type RangeExtent = Pick<Descriptor, 'range' | 'span' | 'generation' | 'epoch'>
 
 /**
- * Ranges by key: a sorted array of items that never overlap, with binary search. Inserting moves the items after it,
- * which takes a few microseconds for ten thousand ranges and happens once per split.
+ * Finds the range that contains a key. It is a sorted array of items that never overlap, with binary search. Inserting
+ * moves the later items, which takes a few microseconds for ten thousand ranges and happens once per split.
  *
- * Descriptors may arrive in any order; the newest wins. Two descriptors that share a key differ in generation if they
- * belong to different ranges (each change of which range covers a key increments it), else in generation or epoch.
+ * Descriptors may arrive in any order, and the newest wins. Two overlapping descriptors can always be ordered: a split
+ * increments the generation, and a change of replicas within one generation increments the epoch.
  */
 export class RangeMap<T> implements Iterable<T> {
   readonly #extentOf: (item: T) => RangeExtent
@@ -68,8 +68,8 @@ export class RangeMap<T> implements Iterable<T> {
     const extent = this.#extentOf(item)
     assert(isValid(extent.span), 'range span is empty or reversed', extent)
     const { from, to } = this.#overlap(extent.span)
-    for (let at = from; at < to; at += 1) {
-      if (isNewer(this.#extentOf(this.#items[at]!), extent)) return false
+    for (let index = from; index < to; index += 1) {
+      if (isNewer(this.#extentOf(this.#items[index]!), extent)) return false
     }
     this.#items.splice(from, to - from, item)
     return true
@@ -77,9 +77,9 @@ export class RangeMap<T> implements Iterable<T> {
 
   /** Removes the item, compared by identity. Returns false if it is not in the map. */
   remove(item: T): boolean {
-    const at = this.#firstEndingAfter(this.#extentOf(item).span.start)
-    if (this.#items[at] !== item) return false
-    this.#items.splice(at, 1)
+    const index = this.#firstEndingAfter(this.#extentOf(item).span.start)
+    if (this.#items[index] !== item) return false
+    this.#items.splice(index, 1)
     return true
   }
 

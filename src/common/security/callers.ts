@@ -21,8 +21,8 @@ export interface IdentifyResult {
 type Verdict = Omit<IdentifyResult, 'permissions'> & { readonly permissions: Permissions }
 
 /**
- * Authenticates the callers of an app host by asking a node, and caches the answers. A host never sees password hashes
- * and cannot sign tokens.
+ * Authenticates the callers of an app host (a user's process that runs entities and workflows) by asking a node, and
+ * caches the answers. A host therefore never sees password hashes and cannot sign tokens.
  */
 export class CallerAuthenticator {
   readonly #clock: Clock

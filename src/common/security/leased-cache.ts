@@ -6,8 +6,11 @@ export const LEASE_MS = 1_000
 const RENEW_MS = 200
 
 /**
- * Caches permissions under a lease. The lease starts before the read is sent, so a process that cannot reach the meta
- * range stops serving users before a change that it missed is one second old (decision 0041).
+ * Caches permissions for a limited time, the lease, and renews them in the background (decision 0041).
+ *
+ * A revoked permission must stop working within a second, even in a process that is partitioned from the cluster. So
+ * the cache throws once its lease has expired. The lease is counted from when the read was sent, not from the reply,
+ * because the value may have changed while the reply was in flight.
  */
 export class LeasedCache<Value> {
   /** The last value read, even if its lease has expired. */

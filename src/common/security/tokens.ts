@@ -7,7 +7,7 @@ const FORMAT = 'hf1'
 
 export interface TokenClaims {
   readonly user: string
-  /** See `User.stamp`. */
+  /** A random value that changes with the user's password, so that a password change invalidates the token. */
   readonly stamp: string
   /** The wall time at which the token expires. */
   readonly untilMs: number

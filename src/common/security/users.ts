@@ -38,6 +38,9 @@ interface StoredPolicy {
 
 interface VerifiedClaim {
   readonly user: string
+  /**
+   * The user's password stamp at the time of verification. It changes with the password, which invalidates the claim.
+   */
   readonly stamp: string
   readonly untilMs?: number
 }

@@ -51,7 +51,7 @@ export class ClientSession implements ReplySink {
   readonly #metrics: Metrics
   /** Requests without a reply yet, by id. */
   readonly #inFlight = new Map<number, { readonly bytes: number; readonly kind: Request['kind'] }>()
-  /** The number of in-flight requests for changes. These are long polls, so they have a separate limit. */
+  /** The number of in-flight `changes` requests. These are the long polls of watches, so they have a separate limit. */
   #inFlightPolls = 0
   #inFlightBytes = 0
   #unsentBytes = 0

@@ -4,7 +4,7 @@ import { assertNever } from '../../common/base/assert.js'
 import { type ErrorCode, errorCatalogue, HoldfastError } from '../../common/base/errors.js'
 import type { SessionId } from '../../common/base/ids.js'
 import { requiredVerbs } from '../../common/grpc/declared-permissions.js'
-import type { Origin } from '../../common/protocol/origin.js'
+import type { RequestOrigin } from '../../common/protocol/origin.js'
 import type { Reply, Request } from '../../common/protocol/requests.js'
 
 /** Authorizes the requests of one SDK stream against its user's permissions, and writes them to the audit log. */
@@ -35,8 +35,8 @@ export class StreamGuard {
   }
 
   /**
-   * Checks the permission again before replying to a watch poll or weak read. Such a read may have waited, and could
-   * return data written after the permission was revoked.
+   * Checks the permission again before replying to a watch poll (`changes`) or a lease, follower or stale read
+   * (`weak`). Such a read may have waited, and could return data written after the permission was revoked.
    */
   recheck({ id }: Reply): HoldfastError | null {
     const request = this.#pendingReads.get(id)
@@ -89,10 +89,11 @@ export class StreamGuard {
   }
 
   /**
-   * Derives the session id from the user name and the client's id. Another user who sends the same id can then neither
-   * see this user's outcomes nor suppress their writes.
+   * Replaces the session id in a write's origin (its deduplication id) by a hash of that id and the user name. Clients
+   * choose their own session ids. Without this, one user could send another's id, and so read the outcomes of their
+   * writes or make their writes look like duplicates.
    */
-  #scopeToUser({ session: clientId, sequence, firstSent, lowestPending }: Origin): Origin {
+  #scopeToUser({ session: clientId, sequence, firstSent, lowestPending }: RequestOrigin): RequestOrigin {
     if (clientId !== this.#session.clientId) {
       const digest = createHash('sha256').update(`${this.principal.user} ${clientId}`).digest()
       this.#session = { clientId, scopedId: digest.toString('base64url', 0, 16) as SessionId }

@@ -9,9 +9,14 @@ import type { StateRecord } from '../../store/kv/types.js'
 export const APP_INDEX_SPAN = storedSpan({ prefix: appKeys.apps() })
 
 /**
- * Computes the writes that pause all apps in a restored cluster, which are its only difference from the backup. The
- * original cluster may still be running. So each app gets a row that keeps hosts from starting and repeating its
- * pending work, and loses its host rows, which would route callers to the original's hosts.
+ * Computes the writes that pause all apps (entities, workflows and consumers) in a restored cluster. These writes are
+ * its only difference from the backup.
+ *
+ * The original cluster may still be running, and so may its hosts, the processes that execute an app's code. So for
+ * each app:
+ *
+ * - A marker row is added that keeps new hosts from starting. They would repeat the original's pending work.
+ * - The rows that register its hosts are deleted. They would route callers to the original's hosts.
  */
 export class AppPauser {
   /** The newest record of each app in the index. */

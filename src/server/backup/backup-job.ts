@@ -45,8 +45,9 @@ export interface BackupResult {
 }
 
 /**
- * Backs up a running cluster to a repository. Each backup is atomic: after any failure, it exists either completely or
- * not at all.
+ * Backs up a running cluster to a repository. A backup is either a snapshot (the rows at one version, in full or as the
+ * difference from the previous snapshot) or a 'changes' backup (every write between two versions, for point-in-time
+ * restore). Each backup is atomic: after any failure, it exists either completely or not at all.
  */
 export class BackupJob {
   readonly #deps: BackupJobDeps

@@ -5,7 +5,8 @@ import type { BackupSource, PointInTime } from './source.js'
 const RANGE_CONCURRENCY = 16
 
 /**
- * Reads the change logs of all ranges, and writes every change with `from` < version <= `to` of the writer's backup.
+ * Writes a 'changes' backup: every write with `from` < version <= `to`. The writes are fetched from each range with the
+ * same requests that a watch uses.
  */
 export async function writeChanges(
   { core, call, limits }: BackupSource,

@@ -29,16 +29,23 @@ export interface BackupSource {
   policy(): Promise<string>
 }
 
-/** A closed version, at or below which nothing can be written any more, and the range boundaries at about that time. */
+/**
+ * The version (MVCC timestamp) that a backup reads at, and the range boundaries at about that time. The version is
+ * closed, like a closed timestamp in CockroachDB: nothing can be written at or below it any more.
+ */
 export interface PointInTime {
   readonly version: Version
   readonly ranges: readonly KeySpan[]
 }
 
 /**
- * Chooses the version of a backup and closes it on every range. The version is greater than `above`, and at least the
- * cluster's time and the clock of every range's leader, so it covers all writes acknowledged before the call. A read at
- * that version then makes each range's Raft log advance to it.
+ * Chooses the version of a backup, and closes it on every range. Each range has its own clock, so this takes two
+ * rounds:
+ *
+ * 1. Read the cluster's time and the clock of every range's leader, and take the maximum, which must also exceed
+ *   `above`. This version covers all writes acknowledged before the call.
+ * 2. Read from every range at that version. The read makes the range's clock advance to it, so all later writes get
+ *   higher versions.
  */
 export async function closePointInTime(source: BackupSource, above: Version): Promise<PointInTime> {
   const { routes } = await source.core.routes(source.call)
@@ -54,8 +61,9 @@ export async function closePointInTime(source: BackupSource, above: Version): Pr
 }
 
 /**
- * Runs `action` while pinning the history of all ranges from version `from` on, with periodic reads. The reads begin
- * only when half of the normal retention has passed (decision 0023).
+ * Runs `action` while protecting the history of all ranges, from version `from` on, against MVCC garbage collection. A
+ * read pins its version for a short time, so every range is read periodically. The reads begin only when half of the
+ * normal retention has passed (decision 0023).
  */
 export async function withPinnedHistory<T>(
   source: BackupSource,

@@ -16,7 +16,10 @@ const IDENTIFY_TIMEOUT_MS = 1_500
 export class AddressVerifier {
   readonly #checks = new Map<NodeId, { readonly incarnation: IncarnationId; readonly verified: Promise<void> }>()
 
-  /** Rejects with UNAVAILABLE unless the same process answers at the address. Success is cached per incarnation. */
+  /**
+   * Rejects with UNAVAILABLE unless the same process answers at the address. Success is cached per incarnation (one run
+   * of a node's process).
+   */
   check({ info, incarnation }: Pick<IncarnationClaim, 'info' | 'incarnation'>, dialer: Dialer): Promise<void> {
     const cached = this.#checks.get(info.node)
     if (cached?.incarnation === incarnation) return cached.verified

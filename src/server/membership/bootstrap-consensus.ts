@@ -9,6 +9,11 @@ import {
 import { HoldfastError } from '../../common/base/errors.js'
 import type { IdentifyResponse } from '../peers/peer-types.js'
 
+/**
+ * What a prospective member reports about itself. `token` is the random id of its data directory, and `others` are the
+ * peer addresses that it knows. If it already has a cluster, `initialMembers` are the tokens of that cluster's first
+ * nodes.
+ */
 type Candidate = Pick<IdentifyResponse, 'token' | 'cluster' | 'peerAddress' | 'others' | 'initialMembers'>
 
 export interface BootstrapDeps<Node extends Candidate> {
@@ -123,10 +128,13 @@ async function discoverMembers<Node extends Candidate>(
 }
 
 /**
- * Handles discovered nodes that already belong to a cluster. If that cluster lists this node as an initial member, asks
- * to join it and returns true. Returns false if the bootstrap can proceed: either there are no such nodes, or the
- * config that this node has accepted may have been chosen without them, and must be completed. Otherwise throws
- * WRONG_CLUSTER.
+ * Handles discovered nodes that already belong to a cluster:
+ *
+ * - If there are none, returns false, and the bootstrap proceeds.
+ * - If their cluster lists this node as an initial member, asks to join it and returns true.
+ * - If this node has accepted a config that can reach a quorum without them, returns false. That config may already be
+ *   chosen, so its bootstrap must be completed.
+ * - Otherwise throws WRONG_CLUSTER.
  */
 async function joinIfBootstrapped<Node extends Candidate>(
   all: readonly Node[],

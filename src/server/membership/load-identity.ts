@@ -24,8 +24,8 @@ export interface LoadIdentityDeps {
 const IDENTIFY_TIMEOUT_MS = 2_000
 
 /**
- * Reads this node's identity, or creates one in a new data directory. A new token is made durable before any peer sees
- * it, because cluster membership is bound to the token.
+ * Reads this node's identity, or creates one in a new data directory. The identity includes a token, a random id of the
+ * directory. The cluster recognizes its members by their tokens, so a new one is made durable before any peer sees it.
  *
  * @throws CorruptIdentityError with the command that repairs the directory. The command includes the node's id if a
  * peer recognizes its address.

@@ -34,6 +34,7 @@ type CreateConfig = (members: readonly IdentifyResponse[]) => BootstrapConfig
 export interface MembershipDeps {
   readonly identity: NodeIdentity
   readonly dataDir: string
+  /** The random id of this run of the node's process. */
   readonly incarnation: IncarnationId
   /** Whether the operator confirmed that this node was moved to another address. */
   readonly hasMoved: boolean
@@ -59,11 +60,15 @@ export interface MembershipDeps {
 }
 
 /**
- * Makes a node a member of a cluster and persists its identity. A node is either an initial member, created by `init`
- * on this or another node, or it joins an existing cluster. Once it belongs to a cluster, it rejects all other clusters
- * permanently.
+ * Makes a node a member of a cluster and persists its identity. There are two ways to become a member:
  *
- * This class also answers the bootstrap and join requests of other nodes, and finds peers whose addresses have changed.
+ * - Bootstrap: after `init` on any of them, the initial members agree by Paxos on a bootstrap config, which lists the
+ *   first nodes and ranges. Until they have node ids, they are identified by tokens (random ids of their data
+ *   directories).
+ * - Join: the node asks a member of an existing cluster for a node id.
+ *
+ * Once a node belongs to a cluster, it rejects all other clusters permanently. This class also answers the bootstrap
+ * and join requests of other nodes, and finds peers whose addresses have changed.
  */
 export class Membership {
   readonly #deps: MembershipDeps

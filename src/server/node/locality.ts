@@ -20,7 +20,8 @@ export function checkLocality(locality: readonly string[]): void {
 }
 
 /**
- * Returns the node's locality and disk capacity, for the allocator. `host` is the host of its advertised peer address.
+ * Returns the node's site: its locality tiers and disk capacity, which the allocator uses to place replicas. `host` is
+ * the host of the node's advertised peer address, and becomes the last tier unless the locality names a host.
  */
 export async function siteOf(
   options: { dataDir: string; locality?: readonly string[] | undefined },

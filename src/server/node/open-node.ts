@@ -26,12 +26,15 @@ import { newToken, realClock, realRandom } from './real-ports.js'
 export interface OpenNodeOptions {
   readonly dataDir: string
   readonly files: Files
+  /** Moves unusable files into a subdirectory, where an operator can still inspect them. */
   readonly moveAside: DataDirectory['moveAside']
   /** Identity of a node that belongs to a cluster. */
   readonly identity: NodeIdentity
   readonly self: NodeInfo
+  /** The node's locality and disk capacity, which the allocator uses to place replicas. */
   readonly site: NodeSite
   readonly security: NodeSecurity
+  /** The random id of this run of the node's process. */
   readonly incarnation: IncarnationId
   /** Returns the last known incarnation of another node. */
   readonly lastIncarnationOf: (node: NodeId) => IncarnationId | null

@@ -1,7 +1,11 @@
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Logger } from '../../common/base/ports.js'
 
-/** Stops the node when a peer rejects it because it may have forgotten votes or acknowledged writes. */
+/**
+ * Stops the node when a peer rejects it. A peer does so if it has seen a newer state of this node than the data
+ * directory holds, for example after the disk was restored from a copy. The node may then have forgotten Raft votes or
+ * acknowledged writes, so it is not safe to continue.
+ */
 export class RejectionHandler {
   readonly closed: Promise<HoldfastError>
   readonly #dataDir: string

@@ -214,7 +214,8 @@ export async function startNode(options: NodeOptions): Promise<RunningNode> {
 }
 
 /**
- * A node persists each incarnation before it contacts its peers, so on a full disk it cannot start even to serve reads.
+ * A node records each start on disk before it contacts its peers, so on a full disk it cannot start even to serve
+ * reads.
  */
 function diskFullError(directory: string, cause: unknown): HoldfastError {
   const problem = `no space is left on the device of the data directory ${directory}, and a node must write to start`

@@ -87,8 +87,8 @@ export async function rejoinNode(options: RejoinOptions): Promise<RejoinResult> 
       await checkNotRunning({ node: node!, peerAddress: identity.address }, cluster!, dialer)
     const { hasKnownPeers: hasPeers } = await PeerIncarnations.open(files, { clock: realClock, logger: silentLogger })
     if (holdsOnlyCopy({ identity, hasPeers })) throw onlyReplicasError(identity, { dataDir, isFormatNew })
-    // Write the rejoin mark last. If a crash left both the mark and the old WAL, peers would accept a node that may
-    // have forgotten votes.
+    // The rejoin mark tells peers that this node has given up its old replicas, so write it last. If a crash left both
+    // the mark and the old WAL, peers would accept a node that may have forgotten votes.
     const backupDirectory = await directory.moveAside(['wal', 'state', ...(stored === null ? ['node.json'] : [])])
     await writeIdentity(
       files,

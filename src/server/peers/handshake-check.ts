@@ -12,7 +12,10 @@ interface HelloOptions {
   readonly node: NodeId
   readonly channel: Channel
   readonly wallMs: number
-  /** Whether this node opens the session. Only that side sends its incarnation history. */
+  /**
+   * Whether this node opens the session. Only that side sends its history: the list of its incarnations (process
+   * starts), from which the peer can tell whether its disk was rolled back.
+   */
   readonly isInitiator: boolean
   /** The latest incarnation of the other node that this node has seen, if any. */
   readonly lastSeen?: IncarnationId | null
@@ -36,10 +39,12 @@ export function createHello(identity: PeerIdentity, to: HelloOptions): Hello {
 }
 
 /**
- * Returns the error to send to a peer whose history is older than what this node has seen of it. PERMISSION_DENIED
- * makes the peer shut down, so it is sent only if the incarnation that the peer last saw of this node is in this node's
- * own history. Otherwise the two come from different copies of a cluster, and neither can know which copy is the right
- * one.
+ * Chooses the error for a peer that was not admitted.
+ *
+ * A peer whose disk seems to have been rolled back normally gets PERMISSION_DENIED, which makes it shut down. But this
+ * node could be the outdated one: the peer may have seen an incarnation of this node (`lastSeen`) that is missing from
+ * this node's own history. The two then come from different copies of a cluster, and neither can know which is the
+ * right one. In that case the peer gets UNAVAILABLE, and keeps running.
  */
 export function admissionErrorFor(
   rejection: HoldfastError,

@@ -25,7 +25,10 @@ type StoreMessage = Exclude<PeerMessage, RaftMessage>
 /** The part of every frame that describes its sender. */
 export interface FrameHeader {
   readonly wallMs: number
-  /** The last synced batch of the sender's WAL. */
+  /**
+   * The number of the last synced batch of the sender's WAL. Peers remember it, to detect a restart from an older copy
+   * of the disk (decision 0009).
+   */
   readonly batch: number
 }
 
@@ -118,7 +121,9 @@ function fromProtoRaftMessage(message: proto.RaftMessage | null, incarnation: In
   return message && Object.assign(message, { incarnation })
 }
 
-/** A range's lineage is a linked list in memory, and a repeated field on the wire. */
+/**
+ * A range's lineage (the ranges that it was split from) is a linked list in memory, and a repeated field on the wire.
+ */
 function toProtoStoreMessage(message: StoreMessage): proto.StoreMessage {
   if (message.type !== 'snapshotOffer') return message
   const lineage: proto.Ancestor[] = []

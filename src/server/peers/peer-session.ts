@@ -14,7 +14,7 @@ const UNSENT_PONGS_MAX = 1_000
 /** How much a node may send ahead of what this one has read: several frames, or one large entry. */
 const RECEIVE_WINDOW_BYTES = 4 * 1024 * 1024
 
-/** The node and incarnation that opened a session. */
+/** The node that opened a session, and its incarnation: the random id of the current run of its process. */
 export interface PeerIncarnation {
   readonly node: NodeId
   readonly incarnation: IncarnationId
@@ -119,9 +119,9 @@ export class PeerSession {
   }
 
   /**
-   * Completes the handshake after the peer's incarnation has been recorded on disk. If frames were accepted earlier,
-   * this node might later fail to notice that the peer has lost a vote or acknowledgement that was counted (decision
-   * 0009).
+   * Completes the handshake, once the peer's incarnation is recorded on this node's disk. The order matters. If this
+   * node counted a vote from an incarnation and then forgot that incarnation in a crash, it could not detect that the
+   * peer's disk was later rolled back to before the vote (decision 0009).
    */
   #establish(own: PeerIdentity, hello: Hello): void {
     if (this.#isClosed) return

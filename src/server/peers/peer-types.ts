@@ -13,8 +13,9 @@ import type { PeerFrame } from '../../store/replicas/ports.js'
 export type { AcceptRequest, IdentifyResponse, JoinRequest, JoinResponse, PrepareRequest }
 
 /**
- * All starts of a node, as recorded in its data directory. Peers use it to detect a node that runs on an outdated copy
- * of its disk. It is never truncated.
+ * All incarnations of a node, as recorded in its data directory. An incarnation is one run of the node's process, with
+ * a random id. If a peer has seen an incarnation that is missing here, the node is running on an outdated copy of its
+ * disk. The history is never truncated.
  */
 export interface IncarnationHistory {
   /** All incarnations, oldest first. The last is the current one. */

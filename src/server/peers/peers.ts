@@ -19,8 +19,8 @@ export class GrpcPeers implements PeerTransport {
   /** Called when the session with a node has ended: the last messages may be lost. */
   onDown: (node: NodeId) => void
   /**
-   * Called when a peer rejects this node because it has seen an incarnation that is missing from this node's history.
-   * The data directory is then outdated, and may lack votes or acknowledgements.
+   * Called when a peer rejects this node because it has seen an incarnation (a run of this node's process) that the
+   * data directory has no record of. The directory is then outdated, and may lack votes or acknowledgements.
    */
   readonly #onRejected: (error: HoldfastError) => void
   /** Returns the last synced batch of this node's WAL. */

@@ -1,6 +1,6 @@
 import { assert } from '../../common/base/assert.js'
 import type { Version } from '../../common/base/ids.js'
-import type { Origin } from '../../common/protocol/origin.js'
+import type { RequestOrigin } from '../../common/protocol/origin.js'
 import type { WriteResult } from '../../common/protocol/writes.js'
 import type { RecordedOutcome } from './outcomes.js'
 import type { Outcome } from './types.js'
@@ -73,7 +73,7 @@ export class Session {
     return typeof compact === 'number' ? { kind: 'written', version: compact, results: NO_RESULTS } : compact
   }
 
-  record(origin: Origin, outcome: RecordedOutcome): void {
+  record(origin: RequestOrigin, outcome: RecordedOutcome): void {
     const { sequence, lowestPending } = origin
     const { version } = outcome
     assert(!this.#outcomes.has(sequence), 'outcome is already recorded', sequence)

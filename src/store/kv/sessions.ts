@@ -1,7 +1,7 @@
 import { assert } from '../../common/base/assert.js'
 import type { SessionId, Version } from '../../common/base/ids.js'
 import { NO_VERSION } from '../../common/base/ids.js'
-import type { Origin } from '../../common/protocol/origin.js'
+import type { RequestOrigin } from '../../common/protocol/origin.js'
 import { isRecordable, type RecordedOutcome } from './outcomes.js'
 import { Session } from './session.js'
 import type { Outcome } from './types.js'
@@ -75,7 +75,7 @@ export class SessionTable {
   }
 
   /** The outcome of this request's first execution, or null. A known request need not be proposed. */
-  lookup(origin: Origin): RecordedOutcome | null {
+  lookup(origin: RequestOrigin): RecordedOutcome | null {
     return this.#sessions.get(origin.session)?.outcome(origin.sequence) ?? null
   }
 
@@ -83,14 +83,14 @@ export class SessionTable {
    * Whether an unknown request must not be executed, because the outcome of an earlier execution may have been
    * discarded.
    */
-  isExpired(origin: Origin): boolean {
+  isExpired(origin: RequestOrigin): boolean {
     if (origin.firstSent < this.#threshold) return true
     const session = this.#sessions.get(origin.session)
     return session !== undefined && origin.sequence < session.lowestPending
   }
 
   /** Records an outcome, unless it is below the threshold. Must be called in version order. */
-  record(origin: Origin, outcome: Outcome): void {
+  record(origin: RequestOrigin, outcome: Outcome): void {
     assert(isRecordable(outcome), 'cannot record a rejection', outcome)
     if (outcome.version < this.#threshold) return
     const session = this.#getForWrite(origin.session)

@@ -4,7 +4,7 @@ import type { Key, LogIndex, RangeId, Term, Version } from '../../common/base/id
 import type { Limits } from '../../common/base/limits.js'
 import { checkRangeVersion } from '../../common/base/range-version.js'
 import { maxVersion } from '../../common/base/version.js'
-import type { Origin } from '../../common/protocol/origin.js'
+import type { RequestOrigin } from '../../common/protocol/origin.js'
 import type { WriteOrder } from '../../common/protocol/write.js'
 import { keysRead } from './command-keys.js'
 import { addToDigest } from './digest.js'
@@ -148,7 +148,7 @@ export class RangeStateMachine {
     this.#checkVersions(entry)
     const batch = new EntryBatch(reader, this.#ports.limits)
     const outcomes: Outcome[] = []
-    const recordedOutcomes: { origin: Origin; outcome: Outcome }[] = []
+    const recordedOutcomes: { origin: RequestOrigin; outcome: Outcome }[] = []
     for (const [at, command] of entry.commands.entries()) {
       const origin = 'origin' in command ? command.origin : null
       const order = 'order' in command ? command.order : undefined
@@ -203,7 +203,7 @@ export class RangeStateMachine {
   }
 
   /** Returns the original outcome of a retry, or a rejection, or null if the command should be executed. */
-  #checkSession(origin: Origin, order: WriteOrder | undefined, version: Version): Outcome | null {
+  #checkSession(origin: RequestOrigin, order: WriteOrder | undefined, version: Version): Outcome | null {
     const known = this.#sessions.lookup(origin)
     if (known !== null) return known
     if (this.#sessions.isExpired(origin)) return { kind: 'sessionExpired', version }
@@ -228,14 +228,14 @@ export class RangeStateMachine {
    * 2 sets x and y, and write 3 sets x after 2. If a write to y overtakes 2, then 1 may still be in flight, so 3 is
    * rejected. By then the client has abandoned 2, and lists 1 when it retries 3.
    */
-  #arePredecessorsApplied(origin: Origin, { after }: WriteOrder): boolean {
+  #arePredecessorsApplied(origin: RequestOrigin, { after }: WriteOrder): boolean {
     return after.every((sequence) => {
       const known = this.#sessions.lookup({ ...origin, sequence })
       return known !== null && known.kind !== 'overtaken'
     })
   }
 
-  #markOvertaken(by: Origin, { abandoned }: WriteOrder, version: Version): ChangeLogRecord['outcomes'] {
+  #markOvertaken(by: RequestOrigin, { abandoned }: WriteOrder, version: Version): ChangeLogRecord['outcomes'] {
     // Sequence numbers below `lowestPending` are rejected anyway once `by` is recorded.
     const sequences = new Set(abandoned.filter((sequence) => sequence >= by.lowestPending && sequence !== by.sequence))
     const overtaken = [...sequences]
@@ -346,7 +346,7 @@ export class RangeStateMachine {
  * A leader assigns versions above everything that the request's client has seen, so `firstSent` of a valid request is
  * below its version.
  */
-function isWellFormed({ sequence, lowestPending, firstSent }: Origin, version: Version): boolean {
+function isWellFormed({ sequence, lowestPending, firstSent }: RequestOrigin, version: Version): boolean {
   const areIntegers = Number.isSafeInteger(sequence) && Number.isSafeInteger(lowestPending)
   return areIntegers && lowestPending >= 1 && lowestPending <= sequence && firstSent < version
 }

@@ -2,7 +2,7 @@ import type { Descriptor, NodeInfo, ReplicaDescriptor } from '../../common/base/
 import type { Generation, Key, LogIndex, RangeId, ReplicaId, Term, Version } from '../../common/base/ids.js'
 import type { Codec } from '../../common/protocol/codecs.js'
 import type { Condition, FailedCondition } from '../../common/protocol/conditions.js'
-import type { Origin } from '../../common/protocol/origin.js'
+import type { RequestOrigin } from '../../common/protocol/origin.js'
 import type { WriteOrder } from '../../common/protocol/write.js'
 import type { Write, WriteResults } from '../../common/protocol/writes.js'
 
@@ -17,7 +17,7 @@ export interface WriteCommand {
   readonly kind: 'write'
   readonly version: Version
   /** The client session and sequence number by which retries are recognized. Null if they are not deduplicated. */
-  readonly origin: Origin | null
+  readonly origin: RequestOrigin | null
   /** The session's earlier writes that this one must be ordered after, if any. */
   readonly order?: WriteOrder | undefined
   /** The range's generation as the client knew it. A split raises it, and the command is then rejected. */
@@ -32,7 +32,7 @@ export interface WriteCommand {
 export interface SplitCommand {
   readonly kind: 'split'
   readonly version: Version
-  readonly origin: Origin | null
+  readonly origin: RequestOrigin | null
   readonly generation: Generation
   readonly at: Key
   readonly child: RangeId
@@ -158,7 +158,7 @@ export interface StateRecord {
  */
 export interface ChangeLogRecord {
   readonly timestamp: Version
-  readonly outcomes: readonly { readonly origin: Origin; readonly outcome: Outcome }[]
+  readonly outcomes: readonly { readonly origin: RequestOrigin; readonly outcome: Outcome }[]
   readonly changes: readonly { readonly key: Key; readonly version: Version }[]
 }
 

@@ -14,7 +14,7 @@ interface BootstrapOptions {
 
 /** Returns the bootstrap config of a simulated cluster: its nodes, the meta range and the data ranges. */
 export function simBootstrapConfig({ nodes, replicas = nodes, splitAt = [] }: BootstrapOptions): BootstrapConfig {
-  const infos = Array.from({ length: nodes }, (_, at) => simNodeInfo(at + 1))
+  const infos = Array.from({ length: nodes }, (_, index) => simNodeInfo(index + 1))
   return { nodes: infos, ranges: initialRanges(infos.slice(0, replicas), splitAt) }
 }
 

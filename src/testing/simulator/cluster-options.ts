@@ -5,6 +5,7 @@ import type { RareChances } from './plans/rare-paths.js'
 import type { LinkQuality } from './world/network.js'
 import type { StateSafeguard } from './world/state-db.js'
 
+/** The options of `SimCluster`, which runs a whole cluster in one process on virtual time. */
 export interface SimClusterOptions {
   /** Seeds everything that is random. */
   readonly seed: number | string

@@ -471,7 +471,7 @@ export class SimCluster {
     })
     const { syncMsMax = 1, clockOffsetsMs = [], logger } = this.#options
     return bootstrap.nodes.map(
-      (info, at) =>
+      (info, index) =>
         new SimNode({
           cluster: this.#cluster,
           info,
@@ -481,7 +481,7 @@ export class SimCluster {
           observer,
           wire: (node) => this.#peerNetwork.forNode(node),
           syncMsMax,
-          clockOffsetMs: clockOffsetsMs[at] ?? 0,
+          clockOffsetMs: clockOffsetsMs[index] ?? 0,
           limits: this.#limits,
           disabledSafeguards: this.#options.disabledSafeguards ?? [],
           buggify: (path, random) => this.#buggify(path, random),
@@ -492,7 +492,7 @@ export class SimCluster {
 
   #allRangesHaveLeaders(): boolean {
     const ranges = 2 + (this.#options.splitAt?.length ?? 0)
-    return Array.from({ length: ranges }, (_, at) => this.leaderOf(at + 1)).every((leader) => leader !== null)
+    return Array.from({ length: ranges }, (_, index) => this.leaderOf(index + 1)).every((leader) => leader !== null)
   }
 
   #violationText(): string {

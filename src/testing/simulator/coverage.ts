@@ -1,8 +1,8 @@
 import { PHASES, type Phase } from './faults/phases.js'
 
 /**
- * How often each fault took effect in each phase, by name. A fault counts for every phase that the cluster was in at
- * that time.
+ * How often each fault took effect in each phase, by fault name. A phase is something that the cluster is doing, such
+ * as an election or a split. A fault counts for every phase that the cluster was in at that time.
  */
 export type CoverageTable = Readonly<Record<string, Readonly<Partial<Record<Phase, number>>>>>
 

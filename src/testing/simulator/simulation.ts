@@ -166,8 +166,8 @@ class Simulation {
       seed: options.seed,
       nodes,
       replicas,
-      splitAt: Array.from({ length: ranges - 1 }, (_, at) =>
-        rawKey(registerAt(Math.round(((at + 1) * registers) / ranges), registers)),
+      splitAt: Array.from({ length: ranges - 1 }, (_, index) =>
+        rawKey(registerAt(Math.round(((index + 1) * registers) / ranges), registers)),
       ),
       quality: this.#plan.quality,
       syncMsMax: this.#plan.syncMsMax,
@@ -199,19 +199,19 @@ class Simulation {
     this.#options.prepare?.(cluster)
     this.#injector.begin()
     const { callers = 1, readers: readerCount = 0 } = this.#plan
-    const clients = Array.from({ length: this.#plan.clients }, (_, at) =>
-      this.#createClients(1 + at * callers, callers),
+    const clients = Array.from({ length: this.#plan.clients }, (_, index) =>
+      this.#createClients(1 + index * callers, callers),
     ).flat()
     // These reads are not counted as calls of the workload.
     const readerHistory = new WorkloadHistory(this.#calls)
-    const readers = Array.from({ length: readerCount }, (_, at) =>
-      this.#createClients(FIRST_READER_ID + at, 1, { history: readerHistory }),
+    const readers = Array.from({ length: readerCount }, (_, index) =>
+      this.#createClients(FIRST_READER_ID + index, 1, { history: readerHistory }),
     ).flat()
     const loops = Promise.all([
       ...clients.map((client) => client.run()),
       ...readers.map((reader) => reader.runReadOnly()),
     ])
-    const watchers = Array.from({ length: this.#plan.watchers ?? 0 }, (_, at) => this.#startWatcher(at))
+    const watchers = Array.from({ length: this.#plan.watchers ?? 0 }, (_, index) => this.#startWatcher(index))
     const backups = this.#plan.backups ? new BackupWorkload(cluster, this.#random.fork('backups')) : null
     const backedUp = backups?.run().catch((error: Error) => cluster.report(`a backup failed: ${error.stack}`))
     await this.#runChecked(this.#plan.healedMs)
@@ -253,9 +253,9 @@ class Simulation {
     await checkFailover(cluster, this.#random.fork('one fault'))
   }
 
-  #startWatcher(at: number): Watcher {
+  #startWatcher(index: number): Watcher {
     const cluster = this.#cluster
-    const deps = { random: this.#random.fork(`watcher ${at}`), keys: this.#keys, calls: this.#calls }
+    const deps = { random: this.#random.fork(`watcher ${index}`), keys: this.#keys, calls: this.#calls }
     const watcher = new Watcher({ ...cluster.clientCore(), ...deps, counters: cluster.clientCounters })
     watcher.run().catch((error: Error) => cluster.report(`a watcher failed: ${error.stack}`))
     return watcher
@@ -387,8 +387,8 @@ class Simulation {
     { history = this.#history, pauseFactor = this.#pauseFactor(callers) } = {},
   ): WorkloadClient[] {
     const { core, process } = this.#cluster.clientCore()
-    return Array.from({ length: callers }, (_, at) => {
-      const id = firstId + at
+    return Array.from({ length: callers }, (_, index) => {
+      const id = firstId + index
       return new WorkloadClient({
         id,
         core,

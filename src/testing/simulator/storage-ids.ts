@@ -1,4 +1,7 @@
-/** The storage id under which change log records are stored. */
+/**
+ * A storage id is the four-byte prefix of a physical key in a node's state database. Ids from 1 hold the MVCC records
+ * of replicas. This id holds the change logs, which list the changed keys and request outcomes of each applied entry.
+ */
 export const CHANGE_LOG_STORAGE = 0
 
 /** Returns the storage id of a physical key, which is its first four bytes. */

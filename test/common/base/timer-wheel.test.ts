@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { TimerWheel, WheelTimer } from '../../../src/common/base/timer-wheel.js'
+import { HashedTimerWheel, WheelTimer } from '../../../src/common/base/timer-wheel.js'
 import { FakeClock } from '../../client/fake-clock.js'
 import { times } from '../../support/property.js'
 
@@ -14,9 +14,9 @@ class Alarm extends WheelTimer {
   }
 }
 
-function setUp(): { clock: FakeClock; wheel: TimerWheel } {
+function setUp(): { clock: FakeClock; wheel: HashedTimerWheel } {
   const clock = new FakeClock()
-  return { clock, wheel: new TimerWheel(clock) }
+  return { clock, wheel: new HashedTimerWheel(clock) }
 }
 
 describe('the timer wheel', () => {

@@ -4,7 +4,7 @@ import { errorCodes } from '../../../src/common/base/errors.js'
 import type { ClusterId, IncarnationId, Key, SessionId, Version } from '../../../src/common/base/ids.js'
 import { codecs } from '../../../src/common/protocol/codecs.js'
 import type { Condition, FailedCondition } from '../../../src/common/protocol/conditions.js'
-import type { Origin } from '../../../src/common/protocol/origin.js'
+import type { RequestOrigin } from '../../../src/common/protocol/origin.js'
 import type { Reply, ReplyError, Request } from '../../../src/common/protocol/requests.js'
 import type { Route } from '../../../src/common/protocol/routes.js'
 import type { Row } from '../../../src/common/protocol/rows.js'
@@ -57,7 +57,7 @@ export const descriptor: fc.Arbitrary<Descriptor> = record<Descriptor>({
 })
 
 const origin = nullable(
-  record<Origin>({
+  record<RequestOrigin>({
     session: fc.constantFrom('AAAAAAAAAAAAAAAAAAAAAA', 'b_-3456789012345678901') as unknown as fc.Arbitrary<SessionId>,
     sequence: count,
     firstSent: version,

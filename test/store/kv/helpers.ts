@@ -14,7 +14,7 @@ import { META_RANGE } from '../../../src/common/base/ids.js'
 import { KEYSPACES, META_SPAN, storedKey } from '../../../src/common/base/keyspace.js'
 import { limits } from '../../../src/common/base/limits.js'
 import type { Condition } from '../../../src/common/protocol/conditions.js'
-import type { Origin } from '../../../src/common/protocol/origin.js'
+import type { RequestOrigin } from '../../../src/common/protocol/origin.js'
 import type { WriteOrder } from '../../../src/common/protocol/write.js'
 import type { Write } from '../../../src/common/protocol/writes.js'
 import type { SessionTable } from '../../../src/store/kv/sessions.js'
@@ -71,7 +71,7 @@ export const span = (start: string, end: string | null): Span => ({
   end: end === null ? null : k(end),
 })
 
-export function origin(session: string, sequence: number, overrides: Partial<Origin> = {}): Origin {
+export function origin(session: string, sequence: number, overrides: Partial<RequestOrigin> = {}): RequestOrigin {
   return { session: session as SessionId, sequence, firstSent: v(0), lowestPending: 1, ...overrides }
 }
 
@@ -80,7 +80,7 @@ export function writeAt(
   writes: readonly Write[],
   overrides: {
     conditions?: readonly Condition[]
-    origin?: Origin
+    origin?: RequestOrigin
     order?: Partial<WriteOrder>
     generation?: number
     returnCurrent?: boolean

@@ -2,7 +2,7 @@ import type { ReplicaDescriptor, Span } from '../../../src/common/base/descripto
 import type { Key, ReplicaId, Version } from '../../../src/common/base/ids.js'
 import type { Codec } from '../../../src/common/protocol/codecs.js'
 import type { Condition } from '../../../src/common/protocol/conditions.js'
-import type { Origin } from '../../../src/common/protocol/origin.js'
+import type { RequestOrigin } from '../../../src/common/protocol/origin.js'
 import type { Command, Outcome, SplitCommand, WriteCommand } from '../../../src/store/kv/types.js'
 
 interface Value {
@@ -26,7 +26,7 @@ export class ModelRange {
   epoch: number
   replicas: readonly ReplicaDescriptor[]
   readonly #values: Map<Key, Value>
-  readonly #done: { readonly origin: Origin; readonly outcome: Outcome & { readonly version: number } }[]
+  readonly #done: { readonly origin: RequestOrigin; readonly outcome: Outcome & { readonly version: number } }[]
 
   constructor(overrides: {
     id: number
@@ -73,11 +73,11 @@ export class ModelRange {
   }
 
   /** Kind of the answer that a repeated request would get now; null: it would be executed. */
-  #retryOutcomeKind(origin: Origin, command: Command): Outcome['kind'] | null {
+  #retryOutcomeKind(origin: RequestOrigin, command: Command): Outcome['kind'] | null {
     return this.#answer(origin, command)?.kind ?? null
   }
 
-  #answer(origin: Origin, { version }: Command): Outcome | null {
+  #answer(origin: RequestOrigin, { version }: Command): Outcome | null {
     const kept = this.#done.filter(
       (each) => each.origin.session === origin.session && each.outcome.version >= this.threshold,
     )

@@ -1,12 +1,12 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import type { Version } from '../../../src/common/base/ids.js'
-import type { Origin } from '../../../src/common/protocol/origin.js'
+import type { RequestOrigin } from '../../../src/common/protocol/origin.js'
 import { type SessionDump, SessionTable } from '../../../src/store/kv/sessions.js'
 import type { Outcome } from '../../../src/store/kv/types.js'
 import { origin, v } from './helpers.js'
 
-type Recorded = { readonly origin: Origin; readonly outcome: Outcome & { readonly version: Version } }
+type Recorded = { readonly origin: RequestOrigin; readonly outcome: Outcome & { readonly version: Version } }
 
 /** A reference model that keeps all outcomes, and answers from those at or above the threshold. */
 class ModelTable {
@@ -21,12 +21,12 @@ class ModelTable {
     return Math.max(0, ...this.kept(session).map((each) => each.origin.lowestPending))
   }
 
-  lookup({ session, sequence }: Origin): Outcome | null {
+  lookup({ session, sequence }: RequestOrigin): Outcome | null {
     if (sequence < this.lowestPending(session)) return null
     return this.kept(session).find((each) => each.origin.sequence === sequence)?.outcome ?? null
   }
 
-  isExpired({ session, sequence, firstSent }: Origin): boolean {
+  isExpired({ session, sequence, firstSent }: RequestOrigin): boolean {
     return firstSent < this.threshold || sequence < this.lowestPending(session)
   }
 

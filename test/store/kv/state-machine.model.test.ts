@@ -12,7 +12,7 @@ import type {
   Version,
 } from '../../../src/common/base/ids.js'
 import type { Condition } from '../../../src/common/protocol/conditions.js'
-import type { Origin } from '../../../src/common/protocol/origin.js'
+import type { RequestOrigin } from '../../../src/common/protocol/origin.js'
 import type { Write } from '../../../src/common/protocol/writes.js'
 import { neededAncestors } from '../../../src/store/kv/lineage.js'
 import type { AppliedEntry } from '../../../src/store/kv/state-machine.js'
@@ -228,7 +228,7 @@ class ModelHarness {
   }
 
   /** The session's next request, sent while the previous `lagging` requests are still pending. */
-  #origin(session: string, lagging: number): Origin {
+  #origin(session: string, lagging: number): RequestOrigin {
     const sequence = (this.#sequences.get(session) ?? 0) + 1
     this.#sequences.set(session, sequence)
     return origin(session, sequence, {

@@ -1,7 +1,7 @@
 import type { Generation, NodeId, RangeId, SessionId, Version } from '../../../src/common/base/ids.js'
 import { KEYSPACES, storedKey } from '../../../src/common/base/keyspace.js'
 import type { Condition } from '../../../src/common/protocol/conditions.js'
-import type { Origin } from '../../../src/common/protocol/origin.js'
+import type { RequestOrigin } from '../../../src/common/protocol/origin.js'
 import type {
   GetRequest,
   Reply,
@@ -42,13 +42,13 @@ export const putWrite = (key: string, value: string): Write => ({
   value: bytes(value),
 })
 
-export function origin(session: string, sequence: number, options: Partial<Origin> = {}): Origin {
+export function origin(session: string, sequence: number, options: Partial<RequestOrigin> = {}): RequestOrigin {
   return { session: session.padEnd(22, '-') as SessionId, sequence, firstSent: v(0), lowestPending: 1, ...options }
 }
 
 export function write(
   writes: readonly Write[],
-  options: RequestOptions & { origin?: Origin; conditions?: readonly Condition[] } = {},
+  options: RequestOptions & { origin?: RequestOrigin; conditions?: readonly Condition[] } = {},
 ): WriteRequest {
   const { conditions = [] } = options
   return { kind: 'write', ...header(options), origin: options.origin ?? null, conditions, writes, returnCurrent: false }
@@ -79,7 +79,7 @@ export const scan = (
   keysOnly: false,
 })
 
-export const split = (at: string, options: RequestOptions & { origin?: Origin } = {}): SplitRequest => ({
+export const split = (at: string, options: RequestOptions & { origin?: RequestOrigin } = {}): SplitRequest => ({
   kind: 'split',
   ...header(options),
   origin: options.origin ?? null,

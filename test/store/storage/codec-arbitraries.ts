@@ -2,7 +2,7 @@ import fc from 'fast-check'
 import type { Descriptor } from '../../../src/common/base/descriptor.js'
 import type { Key, SessionId, Version } from '../../../src/common/base/ids.js'
 import { codecs } from '../../../src/common/protocol/codecs.js'
-import type { Origin } from '../../../src/common/protocol/origin.js'
+import type { RequestOrigin } from '../../../src/common/protocol/origin.js'
 import type { ChangeLogRecord, Command, Outcome, StateRecord } from '../../../src/store/kv/types.js'
 
 export const anyVersion = fc.maxSafeNat() as fc.Arbitrary<Version>
@@ -14,7 +14,7 @@ export const anyValue = fc.uint8Array({ maxLength: 300 })
 export const anyCodec = fc.constantFrom(...codecs)
 const anyNumber = fc.oneof(fc.nat(300), fc.maxSafeNat())
 
-export const anyOrigin: fc.Arbitrary<Origin> = fc.record({
+export const anyOrigin: fc.Arbitrary<RequestOrigin> = fc.record({
   session: fc.constantFrom('session-a', 'session-b', 'session-c') as fc.Arbitrary<SessionId>,
   sequence: anyNumber,
   firstSent: anyVersion,

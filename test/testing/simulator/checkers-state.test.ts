@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import type { Descriptor } from '../../../src/common/base/descriptor.js'
 import type { LogIndex, NodeId, RangeId, ReplicaId, Term, Version } from '../../../src/common/base/ids.js'
-import type { Origin } from '../../../src/common/protocol/origin.js'
+import type { RequestOrigin } from '../../../src/common/protocol/origin.js'
 import { SessionTable } from '../../../src/store/kv/sessions.js'
 import type { AppliedEntry } from '../../../src/store/kv/state-machine.js'
 import type { Outcome, StateRecord } from '../../../src/store/kv/types.js'
@@ -37,8 +37,8 @@ function modelOf(...written: readonly (readonly [range: number, ...records: Stat
 }
 
 describe('the outcomes in a session table', () => {
-  const request = (sequence: number, lowest: number, version: number): { origin: Origin; outcome: Outcome } => ({
-    origin: { session: 's', sequence, lowestPending: lowest, firstSent: 0 } as unknown as Origin,
+  const request = (sequence: number, lowest: number, version: number): { origin: RequestOrigin; outcome: Outcome } => ({
+    origin: { session: 's', sequence, lowestPending: lowest, firstSent: 0 } as unknown as RequestOrigin,
     outcome: { kind: 'written', version, results: [] } as unknown as Outcome,
   })
   const requests = [request(1, 1, 10), request(3, 1, 20), request(4, 3, 30)]

@@ -1,5 +1,5 @@
 import { errorCatalogue, HoldfastError } from '../../../common/base/errors.js'
-import { TimerWheel, WheelTimer } from '../../../common/base/timer-wheel.js'
+import { HashedTimerWheel, WheelTimer } from '../../../common/base/timer-wheel.js'
 import type { Call } from '../../entity/machine.js'
 import { type Outcome, unwrapOutcome } from '../../entity/outcome.js'
 import { decode } from '../../entity/values.js'
@@ -91,7 +91,7 @@ interface CallQueue extends EntityAddress {
 export class RequestTracker {
   readonly #ports: AppPorts
   readonly #router: Router
-  readonly #wheel: TimerWheel
+  readonly #wheel: HashedTimerWheel
   readonly #queues = new Map<string, CallQueue>()
   #readyQueues: CallQueue[] = []
   #count = 0
@@ -101,7 +101,7 @@ export class RequestTracker {
   constructor(ports: AppPorts, router: Router) {
     this.#ports = ports
     this.#router = router
-    this.#wheel = new TimerWheel(ports.clock)
+    this.#wheel = new HashedTimerWheel(ports.clock)
   }
 
   /** Queues a call, and resolves with the command's reply. */

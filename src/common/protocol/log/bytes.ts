@@ -7,22 +7,23 @@ const TWO_32 = 0x1_0000_0000
 const SHORT_STRING = 24
 
 /** Writes an integer below 2^53 as seven bytes, big endian. */
-export function writeUint56(bytes: Uint8Array, at: number, value: number): void {
+export function writeUint56(bytes: Uint8Array, offset: number, value: number): void {
   const high = Math.floor(value / TWO_32)
   const low = value >>> 0
-  bytes[at] = high >>> 16
-  bytes[at + 1] = high >>> 8
-  bytes[at + 2] = high
-  bytes[at + 3] = low >>> 24
-  bytes[at + 4] = low >>> 16
-  bytes[at + 5] = low >>> 8
-  bytes[at + 6] = low
+  bytes[offset] = high >>> 16
+  bytes[offset + 1] = high >>> 8
+  bytes[offset + 2] = high
+  bytes[offset + 3] = low >>> 24
+  bytes[offset + 4] = low >>> 16
+  bytes[offset + 5] = low >>> 8
+  bytes[offset + 6] = low
 }
 
 /** Reads what writeUint56 wrote. */
-export function readUint56(bytes: Uint8Array, at: number): number {
-  const high = (bytes[at]! << 16) | (bytes[at + 1]! << 8) | bytes[at + 2]!
-  const low = ((bytes[at + 3]! << 24) | (bytes[at + 4]! << 16) | (bytes[at + 5]! << 8) | bytes[at + 6]!) >>> 0
+export function readUint56(bytes: Uint8Array, offset: number): number {
+  const high = (bytes[offset]! << 16) | (bytes[offset + 1]! << 8) | bytes[offset + 2]!
+  const low =
+    ((bytes[offset + 3]! << 24) | (bytes[offset + 4]! << 16) | (bytes[offset + 5]! << 8) | bytes[offset + 6]!) >>> 0
   return high * TWO_32 + low
 }
 
@@ -73,8 +74,8 @@ export class ByteWriter {
   }
 
   /** Overwrites four bytes written before. */
-  patchUint32(at: number, value: number): void {
-    this.#bytes.writeUInt32BE(value, at)
+  patchUint32(offset: number, value: number): void {
+    this.#bytes.writeUInt32BE(value, offset)
   }
 
   uint56(value: number): void {
@@ -109,9 +110,9 @@ export class ByteWriter {
     this.varint(value.length)
     this.reserve(value.length)
     if (value.length < SHORT_STRING) {
-      let at = this.#length
-      for (let i = 0; i < value.length; i++) this.#bytes[at++] = value.charCodeAt(i)
-      this.#length = at
+      let offset = this.#length
+      for (let i = 0; i < value.length; i++) this.#bytes[offset++] = value.charCodeAt(i)
+      this.#length = offset
     } else {
       this.#length += this.#bytes.write(value, this.#length, 'latin1')
     }
@@ -129,9 +130,9 @@ export class ByteReader {
   readonly #end: number
   #offset: number
 
-  constructor(bytes: Uint8Array, at = 0, end = bytes.length) {
+  constructor(bytes: Uint8Array, offset = 0, end = bytes.length) {
     this.#bytes = Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
-    this.#offset = at
+    this.#offset = offset
     this.#end = end
   }
 
@@ -180,20 +181,20 @@ export class ByteReader {
 
   /** A view of the next `length` bytes of the source. */
   bytesView(length: number): Uint8Array {
-    const at = this.#take(length)
-    return this.#bytes.subarray(at, at + length)
+    const offset = this.#take(length)
+    return this.#bytes.subarray(offset, offset + length)
   }
 
   binary(): string {
     const length = this.varint()
-    const at = this.#take(length)
-    return this.#bytes.toString('latin1', at, at + length)
+    const offset = this.#take(length)
+    return this.#bytes.toString('latin1', offset, offset + length)
   }
 
   text(): string {
     const length = this.varint()
-    const at = this.#take(length)
-    return this.#bytes.toString('utf8', at, at + length)
+    const offset = this.#take(length)
+    return this.#bytes.toString('utf8', offset, offset + length)
   }
 
   /**
@@ -207,9 +208,10 @@ export class ByteReader {
   }
 
   #take(length: number): number {
-    const at = this.#offset
-    if (length > this.#end - at) throw new CorruptionError(`the bytes end ${length - (this.#end - at)} too early`)
-    this.#offset = at + length
-    return at
+    const offset = this.#offset
+    if (length > this.#end - offset)
+      throw new CorruptionError(`the bytes end ${length - (this.#end - offset)} too early`)
+    this.#offset = offset + length
+    return offset
   }
 }

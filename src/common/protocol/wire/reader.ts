@@ -52,10 +52,10 @@ export class Reader {
   }
 
   fixed(): number {
-    const at = this.#take(8)
-    const low = this.#buffer.readUInt32LE(at)
-    const high = this.#buffer.readUInt32LE(at + 4)
-    if (high > 0x1f_ffff) throw this.#tooLarge(this.#buffer.readBigUInt64LE(at))
+    const offset = this.#take(8)
+    const low = this.#buffer.readUInt32LE(offset)
+    const high = this.#buffer.readUInt32LE(offset + 4)
+    if (high > 0x1f_ffff) throw this.#tooLarge(this.#buffer.readBigUInt64LE(offset))
     return high * 0x1_0000_0000 + low
   }
 
@@ -76,14 +76,14 @@ export class Reader {
 
   latin1(): string {
     const length = this.#varint()
-    const at = this.#take(length)
-    return this.#buffer.toString('latin1', at, at + length)
+    const offset = this.#take(length)
+    return this.#buffer.toString('latin1', offset, offset + length)
   }
 
   utf8(): string {
     const length = this.#varint()
-    const at = this.#take(length)
-    return this.#buffer.toString('utf8', at, at + length)
+    const offset = this.#take(length)
+    return this.#buffer.toString('utf8', offset, offset + length)
   }
 
   /**
@@ -92,13 +92,13 @@ export class Reader {
    */
   latin1Like(previous: string): string {
     const length = this.#varint()
-    const at = this.#take(length)
+    const offset = this.#take(length)
     if (previous.length === length) {
       let same = 0
-      while (same < length && previous.charCodeAt(same) === this.#buffer[at + same]) same++
+      while (same < length && previous.charCodeAt(same) === this.#buffer[offset + same]) same++
       if (same === length) return previous
     }
-    return this.#buffer.toString('latin1', at, at + length)
+    return this.#buffer.toString('latin1', offset, offset + length)
   }
 
   /**
@@ -107,26 +107,26 @@ export class Reader {
    */
   copy(): Uint8Array {
     const length = this.#varint()
-    const at = this.#take(length)
+    const offset = this.#take(length)
     const copied = Buffer.allocUnsafe(length)
-    this.#buffer.copy(copied, 0, at, at + length)
+    this.#buffer.copy(copied, 0, offset, offset + length)
     return copied
   }
 
   /** Reads `bytes` without copying. Use it only for data that is short-lived or makes up most of the frame. */
   view(): Uint8Array {
     const length = this.#varint()
-    const at = this.#take(length)
-    return this.#buffer.subarray(at, at + length)
+    const offset = this.#take(length)
+    return this.#buffer.subarray(offset, offset + length)
   }
 
   /** Enters a nested message; pass the result to `leave`. */
   enter(): number {
     const length = this.#varint()
-    const at = this.#take(length)
+    const offset = this.#take(length)
     const outer = this.#end
-    this.#offset = at
-    this.#end = at + length
+    this.#offset = offset
+    this.#end = offset + length
     return outer
   }
 
@@ -162,12 +162,12 @@ export class Reader {
   }
 
   #take(length: number): number {
-    const at = this.#offset
-    if (length > this.#end - at) {
-      throw new WireError(`field ${Math.floor(this.#tag / 8)} needs ${length} bytes, ${this.#end - at} are left`)
+    const offset = this.#offset
+    if (length > this.#end - offset) {
+      throw new WireError(`field ${Math.floor(this.#tag / 8)} needs ${length} bytes, ${this.#end - offset} are left`)
     }
-    this.#offset = at + length
-    return at
+    this.#offset = offset + length
+    return offset
   }
 
   #skipVarint(): void {
@@ -181,11 +181,11 @@ export class Reader {
    */
   #varint(): number {
     let value = 0
-    for (let at = this.#offset, shift = 0; at < this.#end && shift < 28; shift += 7) {
-      const byte = this.#buffer[at++]!
+    for (let offset = this.#offset, shift = 0; offset < this.#end && shift < 28; shift += 7) {
+      const byte = this.#buffer[offset++]!
       value |= (byte & 0x7f) << shift
       if (byte < 0x80) {
-        this.#offset = at
+        this.#offset = offset
         return value
       }
     }

@@ -16,7 +16,7 @@ import { WireError } from './reader.js'
 const ADDRESS_CHARACTERS_MAX = 300
 const TOKEN_CHARACTERS_MAX = 200
 const TEXT_CHARACTERS_MAX = 500
-/** A lineage has one ancestor for every split as far back as the change log is retained. */
+/** A range's lineage lists the ranges that it was split from, as far back as the change log is retained. */
 const LINEAGE_MAX = 10_000
 const SPLITS_MAX = 1_000
 

@@ -162,18 +162,18 @@ export class Writer {
 
   #varint(value: number): void {
     const buffer = this.#buffer
-    let at = this.#offset
+    let offset = this.#offset
     let rest = value
     while (rest >= 0x8000_0000) {
-      buffer[at++] = (rest % 128) | 0x80
+      buffer[offset++] = (rest % 128) | 0x80
       rest = Math.floor(rest / 128)
     }
     while (rest >= 0x80) {
-      buffer[at++] = (rest & 0x7f) | 0x80
+      buffer[offset++] = (rest & 0x7f) | 0x80
       rest >>>= 7
     }
-    buffer[at++] = rest
-    this.#offset = at
+    buffer[offset++] = rest
+    this.#offset = offset
   }
 
   #reserve(needed: number): void {

@@ -23,8 +23,8 @@ function without<T extends PossibleLoss>(losses: readonly T[], others: readonly 
   return losses.flatMap((loss) => {
     while (first < others.length && !isBefore(loss.span.start, others[first]!.span.end)) first++
     const left = [loss.span]
-    for (let at = first; at < others.length && isBefore(others[at]!.span.start, loss.span.end); at++) {
-      if (others[at]!.after <= loss.after) left.push(...difference(left.pop()!, [others[at]!.span]))
+    for (let index = first; index < others.length && isBefore(others[index]!.span.start, loss.span.end); index++) {
+      if (others[index]!.after <= loss.after) left.push(...difference(left.pop()!, [others[index]!.span]))
     }
     return left.map((span) => ({ ...loss, span }))
   })

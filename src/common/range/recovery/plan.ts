@@ -51,12 +51,14 @@ interface Claim {
 }
 
 /**
- * Plans the next pass of loss-of-quorum recovery from the inventories of all surviving nodes (at least one). It finds
- * the keys whose range cannot elect a leader, and picks the replica to recover them from. It is stateless, so an
- * interrupted recovery can simply be planned again.
+ * Plans the next pass of loss-of-quorum recovery. The input is one inventory (a report on a node's replicas and their
+ * logs) from each surviving node, of which there must be at least one. The planner finds the keys whose range cannot
+ * elect a leader, and picks the replica to recover them from. It is stateless, so an interrupted recovery can simply be
+ * planned again.
  *
- * Ranges with a quorum keep their keys. Every other key goes to the replica with the highest generation, and then the
- * longest log. So a replica that missed a split supplies only the keys that have no newer copy.
+ * Ranges with a quorum keep their keys. The other replicas then claim what is left of their spans, newest first: by
+ * generation (which every split increments), then by log. For example, if [a, z) split at m, and one survivor has [a,
+ * m) while another missed the split, the second supplies only [m, z).
  */
 export function planRecovery(inventories: readonly NodeInventory[]): RecoveryPassPlan {
   const ranges = byRange(inventories)
@@ -69,7 +71,8 @@ export function planRecovery(inventories: readonly NodeInventory[]): RecoveryPas
   }
   for (const [newest] of viable) claim(newest!)
 
-  // A replica that has not applied a split yet may still create the voter or the data that the child range lacks.
+  // A range may only seem to have lost its quorum, because a replica of its parent has yet to apply the split that
+  // creates the missing voter. Wait for such replicas instead of recovering the range.
   const behind = [...viable].flatMap(replicasThatMaySplit)
   const awaited = new Set([...viable].filter((replicas) => !isServed(replicas)).map(([each]) => rangeOf(each!)))
   const mustWait = (span: Span, generation = Number.POSITIVE_INFINITY): boolean => {

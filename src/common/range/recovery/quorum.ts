@@ -7,9 +7,9 @@ export function compareLogPositions(a: RaftLogPosition, b: RaftLogPosition): num
 }
 
 /**
- * Whether the surviving replicas of a range can elect a leader without help. Like Raft, this uses replica ids and the
- * configurations in the logs. So a node that returned with an empty disk does not count, and a replica that missed a
- * membership change gets no vote from one that has it.
+ * Whether the surviving replicas of a range can elect a leader without help, by Raft's own rules: a candidate needs a
+ * majority of each voter set in its log, and gets no vote from a replica with a newer log. Voters are matched by
+ * replica id, so a node that returned with an empty disk does not count.
  */
 export function canElect(survivors: readonly ReplicaInventory[]): boolean {
   return survivors.some((candidate) => {

@@ -15,8 +15,9 @@ const LOSSES_CHARACTERS_MAX = 256 * 1024
 const UNSEEN_NODES_MAX = 9
 
 /**
- * Builds the permanent record of a recovery: the nodes to fence off, and the writes that may be lost. `losses` must be
- * in key order.
+ * Builds the permanent record of a loss-of-quorum recovery: the nodes to fence off (which all survivors reject from
+ * then on), and the writes that may be lost. `inventories` are the survivors' reports on their replicas and peers.
+ * `losses` must be in key order.
  */
 export function createRecoveryRecord(
   inventories: readonly NodeInventory[],
@@ -45,13 +46,15 @@ export function createRecoveryRecord(
 }
 
 /**
- * The node ids to fence off as a precaution. A lost meta range may have admitted nodes that no survivor knows, and they
- * may hold a quorum of a replaced range. Reserving their ids is harmless, because the new meta range allocates above
- * them. A surviving meta range knows all nodes and will allocate the next ids itself, so then none are reserved.
+ * Returns the node ids to fence off as a precaution.
+ *
+ * The meta range assigns node ids. If it was lost, it may have admitted nodes that no survivor knows, and those could
+ * return with a quorum of a range that has been replaced. So the next few ids are fenced off too, and the new meta
+ * range assigns ids above them. If the meta range survived, it knows all nodes, and no precaution is needed.
  */
 function possibleNodes(inventories: readonly NodeInventory[], losses: readonly PossibleLoss[]): readonly NodeId[] {
   if (!losses.some(({ span }) => overlaps(span, META_SPAN))) return []
-  return Array.from({ length: highestNode(inventories) + UNSEEN_NODES_MAX }, (_, at) => (at + 1) as NodeId)
+  return Array.from({ length: highestNode(inventories) + UNSEEN_NODES_MAX }, (_, index) => (index + 1) as NodeId)
 }
 
 /** The highest node id that is in use or reserved by an earlier recovery. */
@@ -70,8 +73,8 @@ export function recoveryRecordsIn(inventories: readonly NodeInventory[]): readon
 /** Merges adjacent losses until the list fits the size limit. This may overstate the loss, but never understates it. */
 function coarsenToFit(losses: readonly PossibleLoss[]): readonly PossibleLoss[] {
   if (JSON.stringify(losses).length <= LOSSES_CHARACTERS_MAX) return losses
-  const pairs = Array.from({ length: Math.ceil(losses.length / 2) }, (_, at) => {
-    const [left, right = left] = losses.slice(2 * at, 2 * at + 2) as [PossibleLoss, PossibleLoss?]
+  const pairs = Array.from({ length: Math.ceil(losses.length / 2) }, (_, index) => {
+    const [left, right = left] = losses.slice(2 * index, 2 * index + 2) as [PossibleLoss, PossibleLoss?]
     return {
       span: { start: left.span.start, end: right.span.end },
       after: Math.min(left.after, right.after) as Version,

@@ -3,7 +3,7 @@ import type { Descriptor, NodeInfo, ReplicaDescriptor, ReplicaRole } from '../..
 import type { Generation, Key, NodeId, RangeId, ReplicaId, SessionId, Version } from '../../../common/base/ids.js'
 import type { ByteReader, ByteWriter } from '../../../common/protocol/log/bytes.js'
 import { CorruptionError, UnknownFormatError } from '../../../common/protocol/log/errors.js'
-import type { Origin } from '../../../common/protocol/origin.js'
+import type { RequestOrigin } from '../../../common/protocol/origin.js'
 
 // Binary encodings of the structures inside Raft entries and change log records. A request's `origin` identifies it
 // across retries, by client session and sequence number.
@@ -48,14 +48,14 @@ function readSession(reader: ByteReader, sessionIds: SessionId[]): SessionId {
   return name
 }
 
-export function writeOrigin(writer: ByteWriter, sessions: SessionIdEncoder, origin: Origin): void {
+export function writeOrigin(writer: ByteWriter, sessions: SessionIdEncoder, origin: RequestOrigin): void {
   sessions.write(writer, origin.session)
   writer.varint(origin.sequence)
   writer.uint56(origin.firstSent)
   writer.varint(origin.lowestPending)
 }
 
-export function readOrigin(reader: ByteReader, sessionIds: SessionId[]): Origin {
+export function readOrigin(reader: ByteReader, sessionIds: SessionId[]): RequestOrigin {
   return {
     session: readSession(reader, sessionIds),
     sequence: reader.varint(),

@@ -6,6 +6,7 @@ export interface AppliedState {
   readonly range: RangeId
   readonly index: LogIndex
   readonly term: Term
+  /** The range's hybrid logical clock after the entry. */
   readonly clock: Version
   /** Digest of everything that the range has ever written. */
   readonly digest: number

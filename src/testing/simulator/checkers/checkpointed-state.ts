@@ -7,8 +7,9 @@ import type { RecordsModel } from './records.js'
 import type { Violations } from './violations.js'
 
 /**
- * Checks that a node never deletes a live record of a state that its latest durable checkpoint refers to, even if that
- * state is corrupt. The next start uses that state, and it may be the last copy of some data.
+ * Checks that a node never deletes a live record that it would need after a restart. A replica restarts from its latest
+ * durable checkpoint, a WAL record that names the storage ids (key prefixes in the state database) that hold its data.
+ * That data must stay even if it is partly corrupt, because it may be the last copy.
  */
 export class CheckpointedStateChecker {
   readonly #violations: Violations

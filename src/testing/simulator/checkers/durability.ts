@@ -10,9 +10,11 @@ interface CommittedEntry {
 }
 
 /**
- * Acknowledged writes survive on every majority. An applied entry is committed, and nothing is acknowledged before it
- * is applied. So when an entry is first applied, a majority of the voters (in a joint configuration, of both sets) must
- * have it durably, and from then on the replicas that lack it must never be able to elect a leader.
+ * Checks that acknowledged writes cannot be lost. A write is acknowledged only after its entry is applied, so two
+ * checks suffice:
+ *
+ * - When an entry is first applied, it is durable on a majority of the voters (in a joint configuration, of both sets).
+ * - From then on, the replicas that lack the entry never form a majority that could elect a leader.
  */
 export class DurabilityChecker {
   readonly #violations: Violations
@@ -107,7 +109,7 @@ export class DurabilityChecker {
 function voterSets({ replicas }: Descriptor): ReplicaDescriptor[][] {
   const now = replicas.filter(({ role }) => role === 'voter' || role === 'incoming')
   const before = replicas.filter(({ role }) => role === 'voter' || role === 'outgoing')
-  return now.length === before.length && now.every((each, at) => each === before[at]) ? [now] : [now, before]
+  return now.length === before.length && now.every((each, index) => each === before[index]) ? [now] : [now, before]
 }
 
 function isMajority(count: number, voters: readonly unknown[]): boolean {

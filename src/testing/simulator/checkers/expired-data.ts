@@ -5,9 +5,10 @@ import type { SimNode } from '../node.js'
 import { CHANGE_LOG_STORAGE, storageOf } from '../storage-ids.js'
 
 /**
- * Looks for request outcomes and overwritten versions that a node still stores after their retention has expired. There
- * must be none, even under constant writes. `expiredUpTo` returns the version up to which a range's garbage should be
- * gone. Returns a description of the first such record, or null.
+ * Checks that garbage collection keeps up, even under constant writes. It looks for overwritten MVCC versions and
+ * request outcomes (kept to deduplicate retries) that a node still stores after their retention has expired.
+ * `expiredUpTo` returns the version up to which a range's garbage should be gone. Returns a description of the first
+ * such record, or null.
  */
 export function findExpiredDataOn(
   { disk, store, endpoint }: SimNode,

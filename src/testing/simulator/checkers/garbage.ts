@@ -9,8 +9,8 @@ import { CHANGE_LOG_STORAGE, storageOf } from '../storage-ids.js'
  */
 const SEGMENTS_MAX = 8
 /**
- * The segment size per range. A segment is at least four times as large as its preamble, which takes up to 512 bytes
- * per range.
+ * How much each range can add to the size of a WAL segment. A segment begins with a preamble of up to 512 bytes per
+ * range, and is at least four times as large as that preamble.
  */
 const RANGE_BYTES = 2 * 1024
 

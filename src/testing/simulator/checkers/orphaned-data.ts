@@ -5,8 +5,9 @@ import type { SimNode } from '../node.js'
 import { CHANGE_LOG_STORAGE, storageOf } from '../storage-ids.js'
 
 /**
- * Looks for a record in a node's state database that belongs neither to one of its replicas nor to a change log that
- * they may need. Returns a description of the first one, or null.
+ * Looks for leaked data in a node's state database. An MVCC record must lie in a span and under a storage id (key
+ * prefix) of one of the node's replicas. A change log record must belong to the range of such a replica, or to an
+ * ancestor whose log it inherited in a split. Returns a description of the first leak, or null.
  */
 export function findOrphanedData({ disk, store, endpoint }: SimNode): string | null {
   const replicas = [...(store?.replicas ?? [])]

@@ -24,10 +24,10 @@ export class ReadReplyChecker {
     const { version } = reply
     if (request.kind === 'get' && reply.kind === 'rows') {
       // A reply may cover only the first keys. The client then requests the others again.
-      request.keys.slice(0, reply.rows.length).forEach((key, at) => {
+      request.keys.slice(0, reply.rows.length).forEach((key, index) => {
         const written = this.#records.newest(key, version)
         const expected = written === undefined || written.value === null ? undefined : written
-        this.#compare(context, { key, version, row: reply.rows[at] ?? undefined, expected })
+        this.#compare(context, { key, version, row: reply.rows[index] ?? undefined, expected })
       })
     }
     if (request.kind === 'scan' && reply.kind === 'page') {

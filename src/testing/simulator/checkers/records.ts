@@ -62,11 +62,11 @@ export class RecordsModel {
     return this.#keys.get(key)?.get(version)
   }
 
-  /** The newest record of the key with version <= at; undefined if there is none. */
-  newest(key: Key, at: Version): StateRecord | undefined {
+  /** The newest record of the key with version <= `readVersion`; undefined if there is none. */
+  newest(key: Key, readVersion: Version): StateRecord | undefined {
     let newest: StateRecord | undefined
     for (const record of this.#keys.get(key)?.values() ?? []) {
-      if (record.version <= at && (newest === undefined || record.version > newest.version)) newest = record
+      if (record.version <= readVersion && (newest === undefined || record.version > newest.version)) newest = record
     }
     return newest
   }
@@ -81,12 +81,12 @@ export class RecordsModel {
     return [...this.#keys.keys()].filter((key) => key.startsWith(prefix))
   }
 
-  /** The records of the span that a read at `at` sees, by key. */
-  visible(span: { start: Key; end: Key | null }, at: Version): Map<Key, StateRecord> {
+  /** The records of the span that a read at `readVersion` sees, by key. */
+  visible(span: { start: Key; end: Key | null }, readVersion: Version): Map<Key, StateRecord> {
     const found = new Map<Key, StateRecord>()
     for (const key of this.#keys.keys()) {
       if (key < span.start || (span.end !== null && key >= span.end)) continue
-      const newest = this.newest(key, at)
+      const newest = this.newest(key, readVersion)
       if (newest !== undefined && newest.value !== null) found.set(key, newest)
     }
     return found

@@ -22,9 +22,10 @@ interface CheckedReplica {
 }
 
 /**
- * Checks that a replica's session table has the outcome of every executed request that a client may still retry: those
- * from the session's lowest unfinished sequence number on, unless they are below the expiry threshold. This must hold
- * whether the table was built by applying entries, by replay, from a snapshot or by a split.
+ * Checks each replica's session table, which deduplicates retries by remembering the outcomes of executed requests. It
+ * must hold exactly the requests that a client may still retry: those from the session's `lowestPending` sequence
+ * number on, unless they have expired. This must hold whether the table was built by applying entries, by replay, from
+ * a snapshot or by a split.
  */
 export class SessionTableChecker {
   readonly #violations: Violations

@@ -2,7 +2,10 @@ import type { LogIndex, RangeId, SessionId } from '../../../common/base/ids.js'
 import type { ChangeLogRecord } from '../../../store/kv/types.js'
 import type { Violations } from './violations.js'
 
-/** Marks a request that was overtaken by a later one. It was not executed, and must never be. */
+/**
+ * Marks an overtaken request: its client gave up on it, and a later write to the same key was executed first. It must
+ * never be executed.
+ */
 const NEVER = 'no entry (it was rejected as overtaken)'
 
 /**

@@ -5,8 +5,8 @@ export function findGapOrOverlap(descriptors: readonly Descriptor[]): string | n
   const sorted = [...descriptors].sort((a, b) => (a.span.start < b.span.start ? -1 : 1))
   const [first] = sorted
   if (first === undefined || first.span.start !== '') return 'no range covers the start of the key space'
-  for (const [at, { range, span }] of sorted.entries()) {
-    const next = sorted[at + 1]
+  for (const [index, { range, span }] of sorted.entries()) {
+    const next = sorted[index + 1]
     if (next === undefined) return span.end === null ? null : `no range follows range ${range}`
     if (span.end === null || span.end > next.span.start) return `ranges ${range} and ${next.range} overlap`
     if (span.end < next.span.start) return `no range between ranges ${range} and ${next.range}`
@@ -17,8 +17,8 @@ export function findGapOrOverlap(descriptors: readonly Descriptor[]): string | n
 /** Describes an overlap between two spans, or returns null if there is none. */
 export function findOverlap(descriptors: readonly Descriptor[]): string | null {
   const sorted = [...descriptors].sort((a, b) => (a.span.start < b.span.start ? -1 : 1))
-  for (const [at, { range, span }] of sorted.entries()) {
-    const next = sorted[at + 1]
+  for (const [index, { range, span }] of sorted.entries()) {
+    const next = sorted[index + 1]
     if (next !== undefined && (span.end === null || span.end > next.span.start)) {
       return `ranges ${range} and ${next.range} overlap`
     }

@@ -7,9 +7,10 @@ import type { MemoryFiles } from '../world/files.js'
 const OCCURRENCES_MAX = 2
 
 /**
- * Checks that the preamble of the newest WAL segment does not grow through duplicates. A segment starts with everything
- * that must outlive the previous one, including a record for each ancestor of a range. An ancestor must be written only
- * once, however many ranges descend from it. Returns a description of a duplicate, or null.
+ * Checks the newest WAL segment for duplicates in its preamble, the first batch, which repeats all metadata that must
+ * outlive older segments. That includes lineage records, which say which range a range was split from. Many ranges
+ * share the same ancestors, so writing these once per descendant would bloat the preamble. Returns a description of a
+ * duplicate, or null.
  */
 export function findPreambleDuplicate(files: MemoryFiles): string | null {
   const segments = files.paths().filter((path) => path.startsWith('wal/'))
@@ -22,8 +23,8 @@ export function findPreambleDuplicate(files: MemoryFiles): string | null {
     const end = HEADER_BYTES + header.rows * ROW_BYTES
     if (checksum(bytes, HEADER_BYTES, end) !== header.contentsCrc) continue
     const occurrences = new Map<number, number>()
-    for (let at = HEADER_BYTES; at < end; at += ROW_BYTES) {
-      const { type, range } = readRow(view, at)
+    for (let offset = HEADER_BYTES; offset < end; offset += ROW_BYTES) {
+      const { type, range } = readRow(view, offset)
       if (type !== 'lineage') continue
       const times = (occurrences.get(range) ?? 0) + 1
       occurrences.set(range, times)

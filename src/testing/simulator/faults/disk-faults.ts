@@ -141,8 +141,8 @@ export class DiskFaults {
   #pickSwapPair(id: number): readonly [SimNode, SimNode] | null {
     const { nodes } = this.#context.cluster
     const serves = (node: SimNode) => node.isServing && !this.#rolledBack.has(node.id)
-    for (let at = id - 1; at < id - 1 + nodes.length; at++) {
-      const pair = [nodes[at % nodes.length]!, nodes[(at + 1) % nodes.length]!] as const
+    for (let index = id - 1; index < id - 1 + nodes.length; index++) {
+      const pair = [nodes[index % nodes.length]!, nodes[(index + 1) % nodes.length]!] as const
       if (pair.every(serves)) return pair
     }
     return null
@@ -188,8 +188,8 @@ export class DiskFaults {
     const distance = Math.floor(keys.length / nodes.length)
     if (distance < KEYS_BETWEEN) return null
     for (const { id } of nodes) cluster.crash(id)
-    for (const [at, { disk }] of nodes.entries()) {
-      const wanted = keys[at * distance]
+    for (const [index, { disk }] of nodes.entries()) {
+      const wanted = keys[index * distance]
       disk.db.hide(random, (key) => storageOf(key) !== CHANGE_LOG_STORAGE && keyAt(key) === wanted)
     }
     cluster.trace.event(cluster.nowMs, 'plan', 'hidden everywhere', 0, true)
@@ -304,9 +304,10 @@ export class DiskFaults {
   }
 
   /**
-   * Replaces the disk with the copy, once every other node has durably recorded an incarnation or a WAL batch that the
-   * copy lacks. A peer without that knowledge could not detect the rollback if it were alone with the node, and
-   * Holdfast makes no promise for that case (see the drawback in decision 0009).
+   * Replaces the disk with the copy, but only once every peer can detect the rollback. A peer can if it has durably
+   * recorded an incarnation (process start) or a WAL batch of this node that the copy lacks. Holdfast makes no promise
+   * about rollbacks that a peer cannot detect (see the drawbacks in decision 0009), so injecting one would report a
+   * false violation.
    */
   #restoreCopy(id: number, copy: DiskCopy, canDetectRollback: (other: SimNode) => boolean): void {
     const { cluster, restart } = this.#context

@@ -197,14 +197,14 @@ export class FaultInjector {
    * client to find the range before all nodes know of the split.
    */
   #split(key: string, done: () => void): void {
-    const at = rawKey(key)
+    const splitAt = rawKey(key)
     const { initialSplitKeys, nodes, scheduler } = this.#cluster
-    this.#requestedSplits.push(at)
+    this.#requestedSplits.push(splitAt)
     // The key may already be a range boundary: from the start, through another requested split, or through a size-based
     // split.
     const mayBeBoundary = () =>
-      initialSplitKeys.includes(at) ||
-      this.#requestedSplits.filter((key) => key === at).length > 1 ||
+      initialSplitKeys.includes(splitAt) ||
+      this.#requestedSplits.filter((key) => key === splitAt).length > 1 ||
       'splitBytes' in this.#cluster.limitsHit
     const to = this.#random.pick(nodes).id as NodeId
     const transfer = (range: RangeId): void => {
@@ -216,7 +216,7 @@ export class FaultInjector {
     }
     const requestSplit = (): void => {
       this.#client
-        .split(at, { timeout: ADMIN_TIMEOUT_MS })
+        .split(splitAt, { timeout: ADMIN_TIMEOUT_MS })
         .then(transfer, (error) => this.#checkAdminError(error, mayBeBoundary()))
     }
     scheduler.schedule(0, requestSplit, true)

@@ -112,8 +112,8 @@ export class NetworkFaults {
   /** Each node can only communicate with its two neighbours. */
   #ring(): readonly Link[] {
     const endpoints = this.#context.cluster.nodes.map(endpointOf)
-    return endpoints.flatMap((endpoint, at) => {
-      const neighbours = [endpoints.at(at - 1), endpoints[(at + 1) % endpoints.length]]
+    return endpoints.flatMap((endpoint, index) => {
+      const neighbours = [endpoints.at(index - 1), endpoints[(index + 1) % endpoints.length]]
       return endpoints
         .filter((other) => other !== endpoint && !neighbours.includes(other))
         .map((other) => [endpoint, other] as const)

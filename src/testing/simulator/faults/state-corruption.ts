@@ -10,9 +10,11 @@ import type { SortedRecords } from '../world/sorted-records.js'
 const CORRECTABLE_CHANCE = 0.3
 
 /**
- * A corrupt record. It may be overwritten even after its change log is marked as repaired. That mark only means that
- * the range itself no longer needs the record. A snapshot of a range that was split from it may still contain the
- * record, even though it is below the session expiry threshold.
+ * A record into which corruption was injected. Records are normally immutable, but this one may be overwritten with its
+ * correct contents.
+ *
+ * That can happen even after its change log is marked as repaired. The mark only means that the range itself no longer
+ * needs the record. The snapshot of a range that was split from it may still bring a copy.
  */
 interface CorruptRecord extends DbRow {
   /** The original record if the corruption is correctable, otherwise null. */

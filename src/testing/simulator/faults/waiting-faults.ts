@@ -18,8 +18,8 @@ export interface WaitingFaultsOptions {
 }
 
 /**
- * Retries faults that cannot take effect yet, because they wait for a phase or for the cluster to recover from earlier
- * data loss.
+ * Retries faults that cannot take effect yet. They wait either for a phase (an activity of the cluster, such as an
+ * election or a split), or for the cluster to recover from earlier data loss.
  */
 export class WaitingFaults {
   readonly #options: WaitingFaultsOptions

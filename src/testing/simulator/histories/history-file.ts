@@ -46,8 +46,8 @@ export function formatOperation(operation: Operation): string {
 export function parseHistory(text: string): Operation[] {
   expectArgument('text', text, 'a string')
   const operations: Operation[] = []
-  for (const [at, line] of text.split('\n').entries()) {
-    if (line.trim() !== '') operations.push(parseOperation(line, at + 1))
+  for (const [index, line] of text.split('\n').entries()) {
+    if (line.trim() !== '') operations.push(parseOperation(line, index + 1))
   }
   return operations
 }

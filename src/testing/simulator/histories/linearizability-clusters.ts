@@ -2,8 +2,11 @@ import type { CasOperation, Operation, PutOperation } from './operation.js'
 
 type Write = PutOperation | CasOperation
 
-/** The operations of one key that concern one value. */
-interface Cluster {
+/**
+ * The operations of one key that concern one value. The term is Gibbons and Korach's, and has nothing to do with a
+ * cluster of nodes.
+ */
+interface ValueCluster {
   /** Operations that wrote it or may have written it. */
   readonly writers: Write[]
   /** Operations that read it and did not change it. */
@@ -15,36 +18,42 @@ interface Cluster {
 }
 
 /**
- * Simplifies a history of one key. The result is linearizable if and only if `history` is, and has fewer possible orders.
+ * Simplifies the history of one key, to speed up the linearizability search. The result is linearizable if and only if
+ * `history` is, but has fewer possible orders.
  *
- * If only one operation can have written a value, the key has this value once and without interruption. The write and the
- * reads of this value are then consecutive: a cluster (Gibbons and Korach 1997). A conditional write that replaced the
- * value connects its cluster with the next one. Real time requires of such a chain only that it begins no later than
- * `begin`, the earliest return of its operations, and ends no earlier than `end`, the latest call.
- * - `end` <= `begin`: the whole chain can take place at any single moment between them. For all other operations it is
- *   equivalent to one write of a value that is never read.
- * - `begin` < `end`: the key must have the values of the chain from `begin` to `end`, and need not have them for longer.
- *   This is equivalent to a write at `begin` and a read at `end`.
+ * If only one operation can have written a value, that write and the reads of the value must be consecutive in any
+ * valid order. They form a cluster (Gibbons and Korach 1997). A compare-and-swap links two clusters into a chain, as in
+ * put(1), get → 1, cas(1, 2), get → 2. No other write can come in between, so the rest of the history is affected only
+ * by the time that the chain occupies.
  *
- * In both cases an order of one history yields an order of the other one. A chain that begins later extends the time of the
- * previous value. This matters only to operations that tell which value the key did not have, but not which one it had. If
- * such an operation overlaps this time, the chain is left unchanged. The same applies if a value has several possible
- * writers or successors, or if the times of a chain contradict each other: the search then decides.
+ * The chain must start by `begin`, the earliest return of its operations, and last until `end`, their latest call. So
+ * it can be replaced:
+ *
+ * - If `end` <= `begin`, all its operations overlap, and can take effect at a single moment between the two. The chain
+ *   becomes one write that is never read.
+ * - If `begin` < `end`, the chain occupies the key for that interval, and need not do so for longer. It becomes a write
+ *   at `begin` and a read at `end`.
+ *
+ * In both cases a valid order of either history yields one of the other. A chain is left for the search to decide if:
+ *
+ * - one of its values has several possible writers or successors, or its times contradict each other;
+ * - its start overlaps a failed compare-and-swap that did not report the value it found. The replacement may start
+ *   later than the chain, so that the previous value lasts longer, and only such an operation could notice that.
  */
 export function condenseClusters(history: readonly Operation[]): Operation[] {
-  return new Clusters(history).condense()
+  return new HistoryCondenser(history).condense()
 }
 
-class Clusters {
+class HistoryCondenser {
   readonly #history: readonly Operation[]
-  readonly #clusters = new Map<string, Cluster>()
+  readonly #clusters = new Map<string, ValueCluster>()
   /** Failed compare-and-swaps that reveal which value the key did not have, but not which one it had. */
-  readonly #vague: Operation[] = []
+  readonly #failedWithoutValue: Operation[] = []
   /** Values that the key must have had, provided that each has only one possible writer. */
   readonly #needed = new Set<string>()
   readonly #condensed = new Set<Operation>()
   /** The replacements of the condensed operations. */
-  readonly #zones: Operation[] = []
+  readonly #replacements: Operation[] = []
 
   constructor(history: readonly Operation[]) {
     this.#history = history.filter(({ status }) => status !== 'fail')
@@ -66,7 +75,7 @@ class Clusters {
       if (head !== undefined && (head.op === 'put' || head.expect === null)) this.#condenseFrom(head)
     }
     const rest = this.#history.filter((operation) => !this.#condensed.has(operation) && !this.#isIrrelevant(operation))
-    return [...this.#zones, ...rest]
+    return [...this.#replacements, ...rest]
   }
 
   #addOperation(operation: Operation): void {
@@ -80,12 +89,12 @@ class Clusters {
       this.#clusterOf(value).writers.push(operation)
       if (expect !== null) this.#clusterOf(expect).successors.push(operation)
     } else if (found === undefined || found === expect) {
-      this.#vague.push(operation)
+      this.#failedWithoutValue.push(operation)
       if (expect !== null) this.#clusterOf(expect).isDenied = true
     } else if (found !== null) this.#clusterOf(found).readers.push(operation)
   }
 
-  #clusterOf(value: string): Cluster {
+  #clusterOf(value: string): ValueCluster {
     let cluster = this.#clusters.get(value)
     if (cluster === undefined) {
       cluster = { writers: [], readers: [], successors: [], isDenied: false }
@@ -131,15 +140,17 @@ class Clusters {
     // The value is never observed, so there is nothing to condense. Also, a lone write of unknown outcome may not have
     // been applied.
     if (members.length === 1) return
-    if (this.#vague.some(({ invoke, complete }) => invoke <= begin && complete >= head.invoke)) return
+    if (this.#failedWithoutValue.some(({ invoke, complete }) => invoke <= begin && complete >= head.invoke)) return
     for (const member of members) this.#condensed.add(member)
-    this.#addZone(head, begin, end)
+    this.#addReplacement(head, begin, end)
   }
 
-  #addZone({ client, key, value, op }: Write, begin: number, end: number): void {
-    const isPoint = begin < end
-    const timed = { client, key, status: 'ok', invoke: isPoint ? begin : end, complete: begin } as const
-    this.#zones.push(op === 'put' ? { ...timed, op, value } : { ...timed, op, expect: null, value, result: true })
-    if (isPoint) this.#zones.push({ ...timed, op: 'get', result: value, invoke: end, complete: end })
+  #addReplacement({ client, key, value, op }: Write, begin: number, end: number): void {
+    const occupiesInterval = begin < end
+    const timed = { client, key, status: 'ok', invoke: occupiesInterval ? begin : end, complete: begin } as const
+    this.#replacements.push(
+      op === 'put' ? { ...timed, op, value } : { ...timed, op, expect: null, value, result: true },
+    )
+    if (occupiesInterval) this.#replacements.push({ ...timed, op: 'get', result: value, invoke: end, complete: end })
   }
 }

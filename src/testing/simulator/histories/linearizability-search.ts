@@ -60,14 +60,20 @@ export function checkKey(history: KeyHistory, maxSteps: number): 'legal' | 'ille
 }
 
 /**
- * Lowe's just-in-time search: processes the history event by event and maintains the set of all configurations (state
- * and applied pending operations) that are consistent with it so far. Operations are applied only when one must return,
- * in every order that ends with that one. Equal configurations are merged. A configuration that differs from another
- * one only by more applied operations of unknown outcome is redundant and is dropped.
+ * Searches for a linearization of one key's history, with Lowe's just-in-time algorithm.
  *
- * Of the pending operations with the same effect, only the one that returns first is tried. If an order has two of them
- * the other way round, they can be swapped: both were called before the earlier place, and the later place is before the
- * earlier return.
+ * The search walks through the calls and returns in time order. An operation is pending between its call and its
+ * return, and is identified by its slot, an index into `#steps`. The search maintains every configuration that can
+ * explain the history so far. When an operation returns, it must have taken effect, so each configuration is extended
+ * by every order of pending operations that ends with that one. If no configuration is left, the history is illegal.
+ *
+ * Three rules keep the set small:
+ *
+ * - Equal configurations are merged.
+ * - A configuration is dropped if it differs from another only by having applied more operations of unknown outcome.
+ *   The other one can still apply them later.
+ * - Of several pending operations with the same effect, only the one that returns first is tried. An order that has two
+ *   of them the other way round stays valid if they are swapped, because both are pending at both positions.
  */
 export class JitSearch {
   readonly #steps: Step[] = []

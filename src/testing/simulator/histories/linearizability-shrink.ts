@@ -28,9 +28,9 @@ function weaken(history: KeyHistory, isIllegal: (candidate: KeyHistory) => boole
   const all = history.map(weakened)
   if (isIllegal(all)) return all
   let candidate = history
-  for (let at = 0; at < history.length; at++) {
-    if (all[at] === history[at]) continue
-    const weaker = candidate.with(at, all[at]!)
+  for (let index = 0; index < history.length; index++) {
+    if (all[index] === history[index]) continue
+    const weaker = candidate.with(index, all[index]!)
     if (isIllegal(weaker)) candidate = weaker
   }
   return candidate
@@ -54,7 +54,7 @@ function withoutPreviousValue(operation: Operation): Operation {
 function dropChunks(history: KeyHistory, size: number, isIllegal: (candidate: KeyHistory) => boolean): KeyHistory {
   let candidate = history
   for (let from = candidate.length - size; from > -size; from -= size) {
-    const rest = candidate.filter((_, at) => at < from || at >= from + size)
+    const rest = candidate.filter((_, index) => index < from || index >= from + size)
     const dropped = candidate.slice(Math.max(from, 0), from + size)
     if (mayDrop(dropped, rest) && isIllegal(rest)) candidate = rest
   }
@@ -83,8 +83,9 @@ function prefix(history: KeyHistory, end: number): Operation[] {
 }
 
 /**
- * Whether `dropped` may be removed. If no remaining operation saw a value that `dropped` wrote, a legal history stays
- * legal without `dropped`. So if the rest is illegal, the original was too, and the smaller part is a proof.
+ * Whether `dropped` can be removed without creating a violation that the original did not have. For example, removing a
+ * put but keeping a read of its value would make any history illegal. Removal is safe if no remaining operation saw a
+ * value that `dropped` wrote.
  */
 function mayDrop(dropped: KeyHistory, rest: KeyHistory): boolean {
   const written = new Set(dropped.map(writtenBy).filter((value) => value !== undefined))

@@ -27,8 +27,8 @@ interface SimHostDeps {
 }
 
 /**
- * A simulated machine that runs an app, either as a host or only as a caller. Each restart creates a new process at the
- * same address.
+ * A simulated machine that runs an app, either as a host, which executes entities and workflows, or as a caller, which
+ * only sends requests to hosts. Each restart creates a new process at the same address.
  */
 export class SimHost implements SimulatedHost {
   readonly endpoint: SimEndpoint

@@ -26,7 +26,10 @@ interface Partition {
   readonly blocked: SimEndpoint[]
 }
 
-/** The hosts and callers of a simulated cluster. */
+/**
+ * Manages the app processes of a simulated cluster, and their network partitions. Hosts execute entities and workflows,
+ * and callers only send requests to hosts.
+ */
 export class SimHosts {
   readonly cluster: SimCluster
   readonly network: SimHostNetwork

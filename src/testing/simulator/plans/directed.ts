@@ -4,7 +4,14 @@ import { SeededRandom } from '../world/random.js'
 import { FAULT_NAMES, randomFaultAction, randomSplit } from './fault-groups.js'
 import type { DiskFaultMode, Fault, FaultAction, FaultPlan } from './fault-plan.js'
 
-/** A cell of the coverage table: a fault, and the phase in which it should take effect. */
+/**
+ * A fault, and the phase (an activity of the cluster, such as an election or a split) during which it should take
+ * effect.
+ *
+ * Randomly timed faults rarely hit a phase that lasts milliseconds. So this file generates directed faults, each aimed
+ * at one cell of the table of faults and phases. For 'crash' during 'split', for example, it plans a split as the
+ * trigger, and a crash that waits for the split to begin.
+ */
 export interface CoverageCell {
   readonly name: string
   readonly phase: Phase
@@ -96,9 +103,9 @@ export function randomDirectedFaults(
   { nodes, fromMs, untilMs, rotation }: DirectedFaultOptions,
 ): Fault[] {
   const slotMs = (untilMs - fromMs - WAIT_MS) / CELLS_PER_PLAN
-  return Array.from({ length: CELLS_PER_PLAN }, (_, at) => {
-    const cell = WEIGHTED_CELLS[((rotation * CELLS_PER_PLAN + at) * STRIDE) % WEIGHTED_CELLS.length]!
-    const atMs = Math.round(fromMs + (at + random.between(0, 0.3)) * slotMs)
+  return Array.from({ length: CELLS_PER_PLAN }, (_, index) => {
+    const cell = WEIGHTED_CELLS[((rotation * CELLS_PER_PLAN + index) * STRIDE) % WEIGHTED_CELLS.length]!
+    const atMs = Math.round(fromMs + (index + random.between(0, 0.3)) * slotMs)
     return faultsFor(cell, random, { atMs, nodes })
   }).flat()
 }

@@ -177,7 +177,10 @@ export function randomFaultAction(
   throw new RangeError(`there is no fault '${name}'; there are ${FAULT_NAMES.join(', ')}`)
 }
 
-/** Generates a split at a random register, which never separates the two keys of a pair. */
+/**
+ * Generates a split at a random register (a key of the workload). It never separates two keys that the workload writes
+ * as a pair.
+ */
 export function randomSplit({ random }: Pick<GeneratorInput, 'random'>): FaultAction {
   return { kind: 'split', key: registerAt(1 + random.below(REGISTERS - 1)) }
 }
@@ -205,7 +208,7 @@ function randomNode({ random, nodes }: GeneratorInput): number {
 /** Picks the largest minority of the nodes. */
 function randomMinority(input: GeneratorInput): FaultTarget[] {
   const first = randomNode(input)
-  return Array.from({ length: (input.nodes - 1) >> 1 }, (_, at) => 1 + ((first - 1 + at) % input.nodes))
+  return Array.from({ length: (input.nodes - 1) >> 1 }, (_, index) => 1 + ((first - 1 + index) % input.nodes))
 }
 
 /** Picks the shape of a partial partition. A ring needs at least four nodes, or it would block nothing. */
@@ -227,7 +230,7 @@ function randomDirection({ random }: GeneratorInput): 'in' | 'out' {
 function randomMajority({ random, nodes }: GeneratorInput): FaultTarget[] {
   const count = random.chance(0.5) ? nodes : (nodes >> 1) + 1
   const first = random.below(nodes)
-  return Array.from({ length: count }, (_, at) => 1 + ((first + at) % nodes))
+  return Array.from({ length: count }, (_, index) => 1 + ((first + index) % nodes))
 }
 
 /** Picks a clock jump of up to 300 ms, 5 s or an hour, in either direction. */

@@ -110,8 +110,8 @@ function hourPlan(plan: FaultPlan): FaultPlan {
 /** Adds 100 splits in ascending key order, as sequential writes would cause. */
 function manyRangesPlan(plan: FaultPlan): FaultPlan {
   const registers = 128
-  const splits = Array.from({ length: 100 }, (_, at): Fault => {
-    return { kind: 'split', key: registerAt(at + 1, registers), atMs: SPLIT_EVERY_MS * at, forMs: 0 }
+  const splits = Array.from({ length: 100 }, (_, index): Fault => {
+    return { kind: 'split', key: registerAt(index + 1, registers), atMs: SPLIT_EVERY_MS * index, forMs: 0 }
   })
   return { ...plan, registers, faults: [...splits, ...plan.faults] }
 }

@@ -80,13 +80,13 @@ class Shrinker {
   /** Tries to remove halves, then quarters, and so on down to single faults. */
   async #dropFaults(): Promise<void> {
     for (let size = this.best.faults.length; size >= 1; size = size === 1 ? 0 : Math.ceil(size / 2)) {
-      for (let at = 0; at < this.best.faults.length; ) {
+      for (let index = 0; index < this.best.faults.length; ) {
         const { faults } = this.best
         const dropped = await this.#tryPlan({
           ...this.best,
-          faults: [...faults.slice(0, at), ...faults.slice(at + size)],
+          faults: [...faults.slice(0, index), ...faults.slice(index + size)],
         })
-        if (!dropped) at += size
+        if (!dropped) index += size
       }
     }
   }
@@ -101,11 +101,11 @@ class Shrinker {
 
   /** Tries to reduce the targets and the duration of each fault, and then the whole run. */
   async #shorten(): Promise<void> {
-    for (let at = 0; at < this.best.faults.length; at++) {
+    for (let index = 0; index < this.best.faults.length; index++) {
       for (const edit of [withoutPhase, fewerTargets, shorterFault]) {
         await this.#shrinkRepeatedly((plan) => {
-          const smaller = edit(plan.faults[at]!)
-          return smaller === null ? null : { ...plan, faults: plan.faults.with(at, smaller) }
+          const smaller = edit(plan.faults[index]!)
+          return smaller === null ? null : { ...plan, faults: plan.faults.with(index, smaller) }
         })
       }
     }

@@ -7,9 +7,12 @@ import { isSameRecord, type RecordsModel } from '../checkers/records.js'
 import type { SimNode } from '../node.js'
 
 /**
- * Checks that acknowledged writes are not lost. A write must be in the model when it is acknowledged, and once the
- * cluster is idle, every replica's clock must have reached its version. `checkStored` then checks what each replica
- * stores up to its clock.
+ * Checks that acknowledged writes are not lost, in three steps:
+ *
+ * 1. When a write is acknowledged, it must be in `RecordsModel`, the simulator's record of everything that was applied.
+ * 2. Once the cluster is idle, every replica's clock (the version of its last applied entry) must have reached the
+ *   write's version.
+ * 3. Separately, `checkStored` checks that each replica stores what the model has up to that clock.
  */
 export class AcknowledgedWrites {
   readonly #records: RecordsModel
@@ -24,11 +27,11 @@ export class AcknowledgedWrites {
 
   /** Checks an acknowledged batch. `results` has one element per delete or increment, in order. */
   onAcknowledged(writes: readonly Write[], { version, results }: CoreWriteResult): void {
-    let at = 0
+    let index = 0
     for (const write of writes) {
       const { key } = write
       // Only a delete that found nothing writes nothing.
-      const isWritten = write.kind === 'put' || results[at++] !== false
+      const isWritten = write.kind === 'put' || results[index++] !== false
       if (isWritten ? !this.#isStored(write, version) : !this.#isAbsent(key, version)) {
         const what = isWritten
           ? `that its ${write.kind} of ${describeKey(key)} is written`

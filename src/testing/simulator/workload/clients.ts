@@ -48,11 +48,11 @@ export class SimClients {
    */
   create(
     onAcknowledged?: OnAcknowledged,
-    at?: SimEndpoint,
+    existingEndpoint?: SimEndpoint,
     limits: Partial<LimitValues> = {},
   ): { core: ClientCore; process: SimProcess } {
     const name = `client ${this.#connectors.length + 1}`
-    const endpoint = at ?? name
+    const endpoint = existingEndpoint ?? name
     if (!this.#endpoints.includes(endpoint)) this.#endpoints.push(endpoint)
     const random = this.#deps.random.fork(name)
     const process = this.#process(endpoint)

@@ -23,7 +23,8 @@ export interface HistoryObserver {
   /** A call with one or several keys has ended. */
   onCallEnded(calls: readonly EndedCall[], isSnapshot: SnapshotRead): void
   /**
-   * Follower or stale reads have ended. They may be outdated, but must include the version `seen` unless that is null.
+   * Follower or stale reads have ended. For follower reads, `seen` is the highest version that the client had received
+   * before, and the results must be at least that recent. For stale reads it is null.
    */
   onFollowerReads(reads: readonly FollowerRead[], seen: Version | null): void
   /** One page of a scan. */

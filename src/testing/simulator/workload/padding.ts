@@ -7,7 +7,7 @@ const SEPARATOR = '|'
 export function paddedValue(text: string, paddingBytesMax: number): Uint8Array {
   if (paddingBytesMax === 0) return Buffer.from(text)
   let hash = 0
-  for (let at = 0; at < text.length; at++) hash = (Math.imul(hash, 31) + text.charCodeAt(at)) >>> 0
+  for (let index = 0; index < text.length; index++) hash = (Math.imul(hash, 31) + text.charCodeAt(index)) >>> 0
   return Buffer.from(`${text}${SEPARATOR}${'x'.repeat(hash % paddingBytesMax)}`)
 }
 

@@ -1,12 +1,15 @@
 import type { Key } from '../../../common/base/ids.js'
 import { KEYSPACES, storedKey } from '../../../common/base/keyspace.js'
 
-/** Default number of registers in a simulation's workload. */
+/**
+ * Default number of registers in a simulation's workload. As in Jepsen, a register is a single key that clients read,
+ * write and compare-and-swap.
+ */
 export const REGISTERS = 16
 
 /** Returns the name of the register with this zero-based index. Names are zero-padded so that they sort by index. */
-export function registerAt(at: number, count = REGISTERS): string {
-  return String(at).padStart(Math.max(2, String(count - 1).length), '0')
+export function registerAt(index: number, count = REGISTERS): string {
+  return String(index).padStart(Math.max(2, String(count - 1).length), '0')
 }
 
 /** Names of registers, and of pairs whose keys are always written together: the pair `05` has the keys `05/a` and `05/b`. */
@@ -16,8 +19,8 @@ export interface WorkloadKeys {
 }
 
 export function workloadKeys(count: number): WorkloadKeys {
-  const registers = Array.from({ length: count }, (_, at) => registerAt(at, count))
-  return { registers, pairs: registers.filter((_, at) => at % 4 === 1) }
+  const registers = Array.from({ length: count }, (_, index) => registerAt(index, count))
+  return { registers, pairs: registers.filter((_, index) => index % 4 === 1) }
 }
 
 /** All keys that a workload writes. */

@@ -310,10 +310,10 @@ export class WorkloadClient {
   async #delete(names: readonly string[], call: CoreCallOptions): Promise<void> {
     const writes = names.map((name): Write => ({ kind: 'delete', key: rawKey(name) }))
     const written = await this.#calls.write(writes, [], call, (result) =>
-      names.map((key, at) => ({
+      names.map((key, index) => ({
         op: 'delete',
         key,
-        ...(result === null ? {} : { result: result.results[at] === true }),
+        ...(result === null ? {} : { result: result.results[index] === true }),
       })),
     )
     for (const name of names)

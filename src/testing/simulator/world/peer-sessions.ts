@@ -63,7 +63,8 @@ interface OutboundSession {
 
 /**
  * Manages the peer sessions of one node process, using the real transport's handshake over the simulated network. No
- * messages flow in a session until the receiver has durably recorded the sender's incarnation.
+ * messages flow in a session until the receiver has durably recorded the sender's incarnation (the id of its current
+ * process), which lets it detect a later rollback of the sender's disk.
  */
 export class PeerSessions {
   readonly #deps: PeerSessionsDeps

@@ -82,31 +82,31 @@ export class Scheduler {
 
   #push(event: Event): void {
     const heap = this.#heap
-    let at = heap.length
+    let index = heap.length
     heap.push(event)
-    while (at > 0) {
-      const parent = (at - 1) >> 1
+    while (index > 0) {
+      const parent = (index - 1) >> 1
       if (!before(event, heap[parent]!)) break
-      heap[at] = heap[parent]!
-      at = parent
+      heap[index] = heap[parent]!
+      index = parent
     }
-    heap[at] = event
+    heap[index] = event
   }
 
   #pop(): void {
     const heap = this.#heap
     const last = heap.pop()!
     if (heap.length === 0) return
-    let at = 0
+    let index = 0
     for (;;) {
-      let child = 2 * at + 1
+      let child = 2 * index + 1
       if (child >= heap.length) break
       if (child + 1 < heap.length && before(heap[child + 1]!, heap[child]!)) child++
       if (!before(heap[child]!, last)) break
-      heap[at] = heap[child]!
-      at = child
+      heap[index] = heap[child]!
+      index = child
     }
-    heap[at] = last
+    heap[index] = last
   }
 }
 

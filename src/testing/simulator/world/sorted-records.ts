@@ -26,14 +26,14 @@ export class SortedRecords {
   put(key: string, put: DbRow): DbRow | null {
     const index = this.#chunkOf(key)
     const chunk = this.#chunks[index]!
-    const at = lowerBound(chunk.keys, key)
-    if (chunk.keys[at] === key) {
-      const before = chunk.puts[at]!
-      chunk.puts[at] = put
+    const position = lowerBound(chunk.keys, key)
+    if (chunk.keys[position] === key) {
+      const before = chunk.puts[position]!
+      chunk.puts[position] = put
       return before
     }
-    chunk.keys.splice(at, 0, key)
-    chunk.puts.splice(at, 0, put)
+    chunk.keys.splice(position, 0, key)
+    chunk.puts.splice(position, 0, put)
     if (chunk.keys.length > CHUNK_RECORDS_MAX) this.#splitChunk(index)
     return null
   }
@@ -42,10 +42,10 @@ export class SortedRecords {
   remove(key: string): DbRow | null {
     const index = this.#chunkOf(key)
     const chunk = this.#chunks[index]!
-    const at = lowerBound(chunk.keys, key)
-    if (chunk.keys[at] !== key) return null
-    chunk.keys.splice(at, 1)
-    const [before] = chunk.puts.splice(at, 1)
+    const position = lowerBound(chunk.keys, key)
+    if (chunk.keys[position] !== key) return null
+    chunk.keys.splice(position, 1)
+    const [before] = chunk.puts.splice(position, 1)
     if (chunk.keys.length === 0 && this.#chunks.length > 1) this.#chunks.splice(index, 1)
     return before ?? null
   }
@@ -60,19 +60,19 @@ export class SortedRecords {
     if (gte >= lt) return rows
     const step = reverse ? -1 : 1
     let index = this.#chunkOf(reverse ? lt : gte)
-    let at = lowerBound(this.#chunks[index]!.keys, reverse ? lt : gte) - (reverse ? 1 : 0)
-    for (let bytes = 0; rows.length < limit && bytes < bytesMax; at += step) {
+    let position = lowerBound(this.#chunks[index]!.keys, reverse ? lt : gte) - (reverse ? 1 : 0)
+    for (let bytes = 0; rows.length < limit && bytes < bytesMax; position += step) {
       let chunk = this.#chunks[index]!
-      while (at < 0 || at >= chunk.keys.length) {
+      while (position < 0 || position >= chunk.keys.length) {
         index += step
         const next = this.#chunks[index]
         if (next === undefined) return rows
         chunk = next
-        at = reverse ? chunk.keys.length - 1 : 0
+        position = reverse ? chunk.keys.length - 1 : 0
       }
-      const key = chunk.keys[at]!
+      const key = chunk.keys[position]!
       if (reverse ? key < gte : key >= lt) return rows
-      const put = chunk.puts[at]!
+      const put = chunk.puts[position]!
       rows.push(put)
       bytes += put.key.length + put.value.length
     }

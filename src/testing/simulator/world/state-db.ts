@@ -139,7 +139,10 @@ export class MemoryStateDb implements StateDb {
     return { tables: 0, uncheckedTables: 0, corruptTables: 0 }
   }
 
-  /** Checks, like `openStateDb`, that the database belongs to this node's WAL and is complete. */
+  /**
+   * Checks, like `openStateDb`, that the database belongs to this node's WAL and is complete. `disk` is the WAL's
+   * directory token, and `marker` is the number of the last database sync that the WAL has recorded.
+   */
   open({
     disk,
     marker,
@@ -193,7 +196,7 @@ export class MemoryStateDb implements StateDb {
    */
   hide(random: SeededRandom, isWanted: (key: Uint8Array) => boolean = () => true): boolean {
     const keys = this.keys().filter(isWanted).map(stringOf)
-    const newest = keys.filter((key, at) => at === 0 || withoutVersion(key) !== withoutVersion(keys[at - 1]!))
+    const newest = keys.filter((key, index) => index === 0 || withoutVersion(key) !== withoutVersion(keys[index - 1]!))
     if (newest.length === 0) return false
     const key = random.pick(newest)
     this.#corruption.hide(this.#records, key)
