@@ -89,6 +89,8 @@ export function variableOf(setting: string): string {
 /** Variables of the client commands and of the test suite. They share the prefix, but are not settings of a node. */
 const OTHER_VARIABLES = [
   'HOLDFAST_TIER',
+  'HOLDFAST_SCREENSHOTS',
+  'HOLDFAST_TEST_S3',
   'HOLDFAST_SEED',
   'HOLDFAST_FIRST_FAILURE',
   'HOLDFAST_NO_SKIP',

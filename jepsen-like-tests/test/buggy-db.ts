@@ -72,8 +72,8 @@ export class BuggyDb {
     if (signal?.aborted) throw new HoldfastError('OUTCOME_UNKNOWN', 'aborted')
     const row = this.#rows.get(key)
     if ((ifAbsent === true && row !== undefined) || (ifValue !== undefined && row?.value !== ifValue)) {
-      const failed = { key: key as never, version: (row?.version ?? 0) as never, value: null, codec: 'utf8' as const }
-      throw new ConditionFailedError({ message: 'a condition did not hold', failed: [failed] } as never)
+      const failed = { key, version: row?.version ?? 0 }
+      throw new ConditionFailedError('a condition did not hold', [failed])
     }
     if (this.#triggers('phantom keys')) this.#set(`${key.slice(0, key.indexOf('/'))}/zzz`, 'nobody')
     if (this.#triggers('lost writes')) return { version: this.#version }

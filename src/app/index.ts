@@ -1,4 +1,8 @@
-/** `holdfast/app`: durable entities, workflows and consumers, which run in your own processes on top of the store. */
+/**
+ * `holdfast/app`: durable entities, workflows and consumers, which run in your own processes on top of the store.
+ *
+ * @module holdfast/app
+ */
 
 export type { Duration } from '../common/base/duration.js'
 export type { LeveledLogger } from '../common/base/logger.js'

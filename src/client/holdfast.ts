@@ -11,7 +11,7 @@ import type { Write } from '../common/protocol/writes.js'
 import { type AuthApi, AuthClient } from './auth.js'
 import { changeBatches } from './changes/watch.js'
 import type { ClientCore, CoreCallOptions, CoreWriteResult } from './core.js'
-import { ConditionFailedError, conditionsOf } from './data/conditions.js'
+import { conditionsOf, decodeConditionError } from './data/conditions.js'
 import { weakReadOf } from './data/consistency.js'
 import { entryOf, valueOfRow } from './data/entries.js'
 import { encodeKey, type KeyInput } from './data/keys.js'
@@ -302,5 +302,5 @@ function versionOf(result: CoreWriteResult): { version: number } {
 }
 
 function rethrow(error: unknown): never {
-  throw error instanceof RawConditionError ? new ConditionFailedError(error) : error
+  throw error instanceof RawConditionError ? decodeConditionError(error) : error
 }

@@ -1,7 +1,7 @@
 /**
  * The Holdfast client. Start with {@link connect}.
  *
- * @packageDocumentation
+ * @module holdfast
  */
 
 export type { Role } from '../common/access/policy.js'

@@ -1,4 +1,4 @@
-import type { Descriptor, NodeInfo, ReplicaDescriptor } from '../common/base/descriptor.js'
+import type { Descriptor, NodeInfo, ReplicaRole } from '../common/base/descriptor.js'
 import type { NodeId, RangeId } from '../common/base/ids.js'
 import type { Route } from '../common/protocol/routes.js'
 import type { NodeSecurity, NodeStatus, ReplicaStatus } from '../common/protocol/status.js'
@@ -47,7 +47,7 @@ export interface ReplicaReport {
   /** The id of the replica's node. */
   readonly node: number
   /** The replica's current Raft role. */
-  readonly role: ReplicaStatus['role']
+  readonly role: 'follower' | 'preCandidate' | 'candidate' | 'leader'
   /** The replica's current Raft term. */
   readonly term: number
   /** The index of the last applied log entry. */
@@ -75,7 +75,7 @@ export interface MemberReport {
   /** The replica id, unique within the range. */
   readonly replica: number
   /** `incoming` and `outgoing` occur only while the voters are being changed. */
-  readonly role: ReplicaDescriptor['role']
+  readonly role: ReplicaRole
 }
 
 /** A range with the state of its replicas. */

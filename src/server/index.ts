@@ -1,4 +1,9 @@
-/** Embeds a node in your process: `import { startNode } from 'holdfast/server'`. */
+/**
+ * Embeds a node in your process: `import { startNode } from 'holdfast/server'`.
+ *
+ * @module holdfast/server
+ */
+
 export { HoldfastError } from '../common/base/errors.js'
 export type { LeveledLogger } from '../common/base/logger.js'
 export type { Fatal } from '../common/base/ports.js'

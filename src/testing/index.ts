@@ -14,6 +14,8 @@
  *
  * A simulated cluster runs the same code as a real one; only clock, random numbers, network and disk are simulated. Its
  * time passes only while `run` is executing, and nothing really waits.
+ *
+ * @module holdfast/testing
  */
 
 export type { Duration } from '../common/base/duration.js'

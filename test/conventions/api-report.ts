@@ -1,8 +1,8 @@
 // Compares the public API of the compiled package with the report in docs/reference/api-reports, so that a change shows its effect on
 // users.
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { Extractor, ExtractorConfig, ExtractorLogLevel, type IConfigFile } from '@microsoft/api-extractor'
+import { root } from './project.js'
 
 /** The package's entry points. `includeUnexported` adds types that the API refers to but does not export. */
 const ENTRIES = [
@@ -11,7 +11,6 @@ const ENTRIES = [
   { name: 'holdfast-server', folder: 'server', includeUnexported: true },
   { name: 'holdfast-testing', folder: 'testing', includeUnexported: false },
 ]
-const root = fileURLToPath(new URL('../..', import.meta.url))
 const update = process.argv.includes('--update')
 const quiet = { default: { logLevel: ExtractorLogLevel.None } }
 

@@ -5,11 +5,13 @@ import type { Task, TaskOptions } from './types.js'
 
 /** Throw this from a task when another attempt would not help. The task is sidelined immediately. */
 export class NonRetryableError extends Error {
+  /** The name of the error class. */
   override readonly name = 'NonRetryableError'
 }
 
 /** Throw this from a task to skip it, along with every step that requires its result. */
 export class SkipBranch extends Error {
+  /** The name of the error class. */
   override readonly name = 'SkipBranch'
 }
 

@@ -44,16 +44,22 @@ export class ConditionFailedError extends HoldfastError {
   readonly failed: readonly FailedCheck[]
 
   /** Only the client creates this error. */
-  constructor(rejection: RawConditionError) {
-    super('CONDITION_FAILED', rejection.message)
-    this.failed = rejection.failed.map(({ codec, key, value, version }) => ({
-      key: decodeKey(key),
-      version,
-      ...(value === null ? {} : { value: decodeOrBytes({ codec, value }).value }),
-    }))
+  constructor(message: string, failed: readonly FailedCheck[]) {
+    super('CONDITION_FAILED', message)
+    this.failed = failed
     const { version, value } = this.failed[0] ?? { version: 0 }
     this.current = value === undefined ? { version } : { version, value }
   }
+}
+
+/** Converts the protocol's error to the public one, with decoded keys and values. */
+export function decodeConditionError(rejection: RawConditionError): ConditionFailedError {
+  const failed = rejection.failed.map(({ codec, key, value, version }) => ({
+    key: decodeKey(key),
+    version,
+    ...(value === null ? {} : { value: decodeOrBytes({ codec, value }).value }),
+  }))
+  return new ConditionFailedError(rejection.message, failed)
 }
 
 /** Converts the condition options of one key to their protocol form. */

@@ -2,11 +2,9 @@ import { invalidArgument } from '../../common/base/arguments.js'
 import { type Duration, durationMs } from '../../common/base/duration.js'
 import type { WeakRead } from '../../common/protocol/weak-read.js'
 
-const names = ['linearizable', 'leaderLease', 'follower', 'stale'] as const
-
 /** The consistency level of a read. See {@link ConsistencyOptions.consistency}. */
-export type Consistency = (typeof names)[number]
-export const consistencies: readonly Consistency[] = names
+export type Consistency = 'linearizable' | 'leaderLease' | 'follower' | 'stale'
+export const consistencies: readonly Consistency[] = ['linearizable', 'leaderLease', 'follower', 'stale']
 
 /** Options that trade a read's freshness for latency or availability. */
 export interface ConsistencyOptions {
@@ -33,8 +31,8 @@ export interface ConsistencyOptions {
  * @throws HoldfastError `INVALID_ARGUMENT` for an unknown level, or if `maxStaleness` is missing or not allowed.
  */
 export function weakReadOf({ consistency = 'linearizable', maxStaleness }: ConsistencyOptions): WeakRead | undefined {
-  if (!names.includes(consistency)) {
-    throw invalidArgument('consistency', consistency, `one of ${names.join(', ')}`)
+  if (!consistencies.includes(consistency)) {
+    throw invalidArgument('consistency', consistency, `one of ${consistencies.join(', ')}`)
   }
   if (consistency === 'stale') return { kind: 'stale', maxStaleMs: durationMs('maxStaleness', maxStaleness) }
   if (maxStaleness !== undefined) {

@@ -11,8 +11,8 @@ describe('a simulated minute with faults', () => {
     expect(result.faults).toBeGreaterThanOrEqual(8)
     expect(result.restarts).toBeGreaterThanOrEqual(1)
     expect(result.leaderChanges).toBeGreaterThanOrEqual(2)
-    expect(result.clientCounts['retried']).toBeGreaterThan(0)
-    expect(result.clientCounts['aborted']).toBeGreaterThan(0)
+    expect(result.clientCounts.retried).toBeGreaterThan(0)
+    expect(result.clientCounts.aborted).toBeGreaterThan(0)
   })
 
   it.each(DETERMINISM_SEEDS.slice(0, 1))('is deterministic, event by event (seed %i)', async (seed) => {
