@@ -12,7 +12,7 @@ function replicaOf(range: number) {
     range: range as RangeId,
     stateEpoch: 0,
     isCheckpointable: true,
-    truncatable: { applied: 5 as LogIndex, allPersisted: 5 as LogIndex, bytesAbove: () => 0 },
+    truncationBounds: { applied: 5 as LogIndex, allPersisted: 5 as LogIndex, bytesAbove: () => 0 },
     needsCheckpoint: () => true,
     checkpoint: () => ({ range }),
     beginCheckpointWrite: () => {},
