@@ -1,13 +1,14 @@
 // npm run jepsen -- soak [--minutes N --seed N --out DIR]
 import { join } from 'node:path'
-import { runCommand } from '../runner/command.js'
 import { allNemeses } from '../nemeses/index.js'
 import type { Nemesis } from '../nemeses/types.js'
-import { reexecInNamespace, createNetwork } from '../network/index.js'
-import { pick, seeded, shuffled } from '../runner/random.js'
+import { createNetwork, reexecInNamespace } from '../network/index.js'
+import { runCommand } from '../runner/command.js'
 import { soakThresholds } from '../runner/mixes.js'
+import { pick, seeded, shuffled } from '../runner/random.js'
 import { describeResult, summaryTable } from '../runner/report.js'
-import { type RunResult, runJepsen } from '../runner/run.js'
+import { runJepsen } from '../runner/run.js'
+import type { RunResult } from '../runner/types.js'
 import { workloads } from '../workloads/index.js'
 import { register } from '../workloads/register.js'
 

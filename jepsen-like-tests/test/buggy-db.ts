@@ -8,7 +8,16 @@ import {
 } from '../../src/client/index.js'
 
 /** A bug that `BuggyDb` can have. */
-export type Bug = 'none' | 'lost writes' | 'duplicate writes' | 'phantom keys' | 'torn batches' | 'unordered scans' | 'stale reads' | 'incomplete scans' | 'stale followers'
+export type Bug =
+  | 'none'
+  | 'lost writes'
+  | 'duplicate writes'
+  | 'phantom keys'
+  | 'torn batches'
+  | 'unordered scans'
+  | 'stale reads'
+  | 'incomplete scans'
+  | 'stale followers'
 
 interface Row {
   readonly value: string
@@ -63,8 +72,8 @@ export class BuggyDb {
     if (signal?.aborted) throw new HoldfastError('OUTCOME_UNKNOWN', 'aborted')
     const row = this.#rows.get(key)
     if ((ifAbsent === true && row !== undefined) || (ifValue !== undefined && row?.value !== ifValue)) {
-      const failed = { key: key as never, version: (row?.version ?? 0) as never, value: null, codec: 'utf8' as const }
-      throw new ConditionFailedError({ message: 'a condition did not hold', failed: [failed] } as never)
+      const failed = { key, version: row?.version ?? 0 }
+      throw new ConditionFailedError('a condition did not hold', [failed])
     }
     if (this.#triggers('phantom keys')) this.#set(`${key.slice(0, key.indexOf('/'))}/zzz`, 'nobody')
     if (this.#triggers('lost writes')) return { version: this.#version }
@@ -99,7 +108,9 @@ export class BuggyDb {
 
   #triggers(bug: Bug): boolean {
     const probability =
-      bug === 'torn batches' || bug === 'incomplete scans' || bug === 'stale followers' || bug === 'unordered scans' ? PROBABILITY.many : PROBABILITY.one
+      bug === 'torn batches' || bug === 'incomplete scans' || bug === 'stale followers' || bug === 'unordered scans'
+        ? PROBABILITY.many
+        : PROBABILITY.one
     return this.#bug === bug && this.#random() < probability
   }
 

@@ -11,7 +11,7 @@ import type { Write } from '../common/protocol/writes.js'
 import { type AuthApi, AuthClient } from './auth.js'
 import { changeBatches } from './changes/watch.js'
 import type { ClientCore, CoreCallOptions, CoreWriteResult } from './core.js'
-import { ConditionFailedError, conditionsOf } from './data/conditions.js'
+import { conditionsOf, decodeConditionError } from './data/conditions.js'
 import { weakReadOf } from './data/consistency.js'
 import { entryOf, valueOfRow } from './data/entries.js'
 import { encodeKey, type KeyInput } from './data/keys.js'
@@ -217,8 +217,8 @@ export class HoldfastClient implements Holdfast {
     checkOptions('batch', options)
     const conditions: Condition[] = []
     const writes: Write[] = []
-    for (const [at, operation] of operations.entries()) {
-      expectArgument(`operations[${at}]`, operation, 'an object')
+    for (const [index, operation] of operations.entries()) {
+      expectArgument(`operations[${index}]`, operation, 'an object')
       checkOptions(kindOf(operation), operation)
       const codec = operation.codec ?? options.codec ?? this.#codec
       if ('put' in operation) {
@@ -302,5 +302,5 @@ function versionOf(result: CoreWriteResult): { version: number } {
 }
 
 function rethrow(error: unknown): never {
-  throw error instanceof RawConditionError ? new ConditionFailedError(error) : error
+  throw error instanceof RawConditionError ? decodeConditionError(error) : error
 }

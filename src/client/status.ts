@@ -1,4 +1,4 @@
-import type { Descriptor, NodeInfo, ReplicaDescriptor } from '../common/base/descriptor.js'
+import type { Descriptor, NodeInfo, ReplicaRole } from '../common/base/descriptor.js'
 import type { NodeId, RangeId } from '../common/base/ids.js'
 import type { Route } from '../common/protocol/routes.js'
 import type { NodeSecurity, NodeStatus, ReplicaStatus } from '../common/protocol/status.js'
@@ -47,7 +47,7 @@ export interface ReplicaReport {
   /** The id of the replica's node. */
   readonly node: number
   /** The replica's current Raft role. */
-  readonly role: ReplicaStatus['role']
+  readonly role: 'follower' | 'preCandidate' | 'candidate' | 'leader'
   /** The replica's current Raft term. */
   readonly term: number
   /** The index of the last applied log entry. */
@@ -75,7 +75,7 @@ export interface MemberReport {
   /** The replica id, unique within the range. */
   readonly replica: number
   /** `incoming` and `outgoing` occur only while the voters are being changed. */
-  readonly role: ReplicaDescriptor['role']
+  readonly role: ReplicaRole
 }
 
 /** A range with the state of its replicas. */
@@ -166,12 +166,12 @@ export function rangeInfo({ descriptor, leader }: Route): RangeInfo {
 }
 
 /**
- * Searches the nodes' replicas for a range. `isAbsent` means that no replica exists, and that the range's creation was
- * not acknowledged before the poll.
+ * Searches the status reports of all nodes for a range. `isAbsent` is true only if the range certainly did not exist
+ * when the poll began.
  *
- * To conclude that, every node must have answered, and every range must have a leader that is in the highest term known
- * to its replicas and has applied its whole log. That log contains every committed split (section 5.4 of the Raft
- * paper), and only splits create ranges.
+ * Finding no replica does not prove that, because a committed split may not have been applied yet. So every node must
+ * have answered, and every range must have a leader, in the highest known term, that has applied its whole log. A
+ * leader's log contains every committed split (section 5.4 of the Raft paper), and only splits create ranges.
  */
 export function locateRange(
   answers: readonly StatusAnswer[],

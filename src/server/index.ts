@@ -1,8 +1,13 @@
-/** Embeds a node in your process: `import { startNode } from 'holdfast/server'`. */
+/**
+ * Embeds a node in your process: `import { startNode } from 'holdfast/server'`.
+ *
+ * @module holdfast/server
+ */
+
 export { HoldfastError } from '../common/base/errors.js'
 export type { LeveledLogger } from '../common/base/logger.js'
 export type { Fatal } from '../common/base/ports.js'
-export { type ForkResult, type ForkOptions, forkNode } from './offline/fork.js'
-export { type RejoinResult, type RejoinOptions, rejoinNode } from './offline/rejoin.js'
-export { type RestoreResult, type RestoreOptions, restoreNode } from './offline/restore.js'
 export { type NodeOptions, type RunningNode, startNode } from './node/start.js'
+export { type ForkOptions, type ForkResult, forkNode } from './offline/fork.js'
+export { type RejoinOptions, type RejoinResult, rejoinNode } from './offline/rejoin.js'
+export { type RestoreOptions, type RestoreResult, restoreNode } from './offline/restore.js'

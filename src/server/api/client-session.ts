@@ -3,16 +3,16 @@ import { type ErrorCode, HoldfastError } from '../../common/base/errors.js'
 import { NO_VERSION } from '../../common/base/ids.js'
 import { limits } from '../../common/base/limits.js'
 import type { Logger, Metrics } from '../../common/base/ports.js'
+import { principalOf } from '../../common/grpc/auth-interceptor.js'
+import type { ClientLoad } from '../../common/grpc/client-load.js'
+import { FrameWriter } from '../../common/grpc/frame-writer.js'
+import { trySetReceiveWindow } from '../../common/grpc/receive-window.js'
+import { statusOf } from '../../common/grpc/statuses.js'
 import { type ClientFrame, decodeClientFrame, validateRequest } from '../../common/protocol/client-frames.js'
 import { operationOf } from '../../common/protocol/operations.js'
 import type { Reply, ReplyError, ReplySink, Request, ServerHello } from '../../common/protocol/requests.js'
 import { encodeHello, encodePong, encodeReplies } from '../../common/protocol/server-frames.js'
 import { WireError } from '../../common/protocol/wire/reader.js'
-import type { ClientLoad } from '../../common/grpc/client-load.js'
-import { FrameWriter } from '../../common/grpc/frame-writer.js'
-import { principalOf } from '../../common/grpc/auth-interceptor.js'
-import { trySetReceiveWindow } from '../../common/grpc/receive-window.js'
-import { statusOf } from '../../common/grpc/statuses.js'
 import { StreamGuard } from './stream-guard.js'
 
 /**
@@ -51,7 +51,7 @@ export class ClientSession implements ReplySink {
   readonly #metrics: Metrics
   /** Requests without a reply yet, by id. */
   readonly #inFlight = new Map<number, { readonly bytes: number; readonly kind: Request['kind'] }>()
-  /** The number of in-flight requests for changes. These are long polls, so they have a separate limit. */
+  /** The number of in-flight `changes` requests. These are the long polls of watches, so they have a separate limit. */
   #inFlightPolls = 0
   #inFlightBytes = 0
   #unsentBytes = 0

@@ -1,11 +1,11 @@
+import type { ClientCore, CoreCallOptions } from '../../client/core.js'
+import { PIN_RENEWALS } from '../../client/scans/span-scanner.js'
+import { storedSpan } from '../../client/scans/spans.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Key, Version } from '../../common/base/ids.js'
 import type { Limits } from '../../common/base/limits.js'
 import type { Clock } from '../../common/base/ports.js'
 import { maxVersion, nextVersion, versionMs } from '../../common/base/version.js'
-import type { CoreCallOptions, ClientCore } from '../../client/core.js'
-import { storedSpan } from '../../client/scans/spans.js'
-import { PIN_RENEWALS } from '../../client/scans/span-scanner.js'
 import { inParallel } from './parallel.js'
 
 const RANGE_CONCURRENCY = 32
@@ -22,20 +22,30 @@ export interface BackupSource {
   /** The timeout and abort signal of every request. */
   readonly call: CoreCallOptions
   readonly clock: Clock
-  readonly limits: Pick<Limits, 'historyRetentionMs' | 'readPinMs' | 'changesBytesMax' | 'changesWaitMs' | 'scanRowsMax'>
+  readonly limits: Pick<
+    Limits,
+    'historyRetentionMs' | 'readPinMs' | 'changesBytesMax' | 'changesWaitMs' | 'scanRowsMax'
+  >
   policy(): Promise<string>
 }
 
-/** A closed version, at or below which nothing can be written any more, and the range boundaries at about that time. */
+/**
+ * The version (MVCC timestamp) that a backup reads at, and the range boundaries at about that time. The version is
+ * closed, like a closed timestamp in CockroachDB: nothing can be written at or below it any more.
+ */
 export interface PointInTime {
   readonly version: Version
   readonly ranges: readonly KeySpan[]
 }
 
 /**
- * Chooses the version of a backup and closes it on every range. The version is greater than `above`, and at least the
- * cluster's time and the clock of every range's leader, so it covers all writes acknowledged before the call. A read at
- * that version then makes each range's Raft log advance to it.
+ * Chooses the version of a backup, and closes it on every range. Each range has its own clock, so this takes two
+ * rounds:
+ *
+ * 1. Read the cluster's time and the clock of every range's leader, and take the maximum, which must also exceed
+ *   `above`. This version covers all writes acknowledged before the call.
+ * 2. Read from every range at that version. The read makes the range's clock advance to it, so all later writes get
+ *   higher versions.
  */
 export async function closePointInTime(source: BackupSource, above: Version): Promise<PointInTime> {
   const { routes } = await source.core.routes(source.call)
@@ -51,10 +61,16 @@ export async function closePointInTime(source: BackupSource, above: Version): Pr
 }
 
 /**
- * Runs `action` while pinning the history of all ranges from version `from` on, with periodic reads. The reads begin
- * only when half of the normal retention has passed (decision 0023).
+ * Runs `action` while protecting the history of all ranges, from version `from` on, against MVCC garbage collection. A
+ * read pins its version for a short time, so every range is read periodically. The reads begin only when half of the
+ * normal retention has passed (decision 0023).
  */
-export async function withPinnedHistory<T>(source: BackupSource, point: PointInTime, from: Version, action: () => Promise<T>): Promise<T> {
+export async function withPinnedHistory<T>(
+  source: BackupSource,
+  point: PointInTime,
+  from: Version,
+  action: () => Promise<T>,
+): Promise<T> {
   const { clock, limits } = source
   const ended = new AbortController()
   const call = { signal: ended.signal, timeout: limits.readPinMs / PIN_RENEWALS }
@@ -80,7 +96,12 @@ export function isHistoryCompacted(error: unknown): boolean {
 }
 
 /** Reads one key from every range that overlaps the spans. A span covers several ranges if it has split. */
-async function probeRanges(source: BackupSource, spans: readonly KeySpan[], at: Version | null, options: CoreCallOptions) {
+async function probeRanges(
+  source: BackupSource,
+  spans: readonly KeySpan[],
+  at: Version | null,
+  options: CoreCallOptions,
+) {
   const pages: Awaited<ReturnType<typeof probe>>[] = []
   await inParallel(spans, RANGE_CONCURRENCY, async ({ start, end }) => {
     for (let from = start; from < end; ) {

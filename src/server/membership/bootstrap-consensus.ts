@@ -2,13 +2,18 @@ import {
   type AcceptorState,
   type Ballot,
   type BootstrapConfig,
+  bootstrapQuorum,
   isOlderBallot,
   isSameBallot,
-  bootstrapQuorum,
 } from '../../common/base/acceptor.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { IdentifyResponse } from '../peers/peer-types.js'
 
+/**
+ * What a prospective member reports about itself. `token` is the random id of its data directory, and `others` are the
+ * peer addresses that it knows. If it already has a cluster, `initialMembers` are the tokens of that cluster's first
+ * nodes.
+ */
 type Candidate = Pick<IdentifyResponse, 'token' | 'cluster' | 'peerAddress' | 'others' | 'initialMembers'>
 
 export interface BootstrapDeps<Node extends Candidate> {
@@ -46,7 +51,9 @@ const ATTEMPTS_MAX = 60
  * cluster may still be created; WRONG_CLUSTER if a member belongs to a cluster whose bootstrap config does not list
  * this node.
  */
-export async function agreeOnBootstrap<Node extends Candidate>(deps: BootstrapDeps<Node>): Promise<BootstrapConfig | null> {
+export async function agreeOnBootstrap<Node extends Candidate>(
+  deps: BootstrapDeps<Node>,
+): Promise<BootstrapConfig | null> {
   const { token } = deps.self()
   let round = 0
   let mayBeChosen = false
@@ -121,12 +128,18 @@ async function discoverMembers<Node extends Candidate>(
 }
 
 /**
- * Handles discovered nodes that already belong to a cluster. If that cluster lists this node as an initial member, asks
- * to join it and returns true. Returns false if the bootstrap can proceed: either there are no such nodes, or the
- * config that this node has accepted may have been chosen without them, and must be completed. Otherwise throws
- * WRONG_CLUSTER.
+ * Handles discovered nodes that already belong to a cluster:
+ *
+ * - If there are none, returns false, and the bootstrap proceeds.
+ * - If their cluster lists this node as an initial member, asks to join it and returns true.
+ * - If this node has accepted a config that can reach a quorum without them, returns false. That config may already be
+ *   chosen, so its bootstrap must be completed.
+ * - Otherwise throws WRONG_CLUSTER.
  */
-async function joinIfBootstrapped<Node extends Candidate>(all: readonly Node[], deps: BootstrapDeps<Node>): Promise<boolean> {
+async function joinIfBootstrapped<Node extends Candidate>(
+  all: readonly Node[],
+  deps: BootstrapDeps<Node>,
+): Promise<boolean> {
   const initialized = all.filter(({ cluster }) => cluster !== null)
   const sibling = initialized.find(({ initialMembers }) => initialMembers.includes(deps.self().token))
   if (sibling !== undefined) await deps.joinThrough(sibling.peerAddress)

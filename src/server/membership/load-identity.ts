@@ -1,8 +1,14 @@
-import type { Files } from '../../store/storage/files.js'
-import { type NodeIdentity, CorruptIdentityError, newIdentity, readIdentity, writeIdentity } from '../../store/storage/identity.js'
 import type { Dialer } from '../../common/grpc/dialer.js'
-import { callIdentify } from '../peers/peer-calls.js'
+import type { Files } from '../../store/storage/files.js'
+import {
+  CorruptIdentityError,
+  type NodeIdentity,
+  newIdentity,
+  readIdentity,
+  writeIdentity,
+} from '../../store/storage/identity.js'
 import { newToken } from '../node/real-ports.js'
+import { callIdentify } from '../peers/peer-calls.js'
 
 export interface LoadIdentityDeps {
   readonly files: Files
@@ -18,8 +24,8 @@ export interface LoadIdentityDeps {
 const IDENTIFY_TIMEOUT_MS = 2_000
 
 /**
- * Reads this node's identity, or creates one in a new data directory. A new token is made durable before any peer sees
- * it, because cluster membership is bound to the token.
+ * Reads this node's identity, or creates one in a new data directory. The identity includes a token, a random id of the
+ * directory. The cluster recognizes its members by their tokens, so a new one is made durable before any peer sees it.
  *
  * @throws CorruptIdentityError with the command that repairs the directory. The command includes the node's id if a
  * peer recognizes its address.
@@ -27,7 +33,9 @@ const IDENTIFY_TIMEOUT_MS = 2_000
 export async function loadOrCreateIdentity(deps: LoadIdentityDeps): Promise<NodeIdentity> {
   const { files } = deps
   const stored = await readIdentity(files).catch(async (error: unknown) => {
-    throw error instanceof CorruptIdentityError ? new CorruptIdentityError(error.reason, await rejoinArguments(deps)) : error
+    throw error instanceof CorruptIdentityError
+      ? new CorruptIdentityError(error.reason, await rejoinArguments(deps))
+      : error
   })
   if (stored !== null) return stored
   const created = newIdentity(newToken())

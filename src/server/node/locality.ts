@@ -1,5 +1,5 @@
 import { invalidArgument } from '../../common/base/arguments.js'
-import type { Site } from '../../store/replicas/store-options.js'
+import type { NodeSite } from '../../store/replicas/store-options.js'
 import { capacityBytesOf } from '../../store/storage/data-directory.js'
 
 const TIERS_MAX = 6
@@ -15,16 +15,18 @@ export function checkLocality(locality: readonly string[]): void {
   if (locality.length > TIERS_MAX) throw invalidArgument('locality', locality, `at most ${TIERS_MAX} tiers`)
   const names = new Set(locality.map((tier) => tier.split('=')[0]))
   if (names.size < locality.length) throw invalidArgument('locality', locality, 'each name once')
-  if (locality.slice(0, -1).some(isHost)) throw invalidArgument('locality', locality, 'the widest first, and the host last')
+  if (locality.slice(0, -1).some(isHost))
+    throw invalidArgument('locality', locality, 'the widest first, and the host last')
 }
 
 /**
- * Returns the node's locality and disk capacity, for the allocator. `host` is the host of its advertised peer address.
+ * Returns the node's site: its locality tiers and disk capacity, which the allocator uses to place replicas. `host` is
+ * the host of the node's advertised peer address, and becomes the last tier unless the locality names a host.
  */
 export async function siteOf(
   options: { dataDir: string; locality?: readonly string[] | undefined },
   host: string,
-): Promise<Site> {
+): Promise<NodeSite> {
   const { dataDir, locality = [] } = options
   return {
     locality: locality.some(isHost) ? locality : [...locality, `host=${host}`],

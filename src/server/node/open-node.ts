@@ -6,11 +6,12 @@ import type { Limits } from '../../common/base/limits.js'
 import { OverloadDetector } from '../../common/base/overload.js'
 import type { Clock, Fatal, Logger, Metrics } from '../../common/base/ports.js'
 import { RANGE_VERSION } from '../../common/base/range-version.js'
+import type { Dialer } from '../../common/grpc/dialer.js'
 import type { NodeSecurity } from '../../common/protocol/status.js'
 import type { PeerRegistry } from '../../store/replicas/ports.js'
 import { knownState } from '../../store/replicas/state/known-state.js'
 import { Store } from '../../store/replicas/store.js'
-import type { Site } from '../../store/replicas/store-options.js'
+import type { NodeSite } from '../../store/replicas/store-options.js'
 import { replicaCodec } from '../../store/storage/codec/replica-codec.js'
 import type { DataDirectory } from '../../store/storage/data-directory.js'
 import type { Files } from '../../store/storage/files.js'
@@ -19,19 +20,21 @@ import { memtableBytesOf } from '../../store/storage/leveldb/database.js'
 import { openStateDb } from '../../store/storage/leveldb/open.js'
 import { openMemberWal } from '../../store/storage/member-wal.js'
 import { openStateStore } from '../../store/storage/state/state-store.js'
-import type { Dialer } from '../../common/grpc/dialer.js'
 import { GrpcPeers } from '../peers/peers.js'
 import { newToken, realClock, realRandom } from './real-ports.js'
 
 export interface OpenNodeOptions {
   readonly dataDir: string
   readonly files: Files
+  /** Moves unusable files into a subdirectory, where an operator can still inspect them. */
   readonly moveAside: DataDirectory['moveAside']
   /** Identity of a node that belongs to a cluster. */
   readonly identity: NodeIdentity
   readonly self: NodeInfo
-  readonly site: Site
+  /** The node's locality and disk capacity, which the allocator uses to place replicas. */
+  readonly site: NodeSite
   readonly security: NodeSecurity
+  /** The random id of this run of the node's process. */
   readonly incarnation: IncarnationId
   /** Returns the last known incarnation of another node. */
   readonly lastIncarnationOf: (node: NodeId) => IncarnationId | null
@@ -94,7 +97,14 @@ export async function openNode(options: OpenNodeOptions): Promise<OpenNode> {
     logger,
   })
   const cluster = identity.cluster!
-  const peerIdentity = { cluster, node: self.node, incarnation, info: self, history: incarnationHistoryOf(identity), rangeVersion: RANGE_VERSION }
+  const peerIdentity = {
+    cluster,
+    node: self.node,
+    incarnation,
+    info: self,
+    history: incarnationHistoryOf(identity),
+    rangeVersion: RANGE_VERSION,
+  }
   const lastBatch = () => wal.lastBatch
   const peers = new GrpcPeers({
     identity: peerIdentity,

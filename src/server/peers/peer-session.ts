@@ -1,20 +1,20 @@
 import type grpc from '@grpc/grpc-js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { IncarnationId, NodeId } from '../../common/base/ids.js'
-import { WireError } from '../../common/protocol/wire/reader.js'
-import { createHello, checkHello, admissionErrorFor } from './handshake-check.js'
-import type { PeerHandler, PeerIdentity } from './peer-types.js'
 import { trySetReceiveWindow } from '../../common/grpc/receive-window.js'
 import { holdfastErrorOf, statusOf } from '../../common/grpc/statuses.js'
-import { decodePeerFrame, decodePeerHello, encodePeerHello } from './peer-frames.js'
 import type { Hello } from '../../common/protocol/generated/peer.js'
+import { WireError } from '../../common/protocol/wire/reader.js'
+import { admissionErrorFor, checkHello, createHello } from './handshake-check.js'
+import { decodePeerFrame, decodePeerHello, encodePeerHello } from './peer-frames.js'
+import type { PeerHandler, PeerIdentity } from './peer-types.js'
 
 /** A peer that sends pings but does not read is disconnected when this many pongs are unsent. */
 const UNSENT_PONGS_MAX = 1_000
 /** How much a node may send ahead of what this one has read: several frames, or one large entry. */
 const RECEIVE_WINDOW_BYTES = 4 * 1024 * 1024
 
-/** The node and incarnation that opened a session. */
+/** The node that opened a session, and its incarnation: the random id of the current run of its process. */
 export interface PeerIncarnation {
   readonly node: NodeId
   readonly incarnation: IncarnationId
@@ -65,12 +65,15 @@ export class PeerSession {
 
   tick(ticksMax: number): void {
     this.#silentTicks++
-    if (this.#silentTicks > ticksMax) this.#reject(new HoldfastError('DEADLINE_EXCEEDED', 'the peer has stopped sending pings'))
+    if (this.#silentTicks > ticksMax)
+      this.#reject(new HoldfastError('DEADLINE_EXCEEDED', 'the peer has stopped sending pings'))
   }
 
   /** Returns this session's incarnation if it is a different incarnation of the given node, and otherwise null. */
   findDuplicate({ node, incarnation }: PeerIncarnation): IncarnationId | null {
-    return this.#caller === null || this.#caller.node !== node || this.#caller.incarnation === incarnation ? null : this.#caller.incarnation
+    return this.#caller === null || this.#caller.node !== node || this.#caller.incarnation === incarnation
+      ? null
+      : this.#caller.incarnation
   }
 
   /** Ends this session if `who`, which has just established a session, is another incarnation of the same node. */
@@ -102,7 +105,8 @@ export class PeerSession {
     if (own === null) return this.#reject(new HoldfastError('UNAVAILABLE', 'this node belongs to no cluster yet'))
     const hello = decodePeerHello(bytes)
     if (hello === null) throw new WireError('the first frame has no hello')
-    if (hello.history.incarnations.at(-1) !== hello.incarnation) throw new WireError("a node's history does not end with its current incarnation")
+    if (hello.history.incarnations.at(-1) !== hello.incarnation)
+      throw new WireError("a node's history does not end with its current incarnation")
     const rejection = checkHello(hello, own, null)
     if (rejection !== null) return this.#reject(rejection, hello)
     this.#isAdmitting = true
@@ -115,9 +119,9 @@ export class PeerSession {
   }
 
   /**
-   * Completes the handshake after the peer's incarnation has been recorded on disk. If frames were accepted earlier,
-   * this node might later fail to notice that the peer has lost a vote or acknowledgement that was counted (decision
-   * 0009).
+   * Completes the handshake, once the peer's incarnation is recorded on this node's disk. The order matters. If this
+   * node counted a vote from an incarnation and then forgot that incarnation in a crash, it could not detect that the
+   * peer's disk was later rolled back to before the vote (decision 0009).
    */
   #establish(own: PeerIdentity, hello: Hello): void {
     if (this.#isClosed) return

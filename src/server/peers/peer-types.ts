@@ -1,14 +1,21 @@
 import type { AcceptorState, BootstrapConfig } from '../../common/base/acceptor.js'
 import type { NodeInfo } from '../../common/base/descriptor.js'
-import type { IncarnationId, ClusterId, NodeId } from '../../common/base/ids.js'
+import type { ClusterId, IncarnationId, NodeId } from '../../common/base/ids.js'
+import type {
+  AcceptRequest,
+  IdentifyResponse,
+  JoinRequest,
+  JoinResponse,
+  PrepareRequest,
+} from '../../common/protocol/generated/peer.js'
 import type { PeerFrame } from '../../store/replicas/ports.js'
-import type { AcceptRequest, IdentifyResponse, JoinRequest, JoinResponse, PrepareRequest } from '../../common/protocol/generated/peer.js'
 
 export type { AcceptRequest, IdentifyResponse, JoinRequest, JoinResponse, PrepareRequest }
 
 /**
- * All starts of a node, as recorded in its data directory. Peers use it to detect a node that runs on an outdated copy
- * of its disk. It is never truncated.
+ * All incarnations of a node, as recorded in its data directory. An incarnation is one run of the node's process, with
+ * a random id. If a peer has seen an incarnation that is missing here, the node is running on an outdated copy of its
+ * disk. The history is never truncated.
  */
 export interface IncarnationHistory {
   /** All incarnations, oldest first. The last is the current one. */

@@ -2,8 +2,8 @@ import type { NodeInfo } from '../../common/base/descriptor.js'
 import type { HoldfastError } from '../../common/base/errors.js'
 import type { IncarnationId, NodeId } from '../../common/base/ids.js'
 import type { Clock, Logger, Random } from '../../common/base/ports.js'
-import type { PeerMessage, PeerTransport } from '../../store/replicas/ports.js'
 import { type Dialer, plainDialer } from '../../common/grpc/dialer.js'
+import type { PeerMessage, PeerTransport } from '../../store/replicas/ports.js'
 import { Peer } from './peer.js'
 import type { PeerIdentity } from './peer-types.js'
 import { ProblemLog } from './problem-log.js'
@@ -19,8 +19,8 @@ export class GrpcPeers implements PeerTransport {
   /** Called when the session with a node has ended: the last messages may be lost. */
   onDown: (node: NodeId) => void
   /**
-   * Called when a peer rejects this node because it has seen an incarnation that is missing from this node's history.
-   * The data directory is then outdated, and may lack votes or acknowledgements.
+   * Called when a peer rejects this node because it has seen an incarnation (a run of this node's process) that the
+   * data directory has no record of. The directory is then outdated, and may lack votes or acknowledgements.
    */
   readonly #onRejected: (error: HoldfastError) => void
   /** Returns the last synced batch of this node's WAL. */

@@ -2,9 +2,12 @@ import type { Descriptor, NodeInfo, ReplicaDescriptor } from '../../common/base/
 import type { Generation, Key, LogIndex, RangeId, ReplicaId, Term, Version } from '../../common/base/ids.js'
 import type { Codec } from '../../common/protocol/codecs.js'
 import type { Condition, FailedCondition } from '../../common/protocol/conditions.js'
-import type { Origin } from '../../common/protocol/origin.js'
+import type { RequestOrigin } from '../../common/protocol/origin.js'
 import type { WriteOrder } from '../../common/protocol/write.js'
 import type { Write, WriteResults } from '../../common/protocol/writes.js'
+
+// The commands that go into a range's Raft log, and the state and outcomes that applying them produces. A command's
+// `version` is its MVCC timestamp, which the leader assigns when it proposes the command.
 
 /**
  * An atomic batch: if every condition holds, all writes are applied, else none. Single puts and deletes are batches of
@@ -13,9 +16,11 @@ import type { Write, WriteResults } from '../../common/protocol/writes.js'
 export interface WriteCommand {
   readonly kind: 'write'
   readonly version: Version
-  readonly origin: Origin | null
+  /** The client session and sequence number by which retries are recognized. Null if they are not deduplicated. */
+  readonly origin: RequestOrigin | null
   /** The session's earlier writes that this one must be ordered after, if any. */
   readonly order?: WriteOrder | undefined
+  /** The range's generation as the client knew it. A split raises it, and the command is then rejected. */
   readonly generation: Generation
   readonly conditions: readonly Condition[]
   readonly writes: readonly Write[]
@@ -27,7 +32,7 @@ export interface WriteCommand {
 export interface SplitCommand {
   readonly kind: 'split'
   readonly version: Version
-  readonly origin: Origin | null
+  readonly origin: RequestOrigin | null
   readonly generation: Generation
   readonly at: Key
   readonly child: RangeId
@@ -153,7 +158,7 @@ export interface StateRecord {
  */
 export interface ChangeLogRecord {
   readonly timestamp: Version
-  readonly outcomes: readonly { readonly origin: Origin; readonly outcome: Outcome }[]
+  readonly outcomes: readonly { readonly origin: RequestOrigin; readonly outcome: Outcome }[]
   readonly changes: readonly { readonly key: Key; readonly version: Version }[]
 }
 
@@ -182,8 +187,10 @@ export interface SplitPosition {
  * The replicated metadata of a range, like `ReplicaState` in CockroachDB. It is kept in memory and in WAL checkpoints,
  * never in LevelDB. After a crash, LevelDB could hold metadata that is newer than records it has lost, and replay would
  * then reject commands that were already acknowledged.
+ *
+ * Fields and variables of this type are called `bookkeeping`.
  */
-export interface Bookkeeping {
+export interface RangeMetadata {
   readonly descriptor: Descriptor
   /** Timestamp of the last applied entry. */
   readonly clock: Version

@@ -3,10 +3,14 @@ import { isLive, type RangeView } from './cluster-view.js'
 import {
   minByScores,
   type NodePair,
-  type ProjectedNode,
   type ProjectedCluster,
+  type ProjectedNode,
   type ProposedOperation,
 } from './projection.js'
+
+// The allocator's rules for placing leaders. Each looks at one range and proposes an operation, or returns null.
+// `planPlacement` runs them in priority order. `projection` is the cluster as it will be after the operations planned
+// so far. A host is a machine, which may run several nodes.
 
 /** Only nodes busier than this shed leaderships for load, because leaders on the same node share their fsyncs. */
 export const BUSY_PERCENT = 50
@@ -16,7 +20,10 @@ const COUNT_TOLERANCE = { absolute: 8, fraction: 0.4 }
 const HOT_RANGE_FRACTION = 1 / 5
 
 /** The voters that could take over the leadership. */
-export function transferTargets({ voters, leader, excludedNodes }: RangeView, projection: ProjectedCluster): ProjectedNode[] {
+export function transferTargets(
+  { voters, leader, excludedNodes }: RangeView,
+  projection: ProjectedCluster,
+): ProjectedNode[] {
   return projection.eligibleNodes.filter(
     ({ node }) => node !== leader && voters.includes(node) && !excludedNodes.includes(node),
   )

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { describeFailure, simulateSeed } from '../../../src/testing/simulator/simulation.js'
-import { SMOKE_SEEDS, DETERMINISM_SEEDS } from '../runner/ci-seeds.js'
+import { DETERMINISM_SEEDS, SMOKE_SEEDS } from '../runner/ci-seeds.js'
 
 describe('a simulated minute with faults', () => {
   it.each(SMOKE_SEEDS)('loses no acknowledged write and returns only correct reads (seed %i)', async (seed) => {
@@ -11,8 +11,8 @@ describe('a simulated minute with faults', () => {
     expect(result.faults).toBeGreaterThanOrEqual(8)
     expect(result.restarts).toBeGreaterThanOrEqual(1)
     expect(result.leaderChanges).toBeGreaterThanOrEqual(2)
-    expect(result.clientCounts['retried']).toBeGreaterThan(0)
-    expect(result.clientCounts['aborted']).toBeGreaterThan(0)
+    expect(result.clientCounts.retried).toBeGreaterThan(0)
+    expect(result.clientCounts.aborted).toBeGreaterThan(0)
   })
 
   it.each(DETERMINISM_SEEDS.slice(0, 1))('is deterministic, event by event (seed %i)', async (seed) => {

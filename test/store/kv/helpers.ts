@@ -14,13 +14,13 @@ import { META_RANGE } from '../../../src/common/base/ids.js'
 import { KEYSPACES, META_SPAN, storedKey } from '../../../src/common/base/keyspace.js'
 import { limits } from '../../../src/common/base/limits.js'
 import type { Condition } from '../../../src/common/protocol/conditions.js'
-import type { Origin } from '../../../src/common/protocol/origin.js'
+import type { RequestOrigin } from '../../../src/common/protocol/origin.js'
 import type { WriteOrder } from '../../../src/common/protocol/write.js'
 import type { Write } from '../../../src/common/protocol/writes.js'
 import type { SessionTable } from '../../../src/store/kv/sessions.js'
 import type { AppliedEntry } from '../../../src/store/kv/state-machine.js'
 import { type CommittedEntry, RangeStateMachine, type StateMachinePorts } from '../../../src/store/kv/state-machine.js'
-import type { Bookkeeping, ChangeLogRecord, Command, StoredValue, WriteCommand } from '../../../src/store/kv/types.js'
+import type { ChangeLogRecord, Command, RangeMetadata, StoredValue, WriteCommand } from '../../../src/store/kv/types.js'
 
 export const RANGE = 2 as RangeId
 export const v = (version: number) => version as Version
@@ -52,7 +52,7 @@ export function descriptor(overrides: Partial<Descriptor> = {}): Descriptor {
   }
 }
 
-export function bookkeeping(overrides: Partial<Bookkeeping> = {}): Bookkeeping {
+export function bookkeeping(overrides: Partial<RangeMetadata> = {}): RangeMetadata {
   return {
     descriptor: descriptor(),
     clock: v(0),
@@ -71,7 +71,7 @@ export const span = (start: string, end: string | null): Span => ({
   end: end === null ? null : k(end),
 })
 
-export function origin(session: string, sequence: number, overrides: Partial<Origin> = {}): Origin {
+export function origin(session: string, sequence: number, overrides: Partial<RequestOrigin> = {}): RequestOrigin {
   return { session: session as SessionId, sequence, firstSent: v(0), lowestPending: 1, ...overrides }
 }
 
@@ -80,7 +80,7 @@ export function writeAt(
   writes: readonly Write[],
   overrides: {
     conditions?: readonly Condition[]
-    origin?: Origin
+    origin?: RequestOrigin
     order?: Partial<WriteOrder>
     generation?: number
     returnCurrent?: boolean
@@ -118,7 +118,7 @@ export class Harness {
   readonly lost = new Set<Key>()
   #index = 0
 
-  constructor(start: Bookkeeping = bookkeeping(), latest = new Map<Key, StoredValue>(), sessions?: SessionTable) {
+  constructor(start: RangeMetadata = bookkeeping(), latest = new Map<Key, StoredValue>(), sessions?: SessionTable) {
     this.machine = new RangeStateMachine(start.descriptor.range, start, PORTS, sessions)
     this.latest = latest
   }

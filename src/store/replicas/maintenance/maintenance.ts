@@ -1,4 +1,4 @@
-import { META_RANGE, type IncarnationId, type NodeId, type RangeId, type Version } from '../../../common/base/ids.js'
+import { type IncarnationId, META_RANGE, type NodeId, type RangeId, type Version } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
 import type { Buggify, Clock, Logger, Metrics, Random } from '../../../common/base/ports.js'
 import { neverBuggify, silentMetrics } from '../../../common/base/ports.js'
@@ -25,7 +25,7 @@ import { ConsistencyChecker } from './consistency-checker.js'
 import type { DiskSpace } from './disk-space.js'
 import { Drain } from './drain.js'
 import { EntryRepair } from './entry-repair.js'
-import { GarbageCollector } from './garbage-collector.js'
+import { GcScheduler } from './garbage-collector.js'
 import { JobScheduler, type PeriodicJob, scanIntervalFactor } from './jobs.js'
 import { RangeVersions } from './range-versions.js'
 import { Splitter } from './splitter.js'
@@ -130,7 +130,13 @@ export class Maintenance {
       inUse,
     })
     const supportedBy = deps.maxRangeVersionOf
-    this.versions = new RangeVersions({ replicas: deps.recent, meta: () => deps.replicas.get(META_RANGE), supportedBy, markActive, logger })
+    this.versions = new RangeVersions({
+      replicas: deps.recent,
+      meta: () => deps.replicas.get(META_RANGE),
+      supportedBy,
+      markActive,
+      logger,
+    })
     const { lifecycle } = this
     const minReplicaId = (range: RangeId) => lifecycle.minReplicaId(range)
     const skippedSplits = new SkippedSplits({ replicas, wal, minReplicaId })
@@ -208,12 +214,12 @@ export class Maintenance {
     const sync = (done: () => void) => stateSync.start(done)
     const snapshots = () => [...this.sender.pinnedStates, ...this.receiver.pinnedStates]
     this.scheduler = this.#jobs(
-      new GarbageCollector({ limits, state, replicas, lifecycle, snapshots, sync, monotonicMs }),
+      new GcScheduler({ limits, state, replicas, lifecycle, snapshots, sync, monotonicMs }),
       new ThresholdAdvancer({ ...deps, replicas: deps.recent }),
     )
   }
 
-  #jobs(collector: GarbageCollector, thresholds: ThresholdAdvancer): JobScheduler {
+  #jobs(collector: GcScheduler, thresholds: ThresholdAdvancer): JobScheduler {
     const { sender, receiver, repair, stateRepair, membership, consistency, versions } = this
     const { now, recent, diskSpace, stateSync } = this.#deps
     const fullScanJob = (everyTicks: number, run: () => void): PeriodicJob => ({
@@ -254,7 +260,7 @@ export class Maintenance {
    * Garbage collection uses the thresholds of the last durable checkpoint. A node with few writes rarely checkpoints,
    * so this requests a sync when they have risen.
    */
-  #runGc(collector: GarbageCollector): void {
+  #runGc(collector: GcScheduler): void {
     this.lifecycle.deleteOrphanedData()
     if ([...this.#deps.replicas.values()].some(hasUncheckpointedThresholds)) this.#deps.stateSync.request()
     collector.poll()

@@ -21,6 +21,8 @@ export interface RangeVersionsDeps {
  * Raises range versions after a rolling upgrade (decision 0015). The meta range's version serves as the cluster version,
  * and only `finalizeUpgrade` raises it. The leaders of the other ranges then follow. Until that happens, entries keep
  * their old semantics and every node can be rolled back.
+ *
+ * A range version is a replicated number that selects how the range applies commands. It is unrelated to MVCC versions.
  */
 export class RangeVersions {
   readonly #deps: RangeVersionsDeps
@@ -48,7 +50,11 @@ export class RangeVersions {
     if (to <= this.#clusterVersion) return done({ kind: 'done', version: meta.clock })
     const outdated = this.#outdatedNode(meta, to)
     if (outdated === undefined) return this.#raise(meta, to, done)
-    done(failed(failure('PERMISSION_DENIED', `node ${outdated} runs an older release, or is down: upgrade all nodes first`)))
+    done(
+      failed(
+        failure('PERMISSION_DENIED', `node ${outdated} runs an older release, or is down: upgrade all nodes first`),
+      ),
+    )
   }
 
   /** 0 while this node has no state of the meta range. */
