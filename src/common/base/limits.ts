@@ -123,16 +123,6 @@ const defaults = {
   appendMessagesInFlightMax: 64,
   appendBytesInFlightMax: 8 * MiB,
   /**
-   * A leader delays small appends to followers that it does not need for a quorum, in order to batch them (decision
-   * 0026). Appends of this size are never deferred.
-   */
-  deferredBytesMax: 64 * KiB,
-  /**
-   * If more ranges of a node than this have deferred appends, the appends wait for the next heartbeat instead of a few
-   * milliseconds.
-   */
-  promptDeferralsMax: 8,
-  /**
    * Raft entries cached in memory after they reach the WAL, over all ranges. They serve apply and slightly lagging
    * followers.
    */

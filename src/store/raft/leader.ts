@@ -2,7 +2,6 @@ import { assert } from '../../common/base/assert.js'
 import { type LogIndex, NO_INDEX, type Term, type Version } from '../../common/base/ids.js'
 import { isValidTransition } from './configurations.js'
 import type { RaftCore } from './core.js'
-import { sendDeferred } from './deferred-appends.js'
 import { Progress } from './progress.js'
 import { maybeOfferQuiescence, mayLeaderQuiesce, unquiesceLeader } from './quiescence.js'
 import { allReplicas, isVoter, majorityValue } from './quorum.js'
@@ -38,9 +37,6 @@ export function becomeLeader(core: RaftCore): void {
     heartbeatDue: false,
     heartbeatsPausedUntil: core.clock + (core.state.isFromQuiescence ? heartbeatPauseTicks(core) : 0),
     appendsDue: true,
-    preferred: [],
-    hasDeferred: false,
-    isDeferralOver: false,
     quiesceOffer: null,
   }
   core.state = leader
@@ -142,7 +138,6 @@ export function tickHeartbeat(core: RaftCore, leader: Leader): void {
   core.isQuiescent = mayLeaderQuiesce(core, leader)
   if (core.isQuiescent) return
   leader.heartbeatDue = true
-  sendDeferred(leader)
   maybeSendTimeoutNow(core, leader)
   for (const progress of leader.peers.values()) progress.onHeartbeatInterval()
 }

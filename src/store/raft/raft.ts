@@ -1,7 +1,6 @@
 import { assert } from '../../common/base/assert.js'
 import type { LogIndex, ReplicaId, Term, Version } from '../../common/base/ids.js'
 import { RaftCore } from './core.js'
-import { sendDeferred } from './deferred-appends.js'
 import {
   becomeCandidate,
   maybeCountOwnVote,
@@ -372,23 +371,11 @@ export class Raft {
     return state.role === 'leader' && state.appendsDue
   }
 
-  /** Whether some appends were deferred. If so, call `sendDeferred` after a few milliseconds. */
-  get hasDeferred(): boolean {
-    const { state } = this.#core
-    return state.role === 'leader' && state.hasDeferred
-  }
-
-  sendDeferred(): void {
-    const { state } = this.#core
-    if (state.role === 'leader') sendDeferred(state)
-  }
-
   /** Makes a leader broadcast its commit index now, instead of with the next append or periodic heartbeat. */
   announceCommit(): void {
     const { state } = this.#core
     if (state.role !== 'leader') return
     state.heartbeatDue = true
-    sendDeferred(state)
   }
 
   /**
@@ -494,7 +481,6 @@ export class Raft {
     const { state } = this.#core
     if (state.role !== 'leader') return
     state.peers.get(replica)?.becomeUnreachable()
-    sendDeferred(state)
   }
 
   status(): RaftStatus {

@@ -1,7 +1,6 @@
 import { assert } from '../../common/base/assert.js'
 import { type LogIndex, NO_INDEX, type ReplicaId } from '../../common/base/ids.js'
 import type { RaftCore } from './core.js'
-import { mayDefer, sendsToAll, updatePreferredPeers } from './deferred-appends.js'
 import type { Progress } from './progress.js'
 import { majorityValue } from './quorum.js'
 import type { Leader } from './roles.js'
@@ -11,18 +10,11 @@ import type { AppendAccepted, AppendRejected, Entry } from './types.js'
 // The leader's side of Raft log replication: sending appends, handling their replies and advancing the commit index.
 // `allPersisted` is the index up to which every replica, not just a quorum, has the log on disk.
 
-/** Sends each peer as many entries as its in-flight limits allow, unless they can be deferred. */
+/** Sends each peer as many entries as its in-flight limits allow. */
 export function sendAppends(core: RaftCore, leader: Leader): void {
-  const toAll = sendsToAll(core, leader)
   leader.appendsDue = false
-  leader.hasDeferred = false
-  leader.isDeferralOver = false
   for (const progress of leader.peers.values()) {
     skipUnsendableEntries(core, progress)
-    if (!toAll && mayDefer(core, leader, progress)) {
-      leader.hasDeferred = true
-      continue
-    }
     while (progress.canSend(core.log.lastIndex)) {
       const isFromDisk = progress.next < core.log.firstInMemory
       sendAppend(core, progress)
@@ -149,7 +141,6 @@ function commitAsLeader(core: RaftCore, leader: Leader, index: LogIndex): void {
   const from = Math.max(core.commit + 1, leader.noopIndex) as LogIndex
   leader.uncommittedBytes -= core.log.payloadBytes({ from, to: index })
   assert(leader.uncommittedBytes >= 0, 'uncommitted byte count is negative', leader.uncommittedBytes)
-  updatePreferredPeers(core, leader, index)
   core.commitTo(index)
 }
 

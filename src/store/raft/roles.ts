@@ -45,12 +45,6 @@ export interface Leader {
   heartbeatDue: boolean
   /** The next takeReady sends appends to the peers that can take them. */
   appendsDue: boolean
-  /** The peers that receive new entries immediately (see deferred-appends.ts). */
-  preferred: readonly ReplicaId[]
-  /** Whether appends to some peers are being deferred. */
-  hasDeferred: boolean
-  /** If true, the next `takeReady` defers nothing. */
-  isDeferralOver: boolean
   /** Heartbeats since `round` have asked followers to quiesce at these indexes (see quiescence.ts). */
   quiesceOffer: { readonly round: number; readonly commit: LogIndex; readonly allPersisted: LogIndex } | null
 }

@@ -75,8 +75,6 @@ function onPeerReply(core: RaftCore, message: AppendAccepted | AppendRejected | 
   if (progress.observeIncarnation(message.incarnation)) core.state.appendsDue = true
   if (!progress.hasLostEntries) progress.lastActiveTick = core.clock
   progress.quiesceRound = message.type === 'heartbeatReply' && message.quiesce ? message.round : 0
-  // Flush deferred appends if the peer has just quiesced (see `mayDefer`).
-  if (progress.quiesceRound > 0 && core.state.hasDeferred) core.state.appendsDue = true
   if (message.type === 'appendAccepted') onAppendAccepted(core, core.state, progress, message)
   else if (message.type === 'appendRejected') onAppendRejected(core, core.state, progress, message)
   else onHeartbeatReply(core, core.state, progress, message)

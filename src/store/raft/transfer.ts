@@ -1,6 +1,5 @@
 import type { ReplicaId } from '../../common/base/ids.js'
 import type { RaftCore } from './core.js'
-import { sendDeferred } from './deferred-appends.js'
 import type { Progress } from './progress.js'
 import type { Leader } from './roles.js'
 
@@ -11,7 +10,6 @@ export function transferLeadership(core: RaftCore, leader: Leader, to: ReplicaId
   if (progress === undefined || progress.hasLostEntries || !core.configuration.voters.includes(to)) return false
   leader.transfer = { to, untilTick: core.clock + core.config.electionTicksMin }
   leader.mayLease = false
-  sendDeferred(leader)
   maybeSendTimeoutNow(core, leader)
   return true
 }

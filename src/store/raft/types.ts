@@ -166,8 +166,6 @@ export interface RaftConfig {
   readonly appendBytesInFlightMax: number
   /** The payload limit of one append message. A single larger entry is sent alone. */
   readonly appendBytesMax: number
-  /** A peer's appends are deferred only while they total less than this; 0 disables it (see deferred-appends.ts). */
-  readonly deferredBytesMax: number
   /**
    * A leader accepts no more commands while this many payload bytes of its term are uncommitted. The last accepted
    * proposal may overshoot the limit.

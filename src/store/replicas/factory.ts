@@ -194,7 +194,6 @@ export class ReplicaFactory {
         appendMessagesInFlightMax: limits.appendMessagesInFlightMax,
         appendBytesInFlightMax: limits.appendBytesInFlightMax,
         appendBytesMax: limits.appendBytesMax,
-        deferredBytesMax: limits.deferredBytesMax,
         uncommittedBytesMax: limits.rangeProposalBytesMax,
         onLimitHit: (limit) => limits.hit(limit),
       },

@@ -15,7 +15,6 @@ import { openReplicas } from './state/open-replicas.js'
 import { type StoreStats, storeStats } from './stats.js'
 import { StoreComponents } from './store-components.js'
 import type { StoreOptions } from './store-options.js'
-import { DeferredAppends } from './writes/deferred-appends.js'
 
 /** The longest delay before a loop iteration that has no urgent work. */
 const LAZY_WAKE_MS = 5
@@ -38,7 +37,6 @@ export class Store {
   #active = new Set<Replica>()
   #scheduled = false
   #isLazyWakeArmed = false
-  readonly #deferredAppends: DeferredAppends<Replica>
   /**
    * True while an iteration is reading its inputs. A replica that is marked active meanwhile joins that same iteration.
    */
@@ -48,7 +46,6 @@ export class Store {
 
   constructor(options: StoreOptions) {
     this.#options = options
-    this.#deferredAppends = new DeferredAppends(options.limits)
     this.#buggify = options.buggify ?? neverBuggify
     this.#components = new StoreComponents(options, {
       wake: () => this.#wake(),
@@ -210,11 +207,6 @@ export class Store {
     this.#isLazyWakeArmed = true
     this.#options.clock.setTimer(LAZY_WAKE_MS, () => {
       this.#isLazyWakeArmed = false
-      for (const replica of this.#deferredAppends.takeDue()) {
-        replica.raft.sendDeferred()
-        this.#markActive(replica)
-      }
-      if (!this.#deferredAppends.isEmpty) this.#armLazyWake()
       this.#wake()
     })
   }
@@ -337,10 +329,6 @@ export class Store {
       if (ready.restored !== null) this.#components.maintenance.lifecycle.persistSwitch(replica, ready.restored)
       this.#components.writer.add(replica.range, replica, ready)
       if (replica.raft.hasMoreToSend) this.#markActive(replica)
-    }
-    if (replica.raft.hasDeferred) {
-      this.#deferredAppends.add(replica)
-      this.#armLazyWake()
     }
     replica.observeLease()
   }

@@ -25,7 +25,6 @@ export const testConfig = {
   appendMessagesInFlightMax: 4,
   appendBytesInFlightMax: 64,
   appendBytesMax: 16,
-  deferredBytesMax: 0,
   uncommittedBytesMax: 1_000,
   onLimitHit() {},
 } as const

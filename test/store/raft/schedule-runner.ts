@@ -19,8 +19,7 @@ export class ScheduleRunner {
     const { checker } = this
     const ids = Array.from({ length: options.size }, (_, n) => n + 1)
     const configuration = voters(...ids)
-    const config = { deferredBytesMax: options.seed % 2 === 0 ? 0 : 40 }
-    this.cluster = new Cluster({ configuration, seed: options.seed, config, events: checker, fresh: true })
+    this.cluster = new Cluster({ configuration, seed: options.seed, events: checker, fresh: true })
     this.membership = new MembershipFuzzer(this.cluster, checker)
     checker.cluster = this.cluster
     checker.leases = options.syncedClocks ? new LeaseChecker() : null

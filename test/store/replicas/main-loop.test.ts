@@ -99,7 +99,7 @@ describe('a loop iteration', () => {
   })
 
   it("is not needed for a leader's own sync if the followers have committed the entry", async () => {
-    const { harness, client } = await startLeader({ deferredBytesMax: 0 })
+    const { harness, client } = await startLeader()
     const before = harness.iterations
     for (let at = 0; at < 50; at++) {
       await harness.submitAndWait(client, put('a', `${at}`))

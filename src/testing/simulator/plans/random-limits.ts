@@ -28,7 +28,6 @@ const generalChoices: { readonly [Name in LimitName]?: readonly number[] } = {
   appendBytesMax: [1 * KiB, 16 * KiB],
   appendMessagesInFlightMax: [1, 4],
   appendBytesInFlightMax: [1 * KiB, 64 * KiB],
-  deferredBytesMax: [0, 64, 1 * KiB],
   applyBytesPerIteration: [1, 1 * KiB],
   entryBytesTarget: [1, 1 * KiB],
   entryCommandsMax: [1, 3],
@@ -114,7 +113,6 @@ export function randomLimits(random: SeededRandom): Partial<LimitValues> {
     ...repairs,
     ...pickOverrides({ snapshotThrottledBytesPerSecond: [512 * KiB] }, random.fork('pace')),
     ...pickOverrides(memoryChoices, random.fork('memories')),
-    ...pickOverrides({ promptDeferralsMax: [0, 1] }, random.fork('deferrals')),
     ...pickOverrides({ unquiescingMax: [4] }, random.fork('rest')),
     // With this value, a single pause of the process triggers overload protection.
     ...pickOverrides({ overloadLagMs: [5] }, random.fork('overload')),
