@@ -199,11 +199,7 @@ export class Store {
    * small write, so such events are left to share the next one.
    */
   #wakeSoon(): void {
-    if (!this.#scheduled) this.#armLazyWake()
-  }
-
-  #armLazyWake(): void {
-    if (this.#isLazyWakeArmed) return
+    if (this.#scheduled || this.#isLazyWakeArmed) return
     this.#isLazyWakeArmed = true
     this.#options.clock.setTimer(LAZY_WAKE_MS, () => {
       this.#isLazyWakeArmed = false
