@@ -15,6 +15,7 @@ export function changeAuth(
   return withCluster(context, options, async ({ auth }) => {
     const { user } = await auth.whoAmI()
     const { changed } = await change(auth)
+    // A node that does not authenticate its clients reports the user name '-'.
     if (user === '-')
       terminal.note('permissions are enforced only by nodes that run with --certs and without --insecure\n')
     if (options.json) return writeJson(terminal, { changed, password })

@@ -58,7 +58,10 @@ export function withEvacuation(context: Context, evacuation: Evacuation, command
     })
 }
 
-/** A script that ends its maintenance with `drain --cancel` must not bring back a node that was decommissioned meanwhile. */
+/**
+ * Rejects a --cancel for the wrong operation. Otherwise a maintenance script that ends with `drain --cancel` could
+ * bring back a node that was decommissioned meanwhile.
+ */
 async function checkCancelMatches({ verb }: Evacuation, db: Holdfast, node: number): Promise<void> {
   const { membership = 'active' } = (await db.cluster.placement()).nodes.find(({ id }) => id === node) ?? {}
   const startedBy = membership === 'draining' ? 'drain' : 'decommission'

@@ -41,7 +41,7 @@ async function splitOnce({ db, ranges, log }: EventOptions): Promise<boolean> {
   return true
 }
 
-/** Reports nodes that stop responding or come back. Process ids tell a restart from a temporary stall. */
+/** Reports nodes that stop responding or come back. A new process id means that the node was restarted. */
 class NodeMonitor {
   readonly #supervisor: Supervisor
   readonly #log: (line: string) => void

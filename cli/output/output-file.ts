@@ -13,9 +13,8 @@ interface Paths {
 }
 
 /**
- * Writes a file atomically: an existing file is replaced once the new one is complete and on disk, so it survives any
- * failure before. Until then the new one has a unique temporary name, so that concurrent writers do not mix their
- * output; the last one to finish wins.
+ * Writes a file atomically: to a unique temporary file, which is synced and then renamed. A failure leaves any existing
+ * file intact. Among concurrent writers, the last one to finish wins.
  */
 export class OutputFile {
   readonly #file: FileHandle

@@ -6,7 +6,10 @@ import type { HandlerScope } from './host/ports.js'
 /** The context in which this package was imported, which is before any request. */
 const root = new AsyncResource('holdfast')
 
-/** Copies of this package share one listener, because each would take another's listener for the program's own. */
+/**
+ * If a program loads two copies of this package, they share one `unhandledRejection` listener. With two listeners, each
+ * would assume that the other is the program's own, and the program's rejections would be swallowed.
+ */
 const SHARED = Symbol.for('holdfast.handlerScopes')
 const initial = { scopes: new AsyncLocalStorage<HandlerScope>(), users: 0, onUnhandledRejection }
 if (!(SHARED in globalThis)) Object.defineProperty(globalThis, SHARED, { value: initial })
@@ -22,7 +25,7 @@ export function inHandlerScope<T>(scope: HandlerScope, action: () => T): T {
   return inCleanContext(() => shared.scopes.run(scope, action))
 }
 
-/** Returns the call of a handler from which the running code descends. */
+/** Returns the scope of the task or consumer call that started the running code, directly or asynchronously. */
 export function currentHandlerScope(): HandlerScope | undefined {
   return shared.scopes.getStore()
 }

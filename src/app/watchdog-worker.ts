@@ -1,3 +1,8 @@
+/**
+ * The watchdog's worker thread, started by `WatchdogThread`. It observes the main thread through shared memory (see
+ * `WatchdogData`). If user code blocks that thread for too long, it records the culprit in the store and kills the
+ * process.
+ */
 import { writeSync } from 'node:fs'
 import { Session } from 'node:inspector'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -27,6 +32,7 @@ let pendingProbe: Promise<ProbeResult | null> | null = null
 
 await Promise.all([watchEntities(), watchHandlers()])
 
+/** Polls the counter `running[0]`. If it keeps the same odd value, one call of an entity's code has not returned. */
 async function watchEntities(): Promise<never> {
   for (;;) {
     const invocation = Atomics.load(running, 0)
@@ -37,7 +43,10 @@ async function watchEntities(): Promise<never> {
   }
 }
 
-/** Kills the process if the event loop is blocked, and one task or consumer has used its whole limit since then. */
+/**
+ * Samples which task or consumer is running while the event loop is blocked. Kills the process once the samples of one
+ * handler add up to its time limit.
+ */
 async function watchHandlers(): Promise<never> {
   const blockedMs = new Map<string, number>()
   for (;;) {

@@ -102,7 +102,7 @@ export type PartitionContext = Context<PartitionState, typeof events>
 export function partitionDefinition(name: string, partitions: number): EntityDefinition {
   const initialState = (): PartitionState => ({ offset: null, deadLetters: [], missed: 0, unfinished: [] })
   const commands = {
-    /** Only lifts quarantines, because `PartitionDriver` retries the dead letters after any call. */
+    /** Clears the crash records of `CrashGuard`. The retry itself is done by `PartitionDriver`, after any command. */
     retry(ctx: PartitionContext) {
       if (ctx.state.unfinished.length > 0)
         ctx.emit(

@@ -148,7 +148,9 @@ export class EntityMachine {
     return this.createdRevision !== null
   }
 
-  /** Whether the outbox has outgrown its hard limit despite backpressure, which takes a cycle of messages. */
+  /**
+   * Whether the outbox exceeds its hard limit. Backpressure prevents that, unless entities send messages in a cycle.
+   */
   get isOutboxExhausted(): boolean {
     return this.limits.exceeds('outboxBytesMax', this.pending.messageBytes)
   }
@@ -158,8 +160,8 @@ export class EntityMachine {
   }
 
   /**
-   * Makes a new log start after all logs that its shard has purged, one of which may have had the same id. So the
-   * revisions and message ids of an entity id are never used twice.
+   * Makes a new log start at a higher revision and time than any log that its shard has purged. One of those may have
+   * belonged to a deleted entity with the same id, whose revisions and message ids must not be reused.
    */
   startLogAfter({ purgedRevision, erasedAt }: { readonly purgedRevision: number; readonly erasedAt: number }): void {
     this.firstRevision = purgedRevision + 1
@@ -235,10 +237,13 @@ export class EntityMachine {
   }
 
   /**
-   * Removes a message from the outbox once its receiver has responded. A message that was rejected or failed is passed
-   * to `onRejected`. It is dead-lettered instead if there is no such handler, the outcome is unknown, the sender has been
-   * deleted since, an operator has resent it, or the outbox has no room for what the handler might send. Pass the
-   * handler's last error as `handlerError` to give up on it, with the same effect.
+   * Removes a message from the outbox once its receiver has responded. If the message was rejected or failed, this runs
+   * `onRejected`.
+   *
+   * The message is dead-lettered instead if there is no such handler, its outcome is unknown, its sender has been
+   * deleted, an operator has resent it, or the outbox exceeds its hard limit.
+   *
+   * @param handlerError - The last error of an `onRejected` that keeps failing. If given, the message is dead-lettered.
    *
    * @throws HoldfastError if `onRejected` fails. The message then remains pending.
    */
@@ -453,7 +458,10 @@ export class EntityMachine {
     this.createdRevision = null
   }
 
-  /** Activity does not postpone the expiry timer, which would enlarge every commit. It is set again when it fires. */
+  /**
+   * Sets the timer for `expireAfter`. Moving it on every call would enlarge every commit. Instead it fires at its
+   * original time, and is set again if the entity has been active since.
+   */
   #maybeSetExpiryTimer(commit: Commit): void {
     const { expireAfterMs } = this.definition
     if (!Number.isFinite(expireAfterMs)) return

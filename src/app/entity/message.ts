@@ -18,7 +18,8 @@ export function addMessage(
 ): void {
   commit.sends ??= []
   const id = `${entityName(key)}#${revision}.${commit.sends.length}`
-  // The placeholder takes at least as much space as the real size.
+  // The message contains its own size. Measure it with a placeholder whose encoding is as long as that of any real
+  // size.
   const message = { id, revision, issuedAt: commit.timeMs, bytes: 2 ** 24, ...content }
   message.bytes = encode(message).length
   commit.sends.push(message)

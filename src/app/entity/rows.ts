@@ -25,7 +25,7 @@
  * | `[A, 'heartbeats', name]` | `HeartbeatRow` |
  * | `[A, 'hostedTypes', type]` | `EntityTypeRow` |
  * | `[A, 'hosts', name]` | `HostRow` |
- * | `[A, 'hostsChanged']` | null: rewritten with every change to the two tables above |
+ * | `[A, 'hostsChanged']` | null: rewritten with every change to `hostedTypes` or `hosts` |
  * | `[A, 'origins', consumer, source, partitions, partition]` | a consumer's start offset, unless it is the earliest |
  * | `[A, 'restored']` | `RestoredRow`, from a restore until `holdfast app resume` |
  * | `[['$app'], app]` | null: index of apps |
@@ -168,7 +168,7 @@ export interface Suspension {
   readonly ttlMs?: number
 }
 
-/** A message that was rejected or failed while its sender had no `onRejected` handler, or whose outcome is unknown. */
+/** A message that did not succeed, and that no `onRejected` has handled. See `EntityMachine.settleMessage`. */
 export interface DeadLetterMessage {
   readonly message: PendingMessage
   /** See `DeadLetter`. */

@@ -113,8 +113,8 @@ export interface EntityModel<S, E> {
    */
   readonly events: E
   /**
-   * The version of the state and events. Increase it when you add or change a field, an event or a timer. Once a host
-   * with this version has claimed a shard, hosts with a lower version no longer serve that shard.
+   * The version of the state and events. Increase it when you add or change a field, an event or a timer. A host with a
+   * lower version cannot load an entity that this version has written.
    *
    * @defaultValue 1
    */

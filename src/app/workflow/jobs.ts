@@ -14,7 +14,7 @@ import {
 } from './run.js'
 
 const RETRY_DELAY_MS = { first: 1_000, last: 60_000 }
-/** A task is sidelined once this many hosts were lost while it was their only running suspect. */
+/** A task is sidelined once it has been lost with its host this many times while running as a suspect. */
 const CRASHES_MAX = 3
 
 /** Identifies a job within a run. `startedAt` distinguishes the run from deleted earlier runs with the same id. */
@@ -49,6 +49,7 @@ export function isCurrentJob(run: RunState | undefined, { startedAt, node, jobNu
   )
 }
 
+/** Whether a task was lost so often that it may be crashing its hosts. A worker runs only one suspect at a time. */
 export function isSuspect({ losses }: NodeState): boolean {
   return losses >= LOSSES_UNTIL_SUSPECT
 }

@@ -11,13 +11,16 @@ import { type Graph, isEdge, type NodeInput, type NodeSpec, nodeNames } from './
 import type { RunStatus, SignalStatus, TaskFailure, TaskStatus } from './types.js'
 
 /**
- * The limit on a run's input, graph and values together. With the next limits, which all nodes share for their
- * errors, it keeps the largest state within one row.
+ * The limit on the total size of a run's input, graph and values. The next two constants limit the total size of its
+ * error messages and stack traces. Together they keep a run's state within one row.
  */
 export const VALUES_BYTES_MAX = 512 * 1024
 const ERRORS_LENGTH_MAX = 30_000
 const FAILURES_BYTES_MAX = 32 * 1024
-/** A job that was lost this often may be crashing its hosts, or may only have been running beside one that does. */
+/**
+ * A job that was lost with its host this many times becomes a *suspect*: it may be the cause of the crashes. A worker
+ * runs one suspect at a time, to tell the cause from the jobs that only ran beside it.
+ */
 export const LOSSES_UNTIL_SUSPECT = 2
 
 export interface NodeState {

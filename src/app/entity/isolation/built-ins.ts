@@ -37,7 +37,10 @@ class BuiltIn {
   }
 }
 
-/** Records everything that `object[key]` can yield for an empty object, and the prototypes of arrays and functions. */
+/**
+ * Records the objects that a caller-chosen key can reach, as in `object[key].field = value`: the prototypes of objects,
+ * arrays and functions (through `__proto__`), and inherited functions such as `constructor` and `toString`.
+ */
 function recordBuiltIns(): BuiltIn[] {
   const methods = Object.entries(Object.getOwnPropertyDescriptors(Object.prototype)).filter(
     ([, { value }]) => typeof value === 'function',

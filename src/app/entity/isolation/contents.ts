@@ -1,7 +1,11 @@
 import { isDate, isMap, isSet } from '../../../client/data/encodable.js'
 import { isBytes } from '../../../common/base/bytes.js'
 
-/** A shallow record of an object: its items, its keys and values in turn, its bytes, or its time. */
+/**
+ * A shallow copy of what an object holds, with which `Draft` detects and undoes a reducer's changes to shared objects.
+ * It is the items of an array or set, `[key, value, key, value, …]` for a plain object or map, `[time]` for a date, or
+ * the bytes of a byte array.
+ */
 export type Contents = readonly unknown[] | Uint8Array
 
 export function contentsOf(object: object): Contents {

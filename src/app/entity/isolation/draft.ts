@@ -7,10 +7,10 @@ import { isObject, type StateAccess, StateNode, stateError, targetOf } from './s
 
 /** Below the codec's limit, because snapshots and replies add levels around the state. */
 const DEPTH_MAX = 100
-/** No value takes more bytes than this, apart from its text, bytes or children. */
+/** The maximum encoding overhead of one value, not counting its text, bytes or children. */
 const PART_BYTES_MAX = 16
 
-/** The contents that each external object had when a reducer first put it into a state. */
+/** The contents of each external object (see `Draft`) when a reducer first stored it, to detect later changes. */
 const originalContents = new WeakMap<object, Contents>()
 
 /** The accumulated cost of reducers. */
@@ -41,15 +41,19 @@ export function reduce(state: object, cost: ReducerCost, reducer: (draft: object
 }
 
 /**
- * One reducer's access to a state, which it changes in place. An *external* object is one that was not part of the
- * state before: it may be new, or a constant that all entities share. It is linked into the state while the reducer
- * runs, as in plain JavaScript. Afterwards the state gets a copy, and the object gets its original contents back.
+ * Tracks one call of a reducer, which changes the state in place through proxies.
+ *
+ * An *external* object is one that the reducer stores but that was not part of the state before. It may be newly
+ * created, or a module-level constant that all entities share, and we cannot tell which. While the reducer runs, the
+ * state refers to the object itself, as in plain JavaScript. Then `finish` replaces it with a copy, and `close` undoes
+ * the reducer's changes to the original.
  */
 class Draft implements StateAccess {
   operations = 0
   addedBytes = 0
   readonly #nodes = new Map<object, StateNode>()
   readonly #external = new Map<object, Contents>()
+  /** The state's own dates and byte arrays that the reducer has read. They have no proxy, but are not external. */
   #ownLeaves: Set<object> | null = null
   #isClosed = false
   /** The objects that `finish` has visited, and its current position. */
@@ -98,7 +102,10 @@ class Draft implements StateAccess {
       if (!hasContents(object, contents)) restoreContents(object, contents)
   }
 
-  /** Returns the target of a proxy. Returns any other object itself, after recording it if it is external. */
+  /**
+   * Unwraps an object that the reducer stores. If it is external, records its contents so that `close` can restore
+   * them.
+   */
   #admit(value: object): object {
     const target = targetOf(value)
     if (target !== undefined) {
@@ -118,7 +125,7 @@ class Draft implements StateAccess {
     return value
   }
 
-  /** Returns what the state keeps for a value at the current path. */
+  /** Validates the value at `#path`, and returns what to store there: a copy if it is external, otherwise itself. */
   #visit(value: unknown): unknown {
     this.operations++
     if (!isObject(value)) {
@@ -139,13 +146,13 @@ class Draft implements StateAccess {
     return object
   }
 
-  /** What is under the other keys cannot have been changed or duplicated, because the reducer never obtained it. */
+  /** Visits only the keys that the reducer has used. It cannot have changed or aliased values that it never read. */
   #visitUsedKeys({ target, usedKeys, minLength }: StateNode): void {
     if (usedKeys === null) return
     const properties = target as Record<string, unknown>
     const isCollection = target instanceof Map || target instanceof Set
     const length = Array.isArray(target) ? target.length : 0
-    // `expectStorablePart` reports the hole.
+    // An array with holes cannot be stored. `expectStorablePart` throws the error for it.
     for (let at = minLength; at < length; at++) if (!(at in target)) expectStorablePart(target, this.#path)
     for (const [key, isWritten] of usedKeys) {
       if (!(isCollection ? target.has(key) : Object.hasOwn(target, key as string))) {
@@ -185,7 +192,7 @@ class Draft implements StateAccess {
     return copy
   }
 
-  /** Checks a part of the state that was moved away from the root. */
+  /** Checks the nesting limit for a subtree that the reducer has moved deeper into the state. */
   #expectDepth(value: unknown, depth: number): void {
     this.operations++
     if (!isObject(value) || isLeaf(value)) return

@@ -6,7 +6,9 @@ export function isLeaf(value: object): value is Date | Uint8Array {
   return value instanceof Date || value instanceof Uint8Array
 }
 
-/** Shows a state to a handler or a view. Their changes would be missing from the log, so they are refused. */
+/**
+ * Gives handlers and views read-only access to a state. A write throws, because no event would record it in the log.
+ */
 export class ReadOnlyAccess implements StateAccess {
   operations = 0
   readonly #proxies = new Map<object, object>()

@@ -26,7 +26,10 @@ export function stateError(message: string): HoldfastError {
   return new HoldfastError('COMMAND_FAILED', message)
 }
 
-/** An object, array, map or set of a state, and the handler of the proxy through which user code accesses it. */
+/**
+ * The proxy handler for one object, array, map or set inside an entity's state. It passes the reads and writes of user
+ * code to a `StateAccess`: `Draft` for reducers, and `ReadOnlyAccess` for all other code.
+ */
 export class StateNode implements ProxyHandler<object> {
   readonly target: object
   readonly proxy: object
@@ -34,7 +37,10 @@ export class StateNode implements ProxyHandler<object> {
   readonly depth: number
   /** The keys that a reducer has written (true), or from which it has only read an object (false). */
   usedKeys: Map<unknown, boolean> | null = null
-  /** The shortest length that an array has had. Items from there on may be missing. */
+  /**
+   * For an array, its shortest length since the proxy was created. If it has grown since, it may have holes from there
+   * on.
+   */
   minLength: number
   readonly #access: StateAccess
   readonly #isCollection: boolean

@@ -62,7 +62,9 @@ export async function callBuiltIn(
 /**
  * Sends an operator's request that changes an entity and is safe to retry.
  *
- * @throws HoldfastError `OUTCOME_UNKNOWN`, whose message starts with `doubt`, if no host confirms it in time.
+ * @param doubt - The start of the error message, such as "room/1 may have been deleted".
+ *
+ * @throws HoldfastError `OUTCOME_UNKNOWN` if no host confirms the request in time.
  */
 export async function requestRepair(context: AppContext, request: HostRequest, doubt: string): Promise<unknown> {
   try {

@@ -18,8 +18,11 @@ export interface ShardChanges {
 type Watch = (signal: AbortSignal) => AsyncIterable<{ changes: readonly Change<Uint8Array>[]; cursor: string }>
 
 /**
- * Follows a watch in the background while a consumer scans, and notes which entities change. If the scan outlasts the
- * cursor that it started with, the consumer reads just those entities and continues from the tracker's cursor.
+ * Records which entities change while a consumer catches up by scanning.
+ *
+ * After the scan, the consumer watches from a cursor that it took before the scan. If the scan was slow, that cursor
+ * has expired. Instead of scanning everything again, the consumer then reads only the entities recorded here, and
+ * watches from this tracker's newer cursor.
  */
 export class ChangeTracker {
   /** The changes between the starting cursor and `cursor`, by shard number. */

@@ -2,7 +2,7 @@ import { HoldfastError } from '../../../common/base/errors.js'
 import type { CommitId, PartitionContext, PartitionState } from '../../consumer/partition.js'
 import type { Shard } from '../owner/shard.js'
 
-/** After this many crashes, batches are split into single commits, and a single commit is quarantined. */
+/** The number of crashes after which a batch is split, and after which a single commit is quarantined. */
 const CRASHES_MAX = { batch: 1, commit: 3 }
 /** A quarantine expires, because the code may have been fixed, or other code may have caused the crashes. */
 const QUARANTINE = { initialMs: 15_000, factor: 8, maxMs: 86_400_000 }
@@ -14,16 +14,19 @@ interface GuardedPartition {
 }
 
 /**
- * Keeps a commit that kills its process from doing so forever. Such a commit is among the first that the next owner
- * handles. So a new owner records each call of the handler before making it, until it has consumed one batch. A record
- * that was left by a host that is gone counts as a crash.
+ * Stops the crash loop that results when a consumer's handler kills its process on one particular commit.
+ *
+ * After such a crash, that commit is in the first batch of the partition's next owner. So every new owner is on
+ * *probation* until it has consumed one batch: it stores a record before each call of the handler, and clears it
+ * afterwards. A leftover record from an unreachable host counts as a crash. A commit with too many crashes is
+ * *quarantined*: it is dead-lettered, and not retried for a while.
  */
 export class CrashGuard {
   readonly #shard: Shard
   readonly #partition: GuardedPartition
   #isOnProbation = true
   #hasHandledNewCommit = false
-  /** For each dead-lettered entity, the last revision that this process has survived. Its retries are not recorded. */
+  /** For each dead-lettered entity, the last revision that was handled without a crash. Retrying it needs no record. */
   readonly #survived = new Map<string | null, number>()
 
   constructor(shard: Shard, partition: GuardedPartition) {
@@ -44,7 +47,8 @@ export class CrashGuard {
     const { hosts = [], at = 0 } = unfinished.find((each) => each.id === id) ?? {}
     const others = hosts.filter((host) => host !== self)
     const crashes = others.filter((host) => router.responsiveLink(host) === null).length
-    // However long the restart took, the commit is dead-lettered first, so that the partition can continue.
+    // A quarantine can expire only once the commit is dead-lettered. Otherwise slow restarts could outlast it each
+    // time, and the partition would never get past the commit.
     const elapsedMs = isDeadLetter ? this.#shard.nowMs() - at : 0
     if (id === null ? crashes >= CRASHES_MAX.batch : isQuarantined(crashes, elapsedMs)) {
       const advice = 'check whether the handler crashes or blocks the process'

@@ -30,7 +30,7 @@ export async function readRetentionHolds({ host, key, definition }: ShardService
       const partition = partitionOf(number, { shards: definition.shards, partitions })
       const { offset } = await readPartitionState(db, [app, consumer, partition], type, partitions)
       const { after, changes } = offset.positions[number] ?? START_POSITION
-      // Commits without events are not delivered, so a consumer that has all the others holds nothing back.
+      // `changes` counts only commits with events. A consumer that has read them all needs nothing else in the shard.
       const hasCaughtUp = changes >= current.changes
       return {
         consumer,

@@ -114,8 +114,8 @@ export class SourceReader {
   }
 
   /**
-   * Scans until every shard's position has reached the cursor `from`: all entities, or only those in `tracked`. Returns
-   * what has changed since `from`, or null if no later cursor was obtained.
+   * Scans all shards, so that a watch from the cursor `from` misses nothing. With `tracked` from a previous scan, it
+   * reads only the entities listed there. Returns the tracker of this scan, or null if that never got beyond `from`.
    */
   async *#catchUpAll(
     from: string,

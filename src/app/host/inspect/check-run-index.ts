@@ -4,7 +4,7 @@ import { busyIndexEntry, statusIndexEntry } from '../../entity/shard-summary.js'
 
 /** Checks that a shard's run index and counters match the runs that it actually stores. */
 export class RunIndexCheck {
-  /** The stored minus the expected quantity of each index entry and counter. Zeros are removed. */
+  /** For each index entry and counter, the stored count minus the expected count. Only mismatches are kept. */
   readonly #excess = new Map<string, number>()
 
   found(entry: readonly unknown[], times = 1): void {

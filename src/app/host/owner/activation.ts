@@ -40,6 +40,7 @@ import { EntityWatchers } from './watchers.js'
 
 /** The backoff before retrying a failed timer handler or driver step. */
 const HANDLER_BACKOFF = { initialMs: 1_000, maxMs: 30_000 }
+/** While a log search is running, recent call ids are rotated only once in this many sweeps. */
 const SEARCH_SWEEPS = 15
 /** An entity fires at most this many timers before it waits for their commit, so that other entities get a turn. */
 const TIMERS_PER_BATCH_MAX = 256
@@ -139,7 +140,9 @@ export class Activation implements ActiveEntity {
     return this.#machine === null || this.#machine.revision === this.committed
   }
 
-  /** Whether trimming the log now could turn a message that waits for this entity into a dead letter. */
+  /**
+   * Whether the log must not be trimmed now, because a call that backpressure has refused needs it for deduplication.
+   */
   get holdsLog(): boolean {
     return this.shard.nowMs() < (this.#backpressure?.holdsLogUntilMs ?? 0)
   }

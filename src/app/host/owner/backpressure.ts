@@ -2,14 +2,15 @@ import type { Call, EntityMachine } from '../../entity/machine.js'
 import { type Commit, entityName } from '../../entity/rows.js'
 import { type Failure, failure } from '../messages.js'
 
-/** A refused call or message is retried well within this time. */
+/** How long a refusal postpones log trimming. The sender retries much sooner, and each refusal renews the hold. */
 const LOG_HOLD_MS = 30_000
 
 /**
  * Decides which work must wait for an entity's outbox to drain (decision 0050).
  *
- * A handler cannot be undone cheaply, so the decision is made before it runs: only handlers that have sent a message
- * before wait. The others keep working, such as a command that removes the receiver that causes the backlog.
+ * A handler cannot be undone cheaply, so we must predict whether it will send: a command or timer waits if it has sent
+ * a message since the entity was loaded. Other handlers keep working, so a chat room can still remove the member whose
+ * inbox causes the backlog.
  */
 export class Backpressure {
   /** Until this cluster time the log must not be trimmed, because a refused call needs it for deduplication. */
@@ -36,6 +37,10 @@ export class Backpressure {
     return mustWait(machine, this.#sendingTimers.has(handlerNameOf(name)), machine.limits.outboxBytesTarget)
   }
 
+  /**
+   * Postpones log trimming if a refused call is about to become older than the retention. Without the log since
+   * `issuedAt`, the entity could not tell that the call has never run, and would answer its retry with OUTCOME_UNKNOWN.
+   */
   onRefused({ definition }: EntityMachine, { issuedAt }: Call, nowMs: number): void {
     if (issuedAt + definition.retentionMs < nowMs + LOG_HOLD_MS) this.holdsLogUntilMs = nowMs + LOG_HOLD_MS
   }

@@ -10,6 +10,7 @@ import type { ActiveEntity } from './services.js'
 const BACKOFF = { initialMs: 20, maxMs: 2_000 }
 /** With the backoff above, this attempt comes after about ten seconds. */
 const WARN_AT_ATTEMPT = 12
+/** After this many failed attempts, a request carries only the receiver's oldest message. */
 const PROBE_FROM_ATTEMPT = 4
 
 interface Receiver {

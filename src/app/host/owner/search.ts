@@ -40,7 +40,7 @@ export async function searchLog(
   for await (const { rowType: type, revision, bytes } of rowsNewestFirst(db, entity, upTo)) {
     if (type !== 'commit') continue
     const { timeMs, call, outcome, isFirst } = decode<Commit>(bytes)
-    // The first commit of a log covers all lower revisions.
+    // A log may start above revision 1. Reaching its first commit still means that the whole log has been searched.
     oldest = { revision: isFirst ? 1 : revision, timeMs }
     if (call !== undefined && wanted.delete(call.id))
       earlierCalls.set(call.id, { outcome: encode(outcome), argsHash: call.argsHash })

@@ -23,7 +23,7 @@ type NamedHost = readonly [name: string, row: RegisteredHost]
 export class FailureDetector {
   readonly #db: Holdfast
   readonly #app: string
-  /** The cluster time of this host's last heartbeat, at which the store evidently accepted writes. */
+  /** The cluster time of this host's last heartbeat. It serves as "now", so nobody expires while the store is down. */
   #heartbeatMs = 0
   /** The cluster time since which this host's heartbeats have had no gap. */
   #steadySinceMs = 0
@@ -55,8 +55,8 @@ export class FailureDetector {
     if ((await findLate(live.slice(0, MONITORED_HOSTS))).length === 0) return []
     // A late host has not monitored its own successors either, so check all hosts.
     const late = await findLate(live)
-    // If this host has just started or resumed, the store may have been down. A host then expires only if it fell
-    // silent well before the other late hosts did.
+    // If our own heartbeats had a recent gap, a store outage may have silenced all hosts at once. Then expire only
+    // those that fell silent well before the last of the late hosts did.
     const expiredBeforeMs = isSteady ? lateBeforeMs : Math.max(...late.map(({ ms }) => ms)) - HOST_EXPIRY_MS
     return late
       .filter(({ ms }) => ms < expiredBeforeMs)

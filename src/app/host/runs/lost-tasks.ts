@@ -11,14 +11,17 @@ interface LostTasksOwner {
 }
 
 /**
- * Holds back tasks that a silent worker may still be running. Entities leave such a host after a second, but repeating a
- * task costs much more. So a task is requeued only when the worker has listed its jobs, has closed its connection, or
- * has exceeded its liveness timeout.
+ * Delays the requeueing of tasks whose worker has stopped responding, because it may only be busy and still running
+ * them. A task is requeued once that worker has reported which jobs it has, has closed its connection, or has exceeded
+ * its `taskLivenessTimeout`. Entities fail over much sooner, since reloading one is cheaper than repeating a task.
  */
 export class LostTasks {
   readonly #ports: AppPorts
   readonly #owner: LostTasksOwner
-  /** For each worker, the tasks that wait for it, each with all the workers that may have it. */
+  /**
+   * The held tasks, by the unresponsive worker that they wait for. Each is paired with all workers that may be running
+   * it.
+   */
   readonly #held = new Map<string, [QueuedTask, readonly string[]][]>()
   readonly #released: QueuedTask[] = []
 
@@ -50,7 +53,7 @@ export class LostTasks {
 
   readonly #requeue = coalesced(async () => {
     const tasks = this.#released.splice(0)
-    // If the read fails, a job that blocks its host runs once more, and is found after that.
+    // Jobs that made a watchdog kill their host count as failed attempts. If this read fails, they just run once more.
     const blocked = await readBlockedJobs(this.#ports.db, this.#owner.app).catch(() => [])
     for (const queued of tasks) {
       queued.holds--

@@ -82,7 +82,7 @@ async function maybeErase(shard: Shard, id: string, beforeMs: number): Promise<b
 }
 
 /**
- * Deletes a run's log up to the given revision, oldest first. Unlike ordinary log trimming this is fenced, because a
+ * Deletes a run's log up to the given revision, oldest first. The deletes must go through the shard's fence, because a
  * later run with the same id reuses the keys.
  */
 async function eraseLog(shard: Shard, key: EntityKey, revision: number): Promise<void> {

@@ -47,7 +47,10 @@ export class Worker implements ExecutionHost {
   readonly #jobs = new Map<string, JobExecution>()
   /** Executions whose handler is still running although their job has been dropped. */
   readonly #orphans = new Set<JobExecution>()
-  /** The suspect jobs, oldest first. Only the first one runs, so that a crash incriminates no other. */
+  /**
+   * Jobs that were lost repeatedly and may be crashing their hosts, oldest first. They run one at a time, so that the
+   * next crash can be attributed to one of them.
+   */
   readonly #suspects = new Set<JobExecution>()
   readonly #slice: TimeSlice
   readonly #reports = { count: 0, bytes: 0 }
