@@ -49,8 +49,26 @@ export const SLOW = [
   'test/server/restart.test.ts',
   'test/server/rolling-upgrade.test.ts',
 
+  // These simulate large bursts, long periods or many seeds.
+  'test/app/host/deployment.test.ts',
+  'test/app/host/directory.test.ts',
+  'test/app/host/messages.test.ts',
+  'test/app/workflow/bulk.test.ts',
+  'test/app/workflow/flux/flux.test.ts',
+  'test/app/workflow/isolation.test.ts',
+  'test/examples/cards-faults.test.ts',
+  'test/sim/ranges/consistency-checks.test.ts',
+  'test/sim/ranges/skipped-split.test.ts',
+  'test/sim/replication/replacement.test.ts',
+  'test/sim/replication/throttled-snapshots.test.ts',
+  'test/store/raft/schedule.test.ts',
+
   // These run the compiler, search exhaustively, or test the simulator itself.
   'test/conventions/docstring-examples.test.ts',
+  'test/sim/fault-plans/directed-scenarios.test.ts',
+  'test/sim/fault-plans/plan-coverage.test.ts',
+  'test/sim/fault-plans/single-faults.test.ts',
+  'test/testing/simulator/linearizability.test.ts',
   'test/sim/fault-plans/random-seeds.test.ts',
   'test/sim/disk-faults/leveldb-safeguards.test.ts',
   'test/store/raft/quiescence/quiescence.test.ts',

@@ -278,7 +278,7 @@ export interface App extends WorkflowClient {
    * @throws HoldfastError `INVALID_ARGUMENT` if the type has never been hosted.
    * @example
    * ```ts
-   * for await (const { id, reason } of app.listDeadLetters(Room)) console.log(id, reason)
+   * for await (const { id, reason } of app.listDeadLetters(Wallet)) console.log(id, reason)
    * ```
    */
   listDeadLetters(sender: Entity | Consumer | string, options?: ListDeadLettersOptions): AsyncIterable<DeadLetter>

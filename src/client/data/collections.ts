@@ -31,15 +31,16 @@ export function withCollections(value: unknown, bytes: Uint8Array): unknown {
 }
 
 function revive(value: unknown): unknown {
+  if (typeof value === 'symbol') throw new Error('a Map or Set tag is not at the start of an array')
   if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) return value
   if (!Array.isArray(value)) {
     for (const [name, inner] of Object.entries(value)) (value as Record<string, unknown>)[name] = revive(inner)
     return value
   }
-  const items = value.map(revive)
-  if (items[0] === DECODED_SET_TAG) return new Set(items.slice(1))
-  if (items[0] !== DECODED_MAP_TAG) return items
+  if (typeof value[0] !== 'symbol') return value.map(revive)
+  const items = value.slice(1).map(revive)
+  if (value[0] === DECODED_SET_TAG) return new Set(items)
   const map = new Map<unknown, unknown>()
-  for (let at = 1; at < items.length; at += 2) map.set(items[at], items[at + 1])
+  for (let at = 0; at < items.length; at += 2) map.set(items[at], items[at + 1])
   return map
 }

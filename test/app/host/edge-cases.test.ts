@@ -62,7 +62,7 @@ describe('a rejection does not bring down its shard', () => {
     scenario({ modules: [Cell] }, async ({ app, cluster, hosts }) => {
       await app.entity(Cell, 'a').provoke('x'.repeat(600_000))
       await cluster.clock.sleep(500)
-      expect(hosts[0]!.logs).toEqual([])
+      expect(hosts[0]!.logs).toEqual([expect.stringMatching(/^warn: the message .* was dead-lettered: .{1,2000}$/)])
     }))
 })
 

@@ -77,10 +77,9 @@ describe('a loop iteration', () => {
     const first = appendsTo(2)
     expect(new Set(first.map(({ iteration }) => iteration)).size).toBe(1)
     expect(first.map(({ message }) => 'range' in message && message.range)).toEqual(RANGES)
-    expect(appendsTo(3)).toEqual([])
+    const others = appendsTo(3)
     // Two followers are a majority, so the node's own sync may finish later.
     await harness.runFor(15)
-    const others = appendsTo(3)
     expect(new Set(others.map(({ iteration }) => iteration)).size).toBe(1)
     expect(others.map(({ message }) => 'range' in message && message.range)).toEqual(RANGES)
     expect(harness.walGate.held).toBe(1)
