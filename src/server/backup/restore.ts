@@ -25,7 +25,7 @@ const PAGE_BYTES = 512 * 1024
 export interface RestorePlan {
   readonly version: Version
   readonly steps: readonly RestoreStep[]
-  /** The last snapshot among the steps. */
+  /** The last full or incremental backup among the steps. Later steps hold the changes of a continuous backup. */
   readonly snapshot: { readonly version: Version; readonly ranges: Manifest['ranges'] }
   readonly policy: string
 }
@@ -132,6 +132,7 @@ export async function restoreReplicas(
   }
   const live = emptySummary()
   await inParallel(localRanges, 2, async (range) => void addToSummary(live, await verifyRange(range, plan, target)))
+  // Add the users and roles, and the rows that pause each app, at a version just above the restored data.
   const clock = nextVersion(plan.version)
   const { cluster } = plan.steps[0]!.backup
   const users = hasUsers(plan.policy)
@@ -187,6 +188,7 @@ async function verifyRange(
     )
     for (const record of read.records) {
       const summary = summarizeRecord(record)
+      // A key's records arrive newest first, so the previous record of the same key is the one that replaced this one.
       const newer = after?.key === record.key ? after.version : Number.POSITIVE_INFINITY
       const isVisibleAt = (version: Version) => record.value !== null && record.version <= version && newer > version
       if (record.version > plan.snapshot.version) addToSummary(storedChanges, summary)

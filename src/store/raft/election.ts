@@ -67,13 +67,18 @@ function isAwaitingSlowVotes(core: RaftCore, state: NonLeader): boolean {
   return isMajorityInContact(core)
 }
 
-/** Used by a replica that cannot campaign, because the voters that can may still be quiescent under a dead leader. */
+/**
+ * Wakes the voters when this replica times out but cannot campaign. They may not have noticed that the leader is gone.
+ */
 function unquiesceVoters(core: RaftCore): void {
   for (const voter of allVoters(core.configuration)) if (voter !== core.self) core.sendUnquiesce(voter)
   core.resetElectionTimer()
 }
 
-/** Skips the election timeout and the check for leases if it is certain that no lease exists (see leaderless.ts). */
+/**
+ * Campaigns without waiting for the election timeout, if no leader lease can exist (see leaderless.ts). The requests
+ * carry the `transfer` flag, which makes voters skip their check for a lease.
+ */
 function maybeCampaignImmediately(core: RaftCore): void {
   const { role } = core.state
   if (role === 'leader' || role === 'candidate' || core.leader !== null) return

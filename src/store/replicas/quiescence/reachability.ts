@@ -39,7 +39,8 @@ export class Reachability {
   readonly #tick: () => number
   readonly #nowMs: () => number
   /**
-   * When each node's last frame arrived. An entry is deleted once no leader lease on that node can depend on this node.
+   * When each node's last frame arrived. Replying to that frame may have extended a leader lease on the node, so the
+   * entry stays until such a lease must have ended. A missing entry therefore means that the lease is over.
    */
   readonly #lastFrameMs = new Map<NodeId, number>()
   readonly #heartbeats = new Map<NodeId, Heartbeat>()
@@ -113,6 +114,7 @@ export class Reachability {
     return false
   }
 
+  /** Marks the peers whose heartbeats have stopped as unreachable. */
   dropSilent(): boolean {
     const { size } = this.#heartbeats
     for (const [node, heartbeat] of this.#heartbeats) {

@@ -54,6 +54,10 @@ export class LostOutcomes {
     this.#deps.markActive(replica)
   }
 
+  /**
+   * Marks the replica's change logs as repaired. Ranges inherit change logs when they split, so a log stays marked as
+   * corrupt while another replica that shares it still has to recover.
+   */
   #onThresholdsDurable(replica: Replica): void {
     const ranges = new Set<RangeId>([replica.range, ...replica.changeLogs])
     this.#replicas.delete(replica)

@@ -36,7 +36,7 @@ const BLOCK_CACHE_BYTES = 32 * 1024 * 1024
  * The number of level-0 tables at which LevelDB slows writes down. It starts compacting at 4 and stops writes at 12.
  */
 const BUSY_TABLES = 8
-/** The sync marker in the WAL is always among this many most recent ones. */
+/** The WAL refers to one of the last two sync markers (see `LevelDb`), so reopening checks for both. */
 const MARKERS_REFERENCED = 2
 /** Number of sync markers kept. */
 const MARKERS_KEPT = 16
@@ -50,9 +50,10 @@ const DEEP_CHECK_TABLES_MAX = 8
 const LARGE_PUT_BYTES = 1024
 
 /**
- * Even a closed iterator keeps a native copy of its last rows. These copies are all freed after a full garbage
- * collection, which blocks the event loop for 50 ms per 150,000 rows. After a read of this many rows, reading one more
- * frees them early on a pool thread, unless the iterator has reached its bound.
+ * An iterator keeps a native copy of the rows that it read last, even after it is closed. V8 frees these copies in a
+ * full garbage collection, which blocks the event loop for 50 ms per 150,000 rows. So after a read of at least this
+ * many rows, we read one extra row, which frees the large copy on a pool thread. That has no effect on an iterator that
+ * has reached its bound.
  */
 const MANY_ROWS = 32
 

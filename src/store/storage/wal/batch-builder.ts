@@ -91,6 +91,7 @@ class BatchBuilder {
     )
     const minReplicaId = this.#tombstones.get(range) ?? this.#contents.tombstones.get(range) ?? 0
     assert(replica >= minReplicaId, 'replica id is below the tombstone of its range', range, replica, minReplicaId)
+    // If the log has no matching entry at the truncation point, a snapshot has replaced it, so all entries are dropped.
     const hasEntry = truncated.index <= pending.last && this.#term(range, pending, truncated.index) === truncated.term
     if (!hasEntry) pending.last = truncated.index
     pending.truncated = truncated.index

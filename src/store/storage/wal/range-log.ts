@@ -45,8 +45,9 @@ export class RangeLog {
    * entries. If the log ends earlier, entries were lost.
    */
   #expectedLast = 0
-  /** This and `#originalSegments` are allocated only once there is corruption. */
+  /** The indexes of corrupt entries. Like `#originalSegments`, it is allocated only when needed. */
   #corruptIndexes: Set<number> | null = null
+  /** The indexes of the entries that change the Raft configuration. */
   #configurations: number[] = []
   /**
    * For each repaired entry, the segment of its original record. That segment must live as long as the entry, because
@@ -153,6 +154,7 @@ export class RangeLog {
     const truncated = { index: row.index, term: row.term }
     const isForward = truncated.index >= this.#truncated.index
     assert(isForward, 'truncation point must not decrease', row.range, this.#truncated, truncated)
+    // A checkpoint's row uses the timestamp field for the last index of the Raft log (decision 0001).
     const last = row.timestamp
     this.#removeFrom(last + 1)
     while (this.#locations.size > 0 && this.#locations.first <= truncated.index) this.#popFirst()

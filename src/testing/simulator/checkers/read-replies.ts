@@ -37,6 +37,7 @@ export class ReadReplyChecker {
       for (const key of new Set([...expected.keys(), ...rows.keys()])) {
         const row = rows.get(key)
         const record = expected.get(key)
+        // A keys-only scan returns no values, so fill in the expected value before comparing.
         const actual =
           row === undefined || record === undefined || !request.keysOnly
             ? row
