@@ -2,6 +2,7 @@ import type { RestoredRow } from '../../common/base/app-keys.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { isConsumer } from '../consumer/consumer.js'
 import type { EntityDefinition } from '../entity/definition.js'
+import { recordInitialState } from '../entity/isolation/draft.js'
 import { type EntityTypeRow, keys } from '../entity/rows.js'
 import { writeOrigins } from './consumers/source.js'
 import type { AppPorts } from './ports.js'
@@ -76,11 +77,14 @@ export async function rejectIfRestored({ db }: AppPorts, app: string): Promise<v
   )
 }
 
+/** Also records the initial state, because no reducer of this host has run yet. */
 function membersOf({ initialState, events, timers }: EntityDefinition): string[] {
   const named = (what: string, names: Iterable<string>) => [...names].map((name) => `${what} ${name}`)
   const parts = [...named('event', events.keys()), ...named('timer', timers.keys())]
   try {
-    return [...named('field', Object.keys(initialState('0') as object)), ...parts]
+    const state = initialState('0')
+    recordInitialState(state)
+    return [...named('field', Object.keys(state as object)), ...parts]
   } catch {
     // `initialState` may accept only ids of a certain form. The state's fields are then not compared.
     return parts

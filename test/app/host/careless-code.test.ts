@@ -66,6 +66,32 @@ describe('an entity keeps working', () => {
     }))
 })
 
+it('a reducer that changes the constant behind the initial state fails, and harms no other entity', () => {
+  const blank = { items: [] as string[], tags: new Set<string>() }
+  const Basket = entity(
+    'basket',
+    {
+      shards: 1,
+      initialState: () => blank,
+      events: {
+        reset(s, items: string[]) {
+          const shallowCopy = { ...blank }
+          shallowCopy.items.push(...items)
+          for (const item of items) shallowCopy.tags.add(item)
+          Object.assign(s, shallowCopy)
+        },
+      },
+    },
+    { commands: { reset: (ctx, items: string[]) => ctx.emit('reset', items) }, views: { all: (s) => s } },
+  )
+  return scenario({ modules: [Basket] }, async ({ app }) => {
+    expect(await errorOf(app.entity(Basket, 'ann').reset(['pen']))).toMatch(/^COMMAND_FAILED: .*module-level constant/)
+    await app.entity(Basket, 'bob').reset([])
+    for (const id of ['ann', 'bob', 'new'])
+      expect(await app.entity(Basket, id).query('all')).toEqual({ items: [], tags: new Set() })
+  })
+})
+
 describe('before and after a restart', () => {
   it('entities that assign the same constant share nothing', () =>
     scenario(carts, async ({ app, hosts }) => {

@@ -10,8 +10,23 @@ const DEPTH_MAX = 100
 /** The maximum encoding overhead of one value, not counting its text, bytes or children. */
 const PART_BYTES_MAX = 16
 
-/** The contents of each external object (see `Draft`) when a reducer first stored it, to detect later changes. */
+/** The contents of each external object (see `Draft`) when it was first put into a state, to detect later changes. */
 const originalContents = new WeakMap<object, Contents>()
+/** The objects whose contents were recorded before any reducer ran. Other records may include an entity's data. */
+const restorable = new WeakSet<object>()
+
+/**
+ * Records a result of `initialState` when a host starts. If it contains a module-level constant, the first reducer that
+ * changes and then stores the constant fails, and the constant is restored. Otherwise every new entity would start with
+ * that reducer's data.
+ */
+export function recordInitialState(value: unknown): void {
+  if (!isObject(value) || originalContents.has(value)) return
+  const contents = contentsOf(value)
+  originalContents.set(value, contents)
+  restorable.add(value)
+  if (Array.isArray(contents)) for (const inner of contents) recordInitialState(inner)
+}
 
 /** The accumulated cost of reducers. */
 export interface ReducerCost {
@@ -56,6 +71,7 @@ class Draft implements StateAccess {
   /** The state's own dates and byte arrays that the reducer has read. They have no proxy, but are not external. */
   #ownLeaves: Set<object> | null = null
   #isClosed = false
+  #hasChangedConstant = false
   /** The objects that `finish` has visited, and its current position. */
   readonly #visited = new Set<object>()
   readonly #path: string[] = ['state']
@@ -94,6 +110,7 @@ class Draft implements StateAccess {
   /** Validates what the reducer has changed, and replaces external objects with copies. */
   finish(state: object): void {
     this.#visit(state)
+    if (this.#hasChangedConstant) throw changedConstantError()
   }
 
   close(): void {
@@ -115,8 +132,9 @@ class Draft implements StateAccess {
     if (this.#nodes.has(value) || this.#external.has(value) || this.#ownLeaves?.has(value)) return value
     const original = originalContents.get(value)
     if (original !== undefined && !hasContents(value, original)) {
-      const advice = 'create a new object each time, or copy the shared one with cloneValue() before changing it'
-      throw stateError(`it stored a shared object, such as a module-level constant, that has been changed; ${advice}`)
+      if (!restorable.has(value)) throw changedConstantError()
+      // Fail only in `finish`, so that `close` restores all the constants that the reducer has changed.
+      this.#hasChangedConstant = true
     }
     const contents = original ?? contentsOf(value)
     originalContents.set(value, contents)
@@ -204,4 +222,9 @@ class Draft implements StateAccess {
   #tooDeep(): Error {
     return stateError(`the state would be nested over ${DEPTH_MAX} deep, at ${formatPath(this.#path)}; use a flat list`)
   }
+}
+
+function changedConstantError(): Error {
+  const advice = 'create a new object each time, or copy the shared one with cloneValue() before changing it'
+  return stateError(`it stored a shared object, such as a module-level constant, that has been changed; ${advice}`)
 }
