@@ -53,7 +53,7 @@ export interface CreateAppOptions extends AppOptions, HttpOptions {
    */
   readonly insecure?: boolean | undefined
   /**
-   * If a command, reducer or view runs for this long, its entity is suspended and the process is killed. A task or
+   * If a command, reducer or view runs for this long, its input is quarantined and the process is killed. A task or
    * consumer may block the event loop for at least as long; see `taskLivenessTimeout`. 0 disables the watchdog. It also
    * does nothing while the Node.js inspector is open, so breakpoints are safe.
    *

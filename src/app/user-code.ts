@@ -1,7 +1,7 @@
 import type { Logger } from '../common/base/ports.js'
 import { containRejections, currentHandlerScope, inCleanContext, inHandlerScope } from './async-context.js'
 import type { EntityKey } from './entity/rows.js'
-import type { HandlerScope, UserCodeRunner } from './host/ports.js'
+import type { HandlerScope, Invocation, UserCodeRunner } from './host/ports.js'
 import { type WatchdogOptions, WatchdogThread } from './watchdog.js'
 
 /** The production `UserCodeRunner`. It adds listeners to the process only once a task or consumer has run. */
@@ -16,8 +16,8 @@ export class ProcessUserCodeRunner implements UserCodeRunner {
     this.#logger = logger
   }
 
-  runEntity<T>(entity: EntityKey, action: () => T): T {
-    this.#watchdog?.enter(entity)
+  runEntity<T>(entity: EntityKey, action: () => T, invocation?: Invocation): T {
+    this.#watchdog?.enter(entity, invocation)
     try {
       return inCleanContext(action)
     } finally {

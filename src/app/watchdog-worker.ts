@@ -6,16 +6,23 @@
 import { writeSync } from 'node:fs'
 import { Session } from 'node:inspector'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { isDeepStrictEqual } from 'node:util'
 import { workerData } from 'node:worker_threads'
 import type { Holdfast } from '../client/types.js'
 import { killProcess } from '../common/process/kill-process.js'
-import type { EntityKey, Suspension } from './entity/rows.js'
+import type { EntityKey, QuarantinedInput, Suspension } from './entity/rows.js'
+import type { Invocation } from './host/ports.js'
 import type { ProbeResult, WatchdogData } from './watchdog.js'
 
+type Verdict = 'slow' | 'stuck' | 'returned'
+
+/** A quarantine expires, because the code may have been fixed, or the state may have changed. */
+const QUARANTINE_MS = 3_600_000
 const POLL_MS = 50
 const PROBE_INTERVAL_MS = 250
 const PROBE_TIMEOUT_MS = 250
-const { app, entityTypes, cluster, limitMs, handlerLimitMs, running, pulse, probeKey } = workerData as WatchdogData
+const { app, entityTypes, cluster, limitMs, handlerLimitMs, running, invocationBytes, pulse, probeKey } =
+  workerData as WatchdogData
 const reason = `its code did not return within ${limitMs} ms, so its host was killed`
 const provisionalSuspension: Suspension = {
   reason: 'its code is blocking a host; this suspension expires by itself',
@@ -123,38 +130,58 @@ async function keepsRunning(invocation: number, ms: number): Promise<boolean> {
 }
 
 /**
- * Suspends the entity and kills the process if the invocation reaches the limit.
+ * Quarantines the invocation's input and kills the process if the invocation reaches the limit. Code that has no input,
+ * such as a replay, suspends its entity instead.
  *
- * Callers fail over to the next host after one second, and would block that host too. So the entity is suspended
- * provisionally well before the limit. That suspension is removed if the code returns in time, and expires if the
- * process dies first.
+ * Callers fail over to the next host after one second, and would block that host too. So a provisional row is written
+ * well before the limit. It is undone if the code returns in time, and expires if the process dies first.
  */
 async function handleSlowInvocation(invocation: number): Promise<void> {
-  const id = String.fromCharCode(...running.subarray(4, 4 + running[3]!))
+  const id = String.fromCharCode(...running.subarray(6, 6 + running[5]!))
   const entity: EntityKey = { shard: [app, entityTypes[running[1]!]!, running[2]!], id }
+  const input = runningInput()
   const connected = connectToStore()
   if (await keepsRunning(invocation, limitMs / 5)) {
-    const provisionalWrite = connected.then((db) => writeSuspension(db, entity, provisionalSuspension))
+    const provisionalWrite = connected.then((db) => writeVerdict(db, entity, input, 'slow'))
     const isStuck = (await keepsRunning(invocation, (limitMs * 3) / 4)) && !(await isDebugged())
     await provisionalWrite
-    const isWritten = await writeSuspension(await connected, entity, isStuck ? { reason } : null)
+    const isWritten = await writeVerdict(await connected, entity, input, isStuck ? 'stuck' : 'returned')
     if (isStuck) {
+      const subject = `${input ? `an input to ${input.handler} of ` : ''}${entity.shard[1]}/${id}`
+      const consequence = input ? ' is quarantined' : ' is suspended'
       // Write directly, because a worker's console output goes through the main thread, which is blocked.
-      writeSync(2, `holdfast: ${entity.shard[1]}/${id}${isWritten ? ' is suspended' : ''}: ${reason}\n`)
+      writeSync(2, `holdfast: ${subject}${isWritten ? consequence : ''}: ${reason}\n`)
       killProcess()
     }
   }
   await (await connected)?.close()
 }
 
-/** Writes or deletes the entity's suspension, but leaves a permanent one unchanged. Returns false on failure. */
-async function writeSuspension(
+function runningInput(): Invocation | null {
+  if (running[3] === 0) return null
+  const handler = Buffer.from(invocationBytes.subarray(0, running[3])).toString()
+  return { handler, input: Uint8Array.from(invocationBytes.subarray(running[3], running[4])) }
+}
+
+/** Returns the entity's new row. Earlier quarantined inputs are kept, so that two of them cannot take turns. */
+function suspensionFor(verdict: Verdict, input: QuarantinedInput | null, before?: Suspension): Suspension | null {
+  if (input === null) return { slow: provisionalSuspension, stuck: { reason }, returned: null }[verdict]
+  const others = before?.quarantined?.filter((each) => !isDeepStrictEqual(each, input)) ?? []
+  const quarantined = verdict === 'returned' ? others : [...others, input]
+  if (verdict === 'slow') return { ...provisionalSuspension, quarantined }
+  return quarantined.length === 0 ? null : { reason, ttlMs: QUARANTINE_MS, quarantined }
+}
+
+/** Updates the entity's suspension row, but leaves a permanent one unchanged. Returns false on failure. */
+async function writeVerdict(
   db: Holdfast | null,
   entity: EntityKey,
-  suspension: Suspension | null,
+  input: Invocation | null,
+  verdict: Verdict,
 ): Promise<boolean> {
   if (db === null) return false
   const { keys, suspensionRows } = await import('./entity/rows.js')
+  const { fingerprintOf } = await import('./host/owner/quarantine.js')
   const { operationOf } = await import('./host/owner/fence.js')
   const key = keys.entity(entity)
   try {
@@ -162,7 +189,7 @@ async function writeSuspension(
     if (found !== undefined && found.value.ttlMs === undefined) return true
     await db.batch([
       { check: key, ifVersion: found?.version ?? 0 },
-      ...suspensionRows(entity, suspension).map(operationOf),
+      ...suspensionRows(entity, suspensionFor(verdict, input && fingerprintOf(input), found?.value)).map(operationOf),
     ])
     return true
   } catch {

@@ -6,7 +6,7 @@ import { Worker } from 'node:worker_threads'
 import type { ConnectOptions } from '../client/types.js'
 import type { Logger } from '../common/base/ports.js'
 import type { EntityKey } from './entity/rows.js'
-import type { HandlerScope } from './host/ports.js'
+import type { HandlerScope, Invocation } from './host/ports.js'
 
 export interface WatchdogOptions {
   readonly app: string
@@ -34,22 +34,28 @@ export interface WatchdogData extends WatchdogOptions {
    * Shared memory that describes the running handler:
    * - `[0]` counts entries into and exits from user code, so it is odd while user code runs.
    * - `[1]` is an index into `entityTypes`, and `[2]` is the shard number.
-   * - `[3]` is the length of the entity id, whose UTF-16 code units follow.
+   * - `[3]` and `[4]` are where the handler and the input end in `invocationBytes`. `[3]` is 0 without an `Invocation`.
+   * - `[5]` is the length of the entity id, whose UTF-16 code units follow.
    */
   readonly running: Int32Array
+  /** Shared memory with the running `Invocation`. It is copied, because hashing every input would cost more. */
+  readonly invocationBytes: Uint8Array
 }
 
 const RUNNING_LENGTH = 2_048
+/** The size limit of a frame. Pages that are never written take no memory. */
+const INVOCATION_BYTES = 4 * 1024 * 1024
 const PULSE_MS = 100
 
 /**
  * Protects an app from a handler that never returns, which would block its host, then the host that takes over, and so
- * on. A worker thread (watchdog-worker.ts) detects the handler, suspends its entity or fails its task, and kills the
+ * on. A worker thread (watchdog-worker.ts) detects the handler, quarantines its input or fails its task, and kills the
  * process.
  */
 export class WatchdogThread {
   readonly #running = new Int32Array(new SharedArrayBuffer(RUNNING_LENGTH * Int32Array.BYTES_PER_ELEMENT))
   readonly #pulse = new Int32Array(new SharedArrayBuffer(2 * Int32Array.BYTES_PER_ELEMENT))
+  readonly #invocationBytes = Buffer.from(new SharedArrayBuffer(INVOCATION_BYTES))
   readonly #entityTypes: readonly string[]
   readonly #worker: Worker
   readonly #probeKey = `holdfast.watchdog.${randomUUID()}`
@@ -58,7 +64,13 @@ export class WatchdogThread {
   constructor(data: WatchdogOptions, logger: Logger, currentScope: () => HandlerScope | undefined) {
     // Locate the worker through the package name, because this module may have been bundled.
     const root = dirname(createRequire(import.meta.url).resolve('holdfast/package.json'))
-    const workerData: WatchdogData = { ...data, running: this.#running, pulse: this.#pulse, probeKey: this.#probeKey }
+    const workerData: WatchdogData = {
+      ...data,
+      running: this.#running,
+      invocationBytes: this.#invocationBytes,
+      pulse: this.#pulse,
+      probeKey: this.#probeKey,
+    }
     this.#entityTypes = data.entityTypes
     this.#worker = new Worker(join(root, 'dist/src/app/watchdog-worker.js'), { workerData, execArgv: [] })
     this.#worker.on('error', (error) => logger.log('error', `the watchdog has failed: ${error.message}`, { error }))
@@ -68,12 +80,14 @@ export class WatchdogThread {
     Object.defineProperty(globalThis, Symbol.for(this.#probeKey), { value: probe, configurable: true })
   }
 
-  enter({ shard, id }: EntityKey): void {
+  enter({ shard, id }: EntityKey, invocation?: Invocation): void {
     const running = this.#running
     running[1] = this.#entityTypes.indexOf(shard[1])
     running[2] = shard[2]
-    running[3] = id.length
-    for (let at = 0; at < id.length; at++) running[4 + at] = id.charCodeAt(at)
+    running[3] = 0
+    if (invocation !== undefined) this.#share(invocation)
+    running[5] = id.length
+    for (let at = 0; at < id.length; at++) running[6 + at] = id.charCodeAt(at)
     Atomics.add(running, 0, 1)
   }
 
@@ -98,5 +112,15 @@ export class WatchdogThread {
     await this.#worker.terminate()
     clearInterval(this.#pulseTimer)
     Reflect.deleteProperty(globalThis, Symbol.for(this.#probeKey))
+  }
+
+  #share({ handler, input }: Invocation): void {
+    const shared = this.#invocationBytes
+    const bytes = typeof input === 'string' ? Buffer.from(input) : input
+    const start = shared.write(handler)
+    if (start + bytes.length > shared.length) return
+    shared.set(bytes, start)
+    this.#running[3] = start
+    this.#running[4] = start + bytes.length
   }
 }

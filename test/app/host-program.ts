@@ -35,11 +35,13 @@ const long = task('long', { maxAttempts: 1 }, misbehave)
 const bad = workflow('bad', { shards: 1 }, (w, how: Misbehavior) => w.run(how === 'loop' ? brief : long, how))
 const careless = consumer('careless', { source: List, partitions: 1 }, () => void Promise.reject(new Error('stray')))
 
+const hasWatchdog = () => watchdogTimeout !== '0'
+const endless = workflow('endless', { shards: 1 }, () => void (hasWatchdog() && block(600_000)))
 const Spinner = entity(
   'spinner',
-  { shards: 1, initialState: () => ({}), events: {} },
+  { shards: 1, initialState: (id) => ({ waited: id === 'unloadable' && hasWatchdog() && block(600_000) }), events: {} },
   {
-    commands: { hang: () => block(600_000), pause: () => block(3_000), ping: () => 'pong' },
+    commands: { hang: (_, ms: number) => block(ms), pause: () => block(3_000), ping: () => 'pong' },
   },
 )
 
@@ -54,7 +56,7 @@ process.on('message', (message) => {
 const db = await connect({ endpoints, timeout: 60_000 })
 const app = await createApp(db, {
   name,
-  modules: [List, Spinner, brief, long, bad],
+  modules: [List, Spinner, brief, long, bad, endless],
   consumers: name === 'careless' ? [careless] : [],
   taskLivenessTimeout: Number(livenessTimeout),
   watchdogTimeout: Number(watchdogTimeout),

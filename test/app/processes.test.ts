@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { readAppRegistry } from '../../src/app/host/routing/directory.js'
-import { type App, createApp } from '../../src/app/index.js'
+import { type App, createApp, entity } from '../../src/app/index.js'
 import { connect, HoldfastError } from '../../src/client/index.js'
 import { type LocalCluster, startLocalCluster } from '../../src/testing/index.js'
 import { CliHarness } from '../cli/harness.js'
@@ -58,16 +58,49 @@ describe('a host process', () => {
     expect([...(await readAppRegistry(cluster.db, 'term')).hosts.keys()]).toEqual([next.host])
   })
 
-  it('is killed by a command that never returns, but its replacement is not', async () => {
+  it('is killed by a command that never returns, after which only that input fails', async () => {
+    const host = await startHost('input', 2_000)
+    const spinner = (await openHere('input')).entity('spinner', 'a')
+    const call = errorOf(spinner.hang!(600_000))
+    expect(await once(host, 'exit')).toEqual([null, 'SIGKILL'])
+    await startHost('input')
+    expect(await call).toMatch(/^COMMAND_FAILED: .*the command hang of spinner\/a is quarantined/)
+    expect(await spinner.hang!(1)).toBe('timed-out')
+    expect((await holdfast('entity list --suspended --app input')).out).toBe('')
+  })
+
+  it('is killed by a workflow definition that never returns, which its replacement does not run again', async () => {
+    const host = await startHost('define', 2_000)
+    const start = errorOf((await openHere('define')).start('endless'))
+    await once(host, 'exit')
+    await startHost('define')
+    expect(await start).toMatch(/^COMMAND_FAILED: .*the command start of endless.* is quarantined/)
+  })
+
+  it('writes a snapshot before slow reducers add up to a slow replay', async () => {
+    const slow = vi.fn(() => void Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 250))
+    const Slow = entity(
+      'slow',
+      { shards: 1, initialState: () => ({}), events: { worked: () => slow() } },
+      { commands: { work: (ctx) => ctx.emit('worked') } },
+    )
+    const handle = (await openHere('replay', [Slow])).entity(Slow, 'a')
+    for (const _ of upTo(3)) await handle.work()
+    slow.mockClear()
+    await handle.stateAt()
+    expect(slow).not.toHaveBeenCalled()
+  })
+
+  it('is killed by a load that never returns, but its replacement is not', async () => {
     const host = await startHost('hang', 2_000)
     const app = await openHere('hang')
-    const call = errorOf(app.entity('spinner', 'a').hang!())
+    const call = errorOf(app.entity('spinner', 'unloadable').ping!())
     expect(await once(host, 'exit')).toEqual([null, 'SIGKILL'])
     await startHost('hang')
-    expect(await call).toMatch(/spinner\/a is suspended: its code did not return within 2000 ms/)
-    expect((await holdfast('entity list --suspended')).out).toBe('spinner/a\n')
-    expect((await holdfast('entity resume spinner/a --app hang')).out).toBe('resumed\n')
-    expect(await app.entity('spinner', 'a').ping!()).toBe('pong')
+    expect(await call).toMatch(/spinner\/unloadable is suspended: its code did not return within 2000 ms/)
+    expect((await holdfast('entity list --suspended')).out).toBe('spinner/unloadable\n')
+    expect((await holdfast('entity resume spinner/unloadable --app hang')).out).toBe('resumed\n')
+    expect(await app.entity('spinner', 'unloadable').ping!()).toBe('pong')
   })
 
   it('is not killed while it is stopped, if the inspector was opened after its start', async () => {

@@ -194,14 +194,20 @@ export class EntityMachine {
 
   /**
    * Runs a command. Rejections and failures also produce a commit, so that they pass through the shard's fence and a
-   * retry of the call finds the same outcome.
+   * retry of the call finds the same outcome. With a `refusal`, the call fails with that error instead of running.
    */
-  call({ id, issuedAt, name, caller, args }: Call, nowMs: number, argsHash?: string): CallStep {
+  call(
+    { id, issuedAt, name, caller, args }: Call,
+    nowMs: number,
+    argsHash?: string,
+    refusal?: HoldfastError | null,
+  ): CallStep {
     const call = argsHash === undefined ? { id, name, caller } : { id, name, caller, argsHash }
     const timeMs = this.#nextCommitTime(Math.max(nowMs, issuedAt))
     const commit: Commit = { timeMs, call }
     try {
       const command = handlerOf(this.definition, 'commands', name)
+      if (refusal) throw refusal
       if (this.isOutboxExhausted) throw outboxExhaustedError(this.limits)
       const reply = HandlerContext.run(this, commit, (ctx) => command(ctx, ...decodeArguments(args)))
       commit.outcome = reply === undefined ? {} : { reply }

@@ -7,7 +7,7 @@
  * | key | value |
  * |---|---|
  * | `[S]` | `ShardRecord` |
- * | `[S, id]` | `Suspension`, while the entity is suspended |
+ * | `[S, id]` | `Suspension`, while the entity is suspended or has quarantined inputs |
  * | `[S, id, -revision]` | `Commit`; negated, so that a scan returns the newest first |
  * | `[S, id, -revision, 'state']` | `Snapshot`, after the first commit and then periodically |
  * | `[S, ['all'], id]` | null: index of all existing entities except workflow runs |
@@ -164,8 +164,16 @@ export function emptySnapshotBefore({ timeMs }: Commit): Snapshot {
 /** Marks an entity as suspended. It runs no calls, timers or messages until it is resumed. */
 export interface Suspension {
   readonly reason: string
-  /** Set for a provisional suspension by the watchdog, which expires this long after the row was written. */
+  /** Set for a provisional suspension or a quarantine, which expires this long after the row was written. */
   readonly ttlMs?: number
+  /** If set, the entity keeps running, and only these invocations fail. */
+  readonly quarantined?: readonly QuarantinedInput[]
+}
+
+/** An invocation that has blocked a host: its handler, and a hash of its input. */
+export interface QuarantinedInput {
+  readonly handler: string
+  readonly hash: string
 }
 
 /** A message that did not succeed, and that no `onRejected` has handled. See `EntityMachine.settleMessage`. */
@@ -182,7 +190,7 @@ export interface HostRow {
   readonly entityTypes: readonly { readonly type: string; readonly schemaVersion: number }[]
   /** The tasks that the host can execute. */
   readonly taskIds: readonly string[]
-  /** How long the host may be silent before its tasks are restarted elsewhere. 0 if it runs no tasks. */
+  /** How long the host may be silent before its tasks are restarted elsewhere. 0 without tasks or consumers. */
   readonly livenessTimeoutMs: number
   /** Null while the host is alive. Once it has expired, the cluster time of its last heartbeat. */
   readonly silentSinceMs: number | null
@@ -298,8 +306,9 @@ export const NO_VALUE = encode(null)
 /** Returns the writes that suspend an entity, or that resume it if `suspension` is null. */
 export function suspensionRows(entity: EntityKey, suspension: Suspension | null): RowWrite[] {
   const { shard, id } = entity
+  const indexValue = suspension !== null && suspension.quarantined === undefined ? NO_VALUE : null
   return [
     { key: keys.entity(entity), value: suspension && encode(suspension), dedupKey: `suspension ${id}` },
-    { key: keys.index(shard, 'suspended', id), value: suspension && NO_VALUE, dedupKey: `suspended-index ${id}` },
+    { key: keys.index(shard, 'suspended', id), value: indexValue, dedupKey: `suspended-index ${id}` },
   ]
 }

@@ -282,7 +282,8 @@ class AppImpl implements App {
     const sizes = { shards: owner.shards.size, activations: owner.memory.activations }
     const tasks = owner.worker.taskStats
     const taskIds = Object.keys(tasks)
-    const livenessTimeoutMs = taskIds.length === 0 ? 0 : this.#workerTimeouts.livenessMs
+    const hasConsumers = [...owner.definitions.values()].some(({ category }) => category === 'consumer')
+    const livenessTimeoutMs = taskIds.length === 0 && !hasConsumers ? 0 : this.#workerTimeouts.livenessMs
     await this.#router.directory.publish(
       owner.name,
       { address: listener.address, entityTypes, taskIds, livenessTimeoutMs, silentSinceMs: null },

@@ -66,7 +66,7 @@ export interface StoredEntity {
   readonly tail: LogTail | null
   /** The timestamp of the commit that the tail's snapshot belongs to. */
   readonly snapshotAt: number
-  readonly suspension: { readonly reason: string; readonly untilMs: number } | null
+  readonly suspension: (Suspension & { readonly untilMs: number }) | null
 }
 
 /**
@@ -114,8 +114,8 @@ async function scanTail(db: Holdfast, entity: EntityKey, upTo?: number): Promise
   let commitBytes = 0
   for await (const row of rowsNewestFirst(db, entity, upTo)) {
     if (row.rowType === 'suspension') {
-      const { reason, ttlMs = Number.POSITIVE_INFINITY } = decode<Suspension>(row.bytes)
-      suspension = { reason, untilMs: versionMs(row.version as Version) + ttlMs }
+      const { ttlMs = Number.POSITIVE_INFINITY, ...stored } = decode<Suspension>(row.bytes)
+      suspension = { ...stored, untilMs: versionMs(row.version as Version) + ttlMs }
       continue
     }
     if (row.rowType === 'commit') commits.push(decode(row.bytes))

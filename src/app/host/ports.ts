@@ -45,13 +45,21 @@ export interface HandlerScope {
   onUnhandledRejection(error: unknown): void
 }
 
+/** One execution of an entity's handler, which can be failed without suspending the entity. */
+export interface Invocation {
+  /** For example `the command add`. */
+  readonly handler: string
+  /** The encoded arguments, the full name of a timer, or the id of a rejected message. */
+  readonly input: Uint8Array | string
+}
+
 /**
  * Runs user code in a clean async context. Requests are batched, so the code would otherwise see the
  * `AsyncLocalStorage` values of an unrelated caller. It also tells the watchdog whose code is running.
  */
 export interface UserCodeRunner {
   /** Runs the synchronous code of an entity. Calls do not nest. */
-  runEntity<T>(entity: EntityKey, action: () => T): T
+  runEntity<T>(entity: EntityKey, action: () => T, invocation?: Invocation): T
   runHandler<T>(scope: HandlerScope, action: () => T): T
 }
 

@@ -1,5 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { keys, shardNumber } from '../../../src/app/entity/rows.js'
+import { encode } from '../../../src/app/entity/values.js'
+import { fingerprintOf } from '../../../src/app/host/owner/quarantine.js'
 import { check, entity } from '../../../src/app/index.js'
 import { errorOf, List, listEntity, scenario, suspend, upTo } from './fixtures.js'
 
@@ -20,6 +22,29 @@ describe('a command that has emitted an event', () => {
     }),
   )
 })
+
+it.each(['expires', 'is lifted'])('a quarantine fails only its own inputs, until it %s', (end) =>
+  scenario({}, async ({ app, cluster }) => {
+    const quarantined = [
+      { handler: 'the command add', input: encode(['bad']) },
+      { handler: 'the view items', input: encode([]) },
+      { handler: 'the timer bell', input: 'bell' },
+      ...upTo(3).map((n) => ({ handler: 'the command reject', input: encode([n]) })),
+    ].map(fingerprintOf)
+    const key = keys.entity({ shard: ['test', 'list', shardNumber('a', 4)], id: 'a' })
+    await cluster.db.put(key, { reason: 'slow', ttlMs: 5_000, quarantined })
+    const list = app.entity(List, 'a')
+    expect(await errorOf(list.add('bad'))).toMatch(/^COMMAND_FAILED: .*quarantined.*the same input/)
+    expect(await errorOf(list.query('items'))).toMatch(/^COMMAND_FAILED: .*quarantined/)
+    expect(await errorOf(list.reject(4))).toMatch(/^COMMAND_FAILED: .*3 different inputs/)
+    await list.ring('bell', 0)
+    await cluster.clock.sleep(500)
+    expect(await list.add('good')).toBe(1)
+    await (end === 'expires' ? cluster.clock.sleep(20_000) : app.resumeEntity(List, 'a'))
+    expect(await list.add('bad')).toBe(3)
+    expect(await cluster.db.get(key)).toBeUndefined()
+  }),
+)
 
 describe('an entity is suspended', () => {
   it('on every host, until it is resumed; other entities keep running', () =>
@@ -48,6 +73,7 @@ describe('an entity is suspended', () => {
       expect(await errorOf(list.add(2))).toMatch(/^SUSPENDED/)
       await cluster.clock.sleep(7_500)
       expect(await list.add(2)).toBe(2)
+      expect((await check(cluster.db, 'test')).warnings).toEqual([])
     }))
 
   it('visibly, and messages to it wait', () =>

@@ -1,5 +1,6 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { describe, expect, it } from 'vitest'
+import { keys } from '../../../src/app/entity/rows.js'
 import { readAppRegistry } from '../../../src/app/host/routing/directory.js'
 import { recordBlockedJob } from '../../../src/app/host/runs/blocked-jobs.js'
 import { type App, consumer, entity, type Run, task, workflow } from '../../../src/app/index.js'
@@ -193,6 +194,44 @@ it('a commit that makes a consumer kill its process is dead-lettered, and is del
     await app.consumer(fragile).retry()
     await cluster.clock.sleep(1_000)
     expect(await countRows()).toBe(10)
+  }))
+
+it('a consumer that loops forever blocks at most two hosts at once, and its commit is dead-lettered', () =>
+  scenario({}, async ({ app, cluster }) => {
+    let [blocked, mostBlocked] = [0, 0]
+    for (const _ of upTo(3)) {
+      const looping = consumer('looping', { source: List, partitions: 1 }, async (batch) => {
+        if (!batch.some(({ id }) => id === 'bad')) return
+        mostBlocked = Math.max(mostBlocked, ++blocked)
+        host.pause()
+        await cluster.clock.sleep(8_000)
+        blocked--
+        await crashAndRestart(cluster, host)
+      })
+      const host: SimulatedHost = await cluster.host({ name: 'test', consumers: [looping] })
+    }
+    await app.entity(List, 'good').add(1)
+    await cluster.clock.sleep(3_000)
+    await app.entity(List, 'bad').add(1)
+    await cluster.clock.sleep(31_000)
+    expect(mostBlocked).toBe(2)
+    expect((await app.consumer('looping').status()).deadLetters).toMatchObject([{ id: 'bad' }])
+  }))
+
+it('a retried start with a generated id finds the row that the watchdog of the previous owner has left', () =>
+  scenario({ modules: [jobs] }, async ({ app, cluster, hosts: [owner] }) => {
+    const caller = await cluster.host({ name: 'test', entities: [List] })
+    const nextId = caller.idempotencyKey().replace(/1@.*/, '2')
+    owner!.crash()
+    const start = errorOf(caller.start('jobs', 0))
+    await cluster.clock.sleep(100)
+    caller.pause()
+    await cluster.db.put(keys.entity({ shard: ['test', 'jobs', 0], id: nextId }), { reason: 'an endless loop' })
+    await owner!.restart()
+    // This claims the shard before the retry arrives.
+    await errorOf(app.getRun(jobs, 'other').result())
+    caller.resume()
+    expect(await start).toMatch(/is suspended: an endless loop/)
   }))
 
 it('user code sees no AsyncLocalStorage value of a caller, or of other user code', () => {

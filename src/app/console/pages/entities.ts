@@ -95,7 +95,7 @@ export async function entityPage(request: ConsoleRequest): Promise<Page> {
     entityExists(tail) || suspension !== null
       ? action(urlOf(PATHS.entity, { ...params, action: 'delete' }), 'Delete entity', { isIrreversible: true })
       : html`<p>This entity was deleted or never created. Its history is kept until the retention has passed.</p>`
-  const body = html`${suspension && [note('bad', `Suspended: ${suspension.reason}`), action(urlOf(PATHS.entity, params), 'Resume entity')]}
+  const body = html`${suspension && [note('bad', `${suspension.quarantined ? 'Has quarantined inputs' : 'Suspended'}: ${suspension.reason}`), action(urlOf(PATHS.entity, params), 'Resume entity')]}
 ${deletion}
 <h2>State at revision ${count(revision)} of ${count(last)}</h2>
 ${search(PATHS.entity, params, [revision > 0 && revisionLink(revision - 1, '← Previous'), revision < last && revisionLink(revision + 1, 'Next →'), field('Revision', 'revision', revision, 'number')], 'Show')}

@@ -7,10 +7,13 @@ const CRASHES_MAX = { batch: 1, commit: 3 }
 /** A quarantine expires, because the code may have been fixed, or other code may have caused the crashes. */
 const QUARANTINE = { initialMs: 15_000, factor: 8, maxMs: 86_400_000 }
 const HOSTS_KEPT = 10
+const SILENT_HOST_POLL_MS = 200
 
 interface GuardedPartition {
   state(): Promise<PartitionState>
   commit(record: (ctx: PartitionContext) => void): Promise<void>
+  /** Waits for at most `ms`. Throws once this host no longer owns the partition. */
+  wait(ms: number): Promise<void>
 }
 
 /**
@@ -44,6 +47,9 @@ export class CrashGuard {
     if (isDeadLetter ? this.#survived.get(id) === first.revision : !this.#isOnProbation) return handle()
     const { router, ports } = this.#shard.host
     const self = router.directory.self!
+    // A partition leaves a blocked host long before the watchdog kills it, so an endless loop would block every host.
+    const mayBeBlocked = (host: string) => router.responsiveLink(host) === null && router.mayBeWorking(host)
+    while (unfinished.some(({ hosts }) => hosts.some(mayBeBlocked))) await this.#partition.wait(SILENT_HOST_POLL_MS)
     const { hosts = [], at = 0 } = unfinished.find((each) => each.id === id) ?? {}
     const others = hosts.filter((host) => host !== self)
     const crashes = others.filter((host) => router.responsiveLink(host) === null).length

@@ -60,6 +60,7 @@ export class PartitionDriver implements ShardDriver {
     this.#crashGuard = new CrashGuard(shard, {
       state: () => this.#state(),
       commit: (record) => this.#commit(new BatchEffects(), [], record),
+      wait: (ms) => this.#waitUntil(this.#nowMs() + ms),
     })
   }
 

@@ -156,8 +156,10 @@ class ShardCheck {
     try {
       if (id === undefined) [this.#record, this.#recordVersion] = [value as ShardRecord, version]
       else if (typeof id !== 'string') this.#addIndexRow((id as [ShardIndex])[0], rest, value)
-      else if (rest.length === 0) this.#report('warnings', id, `suspended: ${(value as Suspension).reason}`)
-      else this.#addLogRow(id, rest, value, version)
+      else if (rest.length === 0) {
+        const { quarantined, reason } = value as Suspension
+        this.#report('warnings', id, `${quarantined ? 'has quarantined inputs' : 'suspended'}: ${reason}`)
+      } else this.#addLogRow(id, rest, value, version)
     } catch (error) {
       this.#report('problems', String(id), `the row ${rest.join()} is malformed: ${messageOf(error)}`)
     }

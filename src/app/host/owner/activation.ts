@@ -27,12 +27,14 @@ import {
   type RunRequest,
   unavailable,
 } from '../messages.js'
+import type { Invocation } from '../ports.js'
 import { backoffMs } from '../timing.js'
 import { Backpressure, outboxFull } from './backpressure.js'
 import { DeadLetterRepairs } from './dead-letters.js'
 import { FencedError } from './fence.js'
 import { argsHashOf, repeatedOutcome } from './idempotency.js'
 import { EntityOutbox } from './outbox.js'
+import { quarantineError } from './quarantine.js'
 import { type CallBatch, searchLog, tooOldOutcome } from './search.js'
 import type { ActiveEntity, HostServices, ShardServices } from './services.js'
 import { TimerRetries } from './timer-retries.js'
@@ -44,6 +46,8 @@ const HANDLER_BACKOFF = { initialMs: 1_000, maxMs: 30_000 }
 const SEARCH_SWEEPS = 15
 /** An entity fires at most this many timers before it waits for their commit, so that other entities get a turn. */
 const TIMERS_PER_BATCH_MAX = 256
+/** A snapshot is due after this much time in user code. Slow reducers would otherwise add up to a replay that is killed. */
+const SNAPSHOT_AFTER_BUSY_MS = 200
 const NEW_ENTITY: StoredEntity = { tail: null, snapshotAt: 0, suspension: null }
 
 /**
@@ -101,6 +105,10 @@ export class Activation implements ActiveEntity {
   /** Why the last load produced no machine, for example because the entity is suspended. */
   #loadFailure: Failure | null = null
   #isProvisionallySuspended = false
+  /** The stored row that lists the entity's quarantined inputs, if there are any. */
+  #quarantine: StoredEntity['suspension'] = null
+  /** The time spent in user code since that time last caused a snapshot. */
+  #busyMs = 0
   /** The callbacks waiting for the current load. Null if the entity is not being loaded. */
   #waiting: (() => void)[] | null = null
   /** The requests waiting for the next search of the log. Null if no search is running. */
@@ -243,7 +251,9 @@ export class Activation implements ActiveEntity {
     const handlerError = machine.limits.exceeds('failuresMax', count + 1) ? lastError : undefined
     this.#rejectionFailures?.delete(message.id)
     const settle = () => machine.settleMessage(message, outcome, this.shard.nowMs(), handlerError)
-    return this.#tryStep(machine, settle, (error) => {
+    const callsHandler = handlerError === undefined && ('rejected' in outcome || 'failed' in outcome)
+    const invocation = callsHandler ? { handler: 'the onRejected handler', input: message.id } : undefined
+    return this.#tryStep(machine, settle, invocation, (error) => {
       this.#rejectionFailures ??= new Map()
       this.#rejectionFailures.set(message.id, { count: count + 1, message: messageOf(error) })
     })
@@ -309,6 +319,9 @@ export class Activation implements ActiveEntity {
     // Retry a failed load. This host is not notified when a provisional suspension expires or the store recovers.
     if (this.#loadFailure !== null && this.#waiting === null && (wasUsed || this.#isProvisionallySuspended))
       this.#load()
+    // Read the row again, because the watchdog may have extended a provisional quarantine.
+    if (this.#waiting === null && this.#quarantine !== null && this.shard.nowMs() >= this.#quarantine.untilMs)
+      this.#reload()
   }
 
   pack(): void {
@@ -316,9 +329,28 @@ export class Activation implements ActiveEntity {
   }
 
   /** Runs user code in a clean async context, under the watchdog. */
-  runUserCode<T>(action: () => T): T {
+  runUserCode<T>(action: () => T, invocation?: Invocation): T {
+    const { clock, userCode } = this.shard.host.ports
     if (!this.staysUnpacked) this.shard.host.memory.onUnpacked(this)
-    return this.shard.host.ports.userCode.runEntity(this.key, action)
+    if (this.#busyMs > SNAPSHOT_AFTER_BUSY_MS && this.#machine?.definition.category === 'entity') {
+      this.#machine.requireSnapshot()
+      this.#busyMs = 0
+    }
+    const startedMs = clock.monotonicMs()
+    const result = userCode.runEntity(this.key, action, invocation)
+    this.#busyMs += clock.monotonicMs() - startedMs
+    return result
+  }
+
+  evaluateView(machine: EntityMachine, view: string, args: Uint8Array): Uint8Array {
+    const invocation = { handler: `the view ${view}`, input: args }
+    const refusal = this.#refusalOf(invocation)
+    if (refusal !== null) return encode({ failed: refusal.code, message: refusal.message } satisfies Outcome)
+    return this.runUserCode(() => machine.view(view, args), invocation)
+  }
+
+  #refusalOf(invocation: Invocation): HoldfastError | null {
+    return this.#quarantine && quarantineError(this.key, this.#quarantine.quarantined!, invocation)
   }
 
   /** Fires the timers that are due. Returns when to try next, or Infinity if a commit will cause the next attempt. */
@@ -345,7 +377,8 @@ export class Activation implements ActiveEntity {
         this.#timerRetries ??= new TimerRetries()
         this.#timerRetries.onFailure(name, dueMs, retryAtMs)
       }
-      if (!this.#tryStep(machine, () => machine.fireTimer(name, nowMs), postpone)) return nowMs
+      const invocation = { handler: `the timer ${name.split(':', 1)[0]}`, input: name }
+      if (!this.#tryStep(machine, () => machine.fireTimer(name, nowMs), invocation, postpone)) return nowMs
       this.#lastTimerRevision = machine.revision
     }
     return Number.POSITIVE_INFINITY
@@ -381,7 +414,12 @@ export class Activation implements ActiveEntity {
 
   /** Builds the machine from the stored rows. Returns null on success, or the reason why the entity cannot run. */
   #install({ tail, snapshotAt, suspension }: StoredEntity): Failure | null {
-    if (suspension !== null && this.shard.nowMs() < suspension.untilMs) {
+    this.#quarantine = null
+    // An expired row would keep the entity in the list and the metric of suspended entities.
+    if (suspension !== null && this.shard.nowMs() >= suspension.untilMs)
+      this.shard.commits.add(suspensionRows(this.key, null))
+    else if (suspension?.quarantined !== undefined) this.#quarantine = suspension
+    else if (suspension !== null) {
       this.#isProvisionallySuspended = Number.isFinite(suspension.untilMs)
       const name = entityName(this.key)
       const advice = `Fix the cause, then run: holdfast entity resume ${name} --app ${this.key.shard[0]}`
@@ -518,7 +556,9 @@ export class Activation implements ActiveEntity {
   }
 
   #run(machine: EntityMachine, call: Call, nowMs: number): Uint8Array {
-    const { step, outcome, failure } = this.runUserCode(() => machine.call(call, nowMs, argsHashOf(call)))
+    const invocation = { handler: `the command ${call.name}`, input: call.args }
+    const run = () => machine.call(call, nowMs, argsHashOf(call), this.#refusalOf(invocation))
+    const { step, outcome, failure } = this.runUserCode(run, invocation)
     const result = failure !== null ? 'failed' : 'rejected' in step.commit.outcome! ? 'rejected' : 'ok'
     this.shard.host.ports.metrics?.onCall(machine.definition.type, result)
     this.#recent!.add(call.id)
@@ -553,7 +593,7 @@ export class Activation implements ActiveEntity {
     const { revision, limits } = machine
     const { load, slice } = this.shard.host
     if (limits.exceeds('hostBytesMax', load.viewBytes) || slice.isUsedUp()) return respond(overloaded(type))
-    const outcome = this.runUserCode(() => machine.view(view, args))
+    const outcome = this.evaluateView(machine, view, args)
     this.shard.trackViewBytes(outcome.length)
     const send = () => {
       this.shard.trackViewBytes(-outcome.length)
@@ -582,9 +622,16 @@ export class Activation implements ActiveEntity {
   }
 
   /** Takes a step for a timer, a message outcome or the driver. Returns false if the handler fails. */
-  #tryStep(machine: EntityMachine, takeStep: () => Step, onUserError?: (error: HoldfastError) => void): boolean {
+  #tryStep(
+    machine: EntityMachine,
+    takeStep: () => Step,
+    invocation?: Invocation,
+    onUserError?: (error: HoldfastError) => void,
+  ): boolean {
     try {
-      this.#record(machine, this.runUserCode(takeStep))
+      const refusal = invocation && this.#refusalOf(invocation)
+      if (refusal) throw refusal
+      this.#record(machine, this.runUserCode(takeStep, invocation))
       this.#handlerFailures = 0
       return true
     } catch (error) {

@@ -15,6 +15,7 @@
  */
 
 import type { EntityDefinition } from '../../entity/definition.js'
+import type { EntityMachine } from '../../entity/machine.js'
 import type { Outcome } from '../../entity/outcome.js'
 import type { EntityKey, PendingMessage, RowWrite, ShardKey } from '../../entity/rows.js'
 import type { Failure } from '../messages.js'
@@ -113,6 +114,6 @@ export interface ActiveEntity {
   settleMessage(message: PendingMessage, outcome: Outcome): boolean
   /** Puts a dead letter back into the outbox, atomically with the `deletion` of its row. Returns null on success. */
   resendMessage(message: PendingMessage, deletion: RowWrite): Failure | null
-  /** Runs synchronous user code, such as a view, in a clean async context and under the watchdog. */
-  runUserCode<T>(action: () => T): T
+  /** Returns the encoded `Outcome` of a view, which runs in a clean async context and under the watchdog. */
+  evaluateView(machine: EntityMachine, view: string, args: Uint8Array): Uint8Array
 }

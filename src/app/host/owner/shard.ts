@@ -84,7 +84,8 @@ export class Shard implements ParentShard {
       await this.host.ownership.announceClaim()
       if (this.phase !== 'claiming') return
       this.phase = 'owned'
-      this.#unloadedCreatedByMs = this.fence.summary.lastCommitAt
+      // A call that blocked the previous owner has left no commit, but the load finds its quarantine.
+      this.#unloadedCreatedByMs = Math.max(this.fence.summary.lastCommitAt, this.nowMs())
       this.#startReads()
       this.scheduleFromTimerIndex()
       if (this.definition.category !== 'workflow') this.#stopLogCleaner = startLogCleaner(this)

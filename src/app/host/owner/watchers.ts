@@ -50,10 +50,7 @@ export class EntityWatchers {
     if (commit.events === undefined) return
     for (const feed of this.#feeds.values()) {
       const { view, args } = feed
-      feed.record(
-        revision,
-        view === null ? encodeEvents(commit) : this.#activation.runUserCode(() => machine.view(view, args)),
-      )
+      feed.record(revision, view === null ? encodeEvents(commit) : this.#activation.evaluateView(machine, view, args))
     }
   }
 
@@ -80,7 +77,7 @@ export class EntityWatchers {
       // A feed outlives its polls, so the limit on waiting requests does not cover its arguments.
       if (machine.limits.exceeds('hostBytesMax', shard.host.memory.feedBytes)) return null
       shard.host.memory.feedBytes += key.length
-      const bytes = view === null ? encode([]) : this.#activation.runUserCode(() => machine.view(view, args))
+      const bytes = view === null ? encode([]) : this.#activation.evaluateView(machine, view, args)
       feed = new WatchFeed(
         `${shard.fence.claimId}.${machine.revision}`,
         request,

@@ -32,7 +32,7 @@ export class Directory {
   self: string | null = null
   /** The hosts that are alive. */
   hosts: Registry['hosts'] = new Map()
-  /** The hosts that run tasks. Each stays listed for its liveness timeout after it has dropped out of `hosts`. */
+  /** The hosts that run tasks or consumers. Each stays listed for its liveness timeout after it has left `hosts`. */
   workers: Registry['hosts'] = new Map()
   entityTypes: Registry['entityTypes'] = new Map()
   /** Updates the view of the registry. Resolves after a read that started after this call. */
