@@ -43,7 +43,7 @@ export function entityCommand(context: Context): Command {
     listCommand(context),
     getCommand(context),
     historyCommand(context),
-    withInvocation(context, 'command', call),
+    withInvocation(context, 'command', call.option('--as <caller>', 'the caller that the command sees')),
     withInvocation(context, 'view', query),
     resumeCommand(context),
     deleteCommand(context),
@@ -169,7 +169,6 @@ function withInvocation(context: Context, target: 'command' | 'view', command: C
     .addArgument(entityArgument())
     .argument(`<${target}>`, `the name of the ${target}`)
     .argument('[arguments...]', 'its arguments, each as JSON')
-    .option('--as <caller>', 'the caller that the entity sees')
     .addOption(appOption())
     .action(
       async ({ type, id }: EntityName, name: string, texts: string[], options: AppCommandOptions & { as?: string }) => {

@@ -53,5 +53,5 @@ export async function fetchPage(
   const lines = (await text(response)).split('\n')
   const isProbe = response.statusCode === 503 && path !== '/metrics'
   if (response.statusCode !== 200 && !isProbe) throw new Error(`status ${response.statusCode}: ${lines[0]}`)
-  return lines.filter((line) => /^(holdfast_|\{"(ready|live)":)/.test(line))
+  return lines.filter((line) => /^(holdfast_|process_|nodejs_|\{"(ready|live)":)/.test(line))
 }

@@ -355,7 +355,7 @@ export class EntityMachine {
 
   #initialState(): unknown {
     return this.#copyOfState(
-      'initial',
+      'initialState',
       protectBuiltIns(() => this.definition.initialState(this.key.id)),
     )
   }
@@ -375,7 +375,7 @@ export class EntityMachine {
     for (let schemaVersion = snapshot.schemaVersion; schemaVersion < definition.schemaVersion; schemaVersion++) {
       const migrate = definition.migrations.get(String(schemaVersion))
       if (migrate !== undefined && snapshot.state !== null)
-        this.#state = this.#copyOfState(`from[${schemaVersion}]`, migrate(this.state))
+        this.#state = this.#copyOfState(`migrations[${schemaVersion}]`, migrate(this.state))
     }
     for (const commit of commits) {
       for (const [name, data] of commit.events ?? []) {
@@ -435,7 +435,10 @@ export class EntityMachine {
 
   #handlerError(what: string, error: unknown): HoldfastError {
     const code = error instanceof HoldfastError && error.code === 'TOO_LARGE' ? 'TOO_LARGE' : 'COMMAND_FAILED'
-    const advice = error instanceof HoldfastError ? '' : '; fix the code (to reject a call, throw RejectedError)'
+    const advice =
+      error instanceof HoldfastError
+        ? ''
+        : '; fix the code (commands and views reject a call by throwing RejectedError)'
     const message = `${what} of ${entityName(this.key)} failed, and changed nothing: ${messageOf(error)}${advice}`
     return new HoldfastError(code, message, { cause: error })
   }

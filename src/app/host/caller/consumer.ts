@@ -42,7 +42,7 @@ export class ConsumerClient implements ConsumerHandle {
 
   async skip(id: string, revision: number): Promise<void> {
     expectId('the id', id)
-    expectArgument('n', revision, 'a positive integer')
+    expectArgument('revision', revision, 'a positive integer')
     const deadLetters = (await this.status()).deadLetters.find((each) => each.id === id)
     if (deadLetters !== undefined && deadLetters.revision > revision)
       throw new RejectedError(
