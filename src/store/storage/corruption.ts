@@ -22,6 +22,7 @@ export function corruptionFromGap(
   reason: string,
   { highestStorage, changeLogs }: StateExtent,
 ): StateCorruption {
+  // Cut the gap off after the highest storage id in use, so that ids allocated later do not count as corrupt.
   const end = startOfStorage(Math.min(highestStorage + 1, STORAGE_LIMIT))
   const { from, to, upTo } = Buffer.compare(gap.to, end) < 0 ? gap : { ...gap, to: end }
   const storages: StorageId[] = []
@@ -31,6 +32,7 @@ export function corruptionFromGap(
   return { reason, storages, changeLogs: affected, gaps: isEmpty ? [] : [{ from, to, upTo }] }
 }
 
+/** Combines two reports. The reason stops growing once it exceeds 2,000 characters. */
 export function mergeCorruption(a: StateCorruption, b: StateCorruption): StateCorruption {
   return {
     reason: a.reason.length > 2_000 ? a.reason : `${a.reason}; ${b.reason}`,
@@ -70,6 +72,10 @@ function repairedBounds(repair: { readonly storage: StorageId } | { readonly cha
   return { gte: changeLogKey(repair.changeLog, 0), lt: changeLogKey((repair.changeLog + 1) as RangeId, 0) }
 }
 
+/**
+ * Cuts the `filled` intervals, whose records were restored from other replicas, out of the gaps. A remaining gap is
+ * kept only if it affects data that is still `needed`.
+ */
 function afterFill(
   { reason, ...corruption }: StateCorruption,
   { filled, needed }: { readonly filled: readonly KeyBounds[]; readonly needed: readonly KeyBounds[] },
@@ -83,7 +89,10 @@ function afterFill(
   return { reason, storages, changeLogs, gaps }
 }
 
-/** Like `overlapsGap`, but ignores change log records written after the corruption was found. */
+/**
+ * Whether the gap may have destroyed records within the bounds. For a change log, an overlap is not enough: records
+ * with a timestamp above `gap.upTo` were written after the corruption was found, so that part of the bounds is ignored.
+ */
 function mayLackRecords(bounds: KeyBounds, gap: StateGap): boolean {
   if (!overlapsGap(bounds, gap)) return false
   if (storageOf(bounds.gte) !== CHANGE_LOG_STORAGE) return true

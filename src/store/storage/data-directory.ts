@@ -7,6 +7,9 @@ import { openNodeFiles } from './files-node.js'
 import { CorruptIdentityError, DIRECTORY_FORMAT, readIdentity } from './identity.js'
 import { takeLock } from './lock.js'
 
+// Opens a node's data directory: creates it, locks it, and checks its FORMAT file. That file holds one line, such as
+// "holdfast 2", which marks the directory as Holdfast's and gives the version of its on-disk format.
+
 const FORMAT_FILE = 'FORMAT'
 /** This file exists from before a restore writes anything until all of its data is durable. */
 const RESTORING_FILE = 'RESTORING'
@@ -204,8 +207,8 @@ async function checkFormat(directory: string, files: Files, repair: boolean): Pr
 }
 
 /**
- * Distinguishes a corrupt digit in FORMAT from a real format mismatch: node.json carries the same version number, and
- * has a checksum.
+ * Whether node.json is intact and has the supported format. It stores the same version number as FORMAT, but with a
+ * checksum. So if this is true and FORMAT names another version, FORMAT is corrupt.
  */
 async function hasCurrentIdentity(files: Files): Promise<boolean> {
   const identity = await readIdentity(files).catch((error: unknown) => {
@@ -215,6 +218,7 @@ async function hasCurrentIdentity(files: Files): Promise<boolean> {
   return identity !== null
 }
 
+/** Throws if a directory without a FORMAT file already has contents. With `repair`, a node's own files are allowed. */
 function rejectForeignFiles(directory: string, names: readonly string[], repair: boolean): void {
   const foreign = names.filter((name) => !IGNORED_FILES.test(name) && !(repair && NODE_FILES.test(name)))
   if (foreign.length === 0) return

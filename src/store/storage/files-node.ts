@@ -99,7 +99,10 @@ class NodeFiles implements Files {
     await this.#thread.close()
   }
 
-  /** Checks free space before writing. Otherwise every attempt would briefly fill the disk for all other writers. */
+  /**
+   * Throws ENOSPC if a new file of this size would not fit. Creating a segment is retried while the disk is full, and
+   * without this check every attempt would briefly take the remaining space from all other writers.
+   */
   async #requireFreeSpace(directory: string, bytes: number): Promise<void> {
     const { bavail, bsize } = await statfs(this.#path(directory))
     if (bavail * bsize >= bytes) return

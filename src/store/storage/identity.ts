@@ -35,8 +35,8 @@ export interface NodeIdentity {
   /** Every start of the node, oldest first. The list is never truncated. */
   readonly incarnations: readonly IncarnationRecord[]
   /**
-   * A unique mark for each time the node rejoined without its replicas, oldest first. A new mark tells peers that the
-   * former replica ids will not be reused. The list is never truncated.
+   * One timestamped id (see rejoin-mark.ts) for each time the node discarded its replicas and rejoined, oldest first. A
+   * new mark tells peers that the former replica ids will not be reused. The list is never truncated.
    */
   readonly rejoins: readonly IncarnationId[]
   /** Whether a WAL was created under this identity. If so, an empty WAL means that it was lost. */
@@ -133,9 +133,11 @@ export function withIncarnation(
 }
 
 /**
- * Returns the identity of the same node after it has discarded all replicas. Its bootstrap replicas are not recreated,
- * because their ids may have voted; each range assigns a new id instead. The new token exposes the old WAL if someone
- * puts it back. The new mark makes peers accept the node regardless of the incarnation and WAL position they last saw.
+ * Returns the identity of the same node after it has discarded all replicas. Three things change:
+ *
+ * - The bootstrap ranges are cleared. Recreating their replicas would reuse ids that may already have voted.
+ * - The token is replaced, so the old WAL no longer matches if someone puts it back.
+ * - A rejoin mark is added, so peers accept the node although its WAL is behind the position that they last saw.
  */
 export function withRejoin(
   identity: NodeIdentity,

@@ -5,7 +5,10 @@ import { ClassicLevel } from 'classic-level'
 import { HoldfastError } from '../../common/base/errors.js'
 
 const NAME = 'LOCK'
-/** Not `lock`: on file systems that ignore case (macOS) that is the same name as `LOCK`. */
+/**
+ * The directory of the empty database that provides the lock. The name `lock` would collide with `LOCK` on file systems
+ * that ignore case (macOS).
+ */
 const DATABASE = 'lock.db'
 /** Lists the open files of this process, in all threads. */
 const OPEN_FILES = '/dev/fd'

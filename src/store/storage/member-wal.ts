@@ -151,7 +151,8 @@ async function discardAndRejoin(deps: MemberWalDeps, reason: string): Promise<{ 
   const problem =
     'this node may have forgotten votes and acknowledged writes, so it discards its replicas and gets new ones'
   logger.log('error', `${problem}: ${reason}`, { aside })
-  // The new WAL numbers its batches from 1 again. Without a rejoin mark, peers would mistake it for a stale copy.
+  // The new WAL numbers its batches from 1 again, so peers would mistake it for a stale copy. The rejoin mark tells
+  // them that the node has deliberately started over.
   const identity = withRejoin(deps.identity, {
     token: deps.newToken(),
     mark: rejoinMark(deps.clock.wallMs(), deps.incarnation),

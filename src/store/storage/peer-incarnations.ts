@@ -71,6 +71,7 @@ export class PeerIncarnations {
   readonly #clock: Clock
   readonly #writeIntervalMs: number
   readonly #peers: Map<NodeId, PeerRecord>
+  /** The known recoveries from quorum loss. `#durableRecords` holds those that are already in peers.json. */
   #records: readonly RecoveryRecord[]
   #durableRecords: readonly RecoveryRecord[]
   #writing: Promise<void> = Promise.resolve()
@@ -226,6 +227,8 @@ export class PeerIncarnations {
     const known = this.#contenders.get(node)
     const claim = known?.incarnation === incarnation ? known : { incarnation, sinceMs: nowMs }
     this.#contenders.set(node, claim)
+    // After an ordinary restart, delayed frames of the old process may still arrive, so the newcomer is told to retry.
+    // Frames that arrive long after the newcomer's first attempt prove that both processes are running.
     if (lastFrame.atMs <= claim.sinceMs + FRAME_DELAY_MS_MAX) {
       throw new HoldfastError(
         'UNAVAILABLE',
@@ -289,6 +292,7 @@ export class PeerIncarnations {
 /** Throws PERMISSION_DENIED if the claimed history is behind what this node has already seen of the peer. */
 function rejectRollback(known: PeerRecord, { node, history: { incarnations, batches, rejoins } }: PeerClaim): void {
   const latest = rejoins.at(-1)
+  // A new rejoin mark means that the peer has discarded its replicas, so it does not matter what it has forgotten.
   if (latest !== undefined && !known.rejoins.includes(latest)) return
   const index = incarnations.indexOf(known.incarnation)
   if (index < 0) throw rollbackError(node, 'in an incarnation that its data directory does not contain')

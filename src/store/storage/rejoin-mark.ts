@@ -4,8 +4,11 @@ const MARKS_PER_MS = 2 ** 10
 const WALL_MS_MAX = Math.floor(Number.MAX_SAFE_INTEGER / MARKS_PER_MS)
 
 /**
- * Creates the id that a node adds to its history when it rejoins without its replicas: the time followed by ten random
- * bits. The time lets peers tell whether the node rejoined before or after a recovery from quorum loss.
+ * Creates a rejoin mark: the id that a node adds to its history when it discards its replicas and rejoins the cluster.
+ * The high bits hold the time, and the low ten bits are random.
+ *
+ * Peers need the time after a recovery from quorum loss. They accept a node that the recovery declared lost only if the
+ * node discarded its replicas after that recovery.
  */
 export function rejoinMark(wallMs: number, random: number): IncarnationId {
   const ms = Math.min(Math.max(Math.floor(wallMs), 1), WALL_MS_MAX)

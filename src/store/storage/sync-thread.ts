@@ -14,7 +14,7 @@ export const RESPONSES = 1
  */
 export interface SyncChannel {
   readonly counters: Int32Array
-  /** File descriptor, offset and length in the buffer, position in the file. */
+  /** The arguments of the write: [file descriptor, offset in the buffer, length, position in the file]. */
   readonly write: Float64Array
   /**
    * Carries the buffer to the sync thread, unless it is the same shared buffer as last time. In the other direction it

@@ -8,6 +8,7 @@ import { REQUESTS, RESPONSES, type SyncChannel, type SyncFailure } from './sync-
 const { counters, write, port } = workerData as SyncChannel
 let buffer: ArrayBufferLike = new ArrayBuffer(0)
 for (let requests = 0; ; ) {
+  // Sleep until the main thread increments the request count. It posts a buffer first, unless the last one is reused.
   Atomics.wait(counters, REQUESTS, requests)
   requests = Atomics.load(counters, REQUESTS)
   const newBuffer = receiveMessageOnPort(port) as { message: ArrayBufferLike } | undefined

@@ -149,8 +149,9 @@ export interface OpenedStateDb {
 // ---- The write-ahead log ----
 
 /**
- * The span and generation that a replica had before it may have missed a split, because it installed a snapshot or was
- * removed. It lets the node create the replicas that the split would have created (see `SkippedSplits`).
+ * The span and generation that a replica had before it installed a snapshot or was removed. In both cases the replica
+ * skips log entries, which may include a split. The old span lets the node create the child replicas that such a split
+ * would have created (see `SkippedSplits`).
  */
 export interface VacatedSpan {
   readonly span: Span
@@ -164,6 +165,7 @@ export interface VacatedSpan {
 export interface Checkpoint {
   readonly replica: ReplicaId
   readonly applied: { readonly index: LogIndex; readonly term: Term }
+  /** The state machine's data other than records, such as the range's descriptor and clock. */
   readonly bookkeeping: RangeMetadata
   /** For each part of the span, the storage id of its records. */
   readonly storages: readonly { readonly span: Span; readonly storage: StorageId }[]
@@ -189,7 +191,7 @@ export interface NodeRecord {
   readonly nextStorage: StorageId
   /** The token of the data directory that the WAL belongs to. Empty in a new WAL. */
   readonly directoryToken: string
-  /** The counter of the last incarnation recorded in the WAL. */
+  /** How many times the node has started, according to the WAL. It is checked against node.json (see member-wal.ts). */
   readonly incarnationCounter: number
   /** The marker of the state store's last completed sync. */
   readonly stateMarker: number
@@ -380,9 +382,9 @@ export interface GapFiller {
    */
   lacksAll(storage: StorageId): boolean
   /**
-   * Writes the page and deletes all other local records in its interval up to `upTo`. Those may have been shadowed by a
-   * lost record, and would otherwise reappear. The keys must not be read until `done`, which is called once the page is
-   * in LevelDB.
+   * Writes the page, and deletes all other local records in its interval with versions up to `upTo`. Such a record may
+   * be an old value whose tombstone was lost here and garbage-collected on the sender, so keeping it would resurrect
+   * the key. The keys must not be read until `done`, which is called once the page is in LevelDB.
    */
   fill(page: GapFill, done: () => void): void
   /**

@@ -23,6 +23,7 @@ const writer = new ByteWriter()
 export function encodeChunk({ records, changeLogs }: StateChunk): Uint8Array {
   writer.reset()
   writer.uint8(FORMAT)
+  // A placeholder for the checksum, which is filled in at the end.
   writer.uint32(0)
   writeFlags(writer, 0)
   writer.varint(records.length)

@@ -3,13 +3,15 @@ import { codecNumber } from '../../../common/protocol/codecs.js'
 import { ByteWriter } from '../../../common/protocol/log/bytes.js'
 import type { StateRecord } from '../../kv/types.js'
 
+/** Hashed in place of the codec, so that a tombstone differs from an empty value. */
 const TOMBSTONE = 0xff
 
 const writer = new ByteWriter()
 
 /**
- * An unsigned 32-bit hash of key, version, codec and value. It does not depend on the storage id, so it is the same on
- * every node. The sum over all records of a range shows whether two replicas have the same state at an index.
+ * Returns an unsigned 32-bit hash of a record's key, version, codec and value. The hash leaves out the node-local
+ * LevelDB key prefix, so it is the same on every node. Replicas check that they have the same state by comparing the
+ * sums of their records' hashes at the same log index.
  */
 export function recordDigest(record: StateRecord): number {
   writer.reset()

@@ -45,8 +45,12 @@ const Kind = {
   digest: 8,
   rangeVersion: 9,
 } as const
+/**
+ * The kinds of id that an 'allocate' command hands out. The index is stored on disk, so the order must never change.
+ */
 const counters: readonly AllocateCommand['counter'][] = ['range', 'node']
 
+/** A command flag: an origin follows, which is the client session and sequence number used to detect retries. */
 const HAS_ORIGIN = 1
 
 const writer = new ByteWriter()
@@ -57,6 +61,7 @@ export function encodeCommands(commands: readonly Command[]): Uint8Array {
   writer.reset()
   sessions.reset()
   writer.uint8(FORMAT)
+  // A placeholder for the checksum, which is filled in at the end.
   writer.uint32(0)
   writeFlags(writer, 0)
   writer.varint(commands.length)

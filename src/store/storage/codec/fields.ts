@@ -41,6 +41,7 @@ export class SessionIdEncoder {
 
 function readSession(reader: ByteReader, sessionIds: SessionId[]): SessionId {
   const number = reader.varint()
+  // The next unused index introduces a new session, whose full id follows.
   if (number === sessionIds.length) sessionIds.push(reader.binary() as SessionId)
   const name = sessionIds[number]
   if (name === undefined)

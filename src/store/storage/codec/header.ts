@@ -39,6 +39,7 @@ export function readFlags(reader: ByteReader, subject: string, knownFlags: numbe
       `${subject} has required flags 0x${required.toString(16)}, but only 0x${knownFlags.toString(16)} are supported`,
     )
   }
+  // Skip one field per set bit. Each iteration clears the lowest one.
   for (; optional !== 0; optional &= optional - 1) reader.blobView()
   return required
 }

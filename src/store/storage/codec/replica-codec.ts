@@ -4,11 +4,12 @@ import { decodeChunk, encodeChunk } from './chunk.js'
 import { recordDigest } from './digest.js'
 import { decodeCommands, encodeCommands } from './entry.js'
 
-/** The codecs that a store needs for the entries and snapshots of its replicas. */
+/** Bundles the functions that encode Raft entries and snapshot chunks, for injection into the store. */
 export const replicaCodec = {
   encodeCommands,
   decodeCommands,
   recordDigest,
+  /** The newest version of the rules for applying entries that this release supports (see range-version.ts). */
   rangeVersion: RANGE_VERSION,
   encodeChunk,
   /** Returns null if the bytes are not a valid chunk. */

@@ -9,6 +9,7 @@ import { syncDirectory } from './sync-files.js'
 
 /** Stored beside LevelDB's files; LevelDB ignores unknown names. */
 const NAME = 'CORRUPTION.json'
+/** A gap that covers all records. */
 const EVERYTHING = { from: new Uint8Array(), to: Uint8Array.of(0xff) }
 
 /**
@@ -20,11 +21,11 @@ export function quarantineDirectory(directory: string): string {
 }
 
 /**
- * Persists the known corruption of the state database until it is repaired. A later start could not rediscover it,
- * because compactions and table repairs leave valid checksums. If the file is deleted, the missing records count as
- * never written.
+ * Stores the list of gaps in CORRUPTION.json until they are repaired. A gap is an interval of LevelDB keys in which
+ * corruption has destroyed records.
  *
- * A gap is an interval of LevelDB keys in which corruption has destroyed records.
+ * Compactions and table repairs write new files with valid checksums, so a later start could not find the gaps again.
+ * Without this file, the node would treat the destroyed records as if they had never been written.
  */
 export class CorruptionFile {
   readonly #directory: string
@@ -67,8 +68,9 @@ export class CorruptionFile {
   }
 
   /**
-   * Adds the corruption found at startup, clears that of change logs which no local replica needs, and returns what
-   * remains.
+   * Updates the file at startup, and returns the corruption that still needs repair. It adds the newly `found`
+   * corruption, and drops corruption in change logs that no local replica needs. If the file itself was unreadable, the
+   * whole database counts as one gap.
    */
   async reconcile(found: StateCorruption | null, extent: StateExtent): Promise<StateCorruption | null> {
     if (this.#corruption === 'unreadable') {

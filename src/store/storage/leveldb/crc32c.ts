@@ -1,3 +1,6 @@
+// CRC-32C, the checksum in LevelDB's files. Besides verifying data, repairs use it to find the end of a block and to
+// correct a single flipped bit.
+
 /** Castagnoli's polynomial, reflected. zlib uses another one. */
 const POLYNOMIAL = 0x82f6_3b78
 const MASK_DELTA = 0xa282_ead8
@@ -22,8 +25,8 @@ const reverseTable = new Uint8Array(256)
 for (let byte = 0; byte < 256; byte++) reverseTable[tables[byte]! >>> 24] = byte
 
 /**
- * The checksum as LevelDB stores it, rotated and with a constant added: a plain CRC over data that contains CRCs proves
- * little.
+ * Returns the checksum as LevelDB stores it: rotated, and with a constant added. LevelDB applies this "mask" because a
+ * CRC is weak on data that itself contains plain CRCs.
  */
 export function maskedCrc32c(bytes: Uint8Array, from: number, end: number): number {
   return masked(crc32c(bytes, from, end))
@@ -62,7 +65,7 @@ export function findBlockEnd(bytes: Buffer, from: number): number | null {
   for (let offset = from; offset + 4 < bytes.length; offset++) {
     const byte = bytes[offset]!
     crc = (crc >>> 8) ^ tables[(crc ^ byte) & 0xff]!
-    // The last byte of a block is its compression type, of which there are two.
+    // A block ends with its compression type, which is 0 or 1, so no other byte can be the end.
     if (byte < 2 && offset > from && masked(~crc >>> 0) === bytes.readUInt32LE(offset + 1)) return offset + 1
   }
   return null
@@ -88,10 +91,13 @@ export function correctBitFlip(bytes: Uint8Array, { from, end, checksumAt }: Che
   const stored = view.getUint32(checksumAt, true)
   const computed = maskedCrc32c(bytes, from, end)
   const difference = stored ^ computed
+  // If the two checksums differ in at most one bit, the data is intact and the flip is in the stored checksum.
   if ((difference & (difference - 1)) === 0) {
     view.setUint32(checksumAt, computed, true)
     return true
   }
+  // Undo the mask, and XOR the two plain CRCs. This "syndrome" equals `tables[bit]` if `bit` was flipped in the last
+  // byte. Each iteration rewinds the syndrome by one byte, to apply the same test to the byte before.
   const rotated = stored - MASK_DELTA
   let syndrome = ((rotated >>> 17) | (rotated << 15)) ^ crc32c(bytes, from, end)
   for (let offset = end - 1; offset >= from; offset--) {

@@ -46,7 +46,7 @@ const DISK_FULL_RETRY_MS = 200
 /** How many tables are checked record by record when a read hit corruption but all block checksums are valid. */
 const DEEP_CHECK_TABLES_MAX = 8
 
-/** Above this average row size, freeing memory promptly matters more than a few microseconds per put. */
+/** Batches whose rows average more than this size use `#arrayBatch`, which frees their memory sooner. */
 const LARGE_PUT_BYTES = 1024
 
 /**
@@ -214,8 +214,8 @@ export class LevelDb implements StateDb {
     toCallbacks(
       this.#sync(marker),
       () => {
-        // Count only successful syncs, so that any number of failures cannot push out the marker that the WAL refers
-        // to.
+        // Only the newest entries of `#markers` are kept in the database. If failed syncs were listed too, enough
+        // failures would get the marker that the WAL refers to deleted.
         this.#markers.push(marker)
         this.#marker = marker
         done(null, marker)
@@ -324,7 +324,7 @@ export class LevelDb implements StateDb {
     bytesMax?: number
   }): Promise<DbRow[]> {
     const { gte, lt, reverse = false, limit, bytesMax = 1 } = bounds
-    // The iterator stops above its high-water mark.
+    // The iterator stops once it has read more than `highWaterMarkBytes`, so subtracting 1 stops it at `bytesMax`.
     const iterator = this.#level.iterator({ gte, lt, reverse, highWaterMarkBytes: bytesMax - 1 })
     try {
       const rows = await iterator.nextv(limit)

@@ -21,15 +21,15 @@ interface InspectOptions {
   /** Upper bounds on what the database holds, used to work out which ranges a corrupt block affects. */
   readonly extent: StateExtent
   /**
-   * A key that was written after all the data that must be present. Corruption in LevelDB's log before this key is data
-   * loss. After it, it is only a torn tail (see `checkLogs`).
+   * A key that was written after all the data that must be present. Damage to LevelDB's log before this key means data
+   * loss. Damage after the key is harmless, because those writes will be repeated (see `checkLogs`).
    */
   readonly sentinelKey: Uint8Array | null
   /** Roughly how many bytes of tables to verify. */
   readonly bytesMax: number
   /** Known problems of tables, by table number. */
   readonly knownProblems?: ReadonlyMap<number, string>
-  /** Keys of the last sync markers, ascending. */
+  /** The keys that prove that the latest syncs happened (see reserved-keys.ts), ascending. Repairs preserve them. */
   readonly markers: readonly Uint8Array[]
 }
 
@@ -40,6 +40,7 @@ interface InspectOptions {
 export async function inspectDatabase(directory: string, options: InspectOptions): Promise<InspectionResult> {
   const { extent, sentinelKey, bytesMax, knownProblems, markers } = options
   try {
+    // Try to correct flipped bits first. The checks below then judge whatever damage remains.
     if (!(await areLogsIntact(directory, sentinelKey))) await repairLogs(directory)
     const manifest = await readManifest(directory)
     if (manifest === null)

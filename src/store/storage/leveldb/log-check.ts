@@ -4,7 +4,9 @@ import { type LevelManifest, listNumberedFiles, readWholeFile } from './manifest
 import { readBytes, readUint32 } from './varint.js'
 
 const SEQUENCE_BYTES = 8
+/** A LevelDB write batch starts with a sequence number (8 bytes) and a record count (4 bytes). */
 const HEADER_BYTES = 12
+/** The tag of a record with a key and a value. The other kind, a delete, has only a key. */
 const PUT = 1
 
 export interface LogCheck {
@@ -38,7 +40,8 @@ export async function checkLogs(
 ): Promise<LogCheck> {
   const logs = (await listNumberedFiles(directory, '.log')).filter(({ number }) => number >= manifest.logNumber)
   const problems: string[] = []
-  // LevelDB syncs the directory before it relies on a new log file.
+  // LevelDB syncs the directory before the MANIFEST refers to a new log file, so a power failure cannot explain why
+  // that file is missing.
   if (manifest.logNumber > 0 && logs[0]?.number !== manifest.logNumber) {
     return { hasSentinel: true, holes: [`log file ${manifest.logNumber} is missing`], isIntact: false }
   }
@@ -52,7 +55,9 @@ export async function checkLogs(
       }
       try {
         const { sequence, count, containsSentinel } = readBatch(item.bytes, sentinelKey)
-        // The first log file was started before the last entry of the MANIFEST was written, or together with it.
+        // Each batch must continue where the previous one ended. The first batch has no predecessor, so it is compared
+        // with the MANIFEST. It may start below `lastSequence`, because the log may already have been in use when the
+        // MANIFEST was last written, but it must not skip ahead.
         const isNext = nextSequence === null ? sequence <= manifest.lastSequence + 1 : sequence === nextSequence
         if (!isNext) problems.push(`log file ${number}: records before sequence number ${sequence} are missing`)
         nextSequence = sequence + count

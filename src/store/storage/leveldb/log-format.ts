@@ -1,9 +1,11 @@
 import { correctBitFlip, maskedCrc32c } from './crc32c.js'
 import { readUint32 } from './varint.js'
 
-// The format of LevelDB's log files and MANIFEST (its doc/log_format.md): blocks of 32 KiB with fragments. Each
-// fragment has a masked crc32c (4) of type and data, length (2), type (1: full, 2: first, 3: middle, 4: last), data.
-// Less than 7 bytes at the end of a block are zero.
+// Reads and writes the format of LevelDB's log files and MANIFEST (see doc/log_format.md in LevelDB).
+//
+// A file consists of 32 KiB blocks. A record is stored as one FULL fragment or, if it crosses blocks, as FIRST, MIDDLE
+// and LAST fragments. A fragment has a checksum of its type and data (4 bytes), a length (2 bytes), a type (1 byte) and
+// the data. If the rest of a block is too short for this 7-byte header, it is filled with zeros.
 
 export const BLOCK_BYTES = 32_768
 const HEADER_BYTES = 7
@@ -42,6 +44,7 @@ export function* readLogFile(file: Uint8Array, from = 0): Generator<LogFileItem>
     const type = file[offset + TYPE_AT]!
     const length = lengthAt(file, offset)
     const data = file.subarray(offset + HEADER_BYTES, offset + HEADER_BYTES + length)
+    // FULL and FIRST are valid only between records, and MIDDLE and LAST only inside one.
     if ((type === FULL || type === FIRST) !== (fragments === null)) {
       yield { kind: 'bad', problem: `a fragment of an incomplete record at ${offset}` }
       if (type !== FULL && type !== FIRST) fragments = null

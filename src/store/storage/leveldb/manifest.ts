@@ -6,12 +6,15 @@ import { isUnreadable } from '../unreadable.js'
 import { BLOCK_BYTES, readLogFile } from './log-format.js'
 import { readBytes, readVarint } from './varint.js'
 
+// Reads LevelDB's MANIFEST, to find out which files to verify and repair. A MANIFEST is a log of "edits", which add and
+// remove table files. The file CURRENT names the MANIFEST in use.
+
 /** LevelDB appends a sequence number and a type to each user key. */
 const INTERNAL_BYTES = 8
 /** A MANIFEST is read in chunks, because months without a restart can grow it beyond the 2 GiB limit of `readFile`. */
 export const CHUNK_BYTES = 32 * BLOCK_BYTES
 
-/** Tags of db/version_edit.cc. */
+/** The field tags of a MANIFEST edit, from LevelDB's db/version_edit.cc. */
 export const Tag = {
   comparator: 1,
   logNumber: 2,
@@ -72,13 +75,14 @@ export class ManifestTail {
    */
   async tables(): Promise<ReadonlyMap<number, LiveTable>> {
     const known = this.#edits
-    // LevelDB deletes a MANIFEST when it has replaced it.
+    // LevelDB deletes a MANIFEST after replacing it. So if the known file still exists and has not grown, nothing has
+    // changed.
     const file = known && (await stat(join(this.#directory, known.name)).catch(() => null))
     if (known !== null && file?.size === known.end) return known.tables
     const name = await currentName(this.#directory)
     if (name === null) return new Map()
     if (this.#edits?.name !== name) this.#edits = new ManifestReplay(name)
-    // Calls may overlap: another one may read further meanwhile, or find a new file.
+    // Use a local variable, because a concurrent call may replace `#edits` during the await.
     const edits = this.#edits
     await edits.catchUp(this.#directory)
     return edits.tables

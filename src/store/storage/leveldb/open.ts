@@ -11,7 +11,7 @@ import { inspectDatabase } from './inspect.js'
 import { MARKERS_END, markerKey, tokenKey, tokenOf } from './reserved-keys.js'
 import { type LevelSyncer, realSyncer, syncDirectory, syncLogFiles } from './sync-files.js'
 
-/** This many bytes of tables are checked before the state is served; the scrub checks the rest soon afterwards. */
+/** How many bytes of tables are verified at startup. A background check (see scrub.ts) verifies the rest. */
 const STARTUP_VERIFY_BYTES = 512 * 1024 * 1024
 
 export interface OpenStateDbOptions {
@@ -28,9 +28,9 @@ export interface OpenStateDbOptions {
    */
   readonly marker: number
   /**
-   * Verify every table before serving, which takes about a minute per 10 GB. Set this after an unclean shutdown, which
-   * may have been a SIGBUS from an unreadable sector in a memory-mapped table. The background scrub is not enough then:
-   * after every start, a read could kill the process before the scrub got there.
+   * Verify every table before serving, which takes about a minute per 10 GB. Set this after an unclean shutdown.
+   * LevelDB maps tables into memory, so reading a bad sector kills the process with SIGBUS. If that caused the
+   * shutdown, it could happen again after every start, before the background scrub has found the table.
    */
   readonly verifyAll: boolean
   /** The lowest storage id that was never used, according to the WAL. */
@@ -116,8 +116,8 @@ class StateDbOpener {
       throw error
     }
     const mismatch = await this.#checkIdentity(level)
-    // An empty database has already replaced a lost one, so keep it. It is reported as lost until the WAL refers to one
-    // of its sync markers.
+    // A mismatched database is moved aside unless it is empty. An empty one, such as the replacement for a lost
+    // database, has nothing to preserve and is used as it is. It is still reported as lost below.
     if (mismatch !== null && !mismatch.isEmpty) {
       await level.close()
       return mismatch.problem
@@ -153,11 +153,13 @@ class StateDbOpener {
     }
     const [first] = await level.keys({ limit: 1 }).all()
     const isStale = marker > 0 && (await level.getMany([markerKey(marker)]))[0] === undefined
+    // A database without a token gets ours, unless it holds stale data and is about to be moved aside.
     if (tokens.length === 0 && directoryToken !== '' && (first === undefined || !isStale)) {
       await level.batch([{ type: 'put', key: tokenKey(directoryToken), value: new Uint8Array() }])
       await syncLogFiles(this.#directory, this.#syncer)
     }
     if (!isStale) return null
+    // Tokens sort last, so a database whose first key is a token holds nothing else.
     const isEmpty = first === undefined || Buffer.compare(first, MARKERS_END) >= 0
     return { problem: `it does not contain sync marker ${marker}`, isEmpty }
   }

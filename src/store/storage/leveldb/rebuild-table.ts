@@ -16,6 +16,9 @@ import {
 } from './table-format.js'
 import { writeVarint } from './varint.js'
 
+// Salvages a corrupt LevelDB table file (see table-format.ts for the layout). Tables hold "internal keys": the user key
+// followed by an 8-byte tag, which contains the write's sequence number and its type (put or delete).
+
 export interface RebuiltTable {
   /** The new table, or null if no block was intact. */
   readonly replacement: (Pick<LiveTable, 'smallest' | 'largest'> & { readonly file: Uint8Array }) | null
@@ -49,7 +52,8 @@ export function rebuildTable(table: LiveTable, file: Buffer, isIntact: (entry: B
       isGap = true
       continue
     }
-    // The search also finds the filter and index blocks, which follow the data blocks.
+    // `searchBlocks` also yields the metadata blocks that follow the data blocks. Keys that are out of order, or beyond
+    // the table's largest key, show that the data blocks have ended.
     if (blocks.length > 0 && compare(block.first, last()) <= 0) break
     if (compare(block.last, table.largest) > 0) break
     if (isGap) gaps.push(gapOf(last(), block.first))
@@ -84,6 +88,7 @@ function handlesOf(file: Buffer): readonly BlockHandle[] | null {
   const offset = file.length - FOOTER_BYTES
   if (offset < 0) return null
   const footer = file.subarray(offset)
+  // The first iteration (-1) tries the footer unchanged.
   for (let bit = -1; bit < 8 * FOOTER_BYTES; bit++) {
     const candidate = Buffer.from(footer)
     if (bit >= 0) candidate[bit >> 3]! ^= 1 << (bit & 7)
@@ -142,6 +147,7 @@ function nullIfCorrupt<T>(read: () => T | null): T | null {
 /** Builds a table with these keys, which must be ascending, and empty values. */
 export function tableOfKeys(keys: readonly Uint8Array[], sequence: number): NonNullable<RebuiltTable['replacement']> {
   const tag = Buffer.alloc(8)
+  // The low byte is the type, and 1 means a put.
   tag.writeBigUInt64LE((BigInt(sequence) << 8n) | 1n)
   const entries = keys.map((key) => ({ key: Buffer.concat([key, tag]), value: new Uint8Array() }))
   const [first, last] = [entries[0]!.key, entries.at(-1)!.key]

@@ -23,6 +23,9 @@ export async function repairLogs(directory: string): Promise<void> {
   if (current?.toString('latin1') !== `${manifest}\n`) await writeCurrent(directory, manifest)
 }
 
+/**
+ * Corrects one file. The corrections go into a copy that then replaces the file, so a crash cannot add to the damage.
+ */
 async function repairLog(directory: string, name: string): Promise<void> {
   const path = join(directory, name)
   const corrected = new Map<number, Buffer>()

@@ -15,6 +15,7 @@ import { writeManifest, writeSynced } from './write-manifest.js'
 
 /** After an I/O error, the file is reread in chunks of this size. */
 const SECTOR_BYTES = 4096
+/** The keys of change log records start with four zero bytes (see state/keys.ts). */
 const CHANGE_LOG_PREFIX = Buffer.alloc(4)
 /** The type byte that marks an internal key as a deletion. */
 const DELETION = 0
@@ -73,6 +74,7 @@ export async function repairTables(
       if (corruption.gaps.length > 0) corruptions.push(corruption)
     }
   }
+  // Restore the sync markers that were in dropped blocks, in a new level-0 table.
   const lost = markers.filter((key) => missing.some((gap) => isWithin(key, gap)))
   if (lost.length > 0) await add(0, tableOfKeys(lost, manifest.lastSequence))
   return {
@@ -100,6 +102,7 @@ async function quarantine(directory: string, name: string): Promise<void> {
   await syncDirectory(target)
 }
 
+/** Verifies the checksum that Holdfast stores in each value. Deletions and reserved keys have no value to verify. */
 function isIntact({ key, value }: BlockEntry): boolean {
   const physical = userKey(key)
   if (key[physical.length] === DELETION || isReservedKey(physical)) return true

@@ -71,7 +71,10 @@ export class Scrub {
     await this.#running
   }
 
-  /** If the files can't be read now, as while a MANIFEST is being replaced, the next tick tries again. */
+  /**
+   * Verifies the next few tables that are due. If the files cannot be read now, for example because the MANIFEST is
+   * being replaced, the next tick tries again.
+   */
   async tick(): Promise<void> {
     try {
       await this.#refreshTables()
@@ -86,6 +89,7 @@ export class Scrub {
     for (const number of this.#verifiedAt.keys()) if (!this.#tables.has(number)) this.#verifiedAt.delete(number)
   }
 
+  /** Picks the tables for this tick: unverified ones first (newest first), then those verified longest ago. */
   #due(): number[] {
     const cutoffMs = performance.now() - RECHECK_AFTER_MS
     const due = [...this.#tables.values()]

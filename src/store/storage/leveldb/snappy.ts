@@ -1,9 +1,14 @@
 import { CorruptionError } from '../../../common/protocol/log/errors.js'
 import { readVarint } from './varint.js'
 
+// A Snappy decompressor, used to verify and repair table files without going through LevelDB. The input is the
+// uncompressed length followed by elements, each starting with a tag byte. The tag's low two bits give the kind: 0 is a
+// run of literal bytes, and 1, 2 and 3 copy earlier output.
+
 /** Decompresses a block compressed by LevelDB (format: google/snappy, format_description.txt). Throws CorruptionError. */
 export function uncompress(bytes: Uint8Array): Uint8Array {
   const head = readVarint(bytes, 0)
+  // No element expands more than 64-fold. The check keeps a corrupt length from causing a huge allocation.
   if (head.value > 64 * bytes.length) throw new CorruptionError('a compressed block declares an impossible length')
   const out = new Uint8Array(head.value)
   let position = head.end
@@ -12,6 +17,7 @@ export function uncompress(bytes: Uint8Array): Uint8Array {
     const tag = bytes[position++]!
     const kind = tag & 3
     if (kind === 0) {
+      // The upper six bits hold the length minus one. Values 60 to 63 mean that it is in the next 1 to 4 bytes instead.
       let length = tag >>> 2
       if (length >= 60) {
         const count = length - 59
@@ -26,6 +32,8 @@ export function uncompress(bytes: Uint8Array): Uint8Array {
       end += length
       continue
     }
+    // Copy `length` bytes from `offset` bytes back. Kind 1 has a 3-bit length (4 to 11) and an 11-bit offset, whose top
+    // three bits are in the tag. Kinds 2 and 3 have a 6-bit length (1 to 64) and an offset of 2 or 4 bytes.
     const length = kind === 1 ? ((tag >>> 2) & 7) + 4 : (tag >>> 2) + 1
     const offset =
       kind === 1

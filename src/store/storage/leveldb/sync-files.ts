@@ -1,7 +1,7 @@
 import { type FileHandle, open, readdir } from 'node:fs/promises'
 import { join } from 'node:path'
 
-/** The file operations of a state sync. Tests replace them. */
+/** The fsync operations that make LevelDB's files durable. Tests replace them. */
 export interface LevelSyncer {
   syncData(path: string): Promise<void>
   syncDirectory(path: string): Promise<void>
@@ -10,9 +10,11 @@ export interface LevelSyncer {
 export const realSyncer: LevelSyncer = { syncData, syncDirectory }
 
 /**
- * LevelDB's own `sync: true` syncs only its newest log file, so a memtable that was replaced but is not yet a table
- * could be lost. Therefore this syncs all existing log files, and then the directory that contains them. A log file
- * that has disappeared was turned into a table, which LevelDB has synced.
+ * Makes all completed LevelDB writes durable, by syncing every log file and then their directory.
+ *
+ * LevelDB's own `sync: true` is not enough, because it syncs only the newest log file. When a memtable fills up,
+ * LevelDB starts a new log, and the previous log stays the only copy on disk until that memtable is written to a table.
+ * A log file that disappears during this call can be skipped: its data is in a table that LevelDB has synced.
  */
 export async function syncLogFiles(directory: string, { syncData, syncDirectory }: LevelSyncer): Promise<void> {
   const names = await readdir(directory)

@@ -46,7 +46,10 @@ export class TableFile {
     this.bytes = bytes
   }
 
-  /** Returns a view that the next call may overwrite. Data within the buffered chunk is not read again. */
+  /**
+   * Reads the bytes from offset `from` up to `to`, from the buffer if it holds them. The next call may overwrite the
+   * result.
+   */
   async read(from: number, to: number): Promise<Buffer> {
     if (from < this.#offset || to > this.#offset + this.#length) await this.#fill(from, to)
     return this.#chunk.subarray(from - this.#offset, to - this.#offset)

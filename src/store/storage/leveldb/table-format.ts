@@ -2,10 +2,15 @@ import { CorruptionError } from '../../../common/protocol/log/errors.js'
 import { uncompress } from './snappy.js'
 import { readUint32, readVarint } from './varint.js'
 
-// The format of LevelDB's table files (its doc/table_format.md): data blocks, filter block, metaindex block, index
-// block, footer (48 bytes). Each block is followed by its compression type (1: 0 none, 1 snappy) and the masked crc32c
-// (4) of both. A block has entries: shared, unshared and value length, the rest of the key, value; then the restart
-// points (4 bytes each) and their number.
+// Parses LevelDB's table files (see doc/table_format.md in LevelDB), so that they can be verified and repaired.
+//
+// A table consists of data blocks, a filter block, a metaindex block, an index block and a footer. Each block is
+// followed by a trailer: its compression type (1 byte, 0 for none or 1 for Snappy) and a checksum of block and type (4
+// bytes).
+//
+// Keys within a block are prefix-compressed. An entry starts with three lengths: of the prefix shared with the previous
+// key, of the rest of the key, and of the value. The rest of the key and the value follow. The block ends with the
+// offsets of its "restart points" (entries that store a whole key) and their count, 4 bytes each.
 
 export const TRAILER_BYTES = 5
 export const FOOTER_BYTES = 48
@@ -31,6 +36,7 @@ export function readFooter(footer: Uint8Array, fileBytes: number): { metaindex: 
   const metaindex = handleAt(footer, 0)
   const index = handleAt(footer, metaindex.end)
   const { offset, size } = index.block
+  // The footer has no checksum, so check its structure: the index block must end exactly where the footer begins.
   if (offset + size + TRAILER_BYTES !== fileBytes - FOOTER_BYTES)
     throw new CorruptionError('the footer has an invalid index handle')
   if (footer.subarray(index.end, MAGIC_AT).some((byte) => byte !== 0))
@@ -61,6 +67,7 @@ export function blockContents(stored: Uint8Array): Uint8Array {
 
 /** Yields the entries of an uncompressed block. Throws CorruptionError. */
 export function* entriesOf(block: Uint8Array): Generator<BlockEntry> {
+  // The entries end where the list of restart points begins.
   const end = block.length - 4 - 4 * readUint32(block, block.length - 4)
   let previousKey: Uint8Array = new Uint8Array()
   for (let offset = 0; offset < end; ) {

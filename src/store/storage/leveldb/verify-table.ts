@@ -23,8 +23,12 @@ export async function verifyTable(table: LiveTable, file: TableFile): Promise<st
   }
 }
 
-/** Returns the block with its compression byte, as a view that the next read overwrites. */
+/**
+ * Reads a block and verifies its checksum. Returns the block with its compression byte, as a view that the next read
+ * overwrites.
+ */
 async function check(file: TableFile, { offset, size }: BlockHandle, kind: string): Promise<Buffer> {
+  // The block is followed by its compression type (1 byte) and a checksum of both (4 bytes).
   const end = size + 1
   if (offset + end + 4 > file.bytes)
     throw new CorruptionError(`the ${kind} block at ${offset} extends past the end of the file`)
@@ -35,6 +39,7 @@ async function check(file: TableFile, { offset, size }: BlockHandle, kind: strin
   return bytes.subarray(0, end)
 }
 
+/** Verifies an index or metaindex block, and returns the positions of the blocks that it lists. */
 async function blocksIn(file: TableFile, block: BlockHandle, kind: string): Promise<BlockHandle[]> {
   return [...blocksOf(blockContents(await check(file, block, kind)))]
 }

@@ -5,6 +5,9 @@ import { writeLogFile } from './log-format.js'
 import { type LevelManifest, type LiveTable, Tag } from './manifest.js'
 import { syncDirectory } from './sync-files.js'
 
+// Writes LevelDB's metadata files after a repair. The MANIFEST lists the table files that make up the database, and the
+// file CURRENT names the MANIFEST in use.
+
 /**
  * Sets the tables of a closed database by writing a new MANIFEST and then CURRENT. Each step is synced, so after a
  * power failure either the old or the new set is in effect. LevelDB deletes unreferenced files when it next opens.
@@ -42,6 +45,7 @@ export async function writeManifest(
 
 /** Makes LevelDB use this MANIFEST when it is opened next. */
 export async function writeCurrent(directory: string, name: string): Promise<void> {
+  // LevelDB names its own temporary files `<number>.dbtmp`, so it cleans this one up after a crash.
   const temporary = join(directory, `${name.slice(-6)}.dbtmp`)
   await writeSynced(temporary, Buffer.from(`${name}\n`, 'latin1'))
   await rename(temporary, join(directory, 'CURRENT'))

@@ -7,9 +7,9 @@ import type { StateCorruption, StateDb } from '../types.js'
  * Persists, logs and reports corruption found at runtime. It must be persisted because a compaction rewrites corrupt
  * blocks with valid checksums, which would hide it from the next start.
  *
- * Each gap (an interval of destroyed records) is reported once, however many reads hit it. Reporting once per storage
- * id (a range's key prefix in LevelDB) would not be enough, because both sides of a split share one. If one side has no
- * other copy and keeps running with a known gap, a new gap in the other side must still be reported.
+ * Many reads can hit the same gap (an interval of destroyed records), so a gap whose bounds are already known is not
+ * reported again. Duplicates are not detected by storage id (a range's key prefix in LevelDB), because both sides of a
+ * split share that id. An unrepaired gap in one of the two ranges would then hide a new gap in the other.
  */
 export class CorruptionReporter {
   readonly #db: StateDb

@@ -36,9 +36,11 @@ export class DbWriter {
   readonly #logger: Logger
   readonly #extent: () => Omit<StateExtent, 'highestStorage'>
   readonly #onCorruption: (corruption: StateCorruption) => void
+  /** The number of running jobs and reopens. A reopen starts only when this is 0. */
   #inFlight = 0
   /** Why writes are paused until the database is reopened, or null if they are not. */
   #pauseReason: 'full' | 'corrupt' | null = null
+  /** The jobs to run once the database has been reopened. */
   #waiting: Job[] = []
   #repairWaiters: (() => void)[] = []
   #spaceWaiters: (() => void)[] = []
@@ -126,7 +128,8 @@ export class DbWriter {
       return
     }
     if (error !== null) this.#onFailed(error)
-    // Also retry a write or sync that succeeded after a failed one: a partial record in LevelDB's log may hide it.
+    // While the disk is full, even a job that succeeded is retried. An earlier failed write may have left a partial
+    // record in LevelDB's log, and LevelDB would ignore what this job wrote after that record.
     if (error === null && this.#pauseReason !== 'full') job.done()
     else this.#waiting.push(job)
     if (this.#pauseReason === null || this.#inFlight > 0) return

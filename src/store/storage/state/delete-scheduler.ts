@@ -6,8 +6,8 @@ import type { WriteQueue } from './write-queue.js'
 
 const BUSY_RETRY_MS = 50
 /**
- * After this many attempts the delete runs even if LevelDB is busy. The cause may be a full disk, which only a write
- * detects.
+ * After this many attempts the delete runs even if LevelDB is busy. Compaction may be stuck on a full disk, and only
+ * attempting a write reveals that.
  */
 const BUSY_ATTEMPTS_MAX = 60
 
@@ -19,17 +19,17 @@ interface Deletion {
 }
 
 /**
- * Schedules all deletes from LevelDB. A delete runs between two write batches, with the read barrier closed.
+ * Schedules all deletes from LevelDB. A delete runs between two write batches, and blocks all reads while it runs (see
+ * `ReadBarrier`).
  *
- * While LevelDB is behind on compaction, a delete would stall and block all reads, so it waits. Write batches are held
- * in memory during that wait, which lets LevelDB catch up even under constant load. Waiting for a natural pause in the
- * writes instead could let garbage fill the disk. The wait ends early if the write buffer is half full or a read needs
- * a held batch; the delete then stalls no longer than the writes would have.
+ * When LevelDB is behind on compaction ("busy"), it stalls writes. A delete would then block reads for a long time, so
+ * these rules apply:
  *
- * After a delete has waited, later deletes skip waiting for an equally long period. Otherwise hundreds of ranges with a
- * few records to delete each would take minutes.
- *
- * The read barrier is a readers-writer lock on LevelDB: while it is closed, no read runs (see `ReadBarrier`).
+ * 1. The delete waits until LevelDB has caught up. Meanwhile new write batches are held in memory. Otherwise constant
+ *   load could keep LevelDB busy until garbage fills the disk.
+ * 2. The wait ends early if the write buffer is half full, or if a read needs one of the held batches.
+ * 3. After a delete has waited for, say, two seconds, deletes do not wait during the next two seconds. Otherwise
+ *   hundreds of small deletes, one per range, would take minutes.
  */
 export class DeleteScheduler {
   readonly #db: StateDb
@@ -37,6 +37,7 @@ export class DeleteScheduler {
   readonly #writer: DbWriter
   readonly #clock: Pick<Clock, 'setTimer' | 'monotonicMs'>
   readonly #heldBytesMax: number
+  /** Until this time, deletes run even if LevelDB is busy (rule 3). */
   #noWaitUntilMs = 0
   #closed = false
 

@@ -45,6 +45,7 @@ export class EmptySpans {
     let rest = span
     for (;;) {
       const { start, end } = rest
+      // Find a span that is empty at the scan's version and contains the point where the scan would begin.
       const found = spans.find(
         (empty) =>
           empty.since <= at &&
@@ -76,6 +77,7 @@ export class EmptySpans {
     if (boundary !== null && reverse && boundary > start) start = boundary
     if (boundary !== null && !reverse && isBefore(boundary, end)) end = boundary
     if (!isValid({ start, end })) return
+    // Merge with the cached spans that overlap or touch this one. The union is empty only from the latest `since` on.
     const others: EmptySpan[] = []
     let since = at
     for (const other of this.#spans.get(storage) ?? []) {

@@ -4,10 +4,13 @@ import type { DbRow, StateBatch } from '../types.js'
 import { CHANGE_LOG_KEY_BYTES, recordKeyLength, writeChangeLogKey, writeRecordKey } from './keys.js'
 import type { BufferedRecord, WriteBuffer } from './write-buffer.js'
 
+/** In a stored value, this many bytes precede the user's value (see codec/record.ts). */
 const VALUE_HEADER_BYTES = 4
 
 export interface EncodedStateBatch {
+  /** The rows to write to LevelDB. */
   readonly puts: DbRow[]
+  /** The records added to the write buffer, which serves reads until `puts` are in LevelDB. */
   readonly records: readonly BufferedRecord[]
   readonly bytes: number
 }

@@ -44,11 +44,16 @@ export class StateGapFiller implements GapFiller {
     return this.missing([slice]).reduce<Slice | null>((rest, gap) => rest && prefixBefore(rest, gap), slice)
   }
 
+  /** Whether a single gap covers every record under this storage id (the key prefix of one copy of a range). */
   lacksAll(storage: StorageId): boolean {
     const [start, end] = [startOfStorage(storage), startOfStorage(storage + 1)]
     return this.#db.gaps.some(({ from, to }) => Buffer.compare(from, start) <= 0 && Buffer.compare(to, end) >= 0)
   }
 
+  /**
+   * Makes the local records between `after` and `next` match a fetched page. It first deletes the local records that
+   * the page lacks, except for versions above `upTo`, which the page does not cover. Then it writes the page.
+   */
   fill({ storage, span, after, next, upTo, records }: GapFill, done: () => void): void {
     const lt = next === null ? recordBounds({ storage, span }).lt : afterVersion(storage, next)
     const kept = new Set(records.map(({ key, version }) => binaryString(recordKey(storage, key, version))))
@@ -59,6 +64,7 @@ export class StateGapFiller implements GapFiller {
     })
   }
 
+  /** Clears the gaps in the repaired `slices`, and any other gap that affects none of the `needed` data. */
   markFilled(slices: readonly StateSlice[], needed: readonly StateSlice[]): void {
     this.#db.markRepaired({ filled: slices.map(boundsOf), needed: needed.map(boundsOf) })
   }

@@ -14,7 +14,7 @@ interface Page {
   readonly reverse: boolean
 }
 
-/** Higher than every key. */
+/** Higher than every stored key, because keys start with a four-byte keyspace id. */
 const MAX_KEY = '\xff'.repeat(5) as Key
 
 /**
@@ -37,13 +37,14 @@ export class GapIndex {
   }
 
   /**
-   * Returns the lookups for which a record newer than the one found may be missing, each with the highest version that
-   * may be lost.
+   * Returns the lookups whose result cannot be trusted, because a gap may have held a newer record than the one in
+   * `found`. In each returned lookup, `upTo` is the highest version that may be lost.
    */
   lostLookups(lookups: readonly KeyLookup[], found: readonly (StoredValue | null)[]): readonly KeyLookup[] {
     return lookups.flatMap((lookup, index) => {
       const { storage, key, upTo } = lookup
       const stored = found[index] ?? null
+      // Records sort newest first, so these bounds cover the versions from `upTo` down to just above the one found.
       const lt = stored === null ? endOfKey(storage, key) : recordKey(storage, key, stored.version)
       const bounds = { gte: recordKey(storage, key, upTo), lt }
       const gaps = this.#db.gaps.filter(
@@ -129,7 +130,10 @@ function intersect(slice: StateSlice, gap: StateGap): StateSlice | null {
   return { ...slice, span: { start: max(first, span.start), end: reachesEnd ? span.end : afterLast } }
 }
 
-/** The gap may begin or end outside this change log. */
+/**
+ * Like `intersect`, for an interval of a change log. An end of the gap that lies outside the interval may not be a key
+ * of this change log at all, so the interval's own bound is used in its place.
+ */
 function intersectChangeLog(slice: StateSlice & { kind: 'changeLog' }, gap: StateGap): StateSlice | null {
   const { range, from, to } = slice
   const last = gap.upTo < to ? gap.upTo : to

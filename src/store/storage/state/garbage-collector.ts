@@ -60,6 +60,7 @@ export class GarbageCollector {
     this.#afterFlush = deps.afterFlush
   }
 
+  /** Call this when a sync of LevelDB starts, and the returned function when it completes (see `UnsyncedDeletes`). */
   beginSync(): () => void {
     return this.#unsynced.beginSync()
   }
@@ -68,11 +69,12 @@ export class GarbageCollector {
     this.#closed = true
   }
 
+  /** Deletes old MVCC versions. Runs one `GcPass` over the span or, if `work.keys` is given, one for each key. */
   collect(work: GcWork, done: (result: GcResult) => void): void {
     const { storage, keys } = work
     const deps = {
       limits: this.#limits,
-      // A snapshot is enough, because the pass tracks its own deletes.
+      // This covers only the deletes made before now. Each `GcPass` keeps track of its own deletes.
       isUnsynced: this.#unsynced.snapshot(storage),
       overlapsGap: (bounds: KeyBounds) => this.#gaps.overlaps(bounds),
     }
@@ -96,7 +98,8 @@ export class GarbageCollector {
         const mayWait = index + 1 < passes.length && garbage.length < this.#limits.stateReadRowsMax
         if (garbage.length === 0 || mayWait) return proceed()
         deleted += garbage.length
-        // Record the span both before and after the delete, because a sync that starts in between may not cover it.
+        // Mark the span as having unsynced deletes, both before and after the delete. A sync that starts in between
+        // will clear the first mark, although it may not make this delete durable.
         const touched = { start: spans[0]!.start, end: pass.end }
         this.#unsynced.add(storage, touched)
         this.#deletions.remove(garbage.splice(0), () => {
@@ -121,6 +124,7 @@ export class GarbageCollector {
     next(0)
   }
 
+  /** Deletes one chunk of a range's change log, up to timestamp `upTo`. Implements `StateStore.gcChangeLog`. */
   collectChangeLog(...[{ range, from, upTo, canDelete }, done]: Parameters<StateStore['gcChangeLog']>): void {
     const bounds = { gte: changeLogKey(range, from ?? 0), lt: changeLogKey(range, upTo + 1) }
     this.#afterFlush(() =>
@@ -138,8 +142,11 @@ export class GarbageCollector {
   }
 
   /**
-   * Deletes the records in a change log interval, except those in `kept`. Write those first: a LevelDB iterator stops
-   * only at a live row, so without them every read would step over the entire deleted change log of an earlier replica.
+   * Deletes the records in a change log interval, except those with a timestamp in `kept`.
+   *
+   * The caller should write the kept records first. A LevelDB iterator skips deleted rows until it finds a live one,
+   * even beyond its bounds. Without live rows to stop at, each read here could step over the entire deleted change log
+   * of an earlier replica.
    */
   clearChangeLog({ range, from, to }: ChangeLogSpan, kept: ReadonlySet<Version>, done: () => void): void {
     const bounds = changeLogBounds({ range, from, to: kept.has(to) ? ((to - 1) as Version) : to })

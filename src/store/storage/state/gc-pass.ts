@@ -15,6 +15,7 @@ export interface StoredRow {
 export interface GcWork {
   readonly storage: StorageId
   readonly span: Span
+  /** If given, only these keys are collected instead of the whole span. */
   readonly keys?: readonly Key[]
   readonly gcThreshold: Version
   /** The version up to which the range's applied state is durable. Replay after a crash starts there. */
@@ -33,13 +34,14 @@ interface GcPassDeps {
  * Decides what one pass of MVCC garbage collection deletes from a span. The caller does the I/O: it reads a chunk from
  * `bounds`, passes it to `process`, and repeats until the pass is finished.
  *
- * For each key, the newest version at or below the cutoff is kept and all older ones are deleted. The cutoff is the GC
- * threshold, capped at the last checkpoint's version so that replay still finds what it reads.
+ * For each key, the newest version at or below the cutoff is kept and all older ones are deleted. With versions 9, 5
+ * and 2 and a cutoff of 7, only version 2 is deleted. The cutoff is the GC threshold, capped at `checkpointVersion` so
+ * that replay after a crash still finds what it reads.
  *
  * If that newest version is a tombstone it is deleted too, but only in the same batch as all older versions, or after
  * their deletes are synced. Otherwise a power failure could persist the tombstone's delete but not an older value's,
- * and resurrect the key. A tombstone is also kept if older versions may lie in a gap, because only the tombstone proves
- * that the key is deleted.
+ * and resurrect the key. A tombstone is also kept if corruption may have destroyed older versions (a "gap"). Without
+ * the tombstone, a read could not tell whether the key was deleted or lost.
  */
 export class GcPass {
   readonly #work: GcWork
@@ -52,6 +54,7 @@ export class GcPass {
   #key: Key | null = null
   /** Whether the current key's newest version at or below the cutoff has been seen. */
   #hasSeenVisible = false
+  /** The physical key of that version, if it is a tombstone. */
   #tombstone: Uint8Array | null = null
   /** Whether some versions of the current key were deleted with an earlier chunk, and so in another batch. */
   #hasEarlierDeletes = false
@@ -107,6 +110,7 @@ export class GcPass {
     return end !== null && next >= end ? null : next
   }
 
+  /** Moves `bounds` past the chunk. Returns true if the pass is finished. */
   #advance(
     chunk: readonly StoredRow[],
     lastVersion: Version | null,
@@ -129,11 +133,14 @@ export class GcPass {
     const { limits } = this.#deps
     if (limits.exceeds('gcPassRowsMax', this.#rows + 1)) this.#stopKey = this.#key
     const lt = this.#stopKey === null ? this.bounds.lt : endOfKey(storage, this.#stopKey)
+    // Continue within the current key: at its next older version or, if all so far were too new, directly at the
+    // cutoff.
     const version = this.#hasSeenVisible ? lastVersion - 1 : this.#cutoff
     this.bounds = version < 0 ? { gte: lt, lt } : { gte: recordKey(storage, this.#key, version as Version), lt }
     return false
   }
 
+  /** Finishes the current key, and adds its tombstone to `garbage` if that is safe (see the class comment). */
   #endKey(garbage: Uint8Array[]): void {
     if (this.#tombstone !== null && this.#precedesGap(this.#tombstone)) this.#tombstone = null
     const isSafe = this.#tombstone !== null && !this.#hasEarlierDeletes && !this.#deps.isUnsynced(this.#key!)

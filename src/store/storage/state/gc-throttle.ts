@@ -7,9 +7,15 @@ const WINDOW_MS = 1_000
 const ROWS_PER_SECOND = 4_000
 /** GC may read this many extra rows for each record written, so that it keeps up with any load. */
 const ROWS_PER_WRITE = 8
-/** The same for each ingested snapshot record: replaced states must be deleted faster than new ones arrive. */
+/**
+ * GC may read this many extra rows for each record received in a snapshot. A snapshot makes the replica's old records
+ * garbage, and they must be deleted faster than new ones arrive.
+ */
 const ROWS_PER_INGESTED = 2
-/** The minimum cost of a read, in rows. It is below ROWS_PER_WRITE because each write may need a seek of its own. */
+/**
+ * Each read is charged as at least this many rows. GC may need a separate read for every record written, so it could
+ * not keep up unless this were below ROWS_PER_WRITE.
+ */
 const ROWS_PER_READ_MIN = 4
 /** Shorter pauses accumulate until they reach this length. */
 const PAUSE_MS_MIN = 20
@@ -17,12 +23,18 @@ const PAUSE_MS_MIN = 20
 /**
  * Throttles MVCC garbage collection while the node is serving writes. The GC thresholds of all ranges advance together,
  * and collecting them at full speed would starve client requests of event loop time (decision 0039).
+ *
+ * GC pauses between reads to stay within a budget that grows with the write rate. At 1,000 writes per second, it may
+ * read 4,000 + 8 * 1,000 rows per second. `backoff` can lengthen the pauses in favour of foreground work.
  */
 export class GcThrottle {
   readonly #clock: Pick<Clock, 'setTimer' | 'monotonicMs'>
   readonly #backoff: Backoff
   #pendingPauseMs = 0
-  /** Rows that may be read despite the backoff, to keep up with snapshots that were ingested despite it. */
+  /**
+   * How many rows GC may read without the backoff's longer pauses. Snapshot records that arrive during a backoff add to
+   * this allowance, so that GC keeps up with the garbage that they create.
+   */
   #backoffExemptRows = 0
   #window = 0
   /** Records written in the current window, and in the previous one. */
@@ -44,7 +56,10 @@ export class GcThrottle {
     this.#backoffExemptRows = this.#backoff.pauseMs > 0 ? this.#backoffExemptRows + records * ROWS_PER_INGESTED : 0
   }
 
-  /** Charges for a read. Empty reads are free, because startup drops every storage id that was ever abandoned. */
+  /**
+   * Adds the cost of a read to the next pause. Empty reads are free: at startup the node repeats the deletion of all
+   * data that it ever abandoned, and most of those reads find nothing.
+   */
   onRead(rows: number): void {
     this.#advance()
     const writes = Math.max(this.#writes, this.#previousWrites)

@@ -25,10 +25,11 @@ export class SnapshotIngester {
   /**
    * Writes one chunk. With `alone`, no read runs during the write.
    *
-   * That is necessary if the same LevelDB keys may have been deleted here before, because a read that overlaps the
-   * rewrite could make LevelDB resurrect the delete (see read-barrier.ts). It is the default for chunks with change log
-   * records, whose keys are the same in every copy of a range. A snapshot's MVCC records never existed here: they have
-   * a new key prefix, or versions that the replica has not applied yet.
+   * Rewriting a deleted key during a read can trigger a LevelDB bug that makes the key vanish again (see
+   * read-barrier.ts). So `alone` is required if the chunk's keys may have been deleted on this node before:
+   *
+   * - Change log records have the same keys in every copy of a range, so `alone` is the default for chunks with them.
+   * - A snapshot's MVCC records are new here. They have a new key prefix, or versions that the replica has not applied.
    */
   write(batch: StateBatch, done: () => void, { alone: exclusive = batch.changeLogs.length > 0 } = {}): void {
     const { records, changeLogs } = batch

@@ -21,8 +21,10 @@ const FLAGS = 7
 const HEADER_WORDS = 8
 
 const CODEC_MASK = 0xff
+/** The key has no record at all, not even a tombstone. */
 const ABSENT = 0x100
 const TOMBSTONE = 0x200
+/** The record was removed from the index, and only occupies space until the ring's tail passes it. */
 const DEAD = 0x400
 
 type CacheLimits = Pick<Limits, 'latestCacheBytes' | 'latestCacheValueBytesMax' | 'hit' | 'exceeds'>
@@ -53,6 +55,7 @@ export class LatestCache {
   #live = 0
   /** Words between tail and head, including deleted records. */
   #used = 0
+  /** Positions in `#words`. Records are added at the head and evicted at the tail. */
   #head = 0
   #tail = 0
   /** Maps each invalidated storage id to a fresh negative id, which makes its old records unreachable. */
@@ -129,6 +132,7 @@ export class LatestCache {
     this.#aliases.set(storage, -++this.#aliasCount as StorageId)
   }
 
+  /** Returns the key's slot in the index, or -1. */
   #find(storage: StorageId, key: string, hash: number): number {
     const words = this.#words
     for (let slot = hash & this.#mask; this.#slots[slot] !== 0; slot = (slot + 1) & this.#mask) {
@@ -163,6 +167,7 @@ export class LatestCache {
       const home = this.#words[this.#slots[next]! - 1 + HASH]! & this.#mask
       const distanceToHole = (next - hole) & this.#mask
       const distanceToHome = (next - home) & this.#mask
+      // A search starts at the record's home slot, so the record must not move to a hole before that slot.
       if (distanceToHome < distanceToHole) continue
       this.#slots[hole] = this.#slots[next]!
       hole = next
@@ -182,6 +187,7 @@ export class LatestCache {
         return true
       }
       if (this.#head > this.#tail) {
+        // A record never wraps around. If it does not fit before the end of the ring, that space is marked as unused.
         const remaining = size - this.#head
         if (remaining >= length) return true
         if (remaining > 0) this.#words[this.#head + LENGTH] = -remaining

@@ -58,6 +58,7 @@ export class PageScan {
   readonly #rows: Row[] = []
   #bytes = 0
   #readBytes = 0
+  /** The number of records read up to the page's first row. `#hasNewer` is set if any of them is newer than `at`. */
   #skipped = 0
   #hasNewer = false
   #chunkRows: number
@@ -102,6 +103,7 @@ export class PageScan {
     if (version > this.#page.at) this.#hasNewer = true
   }
 
+  /** Reads and processes the next chunk. Chunks double in size, so that a small page reads little. */
   start(): void {
     const { reverse } = this.#page
     const limit = this.#chunkRows
@@ -139,6 +141,8 @@ export class PageScan {
       if (!this.#maybeEmit(last)) return this.#finish(last.key)
     }
     if (last === null || !hasMore) return this.#finish(null)
+    // The chunk may have ended among the versions of one key. If that key's visible version was found ("resolved"),
+    // skip its older versions. Otherwise all its versions so far were too new, so jump to version `at`.
     const isResolved = last.key === this.#key
     const next = isResolved ? nextKey(last.key) : last.key
     if (this.#shouldStop() && next > this.#page.span.start) return this.#finish(next)

@@ -8,6 +8,7 @@ export interface PendingFetch {
   readonly storage: StorageId
   readonly key: string
   isStale: boolean
+  /** The number of concurrent reads of the key, which share this object. */
   readers: number
 }
 
@@ -19,6 +20,7 @@ export interface PendingFetch {
 export class PendingFetches {
   readonly #pending = new Map<StorageId, Map<string, PendingFetch>>()
 
+  /** Registers a read of the key. Pass the result to `end` when the read has finished. */
   begin(storage: StorageId, key: string): PendingFetch {
     let keys = this.#pending.get(storage)
     if (keys === undefined) {
@@ -51,6 +53,7 @@ export class PendingFetches {
 
   end(fetch: PendingFetch): void {
     fetch.readers--
+    // A stale fetch was already removed, and a newer fetch of the same key may have taken its place.
     if (fetch.readers === 0 && !fetch.isStale) this.#remove(fetch)
   }
 

@@ -22,10 +22,16 @@ export class ReadBarrier {
   #openReads = 0
   #closed = false
   readonly #queuedReads: (() => void)[] = []
+  /** The actions passed to `close` that are waiting for exclusive access. */
   readonly #closers: (() => void)[] = []
-  /** The number of open reads that began before a delete last yielded. */
+  /**
+   * The number of reads that were open when a delete last yielded, and still are. Until they finish, new reads may
+   * start ahead of the waiting delete.
+   */
   #stragglers = 0
+  /** Counts all yields. A read is a straggler if this number changed while the read was open. */
   #yieldCount = 0
+  /** Whether the first waiting action has used its one yield. */
   #hasYielded = false
   #cancelTimer: (() => void) | null = null
 

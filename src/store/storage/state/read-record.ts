@@ -36,6 +36,7 @@ export function readChangeLogRecord(row: DbRow): ChangeLogRecord {
   return withKeyInError(row, () => decodeChangeLogRecord(row.key, row.value))
 }
 
+/** Adds the row's key to any CorruptionError from `read`, so that the caller can locate the damage. */
 function withKeyInError<T>({ key }: DbRow, read: () => T): T {
   try {
     return read()

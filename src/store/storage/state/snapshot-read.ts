@@ -45,6 +45,7 @@ export function readRecords(source: Source, page: SnapshotPage, done: PageCallba
   readPage(source, { bounds: { gte, lt }, bytesMax, decode }, done)
 }
 
+/** Reads a page of the range's change log records with from < timestamp <= to. */
 export function readChangeLog(
   source: Source,
   { range, from, to, bytesMax }: { range: RangeId; from: Version; to: Version; bytesMax: number },
@@ -72,6 +73,7 @@ export function readRecordsById(
       if (error !== null) return done(error, [], null)
       for (const [index, { gte }] of seeks.entries()) {
         const row = found[index] ?? null
+        // If the caller says that the records are no longer retained, garbage collection explains the missing one.
         if (row === null && isRetained?.() === false) return done(null, records, null)
         if (row === null)
           return done(new CorruptionError('a record that the change log refers to is missing', gte), [], null)
@@ -113,6 +115,7 @@ function readPage<T>({ db, limits }: Source, { bounds, bytesMax, decode }: PageR
         return done(decodeError as Error, [], false)
       }
       const last = found.at(-1)
+      // A chunk that reached neither of its limits is the last one within the bounds.
       if (last === undefined || (found.length < limit && read < chunkBytes)) return done(null, records, false)
       if (bytes >= bytesMax) return done(null, records, true)
       next(singleKeyBounds(last.key).lt)

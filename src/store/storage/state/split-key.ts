@@ -6,7 +6,11 @@ import { recordBounds } from './bounds.js'
 import type { DbReader } from './db-reader.js'
 import { readRecord } from './read-record.js'
 
+// Finds the key at which to split a range, by binary search on LevelDB's size estimates instead of a scan. The search
+// is written as generators, which yield each read that they need. `estimateSplit` performs the read and resumes them.
+
 const STEPS_MAX = 40
+/** The search stops at a key that has between 45 % and 55 % of the bytes before it. */
 const TOLERANCE = 0.05
 /** To average two keys, this many bytes after their common prefix are treated as a number. */
 const DIGITS = 6
@@ -53,7 +57,10 @@ export function estimateSplit(
   proceed(null)
 }
 
-/** Picks the boundary before or after the middle key (or its key group), whichever splits the span more evenly. */
+/**
+ * Finds the middle key, and splits before or after it, whichever is more even. If that key belongs to a key group (keys
+ * that must stay in one range), the split goes before or after the whole group.
+ */
 function* findSplit({ start, end }: Span, aboveBytes: number): Search<SplitEstimate> {
   const bytes = yield* sizeOf({ start, end })
   const middle = bytes > aboveBytes ? yield* findMiddle({ start, end }, bytes) : undefined

@@ -187,6 +187,7 @@ class LevelStateStore implements StateStore {
     const cached = this.#cache.get(storage, key)
     const found = cached !== undefined ? cached : this.#writeBuffer.latest({ storage, key })
     if (found === undefined || this.#gaps.isEmpty) return found
+    // If a newer record may have been lost in a gap, report a miss. The caller's `fetch` then reports the loss.
     return this.#gaps.lostLookups([{ storage, key, upTo: LAST_VERSION }], [found]).length === 0 ? found : undefined
   }
 
@@ -260,7 +261,7 @@ class LevelStateStore implements StateStore {
 
   markLost(lookups: readonly KeyLookup[]): void {
     const corruptions = lookups.map(({ storage, key, upTo }) => {
-      // The gap begins after all newer versions.
+      // A key's records sort newest first, so this interval covers the versions from `upTo + 1` down to the oldest.
       const from = recordKey(storage, key, (upTo + 1) as Version)
       const gap = { from, to: endOfKey(storage, key), upTo }
       return corruptionFromGap(gap, 'a write to this key depended on lost data', this.#extent)
@@ -271,6 +272,7 @@ class LevelStateStore implements StateStore {
   scan(page: ScanPageRequest, done: (rows: readonly Row[] | null, next: Key | null) => void): void {
     const readable = this.#gaps.readableSpan(page)
     if (readable === null) return done(null, this.#gaps.resumeKey(page))
+    // The span runs into a gap. Scan only up to the gap, and let the next page start there.
     if (readable !== page.span) {
       const boundary = page.reverse ? readable.start : readable.end
       return this.#scan({ ...page, span: readable }, (rows, next) =>
@@ -408,6 +410,7 @@ class LevelStateStore implements StateStore {
 
   gcChangeLog(...[work, done]: Parameters<StateStore['gcChangeLog']>): void {
     this.#collector.collectChangeLog(work, (deleted, more, last) => {
+      // The whole change log is deleted, so stop tracking it.
       if (!more && work.upTo === LAST_VERSION) this.#corruption.changeLogs.delete(work.range)
       done(deleted, more, last)
     })

@@ -24,6 +24,7 @@ export class UnsyncedDeletes {
     this.#limits = limits
   }
 
+  /** Records deletes in a span. Too many spans are merged into one, which is safe: it only keeps more tombstones. */
   add(storage: StorageId, span: DeletedSpan): void {
     const spans = appendMerging(this.#sinceLastSync.get(storage) ?? [], span)
     this.#sinceLastSync.set(

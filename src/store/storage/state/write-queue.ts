@@ -14,10 +14,12 @@ const LINGER_MS = 50
 
 interface QueuedBatch {
   readonly batch: EncodedStateBatch
+  /** The number of the WAL batch that must be durable before `batch` may go to LevelDB. */
   readonly requiredWalBatch: number
 }
 
 interface FlushWaiter {
+  /** The callback runs once `#flushedCount` reaches this number. */
   readonly batchCount: number
   readonly callback: () => void
 }
@@ -116,6 +118,7 @@ export class WriteQueue {
 
   #maybeFlush(): void {
     if (this.#inFlight || this.#closed) return
+    // A waiting action goes first, unless an action ran last. In that case it runs only if there is nothing to flush.
     if (this.#actions.length > 0 && !this.#hasRunAction) return this.#runAction()
     if (this.#mayWait) return
     const batches = this.#dequeue()

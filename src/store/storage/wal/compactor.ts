@@ -17,6 +17,7 @@ const GARBAGE_FACTOR = 4
 const STEP_BYTES = 64 * 1024
 
 interface WalSize {
+  /** The sequence numbers of the oldest segment and of the one being written. */
   readonly oldest: number
   readonly current: number
   readonly writtenBytes: number
@@ -31,13 +32,12 @@ interface CompactorOptions {
 
 /**
  * Stops rarely written ranges from pinning the oldest WAL segment forever, by copying their live entries to the end of
- * the WAL. A range is always copied through its last entry, because an entry record replaces everything from its index
- * onward.
+ * the WAL. All of a range's entries are copied, not just the old ones: writing entry N discards the entries after N, as
+ * when Raft overwrites a log. A range with a corrupt entry is skipped until the entry is repaired.
  *
- * Compaction starts when the WAL is four times the size of its live data, plus four segments. A range is not copied
- * again until all older segments are deleted. So every copied byte frees at least three: writes grow by at most a
- * third, and the WAL's size is bounded by its live data. A range with a corrupt entry is skipped until the entry is
- * repaired.
+ * Compaction starts when the WAL is four times the size of its live data, plus four segments. At that point at least
+ * three quarters of the WAL are garbage. Working through all its segments copies each range once, so every copied byte
+ * frees at least three. Compaction therefore adds at most a third to the bytes written.
  */
 export class WalCompactor {
   readonly #options: CompactorOptions

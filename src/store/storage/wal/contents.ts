@@ -7,7 +7,11 @@ import type { TocRow } from './layout.js'
 import { RangeLog, type RecordLocation, type SegmentRefs } from './range-log.js'
 import { isDrop, lineageLinkOf, lineageRecord, nodeOf, nodeRecord, tombstoneRecord, type WalRecord } from './records.js'
 
-/** The in-memory index of everything that is live in the WAL. Recovery builds it, and each synced batch updates it. */
+/**
+ * The in-memory index of everything that is live in the WAL: each range's Raft log and checkpoint, the tombstones of
+ * removed replicas, the ranges' lineages (which range was split from which), and node-wide metadata. Recovery builds
+ * the index, and each synced batch updates it.
+ */
 export class WalContents {
   readonly #ranges = new Map<RangeId, RangeLog>()
   /** For each range whose replica was removed, the lowest replica id allowed from now on. */
@@ -41,7 +45,10 @@ export class WalContents {
     return this.#node
   }
 
-  /** Whether every record that holds the data directory's token is corrupt. */
+  /**
+   * Whether every record that holds the token is corrupt. The token is the random id that ties the WAL to its data
+   * directory.
+   */
   get hasLostToken(): boolean {
     return this.#hasLostToken
   }
@@ -93,7 +100,8 @@ export class WalContents {
           this.#ranges.delete(range)
         }
         this.#tombstones.set(range, row.index as ReplicaId)
-        // Spans only shrink, so the first one covers the later ones.
+        // Keep only the span of the range's first tombstone. A range only shrinks, so that span contains all later
+        // ones.
         if (body?.length && !this.#vacated.has(range)) this.#vacated.set(range, unpackVacated(body))
         return
       case 'lineage':

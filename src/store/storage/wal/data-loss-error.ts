@@ -1,9 +1,9 @@
 import { HoldfastError } from '../../../common/base/errors.js'
 
 /**
- * The WAL has lost data and cannot tell which, for example because both tables of contents of a batch are corrupt. The
- * node no longer knows what it voted for or acknowledged, so it must not reuse its replica ids (decision 0012). The
- * code is INTERNAL.
+ * Thrown at startup if part of the WAL is so damaged that even the affected ranges are unknown. For example, both
+ * copies of a batch's table of contents may be corrupt. The node no longer knows what it voted for or acknowledged, so
+ * it must not reuse its replica ids (decision 0012). The code is INTERNAL.
  */
 export class WalDataLossError extends HoldfastError {
   override readonly name = 'WalDataLossError'

@@ -84,6 +84,7 @@ export class BatchEncoder {
     return this.#staging.subarray(0, length)
   }
 
+  /** Makes the staging buffer large enough for the batch, assuming the longest possible list of sparse sectors. */
   #reserve(backAt: number, tocBytes: number): void {
     const runsMax = Math.ceil(backAt / SECTOR_BYTES)
     const needed = roundUp(backAt + tocBytes + runsMax * SPARSE_RUN_BYTES, BLOCK_BYTES)
@@ -128,6 +129,7 @@ export class BatchEncoder {
     let runs = 0
     let start = -1
     const last = area.to / SECTOR_BYTES
+    // The loop goes one sector past the area, to close a run that reaches its end.
     for (let sector = Math.floor(area.from / SECTOR_BYTES); sector <= last; sector += 1) {
       const sparse = sector < last && isSparse(this.#staging, sector * SECTOR_BYTES)
       if (sparse && start < 0) start = sector

@@ -10,6 +10,7 @@ export interface EntryLocation {
   readonly term: number
 }
 
+/** The 32-bit words per entry: segment, offset, length, and the low and high halves of the term. */
 const WORDS = 5
 const CAPACITY_MIN = 16
 
@@ -21,6 +22,7 @@ export class EntryLocationTable {
   /** The index of the first entry. Meaningless while the table is empty. */
   #first = 1
   #size = 0
+  /** The position of the first entry in the ring, counted in entries. */
   #head = 0
   #words = new Uint32Array(0)
 
@@ -103,8 +105,8 @@ export class EntryLocationTable {
   #term(offset: number): number {
     const low = this.#words[offset + 3]!
     const high = this.#words[offset + 4]!
-    // Avoid the multiplication when possible: V8 would box the result as a double, and with it every term copied from
-    // it.
+    // Skip the multiplication for terms that fit in 32 bits. V8 would store its result as a heap-allocated double
+    // instead of a small integer, and do the same in every object that the term is copied to.
     return high === 0 ? low : high * 2 ** 32 + low
   }
 

@@ -101,6 +101,7 @@ export function hasSuccessor(image: SegmentImage, at: number): boolean {
   return false
 }
 
+/** Verifies the batch at `at` against its intact TOC, which is at `tocAt`. */
 function batchAt(
   image: SegmentImage,
   at: number,
@@ -196,6 +197,7 @@ function backTocAt(image: SegmentImage, at: number, tocAt: number): BatchHeader 
   return checksum(image.bytes, contentsAt, contentsEnd) === back.contentsCrc ? back : null
 }
 
+/** Decides whether an offset with neither a front header nor a back TOC looks torn or corrupt. */
 function classifyMissingToc({ bytes, end }: SegmentImage, at: number): InvalidBatch {
   if (at + SECTOR_BYTES > bytes.length) return { kind: 'invalid', at, problem: 'is truncated', isTorn: false }
   if (isZero(bytes, at, at + SECTOR_BYTES)) {
@@ -226,6 +228,7 @@ function checkRecord(image: SegmentImage, at: number, row: LocatedTocRow): 'inta
   if (bodyAt + row.length > bytes.length) return 'corrupt'
   const stored = view.getUint32(recordAt, true)
   if (stored === recordCrc(bytes, recordAt, row.length) && isSameRow(readRow(view, recordAt), row)) return 'intact'
+  // Rebuild the header from the TOC row. If the stored checksum matches then, only the header was damaged.
   const expected = new Uint8Array(RECORD_HEADER_BYTES)
   writeRow(dataView(expected), 0, stored, row)
   const crc = crc32(bytes.subarray(bodyAt, bodyAt + row.length), crc32(expected.subarray(4)))

@@ -5,9 +5,13 @@ import type { EntryKind } from '../../raft/types.js'
 /**
  * Byte layout of the WAL (docs/internals/decisions/0001-disk-layout.md). All integers are little-endian.
  *
- * A batch is a multiple of BLOCK_BYTES long. It consists of a table of contents (TOC: a header and one row per record),
- * the records, padding, and a second copy of the TOC at the start of a later block. No 512-byte sector of a batch is
- * all zeros unless the back TOC lists it as sparse. This lets recovery tell a torn write from corruption.
+ * The WAL is a series of segment files, which hold batches. A batch is a multiple of BLOCK_BYTES long. It consists of a
+ * table of contents (TOC: a header and one row per record), the records, padding, and a second ("back") copy of the TOC
+ * at the start of a later block.
+ *
+ * Segments are zero-filled in advance, so recovery takes a sector of zeros inside a batch for a torn write, and any
+ * other damage for corruption. Padding is therefore non-zero. Sectors whose real content is zeros are called "sparse",
+ * and the back TOC lists them as exceptions.
  */
 export const BLOCK_BYTES = 4096
 export const SECTOR_BYTES = 512

@@ -50,8 +50,8 @@ export class RangeLog {
   /** The indexes of the entries that change the Raft configuration. */
   #configurations: number[] = []
   /**
-   * For each repaired entry, the segment of its original record. That segment must live as long as the entry, because
-   * recovery tolerates missing entries only at the start of a Raft log (see `firstSegment`).
+   * For each repaired entry, the segment of its original, corrupt record. That segment must live as long as the entry:
+   * a repair record only replaces the payload of an existing entry, so recovery needs the original record too.
    */
   #originalSegments: Map<number, number> | null = null
 
@@ -119,7 +119,9 @@ export class RangeLog {
   }
 
   /**
-   * Accepts a gap before the entry: during recovery, the checkpoint whose truncation explains the gap may come later.
+   * Adds an entry, replacing all entries from its index onward. If the entry does not directly follow the last one, the
+   * earlier entries are dropped too. Such a gap is not an error yet: old segments get deleted, and recovery may not
+   * have reached the checkpoint that truncated their entries. `#hasMissingEntries` checks this at the end.
    */
   applyEntry(row: TocRow, location: RecordLocation, isCorrupt: boolean): void {
     this.#removeFrom(row.index)
@@ -144,12 +146,15 @@ export class RangeLog {
     this.#originalSegments ??= new Map()
     if (!this.#originalSegments.has(row.index)) this.#originalSegments.set(row.index, current.segment)
     else this.#segmentRefs.release(current.segment, 0)
+    // The entry's bytes were counted with its original record, so this reference adds none.
     this.#segmentRefs.retain(location.segment, 0)
     this.#locations.set(row.index, { ...location, length: row.length, term: row.term })
     this.#corruptIndexes?.delete(row.index)
   }
 
-  /** `body` is null if it is corrupt. */
+  /**
+   * Stores a checkpoint, and drops the entries outside the log bounds that it records. `body` is null if it is corrupt.
+   */
   applyCheckpoint(row: TocRow, body: Uint8Array | null): void {
     const truncated = { index: row.index, term: row.term }
     const isForward = truncated.index >= this.#truncated.index

@@ -7,8 +7,8 @@ import { dataView, RECORD_HEADER_BYTES, readRow, recordCrc } from './layout.js'
 import type { WalOptions, WalSegments } from './segments.js'
 
 /**
- * Records with at most this distance are read with one call, as discarding the bytes between them costs less than a
- * second call.
+ * Records that are at most this far apart are fetched with one read. Discarding the bytes between them costs less than
+ * a second system call.
  */
 const GAP_BYTES_MAX = 4 * 1024
 
@@ -17,7 +17,10 @@ interface LocatedEntry {
   readonly location: EntryLocation
 }
 
-/** Reads a range's entries from the segment files and verifies each checksum. */
+/**
+ * Reads one range's Raft entries from the WAL's segment files, where they are interleaved with those of other ranges.
+ * Reads are synchronous. An I/O error or a wrong checksum is fatal.
+ */
 export class RangeReader implements LogReader {
   readonly #range: RangeId
   readonly #contents: WalContents
@@ -50,6 +53,10 @@ export class RangeReader implements LogReader {
     return term
   }
 
+  /**
+   * Locates the entries from `from` through `to`. Stops at `bytesMax` or a corrupt entry, but always includes the
+   * first.
+   */
   #find({ from, to, bytesMax }: { from: LogIndex; to: LogIndex; bytesMax: number }): LocatedEntry[] {
     const located: LocatedEntry[] = []
     let bytes = 0

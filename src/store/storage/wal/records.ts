@@ -100,8 +100,11 @@ export function nodeOf({ index, term, timestamp }: TocRow, body: Uint8Array | nu
 }
 
 /**
- * Stores the lowest allowed replica id in `index`, and the vacated span, if any, in the body. `term` is 1 for a copy in
- * a segment's preamble, which must not drop the data of a newer replica.
+ * Records that the range's replica was removed. Stores the lowest replica id allowed from now on in `index`, and the
+ * span that the replica covered, if given, in the body.
+ *
+ * `term` holds the mode. The original record ('drop', 0) discards the range's data. The copy at the start of each later
+ * segment ('preamble', 1) does not, because the range may have a new replica on this node by then.
  */
 export function tombstoneRecord(
   range: number,

@@ -22,7 +22,7 @@ export interface WalRecovery {
   readonly nextBatchNumber: number
   /** Offset in the current segment. */
   readonly nextOffset: number
-  /** The size limit for the next batch (see BatchHeader). */
+  /** The next batch may be at most 2^nextSizeLog2 bytes long (see `BatchHeader`). */
   readonly nextSizeLog2: number
 }
 
@@ -84,7 +84,8 @@ async function prepareForAppend(options: WalOptions, scan: WalScanner): Promise<
   const nextOffset = last.at + last.length
   await writeAndSync(last.segment, last.segment.file.readSync({ at: last.at, length: last.length }), last.at)
   const { segment, nextSizeLog2 } = last
-  // Restore a truncated file to its original length.
+  // A torn write can reach only as far as the size limit of the next batch, so zeroing that much is enough. A truncated
+  // file is zeroed to its original end instead, which restores its length.
   const hasFullSize = segment.file.size >= segment.bytes
   await zeroFill(segment, {
     from: nextOffset,
@@ -109,7 +110,7 @@ function lostTokenError(path: string): WalDataLossError {
 
 /**
  * Deletes the segments after the last batch. If the first of them is empty and large enough, it is kept and returned as
- * the spare.
+ * the spare: the preallocated segment that the WAL switches to next.
  */
 async function removeUnused(
   options: WalOptions,

@@ -13,14 +13,12 @@ import {
 } from './layout.js'
 
 /**
- * Rebuilds a corrupt batch from its intact table of contents, and returns the bytes to write over it.
+ * Rebuilds a corrupt WAL batch, and returns the bytes to write over it. A batch stores its table of contents twice, and
+ * one intact copy is enough to restore everything except record bodies (see layout.ts).
  *
- * A corrupt record body is replaced by padding with a deliberately wrong checksum. The record therefore stays marked as
- * corrupt, but none of its sectors looks unwritten. Otherwise, if the batch were the last one, a later recovery would
- * mistake it for a torn write and drop it.
- *
- * A batch stores that table twice, at its front and its back. Recovery takes a sector of zeros for unwritten, unless
- * the back copy lists it as "sparse" (see layout.ts).
+ * A corrupt body gets a deliberately wrong checksum, so that it is still recognized as corrupt. It is also filled with
+ * non-zero padding, because recovery takes a sector of zeros in the last batch for a torn write, and would drop the
+ * whole batch.
  */
 export function repairBatch(image: SegmentImage, offset: number, batch: InspectedBatch): Uint8Array {
   const { header, rows, corruptRows, hasBackToc } = batch
@@ -46,7 +44,10 @@ export function repairBatch(image: SegmentImage, offset: number, batch: Inspecte
   return bytes
 }
 
-/** Rebuilds a lost list of sparse sectors conservatively, by listing every sector that holds records. */
+/**
+ * Replaces a lost list of "sparse" sectors, those that may be all zeros without indicating a torn write. To be safe, it
+ * lists every sector that holds records. The same run is repeated `runs` times, so that the batch keeps its length.
+ */
 function markAllSparse(
   view: DataView,
   { at, runs, from, to }: { at: number; runs: number; from: number; to: number },

@@ -110,7 +110,8 @@ export class WalScanner {
     const oldest = this.segments[0]
     for (const { path, invalid } of this.#invalidBatches)
       if (!invalid.isTorn) throw dataLoss(path, invalid.at, invalid.problem)
-    // An older segment is deleted only when a later one has a batch.
+    // Segment 1 is deleted only after a later segment has a batch. So if it is gone and no batch was found, data was
+    // lost.
     if (this.last === null && oldest !== undefined && oldest.sequence > 1) {
       throw dataLoss(oldest.path, 0, 'is empty, although older segments were deleted')
     }
@@ -131,8 +132,8 @@ export class WalScanner {
   #checkNumber({ segment, at, batch }: LocatedBatch): void {
     const { number } = batch.header
     const invalid = this.#invalidBatches[0]
-    // The first batch may have any number, because old segments are deleted. If an invalid batch precedes it, it must
-    // be batch 1.
+    // Batch numbers are consecutive. The first batch found may have any number, because old segments are deleted. But
+    // if invalid data precedes it, that data may be a lost batch, unless this is batch 1.
     const expected = this.last !== null ? this.last.number + 1 : invalid !== undefined ? 1 : number
     if (number === expected) return
     if (invalid !== undefined) throw dataLoss(invalid.path, invalid.invalid.at, invalid.invalid.problem)
@@ -160,6 +161,10 @@ export class WalScanner {
     this.repairs.push({ segment, at, bytes: repairBatch(image, at, batch) })
   }
 
+  /**
+   * Handles the offset at which a segment's valid batches end. If another batch follows in the segment, this one had
+   * been synced and is lost. Otherwise `#checkNumber` or `checkEnd` decides later whether this is a normal end.
+   */
   #onInvalidBatch(image: SegmentReader, invalid: InvalidBatch): void {
     const { path, bytes } = image
     image.readTo(invalid.at + 2 ** this.#nextSizeLog2 + BLOCK_BYTES)

@@ -61,6 +61,7 @@ export class WalSegments {
   #spare: Segment | null
   #creating: Promise<void> | null = null
   #cancelRetry: (() => void) | null = null
+  /** The call to `advance` that is waiting for the spare to be created, if any. */
   #waiting: { readonly bytes: number; readonly done: (segment: Segment) => void } | null = null
   #isFull = false
   #spaceWaiters: (() => void)[] = []
@@ -122,6 +123,7 @@ export class WalSegments {
     this.#waiting = { bytes, done }
     if (spare === null) return this.prepareNext(Math.max(bytes, this.#options.limits.walSegmentBytes))
     this.#spare = null
+    // The spare is too small, so replace it.
     this.#creating = this.#remove(spare).then(() => this.#createSpare(bytes))
   }
 

@@ -26,6 +26,10 @@ export async function openWal(options: WalOptions): Promise<Wal> {
 /** A segment is at least this many times the size of its preamble (see `#roll`). */
 const SEGMENT_TO_PREAMBLE_RATIO = 4
 
+/**
+ * Implements `Wal` on a series of preallocated segment files. Each append writes and syncs a batch (see layout.ts),
+ * updates the in-memory index, and deletes the oldest segments if they no longer hold live entries.
+ */
 class SegmentedWal implements Wal {
   readonly recovered: ReadonlyMap<RangeId, RecoveredRange>
   readonly #options: WalOptions
@@ -34,6 +38,7 @@ class SegmentedWal implements Wal {
   readonly #encoder = new BatchEncoder()
   readonly #compactor: WalCompactor
   #nextBatchNumber: number
+  /** Where the next batch goes in the current segment. */
   #offset: number
   /** The size limit for the next batch, as declared in the header of the previous one. */
   #nextBatchBytesMax: number
@@ -126,8 +131,10 @@ class SegmentedWal implements Wal {
 
   /**
    * Makes room for an unusually large batch. Each batch header declares a size limit for the next batch, so that
-   * recovery knows how far to look for a torn write. This writes an empty batch that declares a higher limit. It always
-   * fits into the segment, because a batch that fills its segment sets no limit.
+   * recovery knows how far to look for a torn write. This writes an empty batch that declares a higher limit.
+   *
+   * The empty batch always fits into the segment. If the previous batch had left no room for it, that batch would have
+   * declared no limit (see `#sizeLimitAfter`).
    */
   #raiseSizeLimit(bytes: number, done: () => void): void {
     this.#options.limits.hit('walLookaheadBytes')
@@ -200,7 +207,8 @@ class SegmentedWal implements Wal {
   }
 
   /**
-   * Allows the next batch to be twice as large as this one, so that a run of large batches needs no `#raiseSizeLimit`.
+   * Returns log2 of the size limit that this batch declares for the next one. The limit is at least twice this batch's
+   * size, so that a run of large batches needs no `#raiseSizeLimit`.
    */
   #sizeLimitAfter({ length }: EncodedWalBatch, segment: Segment, nextBytes: number): number {
     if (this.#offset + length + BATCH_BYTES_MIN > segment.bytes) return UNLIMITED_SIZE_LOG2
