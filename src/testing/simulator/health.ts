@@ -19,8 +19,8 @@ function isNewer(a: Descriptor, b: Descriptor): boolean {
 }
 
 /**
- * Whether the replica's role exists only during a membership change. The meta range has permanent learners on the nodes
- * that have no voter of it.
+ * Whether the replica's role shows that a membership change is in progress. That holds for every role but 'voter', with
+ * one exception: the meta range keeps a permanent learner on each node where it has no voter.
  */
 export function hasTransitionalRole(
   { node, role }: Omit<ReplicaDescriptor, 'replica'>,

@@ -286,6 +286,10 @@ export class SimNode {
     return this.#prepare(() => this.#rejoin())
   }
 
+  /**
+   * Runs `write`, which sets up the disk for a join or rejoin. Until it is done, `start` is ignored and further calls
+   * share its promise.
+   */
   #prepare(write: () => Promise<void>): Promise<void> {
     this.#rejoining ??= write().finally(() => {
       this.#rejoining = null

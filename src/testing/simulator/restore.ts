@@ -21,7 +21,8 @@ export async function startRestoredCluster(
   const plan = await planRestore(repository, version === null ? null : { version })
   const cluster = new SimCluster({ ...options, splitAt: plan.snapshot.ranges.slice(1).map(({ start }) => start) })
   await cluster.runFor(original.nowMs)
-  // Restore awaits the simulated state database, whose events do not normally flush microtasks.
+  // The restore code wraps these database callbacks in promises. The scheduler must be told to run their continuations
+  // before it advances virtual time, because it does not do so for database events by default.
   const withFlush =
     <Args extends unknown[]>(done: (...args: Args) => void) =>
     (...args: Args) => {

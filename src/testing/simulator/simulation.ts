@@ -80,7 +80,7 @@ export interface SimulationResult {
  * regain its quorum.
  */
 const SNAPSHOT_RESTART_MS = 10_000
-/** In such runs a large state takes several transfers. This is the longest pause between two of them. */
+/** The longest pause before a snapshot transfer that reached its time limit resumes. */
 const SNAPSHOT_PAUSE_MS = 2_000
 /** The workload continues for this long after the last fault. */
 const COOLDOWN_MS = 3_000
@@ -109,7 +109,7 @@ const SHORT_RETENTION_MS_MAX = 3_000
  */
 const GC_LAG_MS = 15_000
 const CHECK_EVERY_MS = 100
-/** How often every key is written while a disk is full. This is more than the node may keep in memory. */
+/** How many times every key is written while a disk is full. The total exceeds what the node may buffer in memory. */
 const FULL_DISK_ROUNDS = 4
 const WRITE_EVERY_MS = 40
 /** The fraction of runs that stall the state database, which is expensive to simulate. */
@@ -217,6 +217,7 @@ class Simulation {
     await this.#runChecked(this.#plan.healedMs)
     backups?.stop()
     for (const watcher of watchers) watcher.catchUp()
+    // All faults have ended. Every key must become readable in time, while the workload is still running.
     const recoveryMs = this.#recoveryMs() + this.#snapshotTransferMs
     const [prober] = this.#createClients(clients.length + 2, 1)
     const probed = prober!.readAll(recoveryMs)
@@ -236,6 +237,7 @@ class Simulation {
     const hasSpareNodes = cluster.nodes.length > (this.#plan.replicas ?? this.#plan.nodes)
     if (hasSpareNodes) await checkPlacementConverges(cluster, REBALANCE_MS * this.#timeScale + this.#snapshotTransferMs)
     await this.#awaitRecovery()
+    // Test the recovered cluster with write stalls, a full disk and constant writes.
     if (this.#random.fork('stalls').chance(STALL_CHANCE)) {
       await this.#writeDuringStalls(
         this.#createClients(clients.length + 3, STALLED_CALLERS, { pauseFactor: () => FAST_PAUSE_FACTOR }),
@@ -244,6 +246,7 @@ class Simulation {
     await this.#writeWithFullDisk(last!)
     await this.#checkGcUnderLoad(last!)
     await this.#awaitRecovery()
+    // The cluster is now idle, so its final state can be checked.
     cluster.checkConverged()
     await this.#awaitOrphanCleanup()
     await cluster.checkStored()

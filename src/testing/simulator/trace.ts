@@ -1,8 +1,8 @@
 const TEXTS_MAX = 1_000
 
 /**
- * A rolling hash of everything that happens in a simulation: the same seed and commit give the same hash. With `keep`,
- * the last events are also kept as text.
+ * A rolling hash of all events in a simulation, used to verify determinism: the same seed and code must give the same
+ * hash. With `keep`, the last events are also kept as text for debugging.
  */
 export class Trace {
   #low = 0x811c9dc5

@@ -70,7 +70,7 @@ export class AppliedChecker {
     return true
   }
 
-  /** Neither the term nor the clock decreases along a log. */
+  /** Along a Raft log, the term never decreases and the clock strictly increases. */
   #checkMonotonic(node: NodeId, state: AppliedState, before: AppliedState | undefined): void {
     if (before === undefined) return
     this.#violations.require(

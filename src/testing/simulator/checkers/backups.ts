@@ -19,6 +19,7 @@ export async function checkBackups(
 ): Promise<readonly Version[]> {
   for (const problem of (await repository.verify()).problems) report(problem)
   const catalog = await repository.catalog()
+  // Restores are most likely to be wrong exactly at a write, or just before it.
   const written = model.history.flatMap(({ record: { version } }) => [version, (version - 1) as Version])
   const sample = (versions: readonly Version[]) => {
     const covered = versions.filter((version) => catalog.covers(version))

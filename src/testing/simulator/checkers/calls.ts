@@ -9,8 +9,9 @@ import type { Violations } from './violations.js'
 import { WatchChecker } from './watch.js'
 
 /**
- * Compares the replies to clients with what was written: every acknowledged write and every value read must be an
- * existing record.
+ * Compares the replies that clients received with `RecordsModel`, the simulator's record of all applied writes. Every
+ * acknowledged write and every value read must be in the model, batches must be atomic, and follower reads must not go
+ * back in time. Each call writes a unique value, so a value identifies the call that wrote it.
  */
 export class CallChecker implements HistoryObserver {
   readonly #violations: Violations
@@ -20,7 +21,10 @@ export class CallChecker implements HistoryObserver {
   readonly #keyOf: (name: string) => Key
   /** For each value, the keys to which one batch wrote it. */
   readonly #batches = new Map<string, readonly string[]>()
-  /** The status of every put, by key and value. 'fail' means that it certainly had no effect. */
+  /**
+   * The status of every put, by key and value. As in Jepsen, 'fail' means that it had no effect, and 'info' that its
+   * outcome is unknown.
+   */
   readonly #writes = new Map<string, EndedCall['status']>()
   /** The results of each client's latest snapshot read. The next page of a scan continues the same snapshot. */
   readonly #snapshotReads = new Map<number | string, readonly EndedCall[]>()
@@ -70,6 +74,10 @@ export class CallChecker implements HistoryObserver {
     }
   }
 
+  /**
+   * Checks that a follower read reflects the key's last write up to `seen`, the highest version that its client had
+   * seen.
+   */
   #checkNotOlder(call: FollowerRead, seen: Version): void {
     let minVersion = 0 as Version
     for (const { version } of this.#records.recordsOf(this.#keyOf(call.key))) {
@@ -181,6 +189,10 @@ export class CallChecker implements HistoryObserver {
     }
   }
 
+  /**
+   * Whether a read reflects `minVersion` or something newer. A read that found nothing has no version, so it qualifies
+   * if the key was deleted at or after `minVersion`.
+   */
   #isAtLeast({ key, version }: Pick<EndedCall, 'key' | 'version'>, minVersion: Version): boolean {
     if (version !== undefined && version > 0) return version >= minVersion
     return this.#records

@@ -36,6 +36,7 @@ export class CheckpointedStateChecker {
       if (record === undefined || record.value === null) continue
       for (const { bookkeeping, storages } of checkpoints) {
         if (!storages.some((each) => each.storage === storage && contains(each.span, key))) continue
+        // The delete is safe only if a newer version had replaced this record by the time of the checkpoint.
         const newest = this.#records.newest(key, bookkeeping.clock)
         this.#violations.require(
           newest !== undefined && version < newest.version,

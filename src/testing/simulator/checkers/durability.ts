@@ -34,8 +34,9 @@ export class DurabilityChecker {
    */
   onCommitted({ index, term, descriptor }: CommittedEntry): void {
     const { range } = descriptor
-    // Once the entry that enters a joint configuration is applied, the leader may append the entry that leaves it. From
-    // then on only the new voters count.
+    // In a joint configuration, only the entry that enters it is checked against both voter sets. Later entries (those
+    // with an unchanged epoch) may commit after the leader has appended the final configuration, when only the new
+    // voters count.
     const last = this.#newest.get(range)
     const mayHaveLeftJoint = last !== undefined && last.descriptor.epoch === descriptor.epoch
     for (const voters of voterSets(descriptor).slice(0, mayHaveLeftJoint ? 1 : 2)) {

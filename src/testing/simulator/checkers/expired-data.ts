@@ -25,6 +25,7 @@ export function findExpiredDataOn(
       continue
     }
     const { key, version } = decodeRecordKey(physical)
+    // A key's versions are sorted newest first, so the previous record of the same key is what replaced this one.
     const isReplaced = newer?.storage === storage && newer.key === key
     const holder = replicas.find(({ storages }) =>
       storages.some((each) => each.storage === storage && contains(each.span, key)),

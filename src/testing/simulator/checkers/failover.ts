@@ -4,6 +4,7 @@ import type { SimCluster } from '../cluster.js'
 import { healthyLink } from '../world/network.js'
 import type { SeededRandom } from '../world/random.js'
 
+/** How far a range's term may rise while one node fails and returns. */
 const TERMS_MAX = 2
 /** How long to wait for the placement operations that were already running when placement was paused. */
 const OPERATIONS_END_TICKS = 200

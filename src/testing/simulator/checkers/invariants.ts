@@ -10,7 +10,7 @@ export function checkInvariants(checkers: ClusterCheckers, nodes: readonly SimNo
     if (store === null || !isServing) continue
     const repeated = findPreambleDuplicate(disk.files)
     checkers.violations.require(repeated === null, () => `${endpoint}: ${repeated}`)
-    // Replicas without a state have an outdated descriptor.
+    // A replica without data, such as one that awaits a snapshot, may have an outdated span that overlaps others.
     const initialized = [...store.replicas].filter((replica) => replica.hasState)
     checkers.checkNoOverlap(
       id,

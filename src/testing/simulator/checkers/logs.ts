@@ -12,7 +12,7 @@ interface LogModel {
   syncedLast: LogIndex
   /** The durable truncation point. The entries up to this index are covered by a durable state. */
   base: LogIndex
-  /** The newest durable checkpoint. */
+  /** The newest durable checkpoint: the WAL record that says up to which entry the replica's state is on disk. */
   checkpoint: Checkpoint | null
 }
 
@@ -22,9 +22,12 @@ interface LogPosition {
 }
 
 /**
- * Log matching (thesis 3.2): two entries with the same index and term are equal, and so are all entries before them. So
- * each entry, together with the term of the one before, must be the same wherever it is written. Also checks that
- * synced data still exists after a crash.
+ * Keeps a model of every node's Raft logs, built from its WAL writes, and checks that:
+ *
+ * - logs match (thesis 3.2). Wherever an index and term are written, the entry and its predecessor's term must be the
+ *   same. By induction, all earlier entries are then equal too.
+ * - no committed entry is overwritten.
+ * - everything that was synced still exists after a restart.
  */
 export class LogChecker {
   readonly #violations: Violations
@@ -226,6 +229,7 @@ export class LogChecker {
     terms[index] = term
     model.syncedLast = Math.min(model.syncedLast, index - 1) as LogIndex
     const entries = this.#entriesOf(range)
+    // Pack index and term into one map key. Simulated terms stay far below 2^20.
     const name = index * 2 ** 20 + term
     const fingerprint = crc32(`${previous}/${entry.timestamp}/${entry.kind}`, crc32(entry.payload))
     const known = entries.get(name)

@@ -28,6 +28,7 @@ export class MoveChecker {
   onSent(node: NodeId, messages: readonly PeerMessage[]): void {
     for (const message of messages) {
       if (message.type === 'place') this.#checkIdAssigned(node, message.descriptor.range, message.replica)
+      // Only messages with this field are checked, because they name the replica that sent them.
       if (!('incarnation' in message)) continue
       const { range, from, type } = message
       this.#senders[range] ??= []
@@ -54,13 +55,14 @@ export class MoveChecker {
    */
   onApplied(descriptor: Descriptor, { records, replicas, split }: AppliedEntry): void {
     const { range } = descriptor
-    // The writes of an entry come before its split.
+    // If the entry also splits the range, its writes were applied first, and so belong to the previous generation.
     const generation = descriptor.generation - (split === null ? 0 : 1)
     const writer = { range, generation }
     for (const { key, value } of records) {
       if (key === SETTINGS_KEY) this.#replicasMin = Math.min(this.#replicasMin, decodeSettings(value!).replicas)
       const last = this.#writers.get(key) ?? writer
       this.#writers.set(key, writer)
+      // A key changes ranges only through a split, so its new range must have a higher generation.
       if (last.range === range || last.generation < generation) continue
       this.#violations.report(`range ${range} writes ${JSON.stringify(key)}, which now belongs to range ${last.range}`)
     }

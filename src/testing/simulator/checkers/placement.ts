@@ -12,6 +12,7 @@ export async function checkPlacementConverges(cluster: SimCluster, timeoutMs: nu
   const db = cluster.client()
   const { tickMs } = cluster.limits
   const untilMs = cluster.nowMs + timeoutMs
+  // A range's epoch rises with every change of its replicas, so an unchanged layout means that nothing moved.
   const layout = () => [...descriptorsOf(cluster.nodes).values()].map(({ range, epoch }) => `${range}:${epoch}`).sort()
   const fetchReport = () => cluster.run(() => db.cluster.placement().catch(String))
   while (cluster.violations.length === 0) {

@@ -51,6 +51,10 @@ export class ProgramOrderChecker {
     this.#written.set(name, written.slice(-RECENT_WRITES_MAX))
   }
 
+  /**
+   * Checks that a read sees its client's earlier writes. Version 0 means that the key was absent, which needs a delete
+   * at or after the last of them.
+   */
   #checkRead({ client, invoke, key, version }: EndedCall & { readonly version: Version }): void {
     const before = (this.#written.get(`${client} ${key}`) ?? []).filter((write) => write.invoke < invoke)
     const minVersion = Math.max(0, ...before.map((write) => write.version))

@@ -9,9 +9,9 @@ const MODULUS = 2 ** 48
 const TOMBSTONE = 0xff
 
 /**
- * A simple model of everything that was ever written: for each key its records by version, for each range the sum of
- * their digests. It gets each entry when that is first applied on any node; replicas, clients and disks are compared
- * with it.
+ * The reference model of a simulation: every MVCC record that was ever written, without garbage collection. It receives
+ * each Raft entry when the first replica applies it. Checkers compare replies and stored data with this model. It also
+ * recomputes each range's digest, the running sum of the checksums of all records written.
  */
 export class RecordsModel {
   readonly #violations: Violations

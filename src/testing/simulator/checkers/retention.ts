@@ -57,8 +57,9 @@ export class RetentionChecker {
       // Only increases are checked, because a range created by a split inherits its parent's thresholds.
       if (threshold <= timeline.thresholds[name]) continue
       const old = timeline.samples.findLast((sample) => sample.ms <= ms - retentionMs * (1 - DRIFT))
-      // Data inherited from before a split is older than the range's first entry by an unknown time, so it may be
-      // discarded.
+      // `old` is the newest entry whose retention has passed, so the threshold may rise to just above it. If the range
+      // has no such entry, it may still discard what precedes its first entry: that data was inherited in a split, and
+      // its age is unknown.
       this.#violations.require(
         threshold <= (old === undefined ? timeline.samples[0]!.clock : nextVersion(old.clock)),
         () => `range ${range} discards ${what} below ${threshold} at entry ${index}, younger than ${retentionMs} ms`,

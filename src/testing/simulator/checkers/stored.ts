@@ -9,8 +9,8 @@ const PAGE_ROWS = 200
 const PAGE_BYTES = 256 * 1024
 
 /**
- * Compares what a replica has stored with the model of everything that was written: a read at its clock must find
- * exactly the right keys, versions and values. `done` is called when everything was read, which takes virtual time.
+ * Checks that a replica's state database holds exactly the keys, versions and values that the reference model has as of
+ * the replica's last applied entry. Reading takes virtual time, and `done` is called afterwards.
  */
 export function checkStored(
   endpoint: string,

@@ -24,6 +24,7 @@ export class WatchChecker {
   /** The length of the model's history when the checker was created. */
   readonly #initialHistoryLength: number
   #historyOffset = 0
+  /** The position in the first batch's cursor. The watcher must receive every change after it. */
   #first: WatchPosition | null = null
   /** The rows of the initial snapshot so far. Null once the snapshot has ended, or if none was requested. */
   #rows: StoredChange[] | null
@@ -67,6 +68,7 @@ export class WatchChecker {
     this.#require(skipped === undefined, 'got a cursor that skips', skipped)
   }
 
+  /** Adds the writes that were applied since the last call, and that the watcher must receive, to `#undelivered`. */
   #collectApplied(first: WatchPosition): void {
     const { history } = this.#records
     for (; this.#historyOffset < history.length; this.#historyOffset++) {
@@ -108,6 +110,10 @@ export class WatchChecker {
   }
 }
 
+/**
+ * Whether a watch that resumes from this position would skip the change. The frontier holds the version reached in each
+ * part of the span.
+ */
 function isCoveredBy({ frontier }: WatchPosition, { key, version }: StoredChange): boolean {
   return version <= (frontier.findLast(({ start }) => start <= key)?.after ?? 0)
 }

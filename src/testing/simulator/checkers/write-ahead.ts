@@ -45,8 +45,9 @@ export class WriteAheadChecker {
       if (storage === CHANGE_LOG_STORAGE) continue
       const { key, version } = decodeRecordKey(physical)
       const replica = replicas.find((each) => isStateOf(each, storage, key))
-      // Records of a snapshot belong to no entry of this log and are not part of a replica's state yet: they are under
-      // another storage id or above the applied version.
+      // Skip the records of an incoming snapshot, which do not come from this node's WAL. A full snapshot is written
+      // under a storage id (key prefix) that no replica uses yet, and an incremental one above the replica's applied
+      // version.
       if (replica === undefined || version > replica.clock) continue
       const { range, index, term } = this.#writers.get(key)?.get(version) ?? entryBeingApplied(replica)
       this.#violations.require(

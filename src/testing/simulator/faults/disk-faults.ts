@@ -39,13 +39,14 @@ export class DiskFaults {
   /** The nodes of `#rolledBack` whose disk has not been replaced yet. */
   readonly #awaitingRollback = new Set<number>()
   /**
-   * Nodes that have rejoined without their replicas, but that not all peers have accepted yet. Such a node must not
-   * rejoin again, because a delayed connection attempt from before the second rejoin would count as newer than later
-   * ones.
+   * Nodes that have discarded their replicas and rejoined, but that not all peers have accepted yet. Such a node must
+   * not be wiped again. A delayed handshake from between the two wipes could make a peer reject it, which is a known
+   * limitation (decision 0009).
    */
   readonly #rejoining = new Set<number>()
   /** Nodes that currently have another node's WAL. */
   readonly #swapped = new Set<number>()
+  /** For each node that had no data to corrupt, the earliest time of the next attempt. */
   readonly #notBeforeMs = new Map<number, number>()
   /** Whether every node has lost a record and the repair is not finished. */
   #allNodesLostData = false
@@ -322,6 +323,10 @@ export class DiskFaults {
     restart(id)
   }
 
+  /**
+   * Handles a node that may not run on its disk. That is expected after a WAL swap or a rollback, and is otherwise a
+   * violation.
+   */
   #onRejected(node: SimNode, reason: string): void {
     const { cluster, random } = this.#context
     if (this.#swapped.has(node.id)) return

@@ -32,8 +32,9 @@ const TRANSIENT_ERRORS: ReadonlySet<ErrorCode> = new Set([
 ])
 
 /**
- * Executes a fault plan on a cluster and counts the faults that took effect. A fault does not count if its node is
- * already down. A network fault that cannot wait is applied anyway, because the node may start while it lasts.
+ * Executes a fault plan on a cluster: starts and ends each fault on schedule, and counts those that took effect. A
+ * fault whose node is already down does not count. A network fault on such a node is still applied, unless the plan
+ * lets it wait, because the node may restart before the fault ends.
  */
 export class FaultInjector {
   readonly #cluster: SimCluster

@@ -92,6 +92,7 @@ export class PhaseDetector {
     return this.#running().some(({ store }) =>
       some(store!.replicas, ({ isLeader, raft, descriptor }) => {
         const { outgoing, learners } = raft.configuration
+        // The change may be appended but not yet applied. A new learner then has the descriptor's next unused id.
         return isLeader && (outgoing.length > 0 || learners.includes(descriptor.nextReplica))
       }),
     )
@@ -121,6 +122,7 @@ function hasLeaderlessRange(nodes: readonly SimNode[]): boolean {
   return some(best.values(), ({ isLeader }) => !isLeader)
 }
 
+/** Whether a split is proposed, or applied by only some replicas. In the latter case their generations differ. */
 function isSplitting(nodes: readonly SimNode[]): boolean {
   const generations = new Map<RangeId, Descriptor['generation']>()
   for (const { store } of nodes) {

@@ -56,6 +56,7 @@ export class PlacementFaults {
     }
   }
 
+  /** Requests the settings `change` now, and `undo`, if given, when the fault ends. */
   #configure(...[change, undo]: Parameters<ClientCore['configure']>[0][]): EndFault {
     const { cluster } = this.#context
     const configure = (changes: typeof change) => {

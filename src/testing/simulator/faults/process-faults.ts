@@ -87,6 +87,10 @@ export class ProcessFaults {
     return begun === 0 ? null : () => {}
   }
 
+  /**
+   * Shuts the node down gracefully. When the fault ends, the node is crashed if it is still running, and then
+   * restarted.
+   */
   #drain(node: SimNode): EndFault {
     const { cluster } = this.#context
     const { store, listener } = node

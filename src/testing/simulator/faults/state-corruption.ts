@@ -10,11 +10,11 @@ import type { SortedRecords } from '../world/sorted-records.js'
 const CORRECTABLE_CHANCE = 0.3
 
 /**
- * A record into which corruption was injected. Records are normally immutable, but this one may be overwritten with its
- * correct contents.
+ * A record into which corruption was injected. The simulated database asserts that no record is overwritten with
+ * different contents, but exempts these, so that they can be repaired.
  *
- * That can happen even after its change log is marked as repaired. The mark only means that the range itself no longer
- * needs the record. The snapshot of a range that was split from it may still bring a copy.
+ * The exemption is stored on the record because it must outlast `markRepaired`. For a change log, that call means only
+ * that the range no longer needs the record. A snapshot of a child range may still overwrite it later.
  */
 interface CorruptRecord extends DbRow {
   /** The original record if the corruption is correctable, otherwise null. */
@@ -26,8 +26,9 @@ export function isCorruptRecord(put: DbRow): boolean {
 }
 
 /**
- * Tracks the corruption injected into a simulated state database, and how much of it the store has detected. Keys are
- * binary strings.
+ * Tracks the corruption injected into a simulated state database. A corrupt record is at first unnoticed, and later
+ * detected. `repair` then either corrects it, or drops it and records a gap: a span of keys in which data is missing.
+ * Keys are binary strings.
  */
 export class CorruptionTracker {
   /** The keys of corrupt or hidden records that have not been replaced yet. The store must detect them. */

@@ -61,7 +61,8 @@ class HistoryCondenser {
     for (const [value, { readers, successors }] of this.#clusters) {
       if (readers.length > 0 || successors.some(({ status }) => status === 'ok')) this.#needed.add(value)
     }
-    // The set grows during the iteration: a conditional write of a needed value needs the value of its condition.
+    // If cas(1, 2) wrote a value that the key must have had, then the key must have had 1 too. The loop also visits the
+    // values that it adds.
     for (const value of this.#needed) {
       for (const writer of this.#clusterOf(value).writers) {
         if (writer.op === 'cas' && writer.expect !== null) this.#needed.add(writer.expect)

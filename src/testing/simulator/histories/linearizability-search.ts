@@ -36,6 +36,7 @@ interface EffectGroup extends Effect {
 
 interface Step {
   readonly group: EffectGroup
+  /** False if the outcome is unknown. Such an operation may take effect at any time after its call, or never. */
   readonly mustReturn: boolean
 }
 
@@ -80,7 +81,9 @@ export class JitSearch {
   readonly #events: Event[] = []
   /** By operation: the index of its return among the events; infinite if the outcome is unknown. */
   readonly #returnsAt: number[] = []
+  /** For each operation of unknown outcome, the index of the last event that could observe its effect. */
   readonly #neededUntil: number[] = []
+  /** The operations of unknown outcome, sorted so that the next one to become irrelevant is last. */
   readonly #expiring: number[] = []
   readonly #effectGroups = new Map<string, EffectGroup>()
   /** The effect groups that have pending operations. */
@@ -153,8 +156,8 @@ export class JitSearch {
       if (from >= 0) lastSeen.set(from, index)
       else if (from === PRESENT || not !== ANY) lastUnspecific = index
     }
-    // A conditional write of unknown outcome may be the one that makes its result visible, so its condition must be
-    // possible until then.
+    // If 2 is observed at some event, a cas(1, 2) of unknown outcome may have written it just before. So writes of 1
+    // stay relevant until that event too. Repeat to follow chains of such operations.
     for (let changed = true; changed; ) {
       changed = false
       for (const { group, mustReturn } of this.#steps) {
@@ -220,7 +223,9 @@ export class JitSearch {
     return { state, applied: all }
   }
 
-  /** Operations that were applied in every configuration need not be stored. */
+  /**
+   * Forgets the operations of unknown outcome that every configuration has applied, since no choice about them remains.
+   */
   #dropCommon(): void {
     const [first, ...others] = this.#configurations
     if (first === undefined || first.applied.length === 0) return

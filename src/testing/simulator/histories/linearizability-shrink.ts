@@ -18,6 +18,7 @@ export function shrinkCounterexample(history: KeyHistory, maxSteps: number): rea
   return candidate.map((operation) => originals.get(operation) ?? operation)
 }
 
+/** Maps each operation that `weaken` has simplified to its original. */
 const originals = new WeakMap<Operation, Operation>()
 
 /**
@@ -61,7 +62,10 @@ function dropChunks(history: KeyHistory, size: number, isIllegal: (candidate: Ke
   return candidate
 }
 
-/** The history up to the first event that can't be explained, without later returns. */
+/**
+ * Finds the shortest illegal prefix by binary search. Writes that are still running at its end count as having an
+ * unknown outcome.
+ */
 function shortestIllegalPrefix(history: KeyHistory, isIllegal: (candidate: KeyHistory) => boolean): KeyHistory {
   const ends = history.filter((operation) => operation.status === 'ok').map((operation) => operation.complete)
   ends.sort((a, b) => a - b)

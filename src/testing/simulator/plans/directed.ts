@@ -137,7 +137,8 @@ function faultsFor(
   const node = 1 + random.below(nodes)
   const action = hastenCrash(generated.action, phase, node)
   const forMs = generated.isMomentary ? 0 : Math.round(random.between(100, 1_000))
-  // With three nodes a partial partition needs all of them.
+  // These faults need running nodes, so they get triggers that avoid crashes where possible. That includes a partial
+  // partition, which involves all three nodes.
   const forDataLoss = action.kind === 'disk fault' || name === 'partition partial'
   const triggers =
     name === 'snapshot corrupt'
@@ -185,8 +186,8 @@ function triggersOf(
       if (forDataLoss) return [{ atMs, forMs: 1_500, kind: 'partition', shape: 'peers', targets: ['leader'] }]
       return [{ atMs, forMs: 1_500, kind: 'crash', targets: ['leader'] }]
     case 'snapshot':
-      // Data loss may hit only nodes that have already lost data. Sometimes trigger the snapshot with a long outage
-      // instead, so that the node still has data to corrupt.
+      // Deleting a node's state forces a snapshot. But no other node may then lose data, and this node has little left
+      // to corrupt. So for data loss faults, sometimes force the snapshot with a long outage instead.
       if (forDataLoss && random.chance(0.5)) return [{ atMs, forMs: SNAPSHOT_AFTER_MS, kind: 'crash', targets: [node] }]
       return [{ atMs, forMs: 50, waitMs: TRIGGER_WAIT_MS, kind: 'disk fault', mode: 'state lost', target: node }]
     case 'split':

@@ -21,7 +21,10 @@ export interface FaultGroup {
 
 const COMMON = 0.75
 const RARE = 0.4
-/** A lease tolerates that two clocks differ in speed by a fifth, so each may be off by less than a tenth. */
+/**
+ * The largest clock drift. Leader leases are safe while clock speeds differ by at most 20%, so each clock must be off
+ * by less than 10%.
+ */
 const RATE_MAX = 0.09
 
 /** All faults that a random plan can contain, except placement actions. */

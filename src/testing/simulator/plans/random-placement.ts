@@ -17,12 +17,14 @@ const DEAD_MS = 9_000
 export function withPlacementFaults(plan: FaultPlan, random: SeededRandom): FaultPlan {
   const { nodes, replicas = nodes, healedMs } = plan
   const target = () => 1 + random.below(nodes)
+  // `from` and `to` bound the start time, as fractions of the period with faults.
   const generate = (action: PlacementAction, from: number, to: number): Fault => {
     const [atMs, forMs] = [random.between(from, to), random.between(0.02, 0.25)].map((part) =>
       Math.round(part * healedMs),
     )
     return { kind: 'placement', action, target: target(), atMs: atMs!, forMs: forMs! }
   }
+  // Replicas can move only if there is a spare node, so add one early if there is none.
   const joins =
     nodes > replicas ? [] : [generate('join', 0, 0.03), ...(random.chance(0.4) ? [generate('join', 0.1, 0.5)] : [])]
   const actions = Array.from({ length: 3 + random.below(4) }, () => generate(random.pick(ACTIONS), 0.1, 0.75))

@@ -28,8 +28,8 @@ export interface RandomPlanOptions {
   readonly fromMs: number
   readonly untilMs: number
   /**
-   * Selects the coverage cells that the plan aims at. Consecutive values cover all faults in all phases. Default: no
-   * fault waits for a phase.
+   * Selects the pairs of a fault and a phase, such as a crash during a split, that the plan aims at (see directed.ts).
+   * Consecutive values together cover all pairs. Default: no fault waits for a phase.
    */
   readonly rotation?: number
   /** Factor by which faults come later and last longer. Default 1. */

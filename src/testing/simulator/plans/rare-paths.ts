@@ -19,6 +19,7 @@ const CHANCE_MAX: Readonly<Record<RarePath, number>> = {
   'whole snapshot': 0.5,
 }
 
+/** Enables about 30% of the rare code paths for a run, each with a random probability. */
 export function randomRareChances(random: SeededRandom): RareChances {
   const paths = RARE_PATHS.filter(() => random.chance(0.3))
   return Object.fromEntries(paths.map((path) => [path, random.between(0, CHANCE_MAX[path])]))

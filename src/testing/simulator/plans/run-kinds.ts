@@ -6,13 +6,13 @@ import { withPlacementFaults } from './random-placement.js'
 import { type RandomPlanOptions, randomFaultPlan } from './random-plan.js'
 
 /**
- * The kinds of runs, which depend on the seed.
+ * The kinds of simulation runs. The seed selects the kind.
  *
- * - 'minute': every fault in every phase. Most seeds are of this kind.
- * - 'hour': effects that take time, with the durations of production, and faults that last for minutes.
+ * - 'minute': about a minute of dense faults, some timed to hit elections, splits and the like. Most seeds get this.
+ * - 'hour': an hour with production retention times, and faults that last for minutes.
  * - 'many ranges': a hundred ranges.
- * - 'large state': a state that takes long to send, compared with how long data is kept and a transfer may take.
- * - 'one node': all data is on one node, so there is no other replica to recover from.
+ * - 'large state': so much data that snapshots exceed their time limit and must resume.
+ * - 'one node': each range has one voter, so there is no other replica to recover from.
  * - 'slow': links and disks are slow all the time.
  */
 export const RUN_KINDS = ['minute', 'hour', 'many ranges', 'large state', 'one node', 'slow'] as const

@@ -30,7 +30,10 @@ export async function shrinkPlan(options: ShrinkOptions): Promise<ShrinkResult> 
   return { plan: shrinker.best, tries: shrinker.tries }
 }
 
-/** The part of a violation that is equal in different runs with the same bug: the first line without its numbers and values. */
+/**
+ * Reduces a violation to its first line, with numbers and values masked. Two runs with the same result count as failing
+ * in the same way.
+ */
 export function kindOfViolation(violation: string): string {
   const [first = ''] = violation.split('\n', 1)
   return first.replace(/\b(?:\d[\w./]*|null|true|false)/g, '#').slice(0, KIND_LENGTH_MAX)

@@ -78,6 +78,7 @@ export class BackupWorkload {
     const { records, clientCounters } = this.#cluster
     await new Promise<void>((resolve) => this.#clock.setTimer(random.between(0, 5_000), resolve))
     if (random.chance(0.3)) this.store.operationsLeft = random.below(20)
+    // The backup must include every write that was applied before it started.
     const applied = [...records.visible(DATA_SPAN, LAST_VERSION).values()]
     const { backup } = await this.backup(signal).snapshot({ isFull: random.chance(0.25) })
     clientCounters.count(`backup ${backup.kind}`)

@@ -76,7 +76,8 @@ export class RecordingClient {
   ): Promise<unknown> {
     const { core, history, client, onRead } = this.#options
     const invoke = history.tick()
-    // If the values do not fit into one reply, there are several reads, each at a version of its own.
+    // The client calls `hold` for each reply. Values that do not fit into one reply are read at several versions, so
+    // the result counts as a snapshot only if there was a single reply.
     let replies = 0
     const hold = (): void => {
       replies += 1

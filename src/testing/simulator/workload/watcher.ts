@@ -79,6 +79,7 @@ export class Watcher {
     const [first, last] = random.chance(0.5)
       ? ['', '~']
       : [random.pick(keys.registers), random.pick(keys.registers)].sort()
+    // '~' sorts after all key names, so the span includes `last` and keys such as `05/a` below it.
     const span = { start: rawKey(first!), end: rawKey(`${last}/~`) }
     const snapshot = random.chance(0.5)
     return { ...span, from: snapshot ? 'snapshot' : 'now', checker: calls.createWatchChecker({ ...span, snapshot }) }

@@ -201,8 +201,8 @@ export class WorkloadClient {
   }
 
   /**
-   * The first call after sleeping must be a write: a read would bring the client up to date, and its session would no
-   * longer count as old.
+   * Idles, possibly until the client's session has expired, and then writes. A read in between would tell the client
+   * the current version, so the write would no longer test an outdated session.
    */
   async #sleep(): Promise<void> {
     await this.#pauseUnlessStopped(this.#random.between(SLEEP_MS_MIN, SLEEP_MS_MAX))

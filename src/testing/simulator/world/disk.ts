@@ -12,7 +12,10 @@ export interface SimDiskOptions {
   readonly disabledSafeguards: readonly StateSafeguard[]
 }
 
-/** Half of all state databases count as busy for this time after each write, so under constant writes they always are. */
+/**
+ * How long a state database reports being busy with compactions after each write. Half of the databases use this rule,
+ * and so are always busy under constant writes. The others are busy at random.
+ */
 const BUSY_MS = 60
 
 export type DiskPart = 'all' | 'state'
@@ -189,6 +192,10 @@ export class SimDisk {
     }
   }
 
+  /**
+   * Counts one operation for `afterOperations`. Returns true if its callback ran, in which case the operation must not
+   * complete.
+   */
   #countDown(): boolean {
     const left = this.#operationsLeft
     if (left === null || --left.count > 0) return false

@@ -49,15 +49,17 @@ interface Inode {
 }
 
 /**
- * A data directory in memory that behaves like a disk in the worst case: after `crash`, unsynced data may be lost, in
- * part and in any order of sectors, and unsynced directory entries too. Handles and calls from before a crash are dead:
- * they change nothing and never return. A process that may be stopped at any point should use `mount()`.
+ * An in-memory data directory with the worst behaviour that a real disk may have. `crash` loses any subset of the
+ * unsynced sectors, and brings back files whose deletion was not synced. Operations that were pending at the crash
+ * never complete. A simulated process should access the files through `mount()`, so that its later calls are cut off
+ * too.
  */
 export class MemoryFiles implements Files {
   readonly #options: MemoryFilesOptions
   #inodes = new Map<string, Inode>()
   /** The directory as it is on the disk. Differs from #inodes if the directory was not synced. */
   #durable = new Map<string, Inode>()
+  /** Incremented whenever the process dies, which invalidates all earlier handles. */
   #epoch = 1
   /**
    * When set, every sync of a WAL file fails with this error. The data stays readable, but is lost at the next power
@@ -137,7 +139,7 @@ export class MemoryFiles implements Files {
     return paths.length > 0
   }
 
-  /** A copy of everything that is durable now. */
+  /** Copies the files whose directory entries are durable, with their current contents, including unsynced writes. */
   copy(): MemoryFiles {
     const copy = new MemoryFiles(this.#options)
     for (const [path, { bytes }] of this.#durable) copy.put(path, bytes)

@@ -92,7 +92,7 @@ export class SimNetwork {
     this.#trace = options.trace
   }
 
-  /** Nothing passes from `from` to `to` until `unblock` was called as often as this. */
+  /** Drops all frames from `from` to `to`. Calls nest: each one needs its own `unblock`. */
   block(from: SimEndpoint, to: SimEndpoint): void {
     increment(this.#blocked, linkKey(from, to))
   }
@@ -102,7 +102,7 @@ export class SimNetwork {
     this.#maybeRelease(linkKey(from, to))
   }
 
-  /** Messages from `from` to `to` are held back until `unclog` was called as often as this, and are then delivered. */
+  /** Delays all frames from `from` to `to` until the link is unclogged. Calls nest: each one needs its own `unclog`. */
   clog(from: SimEndpoint, to: SimEndpoint): void {
     increment(this.#clogged, linkKey(from, to))
   }

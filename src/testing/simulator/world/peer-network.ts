@@ -11,12 +11,16 @@ interface SimPeerNetworkDeps {
   node(id: number): SimNode
 }
 
-/** The transport between nodes, over the simulated network. */
+/**
+ * Carries packets between nodes over the simulated network. A session stands for one connection (see `PeerSessions`).
+ * As in TCP, a packet for a machine on which no process is listening is answered with a reset.
+ */
 export class SimPeerNetwork {
   readonly #deps: SimPeerNetworkDeps
   #sessions = 0
   /**
-   * The sessions opened by a clone of a node. Replies in them go to the clone, not to the original with the same id.
+   * The sessions opened by a clone, which is a second node started from a copy of a node's disk. Both have the same
+   * node id, so replies must be routed to the clone by session.
    */
   readonly #cloneSessions = new Map<number, SimNode>()
 

@@ -53,6 +53,7 @@ const FAILED_CHECKS_MAX = 4
 
 /** The state of a session that this node has opened. */
 interface OutboundSession {
+  /** The session's number, or 0 while waiting to redial. */
   session: number
   isUp: boolean
   hellos: number

@@ -10,8 +10,9 @@ export class ProcessExitError extends Error {
 export const EPOCH_MS = 1_800_000_000_000
 
 /**
- * A simulated operating-system process. Everything that it waits for (timers, disk, network) comes through `enter`: a
- * process that has ended gets nothing, and a paused one gets it when it is resumed.
+ * A simulated operating-system process with its own clocks. Every timer, disk and network callback of the process runs
+ * through `enter`. That is how it is killed or paused: `enter` drops the callbacks of a dead process, and queues those
+ * of a paused one.
  */
 export class SimProcess {
   readonly clock: Clock
@@ -25,6 +26,7 @@ export class SimProcess {
   readonly #onFatal: (reason: string) => void
   readonly #onBug: (error: unknown) => void
   #alive = true
+  /** The callbacks queued during a pause, or null if the process is not paused. */
   #waiting: (() => void)[] | null = null
   /** The monotonic time at which the process was suspended, or null if it is not suspended. */
   #suspendedAtMs: number | null = null
@@ -37,6 +39,7 @@ export class SimProcess {
   #rate = 0
   #rateSinceMs = 0
   #gainedMs = 0
+  /** How much drift `correctWallClock` has already removed from the wall clock. */
   #correctedMs = 0
 
   /**

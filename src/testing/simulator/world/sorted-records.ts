@@ -16,8 +16,8 @@ export interface StringBounds {
 }
 
 /**
- * Records in key order, in sorted chunks of limited length, so that an insertion moves only few of them. Keys are
- * binary strings.
+ * The sorted map that holds the records of the simulated LevelDB. It is a list of short sorted arrays (chunks), so an
+ * insertion shifts the elements of only one chunk. Keys are binary strings.
  */
 export class SortedRecords {
   readonly #chunks: Chunk[] = [{ keys: [], puts: [] }]

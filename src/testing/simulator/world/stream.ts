@@ -22,7 +22,9 @@ interface PipeOptions {
  */
 export class Pipe implements LinkWaiter {
   readonly #options: PipeOptions
+  /** The deliveries that wait for the link to open, in order. */
   readonly #stuck: (() => void)[] = []
+  /** When the latest data will arrive. Later data never arrives earlier, which preserves the order. */
   #lastArrivalMs = 0
   #closed = false
 

@@ -25,8 +25,8 @@ let guards = 0
 let restore: () => void = () => {}
 
 /**
- * While `drive` is running, starting a real timer in virtual time throws a RealTimeError. All other code in the process
- * can still use timers.
+ * Guards a simulation against real timers, which would make it nondeterministic. While `drive` runs, Node's timer
+ * functions throw a `RealTimeError` if they are called from within `inVirtualTime`. Other code can still use them.
  */
 export async function withoutRealTimers<T>(drive: () => Promise<T>): Promise<T> {
   if (guards++ === 0) restore = replaceTimers()
