@@ -2,8 +2,8 @@ import type { ReplicaDescriptor } from '../../common/base/descriptor.js'
 import type { Configuration } from '../raft/types.js'
 
 /**
- * The Raft configuration that a descriptor's replicas stand for: the voters, the old voters during a joint change, and
- * the learners.
+ * Converts a range descriptor's replicas into a Raft configuration. During a joint change, `voters` is the new set of
+ * voters. `outgoing` is the whole old set, including the voters that stay, and is otherwise empty.
  */
 export function configurationOf(replicas: readonly ReplicaDescriptor[]): Configuration {
   const idsOf = (...roles: readonly ReplicaDescriptor['role'][]) =>

@@ -4,9 +4,11 @@ import type { Message } from '../raft/types.js'
 const BUFFER_MS = 200
 
 /**
- * Briefly buffers vote requests for ranges that have no replica on this node yet. The child range of a split campaigns
- * as soon as the parent's leader has applied the split, and the other nodes apply it a moment later. Buffering is safe,
- * because to Raft it looks like network delay.
+ * Briefly buffers vote requests for ranges that have no replica on this node yet.
+ *
+ * After a split, the new range campaigns as soon as the parent's leader has applied the split. The other nodes create
+ * their replicas a moment later, and dropping the request would delay the election. Buffering is safe, because to Raft
+ * it looks like network delay.
  */
 export class EarlyVotes {
   readonly #requests = new Map<

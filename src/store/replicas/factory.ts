@@ -229,6 +229,7 @@ export class ReplicaFactory {
   }
 }
 
+/** The indexes of the configuration entries after index `above`, except for corrupt ones. */
 function intactConfigurations(raftState: Omit<RecoveredRange, 'checkpoint'>, above: LogIndex): LogIndex[] {
   const corrupt = new Set(raftState.corruptIndexes)
   return raftState.configurations.filter((index) => index > above && !corrupt.has(index))

@@ -3,8 +3,8 @@ import type { Reply, ReplySink } from '../../common/protocol/requests.js'
 import type { PeerMessage, PeerTransport } from './ports.js'
 
 /**
- * Collects what the node sends at the end of a loop iteration: one frame per peer, and one message per client
- * connection. The maps are replaced instead of cleared (bench/README.md, "Hot paths").
+ * Collects what the node sends at the end of a main loop iteration, so that each peer and each client connection gets a
+ * single batch. For speed, the maps are replaced instead of cleared (bench/README.md, "Hot paths").
  */
 export class StoreOutbox {
   #messages = new Map<NodeId, PeerMessage[]>()

@@ -34,7 +34,10 @@ export interface PeerDispatcherDeps {
   readonly repair: EntryRepair
   readonly stateRepair: StateRepair
   readonly consistency: ConsistencyChecker
-  /** Makes the log of a range reach a version, which the leader does with an empty entry if necessary. */
+  /**
+   * Makes the range's Raft log reach an MVCC version, with an empty entry if necessary, so that a follower can serve
+   * reads at that version.
+   */
   advance(replica: Replica, version: Version): void
   monotonicMs(): number
   send(to: NodeId, message: PeerMessage): void
@@ -51,6 +54,7 @@ export class PeerDispatcher {
     this.#earlyVotes = new EarlyVotes(deps.monotonicMs)
   }
 
+  /** Delivers the vote requests that arrived just before a split created their replica on this node. */
   deliverEarlyVotes(): void {
     if (this.#earlyVotes.isEmpty) return
     for (const { from, message } of this.#earlyVotes.take(this.#deps.replicas)) this.#step(from, message)
@@ -148,8 +152,8 @@ export class PeerDispatcher {
       replica.raft.step(message)
       return this.#deps.markActive(replica)
     }
-    // A removed replica cannot depose the leader, but it would request votes forever unless it is notified (thesis
-    // 4.2.3).
+    // Messages from a removed replica are ignored, so it cannot depose the leader (thesis 4.2.3). Tell it of its
+    // removal, or it would request votes forever.
     if (replica.addressBook.isRemoved(message.from) && expectsReply(message)) {
       this.#deps.send(from, removalNotice(message.from, replica))
     }

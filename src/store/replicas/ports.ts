@@ -148,7 +148,7 @@ export interface SnapshotOfferMessage extends BetweenReplicas {
   readonly timestamp: Version
   /** The range's metadata as of `index`. */
   readonly bookkeeping: RangeMetadata
-  /** One of `URGENCY`. */
+  /** The snapshot's priority when transfers compete (see `URGENCY`). */
   readonly urgency: number
 }
 

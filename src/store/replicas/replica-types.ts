@@ -18,7 +18,7 @@ export interface ReplicaHost<R = never> {
   walBatch(): number
   /** The node's clock in ticks. */
   tick(): number
-  /** Log time: the lowest version for a command proposed now. */
+  /** This node's estimate of the cluster's time (see `LogTime`). A command proposed now gets at least this version. */
   now(): Version
   monotonicMs(): number
   wallMs(): number
@@ -66,7 +66,7 @@ export interface ReplicaInit {
   readonly storages: Checkpoint['storages']
   /** The storages of a state that was invalidated because it is corrupt. */
   readonly invalidatedStorages: Checkpoint['storages']
-  /** Whether the invalidated state only has known gaps, which can be fetched from other replicas. */
+  /** Whether the corruption is limited to known key intervals, whose records can be fetched from other replicas. */
   readonly isRepairable: boolean
   readonly applied: { readonly index: LogIndex; readonly term: Term }
   /** The newest checkpoint in the WAL; null if there is none yet. */

@@ -30,10 +30,12 @@ type SnapshotPosition = Pick<SnapshotOfferMessage, 'index' | 'entryTerm' | 'book
  * One node's replica of a range: its Raft core, its state machine, and the requests that wait for them. A replica does
  * nothing by itself. `Store` drives it, in each loop iteration for which it was marked active.
  *
- * "State" here means the applied data, as opposed to the Raft log. A corrupt state is "invalidated": kept on disk, but
- * not used. A replica's `storages` say under which storage id (a node-local LevelDB key prefix) each part of its span
- * is stored. `bookkeeping` is a range's replicated metadata, such as its descriptor and GC threshold. A checkpoint is
- * the WAL record of how far a replica's applied state is durable. Replay after a restart begins there.
+ * Terms used here:
+ * - The *state* is the applied data, as opposed to the Raft log.
+ * - A corrupt state is *invalidated*: kept on disk, but not used. Its *gaps* are the key intervals that lost records.
+ * - `storages` say under which storage id (a node-local LevelDB key prefix) each part of the span is stored.
+ * - `bookkeeping` is the range's replicated metadata, such as its descriptor and GC threshold.
+ * - A *checkpoint* is the WAL record of how far the state is durable. Replay after a restart begins there.
  */
 export class Replica implements WalClient, Schedulable {
   readonly range: RangeId
@@ -349,13 +351,13 @@ export class Replica implements WalClient, Schedulable {
   // ---- replacing and invalidating the state ----
 
   /**
-   * Whether the replica must apply more of its own Raft log before it may install this snapshot. That is the case if it
-   * has a state and committed entries that it can apply. The snapshot's metadata may be what proves those entries
-   * committed.
+   * Whether the replica must apply more of its own Raft log before it may install this snapshot. It must if it has a
+   * state and committed entries that it can apply. The snapshot names some committed entries, so this call may also
+   * raise the commit index.
    *
-   * One of the entries may be a split. This replica counted as a copy of the child range when the split was committed,
-   * and the child's keys are still part of the parent's state. A snapshot that skipped the split would destroy that
-   * copy (decision 0014).
+   * The reason is that an unapplied entry may be a split. The child range counts on this node for a copy of its keys,
+   * but until the split is applied they are part of the parent's state. A snapshot from after the split would replace
+   * that state and destroy the copy (decision 0014).
    */
   mustApplyLogBefore({ index, entryTerm, bookkeeping }: SnapshotPosition): boolean {
     return this.catchUpTo([...bookkeeping.splits, { index, term: entryTerm }])

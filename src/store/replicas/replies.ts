@@ -10,7 +10,10 @@ import type { Outcome } from '../kv/types.js'
 
 // Builds the replies and errors that the store sends to clients.
 
-/** The result of a proposal: an outcome of apply, or an error. */
+/**
+ * The result of a proposed command: the state machine's outcome if it was applied here, or else an error, such as a
+ * loss of leadership.
+ */
 export type ProposalResult = Outcome | { readonly kind: 'failed'; readonly error: ReplyError }
 
 export function failure(

@@ -238,8 +238,8 @@ export class RequestHandler {
     const { request, sink } = read
     let minVersion = request.kind === 'scan' && request.at !== null ? request.at : NO_VERSION
     if (weak.kind === 'follower') minVersion = maxVersion(minVersion, request.seen)
-    // The log would never be advanced that far. Accepting the read would also block the reads queued with it, because
-    // only the highest waiting version is requested from the leader.
+    // The leader would refuse to advance its log to a version far in the future. Only the highest version that any
+    // queued read needs is requested from the leader, so one such read would block all the others.
     if (this.#rejectIfTooFarAhead(request, minVersion, sink)) return
     if (weak.kind === 'stale') {
       const nowMs = this.#deps.clusterMs()
@@ -254,7 +254,10 @@ export class RequestHandler {
     this.#rejectOverloaded(request, sink, `too many reads are waiting for range ${replica.range}`)
   }
 
-  /** Only the leader rejects a cursor as too far ahead, because a follower may simply be lagging. */
+  /**
+   * Handles a watch request. Only the leader rejects its starting version as too far ahead, because a follower may
+   * simply be lagging.
+   */
   #changes(request: ChangesRequest, sink: ReplySink): void {
     const replica = this.#replicaFor(request, sink)
     if (replica === null || (replica.isLeader && this.#rejectIfTooFarAhead(request, request.after, sink))) return
@@ -302,8 +305,8 @@ export class RequestHandler {
   #split(request: SplitRequest, sink: ReplySink): void {
     const replica = this.#admitWrite(request, sink)
     if (replica === null) return
-    // The Raft core uses a membership change as soon as it is in the log, and a split after it would be rejected when
-    // applied.
+    // A split is not allowed in a joint configuration. Check Raft's configuration too: it already reflects a change
+    // that is in the log but not applied, and the split would be applied after that change.
     if (isJoint(replica.descriptor) || replica.raft.configuration.outgoing.length > 0) {
       const message = `range ${replica.range} cannot be split during a membership change; retry when it has finished`
       return this.reject(request, sink, failure('UNAVAILABLE', message))

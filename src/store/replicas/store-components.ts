@@ -103,8 +103,8 @@ export class StoreComponents {
     this.throttle = new SnapshotThrottle(limits, () => this.ticker.now, options.overload)
     this.time = new LogTime(clock, limits)
     this.nodes = new KnownNodes(options.self, bootstrap.nodes, (info) => options.onNode?.(info))
-    // The state store learns of durable WAL batches only in a loop iteration, so do not delay one that it is waiting
-    // for.
+    // A finished WAL batch may wait a few milliseconds for the next loop iteration. But only an iteration tells the
+    // state store that the batch is durable, so run one immediately if the state store is waiting.
     const wakeSoon = () => (state.hasWaiters ? wake() : loop.wakeSoon())
     this.writer = new WalWriter(wal, limits, { wake, wakeSoon })
     this.ticker = new Ticker(clock, limits, { isIdle: (tick) => this.#isIdle(tick), wake, overload: options.overload })
@@ -322,8 +322,8 @@ export class StoreComponents {
    */
   #advance(replica: Replica, version: Version): void {
     if (replica.isLeader) {
-      // `versionMax` may be a day ahead if only two clocks are known and one is wrong. Advancing the log that far would
-      // affect the whole range.
+      // Use the stricter `horizon` as the limit. The default, `versionMax`, can be far ahead if only two clocks are
+      // known and one is wrong, and all later writes to the range would get versions that far in the future.
       if (this.#isTooFarAhead(version, this.time.horizon)) return
       replica.advanceTo(version)
       return this.#loop.markActive(replica)

@@ -108,6 +108,10 @@ export class Store {
 
   // ---- inputs: they only enqueue ----
 
+  /**
+   * Queues a frame (a batch of messages from one peer). A frame with only node heartbeats is normally handled right
+   * here, which saves an idle node a loop iteration.
+   */
   receive(frame: PeerFrame): void {
     if (this.#stopped) return
     const { nodeHeartbeats, ticker, time } = this.#components
@@ -207,6 +211,9 @@ export class Store {
     })
   }
 
+  /**
+   * Whether the message is an acknowledgement that the leader is not waiting for, and so needs no immediate iteration.
+   */
   #canWait(message: PeerMessage): boolean {
     return (
       message.type === 'appendAccepted' && !!this.#components.replicas.get(message.range)?.raft.isRedundantAck(message)
@@ -246,8 +253,8 @@ export class Store {
     ticker.resume()
     if (this.#serving) time.read()
     this.#isReadingInputs = this.#serving
-    // Handle corruption first. A finished checkpoint marks a replica's change log as complete, unless the replica is
-    // already known to be corrupt.
+    // Handle corruption before finished WAL batches. A batch may hold a replica's first checkpoint, which marks its
+    // change log as intact unless the replica is already known to be corrupt.
     if (this.#serving) this.#handleCorruptions()
     writer.drainFinished()
     const active = this.#serving ? this.#handleInputs() : []

@@ -38,9 +38,11 @@ export class Ticker {
   readonly #wake: () => void
   readonly #overload: TickerHost['overload']
   #now = 0
+  /** Whether a tick is waiting for a loop iteration to `take` it. */
   #due = false
   #cancel: (() => void) | null = null
   #lastMs = 0
+  /** How many more ticks to skip after a stall (rule 3). */
   #pausedTicks = 0
   #ticksSincePause: number
   /** Idle ticks that come before the one for which the timer is set. */

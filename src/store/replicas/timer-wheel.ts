@@ -11,7 +11,10 @@ export interface Schedulable {
   scheduledTick: number
 }
 
-/** Number of buckets. An item that is due later is put into the last one and moved on from there. */
+/**
+ * The number of buckets, one per tick. An item that is due further ahead goes into the furthest bucket, and is
+ * rescheduled when that tick comes.
+ */
 const TICKS_AHEAD = 64
 
 /**
@@ -36,7 +39,10 @@ export class TimerWheel<T extends Schedulable> {
     this.#bucket(tick).push(item)
   }
 
-  /** Whether any item is due at `tick`, which must be one of the next few ticks. Query ticks in ascending order. */
+  /**
+   * Whether any item is due at `tick`, which must be one of the next few ticks. To find out, it moves the items whose
+   * timeout was extended to later buckets, so query ticks in ascending order.
+   */
   hasDue(tick: number, now: number): boolean {
     const found = this.#bucket(tick)
     if (found.length === 0) return false

@@ -14,7 +14,12 @@ import { planPlacement, previewOperations } from '../../placement/plan.js'
 import { errorReply, failure, outcomeReply, type ProposalResult } from '../replies.js'
 import type { Allocator } from './allocator.js'
 
-/** Builds the report behind `holdfast placement status`, `holdfast placement plan` and `holdfast range explain`. */
+/**
+ * Builds the report behind `holdfast placement status`, `holdfast placement plan` and `holdfast range explain`.
+ *
+ * The cluster is reported as `balanced` only if it is steady and the planner finds nothing to do. Steady means that no
+ * operation or joint configuration change is in progress, and every range has a known leader and size.
+ */
 export function placementReply(allocator: Allocator, self: NodeId, request: PlacementRequest): Reply {
   const { id, dryRun } = request
   const view = allocator.view()
@@ -76,6 +81,10 @@ export function configuredReply(id: number, result: ProposalResult): Reply {
   return isDone ? { kind: 'configured', id, version: NO_VERSION } : outcomeReply(id, result, () => [])
 }
 
+/**
+ * Returns the settings with the request's non-null fields applied. Decommissioning a node that is already
+ * decommissioned changes nothing.
+ */
 function applyChange(
   settings: ClusterSettings,
   { replicas, deadAfterMs, paused, node }: ConfigureRequest,
@@ -92,6 +101,7 @@ function applyChange(
   }
 }
 
+/** Returns why the change is not allowed, or null if it is. `view` must already have the new replication factor. */
 function validateChange(view: ClusterView, { replicas, node: change }: ConfigureRequest): ReplyError | null {
   const members = view.nodes.filter((each) => !isBeingRemoved(each)).map(({ node }) => node)
   if (replicas !== null && replicas > members.length) {

@@ -21,12 +21,14 @@ import { failed, overloaded, type ProposalResult } from '../replies.js'
 import { OperationTracker, type RangeObservation } from './operation-tracker.js'
 import { StatsPoller } from './stats-poller.js'
 
+/** The allocator runs once per cycle (200 ms), and measures time in cycles. */
 export const ALLOCATOR_CYCLE_TICKS = 10
 const POLL_CYCLES = 5
 const COOLDOWN_SWEEP_CYCLES = 50
 /**
- * The minimum time that a decommissioning takes. Leaders act on an operation for up to three seconds after it is
- * withdrawn, and it takes one more poll for the target node to report the new replica.
+ * The minimum time that a decommissioning takes (five seconds). A node that looks empty may still be about to receive a
+ * replica: leaders keep acting on a move for up to three seconds after the allocator withdraws it, and the node reports
+ * the new replica one poll later.
  */
 const DECOMMISSION_CYCLES_MIN = 25
 const REPLICAS_AFTER_RECOVERY = 3
@@ -61,7 +63,10 @@ export class Allocator {
   /** The last cycle in which each node was active, and so could have become the target of an operation. */
   readonly #activeAt = new Map<NodeId, number>()
   #cycles = 0
-  /** The inputs of the last planning pass if it found nothing to do (else ''), and the earliest cycle for the next. */
+  /**
+   * `fingerprint` summarizes the inputs of the last planning pass, so that planning is skipped until they change. It is
+   * '' if another pass is needed regardless. `nextCycle` is the earliest cycle for the next pass.
+   */
   #lastPass = { fingerprint: '', nextCycle: 0 }
   #isSaving = false
 
@@ -92,7 +97,9 @@ export class Allocator {
     const { index, bootstrap, others } = this.#deps
     if (index.settings !== null) return index.settings
     const { descriptor } = this.#meta
-    // A generation above 1 means that the meta range was recovered. Its lost settings may have required more replicas.
+    // No settings are stored, so use defaults. Either the cluster is new, or the meta range was rebuilt after a loss of
+    // quorum, which raises its generation above 1. A rebuilt range may have a single voter, and that must not become
+    // the cluster's replication factor.
     const minimum = descriptor.generation > 1 && others().length > 0 ? REPLICAS_AFTER_RECOVERY : 1
     const replicas = Math.max(minimum, voterNodes(bootstrap.ranges[0] ?? descriptor).length)
     return { replicas, deadAfterMs: DEAD_AFTER_MS.default, paused: false, memberships: {} }
@@ -280,8 +287,8 @@ export class Allocator {
 }
 
 /**
- * Whether it is certain that no range has a voter on the node. A gap in the index means that one side of a split is not
- * published yet, and it might have one.
+ * Whether it is certain that no range has a voter on the node. That requires the descriptors, in key order, to leave no
+ * gap. A gap is a newly split range that is not in the index yet, and whose voters are therefore unknown.
  */
 function hasNoVoters(node: NodeId, descriptors: readonly Descriptor[]): boolean {
   return descriptors.every(

@@ -13,8 +13,8 @@ import {
 /** An operation that shows no effect for this long is aborted. */
 const TIMEOUT_MS = { move: 30_000, transfer: 10_000, split: 60_000 }
 /**
- * Once its learner exists, a move is reported late after 30 s plus the time to copy the range at 83 kB/s. It is aborted
- * after 20 times that duration.
+ * The deadlines of a move whose learner already exists. The move is reported as late after 30 s plus the time to copy
+ * the range at 83 kB/s, and is aborted after 20 times that long.
  */
 const STARTED_MOVE = { bytesPerMs: 83, abortFactor: 20 }
 const PINNED_MS = 600_000
@@ -44,8 +44,12 @@ type Cooldowns = Pick<RangeView, 'pinnedNodes' | 'isLeaderPinned' | 'excludedNod
 const NO_COOLDOWNS: Cooldowns = { pinnedNodes: [], isLeaderPinned: false, excludedNodes: [] }
 
 /**
- * Tracks the allocator's operations until they complete, time out or are withdrawn. It also keeps the resulting
- * cooldowns: a rebalanced replica or leader is pinned for a while, and a target that failed is excluded.
+ * Tracks the allocator's operations (replica moves, leadership transfers and splits), at most one per range. Each ends
+ * by completing, by timing out, or by being withdrawn because the cluster has changed.
+ *
+ * An operation can leave a cooldown on its range. A rebalanced replica or leader is "pinned" to its new node, so that
+ * it does not move back and forth. The target node of an operation that timed out is "excluded", so that another is
+ * tried.
  */
 export class OperationTracker {
   readonly #logger: Logger
@@ -159,7 +163,11 @@ function isDone({ operation, before }: RunningOperation, { range, generation }: 
 }
 
 /**
- * Whether the operation is still possible and useful. If not, it is withdrawn, to free its slot and unblock repairs.
+ * Whether the operation is still possible and useful. If not, it is withdrawn, so that it does not hold up others.
+ *
+ * It is possible while the range has a live majority, nothing else has changed its voters, and the target node is
+ * eligible. An operation that vacates a node is useful while that node is still down, being removed or draining. Mere
+ * rebalancing stops as soon as any voter is down, to make way for the repair.
  */
 function isStillWanted({ operation, before }: RunningOperation, { range, node }: RangeObservation): boolean {
   const { kind, rule, from, to } = operation

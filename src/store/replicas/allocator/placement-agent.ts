@@ -38,6 +38,10 @@ export class PlacementAgent {
     )
   }
 
+  /**
+   * Runs the allocator if this node leads the meta range. A new leader first waits until it has applied an entry of its
+   * own term, so that it sees all settings saved by its predecessors.
+   */
   runCycle(): void {
     const { replicas, membership, index } = this.#deps
     if (this.#allocator?.isCurrent === false) {
@@ -71,7 +75,11 @@ export class PlacementAgent {
     )
   }
 
-  /** Tells node `to` that an operator chose it as the leader, so it is not rebalanced until a later election. */
+  /**
+   * Tells node `to` that an operator chose it as the range's leader, so that rebalancing does not undo the choice. The
+   * pin holds for one Raft term: the current term if this node stays the leader, or else the term that the transfer
+   * will start.
+   */
   pin({ range, raft }: Replica, to: NodeId): void {
     this.#send(to, { type: 'pin', range, term: (raft.term + (to === this.#deps.node ? 0 : 1)) as Term })
   }
@@ -85,6 +93,11 @@ export class PlacementAgent {
     else this.#execute(replica, message)
   }
 
+  /**
+   * Carries out an operation, unless it was planned before the range's latest membership change (`epoch`) or split
+   * (`generation`). Every replica remembers a move, in case it becomes the leader. Only the leader splits or transfers,
+   * and a leader pinned by an operator gives way only to a drain.
+   */
   #execute(replica: Replica, operation: PlacementOperationMessage): void {
     const { epoch, generation } = replica.descriptor
     if (operation.epoch < epoch || operation.generation < generation) return

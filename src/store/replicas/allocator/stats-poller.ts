@@ -17,7 +17,12 @@ interface PolledNode {
   joiningUntil: number
 }
 
-/** Polls the nodes for the allocator, keeps their latest node and range stats, and derives each node's health. */
+/**
+ * Polls the nodes for the allocator, keeps their latest node and range stats, and derives each node's health.
+ *
+ * A node is 'up' while it responds, 'suspect' after a few missed polls, and 'dead' after `deadAfterMs` of silence. When
+ * it responds again, it is 'joining' for `JOINING_POLLS` polls, in case it is flapping.
+ */
 export class StatsPoller {
   readonly #pollIntervalMs: number
   readonly #silentMs: (node: NodeId) => number
@@ -59,8 +64,8 @@ export class StatsPoller {
       const { term = 0, bytes = null, load = reported.load } = this.#ranges.get(reported.range) ?? {}
       if (reported.term < term) continue
       const isResized = reported.bytes !== null && (bytes === null || differsSignificantly(bytes, reported.bytes))
-      // Keep the previous load for a new leader, which has seen few requests. If its node looked idle, it would attract
-      // more leaderships.
+      // A new leader has seen few requests, so keep the load that its predecessor reported. Otherwise the new leader's
+      // node would look idle and attract more leaderships.
       this.#ranges.set(reported.range, {
         ...reported,
         leader: from,

@@ -5,10 +5,11 @@ import type { Replica } from '../replica.js'
 import type { NodeSite } from '../store-options.js'
 
 const RANGES_PER_MESSAGE = 2_000
+/** Every this many polls, all locally led ranges are checked for changes, even those not marked dirty. */
 const FULL_SCAN_POLLS = 5
 /**
- * Smaller changes are ignored. Each leader measures sizes in its own LevelDB, so they would otherwise trigger moves
- * after every leadership change.
+ * A range's size or load counts as changed only if it differs by more than this fraction. Each leader measures the size
+ * in its own LevelDB and gets a slightly different result, which must not trigger moves.
  */
 const SIGNIFICANT_FRACTION = 1 / 5
 
@@ -24,7 +25,12 @@ export function differsSignificantly(a: number, b: number): boolean {
   return Math.abs(a - b) > SIGNIFICANT_FRACTION * Math.max(a, b)
 }
 
-/** Reports node stats to the allocator, plus any stats of locally led ranges that the allocator lacks. */
+/**
+ * Answers the allocator's polls with the stats of this node and of the ranges that it leads.
+ *
+ * Range stats are incremental: a range is included only if it has changed significantly since it was last reported. If
+ * the allocator missed the previous response, or now runs on another node, all ranges are reported again.
+ */
 export class StatsReporter {
   readonly #deps: StatsReporterDeps
   #reported = new WeakMap<Replica, RangeStats>()
@@ -76,7 +82,8 @@ export class StatsReporter {
       const stats = { range, term: replica.raft.term, bytes, load, isPinned: this.isPinned(replica) }
       const reported = this.#reported.get(replica)
       if (!hasChanged(stats, reported)) continue
-      // The allocator ignores the first load of a term. Storing -1 ensures that the next one is reported.
+      // The allocator ignores the load in a leader's first report of a term. Remember it as -1, so that the next
+      // measurement counts as a change and is sent.
       this.#reported.set(replica, reported?.term === stats.term ? stats : { ...stats, load: -1 })
       changes.push(stats)
     }

@@ -60,6 +60,8 @@ export function readChangeLogPage(
     state.readRecordsById(recordIds, { bytesMax, isRetained }, (records) => {
       if (!isRetained()) return done('outdated')
       if (records === null) return done('corrupt')
+      // The byte limit may have stopped the read within a command, whose changes all have the version `unread`. A page
+      // holds only whole commands, so drop that command. If it is the first, read it again without a limit.
       const unread = recordIds[records.length]?.version
       if (unread === recordIds[0]!.version) {
         const command = recordIds.filter(({ version }) => version === unread)

@@ -1,15 +1,18 @@
 import type { Version } from '../../../common/base/ids.js'
 import { bytesOfChange, type StoredChange } from '../../../common/protocol/changes.js'
 
-/** All changes of a span above some version and up to `upTo`. */
+/** One reply to a watcher: every change to the watched keys after the requested version, up to version `upTo`. */
 export interface ChangePage {
   readonly changes: readonly StoredChange[]
   readonly upTo: Version
 }
 
 /**
- * Builds a page from as many whole commands as fit into `bytesMax`, and at least one. `all` must be complete up to
- * `upTo`. The changes of one command share a version, so a cursor could not resume in the middle of one.
+ * Builds a page from `all`, which must hold every change up to `upTo`, in version order. If they exceed `bytesMax`, the
+ * page ends early, with a lower `upTo`.
+ *
+ * The changes of one write command share a version, and a watcher can resume only after a version. So a page never ends
+ * within a command, and it includes the first command however large that is.
  */
 export function pageOf(
   all: Iterable<StoredChange>,

@@ -33,7 +33,7 @@ export class RecentChanges {
     }
   }
 
-  /** Drops the oldest changes if there are more than `bytesMax`. */
+  /** If the buffer exceeds `bytesMax`, drops the oldest changes and returns true. */
   maybeTrim(bytesMax: number): boolean {
     if (this.#bytes <= bytesMax) return false
     let count = 0

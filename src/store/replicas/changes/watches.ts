@@ -42,7 +42,10 @@ interface Poll {
   readonly sink: ReplySink
   /** When the long poll times out, on the monotonic clock. */
   readonly untilMs: number
-  /** The span has no changes above `request.after` up to this version. */
+  /**
+   * Where the search for changes resumes. It starts at `request.after`, and rises past versions that did not change the
+   * watched keys.
+   */
   after: Version
 }
 
@@ -66,14 +69,14 @@ interface WatchedRange {
 
 /**
  * Serves watch requests as long polls, on any replica, from its applied state (decision 0029). Recent changes come from
- * memory and older ones from the change log. The node keeps no state for a watcher between its requests.
+ * memory. Older ones come from the change log, the range's on-disk list of the keys that each entry wrote. The node
+ * keeps no state for a watcher between its requests.
  *
- * To a partitioned replica, its range looks idle. So a watched replica that applies nothing asks the leader for an
- * empty entry, and rejects its watchers if none arrives. These entries also keep an idle watcher's cursor above the GC
- * threshold, which rises to just above the last write.
+ * A replica that receives no entries cannot tell whether its range is idle or it is cut off from the leader. So when a
+ * watched replica's `clock` (the version of its last applied entry) stands still, it asks the leader for an empty
+ * entry. If none arrives, it rejects its watchers, which can then try another replica.
  *
- * A replica's `clock` is the version (MVCC timestamp) of its last applied entry. A range's change log lists, for each
- * applied Raft entry, the keys that it wrote and the outcomes of its requests.
+ * The empty entries also advance the cursors of idle watchers, which would otherwise fall below the GC threshold.
  */
 export class Watches {
   readonly #deps: WatchesDeps
@@ -271,8 +274,9 @@ export class Watches {
   // ---- from disk ----
 
   /**
-   * If the queue is full, this evicts an idle watcher. Idle watchers poll again immediately, and could otherwise starve
-   * lagging ones forever.
+   * Queues a poll for a read of the change log. Such polls share one limit with the idle polls that wait for a change.
+   * At the limit, an idle poll is rejected to make room, because idle watchers could otherwise occupy all slots
+   * forever.
    */
   #queueDiskRead(poll: Poll): void {
     if (this.#isFull()) {
@@ -286,7 +290,7 @@ export class Watches {
   }
 
   #startReads(): void {
-    // Avoid recursion: a read of a known gap completes synchronously, and thousands may be queued.
+    // Avoid recursion: a read of data that is known to be corrupt fails synchronously, and thousands may be queued.
     if (this.#isStartingReads) return
     this.#isStartingReads = true
     while (this.#queued.length > 0 && !this.#deps.limits.exceeds('changesReadsInFlightMax', this.#reading + 1)) {

@@ -2,11 +2,11 @@ import type { Descriptor, ReplicaDescriptor } from '../../../common/base/descrip
 import type { NodeId, ReplicaId } from '../../../common/base/ids.js'
 
 /**
- * Maps a range's replica ids to nodes. It has three sources, in order of precedence:
+ * Maps a range's replica ids, which Raft uses as addresses, to nodes. It has three sources, in order of precedence:
  *
  * 1. The applied descriptor.
- * 2. Received messages. A replica that sends messages has a committed id. This source lets a replica that missed a
- *   membership change reply to a leader that it does not know (thesis 4.1).
+ * 2. Received messages. They are reliable, because a replica is created only after its id is committed. They let a
+ *   replica that missed a membership change reply to a leader that it does not know (thesis 4.1).
  * 3. Configuration entries that are not applied yet. They come last because they may be overwritten and their ids
  *   assigned to other nodes.
  */
@@ -41,8 +41,8 @@ export class AddressBook {
   }
 
   /**
-   * A configuration entry was appended. Its content is kept even if the entry is truncated, until an applied descriptor
-   * says otherwise.
+   * Records the replicas of a configuration entry that was appended to the Raft log. They are not forgotten if the
+   * entry is later discarded, only when a newer configuration or descriptor supersedes them.
    */
   onConfigurationAppended(replicas: readonly ReplicaDescriptor[]): void {
     this.#fromLog ??= new Map()

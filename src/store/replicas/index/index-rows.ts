@@ -21,6 +21,7 @@ export function readIndex(
   const load = (span: Span): void => {
     const page = { storage: from.storage, span, at: from.at, reverse: false, keysOnly: false }
     state.scan({ ...page, limit: limits.scanRowsMax, bytesMax: limits.scanBytesMax }, (found, next) => {
+      // Null rows mean corruption. If `next` is set too, the data up to that key is permanently lost, so resume there.
       if (found === null && next === null) return done(null)
       rows.push(...(found ?? []))
       const left = next === null ? null : { start: next, end: span.end }

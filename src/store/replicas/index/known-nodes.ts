@@ -2,14 +2,18 @@ import type { NodeInfo } from '../../../common/base/descriptor.js'
 import type { NodeId } from '../../../common/base/ids.js'
 import type { MetaIndex } from './meta-index.js'
 
-/** The ids and addresses of the cluster's nodes, this one included. */
+/**
+ * The ids and addresses of the cluster's nodes, this one included. They come from the nodes' own announcements, and
+ * from the meta index (the local copy of the meta range, which lists all nodes).
+ */
 export class KnownNodes {
   readonly #self: NodeInfo
   readonly #nodes = new Map<NodeId, NodeInfo>()
   /** Nodes that announced themselves and are still connected: the index may have older addresses for them. */
   readonly #connected = new Set<NodeId>()
   /**
-   * The newest range version that each node's binary supports, as last announced. It is kept while the node is down.
+   * The newest range version that each node's binary supports, as last announced. A range version selects how commands
+   * are applied, and is raised after an upgrade. The entry is kept while the node is down.
    */
   readonly #rangeVersions = new Map<NodeId, number>()
   readonly #onNode: (info: NodeInfo) => void

@@ -49,9 +49,11 @@ export class MetaIndex {
   }
 
   /**
-   * Records a successful publish command. Usually `apply` has already seen its records. But if the only copy of the
-   * meta range is corrupt, some records cannot be read at startup, and publishing them again writes nothing. Without
-   * this method, they would be republished forever.
+   * Adds the descriptors and nodes that this node has just published (written to the meta range).
+   *
+   * Usually `apply` has already added them. The exception is a record that was unreadable at startup, because the only
+   * copy of the meta range is corrupt. Publishing it again writes nothing, so `apply` never sees it, and it would be
+   * republished forever.
    */
   onPublished({
     ranges,

@@ -35,9 +35,11 @@ export type JoinResult =
   | { readonly kind: 'redirect'; readonly leader: NodeId | null }
 
 /**
- * Keeps the meta range's index up to date. The leader of a range reports its descriptor to the leader of the meta
- * range, and repeats that until the index has it. There is no other synchronisation, so a lost report, a crash or a new
- * leader needs no repair.
+ * Keeps the meta range's index of range descriptors and node addresses up to date, and allocates range and node ids.
+ *
+ * The leader of each range *reports* its descriptor to the leader of the meta range, which *publishes* it with a Raft
+ * command. The report is repeated until the sender sees the descriptor in its own copy of the index. That repetition
+ * alone makes up for lost messages, crashes and leader changes.
  */
 export class MetaPublisher {
   readonly #deps: MetaPublisherDeps

@@ -26,8 +26,8 @@ export class ReplicaMap extends Map<RangeId, Replica> {
   }
 
   /**
-   * The first `limit` replicas that overlap `span` and satisfy `matches`. Matching replicas must not overlap each
-   * other.
+   * The first `limit` replicas, in key order, that overlap `span` and satisfy `matches`. The search begins at the last
+   * matching replica that starts at or before the span, so matching replicas must not overlap each other.
    */
   overlapping(span: Span, limit: number, matches: (replica: Replica) => boolean): Replica[] {
     const replicaAt = (index: number) => this.get(this.#sorted[index]!.range)!
@@ -49,6 +49,7 @@ export class ReplicaMap extends Map<RangeId, Replica> {
     this.#sorted.splice(index, 1)
   }
 
+  /** The number of replicas whose start key is at or below `key`. */
   #countUpTo(key: Key): number {
     let [low, high] = [0, this.#sorted.length]
     while (low < high) {

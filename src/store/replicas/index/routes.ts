@@ -70,6 +70,7 @@ export class Routes {
       : { descriptor, leader: replica?.leaderNode ?? null }
   }
 
+  /** Answers a client's request for a page of routes. With a limit of 0, the reply lists only the nodes. */
   reply(request: RoutesRequest): Reply {
     const reply = { kind: 'routes', id: request.id, version: NO_VERSION, nodes: [...this.#nodes.values()] } as const
     if (request.limit === 0) return { ...reply, routes: [] }
@@ -90,8 +91,9 @@ export class Routes {
 }
 
 /**
- * Whether the replica's descriptor is good enough for routing. Without a state, its span is stale or empty. A sole
- * voter counts anyway, because only it can tell the client why the range is unavailable.
+ * Whether the replica's descriptor is good enough for routing. A replica without applied state (it awaits a snapshot or
+ * a repair) may have a stale or empty span. A sole voter counts anyway, because no other replica could tell the client
+ * why the range is unavailable.
  */
 function knowsItsRange(replica: Replica): boolean {
   return replica.hasState || isSoleVoter(replica)

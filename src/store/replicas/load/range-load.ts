@@ -24,8 +24,11 @@ export class RangeLoad {
   }
 
   /**
-   * A moving average over the time since `reset`. If earlier time counted as idle, a range would look light after each
-   * transfer and its new node would attract more leaderships.
+   * The load in units per second, as an exponential moving average. `weightMs` is the time since `reset`, decayed in
+   * the same way as the sum.
+   *
+   * Time before the reset is left out. If it counted as idle, a range would look light after each leadership transfer,
+   * and its new node would attract more leaderships.
    */
   get perSecond(): number {
     const ageMs = Math.max(AGE_MS_MIN, this.#decay() - this.#sinceMs)

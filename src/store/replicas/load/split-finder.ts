@@ -4,16 +4,25 @@ import { type RequestBody, requestKeys } from '../../../common/protocol/operatio
 
 const CANDIDATES = 32
 const REQUESTS_MIN = 100
-/** The maximum load difference between the two sides, as a fraction of the total. Reads spanning both add to it. */
+/**
+ * A split key is accepted only if its imbalance is below this fraction of the total load. The imbalance is the
+ * difference in load between the two sides, plus the load of requests that touch both.
+ */
 const IMBALANCE_MAX = 0.25
 /** A search whose result has not been taken within this time is discarded as stale. */
 const SEARCH_TIMEOUT_MS = 60_000
 const FAILED_SEARCH_BACKOFF_MS = 600_000
 
-/** The split key, or else the largest fraction of the load that a single sampled key or key group received. */
+/**
+ * The split key, or null if no key balances the load. In that case `hottest` is the share of the load (0 to 1) on the
+ * busiest candidate key.
+ */
 export type LoadSplitResult = { readonly at: Key } | { readonly at: null; readonly hottest: number }
 
-/** A possible split key (a key, or the start of its key group) and the load around it. `right` includes `exact`. */
+/**
+ * A possible split key, and the load on either side of it. `right` includes `exact`. A key group (keys that must stay
+ * in one range) is represented by its start.
+ */
 interface Candidate {
   readonly at: Key
   left: number

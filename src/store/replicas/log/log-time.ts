@@ -43,7 +43,10 @@ export class LogTime {
     this.#logClock.observe({ node, ...reading })
   }
 
-  /** Takes the last timestamp of a local Raft log into account, from the next `read` on. */
+  /**
+   * Reports the last timestamp of a local Raft log. If it is far ahead of the clocks, log time continues from there at
+   * the next `read`. Otherwise versions would stand still until the clocks had caught up.
+   */
   observeLog(timestamp: Version): void {
     if (timestamp > this.#versionMax && this.#clusterMs !== null)
       this.#logClock.catchUpWithLog(versionMs(timestamp), this.#last!)

@@ -6,7 +6,7 @@ const ENTRY_OVERHEAD_BYTES = 64
 /** Estimates the size of a range's Raft log above a given index, without reading the log. */
 export class RaftLogSize {
   #total: number
-  /** Samples of the cumulative size, each with the log's last index at that time. */
+  /** Samples that map a log index to the value that `#total` had when the log ended there, oldest first. */
   readonly #marks: { readonly index: LogIndex; readonly total: number }[]
 
   constructor(truncated: LogIndex, bytes: number) {
@@ -35,7 +35,7 @@ export class RaftLogSize {
 
 /** What limits the truncation of a range's log. */
 export interface TruncationBounds {
-  /** Entries up to here are applied, and durable in the state store once the checkpoint being written is. */
+  /** The applied index in the checkpoint that is being written. Replay after a restart will need only later entries. */
   readonly applied: LogIndex
   /** Every replica has the log on disk up to here. */
   readonly allPersisted: LogIndex
@@ -70,6 +70,7 @@ export function truncationPoints(ranges: readonly TruncationBounds[], max: Retai
   return points
 }
 
+/** Raises `points` in place to `pointOf(range)`, largest retained log first, until at most `bytesMax` is retained. */
 function truncateLargest(
   ranges: readonly TruncationBounds[],
   points: LogIndex[],

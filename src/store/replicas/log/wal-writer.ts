@@ -56,9 +56,8 @@ export class WalWriter {
   }
 
   /**
-   * Number of the batch after which all entries added so far are durable. A batch with only commit indexes does not
-   * count: on an idle node it might never be written, and whatever waits for it would hang (tested in
-   * test/sim/client/basics.test.ts).
+   * The number of the batch to wait for: once it is durable, so are all entries added so far. A batch that holds only
+   * commit indexes is skipped, because an idle node might never write it (tested in test/sim/client/basics.test.ts).
    */
   get lastNumber(): number {
     if (this.#collecting.mustSync) return this.#collecting.number
@@ -70,13 +69,16 @@ export class WalWriter {
     return this.#durable
   }
 
+  /**
+   * Adds a Raft `Ready`'s entries and hard state to the current batch, and holds back its `sendAfterPersist` messages.
+   */
   add(range: RangeId, replica: WalClient, ready: Ready): void {
     const writes = ready.entries.length > 0 || ready.mustSync
     const batch = this.#collecting
     if (ready.hardState !== null) batch.items.push({ kind: 'hardState', range, hardState: ready.hardState })
     if (ready.entries.length > 0) batch.items.push({ kind: 'entries', range, entries: ready.entries })
     if (writes) batch.mustSync = true
-    // Nobody waits for a commit index.
+    // At most the commit index has changed, and there are no messages to hold back.
     else if (ready.sendAfterPersist.length === 0) return
     if (batch.mustSync) batch.waiters.push({ replica, ready })
     // Nothing to sync: these messages need only the replica's earlier writes, which are durable or in flight.
@@ -119,7 +121,10 @@ export class WalWriter {
     return this.#node.nextStorage
   }
 
-  /** Allocates a new storage id. Its first key may be written once everything added so far is durable. */
+  /**
+   * Allocates a storage id, the LevelDB key prefix for a replica's data. Write under it only once the current batch is
+   * durable, or the id could be allocated again after a crash.
+   */
   allocateStorage(): StorageId {
     const storage = this.nextStorage
     this.updateNodeRecord({ nextStorage: (storage + 1) as StorageId })

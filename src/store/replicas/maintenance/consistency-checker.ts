@@ -30,7 +30,10 @@ interface Comparison {
 export class ConsistencyChecker {
   readonly #deps: ConsistencyCheckerDeps
   readonly #comparisons = new Map<RangeId, Comparison>()
-  /** For ranges led by this node: the digest last compared, and the time. */
+  /**
+   * For each range led by this node, the digest at its last check (-1 before the first) and the time. A range whose
+   * digest is unchanged is not checked again.
+   */
   readonly #compared = new Map<RangeId, { readonly digest: number; readonly at: Version }>()
 
   constructor(deps: ConsistencyCheckerDeps) {

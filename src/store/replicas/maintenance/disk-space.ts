@@ -36,6 +36,7 @@ export class DiskSpace {
     this.#deps = deps
   }
 
+  /** Whether `poll` has work. It must run once more after space is freed, to clear the replicas' `isFull` flags. */
   get isWaiting(): boolean {
     return this.#wasFull || this.isLocalDiskFull
   }

@@ -4,7 +4,10 @@ import type { Replica } from '../replica.js'
 /** After this time draining ends, even if this node still leads ranges. */
 const DRAIN_TIMEOUT_MS = 5_000
 
-/** Transfers every leadership of this node to the voter with the most up-to-date log (thesis 3.10). */
+/**
+ * Drains a node before it shuts down, so that its ranges need not wait for an election timeout. Each leadership is
+ * transferred to the voter with the most up-to-date log (thesis 3.10).
+ */
 export class Drain {
   readonly #replicas: ReadonlyMap<RangeId, Replica>
   readonly #markActive: (replica: Replica) => void
@@ -33,7 +36,8 @@ export class Drain {
     if (this.#isFinished) return
     let hasLeaderships = false
     for (const replica of this.#replicas.values()) {
-      // Mark only followers: a leader that may not campaign would step down immediately, without a successor.
+      // `setDraining` stops a replica from campaigning. On a leader, it would cause an immediate step-down without a
+      // successor.
       if (!replica.isLeader) replica.setDraining()
       if (!replica.isLeader) continue
       const targets = transferTargetsOf(replica)

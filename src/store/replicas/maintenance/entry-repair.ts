@@ -46,7 +46,10 @@ export class EntryRepair {
     else this.#repairs.set(replica.range, { replica, index, missingOn: new Set() })
   }
 
-  /** Corrupt entries that are already applied are not needed: the next checkpoint truncates the log there. */
+  /**
+   * Returns the first corrupt entry that still has to be applied. Corrupt entries that are already applied need no
+   * repair, so this also lets the log be truncated past them.
+   */
   #firstUnappliedCorruptIndex(replica: Replica): LogIndex | null {
     const corrupt = this.#deps.wal.corruptIndexes(replica.range)
     const needed = corrupt.find((index) => index > replica.applied)
@@ -138,8 +141,8 @@ export function repairSources({
 }
 
 /**
- * Whether no replica can supply the entry. Replicas in the applied descriptor may have been removed and never reply. So
- * a negative reply from the leader is enough: it has truncated the entry, and its snapshot will cover it.
+ * Whether to give up on fetching the entry: either all other replicas lack it, or the leader does. The leader's reply
+ * is enough because its snapshot will cover the entry, and because the others may have been removed and never reply.
  */
 function isLost(deps: {
   readonly others: readonly { readonly replica: ReplicaId }[]

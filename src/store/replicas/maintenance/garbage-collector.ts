@@ -9,10 +9,12 @@ import type { ReplicaLifecycle } from '../state/lifecycle.js'
 import { type SweepBaseline, type SweepDeps, sweep } from './sweep.js'
 
 /**
- * After a sweep, a range cools down for this long per pass. Sweeping costs about 9 µs of event loop time per record,
- * and a busy range's GC threshold rises every minute, so a node with ten million keys would otherwise do little else.
- * The value is three times the CPU time of a 2,048-record pass. It is not measured, because elapsed time would include
- * disk waits.
+ * After a sweep, a range is not swept again for this long per pass that the sweep took. Without a pause, a node with
+ * ten million keys would do little else: a record costs about 9 µs of event loop time, and a busy range's GC threshold
+ * rises every minute.
+ *
+ * The value is three times the CPU time of a 2,048-record pass. It is a constant because timing the passes would also
+ * count disk waits.
  */
 const COOLDOWN_MS_PER_PASS = 60
 
@@ -70,8 +72,9 @@ export class GcScheduler {
   /** The version up to which each range's change log has been deleted since startup. */
   readonly #changeLogDeletedUpTo = new Map<RangeId, Version>()
   /**
-   * Caches how far the replicas allow each change log to be deleted. A stale value is safe until a replica or state is
-   * added, because the limits only rise.
+   * Caches how far the replicas allow each change log to be deleted. A replica's pins only rise, so a stale value
+   * merely deletes less. A new replica or state may bring a lower pin, so the cache is dropped when `addedCount`
+   * changes.
    */
   #replicaPinCache: { readonly addedCount: number; readonly upTo: ReadonlyMap<RangeId, Version> } | null = null
   /** Change logs that the next round must go through again. */
@@ -189,7 +192,7 @@ export class GcScheduler {
 
   /**
    * Returns a function that gives the version up to which a range's change log may be deleted now. An unpinned change
-   * log is deleted entirely.
+   * log is deleted entirely (`LAST_VERSION`), unless replaying a split is about to recreate the range's replica.
    */
   #deletable(): (range: RangeId) => Version {
     const [ofReplicas, ofSnapshots] = [this.#replicaPins(), this.#snapshotPins()]

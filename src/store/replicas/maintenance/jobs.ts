@@ -1,8 +1,8 @@
 const REPLICAS_PER_SCAN = 1_000
 
 /**
- * The factor by which the interval between scans of all replicas is multiplied, so that their cost per second stays
- * bounded.
+ * How much to stretch the interval of a job that scans all replicas, so that its cost per second stays bounded. For
+ * example, with 2,500 replicas the factor is 3, and the job runs a third as often.
  */
 export function scanIntervalFactor(replicas: { readonly size: number }): number {
   return Math.max(1, Math.ceil(replicas.size / REPLICAS_PER_SCAN))

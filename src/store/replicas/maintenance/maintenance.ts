@@ -54,7 +54,10 @@ export interface MaintenanceDeps {
   readonly limits: Limits
   now(): Version
   others(): readonly NodeId[]
-  /** Updates the known nodes from the meta index, and with them the number of clocks that log time needs. */
+  /**
+   * Updates the known nodes from the meta index. The node count also decides how many clocks `LogTime` needs for a
+   * majority.
+   */
   syncNodesFromIndex(): void
   /** Tells the range's leader that this follower is serving reads at `version`. */
   reportReadToLeader(replica: Replica, version: Version): void
@@ -66,7 +69,11 @@ export interface MaintenanceDeps {
   rejectAll(replica: Replica): void
 }
 
-/** Intervals in ticks of 20 ms. */
+/**
+ * How often each job runs, in ticks of 20 ms. `chunks` resumes throttled snapshots, `floors` advances the GC and
+ * session expiry thresholds, `digests` checks consistency, and `sizes` looks for ranges to split. `replay` requests a
+ * checkpoint if a restart would have too much log to replay.
+ */
 const INTERVAL_TICKS = {
   chunks: 1,
   snapshots: 5,

@@ -20,15 +20,18 @@ export class Retention {
   readonly readers: OldestReadTracker
   readonly #limits: Limits
   readonly #monotonicMs: () => number
+  /**
+   * Tells which version had been written `sessionRetentionMs` ago. `#history` does the same for `historyRetentionMs`.
+   */
   readonly #sessions: WriteTimeline
   readonly #history: WriteTimeline
-  /** Covers the longest period for which readers can pin history. */
+  /** Like `#history`, but longer by `historyPinMsMax`, the most that readers can delay garbage collection. */
   readonly #pinnedHistory: WriteTimeline
   /** The version of the range's last write. */
   #written: Version
   #nextSampleMs = 0
 
-  /** `clock`: the range's clock when this replica starts. */
+  /** `clock` is the version of the last applied entry when this replica starts. */
   constructor(limits: Limits, monotonicMs: () => number, clock: Version) {
     this.#limits = limits
     this.#monotonicMs = monotonicMs
@@ -86,8 +89,9 @@ export class Retention {
   }
 
   /**
-   * The oldest version being read on this replica, if the leader might collect it soon, and otherwise null. A recently
-   * started replica cannot judge a version's age, so it reports any version.
+   * The version that a follower should report to its leader to protect ongoing reads from garbage collection, or null.
+   * It is the oldest version being read, once that has reached half the retention period. A recently started replica
+   * cannot judge a version's age, so it always reports it.
    */
   get oldRead(): Version | null {
     const { lowest } = this.readers
@@ -96,7 +100,7 @@ export class Retention {
     return old === null || lowest <= old ? lowest : null
   }
 
-  /** By how many milliseconds of log time readers extend the history that is kept. */
+  /** How far readers are holding the GC threshold back, in milliseconds. */
   get historyHeldMs(): number {
     const { lowest } = this.readers
     if (lowest === null || lowest === NO_VERSION) return 0

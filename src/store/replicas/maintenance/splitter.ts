@@ -18,8 +18,9 @@ import { scanIntervalFactor } from './jobs.js'
 const COMMAND_BYTES = 64
 const SPLIT_TIMEOUT_MS = 5_000
 /**
- * Both ranges of a split must exceed this fraction of `splitBytes`. Otherwise a large key group would shed a tiny range
- * for each key written next to it.
+ * Both sides of a split must exceed this fraction of `splitBytes`. A key group (keys that must stay in one range) can
+ * keep a range oversized forever. Without this minimum, each key written next to the group would be split off as a tiny
+ * range.
  */
 const SPLIT_FRACTION_MIN = 1 / 8
 /** About this many unchanged ranges are measured per round, because flushes and compactions also change sizes. */
@@ -45,6 +46,7 @@ export class Splitter {
   readonly #deps: SplitterDeps
   /** Each replica's last measured size. `settledAt` is the applied index at which it was found to need no split. */
   readonly #measured = new WeakMap<Replica, { readonly bytes: number; readonly settledAt: LogIndex | null }>()
+  /** The size at which a range was last logged as unsplittable. The warning is repeated when the size has doubled. */
   readonly #reportedBytes = new WeakMap<Replica, number>()
   /** Replicas queued by `measureSoon`. They are measured one at a time, independently of the rounds. */
   readonly #changed = new Set<Replica>()
@@ -108,6 +110,7 @@ export class Splitter {
     this.#deps.logger.log('warn', 'a busy range is not split, as no key would halve its load', fields)
   }
 
+  /** Starts a round, which measures the locally led ranges that have changed and splits those that are too large. */
   poll(): void {
     if (this.#round !== null) return
     const leaders = [...this.#deps.replicas.values()].filter(({ isLeader }) => isLeader)

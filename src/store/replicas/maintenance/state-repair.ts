@@ -80,7 +80,10 @@ interface Repair {
 export class StateRepair {
   readonly #deps: StateRepairDeps
   readonly #repairs = new Map<RangeId, Repair>()
-  /** Seeded from the incarnation, because replies to requests from before a restart may still arrive. */
+  /**
+   * The next request id. It is seeded from the incarnation (the id of this run of the process), so that a late reply to
+   * a request from before a restart matches nothing.
+   */
   #nextId: number
 
   constructor(deps: StateRepairDeps) {
@@ -92,7 +95,9 @@ export class StateRepair {
     return this.#repairs.size > 0
   }
 
-  /** The storages that are being written. They must be kept even if their replicas are gone. */
+  /**
+   * The storages (LevelDB key prefixes) that repairs are writing to. They must be kept even if their replicas are gone.
+   */
   get storages(): Checkpoint['storages'] {
     return [...this.#repairs.values()].flatMap(({ storages }) => storages)
   }

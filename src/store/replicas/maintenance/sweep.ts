@@ -108,8 +108,8 @@ function runPasses(
   let tracksAllDeferred = true
   const end = (): void => {
     const keysMax = keys === null ? equivalentSeeks(rows, limits) : last!.keysMax
-    // If a snapshot held the sweep below the range's own threshold, the change log in between may be gone by the next
-    // sweep.
+    // The next sweep can be incremental only if this one reached the range's own threshold. If a snapshot held it
+    // lower, the change log between the two thresholds may be gone by then.
     const isValidBaseline = keysMax > 0 && tracksAllDeferred && gcThreshold === durable.gcThreshold
     done({
       passes,

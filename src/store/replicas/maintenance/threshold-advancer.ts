@@ -22,15 +22,17 @@ export interface ThresholdAdvancerDeps {
 /**
  * Advances the two thresholds below which locally led ranges drop old data:
  *
- * - The session expiry threshold drops request outcomes after `sessionRetentionMs`, or earlier if there are too many.
- * - The GC threshold drops overwritten versions after `historyRetentionMs`, unless a reader still needs them.
+ * - The session expiry threshold drops request outcomes (kept to deduplicate retries) after `sessionRetentionMs`, or
+ *   earlier if there are too many.
+ * - The GC threshold drops overwritten versions after `historyRetentionMs`. Readers can hold it back, unless the disk
+ *   is full.
  *
  * A threshold is raised by a Raft command, so that all replicas drop the same data. Requests that may depend on dropped
  * data are rejected.
  *
- * Thresholds follow elapsed time, even if the session table has nothing to expire. A continuously active session has
- * only recent outcomes, and the change log of its older ones would otherwise be kept forever (test: 'advances while a
- * session stays active').
+ * The expiry threshold rises even if the in-memory session table holds only recent outcomes. Older outcomes are still
+ * on disk, in the range's change log, which can be trimmed only below both thresholds (test: 'advances while a session
+ * stays active').
  */
 export class ThresholdAdvancer {
   readonly #deps: ThresholdAdvancerDeps

@@ -22,6 +22,7 @@ export class WriteTimeline {
     this.#windowMs = windowMs
   }
 
+  /** Copies the samples of the range that this one was split from. */
   inherit(parent: WriteTimeline): void {
     this.#samples = this.#samples.concat(parent.#samples)
   }

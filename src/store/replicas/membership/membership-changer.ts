@@ -200,9 +200,11 @@ export class MembershipChanger {
     { vacancies, inviteNonces, catchUpTarget }: LeaderState,
   ): MembershipView & MoveView {
     const silentTicksMax = MISSED_HEARTBEATS_MAX * this.#deps.limits.heartbeatTicks
-    // `match` starts at 0 in each term, so a higher value proves that the replica has acknowledged something to this
-    // leader. After quiescence, `silentTicks` reflects only the node, which may have restarted without the replica. Such
-    // a replica is still in the probe state.
+    // A follower counts as live if all of these hold:
+    // - It has acknowledged something to this leader. (`match` starts at 0 in each term.)
+    // - It was heard from recently.
+    // - It is not being probed. After quiescence, `silentTicks` shows only that the node is up, and the node may have
+    //   restarted without the replica.
     const live = raft
       .status()
       .progress.filter(
@@ -220,6 +222,10 @@ export class MembershipChanger {
     }
   }
 
+  /**
+   * The allocator's current goal for the range, or null. By default, the meta range keeps its voters and adjusts only
+   * its standbys (the permanent learners on all other nodes).
+   */
   #goalOf(replica: Replica): PlacementGoal | null {
     const standbys = replica.range === META_RANGE ? this.#standbys : []
     if (standbys === null) return null
@@ -231,12 +237,12 @@ export class MembershipChanger {
   }
 
   /**
-   * Hands leadership to another voter when this leader is the one being removed, so that the successor leaves the joint
-   * configuration.
+   * Hands leadership to another voter when this leader is the one being removed. The successor then completes the
+   * change by leaving the joint configuration.
    *
-   * If this leader completed the change itself, it might remove the last usable copy: replicas that have lost their
-   * applied state still acknowledge entries. A successor that completes it certainly has a state, and stays in the
-   * range. A transfer also leaves no write with an unknown outcome.
+   * If this leader completed the change itself, it might remove the last usable copy of the data, because the others
+   * acknowledge entries even if they have lost their applied state. A successor can complete the change only if it has
+   * a state. Unlike stepping down, a transfer also leaves no write with an unknown outcome.
    */
   #transferLeadership(replica: Replica, leaderState: LeaderState): void {
     const { count, nextPoll } = leaderState.transferAttempts

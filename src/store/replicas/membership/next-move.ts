@@ -42,6 +42,10 @@ export function nextMove(view: MoveView, goal: PlacementGoal): ReplicasChange | 
   return { replicas: [...replicas, learner], nextReplica: (nextReplica + 1) as ReplicaId, replacement: null }
 }
 
+/**
+ * Returns the replicas of the joint configuration that leads to the goal's voters. Returns null if the voters already
+ * match, a new one has not caught up yet, or the change is unsafe.
+ */
 function enterJoint(view: MoveView, goal: PlacementGoal): readonly ReplicaDescriptor[] | null {
   const { replicas } = view.descriptor
   const voters = replicas.filter(({ role }) => role === 'voter')
@@ -60,9 +64,14 @@ function enterJoint(view: MoveView, goal: PlacementGoal): readonly ReplicaDescri
 }
 
 /**
- * Whether the joint change keeps the range available. The allocator's view may be stale or partitioned, so the leader
- * checks against its own. A configuration takes effect as soon as it is appended, and cannot be undone if either of its
- * two majorities is unresponsive.
+ * Whether the joint change keeps the range available. A configuration takes effect as soon as it is appended, and
+ * cannot be undone if either of its two majorities is unresponsive. The allocator's information may be stale, so the
+ * leader checks for itself:
+ *
+ * - Rebalancing is optional, so it requires all old and new voters to be caught up.
+ * - A voter that the allocator considers dead is not removed if it responds to this leader.
+ * - A repair requires a caught-up majority of both the old and the new voters. It must not reduce the number of
+ *   caught-up voters, unless all remaining voters are caught up.
  */
 function isSafe(
   view: MoveView,

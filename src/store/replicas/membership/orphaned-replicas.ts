@@ -26,8 +26,12 @@ export function removalNotice(replica: ReplicaId, { range, machine, applied, app
 }
 
 /**
- * Finds and removes local replicas that were dropped from their range without being notified. Replies to vote requests
- * do not catch them all: a learner never requests votes, and all voters that a replica knows may have moved too.
+ * Finds and removes local replicas that were dropped from their range without being notified, for example while this
+ * node was down.
+ *
+ * A removed replica usually finds out when it requests votes and gets a removal notice in reply. That fails for a
+ * learner, which never requests votes, and for a replica whose former peers have all moved too. So this class asks
+ * every node.
  */
 export class OrphanedReplicas {
   readonly #deps: OrphanedReplicasDeps

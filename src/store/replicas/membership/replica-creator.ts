@@ -89,9 +89,10 @@ export class ReplicaCreator {
   }
 
   /**
-   * Replies whether this node would accept a replica. An invitation names no id and creates nothing. `place` cannot be
-   * used for this: after a skipped split it creates a voter with the given id, and an uncommitted id may still go to
-   * another node.
+   * Answers a leader that wants to move a replica here. If this node can take one, it replies with a nonce.
+   *
+   * The leader cannot ask this with `place`, which names a replica id. A node that skipped a split might create that
+   * replica immediately, although the id is not committed yet and may still go to another node.
    */
   onInvite(from: NodeId, { descriptor }: InviteMessage): void {
     const { replicas, send } = this.#deps
@@ -103,8 +104,9 @@ export class ReplicaCreator {
   }
 
   /**
-   * A local replica with an overlapping span may still have to apply the split that creates this range. That is true
-   * even if it has lost its state, because its snapshot may predate the split.
+   * Whether a local replica covers any of the range's keys. If so, no replica of the range is created, because the
+   * overlapping one may be its parent and still have to apply the split. A parent that awaits a snapshot counts too,
+   * since the snapshot may predate the split.
    */
   #overlapsLocalReplica({ span }: Descriptor): boolean {
     for (const other of this.#deps.replicas.values()) if (other.overlaps(span)) return true

@@ -4,6 +4,7 @@ import type { PeerFrame } from '../ports.js'
 import { Reachability } from './reachability.js'
 import { UnquiesceQueue, type UnquiesceQueueDeps } from './unquiesce-queue.js'
 
+/** How often some quiescent replicas are woken to find out whether they still belong to their ranges. */
 const MEMBERSHIP_PROBE_TICKS = 250
 
 export interface NodeHeartbeatsDeps extends UnquiesceQueueDeps {
@@ -31,8 +32,8 @@ export class NodeHeartbeats {
   }
 
   /**
-   * Handles a frame's node heartbeats immediately. A merged frame can contain several. Returns whether the frame has
-   * other messages, which need a loop iteration.
+   * Handles the node heartbeats in a frame (a batch of messages from one peer) as soon as it arrives. Returns whether
+   * the frame also has other messages, which need a loop iteration.
    */
   onFrame({ from, incarnation, messages }: PeerFrame): boolean {
     this.reachability.onFrame(from)
@@ -78,8 +79,8 @@ export class NodeHeartbeats {
   }
 
   /**
-   * Sends a heartbeat if one is due. Call it in every iteration: long iterations slow the ticks down, but peers expect
-   * heartbeats in real time.
+   * Sends a heartbeat if one is due. Call it in every loop iteration. Normally `tick` makes a heartbeat due. But ticks
+   * fall behind on an overloaded node, so one is also sent after 1.5 heartbeat intervals of real time.
    */
   onIteration(): void {
     const { limits, monotonicMs, others, outbox, wake } = this.#deps

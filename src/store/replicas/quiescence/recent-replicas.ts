@@ -21,6 +21,7 @@ export class RecentReplicas {
     this.#rotationCursor = all.values()
   }
 
+  /** Whether the node has so few replicas that jobs simply visit all of them. */
   get coversAll(): boolean {
     return this.#all.size <= ROTATION_SIZE
   }

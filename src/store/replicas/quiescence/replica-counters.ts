@@ -60,7 +60,8 @@ export class ReplicaCounters {
     for (const replica of this.#working) {
       const { raft, historyHeldMs, proposals, reads, applied } = replica
       totals.historyHeldMs = Math.max(totals.historyHeldMs, historyHeldMs)
-      // History pins expire without the replica becoming active, so refresh its flags here.
+      // An idle replica is in this set because readers were holding back its GC threshold. That ends with time, without
+      // any event, so check again here.
       if (isIdle(replica)) {
         this.update(replica)
         continue
@@ -76,8 +77,8 @@ export class ReplicaCounters {
 }
 
 /**
- * Whether the replica is quiescent under a leader. One that is queued for an election is quiescent too, but may have
- * unapplied entries.
+ * Whether the replica is quiescent and has a leader, and so has no pending entries. A leaderless replica that awaits
+ * its turn to campaign is quiescent too, but may have unapplied entries.
  */
 function isIdle({ raft }: Replica): boolean {
   return raft.isQuiescent && raft.leader !== null

@@ -11,8 +11,9 @@ const MEMBERSHIP_PROBE_BATCH = 100
 const SECOND_PASS_BATCH = 1_000
 const FIRST_PASS_BATCH = 5_000
 /**
- * How much an orderly election counts towards `unquiescingMax`; any other counts as 1. An election is orderly if the
- * followers of a failed leader agree on the candidate beforehand, and so need few messages.
+ * The fraction of a slot (see `unquiescingMax`) that an orderly election occupies. Other elections take a whole slot.
+ * An election is orderly if the followers of a failed leader agree on the candidate beforehand, and so need few
+ * messages.
  */
 const ORDERLY_WEIGHT = 1 / 4
 /** The delay before the second pass, in heartbeat intervals. It lets the first pass's elections finish undisturbed. */
@@ -126,6 +127,10 @@ export class UnquiesceQueue {
     return PAUSE_INTERVALS * this.#deps.limits.heartbeatTicks
   }
 
+  /**
+   * Leaves the replica for the second pass and returns true, unless it should campaign. It should if it has no
+   * reachable leader and is not waiting for another follower to take over.
+   */
   #maybePostpone(replica: Replica, tick: number): boolean {
     if (!replica.isLeader && this.#reachability.mutualHeartbeat(replica.leaderNode) === undefined) {
       if (!replica.raft.awaitsSuccessor) return false

@@ -34,8 +34,9 @@ interface Fetch {
 }
 
 /**
- * A batch of a request's keys. All batches are prepared when the request arrives, so that the values they read cannot
- * overwrite later writes in the cache.
+ * A batch of a request's keys. A disk read puts its result into the cache, which would be wrong if the key had been
+ * written meanwhile. `prepareFetch` starts watching for such writes, so all batches are prepared when the request
+ * arrives, even those that are read much later.
  */
 interface KeyBatch {
   readonly weight: number

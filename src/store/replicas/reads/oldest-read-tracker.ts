@@ -27,7 +27,10 @@ export class OldestReadTracker {
     return this.#previousLowest < this.#lowest ? this.#previousLowest : this.#lowest
   }
 
-  /** A cheap check that reads no clock. If it is false, `lowest` stays null or unknown until the next read. */
+  /**
+   * Whether a recent read may be holding back the GC threshold. It is cheaper than `lowest` because it reads no clock,
+   * but may still be true after the read has expired.
+   */
   get mayPinHistory(): boolean {
     return this.#hasKnownRead
   }
@@ -38,7 +41,10 @@ export class OldestReadTracker {
     if (this.#lowest === null || version < this.#lowest) this.#lowest = version
   }
 
-  /** Call this on a new leader, which does not know the reads that were reported to its predecessor. */
+  /**
+   * Holds the GC threshold back for at least one window, as if the oldest possible version had been read. Call this on
+   * a new leader, which does not know the reads that were reported to its predecessor.
+   */
   markUnknown(): void {
     this.record(NO_VERSION)
   }

@@ -53,8 +53,11 @@ export class ReadIndexQueue {
   }
 
   /**
-   * Starts a ReadIndex round for the newly queued reads, and returns them if the Raft core rejects it. `leaderLease`
-   * reads skip the round if `leaseAt` returns an index. `leaseAt` is called only if there are such reads.
+   * Starts a ReadIndex round for the newly queued reads. If the Raft core refuses, returns those reads for the caller
+   * to reject.
+   *
+   * `leaseAt` returns the index to read at if the leader holds a lease, and otherwise null. With a lease, reads that
+   * asked for `leaderLease` skip the round.
    */
   begin(readIndex: (context: number) => boolean, leaseAt: () => LogIndex | null): PendingRead[] {
     if (this.#arrived.length === 0) return []

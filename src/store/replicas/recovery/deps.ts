@@ -11,7 +11,10 @@ import type { StateSync } from '../state/state-sync.js'
 import type { StoreOptions } from '../store-options.js'
 import type { RangeIdPool } from '../writes/range-id-pool.js'
 
-/** The store components that loss-of-quorum recovery uses. */
+/**
+ * The store components used by loss-of-quorum recovery, in which an operator rebuilds ranges that have permanently lost
+ * a majority of their voters. The entry point is `RecoveryHandler`.
+ */
 export interface RecoveryDeps
   extends Pick<StoreOptions, 'self' | 'wal' | 'state' | 'codec' | 'clock' | 'logger' | 'peerRegistry'> {
   readonly replicas: ReadonlyMap<RangeId, Replica>

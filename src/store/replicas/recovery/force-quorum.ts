@@ -66,9 +66,9 @@ export function forceQuorum(
 }
 
 /**
- * The initial bookkeeping of a recovered range. Its history may be incomplete, so both thresholds are set to the
- * current time. That rejects retries of older writes, which may already have been executed, and forces watches and
- * scans that may have seen lost writes to restart.
+ * The initial metadata of a recovered range. Its history may be incomplete, so two thresholds are set to the current
+ * time. The session expiry threshold rejects retries of older writes, which may already have been executed. The GC
+ * threshold forces older watches and scans, which may have seen lost writes, to restart.
  */
 function bookkeepingOf(
   { self, time, clock }: RecoveryDeps,

@@ -37,7 +37,10 @@ export function replayLimitOf(replica: Replica, { wal }: RecoveryDeps): RaftLogP
   return { index, term: raft.termAt(index) }
 }
 
-/** The highest ids that this node has come across. */
+/**
+ * The highest ids that this node has come across. The planner chooses new ids above those of all surviving nodes,
+ * because the meta range's id counters may be lost.
+ */
 export function highestIds({ replicas, index, wal, ids, nodes }: RecoveryDeps): IdCounters {
   const own = [...replicas.values()].map(({ descriptor }) => descriptor)
   const descriptors = [...own, ...index.all]

@@ -31,6 +31,7 @@ export class RecoveryHandler {
   #isBusy = false
   /** The serialized inventory that a client is reading page by page. */
   #inventory: { readonly reader: number; readonly text: string } | null = null
+  /** The meta index's revision at the last `maybeUpdateClockQuorum`. */
   #countedRevision = 0
 
   constructor(deps: RecoveryDeps) {
@@ -45,8 +46,8 @@ export class RecoveryHandler {
   }
 
   /**
-   * Sends all recovery records to a peer. Nodes that join later must also fence off the lost nodes, and must keep the
-   * records after the survivors have left.
+   * Sends a newly connected peer the records of all past recoveries, which list the nodes declared lost. Even a node
+   * that joined later must reject those nodes if they return.
    */
   peerUp(node: NodeId): void {
     for (const record of this.#deps.peerRegistry.records) this.#deps.send(node, { type: 'recovered', record })

@@ -43,7 +43,8 @@ export function runRecoverySteps(
     }
     forceQuorum(deps, { source, replacements, next }, finishOne)
   }
-  // Checkpoint first. If a source has just split, a restart would otherwise find it overlapping its child.
+  // Write checkpoints first. Otherwise, if a surviving replica has just split, a restart would restore it with its old
+  // span, which overlaps its child's.
   deps.stateSync.start(() => {
     for (const step of steps)
       allocateRangeIds(deps, step.kind === 'forceQuorum' ? step.spans : [], (replacements) => run(step, replacements))
@@ -51,6 +52,9 @@ export function runRecoverySteps(
   })
 }
 
+/**
+ * Returns the replica that a step refers to, unless it was replaced or its log has changed since the step was planned.
+ */
 function findIfUnchanged(deps: RecoveryDeps, { range, replica: id, replayLimit }: ReplicaRef): Replica | undefined {
   const replica = deps.replicas.get(range)
   return replica?.id === id && compareLogPositions(replayLimitOf(replica, deps), replayLimit) === 0

@@ -44,7 +44,7 @@ export function localAncestorLogEnd(
   return slices.some((slice) => state.hasChangeLogGap(slice)) ? NO_VERSION : upTo
 }
 
-/** Whether another range keeps its change logs at least as long as this one. */
+/** Whether `other` retains history at least as far back as the first range does. */
 function retainsAtLeast({ expiryThreshold, gcThreshold }: RangeMetadata, other: RangeMetadata): boolean {
   return other.expiryThreshold <= expiryThreshold && other.gcThreshold <= gcThreshold
 }

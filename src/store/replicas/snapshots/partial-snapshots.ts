@@ -17,8 +17,8 @@ import { canResumeFrom } from './plan.js'
 export interface SnapshotTarget {
   readonly storages: Checkpoint['storages']
   /**
-   * For an incremental snapshot, the epoch of the state that it extends. Null for a full snapshot, which is written to
-   * a new storage.
+   * For an incremental snapshot, the replica's `stateEpoch` when it began. That counter changes if the state is
+   * replaced or found corrupt, which makes the snapshot useless. Null for a full snapshot.
    */
   readonly stateEpoch: number | null
 }
@@ -66,9 +66,9 @@ interface RetainedSnapshot {
 }
 
 /**
- * Retains the data of interrupted snapshots, so that the next snapshot can resume from it, whichever node sends it. The
- * data expires after the MVCC retention period, when no sender could supply the changes since then. It does not survive
- * a restart.
+ * Retains the data of interrupted snapshots, so that the next snapshot can resume from it, whichever node sends it. To
+ * resume, a sender needs the changes since the interruption, which are garbage collected after `historyRetentionMs`. So
+ * the data expires after that time. It does not survive a restart.
  */
 export class PartialSnapshots {
   readonly #limits: Limits

@@ -44,11 +44,12 @@ export function changeLogAbove(bookkeeping: RangeMetadata, above: Version): read
   return slices
 }
 
-/** Sorts before all keys, as those start with a key space. */
+/** A position before all stored keys, which are never empty because they start with a keyspace id. */
 const BEFORE_ALL: SnapshotPosition = { key: '' as Key, version: LAST_VERSION }
 
 export const NO_PROGRESS: SnapshotProgress = { upTo: NO_VERSION, after: BEFORE_ALL }
 
+/** Whether the receiver has the MVCC records of any keys, as opposed to only change logs or nothing. */
 export function includesKeys({ after }: SnapshotProgress): boolean {
   return after === null || after.key > BEFORE_ALL.key
 }
@@ -69,8 +70,8 @@ export function canResumeFrom(progress: SnapshotProgress, { gcThreshold, clock }
  * The slices of a range's state that a receiver at `progress` still needs, in sending order. The change log comes
  * first, together with the new records of keys that the receiver already has. All other keys follow.
  *
- * The change log is sent back to the GC threshold, even if sessions need less, so that the receiver can later send
- * incremental snapshots itself.
+ * The change log goes back to the lower of two thresholds. The receiver needs it from the session expiry threshold to
+ * deduplicate retries, and from the GC threshold to serve watches and incremental snapshots.
  */
 export function snapshotSlices(
   bookkeeping: RangeMetadata,

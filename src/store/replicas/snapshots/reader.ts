@@ -70,8 +70,9 @@ export class SnapshotReader {
     this.#slices = snapshotSlices(bookkeeping, storages, progress)
     this.#upTo = bookkeeping.clock
     this.#bytesMax = source.bytesMax
-    // Having only ancestors' change logs does not count, because they may belong to a related range (see
-    // `localAncestorLogEnd`).
+    // The snapshot is incremental if the receiver has some of this range's keys or of its own change log. History from
+    // before the range was split off does not count, because even a new replica may share that with a related range on
+    // its node (see `localAncestorLogEnd`).
     this.#isIncremental = includesKeys(progress) || progress.upTo > (bookkeeping.lineage?.to ?? NO_VERSION)
     this.since = progress
     this.start = { slice: 0, after: progress.after, afterChangeLog: null, recordsRead: 0 }

@@ -72,7 +72,10 @@ interface IncomingSnapshot {
   phase: 'allocating' | 'pulling' | 'writing' | 'installing'
   /** Whether the next pull is waiting for the throttle. It waits for at most `PULL_AGAIN_MS`. */
   isThrottled: boolean
-  /** Inferred from the cost of the last chunk, because a move may have become a repair since the offer. */
+  /**
+   * Whether the snapshot only rebalances a healthy range, and so may be slowed down more than a repair. That can change
+   * during the transfer, so it is inferred from the last chunk, which costs less in a repair.
+   */
   isMove: boolean
   /** Set if the transfer was aborted while a chunk was being written. */
   isAborted: boolean
@@ -85,18 +88,17 @@ interface IncomingSnapshot {
  * are two kinds of snapshot.
  *
  * An incremental snapshot is used if the replica has a state and the sender still has everything written since. Its
- * records are added to the live state. Their versions are above the replica's clock, so no read sees them yet, just as
- * when LevelDB is ahead of replay after a crash. The transfer is aborted if the replica overtakes it by applying its
- * own log: applied versions can be garbage collected, and a late chunk could then resurrect deleted data.
+ * records are added to the live state. No read sees them yet, because their versions are above the replica's `clock`
+ * (the version of its last applied entry). The transfer is aborted if the replica overtakes it by applying its own log:
+ * applied versions can be garbage collected, and a late chunk could then resurrect deleted data.
  *
- * A full snapshot is written under a new storage id, beside the current state. A partial one is therefore harmless, and
- * the next transfer can resume it. Only the change log is written in place. Change log records that the snapshot does
- * not contain are deleted, or a diverged replica would remember requests that the range never executed (tested in
+ * A full snapshot is written under a new storage id (a LevelDB key prefix), beside the current state. A partial one is
+ * therefore harmless, and the next transfer can resume it.
+ *
+ * The exception is the change log, which lists each entry's written keys and request outcomes. A node has only one per
+ * range, so a full snapshot overwrites it in place and deletes the records that the sender does not have. Otherwise a
+ * diverged replica would remember requests that the range never executed (tested in
  * test/sim/disk-faults/divergence.test.ts).
- *
- * A replica's `clock` is the version (MVCC timestamp) of its last applied entry. A storage id is the node-local LevelDB
- * key prefix under which one copy of a range's records is stored. A range's change log lists, for each applied Raft
- * entry, the keys that it wrote and the outcomes of its requests.
  */
 export class SnapshotReceiver {
   readonly #deps: SnapshotReceiverDeps
@@ -199,8 +201,8 @@ export class SnapshotReceiver {
     if (this.#deps.isFull()) return "the receiver's disk is full"
     if (existing !== undefined && existing.phase === 'installing') return 'another snapshot is being installed'
     const { limits } = this.#deps
-    // The offer needs a free slot even if it would abort an overlapping transfer, because that range will resume
-    // immediately.
+    // Aborting an overlapping transfer does not count as freeing a slot, because that transfer's range will immediately
+    // offer a new snapshot.
     if (existing === undefined && !hasSlot(offer.urgency, this.#incoming, { limits, limit: 'snapshotsInMax' }))
       return 'the node is busy with other snapshots'
     if (this.#overlappingTransfers(offer).some((each) => !isEarlier(each, offer)))

@@ -84,8 +84,8 @@ interface OutgoingSnapshot {
   /** The commit index at which the range has uncommitted entries, and since when. Null if everything is committed. */
   uncommitted: { readonly commit: LogIndex; readonly sinceMs: number } | null
   /**
-   * Updated only in `poll`. On an overloaded node polls may be more than `STALLED_MS` apart, so an old `uncommitted`
-   * alone proves nothing.
+   * Whether commits have been stuck for `STALLED_MS`. Only `poll` computes this, right after refreshing `uncommitted`.
+   * At other times `uncommitted` may look old merely because the next poll is late.
    */
   isStalled: boolean
 }
@@ -121,8 +121,8 @@ export class SnapshotSender {
   readonly #bucket: TokenBucket
   #catchingUp: CatchingUpReplica[] = []
   /**
-   * Seeded from the incarnation, so that chunks are not mistaken for those of an offer made before a restart, at
-   * another index.
+   * The next offer id. It is seeded from the incarnation (the id of this run of the process), so that a receiver cannot
+   * confuse a new snapshot with one offered before a restart.
    */
   #nextId: number
 
@@ -254,6 +254,10 @@ export class SnapshotSender {
     }
   }
 
+  /**
+   * Handles a request for a chunk: the next one, or the previous one again if it was lost. A pull beyond the final
+   * chunk confirms that the snapshot is installed.
+   */
   onPull(from: NodeId, message: SnapshotPullMessage): void {
     const outgoing = this.#find(from, message)
     if (outgoing === null) return this.#reject(from, message, 'the sender knows of no such snapshot')
@@ -369,8 +373,9 @@ export class SnapshotSender {
   }
 
   /**
-   * The catch-up phase is never throttled: changes must be sent faster than they are written, or the receiver would
-   * never catch up.
+   * A snapshot is throttled while either node is serving clients, with two exceptions. One is a range that may need the
+   * receiver for its quorum. The other is the phase that sends the changes since the receiver's earlier state, which
+   * must outpace new writes or the receiver would never catch up.
    */
   #shouldThrottle({ offer, reader, next, receiverHasClientLoad, isStalled }: OutgoingSnapshot): boolean {
     const { throttle } = this.#deps
@@ -476,6 +481,10 @@ function isInstalled({ replica, to, offer }: OutgoingSnapshot): boolean {
   return matchOf(replica, to) >= offer.index
 }
 
+/**
+ * Updates the follower's progress, and returns whether the log should still be retained for it. Progress extends the
+ * deadline only until the follower reaches `last`.
+ */
 function isCatchingUp(each: CatchingUpReplica, nowMs: number): boolean {
   const match = matchOf(each.replica, each.to)
   if (match > each.index) {

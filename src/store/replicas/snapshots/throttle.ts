@@ -11,8 +11,8 @@ const RECORD_BYTES = 512
 /** Bounds the chunk rate, because each chunk costs both nodes a few loop iterations regardless of its size. */
 const CHUNKS_PER_SECOND = 20
 /**
- * Repairs run this many times faster than moves. Clients may notice, but one more failure would make the range
- * unavailable.
+ * A repair (a snapshot for an under-replicated range) runs this many times faster than a move (one for a healthy
+ * range). Clients may notice, but one more failure could make the range unavailable.
  */
 const REPAIR_SPEED = 4
 

@@ -1,6 +1,6 @@
 /**
- * Limits the average number of bytes per second. A single `take` may exceed what is available; the next one then has to
- * wait.
+ * Limits the average number of bytes per second, with one token per byte. `take` always succeeds and may leave the
+ * bucket in debt. Callers wait until `hasTokens` shows that the debt is paid off.
  */
 export class TokenBucket {
   readonly #perSecond: number

@@ -28,8 +28,9 @@ export function urgencyOf({ id, raft }: Replica, to: ReplicaId, { electionTicksM
 }
 
 /**
- * Whether another snapshot may start. Throttled snapshots hold their slots for minutes, so one that is more urgent than
- * all running ones gets an extra slot.
+ * Whether another snapshot may start beside the `open` ones. A throttled snapshot can run for minutes, and must not
+ * hold up a more urgent one. So a snapshot that is more urgent than all open ones may exceed the limit: by one for a
+ * repair, and by two for an outage.
  */
 export function hasSlot(
   urgency: number,

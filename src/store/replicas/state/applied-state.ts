@@ -246,6 +246,7 @@ export class ReplicaAppliedState {
   }
 }
 
+/** Adds changed keys to an entry's change log record, and creates the record if the entry has none. */
 function withChanges(
   changeLogRecord: ChangeLogRecord | null,
   timestamp: Version,

@@ -121,7 +121,10 @@ export class Checkpoints {
     this.#logSize.truncated(checkpoint.truncated.index)
   }
 
-  /** The replica's span before the first snapshot that skipped a split. It also covers all splits skipped later. */
+  /**
+   * The span that the replica had before it first skipped a split by installing a snapshot, or null. `SkippedSplits`
+   * uses it to recognize the ranges that were split off. Spans only shrink, so it covers later skipped splits too.
+   */
   get vacated(): VacatedSpan | null {
     return this.#vacated
   }

@@ -8,16 +8,17 @@ import type { Wal } from '../../storage/types.js'
 export interface KnownState {
   /** The highest version of any entry: no record can have a higher one. */
   readonly newestVersion: Version
-  /** Ranges whose change logs may be needed. */
+  /**
+   * The ranges whose change logs (the per-entry lists of written keys and request outcomes) local replicas may need.
+   * They include the ranges that those replicas were split from.
+   */
   readonly changeLogs: readonly RangeId[]
   /** Whether every replica has an intact state. */
   readonly isComplete: boolean
 }
 
 /**
- * Summarizes the recovered WAL for the state store's startup checks.
- *
- * A range's change log lists, for each applied Raft entry, the keys that it wrote and the outcomes of its requests.
+ * Derives from the recovered WAL what the state store (LevelDB) should contain, for its integrity checks at startup.
  */
 export function knownState({ recovered }: Pick<Wal, 'recovered'>): KnownState {
   const ranges = [...recovered.values()]

@@ -112,9 +112,9 @@ export class ReplicaLifecycle {
    */
   readonly #corruptStagingStorages = new Set<StorageId>()
   /**
-   * Maps each corrupt change log to the next free storage id at the time of the report. Each full snapshot takes a new,
-   * higher id, so the ids tell which came first. A snapshot with a lower id began before the report, and the change log
-   * records that it wrote may be affected.
+   * Tells whether a full snapshot began before a change log was reported corrupt, in which case the records that it
+   * wrote to that log may be lost. Each full snapshot takes a new, higher storage id. So this maps the log to the next
+   * free id at the time of the report, and snapshots with lower ids are suspect.
    */
   readonly #corruptChangeLogs = new Map<RangeId, StorageId>()
 

@@ -25,6 +25,7 @@ export function slicesNeededBy(replicas: readonly Replica[]): readonly StateSlic
   return [...[...changeLogs.values()].flat(), ...records]
 }
 
+/** The replica's metadata with the thresholds of its last checkpoint, to which a restart would return. */
 function withDurableThresholds({ durable, machine }: Replica): Replica['machine']['bookkeeping'] {
   const { expiryThreshold, gcThreshold } = durable ?? machine.bookkeeping
   return { ...machine.bookkeeping, expiryThreshold, gcThreshold }
@@ -40,8 +41,9 @@ function mergeSlice(parts: readonly ChangeLogSlice[], slice: ChangeLogSlice): re
 }
 
 /**
- * The slice of a range's change log that it will rewrite anyway by applying its Raft log from `clock` on. It excludes
- * what other replicas need (`needed`): child ranges cannot wait for the replay, and fetch those records themselves.
+ * The part of a range's change log that needs no repair, because the replica will rewrite it when it applies the Raft
+ * entries after version `clock`. The part starts above anything that other replicas need (`needed`), because child
+ * ranges cannot wait for that and must repair those records themselves.
  */
 export function replayedChangeLog(range: RangeId, clock: Version, needed: readonly StateSlice[]): StateSlice {
   const ends = needed.flatMap((slice) => (slice.kind === 'changeLog' && slice.range === range ? [slice.to] : []))

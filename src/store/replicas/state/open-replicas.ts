@@ -93,7 +93,9 @@ export function openReplicas(
 }
 
 /**
- * Returns the checkpoint unchanged if its state is usable, and otherwise a copy that records the loss or corruption.
+ * Applies the result of LevelDB's integrity check to a checkpoint. Returns the checkpoint itself if nothing changes.
+ * Otherwise returns a copy without storages if the whole database is lost, or one marked as invalidated (kept on disk,
+ * but not used) if part of the state is corrupt.
  */
 function applyVerdict(
   checkpoint: Checkpoint,

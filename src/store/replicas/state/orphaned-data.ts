@@ -10,19 +10,21 @@ type SpansByStorage = ReadonlyMap<StorageId, readonly Span[]>
 
 /**
  * Deletes data that no replica references any more (see `Replica.referencedStorages`): replaced states, and partial
- * snapshots left by a crash. The two ranges of a split share a storage id, so if one of them gets a new state, only its
- * span is deleted.
+ * snapshots left by a crash.
+ *
+ * Records are stored under a storage id, a node-local LevelDB key prefix. The two ranges of a split share one id, so
+ * references are tracked per key span. If [a, m) and [m, z) share id 7 and a snapshot moves the second range to id 8,
+ * only [m, z) is deleted under id 7.
  *
  * Unreferenced data can never be referenced again, because storage ids are not reused and the spans under an id only
  * shrink.
- *
- * A storage id is the node-local LevelDB key prefix under which one copy of a range's records is stored.
  */
 export class OrphanedData {
   readonly #state: Pick<StateStore, 'dropStorage'>
   readonly #replicas: () => Iterable<Pick<Replica, 'referencedStorages'>>
   /** The spans that were referenced at the last call of `deleteUnreferenced`. */
   #referenced: SpansByStorage = new Map()
+  /** The same references as the replicas listed them, ungrouped, to detect cheaply that nothing has changed. */
   #listed: Replica['referencedStorages'] | null = null
 
   constructor(state: Pick<StateStore, 'dropStorage'>, replicas: () => Iterable<Pick<Replica, 'referencedStorages'>>) {

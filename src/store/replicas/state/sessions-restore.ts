@@ -35,9 +35,10 @@ export function restoreSessions(
 }
 
 /**
- * Rebuilds the session tables of many state machines. Each change log is read once for its own range and all
- * descendants, as soon as all of them have replayed their older slices. This cannot deadlock, because no range is its
- * own ancestor.
+ * Rebuilds the session tables of many state machines, and passes `done` those whose change logs were corrupt.
+ *
+ * Each machine must replay its slices oldest first. To be read only once, a shared change log waits until it is next in
+ * line for every machine that needs it. This cannot deadlock, because no range is its own ancestor.
  */
 export function restoreAllSessions(
   state: ChangeLogSource,

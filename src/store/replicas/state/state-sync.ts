@@ -106,8 +106,8 @@ export class StateSync {
   }
 
   /**
-   * Requests a sync to give a split's child its first checkpoint. Until then, the child's votes and log are usable only
-   * while the parent's state exists, because a restart would recreate the child from it.
+   * Requests a sync to give a split's child its first checkpoint. Until it has one, a restart can recreate the child
+   * only by replaying the split, so losing the parent's state would lose the child too.
    */
   requestForChild(): void {
     this.#isRequested ||= !this.#buggify('late checkpoint')

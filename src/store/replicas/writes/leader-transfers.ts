@@ -34,9 +34,9 @@ export interface LeaderTransfersDeps {
 }
 
 /**
- * Leadership transfers requested by clients (thesis 3.10), and the callers that wait for the result. During a transfer
- * the range accepts no writes, for an election timeout at most. So a transfer is not started if the voter probably
- * can't take over.
+ * Starts leadership transfers (thesis 3.10) for clients and the allocator, and replies to a client once the result is
+ * known. A range accepts no writes during a transfer, for up to an election timeout. So a transfer is refused if the
+ * target is unresponsive, lagging or out of disk space.
  */
 export class LeaderTransfers {
   readonly #deps: LeaderTransfersDeps

@@ -30,7 +30,11 @@ export interface ProposedEntry {
   readonly bytes: number
 }
 
-/** The proposals of one range, waiting and in flight, with a common limit in bytes. */
+/**
+ * Tracks the commands of one range from their arrival at the leader until their result is known. A proposal is
+ * *waiting* until it is put into a Raft entry, and then *in flight* until that entry is applied. Both kinds count
+ * towards one limit in bytes, which provides backpressure.
+ */
 export class Proposals {
   readonly #limits: Limits
   #waiting: Proposal[] = []
@@ -73,8 +77,9 @@ export class Proposals {
   }
 
   /**
-   * Takes waiting proposals for the next entry and assigns their versions: higher than everything proposed, applied or
-   * served in this range (`above`), higher than what the client had seen, and not lower than log time (`now`).
+   * Takes as many waiting proposals as fit into one entry, and assigns them increasing versions. Each version is higher
+   * than `above` (the range's highest so far) and than what its client has seen, and is at least `now` (the cluster's
+   * time). Expired proposals are rejected. Returns null if there is nothing to propose.
    */
   takeEntry(bounds: {
     above: Version

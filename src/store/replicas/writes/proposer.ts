@@ -19,9 +19,12 @@ interface ProposerDeps {
 }
 
 /**
- * Puts entries into a range's log and assigns their versions. These are higher than everything proposed or applied in
- * this range, and higher than every timestamp in the log, including uncommitted entries: so entry timestamps strictly
- * increase along the log.
+ * Proposes a range's Raft entries and assigns their versions (MVCC timestamps). An entry's timestamp is the version of
+ * its last command.
+ *
+ * Timestamps must strictly increase along the log, even if a new leader's clock is behind. So a new version is the
+ * current time, raised if necessary above the last version assigned here, the last applied entry, and the last entry in
+ * the log, committed or not.
  */
 export class Proposer {
   readonly #host: ReplicaHost

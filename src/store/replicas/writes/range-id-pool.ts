@@ -64,8 +64,9 @@ export class RangeIdPool {
   }
 
   /**
-   * Handles a reply. Replies to earlier requests count too, because their ids belong to this node. A negative reply is
-   * ignored, because the meta range's leader may still answer the same request.
+   * Handles a reply that grants ids from `first` on. A late reply to an earlier request is still usable. A refusal
+   * (null) is ignored, because the request may have gone to several nodes, and the meta range's leader may yet grant
+   * it.
    */
   onAllocated(request: number, first: number | null): void {
     const count = this.#unanswered.get(request)
