@@ -114,6 +114,7 @@ export class AuthClient implements AuthApi {
       name,
       roles: roles ?? [],
       keepRoles: roles === undefined,
+      // In the protocol, an empty string removes the password, and null keeps it.
       password: password === null ? '' : (password ?? null),
     })
   }

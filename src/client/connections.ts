@@ -5,7 +5,10 @@ import type { ClientCore } from './core.js'
 import type { CredentialOptions } from './credentials.js'
 import type { Holdfast } from './types.js'
 
-/** The internals of a connected client. Apps and the console reuse them to reach hosts and to authenticate callers. */
+/**
+ * The internals of a connected client. The app layer and the web console reuse them to connect to hosts (the processes
+ * that run entities and workflows), and to authenticate their own callers.
+ */
 export interface Connection {
   readonly credentials: CredentialOptions
   readonly dialerOptions: DialerOptions
@@ -14,7 +17,10 @@ export interface Connection {
   addresses(): readonly string[]
 }
 
-/** Kept outside the client objects, so that logging a client never prints a password. */
+/**
+ * The internals of each client, keyed by its `db.auth` object. They are kept outside the client, so that logging a
+ * client never prints a password.
+ */
 export const connections = new WeakMap<Holdfast['auth'], Connection>()
 
 /**

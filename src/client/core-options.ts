@@ -12,9 +12,13 @@ export interface ClientCoreOptions {
   readonly clock: Clock
   readonly logger?: Logger
   readonly random: Random
-  /** Whether independent callers share this client, so that no call may wait for another one. Default false. */
+  /**
+   * Set this if independent callers share the client. Calls on the same key are then not kept in order, so that one
+   * caller's slow write cannot block another caller. Defaults to false.
+   */
   readonly isShared?: boolean
   /** The timeout of calls that do not specify one. */
   readonly defaultTimeoutMs: number
+  /** Creates the unique id under which ranges deduplicate this client's retried writes. */
   newSessionId(): SessionId
 }

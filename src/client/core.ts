@@ -216,8 +216,9 @@ export class ClientCore {
   }
 
   /**
-   * A range created recently is not yet known to every node. So nodes are asked for their routes one after the other,
-   * then all nodes for their replicas, until the range is found or certainly does not exist.
+   * Finds a range's route by id. A recently created range is not yet known to every node, so each node in turn is asked
+   * for its routes. If none lists the range, all nodes are asked which replicas they hold. This repeats until the range
+   * is found, certainly does not exist, or the deadline passes.
    */
   async #routeOf(range: RangeId, call: CoreCallOptions, untilMs: number): Promise<Route> {
     const listed = this.#routesById.get(range)
@@ -271,6 +272,7 @@ export class ClientCore {
     return mergeStatus(cluster, await this.#statuses(call))
   }
 
+  /** Polls every known node for its status, including the nodes that the answers reveal. */
   async #statuses(call: CoreCallOptions): Promise<readonly StatusAnswer[]> {
     const { links } = this.#dispatcher
     const answers = new Map<number, StatusAnswer>()
@@ -284,6 +286,7 @@ export class ClientCore {
       }
     }
     const all = [...answers.values()]
+    // A node that neither answers nor is listed by any other has left the cluster, and is forgotten.
     const listed = new Set(
       all.flatMap(({ info, status }) => (status ? [info, ...status.nodes] : [])).map(({ node }) => node),
     )

@@ -38,7 +38,7 @@ export function unknownRange(range: RangeId): HoldfastError {
   return new HoldfastError('INVALID_ARGUMENT', `there is no range ${range}`)
 }
 
-/** Nodes that do not answer may hold the range. `nodes` lists the nodes that were asked, and why some failed. */
+/** The error for a range that no responding node knows, but that may exist. `nodes` describes each connection. */
 export function rangeUnreachable(range: RangeId, nodes: string): HoldfastError {
   return new HoldfastError('UNAVAILABLE', `no node that answers knows range ${range}: ${nodes}`)
 }
@@ -76,8 +76,8 @@ export function isDefinite(code: ErrorCode): boolean {
 }
 
 /**
- * Whether the SDK retries. After OUTCOME_UNKNOWN from a node, a retry under the same request id returns the actual
- * outcome.
+ * Whether the SDK retries after this error. OUTCOME_UNKNOWN is safe to retry, because the retry has the same sequence
+ * number: a range that has executed the write returns the original outcome.
  */
 export function isRetried(code: ErrorCode): boolean {
   return errorCatalogue[code].retry === 'sdk' || code === 'OUTCOME_UNKNOWN'

@@ -39,6 +39,7 @@ import type {
   WatchOptions,
 } from './types.js'
 
+/** Implements `db.cluster`. Its methods are documented at `ClusterApi`. */
 class ClusterClient implements ClusterApi {
   readonly #core: ClientCore
 
@@ -238,6 +239,7 @@ export class HoldfastClient implements Holdfast {
       else conditions.push(...checkOf(operation, codec))
     }
     const { version, results } = await this.#write(conditions, writes, options).catch(rethrow)
+    // Deletes have results too (booleans), but the public API returns only those of increments.
     return { version, results: results.filter((result) => typeof result === 'number') }
   }
 

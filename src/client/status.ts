@@ -140,7 +140,8 @@ export function mergeStatus(cluster: string, answers: readonly StatusAnswer[]): 
     }
   }
   const ranges = [...seenRanges.values()]
-    // Only replicas that wait for their first snapshot have answered, so not even the keys are known.
+    // Omit a range with an empty span. Only replicas that await their first snapshot reported it, and they do not know
+    // its bounds.
     .filter(({ descriptor: { span } }) => span.start !== span.end)
     .sort((a, b) => (a.descriptor.span.start < b.descriptor.span.start ? -1 : 1))
     .map(({ descriptor, leader, historyHeldMs, states }) => ({
@@ -219,6 +220,7 @@ function replicaReport(info: NodeInfo, replica: ReplicaStatus): ReplicaReport {
   return { node: info.node, role, term, applied, commit, lastIndex, hasState, digest }
 }
 
+/** A descriptor's generation rises with every split, and its epoch with every membership change. */
 function isNewer(a: Descriptor, b: Descriptor): boolean {
   return a.generation !== b.generation ? a.generation > b.generation : a.epoch > b.epoch
 }

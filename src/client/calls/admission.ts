@@ -16,6 +16,7 @@ export class Admission<T extends AdmissionItem> {
   #requests = 0
   #bytes = 0
   #waiting: T[] = []
+  /** The index of the first call in `#waiting` that is still queued. Earlier slots are removed in bulk. */
   #head = 0
   #waitingBytes = 0
   #isDraining = false
@@ -50,7 +51,7 @@ export class Admission<T extends AdmissionItem> {
     this.#drain()
   }
 
-  /** Counts a call that was forked from an admitted one. It never waits. */
+  /** Counts an additional part of an admitted get that spans several requests. Such a part never waits. */
   adopt(call: T): void {
     this.#requests++
     this.#bytes += call.bytes

@@ -66,6 +66,8 @@ export class CallOrder {
     if (call.blockerCount > 0) return true
     for (const position of call.positions) {
       const before = latestOpenWrite(position.earlier)
+      // A write may go out only behind its predecessor. For a retry, the predecessor must have been sent again since
+      // this write's last attempt. Otherwise the retry would probably arrive out of order.
       if (before === null || (isQueuedOrSent(before) && before.sendOrder > call.sendOrder)) continue
       before.blockedWrites ??= []
       before.blockedWrites.push(call)
@@ -123,8 +125,8 @@ export class CallOrder {
   }
 
   /**
-   * Returns the reads that waited for this write only. If its outcome is unknown, its reads now wait for the writes
-   * before it.
+   * Releases the reads that waited for this write, and returns those that wait for nothing else. An executed write
+   * proves that the writes before it are finished. Any other ending does not, so the reads then wait for those writes.
    */
   #unblockReads(call: Call, wasExecuted: boolean): readonly Call[] {
     const before = wasExecuted
@@ -142,6 +144,7 @@ export class CallOrder {
   /** Forgets a write once no attempt of it can be executed any more. */
   markSettled(call: Call, wasExecuted: boolean): void {
     if (wasExecuted && this.#abandoned.size > 0) {
+      // By executing this write, the range has also ruled out the abandoned writes that it listed.
       for (const { earlier } of call.positions) {
         for (let position = earlier; position?.call.isDone === true; position = position.earlier)
           this.#remove(position.call)
@@ -170,6 +173,7 @@ export class CallOrder {
   }
 
   #abandon(call: Call): void {
+    // Only the sequence number and positions are still needed, so release the values.
     call.body = EMPTY_BODY
     this.#abandoned.add(call)
   }

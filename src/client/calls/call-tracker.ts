@@ -69,6 +69,8 @@ export class CallTracker {
     }
     const call = this.#create(body, this.#deps.clock.monotonicMs() + timeoutMs, completion)
     this.#listen(call, options.signal)
+    // These calls bypass admission control. Admitted calls may be waiting for a route lookup, so queueing the lookup
+    // behind them could deadlock. Long polls would hold capacity while idle.
     if (
       body.kind === 'routes' ||
       body.kind === 'status' ||
@@ -166,6 +168,10 @@ export class CallTracker {
     return new HoldfastError('INVALID_ARGUMENT', `timeout is ${timeoutMs}; ${expected}`)
   }
 
+  /**
+   * Rejects a new write if too many earlier ones are abandoned: they ended with an unknown outcome, and may still be
+   * executed. A write must list the abandoned writes to its keys (see `CallOrder`), and nodes limit that list.
+   */
   #checkAbandonedLimit(body: CallBody): HoldfastError | null {
     const { limits } = this.#deps
     if (body.kind !== 'write' || this.order.abandonedCount <= limits.clientRequestsInFlightMax) return null
@@ -201,17 +207,19 @@ export class CallTracker {
 
   #onAdmitted(call: Call): void {
     call.admitted = true
-    // When many calls time out together, or the client closes, each ending call admits another doomed one. Do not send
-    // it.
+    // When many calls time out together, or the client closes, each call that ends admits another that is about to fail
+    // too. Sending such a write would needlessly make its outcome unknown.
     const isLate = this.#deps.clock.monotonicMs() >= call.deadlineAtMs
     if (this.#isClosed || isLate) return
-    // A node rejects writes that list too many abandoned ones. That number may have grown while this call was queued.
+    // This is checked only now, because more writes may have been abandoned while this call was queued.
     const rejection = this.#checkAbandonedLimit(call.body)
     if (rejection === null) this.#deps.dispatch(call)
     else this.fail(call, rejection)
   }
 
-  /** A get that was divided has one listener: the last part to end removes it. */
+  /**
+   * Removes the call's abort listener. The parts of a divided get share one, which is passed on until the last ends.
+   */
   #unlisten(call: Call): void {
     const openPart = call.parts?.find(({ isDone }) => !isDone)
     if (openPart === undefined) call.unlisten?.()

@@ -156,8 +156,8 @@ export class Call extends WheelTimer {
    */
   sequence = 0
   /**
-   * The highest version seen when the sequence was assigned. A range uses it to tell whether the call's outcome may
-   * have expired.
+   * The highest version (MVCC timestamp) that the client had seen when the sequence was assigned. Any execution of the
+   * call has a higher version. So a range that still has all outcomes since this version can recognize every retry.
    */
   firstSent: Version = NO_VERSION
   /** Route of the latest attempt; null for calls that do not go to a range. */
@@ -170,7 +170,7 @@ export class Call extends WheelTimer {
   /** The node that last rejected this call or did not answer. The next attempt avoids it. */
   avoidedLink: CallLink | null = null
   lastError: HoldfastError | null = null
-  /** Whether admission counts this call. */
+  /** Whether the call counts towards the client's in-flight limits (see `Admission`). */
   admitted = false
   /** Removes the listener from the caller's AbortSignal. */
   unlisten: (() => void) | null = null

@@ -1,7 +1,10 @@
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Call } from './call.js'
 
-/** Builds the error for a call that timed out. `nodes` describes the state of each connection. */
+/**
+ * Builds the error for a call that timed out. The code and message depend on what the call was waiting for (see
+ * `CallState`). `nodes` describes the state of each connection.
+ */
 export function deadlineError(call: Call, nodes: string): HoldfastError {
   const { lastError, state } = call
   if (state === 'waiting') {
@@ -39,7 +42,8 @@ export function deadlineError(call: Call, nodes: string): HoldfastError {
       causeOf(lastError),
     )
   }
-  // `nodes` already includes the errors of connections, but not those that nodes returned.
+  // UNAVAILABLE is usually a connection error, which `nodes` already shows, so it is not repeated. Administrative calls
+  // keep it, because it may be the node's explanation of why it cannot serve them yet.
   const isForOperator = call.body.kind === 'placement' || call.body.kind === 'configure'
   const reason =
     lastError === null || (lastError.code === 'UNAVAILABLE' && !isForOperator) ? '' : `; last: ${lastError.message}`

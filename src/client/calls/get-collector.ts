@@ -7,6 +7,7 @@ import type { CallResult, Completion, GetBody } from './call.js'
 const ROW_OVERHEAD_BYTES = 32
 
 export interface GetCollectorOptions {
+  /** The number of keys that the caller asked for. */
   readonly count: number
   /** Called with the size of rows before they are stored; a HoldfastError that it throws aborts the get. */
   readonly hold: ((bytes: number) => void) | undefined
@@ -14,10 +15,14 @@ export interface GetCollectorOptions {
   readonly failed: (error: HoldfastError) => void
 }
 
-/** Collects the rows of one get from all the calls that it was divided into. */
+/**
+ * Assembles the result of a get. A get whose keys lie in several ranges is divided into several calls, which share this
+ * collector. It puts their rows back into the caller's key order, and finishes when the last call does.
+ */
 export class GetCollector implements Completion {
   readonly #options: GetCollectorOptions
   readonly #rows: (Row | null)[]
+  /** The number of calls that have not finished. */
   #open = 1
 
   constructor(options: GetCollectorOptions) {

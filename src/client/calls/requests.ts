@@ -15,7 +15,7 @@ export interface SendContext {
   /** The highest version (MVCC timestamp) in any reply that the client has received. */
   readonly seen: Version
   readonly session: SessionId
-  /** Lowest sequence that the client still waits for. */
+  /** The lowest sequence number of a write that the client still waits for. Ranges may forget the outcomes below it. */
   readonly lowest: number
   /** For a write, the earlier writes that it must not be reordered with. */
   readonly order: WriteOrder | undefined
@@ -47,8 +47,8 @@ function requestBodyOf(call: Call, body: RangeBody, range: Span, context: SendCo
     case 'changes': {
       const { after, bytesMax, keysOnly } = body
       const span = pageSpan(body, range)
-      // A watch poll must not wait if this range covers only part of its span, because the rest is requested only after
-      // this reply.
+      // A watch normally long-polls. If this range covers only part of the span, ask for an immediate reply instead,
+      // because the client starts polling the rest of the span only after that reply.
       return { kind: 'changes', ...span, after, bytesMax, keysOnly, waitMs: span.end === body.end ? body.waitMs : 0 }
     }
     case 'transfer':

@@ -13,7 +13,7 @@ export type RetryDecision =
   | { readonly kind: 'newSequence' }
   /** A newer attempt is in flight: wait for its reply. */
   | { readonly kind: 'wait' }
-  /** Send it again after the earlier writes of its keys. */
+  /** The write arrived before an earlier write to one of its keys. Send it again after that write. */
   | { readonly kind: 'reorder' }
   /** Retry immediately, because the reply says where to go. */
   | { readonly kind: 'redirect' }
@@ -28,8 +28,9 @@ export function decideRetry(attempt: Attempt, rejection: ReplyError, hasLeaderHi
   const { call } = attempt
   const { code } = rejection
   if (isDefinite(code)) call.unanswered--
+  // If an attempt is unanswered, it may have been executed, and a new sequence number could apply the write twice.
   if (code === 'SESSION_EXPIRED') return { kind: call.mutation && call.unanswered === 0 ? 'newSequence' : 'fail' }
-  // A transfer blocks writes for a while, so only the caller should decide on another attempt.
+  // Each attempt at a leadership transfer blocks the range's writes for a while, so leave retrying to the caller.
   if (code === 'OUTCOME_UNKNOWN' && call.body.kind === 'transfer') return { kind: 'fail' }
   if (!isRetried(code)) return { kind: 'fail' }
   if (attempt !== call.current) return { kind: 'wait' }

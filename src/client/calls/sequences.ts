@@ -8,13 +8,17 @@ import { assert } from '../../common/base/assert.js'
 export class SequenceAllocator {
   #next = 1
   #lowest = 1
+  /** The numbers above `#lowest` whose calls have already ended. */
   readonly #settled = new Set<number>()
 
   open(): number {
     return this.#next++
   }
 
-  /** Marks a call as ended, whatever its outcome, so that `lowest` can advance past it and fence off late attempts. */
+  /**
+   * Marks a call as ended, whatever its outcome, so that `lowest` can advance past it. A range that has recorded the
+   * higher `lowest` rejects any delayed attempt of the call.
+   */
   settle(sequence: number): void {
     assert(sequence >= this.#lowest && sequence < this.#next, 'a sequence is settled once', sequence)
     if (sequence !== this.#lowest) {

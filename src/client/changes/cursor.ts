@@ -31,7 +31,7 @@ export interface WatchPosition {
 
 /** Users store cursors, so later releases must still read this format. */
 const FORMAT = 'c1.'
-/** `end` is written last, so that a truncated cursor is detected. */
+/** The protobuf tags of a cursor's fields. `end` is written last, so that a truncated cursor is detected. */
 const FIELDS = { cluster: bytes(1), start: bytes(2), after: fixed64(3), snapshotFrom: bytes(4), end: bytes(5) }
 
 export function encodeCursor({ cluster, frontier, end, snapshotFrom }: WatchPosition): string {
@@ -51,6 +51,7 @@ export function encodeCursor({ cluster, frontier, end, snapshotFrom }: WatchPosi
 export function decodeCursor(cursor: string): WatchPosition {
   try {
     const position = read(new Reader(Buffer.from(cursor.slice(FORMAT.length), 'base64url')))
+    // Decoding skips invalid base64 and ignores the prefix, so encode the result again to check the whole string.
     if (isWellFormed(position) && encodeCursor(position) === cursor) return position
   } catch (error) {
     if (!(error instanceof WireError)) throw error

@@ -27,6 +27,7 @@ export class ChangeFeed {
     const first = await this.#begin()
     yield* this.#snapshot(first)
     const from = { ...first, snapshotFrom: null }
+    // An empty batch marks the end of the snapshot, if any, and gives the caller a cursor before the first change.
     yield { changes: [], cursor: encodeCursor(from), snapshot: false }
     const poller = new ChangePoller(this.#deps, this.#options, { from, call: this.#call })
     try {
@@ -47,9 +48,10 @@ export class ChangeFeed {
     const { cluster } = await this.#deps.ready(this.#call)
     const frontier = await this.#pinRanges(null, this.#call)
     if (from === 'now') return { cluster, frontier, end, snapshotFrom: null }
+    // A snapshot reads all ranges at one version, the highest that any of them has reached.
     const at = frontier.map(({ after }) => after).reduce(maxVersion)
-    // A follower read advances each range's clock to this version, so that no later write gets a version at or below
-    // it.
+    // A range that is behind could still assign a version at or below `at` to a write, which the watch would miss. A
+    // follower read at `at` prevents that, by advancing the range's clock.
     if (frontier.length > 1) await this.#pinRanges(at, { ...this.#call, weak: { kind: 'follower' } })
     return { cluster, frontier: [{ start, after: at }], end, snapshotFrom: start }
   }
@@ -89,8 +91,8 @@ export class ChangeFeed {
     let pinnedAtMs = clock.monotonicMs()
     let start = position.snapshotFrom
     while (start !== null) {
-      // Ranges that were already read must retain their history too, because their changes are delivered after the
-      // snapshot.
+      // Renew the pins on all ranges, including those already scanned. Their changes since `at` are fetched only after
+      // the snapshot, and must not be garbage-collected meanwhile.
       if (clock.monotonicMs() - pinnedAtMs >= limits.readPinMs / PIN_RENEWALS) {
         await this.#pinRanges(at, this.#call).catch(rethrowWithHint)
         pinnedAtMs = clock.monotonicMs()

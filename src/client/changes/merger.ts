@@ -63,10 +63,12 @@ export class ChangeMerger {
     return this.#segments
   }
 
+  /** For each segment, the version up to which its changes have been delivered. A watch resumes from here. */
   get frontier(): readonly FrontierEntry[] {
     return this.#segments.map(({ start, after }) => ({ start, after }))
   }
 
+  /** Buffers a range's reply. A page that covers only part of the segment reveals a split, and divides the segment. */
   receive(segment: WatchSegment, page: SegmentPage): void {
     if (page.end < segment.end) this.#split(segment, page.end)
     append(segment, page.changes)
@@ -103,9 +105,10 @@ export class ChangeMerger {
   }
 
   /**
-   * Returns each segment's horizon: the version up to which its changes may be delivered. That is what it has received,
-   * but no more than the horizon of a neighbour that has not reached the split between them. Two passes propagate this
-   * limit to the right and to the left.
+   * Returns each segment's horizon: the version up to which its changes may be delivered. A horizon starts as the
+   * version received. If a neighbour's horizon is below the split between the two, that neighbour may still lack its
+   * half of a write, so this segment may go no further than the neighbour. Two passes propagate the limit to the right
+   * and to the left.
    */
   #horizons(): readonly number[] {
     const horizons: number[] = this.#segments.map(({ upTo }) => upTo)
@@ -122,6 +125,7 @@ export class ChangeMerger {
   #next({ changesMax, bytesMax }: BatchSize, horizons: readonly number[]): { batch: IndexedChange[]; isFull: boolean } {
     const ready: IndexedChange[] = []
     for (const [at, { changes }] of this.#segments.entries()) {
+      // Changes beyond the first `changesMax` cannot fit, so stop at that version to keep the sort small.
       const upTo = Math.min(horizons[at]!, changes[changesMax]?.version ?? LAST_VERSION)
       for (const change of changes) {
         if (change.version > upTo) break
@@ -129,6 +133,7 @@ export class ChangeMerger {
       }
     }
     ready.sort((a, b) => a.change.version - b.change.version)
+    // The number of leading changes that form whole commands, which is where the batch may be cut.
     let completeCount = 0
     let bytes = 0
     for (const [count, indexed] of ready.entries()) {

@@ -8,7 +8,10 @@ import type { FeedDeps, FeedRequest } from './ports.js'
 
 /** The batch size is divided among the ranges of a span, but each range may return at least this much. */
 const PAGE_BYTES_MIN = 16 * 1024
-/** How many fresh cursors an idle watch receives per history retention period. */
+/**
+ * A cursor (the token for resuming a watch) expires with the retained history. So an idle watch gets an empty batch
+ * with a fresh cursor this many times per retention period.
+ */
 const CURSORS_PER_RETENTION = 60
 
 interface PollState {
@@ -52,6 +55,7 @@ export class ChangePoller {
   async next(): Promise<readonly StoredChange[]> {
     const { clock, limits } = this.#deps
     const idleAtMs = clock.monotonicMs() + limits.historyRetentionMs / CURSORS_PER_RETENTION
+    // When a partial batch must be delivered: `lingerMs` after its first change became available.
     let dueMs: number | null = null
     for (;;) {
       if (this.#call.signal?.aborted) throw cancelled(this.#call.signal)

@@ -7,10 +7,11 @@ import type { ChangesBody, CoreCallOptions } from '../calls/call.js'
 import type { SpanScannerDeps } from '../scans/span-scanner.js'
 import type { BatchSize, SegmentPage } from './merger.js'
 
-/** What a watcher needs from the client. */
+/** The parts of `ClientCore` that `ChangeFeed` needs to implement `watch()`. */
 export interface FeedDeps extends Pick<SpanScannerDeps, 'scanPage'> {
   readonly limits: Limits
   readonly clock: Clock
+  /** Resolves once a node has accepted a connection, with the node's greeting, which names the cluster. */
   ready(call: CoreCallOptions): Promise<ServerHello>
   /**
    * Reads changes from the first range of the span. Pass the returned `rotation` to reach the same replica next time.
@@ -24,6 +25,7 @@ export interface FeedRequest extends BatchSize {
   readonly end: Key
   readonly from: 'now' | 'snapshot' | { readonly cursor: string }
   readonly keysOnly: boolean
+  /** How long a batch that is not full waits for more changes. */
   readonly lingerMs: number
 }
 

@@ -12,7 +12,9 @@ import type { Change, ChangeBatch, WatchOptions } from '../types.js'
 import type { FeedRequest } from './ports.js'
 
 const CHANGES_MAX_DEFAULT = 1_000
-/** Must stay well below the history retention. */
+/**
+ * The longest that a batch may wait to fill up. It must stay well below the history retention, or cursors would expire.
+ */
 const LINGER_MS_MAX = 60_000
 
 /** Implements `Holdfast.watch`. Sends no request before the first batch is requested. */
@@ -27,7 +29,8 @@ export async function* changeBatches<T>(
   const request = { ...storedSpan(options), ...sizeOf(options), from: fromOf(options), keysOnly }
   const hidden = hiddenSpan(storedSpan(options), options)
   for await (const batch of core.changes(request, { timeout, signal })) {
-    // A batch of hidden rows is still delivered, empty, so that the caller's cursor does not expire.
+    // The internal rows of apps are hidden by default. A batch that has only such rows is still delivered, empty,
+    // because the caller needs a fresh cursor before its last one expires.
     const visible = hidden ? batch.changes.filter(({ key }) => !contains(hidden, key)) : batch.changes
     const changes = coalesce ? lastOfEachKey(visible) : visible
     yield {

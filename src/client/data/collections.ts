@@ -5,6 +5,7 @@
 import { addExtension } from 'msgpackr'
 import { COLLECTION_EXTENSION } from '../../common/base/msgpack.js'
 
+/** The first byte of a MessagePack extension with one byte of data. The extension's type follows it. */
 const FIXEXT_1 = 0xd4
 // These symbols are registered because msgpackr's extensions are global, and two copies of this package may share them.
 const DECODED_MAP_TAG = Symbol.for('holdfast.map')

@@ -4,7 +4,11 @@ import { HoldfastError } from '../../common/base/errors.js'
 import { limits } from '../../common/base/limits.js'
 import { MAP_TAG, SET_TAG } from './collections.js'
 
-// The codec recognises these types in any realm, so code that prepares values for it must use the same tests.
+// Encoders silently change some values: JSON turns NaN into null, and class instances come back as plain objects. This
+// file rejects such values before they are stored, so that a read returns exactly what was written.
+//
+// A realm is a JavaScript context with its own built-in classes, such as a `vm` context. `instanceof` fails across
+// realms, but these tests work, so other code that prepares values for the codec must use them too.
 export { isDate, isMap, isSet }
 
 /** Types that a codec can represent besides null, booleans, finite numbers, strings, arrays and plain objects. */
@@ -73,6 +77,7 @@ export function hasLoneSurrogate(text: string): boolean {
   return !text.isWellFormed()
 }
 
+/** Walks a value and throws at the first part that cannot be stored. It copies only objects that need a replacement. */
 class EncodableVisitor {
   readonly #capabilities: CodecCapabilities
   readonly #path: (string | number)[]
@@ -145,7 +150,8 @@ class EncodableVisitor {
     // The prototype of a plain array, Array.prototype, is an array itself, in every realm; that of a subclass is not.
     if (!Array.isArray(Object.getPrototypeOf(value))) this.#reject(`an object of class ${classOf(value)}`)
     const { length } = value
-    // Indexes come first among the keys, in order.
+    // `Object.keys` lists the indexes first, in order. So a key beyond `length` is an extra property, and a last index
+    // in the wrong place means that there are holes.
     const names = Object.keys(value)
     const extra = names.length > length ? names[length] : undefined
     if (extra !== undefined) this.#reject(`an array with a property ${extra}`)

@@ -7,7 +7,7 @@ import { valueToJson } from './value-json.js'
  * bracket or comma.
  */
 const TOKEN = /("[^"\\]*(?:\\.[^"\\]*)*")(\s*:)?|[{}[\],]/g
-/** Numbers with up to 15 digits are converted to doubles and back without a change. */
+/** Matches number literals that a double might round: those with an exponent, or with 16 or more digits and points. */
 const MAY_LOSE = /[\d.]{16}|\d[eE]/
 /** The maximum number of digits of Number.toExponential. */
 const DIGITS_MAX = 101
@@ -36,6 +36,7 @@ export function membersOf(text: string): ReadonlyMap<string, string> | null {
   if (typeof parsed !== 'object' || parsed === null || Array.isArray(parsed)) return null
   const members = new Map<string, string>()
   let depth = 0
+  // The top-level member being read, and the offset at which its value starts.
   let open: { readonly name: string; readonly from: number } | null = null
   for (const { 0: token, 1: quoted, 2: colon, index } of text.matchAll(TOKEN)) {
     if (quoted !== undefined) {

@@ -7,6 +7,9 @@ import { KEYSPACES, splitStoredKey } from '../../common/base/keyspace.js'
 import type { TupleElement } from '../../common/base/tuple.js'
 import { type DecodedKey, decodeKey, isStoredKey, type KeyInput } from './keys.js'
 
+// Converts keys to and from JSON without loss, for status reports, error messages and the command line. A stored key is
+// the form that nodes use: a four-byte keyspace id (raw or tuple), followed by the encoded key.
+
 /** A key in JSON: a string, `{"$bytes": base64}`, or an array for a tuple (which may contain `{"$bigint": "12"}`). */
 export type JsonKey = string | TaggedJson | readonly JsonElement[]
 /** An element of a tuple key in JSON. */
@@ -60,8 +63,8 @@ export function bytesFromBase64(text: string): Uint8Array | null {
 }
 
 /**
- * Uses `$number` with text for numbers that JSON can't represent, and for those that a reader could take for a rounded
- * integer.
+ * Converts a number to JSON. NaN, the infinities and -0 become `{"$number": text}`. So do integers from 2^53 up to
+ * 10^21, which `exactNumber` would reject as plain numbers because parsing might have rounded them.
  */
 export function numberToJson(value: number): number | { readonly $number: string } {
   if (Object.is(value, -0)) return { $number: '-0' }

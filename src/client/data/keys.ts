@@ -8,6 +8,9 @@ import { limits } from '../../common/base/limits.js'
 import { textFromUtf8, utf8FromText } from '../../common/base/text.js'
 import { decodeTuple, encodeTuple, type TupleElement } from '../../common/base/tuple.js'
 
+// Converts between the keys that users pass and stored keys. A stored key is a binary string (one character per byte)
+// that starts with a four-byte keyspace id, which keeps tuples apart from strings and bytes.
+
 /** A key of type `tuple` whose bytes are not a valid tuple. This SDK never creates one, but can read and delete it. */
 export interface StoredKey {
   /** The stored bytes of the key, in base64. */

@@ -56,6 +56,7 @@ function fromTagged(name: string, content: unknown): unknown {
   return form.value
 }
 
+/** Returns null for an invalid tag or content. The result is wrapped, to tell that apart from any decoded value. */
 function fromTaggedString(name: string, text: string): { value: unknown } | null {
   switch (name) {
     case '$bytes': {

@@ -7,9 +7,11 @@ import type { Codec } from '../../common/protocol/codecs.js'
 import { withCollections } from './collections.js'
 import { type CodecCapabilities, classOf, hasLoneSurrogate, isSimple, toEncodable } from './encodable.js'
 
+// Encodes and decodes values with the four codecs: msgpack, json, utf8 and bytes.
+
 /**
- * No records and no shared structures: a value's bytes can be decoded by themselves. Objects use the shortest encoding,
- * as in other languages, so that equal values have equal bytes.
+ * msgpackr's record extension is off, so that any MessagePack library can decode a value by itself. Objects use the
+ * shortest encoding, as in other languages, because `ifValue` conditions compare bytes.
  */
 const packr = new Packr({
   useRecords: false,
@@ -21,7 +23,8 @@ const packr = new Packr({
 
 class NegativeZero {}
 /**
- * Encodes -0 as a 64-bit float; msgpackr would write the integer 0. No extension is written, so the type is a dummy.
+ * msgpackr would write -0 as the integer 0. So -0 is replaced with a `NegativeZero`, for which this hook writes a plain
+ * float64: the tag 0xcb, the sign bit, and zeros. The extension type is required, but is never written.
  */
 addExtension({
   Class: NegativeZero,
@@ -36,8 +39,8 @@ addExtension({
 
 const MSGPACK: CodecCapabilities = { codec: 'msgpack', hasExtendedTypes: true, negativeZero: new NegativeZero() }
 /**
- * JSON can represent -0, but JSON.stringify writes 0. So this string, which no value may contain, is encoded instead
- * and replaced in the text.
+ * A placeholder for -0, which JSON.stringify would write as 0. It is replaced with `-0` in the resulting text. It
+ * cannot collide with user data, because strings with a lone surrogate are rejected.
  */
 const JSON_ZERO = '\udead-0'
 const JSON_CAPABILITIES: CodecCapabilities = { codec: 'json', hasExtendedTypes: false, negativeZero: JSON_ZERO }

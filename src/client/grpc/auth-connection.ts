@@ -13,9 +13,11 @@ import {
   changesPolicy,
 } from '../../common/protocol/auth.js'
 
+/** The pause between attempts. */
 const PAUSE_MS = 50
 /**
- * The minimum time allowed for a new connection. With less, a host with slow TLS handshakes would restart them forever.
+ * The minimum time allowed for a new connection, even if the call's timeout is shorter. A timeout closes the
+ * connection, so a slow TLS handshake would otherwise be restarted forever.
  */
 const OPENING_MS = 2_500
 
@@ -53,11 +55,13 @@ export class AuthConnection implements AuthPort {
         return await callOn(channel.client, channel.address, { ...call, timeoutMs: leftMs })
       } catch (thrown) {
         const error = thrown as HoldfastError
+        // 'node' means that the node replied with this error, and 'call' that the request may have been sent but got no
+        // reply.
         const who = failureSource(error)
         if (who === 'node' && errorCatalogue[error.code].retry !== 'sdk') throw error
         if (this.#channel === channel && error.code !== 'OVERLOADED') this.#disconnect()
-        // Do not retry a change. The retry could overtake this attempt, which could then arrive late and undo a later
-        // change.
+        // Do not retry an unanswered change to users or roles. If the retry succeeded, the caller might make another
+        // change, which this attempt could undo by arriving late.
         if (who === 'call' && changesPolicy(name)) {
           throw new HoldfastError('OUTCOME_UNKNOWN', `may have been applied: ${error.message}`, { cause: error })
         }

@@ -17,8 +17,9 @@ export { init } from '../../common/grpc/init.js'
 
 /** Interval between pings to the node, on every connection. */
 export const PING_EVERY_MS = 250
-/** The connection is considered dead after this many ping intervals without data: 1.5 s, or 2.5 s before the hello. */
+/** An open connection is considered dead after this many ping intervals without data (1.5 s). */
 const SILENT_INTERVALS_MAX = 6
+/** The same limit while waiting for the hello, the node's first message on a connection (2.5 s). */
 const OPENING_INTERVALS_MAX = 10
 
 type Timers = Pick<Clock, 'setTimer'>
@@ -44,6 +45,7 @@ export class GrpcConnector implements Connector {
   }
 }
 
+/** One bidirectional stream to a node. It counts as open once the hello arrives, and never reconnects. */
 class GrpcConnection implements ClientConnection {
   readonly #address: string
   readonly #events: ConnectionEvents

@@ -10,11 +10,14 @@ import { boundToJson } from '../data/key-json.js'
 import type { ClusterStatus } from '../status.js'
 import type { MissingWrites, RecoveryPlan, RecoveryReport } from './types.js'
 
-/** The delay between two inventories that must lead to the same plan. */
+/** The pause between two polls of the cluster (see `#stableView`). */
 const SETTLE_MS = 500
 /** A recovery is aborted after this long without progress. */
 const STALLED_MS = 60_000
-/** This many steps fit into one message even with the longest keys, and into a node's queue for range ids. */
+/**
+ * How many recovery steps a node is sent at a time. This many fit into one message even with the longest keys, and do
+ * not overflow the queue in which the node waits for new range ids.
+ */
 const STEPS_PER_COMMAND = 64
 
 export interface RecoveryCoordinatorDeps {
@@ -23,11 +26,12 @@ export interface RecoveryCoordinatorDeps {
   send(node: NodeId, command: RecoveryCommand): Promise<string>
 }
 
+/** The result of one poll of the cluster, and the plan computed from it. */
 interface RecoveryView {
   readonly inventories: readonly NodeInventory[]
   /** The nodes that do not answer. */
   readonly unreachable: readonly NodeId[]
-  /** The unreachable nodes that no earlier recovery has fenced off. */
+  /** The unreachable nodes that some survivor would still accept, because no recovery has fenced them off there. */
   readonly unfenced: readonly NodeId[]
   readonly plan: RecoveryPassPlan
 }
@@ -86,6 +90,7 @@ export class RecoveryCoordinator {
       const { atMs } = record
       const lacking = inventories.filter(({ records }) => !records.some((each) => each.atMs === atMs))
       for (const { node } of lacking) await send(node, { kind: 'record', record })
+      // Steps run only in a pass whose inventories show that every survivor has the record.
       if (lacking.length === 0) await Promise.all(inventories.map(({ node }) => this.#executeSteps(node, plan)))
     }
     return publicPlan({ ...first, plan: { ...first.plan, losses: worst } })
@@ -97,9 +102,12 @@ export class RecoveryCoordinator {
   }
 
   /**
-   * Polls the cluster until two consecutive views agree. Inventories are taken at different times, so a healthy range
-   * that splits or moves may seem to lack replicas, but not twice in the same way. Likewise, a node may miss one poll.
-   * A plan without losses is returned only once every range is serving.
+   * Polls the cluster until the result can be trusted. Nodes report at slightly different times, so a healthy range
+   * that splits or moves may seem to lack replicas, and a healthy node may miss a poll. A loss or an error therefore
+   * counts only if two consecutive polls show the same one. A plan without losses is returned once every range is
+   * serving.
+   *
+   * `lost` lists the nodes that the operator declared lost. Null stands for all unreachable nodes.
    */
   async #stableView(lost: readonly NodeId[] | null): Promise<RecoveryView> {
     const { clock } = this.#deps
@@ -139,6 +147,7 @@ export class RecoveryCoordinator {
   }
 
   async #fetchInventory(node: NodeId): Promise<NodeInventory> {
+    // The inventory is JSON text that arrives in pages. `reader` tells the node which requests belong together.
     const reader = Math.floor(this.#deps.clock.monotonicMs() * 1_000)
     for (let text = ''; ; ) {
       const page = await this.#deps.send(node, { kind: 'inventory', reader, offset: text.length })
@@ -148,6 +157,9 @@ export class RecoveryCoordinator {
   }
 }
 
+/**
+ * Returns an error if the nodes declared `lost` do not match what the client and the survivors observe, or else null.
+ */
 function checkLostNodes(
   { inventories, unreachable, unfenced }: RecoveryView,
   lost: readonly NodeId[],
@@ -177,6 +189,7 @@ function checkLostNodes(
   return null
 }
 
+/** Summarizes a view, to detect whether anything has changed between two polls. */
 function fingerprintOf({ unreachable, plan }: RecoveryView): string {
   return JSON.stringify([unreachable, plan.steps, plan.losses.map(({ span, after }) => [span, after])])
 }

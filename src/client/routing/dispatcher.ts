@@ -34,13 +34,16 @@ import { RouteFinder, type RouteFinderDeps } from './route-finder.js'
 
 const BACKOFF_MS_MIN = 8
 const BACKOFF_MS_MAX = 100
-/** Consecutive retries without backoff: one after a new route, and one more if that leads to another. */
+/**
+ * How many times in a row a call may be retried without backoff, for example to follow a new route and then a leader
+ * hint.
+ */
 const REDIRECTS_MAX = 2
 /** After this many backoffs, the route and the addresses of its nodes are looked up again. */
 const BACKOFFS_PER_LOOKUP = 4
 /**
- * The minimum interval between such lookups for leaderless ranges. A node failure leaves many, and lookups would slow
- * their elections.
+ * The minimum interval between route lookups caused by NOT_LEADER. A node failure leaves many ranges without a leader,
+ * and a lookup for each of them would slow their elections.
  */
 const LEADERLESS_LOOKUP_MS = 500
 
@@ -184,6 +187,7 @@ export class Dispatcher implements CallOwner, LinkOwner {
     }
   }
 
+  /** Completes the call once any node has accepted a connection, which it does by sending a hello message. */
   #awaitHello(call: Call): void {
     if (this.#lastHello !== null && this.#links.hasOpen) {
       this.#calls.succeed(call, { kind: 'hello', hello: this.#lastHello })
@@ -211,6 +215,7 @@ export class Dispatcher implements CallOwner, LinkOwner {
       call.avoidedLink = null
     }
     call.route = route
+    // Use the same connection as the previous write to the same key, so that the two arrive in order.
     const predecessor = this.#calls.order.predecessor(call)
     const link = predecessor?.route === route ? predecessor.current!.link : null
     if (link !== null && link !== call.avoidedLink && link.hasCapacity) return this.#queue(call, link)
@@ -235,6 +240,7 @@ export class Dispatcher implements CallOwner, LinkOwner {
     call.state = 'queued'
     call.current = { call, link, id: 0 }
     link.enqueue(call)
+    // Only writes have positions in `CallOrder`. Later writes to the same keys may now follow this one.
     if (call.positions.length === 0) return
     const unblocked = this.#calls.order.markSent(call)
     if (unblocked.length > 0) this.#unblock(unblocked)
@@ -302,6 +308,7 @@ export class Dispatcher implements CallOwner, LinkOwner {
     } else this.#calls.succeed(call, reply)
   }
 
+  /** Caches routes from a reply. A node named as a leader is looked up if unknown, and otherwise presumed alive. */
   #learnRoutes(routes: readonly Route[], source: CallLink): void {
     this.#routes.learn(routes, source.node)
     for (const { leader } of routes) {
@@ -355,8 +362,8 @@ export class Dispatcher implements CallOwner, LinkOwner {
     call.lastError = error
     if (attempt === call.current && shouldAvoidNode(rejection)) call.avoidedLink = link
     if (rejection.code === 'RANGE_MOVED' && rejection.routes.length === 0 && call.route !== null) {
-      // Our route is wrong, and the node has no newer one: look it up again. A node with an older one just lags behind
-      // us.
+      // The node rejected the cached route and offered no other, so look it up again. A node that offers an older route
+      // is merely lagging, and the cached route then stays.
       this.#routes.forget(call.route)
     }
     switch (decision.kind) {

@@ -4,13 +4,15 @@ import { contains } from '../../common/base/span.js'
 import type { GetBody } from '../calls/call.js'
 import type { CachedRoute, RouteCache } from './route-cache.js'
 
+/** The keys of a multi-key get that go to one range in one request. */
 export interface GetPart {
   readonly body: GetBody
   readonly route: CachedRoute
 }
 
 /**
- * Groups a get's keys by range, in requests of permitted size. Returns `unknown` if the range of a key is not known.
+ * Divides a get into one part per range, or several if a range has more than `batchOperationsMax` of the keys. If a key
+ * has no cached route, returns that key as `unknown`, so that the caller can look it up first.
  */
 export function partsByRange(
   body: GetBody,
@@ -43,7 +45,7 @@ export function restOf(body: GetBody, count: number): GetBody {
   return pick(body, [...body.keys.keys()].slice(count))
 }
 
-/** Selects keys by index, in their order. Returns `body` itself if all are selected. */
+/** Narrows a get to the keys at `indexes`. `resultIndexes` keeps each key's position in the caller's original list. */
 function pick(body: GetBody, indexes: readonly number[]): GetBody {
   if (indexes.length === body.keys.length) return body
   const { keys, resultIndexes, weak } = body

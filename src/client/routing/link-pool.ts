@@ -5,7 +5,11 @@ import { randomBelow } from '../../common/base/ports.js'
 import type { ServerHello } from '../../common/protocol/requests.js'
 import { type LinkOwner, NodeLink, type NodeLinkDeps } from './link.js'
 
-/** A client's connection pool: one link for each configured endpoint and each discovered node, all of one cluster. */
+/**
+ * A client's connection pool. It has one link (a connection that reopens on demand) for each configured endpoint and
+ * each discovered node. A node identifies itself and its cluster in its first message, the hello. The first hello
+ * decides which cluster the pool belongs to.
+ */
 export class LinkPool {
   readonly #deps: NodeLinkDeps
   readonly #owner: LinkOwner
@@ -52,6 +56,7 @@ export class LinkPool {
     return null
   }
 
+  /** Records the addresses that nodes advertise. */
   learn(nodes: readonly NodeInfo[]): void {
     for (const info of nodes) {
       const known = this.#nodes.get(info.node)
@@ -67,6 +72,7 @@ export class LinkPool {
     this.#maybeDrop(clientAddress)
   }
 
+  /** The addresses of all endpoints and known nodes, responsive ones first. */
   get addresses(): readonly string[] {
     const rank = ({ state, isSilent }: NodeLink) => (state === 'open' && !isSilent ? 0 : 1)
     return this.#known()
@@ -142,7 +148,7 @@ export class LinkPool {
     return [...addresses].map((address) => this.#linkAt(address))
   }
 
-  /** The node has moved to another address: drops the link to the old one unless it is in use. */
+  /** Drops the link to an address that a node has left, unless the link is in use or is a configured endpoint. */
   #maybeDrop(address: string): void {
     const link = this.#byAddress.get(address)
     if (link === undefined || link.state === 'open' || link.state === 'connecting') return

@@ -31,7 +31,7 @@ export interface NodeLinkDeps {
  * queued.
  */
 export interface LinkOwner {
-  /** Returns an error to reject the node. */
+  /** Called with the node's first message, which identifies it. Returns an error to reject the node. */
   onHello(link: NodeLink, hello: ServerHello): HoldfastError | null
   onReply(attempt: Attempt, reply: Reply): void
   onDown(link: NodeLink, ended: { lost: readonly Attempt[]; unsent: readonly Call[] }): void
@@ -150,6 +150,7 @@ export class NodeLink extends WheelTimer implements CallLink {
       onAlive: () => isCurrent() && this.#onAlive(),
       onClose: (error) => isCurrent() && this.#onClose(error),
     })
+    // The connector may have reported a failure synchronously.
     if (!isCurrent()) {
       connection.close()
       return false
@@ -192,8 +193,8 @@ export class NodeLink extends WheelTimer implements CallLink {
     const wasWaiting = this.#expectedReplies > 0
     const nowMs = this.#deps.clock.monotonicMs()
     for (const call of queued) {
-      // The call ended or was moved to another node while it was queued. Or this process was paused past the deadline:
-      // not sending it keeps the outcome certain.
+      // Skip a call that ended or moved to another node while it was queued. Also skip one whose deadline has passed:
+      // it is about to time out, and sending a write now would make its outcome unknown.
       if (call.state !== 'queued' || call.current?.link !== this || call.deadlineAtMs <= nowMs) continue
       const id = this.#takeId()
       requests.push(this.#owner.requestFor(call, id))
@@ -233,6 +234,7 @@ export class NodeLink extends WheelTimer implements CallLink {
 
   #restartSilenceTimer(nowMs: number): void {
     this.#waitingSinceMs = nowMs
+    // Slot 0 means that the timer is not armed. An armed timer is left to fire, and `#onSilenceDue` then re-arms it.
     if (this.slot === 0) this.#deps.wheel.arm(this, nowMs + this.#silenceMs)
   }
 
@@ -264,8 +266,9 @@ export class NodeLink extends WheelTimer implements CallLink {
   }
 
   /**
-   * Handles a keepalive from a node that was marked silent. Its replies may be slow for other reasons, such as a range
-   * without a quorum. A silent node gets no requests, and so could never clear the mark by replying; clear it here.
+   * Clears the silent mark when a keepalive arrives. The node is evidently running, and its replies are late for
+   * another reason, such as a range without a quorum. Waiting for a reply instead could take forever, because the
+   * client avoids sending requests to a silent node.
    */
   #onAlive(): void {
     if (!this.#silent || this.state !== 'open') return
@@ -295,6 +298,7 @@ export class NodeLink extends WheelTimer implements CallLink {
     this.#owner.onDown(this, { lost, unsent: this.#takeQueued() })
   }
 
+  /** Fires twice for a slow connection attempt: first to move its calls to other nodes, and later to give up. */
   #onConnectDue(nowMs: number): void {
     const waitedMs = nowMs - this.#connectingSinceMs
     if (waitedMs >= CONNECT_MS_MAX) {

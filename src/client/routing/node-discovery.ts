@@ -28,6 +28,8 @@ export class NodeDiscovery implements Completion {
     this.stop()
     if (this.#isRefreshing) return
     this.#isRefreshing = true
+    // Every reply to a route lookup includes the node list, which `Dispatcher` records. So `resolve` and `reject`, the
+    // callbacks of this lookup, have no result to handle.
     this.#requestRoutes({ kind: 'routes', rotation: 0, from: META_SPAN.start, limit: 0 }, this)
   }
 

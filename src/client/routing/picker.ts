@@ -3,6 +3,9 @@ import type { NodeLink } from './link.js'
 import type { LinkPool } from './link-pool.js'
 import type { CachedRoute } from './route-cache.js'
 
+// Chooses which of a range's nodes gets a request. A link is the client's connection to one node. It is "usable" if the
+// node is responsive, the link is not waiting to reconnect, and it has room for another request.
+
 /**
  * Chooses the node for a call's next attempt: the leader if it is known and usable, otherwise the voters round-robin,
  * preferring usable ones that did not just reject the call. Returns null if the call must back off.
@@ -14,6 +17,7 @@ export function pickLink(call: Call, route: CachedRoute, links: LinkPool, nowMs:
   return (
     voters.find((link) => link !== call.avoidedLink && link.isUsable(nowMs)) ??
     voters.find((link) => link.isUsable(nowMs)) ??
+    // As a last resort, try a node that has stopped responding but whose connection has not failed.
     voters.find((link) => link.hasCapacity && (link.state === 'open' || link.state === 'connecting')) ??
     null
   )

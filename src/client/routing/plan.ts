@@ -52,8 +52,10 @@ function planGet(body: GetBody, routes: RouteCache, limits: Limits): RoutingPlan
 }
 
 /**
- * Rejects a write whose keys are in several ranges, but only if no attempt is unanswered. A retry must go to the range
- * of the first key, which remembers the outcome even if a split has since separated the keys.
+ * Routes a write to the range of its first key, or rejects it if its keys are known to lie in several ranges.
+ *
+ * A write with an unanswered attempt is never rejected here. That attempt may have been executed before a split
+ * separated the keys. The range of the first key then remembers the outcome, and returns it to the retry.
  */
 function planWrite(call: Call, body: WriteBody, routes: RouteCache): RoutingPlan {
   const anchor = requestKeys(body)[0]!

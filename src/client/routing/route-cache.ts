@@ -13,8 +13,8 @@ export interface CachedRoute {
 }
 
 /**
- * The ranges that this client knows. They never overlap; there may be gaps. The cache may be outdated: errors from
- * nodes correct it.
+ * The client's cache of routes, each of which is a range's descriptor and presumed leader. Cached spans never overlap,
+ * but there may be gaps. A route may be outdated until a node rejects a request and reports a newer one.
  */
 export class RouteCache {
   readonly #routes = new RangeMap<CachedRoute>(({ descriptor: { range, generation, epoch }, span }) => ({

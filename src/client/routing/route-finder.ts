@@ -17,7 +17,11 @@ export interface RouteFinderDeps {
   onRouted(call: Call): void
 }
 
-/** Looks up the ranges of calls whose range is unknown, with one request at a time. */
+/**
+ * Handles misses in the client's route cache. Calls wait here while a node is asked for the routes (range descriptors
+ * and leaders) from the first waiting key on. Only one lookup runs at a time, because its reply covers many ranges and
+ * often serves the other calls too.
+ */
 export class RouteFinder extends WheelTimer implements Completion {
   readonly #deps: RouteFinderDeps
   #waiting: { readonly call: Call; readonly key: Key }[] = []
@@ -32,11 +36,13 @@ export class RouteFinder extends WheelTimer implements Completion {
     this.#deps = deps
   }
 
+  /** Holds the call until the next successful lookup. `key` is the key that has no cached route. */
   wait(call: Call, key: Key): void {
     this.#waiting.push({ call, key })
     if (this.#state === 'idle') this.#requestRoutes()
   }
 
+  /** Called when a lookup is answered. Routes all waiting calls again; those that still miss come back to `wait`. */
   resolve(): void {
     this.#state = 'idle'
     if (this.#requestedKey !== null && this.#deps.cache.find(this.#requestedKey) === null) {
@@ -49,6 +55,7 @@ export class RouteFinder extends WheelTimer implements Completion {
     for (const { call } of waiting) if (call.state === 'unrouted') this.#deps.onRouted(call)
   }
 
+  /** Called when a lookup fails. After a pause, `onDue` tries the next node. */
   reject(error: HoldfastError): void {
     this.lastError = error
     this.#state = 'backoff'

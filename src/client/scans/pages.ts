@@ -5,19 +5,18 @@ import type { Reply } from '../../common/protocol/requests.js'
 import type { Row } from '../../common/protocol/rows.js'
 import type { ScanBody } from '../../common/protocol/scan.js'
 
-/**
- * A request for one page of a scan. `bytesMax` defaults to the size limit of a reply. `at` is the version of the
- * previous page if this one continues in the same range; undefined: the present.
- */
+/** A request for one page of a scan. A page never crosses a range boundary. */
 export interface PageRequest extends Pick<ScanBody, 'start' | 'end' | 'reverse' | 'limit' | 'keysOnly'> {
+  /** Defaults to the size limit of a reply. */
   readonly bytesMax?: number | undefined
+  /** The version to read at, such as that of the previous page of the same range. Defaults to the latest. */
   readonly at?: Version | null | undefined
 }
 
 /** One page of a scan. */
 export interface Page {
   readonly rows: readonly Row[]
-  /** Where the next page starts (reverse: ends); null: this is the last page. */
+  /** The `start` of the next page, or its `end` in a reverse scan. Null if this is the last page. */
   readonly resume: Key | null
   /** The version at which the page was read. */
   readonly version: Version
@@ -34,6 +33,7 @@ export function pageOf(request: ScanBody, answer: Extract<Reply, { kind: 'page' 
     const isWithin = request.start < next && isBefore(next, request.end)
     return isWithin ? { rows, version, range, resume: next } : null
   }
+  // This range has no more rows. If the requested span extends beyond it, the scan resumes at the range's boundary.
   return {
     rows,
     version,

@@ -8,7 +8,10 @@ import { checkOptions } from '../options.js'
 import type { Entry, ScanOptions } from '../types.js'
 import { hiddenSpan, storedSpan } from './spans.js'
 
-/** Scans a span page by page, range by range. Sends no request before the first entry is requested. */
+/**
+ * Implements `Holdfast.scan`: validates the options, and decodes the pages that a `SpanScanner` fetches. Nothing is
+ * sent until the caller asks for the first entry.
+ */
 export async function* scanEntries<T>(
   core: ClientCore,
   options: ScanOptions,

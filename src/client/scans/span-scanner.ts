@@ -8,7 +8,9 @@ import type { Row } from '../../common/protocol/rows.js'
 import type { CoreCallOptions } from '../calls/call.js'
 import type { Page, PageRequest } from './pages.js'
 
-/** How many times per `readPinMs` a scan renews the pin on its version. */
+/**
+ * A read protects (pins) its version from garbage collection for `readPinMs`. Scans renew it this often in that time.
+ */
 export const PIN_RENEWALS = 3
 
 export interface SpanScannerDeps {
@@ -72,9 +74,11 @@ export class SpanScanner extends WheelTimer {
     const { rows, resume, version: at, range } = this.#skipHidden(await this.#deps.scanPage(request, this.#call))
     this.#unread = resume === null ? null : this.#remainderFrom(unread, resume)
     const isContinuation = this.#pinned !== null
+    // Keep the bounds that the range had at its first page, so that both halves of a later split use the same version.
     const pinnedSpan = this.#pinned?.span ?? range
     const remaining = resume === null ? null : this.#remainderFrom(pinnedSpan, resume)
     this.#pinned = remaining === null || !isValid(remaining) ? null : { span: remaining, at }
+    // Renew the pin only while a range is partly read. Slot 0 means that the renewal timer is not armed.
     if (this.#pinned === null) this.end()
     else if (this.slot === 0) this.#scheduleRenewal()
     const span = reverse
@@ -107,6 +111,7 @@ export class SpanScanner extends WheelTimer {
     wheel.arm(this, clock.monotonicMs() + limits.readPinMs / PIN_RENEWALS)
   }
 
+  /** Runs on the renewal timer. Renewals stop after a long pause, so that a forgotten scan cannot block GC forever. */
   override onDue(nowMs: number): void {
     if (this.#pinned === null || this.#deps.limits.exceeds('scanPauseMsMax', nowMs - this.#lastRequestAtMs)) return
     void this.#renewPin()

@@ -4,6 +4,9 @@ import { writeKind } from '../../common/protocol/writes.js'
 import { counterKey, descriptorKey, nodeKey, tokenKey } from './meta.js'
 import type { Command } from './types.js'
 
+// Lists the keys that a range's commands touch, without executing them. Applying a command is synchronous, so the
+// records that it reads must be fetched beforehand.
+
 /** Keys whose latest record these commands may read, without duplicates. A put without conditions reads none. */
 export function keysRead(commands: readonly Command[]): readonly Key[] {
   const keys: Key[] = []
@@ -14,6 +17,7 @@ export function keysRead(commands: readonly Command[]): readonly Key[] {
 /** Keys that the command may write. */
 export function keysWritten(command: Command): readonly Key[] {
   if (command.kind === 'write') return command.writes.map(({ key }) => key)
+  // All other commands read every key that they write.
   return keysRead([command])
 }
 

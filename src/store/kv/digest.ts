@@ -1,5 +1,6 @@
 import type { StateRecord } from './types.js'
 
+/** Keeps the sum well within the integers that a double represents exactly. */
 const MODULUS = 2 ** 48
 
 /**

@@ -5,8 +5,8 @@ import { keysRead } from './command-keys.js'
 import type { ApplyReader, Command, StateRecord, StoredValue } from './types.js'
 
 /**
- * Limits the total size of the current values that an entry's failed conditions return, as a multiple of
- * `valueBytesMax`. Every replica holds all outcomes of an entry in memory together.
+ * A conditional write that fails can return the key's current value. Every replica holds the results of all commands of
+ * a Raft entry in memory together, so these values may total at most this many times `valueBytesMax` per entry.
  */
 const VALUES_RETURNED_MAX = 4
 
@@ -16,8 +16,9 @@ export type LiveRecord = StoredValue & { readonly value: Uint8Array }
 /** Buffers the records written by the entry being applied, so that its later commands see its earlier writes. */
 export class EntryBatch {
   readonly records: StateRecord[] = []
-  /** The byte budgets for values returned by failed conditions: per command, and what remains for the entry. */
+  /** How many bytes of current values the failed conditions of one command may return. */
   readonly returnableBytesMax: number
+  /** How many such bytes the rest of the entry may still return. */
   returnableBytes: number
   readonly #reader: ApplyReader
   /** An index of the first `#indexed` records. It is built lazily, because most entries read nothing. */
@@ -35,7 +36,7 @@ export class EntryBatch {
     return this.#reader.lost.size > 0 && keysRead([command]).some((key) => this.isLost(key))
   }
 
-  /** Whether the key's current value is unknown because it is corrupt beyond repair. */
+  /** Whether the key's value is unknown: it is corrupt beyond repair, and this entry has not overwritten it. */
   isLost(key: Key): boolean {
     return this.#reader.lost.has(key) && !this.#latest.has(key)
   }

@@ -4,7 +4,7 @@ import { KEYSPACES, storedKey } from '../../common/base/keyspace.js'
 import type { NodeMembership, PlacementSettings } from '../../common/base/placement.js'
 
 /**
- * The keys and value encoding of the meta range. It stores:
+ * The keys and value encoding of the meta range, the system range that describes the cluster. It stores:
  *
  * - range descriptors, by end key, so a key belongs to the first range that ends after it;
  * - nodes, by id;
@@ -46,7 +46,7 @@ export function isCounterKey(key: Key): boolean {
   return key === counterKey('range') || key === counterKey('node')
 }
 
-/** `token` may be any string; it is escaped. */
+/** The key that records the id allocated for a joining node's token, so that a retry gets the same id. */
 export function tokenKey(counter: Counter, token: string): Key {
   return metaKey(`t${counter}\0${asciiJson(token)}`)
 }

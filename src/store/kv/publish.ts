@@ -16,23 +16,23 @@ import {
 } from './meta.js'
 import type { AllocateCommand, Outcome, PublishCommand } from './types.js'
 
+// Applies the commands of the meta range, the system range that tells clients and nodes where all other ranges are. It
+// also holds the counters from which new range and node ids are allocated.
+
 const NOT_META_RANGE: Outcome = {
   kind: 'invalid',
   reason: 'publish and allocate commands are valid only in the meta range',
 }
 
 /**
- * Updates the meta range's index of ranges and nodes, and its id counters.
+ * Updates the meta range's index of ranges and nodes, and raises its id counters above every id in the command.
  *
- * A cluster's initial ranges and nodes have fixed ids, so the counters must start above them. They are created by the
- * first publish whose descriptors cover the whole key space, which at that point must be all the initial ranges. That
- * command must also list every initial node. Until then no ids can be allocated. Later commands raise the counters
- * above any ids they mention.
+ * A cluster's initial ranges and nodes have fixed ids, which must never be allocated again. So the counters are created
+ * only by a command whose descriptors cover the whole key space. No range can split before ids are available, so these
+ * descriptors are all the initial ranges. The command must also list every initial node.
  *
- * Corrupt index rows are overwritten, since range leaders keep reporting until the index is correct. Corrupt counters
- * are not, because that could reuse an id.
- *
- * The meta range is the system range that tells clients and nodes where all other ranges are.
+ * Corrupt ("lost") index rows are overwritten, since range leaders keep reporting until the index is correct. Corrupt
+ * counters are left alone, because a guessed value could reuse an id.
  */
 export function applyPublish(command: PublishCommand, range: RangeId, batch: EntryBatch): Outcome {
   if (range !== META_RANGE) return NOT_META_RANGE
@@ -86,6 +86,7 @@ function newestByEnd(descriptors: readonly Descriptor[]): Map<Key, Descriptor> {
   return newest
 }
 
+/** A descriptor's generation rises with every split, and its epoch with every membership change. */
 function isNewer(descriptor: Descriptor, known: Descriptor): boolean {
   if (descriptor.generation !== known.generation) return descriptor.generation > known.generation
   return descriptor.epoch > known.epoch
@@ -97,6 +98,7 @@ function isSameNode(a: NodeInfo, b: NodeInfo): boolean {
 
 function coversEverything(descriptors: readonly Descriptor[]): boolean {
   const spans = descriptors.map(({ span }) => span).sort((a, b) => (a.start < b.start ? -1 : a.start > b.start ? 1 : 0))
+  // All keys below `covered` are covered. Null stands for the end of the key space.
   let covered: Key | null = '' as Key
   for (const { start, end } of spans) {
     if (covered === null || start > covered) break
@@ -114,6 +116,7 @@ function highestNode({ descriptors, nodes }: PublishCommand): NodeId {
   return mentioned.reduce((highest, { node }) => (node > highest ? node : highest), 0 as NodeId)
 }
 
+/** Raises a counter to `next`. A missing counter is created only if the command lists all ranges (`complete`). */
 function raiseCounter(
   counter: Counter,
   next: number,

@@ -2,6 +2,9 @@ import type { Descriptor } from '../../common/base/descriptor.js'
 import type { ReplicaId } from '../../common/base/ids.js'
 import type { Outcome, ReplicasCommand } from './types.js'
 
+// Validates and applies membership changes to a range's descriptor. The descriptor's `epoch` counts these changes, and
+// `nextReplica` is the next unused replica id. Ids are never reused, and a replica never changes its node.
+
 /**
  * Returns the rejection for an invalid membership change, or null. Also call it before proposing: Raft uses a
  * configuration as soon as it is in the log, so a rejection at apply time would leave Raft and the descriptor in

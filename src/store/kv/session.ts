@@ -31,12 +31,12 @@ export class Session {
   readonly owner: object
   readonly #outcomes: Map<number, CompactOutcome>
   /**
-   * The session's `lowestPending` is the highest value that any unexpired request carried. This queue maintains that
-   * sliding-window maximum: values are in descending order, the first is in effect, and the next takes over when it
-   * expires. For example, if a request carrying 9 is followed by a delayed one carrying 7, the queue is [9, 7].
+   * The `lowestPending` values that are in effect now or may be later, in descending order.
    *
-   * There is almost always just one value. There are never more than there are outcomes, because the request that
-   * carried each value is still recorded.
+   * The value in effect is the highest that any unexpired request carried. Expired requests must not count, because a
+   * replica that rebuilds the session after a restart does not see them. For example, if a request carrying 9 is
+   * followed by a delayed one carrying 7, the queue is [9, 7], and 7 takes over when the first request expires. There
+   * is almost always just one value.
    */
   readonly #watermarks: Watermark[]
 
@@ -57,6 +57,7 @@ export class Session {
   /** The version of the oldest outcome or watermark. A session in a table is never empty. */
   get oldest(): Version {
     const watermarks = this.#watermarks[0]!.version
+    // Only the first outcome is needed, since it is the oldest.
     for (const compact of this.#outcomes.values())
       return versionOf(compact) < watermarks ? versionOf(compact) : watermarks
     return watermarks
@@ -108,6 +109,7 @@ export class Session {
   }
 
   #discardBelow({ from, below }: { from: number; below: number }): void {
+    // Iterate over whichever is smaller: the interval of sequence numbers, or the stored outcomes.
     if (below - from <= this.#outcomes.size) {
       for (let sequence = from; sequence < below; sequence += 1) this.#outcomes.delete(sequence)
       return

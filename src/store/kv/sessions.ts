@@ -120,6 +120,7 @@ export class SessionTable {
     const copy = new SessionTable(this.#threshold)
     for (const [id, session] of this.#sessions) copy.#sessions.set(id, session)
     copy.#size = this.#size
+    // Give up ownership of the shared sessions, so that this table also copies them before a change.
     this.#owner = {}
     return copy
   }

@@ -6,6 +6,9 @@ import { splitsKeyGroup } from '../../common/base/key-group.js'
 import { contains } from '../../common/base/span.js'
 import type { Outcome, SplitCommand } from './types.js'
 
+// Validates a range split and computes its descriptors. A range's generation rises with every split, so that requests
+// routed by the old bounds are rejected. A key group is a set of keys that must stay in one range.
+
 /** The descriptors of both ranges after a split. */
 export interface SplitDescriptors {
   readonly parent: Descriptor
@@ -34,8 +37,11 @@ export function validateSplit(command: SplitCommand, descriptor: Descriptor, end
 
 /**
  * Computes the descriptors of the left (parent) and right (child) range, which share a new generation. The child has
- * one replica on each of the parent's nodes, numbered from 1. While a lost replica is being replaced, its node appears
- * twice in the parent. That node becomes a voter of the child, since it has lost none of the child's votes or entries.
+ * one replica on each of the parent's nodes, numbered from 1.
+ *
+ * A node that lost its disk can appear twice in the parent: with the lost voter, and with the learner that replaces it.
+ * In the child it gets a single voter. That is safe because the child is a new Raft group, in which the node has no
+ * votes or entries to forget.
  */
 export function splitDescriptor(command: SplitCommand, descriptor: Descriptor): SplitDescriptors {
   const { span } = descriptor

@@ -32,7 +32,7 @@ import { applyWrite } from './writes.js'
 export interface StateMachinePorts {
   /** A checksum of a record's content, at most 2^32 - 1, equal on all nodes. */
   recordDigest(record: StateRecord): number
-  /** The newest range version that this binary supports. */
+  /** The newest range version (revision of the rules for applying commands) that this binary supports. */
   readonly rangeVersion: number
   /** These must be the same on all nodes, or replicas would diverge. */
   readonly limits: Pick<Limits, 'valueBytesMax' | 'splitsRememberedMax' | 'exceeds'>
@@ -61,7 +61,7 @@ export interface AppliedEntry {
   readonly split: SplitEffect | null
   /** The new descriptor, if a `replicas` command of this entry changed it. */
   readonly replicas: Descriptor | null
-  /** The digest after this entry, if one of its commands requested it. */
+  /** The range's digest (a checksum of all its writes) after this entry, if a command requested it. */
   readonly digest: number | null
 }
 
@@ -224,9 +224,12 @@ export class RangeStateMachine {
    * - `abandoned`: those that the client has given up on. Unless already executed, they are recorded as 'overtaken', so
    *   that a delayed copy never runs.
    *
-   * An overtaken write does not satisfy `after`, because it never passed this check. Suppose that write 1 sets x, batch
-   * 2 sets x and y, and write 3 sets x after 2. If a write to y overtakes 2, then 1 may still be in flight, so 3 is
-   * rejected. By then the client has abandoned 2, and lists 1 when it retries 3.
+   * An overtaken write does not satisfy `after`, because its own predecessors were never checked. For example:
+   *
+   * 1. Write A sets x, and is delayed. B sets x and y after A, and C sets x after B.
+   * 2. The client abandons B, and a later write to y records B as overtaken.
+   * 3. C arrives and is rejected. If it were executed, A could still arrive and overwrite it.
+   * 4. The client retries C, and now lists A in `after`.
    */
   #arePredecessorsApplied(origin: RequestOrigin, { after }: WriteOrder): boolean {
     return after.every((sequence) => {
@@ -235,6 +238,7 @@ export class RangeStateMachine {
     })
   }
 
+  /** Records the unexecuted writes that request `by` lists as abandoned as 'overtaken', and returns their outcomes. */
   #markOvertaken(by: RequestOrigin, { abandoned }: WriteOrder, version: Version): ChangeLogRecord['outcomes'] {
     // Sequence numbers below `lowestPending` are rejected anyway once `by` is recorded.
     const sequences = new Set(abandoned.filter((sequence) => sequence >= by.lowestPending && sequence !== by.sequence))

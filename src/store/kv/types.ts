@@ -46,8 +46,8 @@ export interface ExpiryThresholdCommand {
 }
 
 /**
- * Meta range only: updates the index of descriptors (each only if its generation, then its epoch, is higher than the
- * stored one) and nodes.
+ * Updates the index of ranges and nodes in the meta range. A descriptor replaces the stored one only if it is newer,
+ * comparing first the generation (raised by splits) and then the epoch (raised by membership changes).
  */
 export interface PublishCommand {
   readonly kind: 'publish'
@@ -69,14 +69,14 @@ export interface AllocateCommand {
 }
 
 /**
- * Replaces the range's replicas. It is the only command of its entry, whose kind is 'configuration': raft uses the new
- * replicas as soon as the entry is in the log (thesis 4.1), the descriptor changes when it is applied. Valid only for
- * the epoch that it was created for.
+ * A membership change, which replaces the range's list of replicas. It must be the only command of a 'configuration'
+ * entry. Raft uses the new list as soon as the entry is in the log (Raft thesis 4.1), whereas the descriptor changes
+ * only when the entry is applied.
  */
 export interface ReplicasCommand {
   readonly kind: 'replicas'
   readonly version: Version
-  /** The descriptor's current epoch plus one. */
+  /** Must be the descriptor's epoch plus one, so that a change based on an outdated list is rejected. */
   readonly epoch: number
   readonly replicas: readonly ReplicaDescriptor[]
   /** Greater than every replica id ever used in this range. */

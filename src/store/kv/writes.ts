@@ -13,7 +13,10 @@ import type { EntryBatch, LiveRecord } from './entry-batch.js'
 import { isCounterKey, SETTINGS_KEY } from './meta.js'
 import type { Outcome, WriteCommand } from './types.js'
 
-/** Applies a batch: if every condition holds, all writes are applied, else none. */
+/**
+ * Applies a client's write command to a range: if every condition holds, all its writes are applied, else none. `batch`
+ * provides the current values, and collects the new records of the Raft entry being applied.
+ */
 export function applyWrite(command: WriteCommand, descriptor: Descriptor, batch: EntryBatch): Outcome {
   if (command.generation !== descriptor.generation || !isWithinRange(command, descriptor)) return { kind: 'rangeMoved' }
   if (
@@ -58,6 +61,7 @@ function hasDuplicate(writes: readonly { readonly key: Key }[]): boolean {
  */
 function failedConditions(command: WriteCommand, batch: EntryBatch): readonly FailedCondition[] {
   const failed: FailedCondition[] = []
+  // With a budget of -1, not even an empty value is returned.
   let bytesLeft = command.returnCurrent ? Math.min(batch.returnableBytesMax, batch.returnableBytes) : -1
   for (const condition of command.conditions) {
     const current = batch.get(condition.key)
@@ -136,6 +140,7 @@ function sumOf({ key, by, codec }: Increment, current: LiveRecord | null): Sum |
 
 /** First bytes of MessagePack's 64-bit integers. The SDK uses them for bigints only. */
 const BIGINTS: readonly number[] = [207, 211]
+/** An integer in any codec other than MessagePack. A safe integer has at most 16 digits, plus a sign. */
 const TEXT = /^-?\d{1,16}$/
 
 /** Returns null if the value is not an integer, or not a safe one. */
@@ -164,12 +169,16 @@ const msgpackNumbers: Readonly<Record<number, readonly [number, (view: DataView)
 function decodeMsgpack(view: DataView): number {
   if (view.byteLength === 0) return Number.NaN
   const first = view.getUint8(0)
+  // A "fixint", from -32 to 127, is a single byte without a tag.
   if (view.byteLength === 1 && (first < 0x80 || first >= 0xe0)) return view.getInt8(0)
   const [length, read] = msgpackNumbers[first] ?? [0, () => Number.NaN]
   return view.byteLength === length ? read(view) : Number.NaN
 }
 
-/** Encodes exactly as the SDK does, because `ifValue` compares bytes. */
+/**
+ * Encodes a sum exactly as the SDK would, because an `ifValue` condition compares bytes. In MessagePack, a bigint is an
+ * int64 (0xd3). A number takes the shortest integer format of up to 32 bits, or else a float64 (0xcb).
+ */
 function encodeInteger({ sum: value, codec, isBigint }: Sum): Uint8Array {
   if (codec !== 'msgpack') return Uint8Array.from(String(value), (digit) => digit.charCodeAt(0))
   const view = new DataView(new ArrayBuffer(9))
@@ -185,6 +194,8 @@ function encodeInteger({ sum: value, codec, isBigint }: Sum): Uint8Array {
     return firstBytes(1)
   }
   if (value >= -(2 ** 31) && value < 2 ** 32) {
+    // A negative number needs one more bit for its sign, hence the doubling. The tags for 1, 2 and 4 bytes are
+    // consecutive, starting at 0xd0 for signed and at 0xcc for unsigned integers.
     const size = value < 0 ? sizeOf(-(value + 1) * 2) : sizeOf(value)
     setTag((value < 0 ? 0xd0 : 0xcc) + Math.log2(size))
     if (size === 1) view.setUint8(1, value)

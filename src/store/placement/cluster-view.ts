@@ -1,6 +1,8 @@
 import type { NodeId, RangeId } from '../../common/base/ids.js'
 import type { NodeHealth, NodeMembership, PlacementOperationKind, PlacementRule } from '../../common/base/placement.js'
 
+// The input and output of the allocator, which decides on which nodes each range's replicas and leader belong.
+
 /** What the allocator knows about a node. */
 export interface NodeView {
   readonly node: NodeId
@@ -27,7 +29,7 @@ export interface RangeView {
   readonly leader: NodeId | null
   /** The range's size, or null if it has not been measured yet. */
   readonly bytes: number | null
-  /** Load units per second (see `RangeLoad`). */
+  /** The leader's load per second. Each request counts as one unit, plus one per 4 KiB (see `RangeLoad`). */
   readonly load: number
   /** Nodes whose replica is exempt from rebalancing, because it has just arrived or an operator made it the leader. */
   readonly pinnedNodes: readonly NodeId[]
@@ -50,7 +52,10 @@ export interface AllocatorOperation {
   readonly rule: PlacementRule
   /** A human-readable explanation of why the rule applies. */
   readonly reason: string
-  /** A late operation may never finish, for example if the only copy is corrupt. It continues, but frees its slot. */
+  /**
+   * Whether the operation is overdue. It may never finish, for example if the only copy is corrupt, so it keeps running
+   * but no longer counts towards the concurrency limits.
+   */
   readonly isLate?: boolean
 }
 
@@ -80,8 +85,9 @@ export function whyIneligible(node: NodeView): string | null {
 }
 
 /**
- * Predicts the range after an operation. The result of a split is unknown, so it only pins the leader. A removed
- * leader's successor is unknown too, so the leader becomes null.
+ * Predicts the range after an operation. The sizes and loads after a split are unknown, so the prediction only pins the
+ * leader, which keeps the split from being planned again. If a move removes the leader, its successor is unknown, and
+ * `leader` becomes null.
  */
 export function rangeAfter(range: RangeView, { kind, to, voters }: AllocatorOperation): RangeView {
   if (kind === 'split') return { ...range, isLeaderPinned: true }

@@ -50,6 +50,7 @@ export function whyCannotVacate(
   node: NodeId,
   membership: 'draining' | 'decommissioning',
 ): string | null {
+  // Simulate the allocator with the node in its new state, ignoring recent failures, and see what is left behind.
   const nodes = view.nodes.map((each) => (each.node === node ? { ...each, membership } : each))
   const { end } = planUntilBalanced(
     { ...view, nodes, ranges: view.ranges.map((range) => ({ ...range, excludedNodes: [] })) },
@@ -58,6 +59,7 @@ export function whyCannotVacate(
   const projection = new ProjectedCluster(end, CONCURRENCY_LIMITS)
   const stuck = end.ranges.filter(({ voters, leader }, index) => {
     if (membership === 'draining') return leader === node
+    // A range of this node also counts as stuck if it ends up with fewer voters than the replication factor.
     const isShort = voters.length < end.replicas && view.ranges[index]!.voters.includes(node)
     return isShort || voters.some((each) => isBeingRemoved(projection.node(each)))
   })
@@ -116,12 +118,14 @@ function describeVoter({ leader, isLeaderPinned, pinnedNodes }: RangeView, { nod
   return pinnedNodes.includes(node) ? 'has a voter that arrived recently and will not be rebalanced yet' : 'has a voter'
 }
 
+/** Explains why the allocator puts no voter of the range on this node, as the rest of a sentence about the node. */
 function whyNoVoter(range: RangeView, node: ProjectedNode, projection: ProjectedCluster): string {
   const whyNotTarget = projection.whyNotTarget(range, node)
   if (whyNotTarget !== null) return whyNotTarget
   const { voters } = range
   const isWorse = (from: NodeId) => projection.overlapChange(voters, projection.node(from), node) > 0
   if (voters.every(isWorse)) return 'would share more failure domains with the other voters'
+  // Rebalancing evens out the nodes' weights (roughly, their bytes). The meta range has no weight, so it is exempt.
   if (range.range === META_RANGE) return 'could take a voter'
   const minimum = formatMebibytes(node.weight + node.unmeasuredWeight + rebalanceThreshold(range, projection))
   return `has no voter; rebalancing would move one here from a node with a weight above ${minimum}`

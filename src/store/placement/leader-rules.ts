@@ -12,7 +12,10 @@ import {
 // `planPlacement` runs them in priority order. `projection` is the cluster as it will be after the operations planned
 // so far. A host is a machine, which may run several nodes.
 
-/** Only nodes busier than this shed leaderships for load, because leaders on the same node share their fsyncs. */
+/**
+ * A node sheds leaderships for load only if it is busier than this. Below that, keeping leaders together is cheaper,
+ * because their writes share fsyncs.
+ */
 export const BUSY_PERCENT = 50
 /** Hosts' leadership counts may differ by this number or by this fraction of the mean, whichever is larger. */
 const COUNT_TOLERANCE = { absolute: 8, fraction: 0.4 }
@@ -34,7 +37,8 @@ export function drain(range: RangeView, projection: ProjectedCluster): ProposedO
   if (range.leader === null) return null
   const from = projection.node(range.leader)
   if (from.membership === 'active' || !isLive(from)) return null
-  // Among nodes of one host, prefer the one with the most leaderships, so that they share fsyncs.
+  // Avoid nodes that were recently unresponsive ('joining'), and then pick the least used host. Among its nodes, prefer
+  // the one with the most leaderships, so that they share fsyncs.
   const to = minByScores(transferTargets(range, projection), ({ health, host, leaderships }) => [
     Number(health === 'joining'),
     range.load > 0 ? host.load : host.leaderships,
@@ -48,6 +52,8 @@ export function drain(range: RangeView, projection: ProjectedCluster): ProposedO
 /** Transfers the leadership from a busy node to a less loaded host, if that clearly narrows the gap between them. */
 export function balanceLoad(range: RangeView, projection: ProjectedCluster): ProposedOperation | null {
   const pair = findLoadTransfer(range, projection)
+  // A transfer narrows the gap only if the gap exceeds the range's load. The margin on top, half of that load plus a
+  // tenth of the mean, keeps fluctuations from moving the leadership back and forth.
   if (pair === null || pair.from.host.load - pair.to.host.load <= 1.5 * range.load + projection.mean.load / 10)
     return null
   return transfer(pair, { rule: 'load', reason: () => describeLoads(pair) })
@@ -68,7 +74,10 @@ export function balanceLeaderCount(range: RangeView, projection: ProjectedCluste
   return transfer(pair, { rule: 'count', reason })
 }
 
-/** Splits a range that overloads its host but is too hot for `balanceLoad`, which runs first, to move whole. */
+/**
+ * Splits a hot range whose host has more than twice the load of the best target. `balanceLoad` runs first, so this rule
+ * sees only ranges whose transfer would not clearly help, typically because it would just move the hot spot.
+ */
 export function splitHotRange(range: RangeView, projection: ProjectedCluster): ProposedOperation | null {
   const pair = findLoadTransfer(range, projection)
   if (pair === null) return null

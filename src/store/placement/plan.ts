@@ -5,8 +5,10 @@ import { balanceBytes, relieveFullDisks, repair, resolveLearners, spread } from 
 
 /** The limits on moves match the number of snapshots that a node receives and sends concurrently. */
 export const CONCURRENCY_LIMITS: ConcurrencyLimits = { movesIn: 2, movesOut: 4, leaderOperations: 16 }
+/** The maximum number of operations in a preview. */
 const PLANNED_MAX = 1_000
 
+/** The placement rules, highest priority first. Each looks at one range and may propose an operation. */
 const RULES = [
   repair,
   spread,
@@ -28,7 +30,7 @@ const RULES = [
  * 2. failure domains shared between voters
  * 3. leftover learners
  * 4. bytes above the disks' limits
- * 5. the sum of squared node weights
+ * 5. the sum of squared node weights (a node's weight is roughly the size of its replicas)
  * 6. leaderships on draining nodes
  * 7. the sum of squared host loads, then of squared leadership counts
  */
@@ -37,12 +39,12 @@ export function planPlacement(
   { limits = CONCURRENCY_LIMITS, rules = RULES } = {},
 ): readonly AllocatorOperation[] {
   const projection = new ProjectedCluster(view, limits)
-  // Ranges with the fewest live voters get the free slots first.
+  // Only a limited number of operations can run at a time, so ranges with the fewest live voters go first.
   let candidates = view.ranges
     .filter((range) => projection.canOperateOn(range))
     .sort((a, b) => projection.countLive(a.voters) - projection.countLive(b.voters))
   for (const rule of rules) {
-    // Once a rule has matched, later rules skip the range, even if its operation has to wait for a slot.
+    // Once a rule has matched, later rules skip the range, even if the concurrency limits postpone its operation.
     candidates = candidates.filter((range) => {
       const proposal = rule(range, projection)
       if (proposal !== null) projection.tryAdd(range, proposal)

@@ -10,6 +10,9 @@ import {
   whyIneligible,
 } from './cluster-view.js'
 
+// The model of the cluster on which the allocator plans its operations: replica moves, leadership transfers and splits.
+// Each running operation occupies a "slot", one unit of the `ConcurrencyLimits`.
+
 /** A replica's weight is its size in bytes plus this constant, so that empty ranges are balanced by count. */
 const RANGE_BASE_WEIGHT = 2 ** 20
 /** A node gets no replica that would fill more than this fraction of its disk. */
@@ -36,7 +39,10 @@ export interface ProjectedNode extends NodeView {
   readonly localityOverlap: readonly number[]
   /** The total weight of the node's voters (see `weightOf`). */
   weight: number
-  /** The extra weight that the node would have if each of its unmeasured ranges were as large as the largest range. */
+  /**
+   * The extra weight that the node would have if each of its unmeasured ranges were as large as the largest range. It
+   * keeps a node from attracting replicas just because their sizes are not known yet.
+   */
   unmeasuredWeight: number
   leaderships: number
   movesIn: number
@@ -98,6 +104,7 @@ function localityOverlapOf(a: readonly string[], b: readonly string[], levels: n
  * all running and newly planned operations have completed. Counting those keeps the rules from overshooting.
  */
 export class ProjectedCluster {
+  /** The replication factor. */
   readonly replicas: number
   /** Sorted by id. */
   readonly nodes: readonly ProjectedNode[]
@@ -230,6 +237,7 @@ export class ProjectedCluster {
     return isUnderReplicated({ live: this.countLive(voters), voters: voters.length })
   }
 
+  /** Updates the totals as if the operation had completed, and occupies its slots unless it is overdue (`isLate`). */
   #project(range: RangeView, operation: AllocatorOperation): void {
     const { kind, from, to } = operation
     this.#busyRanges.add(range.range)

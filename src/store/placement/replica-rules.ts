@@ -28,6 +28,7 @@ export function repair(range: RangeView, projection: ProjectedCluster): Proposed
   const voters = range.voters.map((node) => projection.node(node))
   const count = () => describeVoterCount(range, projection)
   if (voters.length > projection.replicas) {
+    // Choose the voter to remove. In order of priority: unresponsive, being decommissioned, most overlap, most weight.
     const from = minByScores(voters, (node) => [
       Number(isLive(node)),
       Number(!isBeingRemoved(node)),
@@ -39,6 +40,7 @@ export function repair(range: RangeView, projection: ProjectedCluster): Proposed
   const lost = voters.find(({ health }) => health === 'dead') ?? voters.find(isBeingRemoved)
   if (lost === undefined && voters.length === projection.replicas) return null
   const from = lost?.node ?? null
+  // Choose the target. In order of priority: least overlap, already has a learner, least weight.
   const to = minByScores(projection.targets(range), (target) => [
     projection.overlapWithVoters(target, range.voters, from),
     Number(!range.learners.includes(target.node)),
@@ -51,9 +53,9 @@ export function repair(range: RangeView, projection: ProjectedCluster): Proposed
 }
 
 /**
- * Handles a learner left over from a move that a split or an allocator failover interrupted. Promotes it if that does
- * not hurt the balance, and otherwise removes it. While a voter is suspect, the learner stays as a possible
- * replacement.
+ * Handles a learner left over from a move that a split or an allocator failover interrupted. The learner replaces a
+ * voter if that does not hurt the balance, and is otherwise removed. While a voter is suspect (unresponsive, but not
+ * yet declared dead), the learner stays as a possible replacement.
  */
 export function resolveLearners(range: RangeView, projection: ProjectedCluster): ProposedOperation | null {
   if (range.learners.length === 0) return null
@@ -62,6 +64,7 @@ export function resolveLearners(range: RangeView, projection: ProjectedCluster):
   const isGain = (from: ProjectedNode, to: ProjectedNode) => from.weight - to.weight >= weightOf(range)
   const swap = bestSwap(range, projection, (from, to) => range.learners.includes(to.node) && isGain(from, to))
   const reason = () => `an interrupted move left a learner on node ${range.learners.join(', ')}`
+  // A move with neither `from` nor `to` only drops the learners.
   return swap === null
     ? { kind: 'move', from: null, to: null, rule: 'unfinished', reason }
     : move(swap, 'unfinished', reason)
@@ -102,7 +105,8 @@ function describeWeight({ node, weight }: ProjectedNode): string {
 }
 
 /**
- * The weight difference between two nodes above which moving this range is worthwhile. The margin prevents thrashing.
+ * The weight difference between two nodes above which moving this range is worthwhile. A move reduces the difference by
+ * twice the range's weight. The margin of a tenth of the mean keeps replicas from moving back and forth.
  */
 export function rebalanceThreshold(range: RangeView, projection: ProjectedCluster): number {
   return 2 * weightOf(range) + projection.mean.weight / 10
@@ -144,6 +148,7 @@ function bestSwap(
     }
   }
   if (swaps.length === 0 || projection.countLive(voters) < voters.length) return null
+  // In order of priority: least overlap, a target that has a learner, the widest gap in weight, not moving the leader.
   return minByScores(swaps, ({ from, to }) => [
     projection.overlapChange(voters, from, to),
     Number(!learners.includes(to.node)),

@@ -40,9 +40,11 @@ export class ConfigurationHistory {
   }
 
   /**
-   * Whether the replica is a voter in the latest committed configuration or in any later one. A replica whose removal
-   * is not yet committed must be able to campaign: if only it has that entry, no other replica may be electable (thesis
-   * 4.2.2).
+   * Whether the replica is a voter in the latest committed configuration or in any later one, and so may campaign.
+   *
+   * The current configuration alone is not enough (thesis 4.2.2). Suppose that A leads {A, B}, appends its own removal,
+   * and restarts before sending that entry. B still needs A's vote, but cannot get it with a shorter log. Only A can be
+   * elected, although A is no longer a voter according to its own log.
    */
   mayBeVoter(replica: ReplicaId): boolean {
     return this.#history.some(({ configuration }) => isVoter(configuration, replica))

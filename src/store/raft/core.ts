@@ -73,11 +73,13 @@ export class RaftCore {
   readonly #startupUntilTick: number
   /** The peers that have reported having no leader since this replica last heard from one. */
   readonly leaderlessPeers = new Map<ReplicaId, LeaderlessPeer>()
+  /** Whether the stored vote can be trusted even before the first snapshot. See `InitialState.votesKnown`. */
   readonly #votesKnown: boolean
   eligibility: Eligibility = { mayCampaign: true, mayAssist: true, campaignsLate: false, needsSnapshot: false }
   /**
-   * Set while this replica, which cannot serve requests itself, campaigns or leads only to bring that voter's log up to
-   * date and hand leadership to it. See `Eligibility.mayAssist`.
+   * The voter on whose behalf this replica campaigns or leads, or null. A replica with a corrupt state cannot serve
+   * requests, but its long log may keep the others from being elected. It then leads just long enough to bring this
+   * voter up to date and transfer leadership. See `Eligibility.mayAssist`.
    */
   assistedVoter: ReplicaId | null = null
   /** After a split, this replica votes only for `to` until `untilTick`. See `InitialState.start`. */
@@ -86,6 +88,7 @@ export class RaftCore {
   #vote: ReplicaId | null
   #commit: LogIndex
   #applied: LogIndex
+  /** Every replica of the range, not just a quorum, is known to have the log on disk up to this index. */
   #allPersisted: LogIndex
 
   constructor(config: RaftConfig, initial: InitialState, reader: LogReader, ports: RaftPorts) {
@@ -260,6 +263,7 @@ export class RaftCore {
     if (this.state.role !== 'follower' || campaignsLate || !(mayCampaign || mayAssist)) return
     if (!mayCampaign) this.assistedVoter = candidate
     this.isQuiescent = false
+    // Any voter other than the candidate and the lost leader may be doing the same.
     const rivals = Math.max(1, this.configuration.voters.length - 2)
     this.#electionTimeout = Math.min(
       this.#electionTimeout,
@@ -317,6 +321,7 @@ export class RaftCore {
     if (this.state.role === 'leader') this.outbox.failReads(this.state.reads.abandon())
     if (term !== this.#term) this.moveToTerm(term)
     else if (this.state.role === 'leader') {
+      // Quiescent followers expect no heartbeats, so they would not notice that this leader has stepped down.
       for (const { replica, quiesceRound } of this.state.peers.values())
         if (quiesceRound > 0) this.sendUnquiesce(replica)
     }

@@ -9,8 +9,10 @@ import type { Candidate, Leader, PreCandidate, RoleState } from './roles.js'
 import type { PreVote, PreVoteReply, TimeoutNow, Vote, VoteReply } from './types.js'
 
 // Raft elections with pre-vote, from both the candidate's and the voter's side. "Thesis" is Ongaro's Raft dissertation.
-// Two nodes are "in contact" while each receives the other's node-level heartbeats, which continue while a range is
-// quiescent.
+//
+// A quiescent range is idle, and has stopped its Raft heartbeats and timers. Its nodes still exchange node heartbeats,
+// and two nodes are "in contact" while each receives the other's. A replica is "in lease" for an election timeout after
+// it hears from a leader, and ignores vote requests during that time.
 
 /** Ticks until a non-leader's election timeout, or until it must resend a request if that is sooner. */
 export function ticksUntilElectionEvent(core: RaftCore, state: NonLeader): number {
@@ -19,6 +21,7 @@ export function ticksUntilElectionEvent(core: RaftCore, state: NonLeader): numbe
   const interval = voteRequestInterval(core, state)
   return Math.min(
     core.ticksUntilElectionTimeout,
+    // The ticks until `tickElection` next sends vote requests, from 1 to `interval`.
     interval - ((core.electionElapsed + interval - firstVoteRequestTick(state)) % interval),
   )
 }
@@ -52,15 +55,16 @@ export function tickElection(core: RaftCore, state: NonLeader, ticks: number): v
   if (state.role === 'candidate') state.isFromQuiescence = false
   if (state.role !== 'follower') requestVotes(core, state)
   else if (core.isStartingUp && core.mayCampaign) {
+    // A follower that has just restarted sends pre-votes only to announce that it has no leader (see leaderless.ts).
     requestVotes(core, state)
     maybeCampaignImmediately(core)
   }
 }
 
 /**
- * Whether a candidate should stay in its term despite the timeout: no voter has rejected it and a majority is in
- * contact, so a new term would only invalidate votes in flight. It keeps retrying, so the wait ends as soon as the
- * voters respond.
+ * Whether a candidate should stay in its term despite the timeout. If no voter has rejected the candidate and a
+ * majority is in contact, the votes are probably just slow, and a new term would invalidate them. The candidate keeps
+ * resending its requests, so a lost request cannot make it wait forever.
  */
 function isAwaitingSlowVotes(core: RaftCore, state: NonLeader): boolean {
   if (state.role !== 'candidate' || state.transfer || [...state.votes.values()].includes(false)) return false
@@ -181,6 +185,7 @@ export function onVote(core: RaftCore, message: Vote): void {
 export function onPreVoteReply(core: RaftCore, message: PreVoteReply): void {
   const { state } = core
   if (state.role !== 'preCandidate') return
+  // Ignore replies from earlier terms. A grant carries the requested term, and a rejection the voter's own term.
   if (message.term === (message.granted ? core.term + 1 : core.term)) countVote(core, state, message)
 }
 

@@ -2,7 +2,7 @@ import type { Limits } from '../../common/base/limits.js'
 
 /** A Raft log that caches entries which are also on disk. */
 export interface CachedLog {
-  /** Evicts all those entries. Must not call back into `EntryCache`. */
+  /** Evicts every entry that is both committed and on disk. Must not call back into `EntryCache`. */
   release(): void
 }
 
@@ -24,6 +24,7 @@ export class EntryCache {
   setSize(log: CachedLog, bytes: number): void {
     const before = this.#sizes.get(log) ?? 0
     this.#bytes += bytes - before
+    // A Map keeps insertion order, so deleting and re-adding a log that has grown makes it the last to be evicted.
     if (bytes > before || bytes === 0) this.#sizes.delete(log)
     if (bytes > 0) this.#sizes.set(log, bytes)
     if (this.#bytes <= this.#limits.tailBytesMax) return

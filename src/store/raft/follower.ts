@@ -25,8 +25,9 @@ export function onAppend(core: RaftCore, message: Append): void {
 }
 
 /**
- * Handles a heartbeat. The leader caps its commit index at what this replica has acknowledged, so a commit index past
- * the end of the log is ignored.
+ * Handles a heartbeat. Its commit index needs no log matching check, because the leader caps it at what this replica
+ * has acknowledged. If it is past the end of the log anyway, this replica has lost entries. The index is then ignored,
+ * and `lastIndex` in the reply shows the loss to the leader.
  */
 export function onHeartbeat(core: RaftCore, message: Heartbeat): void {
   assert(message.term === core.term, 'heartbeat is not from the current term', message.term, core.term)
@@ -39,8 +40,9 @@ export function onHeartbeat(core: RaftCore, message: Heartbeat): void {
 }
 
 /**
- * Tells a stale leader the current term. Otherwise a replica that advanced its term alone would ignore that leader
- * forever. The reply confirms no read round, because rounds are numbered per term.
+ * Tells a stale leader the current term, which makes it step down. Otherwise a replica that advanced its term alone
+ * would ignore that leader forever. The reply has round 0, so that it confirms no ReadIndex request: rounds restart in
+ * every term, and the old number could be mistaken for a round of the current term.
  */
 export function replyToStaleLeader(core: RaftCore, { from, term }: Append | Heartbeat): void {
   assert(term < core.term, 'expected a message from an earlier term', term, core.term)
@@ -69,6 +71,7 @@ function findNewEntries(core: RaftCore, entries: readonly Entry[]): readonly Ent
   return from < 0 ? [] : entries.slice(from)
 }
 
+/** Rejects an append, with a hint at the last entry at which the two logs could still match. */
 function reject(core: RaftCore, message: Append): void {
   const hintIndex = core.log.findConflictByTerm({
     from: message.previousIndex,

@@ -74,6 +74,7 @@ function syncProgressWithConfiguration(core: RaftCore, leader: Leader): void {
   const replicas = allReplicas(core.configuration)
   for (const { replica, quiesceRound } of leader.peers.values()) {
     if (replicas.has(replica)) continue
+    // A quiescent (idle) follower runs no timers, so it would not notice that the leader has dropped it.
     if (quiesceRound > 0) core.sendUnquiesce(replica)
     leader.peers.delete(replica)
   }
@@ -105,9 +106,11 @@ export function canChangeConfiguration(core: RaftCore): boolean {
 }
 
 /**
- * Whether `next` is a valid transition in which every new voter has acknowledged an entry to this leader. An
- * uninitialized replica may be unable to vote. If it counted as a voter, the others might be too few to elect the
- * leader that must send it a snapshot (thesis 4.2.1).
+ * Whether `next` is a valid transition in which every new voter has acknowledged an entry to this leader.
+ *
+ * The acknowledgement proves that the replica has its first snapshot, without which it may be unable to vote. Promoting
+ * it earlier could deadlock the range: an election might need its vote, and only an elected leader could send it the
+ * snapshot (thesis 4.2.1).
  */
 export function mayChangeTo(core: RaftCore, next: Configuration): boolean {
   const { state, configuration } = core
@@ -198,6 +201,7 @@ function broadcastHeartbeat(core: RaftCore, leader: Leader, canRead: boolean): v
       quiesce,
     })
   }
+  // A sole voter is its own quorum, and has no replies to wait for.
   if (leader.reads.hasUnconfirmed) confirmReads(core, leader)
 }
 
@@ -206,9 +210,11 @@ function confirmReads(core: RaftCore, leader: Leader): void {
 }
 
 /**
- * The latest heartbeat round that a quorum has acknowledged. It is safe to use the current configuration even if it
- * changed during the round: its majorities overlap those of the previous one, so they include a voter of any leader
- * elected before the round.
+ * The latest heartbeat round that a quorum has acknowledged.
+ *
+ * It is safe to use the current configuration even if it changed during the round, because every majority of it
+ * overlaps every majority of the previous one. Had a newer leader been elected before the round, the quorum would
+ * include one of its voters, and that voter would not have acknowledged the round.
  */
 export function confirmedRound(core: RaftCore, leader: Leader): number {
   return majorityValue(core.configuration, (replica) => {

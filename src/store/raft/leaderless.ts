@@ -15,15 +15,16 @@ import type { PreVote } from './types.js'
  * 2. Neither peer leads such a term, or it would not have asked. Nor will it ever, because its next campaign is for
  *   term 6 or later. A request is sent only once the sender's term is durable, so this holds across restarts and
  *   however late the request arrives.
- * 3. No replica outside `electable` can hold a lease. A leader uses its lease only after committing an entry of its
- *   term, which also commits the configuration that elected it. If this replica lacks that configuration, it cannot be
- *   elected. If it has it, `electable` includes that leader until its removal is known to be committed, and by then the
- *   leader has stepped down.
+ * 3. No replica outside `electable` (the voters of the latest committed configuration and of later ones) can hold a
+ *   lease. A leader uses its lease only after committing an entry of its term, which also commits the configuration
+ *   that elected it. If this replica's log lacks that configuration, this replica cannot win the election. Otherwise
+ *   `electable` includes the leader until its removal is known to be committed, and by then it has stepped down.
  */
 export function isLeaderless({ configurations, term, leaderlessPeers, self }: RaftCore): boolean {
   return configurations.electable.every((id) => id === self || (leaderlessPeers.get(id)?.term ?? -1) >= term)
 }
 
+/** Records that the sender of a pre-vote has no leader. Its own term is one below the term that it asks for. */
 export function recordLeaderlessPeer(core: RaftCore, { from, term, lastTerm, lastIndex }: PreVote): void {
   const known = core.leaderlessPeers.get(from)?.term ?? NO_TERM
   if (term > known) core.leaderlessPeers.set(from, { term: (term - 1) as Term, lastTerm, lastIndex })

@@ -16,6 +16,7 @@ const ENTRY_BYTES = 128
 export class RaftLog implements CachedLog {
   readonly #reader: LogReader
   #truncated: InitialState['truncated']
+  /** The index of an entry that was reported as corrupt on disk, or 0. */
   #unreadable = NO_INDEX
   readonly #entryCache: EntryCache
   /** `#entries[#head]` has the index `#first`. Earlier slots are evicted and are removed lazily. */
@@ -69,7 +70,10 @@ export class RaftLog implements CachedLog {
     return this.#truncated
   }
 
-  /** Entries up to this index cannot be sent to peers, because they are truncated or the last of them is corrupt. */
+  /**
+   * Entries up to this index cannot be sent to peers. It is the truncation point, or a later corrupt entry: appends
+   * cannot skip an entry, so a peer that is behind a corrupt one needs a snapshot.
+   */
   get unsendable(): LogIndex {
     return Math.max(this.#truncated.index, this.#unreadable) as LogIndex
   }
@@ -212,6 +216,7 @@ export class RaftLog implements CachedLog {
 
   #evictTo(index: LogIndex): void {
     while (this.#first <= index && this.#head < this.#entries.length) this.#evict()
+    // Shift the array only once most of it is evicted, so that eviction takes amortized constant time.
     if (this.#head * 2 > this.#entries.length) {
       this.#entries.splice(0, this.#head)
       this.#head = 0

@@ -5,11 +5,16 @@ import type { Message, Ready } from './types.js'
 /** A lazily allocated list. Most stay empty, and every active range has its own in every loop iteration. */
 type List<T> = T[] | null
 
-/** Collects a replica's outgoing messages, read results and snapshot requests for the next `Ready`. */
+/**
+ * Collects a Raft replica's outgoing messages, ReadIndex results and snapshot requests until the next `Ready`, the
+ * batch of effects that the store takes from Raft and carries out.
+ */
 export class RaftOutbox {
   #sendNow: List<Message> = null
+  /** Messages that must wait for the fsync of the term, vote or entries that they depend on. */
   #sendAfterPersist: List<Message> = null
   #reads: List<Ready['reads'][number]> = null
+  /** The ids (contexts) of the reads that cannot be confirmed, because leadership was lost. */
   #failedReads: List<number> = null
   #snapshots: List<ReplicaId> = null
   /** Acknowledgements are cumulative, so each `Ready` carries only the highest match index. */

@@ -17,6 +17,7 @@ const INSTALL_TIMEOUTS = 8
 export class Progress {
   readonly replica: ReplicaId
   readonly #config: RaftConfig
+  /** Identifies the run of the peer's process that last replied. It changes when the node restarts. */
   #incarnation: IncarnationId | null = null
   #state: 'probe' | 'replicate' | 'snapshot' = 'probe'
   #match: LogIndex = NO_INDEX
@@ -26,6 +27,7 @@ export class Progress {
   /** Replicate only: appends not acknowledged yet, oldest first. */
   readonly #inFlight: { readonly lastIndex: LogIndex; readonly bytes: number }[] = []
   #bytesInFlight = 0
+  /** For how many heartbeat intervals appends have been outstanding without a reply. */
   #unansweredIntervals = 0
   #hasLostEntries = false
   /**
@@ -39,7 +41,7 @@ export class Progress {
   #stream: 'none' | 'wanted' | 'running' = 'none'
   /** The earliest tick at which another snapshot may start. */
   #streamFromTick = 0
-  /** Highest read round that this replica has answered. */
+  /** The highest heartbeat round (numbered broadcast) that the peer has answered. ReadIndex relies on it. */
   confirmedRound = 0
   /** The heartbeat round in which the peer agreed to quiesce, or 0 if it is not quiescent. */
   quiesceRound = 0
@@ -143,6 +145,7 @@ export class Progress {
     if (this.#state === 'snapshot') return
     this.becomeProbe()
     this.#paused = true
+    // Treat the probe as timed out already, so that the next heartbeat reply resumes it (see `maybeRetry`).
     this.#unansweredIntervals = APPEND_TIMEOUT_INTERVALS
   }
 

@@ -19,6 +19,7 @@ import { majorityValue } from './quorum.js'
 import type { Leader } from './roles.js'
 import type { Heartbeat, Message } from './types.js'
 
+/** Whether the conditions under which this replica quiesced still hold (rule 1 above). */
 export function mayStayQuiescent(core: RaftCore): boolean {
   const { state } = core
   return state.role === 'leader' ? mayLeaderQuiesce(core, state) : !core.needsSnapshot && isLeaderAlive(core)
@@ -27,8 +28,9 @@ export function mayStayQuiescent(core: RaftCore): boolean {
 // ---- Leader ----
 
 /**
- * Returns whether the heartbeats of `round` ask followers to quiesce. The offer is renewed, and must be accepted again,
- * whenever the indexes in the heartbeat change.
+ * Returns whether the heartbeats of `round` (one numbered broadcast) carry an offer, which asks followers to quiesce.
+ * If `commit` or `allPersisted` has changed since the last offer, a new offer starts, and followers must accept it
+ * again. Otherwise the leader could stop its heartbeats before they have learned the new indexes.
  */
 export function maybeOfferQuiescence(core: RaftCore, leader: Leader, round: number): boolean {
   const { commit, allPersisted } = core
@@ -39,7 +41,7 @@ export function maybeOfferQuiescence(core: RaftCore, leader: Leader, round: numb
 
 /**
  * A leader may quiesce once a majority is in contact and every peer in contact has accepted the current offer. A peer
- * that stayed active would time out and campaign.
+ * that stayed active would time out and campaign. An acceptance does not count if the peer has restarted since.
  */
 export function mayLeaderQuiesce(core: RaftCore, leader: Leader): boolean {
   const { quiesceOffer, reads, peers } = leader
@@ -136,7 +138,8 @@ export function unquiesceFollower(core: RaftCore): void {
 }
 
 /**
- * A follower resends `unquiesce` before it campaigns: if the message was lost, the leader thinks it is still quiescent.
+ * Ticks until a follower that has left quiescence resends `unquiesce` to its leader. If the first message was lost, the
+ * leader would send no heartbeats, and the follower would campaign needlessly.
  */
 export function ticksUntilUnquiesceRetry({ quiescedLeaderIncarnation, electionElapsed, config }: RaftCore): number {
   const interval = 2 * config.heartbeatTicks

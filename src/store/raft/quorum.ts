@@ -2,6 +2,9 @@ import { assert } from '../../common/base/assert.js'
 import type { ReplicaId } from '../../common/base/ids.js'
 import type { Configuration } from './types.js'
 
+// Majority calculations for Raft. During a membership change the configuration is joint: `voters` is the incoming voter
+// set, `outgoing` is the old one, and every decision needs a majority of both (Raft thesis 4.3).
+
 export type VoteResult = 'won' | 'lost' | 'pending'
 
 export function isVoter(configuration: Configuration, replica: ReplicaId): boolean {
@@ -19,8 +22,8 @@ export function allReplicas(configuration: Configuration): ReadonlySet<ReplicaId
 }
 
 /**
- * The highest value that a majority of the voters has reached; in a joint configuration, a majority of each set (thesis
- * 4.3). Values can be match indexes, confirmed read rounds, or the ticks at which a voter was last heard.
+ * The highest value that a majority of the voters has reached. For example, match indexes of 5, 7 and 9 give 7. Values
+ * can also be acknowledged heartbeat rounds, or the ticks at which the voters last replied.
  */
 export function majorityValue(configuration: Configuration, reached: (replica: ReplicaId) => number): number {
   const value = majorityOf(configuration.voters, reached)

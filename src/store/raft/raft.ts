@@ -63,6 +63,7 @@ import type { PersistedWrite } from './write-tracker.js'
  */
 export class Raft {
   readonly #core: RaftCore
+  /** The role, term and leader that the caller last learned of, so that a `Ready` reports only changes. */
   #reported: Leadership
 
   constructor(config: RaftConfig, initial: InitialState, log: LogReader, ports: RaftPorts) {
@@ -174,11 +175,12 @@ export class Raft {
     step(this.#core, message)
   }
 
+  /** Whether the replica has stopped its timers and heartbeats, normally because the range is idle (quiescence.ts). */
   get isQuiescent(): boolean {
     return this.#core.isQuiescent
   }
 
-  /** Whether the caller must call `unquiesce`. Check this whenever `Liveness` changes. */
+  /** Whether the caller must call `unquiesce`. Check this whenever `Liveness`, the node failure detector, changes. */
   get mustUnquiesce(): boolean {
     return this.#core.isQuiescent && !mayStayQuiescent(this.#core)
   }
@@ -192,8 +194,8 @@ export class Raft {
   }
 
   /**
-   * Whether this quiescent follower would leave a failover to another voter. That voter's request unquiesces it, so
-   * `unquiesce` is needed only as a fallback.
+   * Whether this follower is quiescent, and is not the voter designated to campaign first if the leader fails. That
+   * voter's request will wake this follower, so the caller needs `unquiesce` only in case no request arrives.
    */
   get awaitsSuccessor(): boolean {
     return awaitsSuccessor(this.#core)
@@ -211,7 +213,8 @@ export class Raft {
   maybePauseElection(): boolean {
     const core = this.#core
     if (core.leader !== null || core.state.role === 'candidate') return false
-    // A follower keeps its elapsed time. Otherwise one with `campaignsLate` might always be paused before its timeout.
+    // Do not reset a follower's timer. With a long timeout (`campaignsLate`), it might otherwise be paused again and
+    // again without ever campaigning.
     if (core.state.role !== 'follower') core.becomeFollower({ term: core.term, leader: null })
     core.isQuiescent = true
     return true
@@ -346,7 +349,8 @@ export class Raft {
     const eligibility = { ...core.eligibility, ...changes }
     const mustResetTimer = eligibility.campaignsLate !== core.eligibility.campaignsLate
     core.eligibility = eligibility
-    // An assisting replica campaigned without state machine data, so it also steps down when it regains that data.
+    // A replica normally steps down when it may no longer campaign. One that campaigned only on behalf of another voter
+    // (`Eligibility.mayAssist`) steps down when it may no longer assist, or when it regains its state machine data.
     const mustStepDown =
       core.assistedVoter === null ? !eligibility.mayCampaign : eligibility.mayCampaign || !eligibility.mayAssist
     if (mustStepDown && core.state.role !== 'follower') core.becomeFollower({ term: core.term, leader: null })
@@ -451,6 +455,7 @@ export class Raft {
    * An acknowledged entry may then have been overwritten, and the old leader must not count it.
    */
   stillValid(message: Message): boolean {
+    // A pre-vote reply promises nothing, so it is always safe to send.
     if (message.type === 'preVoteReply') return true
     return message.term === (message.type === 'preVote' ? this.#core.term + 1 : this.#core.term)
   }

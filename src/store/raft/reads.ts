@@ -4,15 +4,21 @@ import type { Ready } from './types.js'
 
 interface ReadRound {
   readonly round: number
+  /** The commit index when the round started. The reads may be served once it is applied. */
   readonly index: LogIndex
+  /** The ids that the caller chose for the reads. */
   readonly contexts: readonly number[]
 }
 
 /**
- * ReadIndex (thesis 6.4) for the leader of one term. Every broadcast of heartbeats is a round, numbered from 1. A read
- * joins the next round, never one whose heartbeats were already sent: a reply to those may be older than the read.
+ * Tracks the ReadIndex requests (Raft thesis 6.4) of the leader of one term. Before serving a read, the leader must
+ * prove that it still led after the read arrived, by getting heartbeat replies from a quorum.
+ *
+ * Every broadcast of heartbeats is a round, numbered from 1. A read always waits for the next round, because replies to
+ * a round that has already started may have been sent before the read arrived.
  */
 export class ReadRounds {
+  /** The reads that have not joined a round yet. */
   #waiting: number[] = []
   #unconfirmed: ReadRound[] = []
   #lastRound = 0

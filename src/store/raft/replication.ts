@@ -99,7 +99,7 @@ export function onAppendRejected(core: RaftCore, leader: Leader, progress: Progr
   const lowerBound = Math.max(progress.match, start) as LogIndex
   const found = core.log.findConflictByTerm({ from: hintIndex, term: hintTerm, lowerBound })
   const guess = Math.min(found, rejectedIndex - 1) as LogIndex
-  // The logs differ before the first entry that can be sent.
+  // If the logs diverge before the first entry that can still be sent, only a snapshot can help.
   if (hintIndex < start || guess < start) progress.becomeSnapshot()
   else progress.onAppendRejected(guess)
   leader.appendsDue = true
@@ -127,9 +127,11 @@ export function onMatchAdvanced(core: RaftCore, leader: Leader): void {
   let lowest = core.writes.persistedIndex
   for (const replica of leader.peers.keys()) lowest = Math.min(lowest, matchOf(core, leader, replica)) as LogIndex
   core.learnAllPersisted(lowest)
+  // A leader that has removed itself keeps leading until the removal is committed.
   if (!core.isVoter && core.configurations.currentIndex <= core.commit) stepDownAfterRemoval(core, leader)
 }
 
+/** Whether a majority would have entries beyond the commit index once the leader has persisted up to `index`. */
 export function commitsWhenPersisted(core: RaftCore, leader: Leader, index: LogIndex): boolean {
   const ofMajority = majorityValue(core.configuration, (replica) =>
     replica === core.self ? index : matchOf(core, leader, replica),
@@ -138,6 +140,7 @@ export function commitsWhenPersisted(core: RaftCore, leader: Leader, index: LogI
 }
 
 function commitAsLeader(core: RaftCore, leader: Leader, index: LogIndex): void {
+  // `uncommittedBytes` counts only the entries of this term, which begin with the no-op.
   const from = Math.max(core.commit + 1, leader.noopIndex) as LogIndex
   leader.uncommittedBytes -= core.log.payloadBytes({ from, to: index })
   assert(leader.uncommittedBytes >= 0, 'uncommitted byte count is negative', leader.uncommittedBytes)

@@ -4,14 +4,17 @@ import type { RaftCore } from './core.js'
 import type { SnapshotPoint } from './types.js'
 
 /**
- * Restores a staged snapshot. If the log contains the entry at `point`, later entries are kept. Otherwise all
- * uncommitted entries are dropped. Returns false on a leader, or if the snapshot contains nothing new.
+ * Moves a replica's Raft state to a snapshot whose data is already on disk. `point` is the last entry that the snapshot
+ * covers. If the log contains that entry, later entries are kept. Otherwise the whole log is dropped. Returns false on
+ * a leader, or if the snapshot is not needed.
  *
- * The log continues from `point` immediately, but the acknowledgement waits until the `Ready` with `restored` is
- * synced, because an earlier crash would leave the replica with its old state.
+ * The log continues from `point` immediately. The acknowledgement to the leader waits until the switch to the snapshot
+ * (`Ready.restored`) is synced, because a crash before then would leave the replica with its old state.
  */
 export function restore(core: RaftCore, point: SnapshotPoint): boolean {
   assert(point.configuration.voters.length > 0, 'snapshot has no voters', point.index)
+  // A snapshot is normally useful only beyond the commit index. A replica whose state is missing or corrupt accepts any
+  // snapshot that does not move its applied index backwards.
   const lowest = core.eligibility.needsSnapshot ? core.applied : core.commit + 1
   if (core.state.role === 'leader' || point.index < lowest) return false
   const { index, term, configuration } = point

@@ -2,6 +2,9 @@ import type { LogIndex, ReplicaId } from '../../common/base/ids.js'
 import type { Progress } from './progress.js'
 import type { ReadRounds } from './reads.js'
 
+// The in-memory state of each Raft role. "Thesis" is Ongaro's Raft dissertation. A quiescent range is idle, and has
+// stopped its heartbeats and timers (see quiescence.ts).
+
 export interface Follower {
   readonly role: 'follower'
   readonly leader: ReplicaId | null
@@ -19,7 +22,10 @@ export interface Candidate {
   readonly votes: Map<ReplicaId, boolean>
   /** Whether voters should ignore the current leader's lease, as in a leadership transfer (see `Vote.transfer`). */
   readonly transfer: boolean
-  /** True if the candidate skipped pre-vote on leaving quiescence, until it first retries its vote requests. */
+  /**
+   * Whether this election replaces the failed leader of a quiescent range, and skipped pre-vote. Many such elections
+   * run together, so the candidate waits longer before it first resends its requests. That resend clears the flag.
+   */
   isFromQuiescence: boolean
 }
 
@@ -30,14 +36,14 @@ export interface Leader {
   /** The first entry of this term. Until it is committed, no reads are served (thesis 6.4, 3.6.2). */
   readonly noopIndex: LogIndex
   /**
-   * Until this tick, heartbeats are sent only for reads. After a failover of quiescent ranges, periodic ones would
-   * delay other ranges' elections, and could not offer quiescence before the no-op commits anyway.
+   * Until this tick, heartbeats are sent only for reads. When a node fails, thousands of quiescent ranges may hold
+   * elections together. The winners pause their periodic heartbeats, which would delay the remaining elections.
    */
   readonly heartbeatsPausedUntil: number
   readonly reads: ReadRounds
   /** The leadership transfer in progress. It blocks proposals, and is aborted at `untilTick`. */
   transfer: { readonly to: ReplicaId; readonly untilTick: number } | null
-  /** False after the first transfer of the term: another replica may then be elected within a lease. */
+  /** Whether lease reads are allowed. False once a transfer has started, because its election ignores the lease. */
   mayLease: boolean
   /** Payload bytes of the uncommitted entries of this term. */
   uncommittedBytes: number
@@ -45,7 +51,10 @@ export interface Leader {
   heartbeatDue: boolean
   /** The next takeReady sends appends to the peers that can take them. */
   appendsDue: boolean
-  /** Heartbeats since `round` have asked followers to quiesce at these indexes (see quiescence.ts). */
+  /**
+   * Set while heartbeats ask the followers to quiesce. It holds the indexes that these heartbeats announce, and the
+   * first heartbeat round that asked at those indexes.
+   */
   quiesceOffer: { readonly round: number; readonly commit: LogIndex; readonly allPersisted: LogIndex } | null
 }
 

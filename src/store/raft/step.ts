@@ -13,6 +13,7 @@ import type { AppendAccepted, AppendRejected, HeartbeatReply, Message, Unquiesce
 export function step(core: RaftCore, message: Message): void {
   if (message.range !== core.config.range || message.to !== core.self || message.from === core.self) return
   unquiesceOnMessage(core, message)
+  // This message only restarts an idle replica's timers and heartbeats, so its term does not matter.
   if (message.type === 'unquiesce') return
   checkTermAndDispatch(core, message)
   if (message.type === 'preVote') onLeaderlessPeer(core, message)
@@ -28,7 +29,10 @@ function checkTermAndDispatch(core: RaftCore, message: Exclude<Message, Unquiesc
   else dispatch(core, message)
 }
 
-/** During a leader's lease, a replica ignores vote requests and does not even adopt their term (thesis 4.2.3, 9.6). */
+/**
+ * A replica that has recently heard from a leader ignores vote requests, and does not even adopt their term, because
+ * that leader may hold a lease (Raft thesis 4.2.3, 9.6). Requests with the `transfer` flag are exempt.
+ */
 function shouldIgnoreVoteRequest(core: RaftCore, message: Message): boolean {
   if (message.type !== 'preVote' && message.type !== 'vote') return false
   if (core.mayNotVote) return true
@@ -36,6 +40,7 @@ function shouldIgnoreVoteRequest(core: RaftCore, message: Message): boolean {
   return message.term >= core.term && core.isInLease
 }
 
+/** Answers a request from an earlier term, so that its sender learns the current term. */
 function replyToStaleMessage(core: RaftCore, message: Message): void {
   const envelope = core.envelope(message.from)
   if (message.type === 'append' || message.type === 'heartbeat') replyToStaleLeader(core, message)
@@ -72,7 +77,9 @@ function onPeerReply(core: RaftCore, message: AppendAccepted | AppendRejected | 
   if (core.state.role !== 'leader') return
   const progress = core.state.peers.get(message.from)
   if (progress === undefined) return
+  // If the peer's node has restarted, the leader probes its log again.
   if (progress.observeIncarnation(message.incarnation)) core.state.appendsDue = true
+  // A peer that has lost acknowledged entries does not count for check-quorum.
   if (!progress.hasLostEntries) progress.lastActiveTick = core.clock
   progress.quiesceRound = message.type === 'heartbeatReply' && message.quiesce ? message.round : 0
   if (message.type === 'appendAccepted') onAppendAccepted(core, core.state, progress, message)

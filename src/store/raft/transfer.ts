@@ -3,7 +3,10 @@ import type { RaftCore } from './core.js'
 import type { Progress } from './progress.js'
 import type { Leader } from './roles.js'
 
-/** Starts a leadership transfer (thesis 3.10). Proposals are blocked from now on, so that the target can catch up. */
+// The leader's side of a leadership transfer (Raft thesis 3.10). The leader stops accepting proposals, waits until the
+// target has its whole log, and then sends `timeoutNow`, which makes the target campaign immediately.
+
+/** Starts a transfer. Returns false if `to` cannot take over, or if a transfer to another voter is in progress. */
 export function transferLeadership(core: RaftCore, leader: Leader, to: ReplicaId): boolean {
   if (leader.transfer !== null) return leader.transfer.to === to
   const progress = leader.peers.get(to)
@@ -21,7 +24,10 @@ export function maybeSendTimeoutNow(core: RaftCore, leader: Leader): void {
   if (progress?.match === core.log.lastIndex) sendTimeoutNow(core, progress)
 }
 
-/** If the transfer has not succeeded within an election timeout, this leader continues, but without a lease. */
+/**
+ * Gives up a transfer that has not succeeded within an election timeout. The leader accepts proposals again, but serves
+ * no more lease reads in this term: a delayed `timeoutNow` could still get the target elected during a lease.
+ */
 export function maybeAbortTransfer(core: RaftCore, leader: Leader): void {
   if (leader.transfer !== null && core.clock >= leader.transfer.untilTick) leader.transfer = null
 }

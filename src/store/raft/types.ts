@@ -3,6 +3,9 @@ import type { Limits } from '../../common/base/limits.js'
 import type { Random } from '../../common/base/ports.js'
 import type { EntryCache } from './entry-cache.js'
 
+// The messages, settings and ports of the Raft module. Start with `Ready`, its contract with the caller. "Thesis" is
+// Ongaro's Raft dissertation, a version is an MVCC timestamp, and an idle range "quiesces" by stopping its heartbeats.
+
 /** What an entry contains. An unknown kind stops the replica: skipping it would make replicas differ. */
 export type EntryKind = 'noop' | 'commands' | 'configuration'
 
@@ -231,10 +234,11 @@ export interface Eligibility {
   readonly mayAssist: boolean
   /** Lengthens the election timeout, so that other replicas campaign first. */
   readonly campaignsLate: boolean
+  /** The state machine's data is missing or corrupt, so the replica asks its leader for a snapshot. */
   readonly needsSnapshot: boolean
 }
 
-/** The position of a staged snapshot, for `restore`. `configuration` is the one as of `index`. */
+/** The last log entry that a received snapshot covers, and the configuration as of that entry. */
 export interface SnapshotPoint {
   readonly index: LogIndex
   readonly term: Term

@@ -21,11 +21,13 @@ interface WriteInFlight {
 }
 
 /**
- * Tracks the disk writes that have been issued in a `Ready`, and which of them are durable.
+ * Tracks which parts of a replica's Raft state are durable. A write is "issued" when Raft hands it to the store in a
+ * `Ready`, and durable when the store reports its fsync. Several writes can be in flight, and they complete in order.
  *
- * Suppose that entries 5 to 10 are being synced when the log is overwritten from 8 on. That write then counts only up
- * to 7, even if the same entries are appended again later, because the disk holds other entries in between (an ABA
- * problem). So each write carries a `validTo` index; comparing index and term on completion would be wrong.
+ * Suppose that write A holds entries 5 to 10. While A is in flight, write B overwrites the log from 8 on, and write C
+ * puts the original entries back. When A completes, its last index and term match the log again. Yet 8 to 10 are not
+ * durable, because a crash between B and C would lose them. So each write has a `validTo` index, which an overwrite
+ * lowers: here to 7 for A.
  */
 export class WriteTracker {
   #issued: HardState
@@ -104,8 +106,8 @@ export class WriteTracker {
   }
 
   /**
-   * Records a snapshot that replaces the log. Only entries up to `commit` still count as durable, since it contains
-   * them too.
+   * Records a snapshot that replaces the log. Entries above `commit` stop counting as durable. Persisted entries up to
+   * `commit` still count, because they survive a crash either in the old log or as part of the snapshot.
    */
   restoreReplacingLog(point: { index: LogIndex; term: Term }, commit: LogIndex): void {
     this.truncateFrom((commit + 1) as LogIndex)
@@ -116,6 +118,7 @@ export class WriteTracker {
   /** Marks the oldest write in flight as durable. Writes without `mustSync` need not be reported. */
   persisted(written: PersistedWrite): void {
     const { hardState, restored, lastEntry } = written
+    // A write that changed only the commit index was never added to `#inFlight`.
     if (
       lastEntry === null &&
       restored === null &&
