@@ -106,8 +106,8 @@ async function startOnce(count: number, logger: LeveledLogger): Promise<LocalClu
 }
 
 /**
- * Writes the bootstrap config into every data directory, so that the nodes can start without `init` and without waiting
- * for each other.
+ * Creates data directories that already list the cluster's initial nodes and ranges. The nodes can then start without
+ * `init`, and without waiting for each other.
  */
 async function createDataDirectories(path: string, count: number, ports: readonly number[]): Promise<NodeLocation[]> {
   const members = Array.from({ length: count }, (_, index) => ({

@@ -24,10 +24,11 @@ import { realClock, realRandom } from './node/real-ports.js'
 const WATCH_BATCH = { changesMax: 1_000, bytesMax: 64 * 1024, lingerMs: 0 }
 
 /**
- * Implements the KeyValue and Admin services for clients without the SDK. Any node accepts a call and forwards it to
- * the range's leader through the SDK's `ClientCore`, so routing, retries and at-most-once semantics are the same. All
- * unary writes of a node share one session. Forwarded requests carry the node's unlimited permissions, so the caller's
- * are checked here.
+ * Implements the KeyValue and Admin services for clients without the SDK.
+ *
+ * Any node accepts a call, and forwards it to the range's leader through an embedded SDK client (`ClientCore`). The
+ * call therefore gets the SDK's routing, retries and deduplication. The embedded client authenticates as the node,
+ * which may do anything, so this class must check the caller's permissions before it forwards a call.
  */
 export class UnaryService implements UnaryHandler {
   /** Address at which this process reaches its own node; the advertised address may not work from here. */
@@ -180,6 +181,7 @@ export class UnaryService implements UnaryHandler {
   get client(): ClientCore {
     if (this.#isClosed) throw new HoldfastError('UNAVAILABLE', 'the node is stopping')
     if (this.#core !== null) return this.#core
+    // Throws unless the node is ready to serve.
     this.#statusOfMember()
     this.#core = new ClientCore({
       connector: new GrpcConnector({ dialer: this.#dialer }),

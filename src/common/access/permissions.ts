@@ -70,6 +70,7 @@ export class Permissions {
     return this.has('admin') ? ['admin'] : [...this.#appPermissions].filter((text) => text.split(/[:/]/)[1] === app)
   }
 
+  /** Adds a permission of the form VERB or VERB:SCOPE. Returns false if it is malformed. */
   #add(text: string): boolean {
     const [, verb, scope] = /^(\w+)(?::(.+))?$/s.exec(text) ?? []
     if (!isOneOf(VERBS, verb)) return false
@@ -81,6 +82,7 @@ export class Permissions {
       if (span !== null) this.#addKeys(verb, span)
       return span !== null
     }
+    // The scope of `host` is APP. The scope of the other app verbs is APP/TYPE or APP/*.
     const [, app, type] = /^(\w[\w.-]*)(?:\/(\w[\w.-]*|\*))?$/.exec(scope) ?? []
     if (app === undefined || (verb === 'host') !== (type === undefined)) return false
     this.#appPermissions.add(text)
@@ -90,7 +92,11 @@ export class Permissions {
   }
 
   /**
-   * Grants access to the rows that the SDK touches for an app permission. Their layout is in src/app/entity/rows.ts.
+   * Apps keep their data in ordinary rows (see src/app/entity/rows.ts), so an app permission implies key permissions:
+   *
+   * - Every verb may read the list of apps and the app's own metadata, such as its hosts.
+   * - `inspect`, `repair` and `host` may also read the rows of the entities.
+   * - `host` may also write all of the app's rows.
    */
   #addRows(verb: AppVerb, app: string, type: string): void {
     this.#addKeys('read', tuplePrefix(encodeTuple([[APP_KEY_TAG]])), tuplePrefix(encodeTuple([[APP_KEY_TAG, app]])))
@@ -126,6 +132,10 @@ function spanOf(keys: string): Span | null {
   return keys.endsWith('*') ? { start, end: prefixEnd(start) } : singleKeySpan(start)
 }
 
+/**
+ * Parses a tuple pattern: one key `["user",1]`, a prefix `["user",*]`, or a prefix of the leading nested tuple
+ * `[["game",*]]`. Returns null if it is malformed.
+ */
 function tupleSpanOf(keys: string): Span | null {
   const [, head = keys, tail = ''] = /^(.*), ?\*(\]\]?)$/s.exec(keys) ?? []
   try {
@@ -144,14 +154,14 @@ function singleKeySpan(key: Key): Span {
 }
 
 /**
- * The span of all tuples with this encoded prefix. A 0xff after the prefix would turn its final zero into an escaped
- * byte of a longer element, so the span ends there.
+ * The span of all tuples with this encoded prefix. No element begins with 0xff, so the span can end there. It must end
+ * there, because 0x00 0xff encodes a zero inside a string: the prefix ["a"] would otherwise match ["a\0b"].
  */
 function tuplePrefix(encoded: string): Span {
   return { start: storedKey(KEYSPACES.tuple, encoded), end: storedKey(KEYSPACES.tuple, `${encoded}\xff`) }
 }
 
-/** The span of all key groups that begin with these elements. */
+/** The span of all keys whose leading nested tuple begins with these elements. The slice drops its closing byte. */
 function keyGroupPrefix(elements: readonly TupleElement[]): Span {
   return tuplePrefix(encodeTuple([elements]).slice(0, -1))
 }

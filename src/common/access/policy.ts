@@ -51,6 +51,7 @@ export function checkPolicy({ users, roles }: Policy): void {
   for (const role of roles) {
     expectOptions(role, { name: 'a string', permissions: 'an array of strings' })
     expectAccessName('the name of a role', role.name)
+    // The constructor throws if a permission is malformed.
     new Permissions(role.permissions)
   }
   const known = new Set(roles.map(({ name }) => name))

@@ -60,6 +60,7 @@ export class Principal implements Actor {
       this.identity.permissions()
       return true
     } catch (error) {
+      // UNAVAILABLE means that the credentials could not be checked, not that they are invalid.
       return (error as HoldfastError).code === 'UNAVAILABLE'
     }
   }

@@ -13,7 +13,10 @@ export interface BootstrapConfig {
   readonly tokens: readonly { readonly node: NodeId; readonly token: string }[]
 }
 
-/** A Paxos ballot: one attempt to bootstrap a cluster, by the node with this token. Ordered by round, then by token. */
+/**
+ * A Paxos ballot: one attempt to bootstrap a cluster. Ballots are ordered by round, then by `token`, the random id of
+ * the proposer's data directory, so two proposers never use the same ballot.
+ */
 export interface Ballot {
   readonly round: number
   readonly token: string

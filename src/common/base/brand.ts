@@ -1,6 +1,7 @@
 /**
  * Makes `instanceof` recognize instances that were created by another copy of this package, as happens in monorepos and
- * bundles. Subclasses keep the normal behavior, unless they are branded too.
+ * bundles. The prototype is marked with a global symbol, the brand, which all copies share, and `instanceof` tests for
+ * that symbol. Subclasses keep the normal behavior, unless they are branded too.
  */
 export function brandClass(type: abstract new (...args: never[]) => object, name: string): void {
   const brand = Symbol.for(`holdfast.${name}`)

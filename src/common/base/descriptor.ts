@@ -53,7 +53,7 @@ export function isJoint({ replicas }: Pick<Descriptor, 'replicas'>): boolean {
   return replicas.some(({ role }) => role === 'incoming' || role === 'outgoing')
 }
 
-/** The nodes that vote once a joint configuration is left. */
+/** The nodes with a voting replica. During joint consensus, these are the new voters. */
 export function voterNodes({ replicas }: Pick<Descriptor, 'replicas'>): NodeId[] {
   return replicas.filter(({ role }) => role === 'voter' || role === 'incoming').map(({ node }) => node)
 }

@@ -44,6 +44,7 @@ interface PeerReading {
 
 interface PeerOffsets {
   readonly offsetsMs: readonly number[]
+  /** Monotonic time at which the next reading expires, and the offsets must be selected again. */
   readonly untilMs: number
   readonly isSuspect: boolean
 }
@@ -97,6 +98,7 @@ export class LogClock {
     this.#clearCache()
   }
 
+  /** Whether a majority of the clocks has been observed, counting this node's own. */
   get isKnown(): boolean {
     return this.#readings.size + 1 > this.#nodes >> 1
   }
@@ -144,8 +146,10 @@ export class LogClock {
   }
 
   /**
-   * Continues log time from the timestamp of a Raft log that is far ahead of the clocks. After a restart, log time starts
-   * from the corrected clocks, and versions would stand still until those had caught up (decision 0053).
+   * Moves log time forward to the timestamp of a Raft log that is far ahead of the clocks (decision 0053).
+   *
+   * Suppose that all clocks were a day fast and have been corrected. After a restart, log time begins a day behind the
+   * versions in the log. Versions never decrease, so without this jump their time would stand still for a day.
    */
   catchUpWithLog(timestampMs: number, own: ClockReading): void {
     if (timestampMs > Math.max(this.#medians(own).upperMs + LOG_AHEAD_MS, this.#logMs(own)))
@@ -157,7 +161,10 @@ export class LogClock {
     return this.#startedAtMs === null || monotonicMs - this.#startedAtMs < JUMP_AFTER_MS
   }
 
-  /** Whether `versionMax` may be too low. After this process is paused, queued frames carry outdated clock readings. */
+  /**
+   * Whether `versionMax` may be too low: during warm-up, or soon after a peer's clock seemed to go back. A peer's clock
+   * seems to go back when this process resumes from a pause, and reads old frames as if they had just been sent.
+   */
   isUncertain(own: ClockReading): boolean {
     return this.isWarmingUp(own) || own.monotonicMs - this.#setBackMs < JUMP_AFTER_MS
   }
@@ -193,6 +200,7 @@ export class LogClock {
     return own.wallMs - this.#medians(own).lowerMs
   }
 
+  /** Advances the last log time by the elapsed monotonic time, slewed towards the lower median. It never jumps. */
   #logMs(own: ClockReading): number {
     const targetMs = this.#medians(own).lowerMs
     if (this.#last === null) return targetMs
@@ -224,6 +232,7 @@ export class LogClock {
     }
     const lowerMs = wallMs(offsetsMs.length >>> 1)
     const medianMs = wallMs((offsetsMs.length + 1) >>> 1)
+    // Suspect readings may be too early, so they must not pull the upper median below this node's own clock.
     const upperMs = isSuspect ? Math.max(medianMs, own.wallMs) : medianMs
     this.#cachedMedians = { wallMs: own.wallMs, monotonicMs, lowerMs, upperMs }
     return this.#cachedMedians

@@ -3,8 +3,9 @@ import type { Span } from './descriptor.js'
 import type { Key } from './ids.js'
 
 /**
- * Ids of the key spaces. Below 16: internal; from 16 on: user data. They are part of every stored key, so they are
- * never renumbered.
+ * A key space is a namespace of keys, whose four-byte id is the prefix of each stored key. `meta` holds the cluster's
+ * metadata, `raw` the users' string and byte keys, and `tuple` their tuple keys. Ids below 16 are internal. The ids are
+ * stored on disk, so they must never change.
  */
 export const KEYSPACES = { meta: 1, raw: 16, tuple: 17 } as const
 

@@ -3,6 +3,7 @@ import { assert } from './assert.js'
 const KiB = 1024
 const MiB = 1024 * KiB
 
+/** The production values of all limits and timings. Code reads them through {@link Limits}, below. */
 const defaults = {
   keyBytesMax: 4 * KiB,
   valueBytesMax: 1 * MiB,
@@ -74,7 +75,10 @@ const defaults = {
   recentChangesSearchedMax: 2_048,
   /** A request that has waited this long for a change gets an empty page. */
   changesWaitMs: 1_000,
-  /** A watched replica that has applied nothing for this long requests an empty entry. */
+  /**
+   * A watched replica that has applied nothing for this long requests an empty Raft entry, so that the versions of its
+   * watchers keep advancing.
+   */
   changesIdleMs: 2_000,
   /** Writes that are applied but not yet in LevelDB. Above this size, proposals are rejected with OVERLOADED. */
   writeBufferBytesMax: 64 * MiB,
@@ -105,7 +109,8 @@ const defaults = {
   latestCacheValueBytesMax: 2 * KiB,
   walSegmentBytes: 32 * MiB,
   /**
-   * A larger WAL batch is announced in the batch before it, because recovery reads only this far past the last batch.
+   * How far WAL recovery reads past the last valid batch. Before a larger batch is written, the preceding batch must
+   * announce it.
    */
   walLookaheadBytes: 1 * MiB,
   /** Commit indexes waiting to piggyback on the next synced WAL batch. Above this number they get their own batch. */
@@ -184,6 +189,7 @@ const defaults = {
   /** Background work backs off while a node's ticks are later than this on average. */
   overloadLagMs: 25,
 
+  /** The length of a Raft tick, the unit of the heartbeat interval and election timeouts below. */
   tickMs: 20,
   heartbeatTicks: 5,
   electionTicksMin: 25,
@@ -191,6 +197,7 @@ const defaults = {
 
   defaultTimeoutMs: 5_000,
   timeoutMsMax: 600_000,
+  /** How long a range remembers the outcomes of writes, in order to deduplicate retries. */
   sessionRetentionMs: 600_000,
   /**
    * Outcomes of writes that one range remembers in order to deduplicate retries. Above this number the oldest are
@@ -207,6 +214,7 @@ const defaults = {
   historyPinMsMax: 86_400_000,
   /** How often the replicas of a range that was written to compare digests. */
   digestIntervalMs: 600_000,
+  /** How far a version from a peer or client may be ahead of the cluster's time before it is rejected. */
   versionAheadMsMax: 2_000,
 } as const
 

@@ -1,10 +1,15 @@
 /**
+ * The two kinds of input that {@link checkMsgpack} validates:
+ *
  * - `value`: exactly one MessagePack item, as the `msgpack` codec stores it.
- * - `frame`: a frame between app hosts, which encodes objects with msgpackr's record extension and never as maps.
+ * - `frame`: a message between app hosts, which encodes objects with msgpackr's record extension and never as maps.
  */
 type MsgpackFormat = 'value' | 'frame'
 
-/** Each item may become an object when decoded. A full frame of the smallest requests has a fifth of this many. */
+/**
+ * Bounds the memory of a decoded frame, in which each item may become an object. Legitimate frames stay well below the
+ * limit: a frame filled with the smallest requests reaches a fifth of it.
+ */
 const FRAME_ITEMS_MAX = 2 ** 19
 /** The extension type of the tag that marks an array as a Map (0) or a Set (1). */
 export const COLLECTION_EXTENSION = 0x48
@@ -77,7 +82,10 @@ class MsgpackScanner {
     return code < 0xde ? this.#array(count) : this.#map(count) // array, map
   }
 
-  /** Skips the tag of a Map or Set, which is valid only as the first item of an array. */
+  /**
+   * Returns how many items of an array remain to be scanned. A Map or Set is stored as an array whose first item is a
+   * three-byte tag. That tag is skipped here, because `#extension` rejects it in any other position.
+   */
   #array(items: number): number {
     const bytes = this.#bytes
     const at = this.#offset
@@ -92,6 +100,7 @@ class MsgpackScanner {
     return 2 * pairs
   }
 
+  /** Skips an allowed extension, and throws for any other. 0xd4 is "fixext 1", an extension with one data byte. */
   #extension(code: number, length: number): 0 {
     const type = this.#uint(1)
     const isRecord = type === EXTENSIONS.record && this.#format === 'frame'

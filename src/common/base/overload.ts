@@ -11,6 +11,7 @@ const BUDGET_MS_MAX = 120_000
  * Budget earned per millisecond outside a backoff period. In the long run, backoff takes at most a quarter of the time.
  */
 const BUDGET_PER_MS = 1 / 3
+/** During a backoff period, background work waits this long between two steps. */
 const PAUSE_MS = 1_000
 
 /** Tells background work when to slow down. Implemented by {@link OverloadDetector}. */
@@ -48,6 +49,7 @@ export class OverloadDetector implements Backoff {
     return this.#clock.monotonicMs() < this.#untilMs ? PAUSE_MS : 0
   }
 
+  /** Records how late a timer fired. Starts a backoff period if the average lag is too high and the budget allows. */
   timerFired(lateMs: number): void {
     this.#lagMs += (Math.min(lateMs, LATE_MS_MAX) - this.#lagMs) / TIMERS
     if (!this.#limits.exceeds('overloadLagMs', this.#lagMs)) return

@@ -50,7 +50,8 @@ export const PROBLEMS_MAX = 1_000
 export const DEAD_AFTER_MS = { min: 5_000, default: 300_000 } as const
 
 /**
- * Whether the rule restores replication. Such moves proceed while a minority of voters is unreachable; all others wait.
+ * Whether the rule restores a range's replication. A move for such a rule proceeds even while some of the range's
+ * voters are unreachable, whereas moves for other rules wait.
  */
 export function isRepair(rule: PlacementRule): boolean {
   return rule === 'dead' || rule === 'decommissioning' || rule === 'replication'

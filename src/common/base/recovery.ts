@@ -69,6 +69,7 @@ export interface IdCounters {
   readonly node: NodeId
   readonly range: RangeId
   readonly generation: Generation
+  /** A replica id within the meta range, which indexes the cluster's ranges and nodes. */
   readonly metaReplica: ReplicaId
 }
 
@@ -96,7 +97,10 @@ export interface RecoveryRecord {
   readonly losses: readonly PossibleLoss[]
 }
 
-/** A replica as its inventory described it. If it has changed since, the step that refers to it is skipped. */
+/**
+ * Identifies the replica that a recovery step acts on, and the end of its log when the step was planned. If the replica
+ * no longer matches, the step is skipped.
+ */
 export interface ReplicaRef {
   readonly range: RangeId
   readonly replica: ReplicaId

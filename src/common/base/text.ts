@@ -34,6 +34,7 @@ export function textFromUtf8(bytes: string): string | null {
   let text = ''
   for (let offset = 0; offset < bytes.length; ) {
     const first = bytes.charCodeAt(offset)
+    // The first byte gives the length of the sequence. 0 means that no valid sequence begins with this byte.
     const length = first < 0x80 ? 1 : first < 0xc2 ? 0 : first < 0xe0 ? 2 : first < 0xf0 ? 3 : first < 0xf5 ? 4 : 0
     if (length === 0 || offset + length > bytes.length) return null
     let point = length === 1 ? first : first & (0xff >> (length + 1))
@@ -50,6 +51,7 @@ export function textFromUtf8(bytes: string): string | null {
   return text
 }
 
+/** Returns a UTF-8 continuation byte (10xxxxxx) with the lowest six bits. */
 function tail(bits: number): number {
   return 0x80 | (bits & 0x3f)
 }

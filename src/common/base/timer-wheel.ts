@@ -48,6 +48,7 @@ export class HashedTimerWheel {
   #armedCount = 0
   /** Slots up to this one have been processed. */
   #processedSlot = 0
+  /** The slot for which the clock's single timer is set. */
   #timerSlot = 0
   #cancelTimer: (() => void) | null = null
   #closed = false
@@ -121,7 +122,7 @@ export class HashedTimerWheel {
       timer.slot = 0
       timer.onDue(nowMs)
     }
-    // A callback may have armed a timer and started the clock's timer for it, though an older one is due earlier.
+    // Set the clock's timer for the earliest occupied slot. A callback may have set it already, but for a later slot.
     if (this.#armedCount === 0) return
     const next = this.#nextOccupied()
     if (this.#cancelTimer === null || next < this.#timerSlot) this.#startTimer(next)
@@ -135,6 +136,7 @@ export class HashedTimerWheel {
       let timer = this.#head(slot).nextTimer
       while (timer !== null) {
         const after: WheelTimer | null = timer.nextTimer
+        // The wheel wraps around, so this list may also hold timers that are due in a later revolution.
         if (timer.slot <= nowSlot) {
           this.disarm(timer)
           timer.slot = -1

@@ -30,6 +30,7 @@ const POSITIVE_INFINITY = 0x96
 /** Added to exponents below zero; the smallest double is 2^-1074. */
 const SMALL_BIAS = 1_074
 const EXPONENT_MAX = 0xffff
+/** The two-bit mark of a body byte that is not the last. */
 const MORE = 2
 
 const bits = new DataView(new ArrayBuffer(8))
@@ -57,6 +58,7 @@ export function encodeBigint(value: bigint): string | undefined {
   const hex = magnitude.toString(16)
   const exponent = hex.length * 4 - 1 - (Math.clz32(Number.parseInt(hex[0]!, 16)) - 28)
   if (exponent > EXPONENT_MAX) return undefined
+  // Drop the leading 1 bit, and pad the rest to a multiple of six bits. Each pair of octal digits is then one group.
   const padding = BigInt((6 - (exponent % 6)) % 6)
   const octal = ((magnitude - (1n << BigInt(exponent))) << padding).toString(8)
   const digits = octal.padStart(Math.ceil(exponent / 6) * 2, '0')
@@ -82,6 +84,7 @@ export function decodeNumber(bytes: string, index: number): { value: number | bi
   return { value: negative ? -magnitude : magnitude, end }
 }
 
+/** A fast path for integers below 2^31. It yields the same bytes as `encodeDouble`. */
 function encodeSmallInteger(magnitude: number, negative: boolean, kind: Kind): string {
   const exponent = 31 - Math.clz32(magnitude)
   let left = magnitude - 2 ** exponent
@@ -95,12 +98,13 @@ function encodeSmallInteger(magnitude: number, negative: boolean, kind: Kind): s
 }
 
 function encodeDouble(magnitude: number, negative: boolean, kind: Kind): string {
+  // A subnormal double has no implicit leading 1. Scale it into the normal range, and correct the exponent below.
   const subnormal = magnitude < 2 ** -1_022
   bits.setFloat64(0, subnormal ? magnitude * 2 ** 54 : magnitude)
   const high = bits.getUint32(0)
   const low = bits.getUint32(4)
   const exponent = (high >>> 20) - 1_023 - (subnormal ? 54 : 0)
-  // 52 bits: 24 from the upper word, 28 (and two zeros) from the lower one.
+  // Divide the 52 mantissa bits into the first 24 (four groups) and the last 28, padded to 30 (five groups).
   const upper = ((high & 0xfffff) << 4) | (low >>> 28)
   const lower = (low & 0xfffffff) << 2
   const groups: number[] = []

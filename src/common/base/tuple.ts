@@ -25,6 +25,7 @@ const BYTES = 0x04
 const STRING = 0x05
 const NESTED = 0xa0
 const END = '\0'
+/** The path of the outermost tuple. A path lists the indexes that lead to a nested tuple, for error messages. */
 const TOP: readonly number[] = []
 
 /** Deepest nesting of tuples; also stops at a tuple that contains itself. */

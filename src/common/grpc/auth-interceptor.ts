@@ -11,8 +11,10 @@ import { holdfastErrorOf, statusOf } from './statuses.js'
 /** While this many calls await authentication, further calls without a client certificate are rejected. */
 const WAITING_MAX = 4_096
 
+/** Authenticates the caller of the gRPC method at `path`. Rejects if the call must not proceed. */
 export type Admit = (credentials: Credentials, path: string) => Promise<Principal>
 
+/** The caller of each call, keyed by the call's metadata object, which both the interceptor and the handler see. */
 const principals = new WeakMap<grpc.Metadata, Principal>()
 
 /**
@@ -56,8 +58,8 @@ export function authInterceptor(admit: Admit): grpc.ServerInterceptor {
 }
 
 /**
- * Fails the call and closes its HTTP/2 stream, a private property. grpc-js would keep the stream until the caller ends
- * it, and a caller could hold 1,024 on each connection.
+ * Fails the call, and closes its HTTP/2 stream through a private property of grpc-js. Otherwise the stream would stay
+ * open until the caller ends it, so a rejected caller could keep 1,024 streams open on each connection.
  */
 function rejectCall(call: grpc.ServerInterceptingCallInterface, error: unknown): void {
   call.sendStatus(statusOf(holdfastErrorOf(error)))

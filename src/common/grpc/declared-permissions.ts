@@ -33,8 +33,10 @@ export function declaredPermissions(): ReadonlyMap<string, RequiredPermission> {
  * of options so that the files compile without descriptor.proto.
  */
 export function parsePermissions(proto: string): [string, RequiredPermission][] {
+  // Remove all other comments, so that their words are not mistaken for declarations.
   const text = proto.replace(/\/\/(?! permission: ).*/g, '')
   const [, name] = /^package (.+);/m.exec(text) ?? []
+  // An annotation ends the line of each `rpc`, and of each field in the `oneof kind` of the message Request.
   const [, requests = ''] = /^message Request \{.*?oneof kind \{(.*?)\}/ms.exec(text) ?? []
   const calls = text
     .split(/\bservice\s+(?=\w+\s*\{)/)
@@ -60,7 +62,8 @@ function parseAnnotation(call: string, rest: string): [string, RequiredPermissio
 }
 
 /**
- * Returns the verbs of which a caller on the client port needs one. Any user may call health and reflection; any other
+ * Returns the permission verbs (such as 'read') that allow a call on the client port. The caller needs any one of them,
+ * and an empty list allows every user. gRPC's own health and reflection services are open to every user. Any other
  * undeclared call requires admin.
  */
 export function requiredVerbs(call: string): readonly Verb[] {

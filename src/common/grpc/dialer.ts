@@ -35,6 +35,7 @@ export interface DialerOptions {
  */
 export class Dialer {
   readonly #options: DialerOptions
+  /** The addresses to dial without TLS next time (see `allowPlaintext`). */
   readonly #plain = new Set<string>()
 
   constructor(options: DialerOptions = {}) {
@@ -72,6 +73,10 @@ export class Dialer {
     return metadata
   }
 
+  /**
+   * Returns an interceptor that switches the address between TLS and plaintext when connecting fails. A refused
+   * connection does not count: the server is down, which says nothing about its protocol.
+   */
   #fallback(address: string): grpc.Interceptor {
     const wasPlain = this.#plain.has(address)
     const onReceiveStatus = (status: grpc.StatusObject, next: (status: grpc.StatusObject) => void): void => {

@@ -5,6 +5,7 @@ interface Stream {
   write(frame: Buffer, sent: () => void): unknown
 }
 
+/** Frames (encoded protobuf messages) that will be sent as one gRPC message. */
 interface QueuedMessage {
   readonly frames: Buffer[]
   bytes: number

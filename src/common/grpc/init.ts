@@ -8,8 +8,9 @@ import { failureSource } from './statuses.js'
 const INIT_TIMEOUT_MS = 30_000
 
 /**
- * Calls Admin.Init on the first node that can be reached. If that call fails, no other node is tried, because the first
- * may have created a cluster.
+ * Creates a cluster, by calling Admin.Init on the first node that can be reached. The next address is tried only if no
+ * connection was established. Once a request has been sent, that node may have created a cluster even if the call
+ * fails.
  */
 export async function init(
   address: string | readonly string[],

@@ -6,6 +6,10 @@ import { type Admit, authInterceptor } from './auth-interceptor.js'
 import { serverOptions } from './methods.js'
 
 const CONNECTIONS_MAX = 4_096
+/**
+ * Above this many TLS connections without an authenticated call, the oldest is closed. Callers without credentials
+ * therefore cannot use up all connections.
+ */
 const UNAUTHENTICATED_MAX = 1_024
 
 /** A listening gRPC server. */
@@ -52,6 +56,7 @@ export async function listen(options: {
     interceptors: admit === undefined ? [] : [authInterceptor(admitted)],
   })
   options.addServices(server)
+  // `TlsAcceptor` terminates TLS before a connection is injected, so grpc-js itself needs no credentials.
   const injector = server.createConnectionInjector(grpc.ServerCredentials.createInsecure())
   const sockets = new Map<string, net.Socket>()
   const tlsAcceptor = tls && new TlsAcceptor(tls, 'h2', (socket) => injector.injectConnection(socket))

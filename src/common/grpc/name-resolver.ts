@@ -7,7 +7,8 @@ const { registerResolver, splitHostPort, statusOrFromError, statusOrFromValue } 
 
 const SCHEME = 'holdfast'
 /**
- * The minimum time between two lookups for a channel. A channel that cannot connect requests a new lookup immediately.
+ * The minimum time between two lookups for a channel. Without it, a channel that cannot connect would repeat its lookup
+ * in a tight loop.
  */
 const PAUSE_MS = 1_000
 
@@ -28,7 +29,10 @@ function lookUp(host: string): Promise<LookupAddress[]> {
 class NameResolver implements grpc.experimental.Resolver {
   readonly #address: string
   readonly #listener: grpc.experimental.ResolverListener
-  /** The current lookup, or null if idle. Its identity is compared to ignore a lookup that began before `destroy`. */
+  /**
+   * Stands for the current lookup and the pause after it, or is null if idle. `destroy` clears it, which tells a lookup
+   * in flight to discard its result.
+   */
   #round: { isRequestedAgain: boolean } | null = null
 
   constructor({ path }: grpc.experimental.GrpcUri, listener: grpc.experimental.ResolverListener) {

@@ -6,8 +6,8 @@ import { isMainThread } from 'node:worker_threads'
  */
 export function killProcess(): never {
   process.kill(process.pid, 'SIGKILL')
-  // Only PID 1 of a container gets here, because it ignores its own signals. An abort falls back to a CPU fault, which
-  // does kill it.
+  // Only PID 1 of a container gets here, because the kernel ignores a SIGKILL that PID 1 sends to itself. `abort` still
+  // works: when its signal is ignored too, it crashes the process with a CPU fault.
   if (isMainThread) process.abort()
   // A worker thread cannot abort. Block it forever instead, so that the node's health checks fail.
   for (;;) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0)

@@ -9,6 +9,7 @@ const WINDOWS_MAX = 512
 
 type Fields = Readonly<Record<string, unknown>>
 
+/** Counts similar messages during one period of `WINDOW_MS`. `message` is the first of them. */
 interface RateWindow {
   readonly level: LogLevel
   readonly message: string
@@ -25,6 +26,7 @@ export class NodeLogger implements Logger {
   readonly #node: () => NodeId | null
   readonly #clock: Pick<Clock, 'monotonicMs'>
   readonly #windows = new Map<string, RateWindow>()
+  /** The windows with dropped messages whose number has not been logged yet. */
   readonly #suppressing = new Set<RateWindow>()
 
   /** `node` returns null until the node has an id. */

@@ -9,6 +9,7 @@ const KEYSPACE_BYTES = 4
 /** Keyspaces below this one are internal: clients may read them, but not write. */
 const FIRST_CLIENT_KEYSPACE = 16
 
+/** Rejects a request. Like all checks in this file, it is shared by the operations of the client protocol. */
 export function invalid(message: string): never {
   throw new HoldfastError('INVALID_ARGUMENT', message)
 }
@@ -45,6 +46,7 @@ export function checkSpan({ start, end }: Span, formatKey: CheckContext['formatK
 /** Checks a key that is about to be written. Keys in internal keyspaces are rejected. */
 export function checkWritable(key: Key): void {
   checkKey(key)
+  // The keyspace id is big endian. If any of its first three bytes is set, it is at least 256, and so not internal.
   if (key.charCodeAt(0) !== 0 || key.charCodeAt(1) !== 0 || key.charCodeAt(2) !== 0) return
   const keyspace = key.charCodeAt(3)
   if (keyspace >= FIRST_CLIENT_KEYSPACE) return

@@ -16,8 +16,9 @@ const FRAME = proto.ClientFrameTags
 const REQUEST = proto.RequestTags
 
 /**
- * Limits the requests per frame, because even a malformed one costs a reply. The SDK never reaches the limit: only its
- * watch polls can be this numerous, and each of those takes more than 32 bytes.
+ * Limits the requests per frame. Otherwise a frame full of tiny malformed requests would cause a huge number of error
+ * replies. The SDK never reaches the limit: only its watch polls can be this numerous, and at more than 32 bytes each,
+ * they fill a frame first.
  */
 const REQUESTS_MAX = limits.frameBytesMax / 32
 
@@ -46,6 +47,7 @@ export function encodeCancelled(ids: readonly number[]): Buffer {
 function writeRequest(writer: Writer, request: Request): void {
   const operation = operationOf(request)
   const payloadBytes = operation.bytesOf(request)
+  // 90 here and 60 below estimate the bytes besides keys and values. They only size the length prefixes.
   writer.open(FRAME.requests, payloadBytes + 90)
   writer.uint(REQUEST.id, request.id)
   writer.uint(REQUEST.timeoutMs, Math.max(0, Math.ceil(request.timeoutMs)))

@@ -36,6 +36,7 @@ export function checkCondition(condition: Condition, context: CheckContext): voi
   if (condition.kind === 'value') checkValue('the value expected of', condition.key, condition.value, context)
 }
 
+/** Encodes a condition as protobuf, for the network. The Raft log has its own format: see `encodeLogCondition`. */
 export function writeCondition(writer: Writer, tag: number, condition: Condition): void {
   writer.open(tag)
   writer.latin1(CONDITION.key, condition.key)

@@ -3,12 +3,16 @@ import { checkCount, invalid } from './checks.js'
 import * as proto from './generated/holdfast.js'
 import type { Operation } from './operation.js'
 
+/** Drains, decommissions or reactivates the node with this id. */
 interface MembershipChange {
   readonly id: number
   readonly membership: NodeMembership
 }
 
-/** Asks the leader of the meta range to change cluster settings. A field that is null keeps its current value. */
+/**
+ * Changes cluster settings (see `PlacementSettings`). It is sent to the leader of the meta range, which stores the
+ * cluster's metadata. A field that is null keeps its current value.
+ */
 export interface ConfigureBody {
   readonly kind: 'configure'
   readonly replicas: number | null

@@ -25,7 +25,7 @@ export type RequestBody = { [K in OperationKind]: RequestBodyOf<K> }[OperationKi
 /** The body of a successful reply. */
 export type ReplyBody = { [K in OperationKind]: ReplyBodyOf<K> }[OperationKind]
 
-/** The cast is safe because every operation is stored under the kind of its requests. */
+/** Returns the operation that validates and encodes a request. `operations` is keyed by kind, so the cast is safe. */
 export function operationOf({ kind }: { readonly kind: OperationKind }): Operation<RequestBody, ReplyBody> {
   return operations[kind] as Operation<RequestBody, ReplyBody>
 }

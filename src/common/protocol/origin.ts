@@ -14,8 +14,11 @@ export interface RequestOrigin {
   /** The number of the write within its session, starting at 1. */
   readonly sequence: number
   /**
-   * The highest version (MVCC timestamp) that the client had seen when it first sent this request. Any execution of the
-   * request has a higher version, so a range can tell whether its outcome may already have expired.
+   * The highest version (MVCC timestamp) that the client had seen when it first sent this request.
+   *
+   * Ranges discard old outcomes, so a missing outcome does not prove that a request is new. But any execution of the
+   * request has a version above `firstSent`. If the range still has all outcomes above that version, and none is for
+   * this request, then the request was never executed.
    */
   readonly firstSent: Version
   /** The lowest sequence number that the client still waits for. The range may discard the outcomes below it. */

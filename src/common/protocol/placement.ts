@@ -9,7 +9,7 @@ import { checkCount } from './checks.js'
 import * as proto from './generated/holdfast.js'
 import type { Operation } from './operation.js'
 
-/** The state of one node, as seen by the allocator. */
+/** The state of one node, as seen by the allocator, which decides where replicas and leaders belong. */
 export interface NodePlacement {
   /** The id of the node. */
   readonly id: number

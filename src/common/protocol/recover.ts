@@ -3,9 +3,9 @@ import * as proto from './generated/holdfast.js'
 import type { Operation } from './operation.js'
 
 /**
- * A command to one node during recovery from loss of quorum. The reply only says that the command was accepted. The
- * node rejects further commands until it is done. Its inventory (its report on the replicas that it holds) then shows
- * the effect.
+ * A command to one node during recovery from loss of quorum. The reply only says that the command was accepted, and the
+ * node rejects further commands until it has finished. To see the effect, the client then requests the node's
+ * inventory, a report on the replicas that the node holds.
  */
 export interface RecoverBody {
   readonly kind: 'recover'

@@ -57,6 +57,7 @@ export interface RecoverRequest extends RequestHeader, RecoverBody {}
 
 /** The bodies of requests that are addressed to a range, as opposed to a node. */
 export type RangeBody = Exclude<RequestBody, RoutesBody | StatusBody | RecoverBody>
+/** Adds the header to each member of a union of bodies. The condition only makes the type distribute. */
 type ToRange<Body> = Body extends unknown ? RangeRequestHeader & Body : never
 export type RangeRequest = ToRange<RangeBody>
 export type Request = RangeRequest | RoutesRequest | StatusRequest | RecoverRequest

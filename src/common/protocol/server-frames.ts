@@ -74,6 +74,7 @@ function writeReply(writer: Writer, reply: Reply): void {
   writer.close()
 }
 
+/** Begins a Reply message. `expected` is a rough estimate of its size, used only to reserve the length prefix. */
 function openReply(writer: Writer, { id, version }: Reply, expected: number): void {
   writer.open(SERVER_FRAME.replies, expected)
   writer.uint(REPLY.id, id)

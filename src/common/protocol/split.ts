@@ -16,6 +16,7 @@ export interface SplitBody {
 
 export interface SplitReplyBody {
   readonly kind: 'split'
+  /** The new range, which holds the keys from `at` on. */
   readonly child: RangeId
 }
 

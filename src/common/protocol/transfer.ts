@@ -5,7 +5,7 @@ import type { Operation } from './operation.js'
 
 /**
  * Transfers the leadership of a range to its voter on node `to`, and succeeds immediately if that voter is already the
- * leader. The range's generation is not checked, because the span does not matter.
+ * leader. The request names no keys, so it is accepted even if the range has split since the client looked it up.
  */
 export interface TransferBody {
   readonly kind: 'transfer'

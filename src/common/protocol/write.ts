@@ -121,6 +121,7 @@ export const write: Operation<WriteBody, WriteReplyBody> = {
   readReply: (reader) => ({ kind: 'written', ...readResults(reader) }),
 }
 
+/** The flags in the first byte of a batch in the Raft log. */
 const RETURN_CURRENT = 1
 const HAS_ORDER = 2
 
@@ -190,6 +191,8 @@ export function checkOperations(body: Pick<WriteBody, 'conditions' | 'writes'>, 
     checkCondition(condition, context)
   }
   for (const each of writes) {
+    // The key of the users and roles is the one internal key that is written through this API. Permissions restrict it
+    // to nodes and root.
     if (each.key !== POLICY_KEY) checkWritable(each.key)
     writeKind(each).check(each, context)
   }

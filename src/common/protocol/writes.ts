@@ -105,7 +105,7 @@ const writeKinds: { readonly [Kind in Write['kind']]: WriteKind<Extract<Write, {
 
 const byLogTag = new Map(Object.values(writeKinds).map((kind) => [kind.logTag, kind as WriteKind<Write>]))
 
-/** The cast is safe because every kind is stored under its own name. */
+/** Returns how to validate and encode a write. `writeKinds` is keyed by kind, so the cast is safe. */
 export function writeKind({ kind }: Write): WriteKind<Write> {
   return writeKinds[kind] as WriteKind<Write>
 }

@@ -8,6 +8,7 @@ const HANDSHAKE_MS_MAX = 10_000
 /** Above this many pending handshakes, the oldest is closed. A legitimate handshake takes only milliseconds. */
 const HANDSHAKES_MAX = 512
 const SWEEP_MS = 1_000
+/** The first byte of every TLS connection. */
 const HANDSHAKE_RECORD = 0x16
 
 export interface ListenerTls {
@@ -61,6 +62,7 @@ export class TlsAcceptor {
     this.#handshakes.clear()
   }
 
+  /** Peeks at the first byte to tell TLS from plaintext, and hands the connection on accordingly. */
   #begin(name: string, socket: Socket): void {
     const first = socket.read() as Buffer | null
     if (first === null) {
@@ -78,6 +80,7 @@ export class TlsAcceptor {
     this.#accept(socket)
   }
 
+  /** Returns the TLS server for the current certificates. It never listens, and only performs handshakes. */
   #server(): Server {
     const loaded = this.#tls.certificates.current
     const known = this.#servers.get(loaded)
@@ -101,6 +104,7 @@ export class TlsAcceptor {
     const peer = certificate.raw === undefined ? null : (certificate as PeerCertificate)
     const rejectionReason = this.#rejectionReason(socket, peer)
     if (rejectionReason !== null) this.#reject(connectionKey(socket), rejectionReason)
+    // The entry is missing if the connection was rejected, just now or earlier.
     if (!this.#handshakes.delete(connectionKey(socket))) return destroySoon(socket)
     if (peer !== null) this.#tls.certificates.sockets.add(socket)
     this.#accept(socket)

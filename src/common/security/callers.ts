@@ -6,6 +6,7 @@ import { type Claim, parseAuthorization, unauthenticated } from './credentials.j
 import { LeasedCache } from './leased-cache.js'
 
 const CACHE_SIZE_MAX = 1_024
+/** Limits how many new credentials await their first answer from a node. */
 const PENDING_MAX = 64
 
 /** A node's answer to a request to verify credentials. */
@@ -45,6 +46,7 @@ export class CallerAuthenticator {
       if (verdict.rejection !== null) throw unauthenticated(verdict.rejection)
       return verdict.permissions
     }
+    // Throws if the node rejected the credentials.
     permissions()
     return { kind: 'user', user, permissions, renew: () => leased.fresh() }
   }

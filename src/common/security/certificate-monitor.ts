@@ -58,6 +58,8 @@ function chainOf(socket: TLSSocket): Buffer[] {
  * by names alone and the peer can add arbitrary certificates to it.
  */
 function validUntilMs(chain: readonly Buffer[], cas: CaList): number {
+  // Walk from the peer's certificate towards its issuers. A link signed by a trusted root completes a path, which is
+  // valid until its first certificate expires. The result is the expiry of the longest-lived path.
   const roots = cas.filter((ca) => ca.checkIssued(ca))
   let [untilMs, linksEndMs] = [0, Number.POSITIVE_INFINITY]
   let below: X509Certificate | null = null

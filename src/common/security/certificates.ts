@@ -66,6 +66,7 @@ export class Certificates {
     return new Certificates(folder, await load(folder, requirements, null), requirements, logger)
   }
 
+  /** The certificates loaded last. Reading this property starts a reload in the background, at most twice a second. */
   get current(): LoadedCertificates {
     if (performance.now() - this.#readMs >= REREAD_MS) void this.#reread()
     return this.#loaded
@@ -81,6 +82,7 @@ export class Certificates {
   rejectionReason(certificate: PeerCertificate, kinds: readonly CertificateSubject['kind'][]): string | null {
     const subject = subjectOf(certificate)
     if (subject === null) return `its certificate has no subject of the form ${SUBJECT}`
+    // A client without a certificate has no cluster name to compare with, so it accepts any.
     const { cluster } = this.#loaded.own ?? subject
     if (subject.cluster !== cluster) return `its certificate is for the cluster ${subject.cluster}, expected ${cluster}`
     return kinds.includes(subject.kind)
@@ -90,6 +92,7 @@ export class Certificates {
 
   async #reread(): Promise<void> {
     const before = this.#loaded
+    // Keeps `current` from starting another reload while this one runs.
     this.#readMs = Number.POSITIVE_INFINITY
     try {
       this.#loaded = await load(this.folder, this.#requirements, before)
@@ -137,6 +140,7 @@ async function load(
         `${CERTIFICATE_FILES.ca} is missing or empty; expected one of the folders that \`holdfast cert create\` makes, such as user-root`,
       )
     }
+    // A client may have only the CA. A listener needs its own certificate, and so does a process that had one before.
     const hasOwn = cert !== undefined || key !== undefined || requirements !== undefined || before?.own != null
     if (hasOwn && !(cert && key))
       throw new Error(`${cert ? CERTIFICATE_FILES.key : CERTIFICATE_FILES.cert} is missing or empty`)

@@ -11,6 +11,7 @@ export const CHALLENGE = ['WWW-Authenticate', 'Basic realm="holdfast", charset="
 /** Turns a new HTTP server into an HTTPS server. Close the returned acceptor together with the server. */
 export function withTls(server: Server, tls: ListenerTls | null | undefined): TlsAcceptor | null {
   if (!tls) return null
+  // Take over Node's own connection handler, so that it gets a socket only once the acceptor has admitted it.
   const serve = server.listeners('connection')[0] as (socket: Socket) => void
   const acceptor = new TlsAcceptor(tls, 'http/1.1', (socket) => serve.call(server, socket))
   server.off('connection', serve).on('connection', (socket) => acceptor.handleConnection(socket))

@@ -46,7 +46,8 @@ export class LeasedCache<Value> {
 
   /** Like `current`, but first waits for a renewal if less than `remainingMs` of the lease remains. */
   async fresh(remainingMs = RENEW_MS): Promise<Value> {
-    // A read that has waited for an election may be too old when it ends.
+    // The lease starts when a read is sent. A slow read, such as one that waits for an election, may therefore return
+    // an expired lease, so try up to three times.
     for (let reads = 0; reads < 3 && this.remainingMs < remainingMs; reads++) await this.#renew()
     return this.current()
   }

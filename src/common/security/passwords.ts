@@ -22,12 +22,15 @@ export function constantTimeEqual(a: string, b: string): boolean {
 export class PasswordHasher {
   readonly #key = randomText()
   /**
-   * Successful checks, keyed by an HMAC of the input. They are cached separately so that wrong guesses cannot evict
-   * them.
+   * Successful checks, keyed by an HMAC of the login and the stored hash, so that no password stays in the cache. They
+   * are kept apart from `#attempts`, so that wrong guesses cannot evict them.
    */
   readonly #verified = new Set<string>()
+  /** All recent checks, including running and failed ones, so that a repeated login needs no second scrypt. */
   readonly #attempts = new Map<string, Promise<boolean>>()
+  /** The client's IP address for each queued scrypt, so that one client cannot fill the queue. */
   readonly #waiting: string[] = []
+  /** The end of the queue. Each scrypt starts when the previous one has settled. */
   #last: Promise<unknown> = Promise.resolve()
 
   /** @throws HoldfastError `INVALID_ARGUMENT` if the password is too short or too long. */

@@ -12,8 +12,8 @@ export interface TokenClaims {
   /** The wall time at which the token expires. */
   readonly untilMs: number
   /**
-   * The token's audience, or null if it is valid everywhere. Stops an app's hosts from reusing a caller's token
-   * elsewhere.
+   * The only app whose hosts (the processes that run its code) accept the token, or null if it is valid everywhere. A
+   * host sees its callers' tokens, and could otherwise use them to impersonate the callers at a node or another app.
    */
   readonly app: string | null
 }

@@ -13,6 +13,10 @@ import { LEASE_MS, LeasedCache } from './leased-cache.js'
 import { PasswordHasher, randomText } from './passwords.js'
 import { signToken, TOKEN_LIFETIME_MS, verifyToken } from './tokens.js'
 
+/**
+ * A scan that returns only the version of the policy, the single row that holds all users and roles. The policy is
+ * polled several times a second, and its value is fetched only if the version has changed.
+ */
 const VERSION_ONLY = { start: POLICY_KEY, end: `${POLICY_KEY}\0` as Key, reverse: false, limit: 1, keysOnly: true }
 
 interface PolicyCallOptions {
@@ -81,12 +85,14 @@ export class UserStore {
     { app, allowStale }: { app?: string; allowStale?: boolean } = {},
   ): Promise<Identity> {
     const leased = this.#leased
+    // A host may cache the answer only for the rest of this node's lease, so make sure that most of the lease remains.
     const fresh = () => leased.fresh(app === undefined ? undefined : 0.7 * LEASE_MS)
     const stored = await fresh().catch((error: unknown) => (allowStale ? leased.last : null) ?? Promise.reject(error))
     const proof = await this.#verify(stored, claim, from, app)
     // The lease may have expired while the password check was queued.
     if (!allowStale) await fresh()
     const permissions = () => this.#permissionsOf(allowStale ? stored : leased.current(), proof)
+    // Throws if the user is unknown, the password has changed or the token has expired.
     permissions()
     return { kind: 'user', user: proof.user, expiresAtMs: proof.untilMs, permissions, renew: fresh }
   }

@@ -10,12 +10,17 @@ import { type AuthHandler, audited, type CallContext } from './unary/handlers.js
  * that each method declares.
  */
 export function createAuthHandler(users: UserStore): AuthHandler {
+  /** Edits the policy (all users and roles), and writes the outcome to the audit log. */
   const change = async (call: CallContext, action: string, fields: AuditFields, edit: (policy: Policy) => Policy) => ({
     changed: await audited(users.change(edit, call), (outcome) => call.principal.logChange(action, outcome, fields)),
   })
   return {
     login: async ({ app }, { principal }) => users.issueToken(principal.identity, app),
     whoAmI: async (_, { principal }) => ({ user: principal.user, permissions: principal.identity.permissions().texts }),
+    /**
+     * Verifies a caller's credentials for a host, which is a user's process that runs an app. Invalid credentials are
+     * reported in `rejection`, because an UNAUTHENTICATED error would refer to the host's own credentials.
+     */
     async identify({ app, ...claim }, { principal }) {
       principal.requireApp('host', app)
       const expiresInMs = () => Math.max(0, Math.floor(users.remainingMs))
@@ -38,6 +43,8 @@ export function createAuthHandler(users: UserStore): AuthHandler {
     },
     async putUser({ name, roles, keepRoles, password }, call) {
       const roleUpdate = { ...(!keepRoles && { roles }) }
+      // A null password keeps the current one, and an empty string removes it. Tokens contain the user's `stamp`, so a
+      // new stamp invalidates them.
       const newCredentials = { hash: password ? await users.passwords.hash(password) : null, stamp: randomText() }
       return change(call, 'user put', { name, ...roleUpdate, changesPassword: password !== null }, (policy) => {
         const before = policy.users.find((user) => user.name === name) ?? { name, roles: [], ...newCredentials }
@@ -57,6 +64,7 @@ export function createAuthHandler(users: UserStore): AuthHandler {
         users: replaceByName(policy.users, name, null),
       })),
     putRole({ name, permissions }, call) {
+      // The audit log must not contain user keys, so `read:cart/*` is logged as `read`. App permissions stay whole.
       const withoutKeys = permissions.map(
         (permission) => /^(?:(?:call|view|inspect|repair|host):.*|\w*)/.exec(permission)![0],
       )

@@ -25,8 +25,8 @@ const SILENT_TICKS_MAX = 12
 /** The node's side of the client API. Requests are validated before they reach it. */
 export interface ClientHandler {
   /**
-   * Returns the hello for a new stream, or null if the node belongs to no cluster yet. Streams are rejected with
-   * UNAVAILABLE until there is a hello.
+   * Returns the first message of a new stream, which describes the cluster. Returns null if the node belongs to no
+   * cluster yet, or 'starting' if its store is not open yet. In both cases the stream is rejected with UNAVAILABLE.
    */
   hello(): ServerHello | 'starting' | null
   /** Submits the requests of one frame. The sink is the same object for the lifetime of the stream. */
@@ -84,6 +84,7 @@ export async function startClientServer(options: {
     const onReleased = (session: ClientSession): void => {
       sessions.delete(session)
     }
+    // When unread replies exceed the node's memory limit, disconnect the client that holds the most.
     const onReplyLimit = (): void => largestBacklog(sessions)?.evict()
     const disconnect = (peer: string): void => listener.disconnect(peer)
     const deps = { call, hello, handler, logger, metrics, load }

@@ -192,6 +192,7 @@ export class ClientSession implements ReplySink {
     this.replies(reads.map((id) => errorReply(id, 'CANCELLED', 'the client cancelled the read')))
   }
 
+  /** Returns the request to submit, now counted as in flight, or the error to reject it with. */
   #admit(request: Request, bytes: number): { readonly code: ErrorCode; readonly message: string } | Request {
     if (request.id <= this.#cancelledId) this.stop(`request id ${request.id} is not above that of a cancelled read`)
     if (this.#stopError !== null) return this.#stopError
@@ -208,6 +209,7 @@ export class ClientSession implements ReplySink {
     return admitted
   }
 
+  /** Returns which in-flight limit the request would exceed, as a message, or null if it fits. */
   #overload({ kind }: Request, bytes: number): string | null {
     const open = kind === 'changes' ? this.#inFlightPolls : this.#inFlight.size - this.#inFlightPolls
     if (open >= limits.clientRequestsInFlightMax) {
@@ -219,6 +221,7 @@ export class ClientSession implements ReplySink {
     return this.#load.rejectionReason(bytes)
   }
 
+  /** Marks a request as answered. Returns false if it already was, as when the store replies to a cancelled read. */
   #complete(reply: Reply): boolean {
     const open = this.#inFlight.get(reply.id)
     if (open === undefined) return false
@@ -257,6 +260,7 @@ export class ClientSession implements ReplySink {
   }
 
   #releaseBytes(bytes: number): void {
+    // All bytes are released when the stream closes, so a late write callback must not release them again.
     const counted = Math.min(bytes, this.#unsentBytes)
     this.#unsentBytes -= counted
     this.#load.replyBytes -= counted

@@ -2,6 +2,7 @@ import { createRequire } from 'node:module'
 import type grpc from '@grpc/grpc-js'
 import type { HealthImplementation, ServingStatus } from 'grpc-health-check'
 
+/** In the health protocol, the empty name stands for the server as a whole. */
 const SERVICES = ['', 'holdfast.v1.KeyValue', 'holdfast.v1.Admin', 'holdfast.v1.Auth', 'holdfast.v1.Stream']
 
 const METHODS = { Check: 'unary', Watch: 'serverStream', List: 'unary' } as const
@@ -45,6 +46,7 @@ export class HealthService {
   }
 }
 
+/** Loads the package. It only exposes its handlers by adding them to a server, so a fake server captures them. */
 function load(status: ServingStatus): HealthPackage {
   const health = createRequire(import.meta.url)('grpc-health-check') as typeof import('grpc-health-check')
   const implementation = new health.HealthImplementation(Object.fromEntries(SERVICES.map((name) => [name, status])))

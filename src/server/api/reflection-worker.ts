@@ -6,6 +6,8 @@ import { assert } from '../../common/base/assert.js'
 import { loadDefinitions } from '../../common/grpc/proto-files.js'
 import type { ReflectionRequest } from './reflection.js'
 
+// This file is the worker thread of `LazyReflectionService` (reflection.ts). It receives encoded gRPC reflection
+// requests from the main thread, and posts one encoded response for each.
 assert(parentPort !== null, 'this file runs as a worker thread')
 const port = parentPort
 

@@ -21,6 +21,7 @@ type ResponseCallback = (response: Uint8Array | null) => void
  */
 export class LazyReflectionService {
   #thread: Worker | null = null
+  /** One callback per unanswered request, in the order in which the worker will respond. */
   #waiting: ResponseCallback[] = []
   #callers = 0
 

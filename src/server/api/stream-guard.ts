@@ -12,7 +12,9 @@ export class StreamGuard {
   readonly principal: Principal
   /** Open requests whose outcome is audited, by id. */
   readonly #audited = new Map<number, (outcome: string) => void>()
+  /** The reads that `recheck` must authorize again, by request id. */
   readonly #pendingReads = new Map<number, Request>()
+  /** Caches the last result of `#scopeToUser`, to avoid computing a hash for every write. */
   #session = { clientId: '', scopedId: '' as SessionId }
 
   constructor(principal: Principal) {
@@ -80,6 +82,7 @@ export class StreamGuard {
     const audit = this.#audited.get(id)
     if (audit === undefined) return
     this.#audited.delete(id)
+    // Errors that the SDK retries, such as NOT_LEADER, are not final. The retry is audited instead.
     if (outcome === 'OK' || errorCatalogue[outcome].retry !== 'sdk') audit(outcome)
   }
 
@@ -101,6 +104,7 @@ export class StreamGuard {
     return { session: this.#session.scopedId, sequence, firstSent, lowestPending }
   }
 
+  /** Returns a function that logs the request's outcome, or null if the request is not audited. */
   #auditOf(request: Request): ((outcome: string) => void) | null {
     const { principal } = this
     if (request.kind === 'write')

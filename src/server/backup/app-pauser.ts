@@ -6,6 +6,7 @@ import type { Key, Version } from '../../common/base/ids.js'
 import { contains } from '../../common/base/span.js'
 import type { StateRecord } from '../../store/kv/types.js'
 
+/** The keys of the app index, which has one row for each app in the cluster. */
 export const APP_INDEX_SPAN = storedSpan({ prefix: appKeys.apps() })
 
 /**
@@ -28,9 +29,11 @@ export class AppPauser {
   observe(records: readonly StateRecord[]): void {
     for (const { key, version, value } of records) {
       const isApp = contains(APP_INDEX_SPAN, key)
+      // The substring test avoids decoding every key of the backup.
       if (!isApp && !key.includes('hosts')) continue
       const decoded = decodeKey(key)
       if (!Array.isArray(decoded)) continue
+      // An app's key is [['$app'], APP], and a host's key is [['$app', APP], 'hosts', HOST].
       const [group, second, third] = decoded as unknown[]
       if (isApp && typeof second === 'string' && version > (this.#apps.get(second)?.version ?? 0))
         this.#apps.set(second, { version, exists: value !== null })

@@ -87,11 +87,12 @@ export class BackupJob {
   async follow(intervalMs: number, onWritten: (written: BackupResult) => void): Promise<void> {
     const { source, repository, note } = this.#deps
     const { call, clock } = source
+    // The full backup that the changes build on, or undefined if it must be looked up again.
     let base: BackupInfo | undefined
     let resumeVersions: readonly Version[] = []
     while (!call.signal?.aborted) {
-      // Measure the interval from the start of the round, because the history that a long round has pinned is
-      // garbage-collected soon after it ends.
+      // Measure the interval from the start of the round. The next round needs all history since that start. After a
+      // long round, that history is already old, and a further full interval would let it be garbage-collected.
       let nextMs = clock.monotonicMs() + intervalMs
       try {
         // Changes are useless without their full backup, which is gone if the location was emptied or moved.
@@ -128,6 +129,7 @@ export class BackupJob {
     return repository.catalog((await source.core.ready(source.call)).cluster)
   }
 
+  /** Writes a snapshot on top of `chain`, a full backup and its incrementals. An empty chain gives a full backup. */
   async #writeSnapshot(point: PointInTime, chain: readonly BackupInfo[]): Promise<BackupResult> {
     const { source, repository } = this.#deps
     const stored: StoredBackup[] = []
@@ -138,6 +140,7 @@ export class BackupJob {
       (writer) =>
         writeSnapshot(source, point, { writer, previousKeys: (span) => new PreviousKeys(repository, stored, span) }),
     )
+    // Check that the new snapshot can be restored. A concurrent prune may have deleted part of its chain.
     if ((await this.#catalog()).chainAt(point.version).at(-1)?.to === point.version) return written
     throw new CorruptBackupError(written.backup, 'the backup that it builds on was deleted while it was being written')
   }
@@ -157,6 +160,7 @@ export class BackupJob {
     })
   }
 
+  /** Lets `fill` write the chunks (data files) of a backup, then commits the backup by writing its manifest. */
   async #write(
     extent: Pick<BackupInfo, 'kind' | 'from' | 'to'>,
     fill: (writer: BackupWriter) => Promise<readonly RangeSummary[]>,

@@ -14,7 +14,10 @@ export interface ChunkStream {
   end(): Promise<void>
 }
 
-/** Writes the chunks of one backup, from any number of concurrent streams. */
+/**
+ * Writes the records of one backup as chunks, which are compressed batches of records (see chunks.ts). Concurrent scans
+ * can each use their own `stream`, so that their keys are not interleaved within a chunk.
+ */
 export class BackupWriter {
   readonly backup: BackupInfo
   readonly #repository: BackupRepository
@@ -28,6 +31,7 @@ export class BackupWriter {
     this.#chunkBytes = chunkBytes
   }
 
+  /** The chunks written so far, sorted by their lowest key, for the backup's manifest. */
   get chunks(): readonly ChunkInfo[] {
     return this.#chunks.toSorted((a, b) => (a.first === b.first ? a.number - b.number : a.first < b.first ? -1 : 1))
   }

@@ -69,6 +69,8 @@ export class BackupCatalog {
     const restorable: RestorableInterval[] = []
     for (const backup of this.backups) {
       if (backup.kind !== 'changes' && !this.#addToChain(backup)) continue
+      // A snapshot makes the single version `to` restorable. A 'changes' backup extends any interval that reaches its
+      // `from`, and is useless otherwise. For example, a snapshot at 10 and changes from 10 to 20 give [10, 20].
       const connectsAt = backup.kind === 'changes' ? backup.from : backup.to
       let from = backup.kind === 'changes' ? null : backup.to
       while (restorable.length > 0 && restorable.at(-1)!.to >= connectsAt) from = restorable.pop()!.from
@@ -128,6 +130,7 @@ export class BackupCatalog {
   obsoleteAt(version: Version): readonly BackupInfo[] {
     const oldest = this.chainAt(version).at(-1)
     if (oldest === undefined) return []
+    // A later incremental may build on a snapshot before `oldest`, so the chain of that snapshot must stay too.
     const bases = this.backups
       .filter(({ kind, to }) => kind === 'incremental' && to > oldest.to)
       .map(({ from }) => from)
@@ -135,6 +138,7 @@ export class BackupCatalog {
     return this.backups.filter((backup) => backup.to <= oldest.to && !needed.has(backup))
   }
 
+  /** Records the snapshot's chain. Returns false if its base is missing, or its version already has a chain. */
   #addToChain(snapshot: BackupInfo): boolean {
     const before = snapshot.kind === 'full' ? [] : this.#chains.get(snapshot.from)
     if (before === undefined || this.#chains.has(snapshot.to)) return false

@@ -16,6 +16,8 @@ export async function writeChanges(
   const { from, to } = writer.backup
   const stream = writer.stream()
   await inParallel(point.ranges, RANGE_CONCURRENCY, async (range, failed) => {
+    // The spans left to read, each with the version reached so far (`after`). `rotation` selects a replica: passing
+    // back the value from a reply sends the next request to the same replica.
     const pending = [{ ...range, after: from, rotation: 0, waitMs: 0 }]
     for (let cursor = pending.pop(); cursor !== undefined; cursor = pending.pop()) {
       failed.throwIfAborted()

@@ -9,8 +9,10 @@ import { ByteReader, ByteWriter } from '../../common/protocol/log/bytes.js'
 import type { StateRecord } from '../../store/kv/types.js'
 import { recordDigest } from '../../store/storage/codec/digest.js'
 
+/** Takes the place of the codec number in the record of a deleted key. */
 const TOMBSTONE = 0xff
 const BROTLI_OPTIONS = { params: { [constants.BROTLI_PARAM_QUALITY]: 1 }, chunkSize: 128 * 1024 }
+/** The digests of records are added modulo this number, which keeps the sum a safe integer. */
 const DIGEST_MODULUS = 2 ** 48
 
 export type Column = 'keys' | 'values'

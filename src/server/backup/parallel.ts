@@ -9,6 +9,7 @@ export async function inParallel<T>(
   work: (item: T, failed: AbortSignal) => Promise<void>,
 ): Promise<void> {
   const failure = new AbortController()
+  // All workers share this iterator, so each item is taken exactly once.
   const queue = items.values()
   const worker = async () => {
     for (const item of queue) {

@@ -9,6 +9,7 @@ export interface StoredBackup {
   readonly chunks: readonly ChunkInfo[]
 }
 
+/** The read position in one backup: the chunks not loaded yet, and the remaining keys of the loaded chunk. */
 interface Cursor {
   readonly backup: BackupInfo
   /** This array and `headers` are in descending key order, so that `pop` returns the next element. */
@@ -17,8 +18,11 @@ interface Cursor {
 }
 
 /**
- * Iterates over the keys of a span as of the previous snapshot, by merging its chain of backups. An incremental backup
- * compares the cluster with these keys. Only one chunk per backup is held in memory.
+ * Iterates over the keys that a span had at the time of the previous backup. An incremental backup compares the cluster
+ * with these keys to find what has changed.
+ *
+ * The keys are merged from `chain`: a full backup followed by its incrementals, oldest first. Only one chunk (data
+ * file) per backup is held in memory.
  */
 export class PreviousKeys {
   readonly #repository: BackupRepository
@@ -43,9 +47,11 @@ export class PreviousKeys {
         const headers = await this.#repository.headers(cursor.backup, cursor.unread.pop()!)
         cursor.headers = headers.filter(({ key }) => key >= this.#start).reverse()
       }
+      // Stop before this backup's next chunk, which is not loaded yet and may change any key from its first on.
       const unknownFrom = cursor.unread.at(-1)?.first ?? end
       if (unknownFrom < end) end = unknownFrom
     }
+    // Later backups override earlier ones. A null size marks a deleted key.
     const versions = new Map<Key, Version>()
     for (const { headers } of this.#cursors) {
       while (headers.length > 0 && headers.at(-1)!.key < end) {

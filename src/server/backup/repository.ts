@@ -16,7 +16,10 @@ import {
 import { inParallel } from './parallel.js'
 import type { BackupStore } from './store.js'
 
-/** Format 1 stored the rows of apps under other keys and with other fields, so restoring it would lose all apps. */
+/**
+ * The version of the backup format. Format 1 is rejected, because it stored the rows of apps under other keys and with
+ * other fields, so restoring it would lose all apps.
+ */
 const FORMAT = 2
 const READ_CONCURRENCY = 4
 /**
@@ -87,6 +90,7 @@ export class BackupRepository {
       const backup = parseFileName(name)
       return backup !== null && name === manifestName(backup) ? [backup] : []
     })
+    // Format 1 kept its manifests in the folder 'layers'.
     if (backups.length === 0 && (await this.#store.list('layers', '')).some(parseFileName)) throw this.#formatError(1)
     const [first, second] = new Set([cluster ?? [], backups.map((backup) => backup.cluster)].flat())
     if (second === undefined) return new BackupCatalog(backups)
@@ -158,7 +162,8 @@ export class BackupRepository {
   async verify(): Promise<{ backups: number; bytes: number; problems: readonly string[] }> {
     const { backups, orphans } = await this.nonEmptyCatalog()
     const { bytes, problems } = await this.#check(backups)
-    // Report only the first orphan after each gap. The later ones have the same cause.
+    // An orphan is a backup whose base is missing. All backups that build on an orphan are orphans too, so report only
+    // the first after each gap.
     const ends = new Set(orphans.map(({ to }) => to))
     const firstOrphans = orphans.filter(({ from }) => !ends.has(from))
     const missing = firstOrphans.map(
@@ -200,6 +205,7 @@ export class BackupRepository {
     if (problem !== undefined) throw new HoldfastError('DATA_LOSS', `nothing was deleted, because ${problem}`)
     for (const backup of obsolete.toReversed()) await this.#store.remove('manifests', [manifestName(backup)])
     const [known, removed] = [new Set(catalog.backups.map(backupId)), new Set(obsolete.map(backupId))]
+    // A file without a manifest may belong to a backup that is still running, so it is deleted only once it is old.
     const isGarbage = (name: string): boolean => {
       const backup = parseFileName(name)
       if (backup === null) return false

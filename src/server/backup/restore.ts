@@ -27,6 +27,7 @@ export interface RestorePlan {
   readonly steps: readonly RestoreStep[]
   /** The last full or incremental backup among the steps. Later steps hold the changes of a continuous backup. */
   readonly snapshot: { readonly version: Version; readonly ranges: Manifest['ranges'] }
+  /** The users and roles, as JSON. */
   readonly policy: string
 }
 
@@ -57,6 +58,7 @@ function versionFor({ restorable, newest }: BackupCatalog, point: RestorePoint):
       'cannot restore: the full backup is missing. Check the location with `holdfast backup verify`',
     )
   if (point === null) return newest
+  // One millisecond covers many versions. Pick the highest restorable version from `lowest` to `highest`.
   const lowest = 'ms' in point ? point.ms * VERSION_TICKS_PER_MS : point.version
   const highest = 'ms' in point ? lowest + VERSION_TICKS_PER_MS - 1 : lowest
   const before = restorable.findLast(({ from }) => from <= highest)?.to
@@ -73,6 +75,7 @@ export interface RestoreTarget {
   readonly node: NodeId
   /** All ranges of the new cluster. The boundaries of its data ranges are a subset of those in the snapshot. */
   readonly ranges: readonly Descriptor[]
+  /** The random id of the new data directory. */
   readonly directoryToken: string
   /** The WAL and the state database must both be empty. */
   readonly wal: Wal
@@ -82,6 +85,7 @@ export interface RestoreTarget {
 
 interface LocalRange {
   readonly descriptor: Descriptor
+  /** The prefix of the replica's keys in the state database. */
   readonly storage: StorageId
   /** Summarizes the restored records that are newer than the snapshot. */
   readonly changes: RecordSummary
@@ -223,6 +227,7 @@ function hasUsers(policy: string): boolean {
   return users.length + roles.length > 0
 }
 
+/** Builds the WAL record from which a replica starts: an empty Raft log, and no readable history before `clock`. */
 function checkpointOf({ descriptor, storage }: LocalRange, node: NodeId, clock: Version): WalItem {
   const { range, span, replicas } = descriptor
   const empty = initialBookkeeping(descriptor)

@@ -43,6 +43,8 @@ export async function writeSnapshot(
         const request = { start: from, end, at, reverse: false, keysOnly: false, limit: limits.scanRowsMax }
         const { rows, resume } = await core.scanPage(request, call)
         for (const row of rows) addToSummary(summaries[first + offset]!, summarizeRecord(row))
+        // Compare the page with the previous snapshot piece by piece, because that snapshot's keys arrive in chunks
+        // whose boundaries differ from those of the pages.
         for (const limit = resume ?? end; from < limit; ) {
           const previous = await keys.next(limit)
           const current = rows.filter(({ key }) => from <= key && key < previous.end)
@@ -63,7 +65,8 @@ function differences({ from, to }: BackupInfo, before: Map<Key, Version>, rows: 
     const isSame = before.get(row.key) === row.version
     before.delete(row.key)
     if (isSame) continue
-    // An incremental backup cannot represent this, because a restore picks the record with the higher version.
+    // The row differs from the previous snapshot, but was written before it. An incremental backup cannot represent
+    // this, because a restore loads only the incremental's records with versions above `from`.
     if (row.version <= from) throw new HistoryDivergedError('the cluster has lost writes that the last backup has')
     // Copy the value. It shares a buffer with the whole scan page, which a few changed rows would otherwise keep in
     // memory.

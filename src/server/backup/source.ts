@@ -26,6 +26,7 @@ export interface BackupSource {
     Limits,
     'historyRetentionMs' | 'readPinMs' | 'changesBytesMax' | 'changesWaitMs' | 'scanRowsMax'
   >
+  /** Returns the cluster's users and roles as JSON. */
   policy(): Promise<string>
 }
 
@@ -50,6 +51,7 @@ export interface PointInTime {
 export async function closePointInTime(source: BackupSource, above: Version): Promise<PointInTime> {
   const { routes } = await source.core.routes(source.call)
   const routedSpans = spansFrom(routes.map(({ descriptor }) => descriptor.span.start))
+  // A read that allows no staleness returns a version close to the present, even if the range has been idle.
   const now = await probe(source, ALL_KEYS, null, { weak: { kind: 'stale', maxStaleMs: 0 } })
   const clocks = await probeRanges(source, routedSpans, null, {})
   const version = clocks.reduce(

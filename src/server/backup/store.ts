@@ -1,4 +1,7 @@
-/** 'layers' held the manifests of format 1. It is only listed, to recognize and reject such backups. */
+/**
+ * The subfolders of a backup location. 'chunks' holds the data files, and 'manifests' one file per backup that lists
+ * its chunks. 'layers' exists only in an older format, and is listed only to recognize and reject that format.
+ */
 export type BackupFolder = 'manifests' | 'chunks' | 'layers'
 
 /**

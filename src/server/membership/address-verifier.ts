@@ -10,8 +10,9 @@ const IDENTIFY_TIMEOUT_MS = 1_500
 /**
  * Verifies that a connecting node is reachable at the peer address that it advertises, by dialling it back.
  *
- * A cloned machine advertises the address of the original. Without this check, the clone could take the place of an
- * original that is down and lock it out, even though no node can reach the clone.
+ * This protects against a cloned machine, which has the node id and advertised address of the original. If peers
+ * admitted the clone while the original was down, they would later reject the original as outdated. Yet the clone would
+ * be of no use, because no node can reach it at that address.
  */
 export class AddressVerifier {
   readonly #checks = new Map<NodeId, { readonly incarnation: IncarnationId; readonly verified: Promise<void> }>()

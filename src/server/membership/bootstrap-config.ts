@@ -17,8 +17,8 @@ import type { IdentifyResponse } from '../peers/peer-types.js'
 
 export const DEFAULT_REPLICAS = 3
 /**
- * Size limit of the initial range descriptors, which must fit into one Raft entry of the meta range, along with the
- * nodes.
+ * Size limit of the initial range descriptors. They are written to the meta range (the cluster's index of ranges and
+ * nodes) in one Raft entry, which must also have room for the list of nodes.
  */
 export const BOOTSTRAP_BYTES_MAX = limits.entryBytesMax / 2
 
@@ -87,6 +87,10 @@ function initialRanges(nodes: BootstrapConfig['tokens'], options: BootstrapOptio
   return ranges
 }
 
+/**
+ * Sorts and deduplicates the split keys. A key inside a key group (keys that must stay in one range) is moved to the
+ * group's boundary.
+ */
 function sortedBoundaries(keys: readonly Key[]): Key[] {
   const sorted = [...new Set(keys.map((key) => splitPoint(key, DATA_SPAN) ?? key))].sort()
   for (const key of sorted) {

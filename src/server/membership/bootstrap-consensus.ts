@@ -56,6 +56,7 @@ export async function agreeOnBootstrap<Node extends Candidate>(
 ): Promise<BootstrapConfig | null> {
   const { token } = deps.self()
   let round = 0
+  // Once an accept request has been sent, a failure no longer means that no cluster was created.
   let mayBeChosen = false
   for (let attempt = 1; attempt <= ATTEMPTS_MAX; attempt++) {
     if (attempt > 1) await deps.backOff(attempt)
@@ -70,6 +71,7 @@ export async function agreeOnBootstrap<Node extends Candidate>(
     if (promises.size === 0 || [...promises.values()].some(({ promised }) => !isSameBallot(promised, ballot))) continue
     const adopted = newestAccepted([...promises.values()])
     if (adopted === null && deps.createConfig === null) return null
+    // A new config lists all nodes, so creating one needs a promise from every node, not just from a majority.
     if (adopted === null && unreachable.length > 0) throw unreachableError(unreachable, mayBeChosen)
     if (adopted === null && !(await haveAllPromised(promises, deps))) continue
     const config = adopted ?? deps.createConfig!(members)

@@ -43,6 +43,7 @@ export async function loadOrCreateIdentity(deps: LoadIdentityDeps): Promise<Node
   return created
 }
 
+/** Suggests arguments for `holdfast node rejoin`, by asking the peers which node id belongs to this address. */
 async function rejoinArguments({ dataDir, join, peerAddress, dialer }: LoadIdentityDeps): Promise<string> {
   for (const address of join.filter((each) => each !== peerAddress)) {
     const response = await callIdentify(address, { timeoutMs: IDENTIFY_TIMEOUT_MS, dialer }).catch(() => null)

@@ -38,7 +38,10 @@ export interface MembershipDeps {
   readonly incarnation: IncarnationId
   /** Whether the operator confirmed that this node was moved to another address. */
   readonly hasMoved: boolean
-  /** Whether other nodes may have seen this node. If so, starting a copy of it would lock the original out. */
+  /**
+   * Whether other nodes may have seen this node. If so, a copy of its directory must not start, because those nodes
+   * would afterwards reject the original as outdated.
+   */
   readonly isKnownToOthers: boolean
   readonly self: () => { clientAddress: string; peerAddress: string }
   /** Peer addresses named by --join. */
@@ -81,6 +84,7 @@ export class Membership {
   #bootstrapQueue: Promise<void> = Promise.resolve()
   /** Serialises writes of the identity. */
   #saveQueue: Promise<void> = Promise.resolve()
+  /** The peer addresses of the nodes that have sent this node a Paxos prepare request. */
   readonly #proposers = new Set<string>()
   #acceptedAtLastCheck: AcceptorState['accepted'] = null
   #stopped = false
@@ -193,12 +197,10 @@ export class Membership {
     const config = await agreeOnBootstrap<IdentifyResponse>({
       self: () => this.identify(),
       identify: (address) => callIdentify(address, this.#callOptions),
-      /** Handles a Paxos prepare request. The proposer is remembered, so that competing proposers can discover it. */
       prepare: (to, ballot) =>
         to.token === token
           ? this.prepare({ ballot, from })
           : callPrepare(to.peerAddress, { ballot, from }, this.#callOptions),
-      /** Handles a Paxos accept request. */
       accept: (to, ballot, proposal) => {
         const request = { ballot, document: proposal }
         return to.token === token ? this.accept(request) : callAccept(to.peerAddress, request, this.#callOptions)
@@ -236,11 +238,13 @@ export class Membership {
     return this.#identity.acceptor.accepted?.document.nodes.map(({ peerAddress }) => peerAddress) ?? []
   }
 
+  /** Handles a Paxos prepare request. The proposer is remembered, so that competing proposers can discover it. */
   prepare({ ballot, from }: PrepareRequest): Promise<AcceptorState> {
     if (from !== this.#deps.self().peerAddress && this.#proposers.size < PROPOSERS_MAX) this.#proposers.add(from)
     return this.#updateAcceptor((acceptor) => handlePrepare(acceptor, ballot))
   }
 
+  /** Handles a Paxos accept request. */
   accept({ ballot, document: config }: AcceptRequest): Promise<AcceptorState> {
     return this.#updateAcceptor((acceptor) => handleAccept(acceptor, ballot, config))
   }
@@ -252,6 +256,7 @@ export class Membership {
     // A ballot may outlive the node, which then no longer holds the lock on its data directory.
     if (this.#stopped) throw new HoldfastError('UNAVAILABLE', 'this node is stopping')
     const after = next(acceptor)
+    // Even an unchanged state may not be durable yet, if the write of an earlier request is still in progress.
     if (after === acceptor) await this.#saveQueue
     else {
       this.#identity = { ...this.#identity, acceptor: after }
@@ -325,8 +330,8 @@ export class Membership {
   /** Sends the bootstrap config to the initial members that lack it. Returns false if some must be retried. */
   async #distributeConfig(): Promise<boolean> {
     const { bootstrap, fork, node } = this.#identity
-    // Only initial members distribute the config: nodes that joined later have no tokens. A fork has only the config of
-    // the original cluster.
+    // Only initial members distribute the config: nodes that joined later have no tokens. A node copied by `holdfast
+    // node fork` must not either, because its config lists the addresses of the original cluster.
     const isDone = bootstrap === null || bootstrap.tokens.length === 0 || fork !== null
     const others = isDone
       ? []
@@ -335,6 +340,7 @@ export class Membership {
     return delivered.every((each) => each)
   }
 
+  /** Sends the bootstrap config to one member, if it lacks it. Returns false if the attempt should be repeated. */
   async #deliverTo({ node, peerAddress }: Pick<NodeInfo, 'node' | 'peerAddress'>): Promise<boolean> {
     const { cluster, bootstrap } = this.#identity
     // A node that lost its replicas no longer has the initial configuration.
@@ -451,9 +457,9 @@ export class Membership {
   }
 
   /**
-   * Asks which node is at an address, and reports it to the store. A node's own answer overrides its possibly stale row
-   * in the meta range, until the connection is lost. The probe is repeated while there is no connection, so a stale row
-   * cannot prevail.
+   * Asks which node is at an address, and reports it to the store. The store prefers this answer to the address
+   * recorded in the meta range, which may be stale, but only until the connection is lost. The probe is therefore
+   * repeated for as long as the node is disconnected.
    */
   async #probeAddress(address: string): Promise<void> {
     const peer = await callIdentify(address, this.#callOptions).catch(() => null)

@@ -38,7 +38,10 @@ export interface AddressCheck {
   readonly dataDir: string
   /** The node's current peer address. */
   readonly peerAddress: string
-  /** Identifies this process, which answers at the old address itself if that is an alias of the new one. */
+  /**
+   * The random id of this process. If the old address is just an alias of the new one, this process answers there
+   * itself, and the id keeps it from mistaking itself for the original.
+   */
   readonly incarnation: IncarnationId
   /** Whether the operator confirmed that the node was moved (`--moved`). */
   readonly hasMoved: boolean
@@ -46,8 +49,8 @@ export interface AddressCheck {
 
 /**
  * Checks that the data directory is not a copy. A directory that is started at a new address was either moved or
- * copied, and its contents do not tell which. A copy that runs while the original is down locks the original out, so
- * the operator must confirm a move.
+ * copied, and its contents do not tell which. If a copy runs while the original is down, the peers afterwards reject
+ * the original as outdated. So the operator must confirm a move.
  *
  * @throws HoldfastError PERMISSION_DENIED without that confirmation, or if the node still answers at its old address.
  */

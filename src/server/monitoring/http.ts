@@ -16,6 +16,7 @@ import type { Readiness } from './readiness.js'
 const CONNECTIONS_MAX = 128
 const REQUEST_MS_MAX = 5_000
 const HEADER_BYTES_MAX = 8 * 1024
+/** The response of /readyz lists at most this many leaderless ranges. */
 const READY_RANGES_MAX = 100
 
 export interface MonitoringSource {
@@ -100,7 +101,8 @@ function createRoutes(source: MonitoringSource, authenticate: Authenticate, logg
       return probeResponse(c, readiness.ready, truncateRanges(readiness))
     })
     .get('/metrics', async (c) => {
-      // A pipelined request has no socket yet. Reject it, or anyone could queue up requests behind a slow password check.
+      // Reject HTTP pipelining, with which anyone could queue up requests behind a slow password check. Node assigns no
+      // socket to a response while an earlier response on the same connection is pending.
       if (c.env.outgoing.socket === null)
         throw new HoldfastError('OVERLOADED', 'pipelining is not supported: wait for the previous response')
       const principal = await authenticate(credentialsOf(c.env.incoming))

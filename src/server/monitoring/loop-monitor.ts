@@ -47,8 +47,8 @@ export class LoopMonitor {
   }
 
   /**
-   * Samples the delay of a store timer. The store always has one set, whereas a dedicated timer would wake an idle node
-   * more often.
+   * Measures event loop delay by how late one of the store's timers fired. The store always has a timer pending, so no
+   * separate timer is needed, which would wake an idle node more often.
    */
   #sampleDelay(dueMs: number): void {
     const nowMs = this.#clock.monotonicMs()

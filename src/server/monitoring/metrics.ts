@@ -81,6 +81,7 @@ export class NodeMetrics implements Metrics {
     if (values.push(value) === OBSERVATION_BATCH_SIZE) flush()
   }
 
+  /** Increments a counter. `label` holds the values of all its labels, separated by spaces, such as 'get OK'. */
   count(name: CounterName, by: number, label = ''): void {
     const sums = this.#sums.get(name)!
     sums.set(label, (sums.get(label) ?? 0) + by)

@@ -41,6 +41,7 @@ export class NodeMonitor implements MonitoringSource {
   /** Until the store is open there is no main loop to check, and responding at all shows that the process is alive. */
   async live(): Promise<boolean> {
     const { open } = this
+    // Submitting an empty list of requests makes an idle loop run one iteration.
     return open === null || this.#loop.isRunning(() => open.store.submit([], NO_REPLIES))
   }
 

@@ -32,7 +32,8 @@ export function readinessOf(node: {
   if (node.phase === 'running' && !node.isMember) return { ready: false, reason: 'no cluster' }
   if (node.phase === 'starting' || node.stats === null) return { ready: false, reason: 'starting' }
   const { replicas, diskFull, leaderless } = node.stats
-  // Every member gets a replica of the meta range. Until then, it cannot route requests.
+  // Every member gets a replica of the meta range, the index of all ranges. A node that has just joined cannot route
+  // requests until that replica arrives.
   if (replicas === 0) return { ready: false, reason: 'no replicas' }
   if (diskFull) return { ready: false, reason: 'disk full' }
   if (leaderless.length > 0) return { ready: false, reason: 'ranges without a known leader', ranges: leaderless }

@@ -39,6 +39,7 @@ export interface OpenNodeOptions {
   /** Returns the last known incarnation of another node. */
   readonly lastIncarnationOf: (node: NodeId) => IncarnationId | null
   readonly dialer: Dialer
+  /** The durable record of the other nodes that this node has seen. */
   readonly peerRegistry: PeerRegistry
   /** If true, the previous process did not shut down cleanly, and all LevelDB tables are verified before use. */
   readonly wasUnclean: boolean
@@ -67,6 +68,7 @@ export async function openNode(options: OpenNodeOptions): Promise<OpenNode> {
   const { self, incarnation, lastIncarnationOf, limits, clock, logger, metrics, fatal, onRejected } = options
   const hasPeers = options.peerRegistry.hasKnownPeers
   const { wal, identity } = await openMemberWal({ ...options, hasPeers, clock: realClock, newToken })
+  // Tell the state database what the WAL expects it to contain, so that it can detect lost data.
   const known = knownState(wal)
   const overload = new OverloadDetector(realClock, limits, metrics)
   const { db, health } = await openStateDb(join(options.dataDir, 'state'), {

@@ -7,6 +7,7 @@ import type { Logger } from '../../common/base/ports.js'
  * acknowledged writes, so it is not safe to continue.
  */
 export class RejectionHandler {
+  /** Resolves with the reason once a rejection has stopped the node. A normal shutdown leaves it pending. */
   readonly closed: Promise<HoldfastError>
   readonly #dataDir: string
   readonly #logger: Logger

@@ -42,6 +42,7 @@ export async function openSecurity({ certs, insecure, hosts, logger, metrics, co
     })
   const mode: NodeSecurity = insecure ? 'insecure' : certificates === null ? 'loopback' : 'tls'
   if (insecure) logger.log('warn', INSECURE_WARNING)
+  // Make the counter appear in scrapes before the first rejection.
   metrics.count('requests_rejected_total', 0)
   return {
     mode,
@@ -50,7 +51,10 @@ export async function openSecurity({ certs, insecure, hosts, logger, metrics, co
     dialer: new Dialer({ certificates, allowPlaintext: insecure, isOwnAddress }),
     tls: certificates && { certificates, allowsPlaintext: insecure, audit },
     authenticate: createAuthenticator({ allowStale: false }),
-    /** Accepts stale permissions, because metrics matter most when the meta range is unavailable. */
+    /**
+     * Authenticates metrics scrapes. If the users and roles cannot be read, it uses the last known ones, because
+     * metrics matter most during an outage.
+     */
     authenticateMonitor: createAuthenticator({ allowStale: true }),
   }
 }

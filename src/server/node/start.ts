@@ -283,6 +283,8 @@ async function startComponents(
   const identity = await loadOrCreateIdentity({ files, dialer, dataDir, join: configured.join, peerAddress })
   nodeId = identity.node
   const site = await siteOf(options, (configured.peerAdvertise ?? configured.peerListen).host)
+  // An incarnation is one run of a node's process. Remembering those of the peers lets this node detect a peer that
+  // restarts from an outdated disk.
   const peerIncarnations = await PeerIncarnations.open(files, { clock: realClock, logger })
   cleanups.push(() => peerIncarnations.close())
   const shutdown = await CleanShutdown.begin(files, identity, logger)
@@ -298,6 +300,8 @@ async function startComponents(
     return stopped
   }
   const rejectionHandler = new RejectionHandler({ dataDir, logger }, stop)
+  // The listeners start before the store. `open` stays null until the node belongs to a cluster and has opened its
+  // store, and `addresses` are filled in once the ports are bound.
   let open: OpenNode | null = null
   const addresses = { clientAddress: '', peerAddress: '' }
 
@@ -368,6 +372,7 @@ async function startComponents(
         await peerIncarnations.admit({ node: info.node, incarnation: peerIncarnation, history, duplicate: duplicate() })
       },
       walSynced: (position) => {
+        // A loss-of-quorum recovery may have declared the peer lost after its session was opened.
         if (peerIncarnations.isFenced(position.node)) throw declaredLostError(position.node)
         peerIncarnations.onFrame(position)
       },

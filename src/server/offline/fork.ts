@@ -55,6 +55,7 @@ export async function forkNode(options: ForkOptions): Promise<ForkResult> {
     }
     const node = identity.node!
     const { fork, address } = identity
+    // Forking clears the stored address, and the node's next start sets it again.
     const hasServed = address !== null
     if (fork?.name === name) {
       // Repeating the call before the first start is a no-op.

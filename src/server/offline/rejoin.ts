@@ -76,6 +76,7 @@ export async function rejoinNode(options: RejoinOptions): Promise<RejoinResult> 
   const directory = await openDataDirectory(dataDir, { repairFormat: true })
   try {
     const { files, isFormatNew } = directory
+    // An unreadable identity is tolerated if `from` is set, because a peer can then supply it.
     const stored = await readIdentity(files).catch((error: HoldfastError) => {
       if (from === undefined) throw error
       return null

@@ -107,6 +107,7 @@ export async function restoreNode(options: RestoreOptions): Promise<RestoreResul
   const peers = options.peers.map((address) => formatAddress(parseDialAddress('peers', address)))
   if (peers.length === 0 || new Set(peers).size < peers.length)
     throw invalidArgument('peers', options.peers, 'one or more distinct addresses')
+  // A single node needs to agree with no other node, so its position and the cluster's name have defaults.
   const { node, name } =
     peers.length === 1 ? { ...options, node: options.node ?? 1, name: options.name ?? newToken() } : options
   if (node === undefined || node > peers.length)
@@ -163,7 +164,8 @@ function restoredBootstrapConfig(
     token: hash(cluster, peerAddress),
   }))
   let splitAt = snapshot.ranges.slice(1).map(({ start }) => start)
-  // Merge neighbouring ranges until the config fits. They will split again by size.
+  // Drop every second split key until the config fits. The merged ranges will split again by size. Each key counts
+  // twice, as the end of one range and the start of the next.
   while (
     splitAt.reduce((sum, key) => sum + DESCRIPTOR_BYTES + 2 * key.length, 4 * DESCRIPTOR_BYTES) > BOOTSTRAP_BYTES_MAX
   )

@@ -17,6 +17,7 @@ interface CallOptions {
 
 const TIMEOUT_MS = 5_000
 
+/** Returns a function that calls `method` on the node at a peer address. */
 function clientFor<Request, Response>(method: MethodCodecs<Request, Response>) {
   return (address: string, request: Request, options?: CallOptions): Promise<Response> =>
     callOnce(address, { method, request, timeoutMs: TIMEOUT_MS, ...options })

@@ -76,13 +76,14 @@ export class PeerChannel {
   #pings = 0
   #pongs = 0
   #pingsAtLastFrame = NO_FRAME
+  /** Whether the pending ping timer uses the longer, idle interval. */
   #isIdle = false
 
   constructor(options: {
     kind: Channel
     identity: PeerIdentity
     peer: NodeInfo
-    /** Returns the latest incarnation of the peer that this node has seen. */
+    /** Returns the latest incarnation (run of the peer's process) that this node has seen. */
     lastSeen: () => IncarnationId | null
     header: () => FrameHeader
     dialer: Dialer
@@ -127,6 +128,7 @@ export class PeerChannel {
     if (connection === null || !this.#isUp || this.#unsentBytes >= this.#unsentBytesMax) return false
     for (const frame of frames) connection.writer.write(this.#trackUnsent(frame))
     this.#pingsAtLastFrame = this.#pings
+    // Return to frequent pings, because only a pong can confirm that these frames have arrived (see `isDrained`).
     if (this.#isIdle && this.#kind !== 'control') {
       this.#cancelTimer()
       this.#schedulePing(connection)
@@ -185,6 +187,7 @@ export class PeerChannel {
   #onData(connection: Connection, bytes: Buffer): void {
     if (this.#connection !== connection) return
     this.#keepalive.onReceived()
+    // After its hello, the peer sends only pongs on this stream. Its own messages use a connection that it dials.
     if (this.#isUp) {
       this.#pongs++
       return
@@ -223,6 +226,7 @@ export class PeerChannel {
 
   #onPingTimer(connection: Connection): void {
     const isIdle = this.#isUp && this.#pongs === this.#pings && (this.#kind === 'control' || this.isDrained)
+    // After one normal interval, an idle session waits for the rest of the idle interval before it pings.
     if (isIdle && !this.#isIdle && this.#pings > 0) return this.#schedulePing(connection, true)
     const silentIntervals = this.#keepalive.endInterval()
     if (silentIntervals >= SILENT_INTERVALS_MAX) {

@@ -51,7 +51,10 @@ export function encodePeerPing(header: FrameHeader): Buffer {
   return encode((writer) => writeHeader(writer, header))
 }
 
-/** Decodes a frame that follows the handshake in which the sender named `incarnation`. Throws WireError. */
+/**
+ * Decodes any frame after the handshake. `incarnation` is the id of the sender's process, from the handshake, and is
+ * added to each Raft message. Throws WireError.
+ */
 export function decodePeerFrame(
   frame: Uint8Array,
   incarnation: IncarnationId,
@@ -110,7 +113,7 @@ function readMessage(reader: Reader, incarnation: IncarnationId): PeerMessage | 
   return message
 }
 
-/** Fills in `quiesce`, which Raft may omit. */
+/** The `quiesce` flag of heartbeats is optional in Raft's types, but required by the generated codec. */
 function toProtoRaftMessage(message: Exclude<RaftMessage, Append>): proto.RaftMessage {
   if (message.type !== 'heartbeat' && message.type !== 'heartbeatReply') return message
   return { ...message, quiesce: message.quiesce ?? false }

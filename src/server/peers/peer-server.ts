@@ -44,6 +44,8 @@ export async function startPeerServer(options: {
     const report = (from: string, problem: string | null): void => {
       problems.maybeLog(`session from ${from}`, problem)
     }
+    // An incarnation is one run of a node's process. Sessions from two incarnations of one node mean that the node has
+    // restarted, or that a copy of it is running. Once a new session is admitted, those of the other incarnation end.
     const findDuplicate = (who: PeerIncarnation): IncarnationId | null => {
       for (const open of sessions) {
         const duplicate = open.findDuplicate(who)

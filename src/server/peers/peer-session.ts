@@ -132,16 +132,19 @@ export class PeerSession {
     trySetReceiveWindow(this.#call, RECEIVE_WINDOW_BYTES)
     this.#respond(own, hello)
     this.#handler.nodeSeen(hello.info, hello.rangeVersion)
+    // Deliver an empty frame, so that the store learns the peer's clock without waiting for the first ping.
     this.#handler.frame({ from: hello.info.node, incarnation: hello.incarnation, wallMs: hello.wallMs, messages: [] })
   }
 
   #onFrame(bytes: Buffer, { info, incarnation }: Hello): void {
     const { wallMs, batch, messages } = decodePeerFrame(bytes, incarnation)
     this.#handler.walSynced({ node: info.node, incarnation, batch })
+    // A frame without messages is a ping.
     if (messages.length === 0) this.#respond(null, null)
     this.#handler.frame({ from: info.node, incarnation, wallMs, messages })
   }
 
+  /** Sends this node's hello in response to the hello `to`, or a pong if the arguments are null. */
   #respond(own: PeerIdentity | null, to: Hello | null): void {
     const hello =
       own === null || to === null

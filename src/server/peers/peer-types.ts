@@ -21,8 +21,9 @@ export interface IncarnationHistory {
   /** All incarnations, oldest first. The last is the current one. */
   readonly incarnations: readonly IncarnationId[]
   /**
-   * For each incarnation, the number of the WAL batch that recorded it. Everything that the node promised in earlier
-   * incarnations is in earlier batches.
+   * For each incarnation, the number of the WAL batch that recorded its start. All votes and acknowledgements of
+   * earlier incarnations should be in earlier batches. If a peer saw the previous incarnation sync further than that,
+   * the node has lost the end of its WAL.
    */
   readonly batches: readonly number[]
   /** A random marker for each time the node rejoined without its former replicas, oldest first. */
@@ -36,7 +37,7 @@ export interface PeerIdentity {
   readonly incarnation: IncarnationId
   readonly info: NodeInfo
   readonly history: IncarnationHistory
-  /** The newest range version that this binary supports. */
+  /** The newest range version (a feature gate for rolling upgrades) that this binary supports. */
   readonly rangeVersion: number
 }
 

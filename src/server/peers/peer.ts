@@ -41,8 +41,9 @@ export class Peer {
   constructor(options: {
     info: NodeInfo
     identity: PeerIdentity
-    /** Returns the latest incarnation of the peer that this node has seen. */
+    /** Returns the latest incarnation (run of the peer's process) that this node has seen. */
     lastSeen: () => IncarnationId | null
+    /** Returns the number of this node's last synced WAL batch, from which the peer can detect a rolled-back disk. */
     lastBatch: () => number
     dialer: Dialer
     clock: Clock
@@ -126,8 +127,9 @@ export class Peer {
     const messages = this.#sendSnapshots(all, header)
     if (messages.length === 0) return
     const { bytes, appends } = this.#measure(messages)
-    // Appends stay on the append channel until the peer has received all of them, because an append that overtakes
-    // another looks like a gap in the log.
+    // Small appends normally use the control channel. But while earlier appends are in flight on the append channel,
+    // later ones must follow them there. Otherwise they could arrive first, and the follower would see a gap in its
+    // log.
     const useAppendChannel =
       appends > 0 && this.#appends.isUp && (bytes >= SMALL_BATCH_BYTES || !this.#appends.isDrained)
     if (!useAppendChannel) {
@@ -162,6 +164,7 @@ export class Peer {
     for (const channel of this.#channels) channel.close()
   }
 
+  /** Estimates the encoded size, at 40 bytes per message plus payloads, and counts the appends that carry entries. */
   #measure(messages: readonly PeerMessage[]): { bytes: number; appends: number } {
     let bytes = 0
     let appends = 0

@@ -5,6 +5,7 @@ const SUBJECTS_MAX = 256
 /** Logs a persistent problem only when it appears, changes or goes away, instead of at every retry. */
 export class ProblemLog {
   readonly #logger: Logger
+  /** The last problem logged for each subject, such as 'session to node 2 (control)', oldest first. */
   readonly #last = new Map<string, string>()
 
   constructor(logger: Logger) {

@@ -30,6 +30,7 @@ export function encodeFrames<Item>(
     const before = scratch.length
     write(scratch, item)
     if (scratch.length <= limits.frameBytesMax || before === empty) continue
+    // The item does not fit. Remove it, finish this frame, and write the item again at the start of the next.
     scratch.rewind(before)
     frames.push(scratch.take())
     header?.(scratch)

@@ -9,7 +9,8 @@ const SAFE = Number.MAX_SAFE_INTEGER
 
 /**
  * A protobuf decoder, used by both generated and hand-written codecs. It is safe on hostile input: every read is
- * checked against the end of the innermost message, and integers of 2^53 or more are rejected. Only `view` references the input buffer.
+ * checked against the end of the innermost message, and integers of 2^53 or more are rejected. All methods except
+ * `view` return copies, which do not keep the input buffer in memory.
  */
 export class Reader {
   readonly #buffer: Buffer
@@ -23,7 +24,9 @@ export class Reader {
     this.#end = buffer.length
   }
 
-  /** Returns the next field's tag, or 0 at the end of the innermost message. */
+  /**
+   * Returns the next field's tag (its number times 8, plus its wire type), or 0 at the end of the innermost message.
+   */
   next(): number {
     if (this.#offset >= this.#end) return 0
     this.#tag = 0
@@ -39,6 +42,8 @@ export class Reader {
 
   /** Reads a `sint64`. */
   signed(): number {
+    // Zigzag encoding keeps the sign in the lowest bit, so a safe integer can take 54 bits. That is too many for
+    // `#varint`, so the first byte is read separately.
     const first = this.#buffer[this.#take(1)]!
     const rest = first < 0x80 ? 0 : this.#varint()
     const magnitude = rest * 64 + ((first & 0x7f) >> 1)
@@ -153,6 +158,7 @@ export class Reader {
 
   /** Skips the value of an unknown field, or of one with an unexpected wire type. */
   skip(): void {
+    // The wire types are 0 (varint), 1 (64 bits), 2 (length-prefixed) and 5 (32 bits).
     const type = this.#tag % 8
     if (type === 0) this.#skipVarint()
     else if (type === 1) this.#take(8)

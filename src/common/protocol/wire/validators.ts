@@ -112,6 +112,7 @@ export function ballot({ round, token }: Ballot, field: string): Ballot {
   return { round: positive(round, `${field}.round`), token: nodeToken(token, `${field}.token`) }
 }
 
+/** Also accepts the initial Paxos ballot, which a node reports until it has made a promise during bootstrap. */
 export function ballotOrEmpty(value: Ballot, field: string): Ballot {
   return isSameBallot(value, INITIAL_ACCEPTOR_STATE.promised) ? value : ballot(value, field)
 }

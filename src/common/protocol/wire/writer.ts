@@ -4,7 +4,9 @@ import { assert } from '../../base/assert.js'
 export const fixed64 = (field: number): number => field * 8 + 1
 export const bytes = (field: number): number => field * 8 + 2
 
+/** A buffer that has grown beyond this size is released once it is empty. */
 const RETAINED_CAPACITY_MAX = 2 * 1024 * 1024
+/** Up to this length, copying a string in a loop is faster than a call into C++. */
 const SHORT_STRING = 32
 
 /**
@@ -176,6 +178,9 @@ export class Writer {
     this.#offset = offset
   }
 
+  /**
+   * Makes room for `needed` more bytes. Callers allow 10 bytes per varint, hence 20 for a tag and a value or length.
+   */
   #reserve(needed: number): void {
     if (this.#offset + needed <= this.#buffer.length) return
     const larger = Buffer.allocUnsafeSlow(Math.max(this.#buffer.length * 2, this.#offset + needed))

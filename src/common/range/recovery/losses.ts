@@ -22,6 +22,8 @@ function without<T extends PossibleLoss>(losses: readonly T[], others: readonly 
   let first = 0
   return losses.flatMap((loss) => {
     while (first < others.length && !isBefore(loss.span.start, others[first]!.span.end)) first++
+    // The pieces of the span that are not covered so far. `others` is sorted, so only the last piece can overlap the
+    // next of them.
     const left = [loss.span]
     for (let index = first; index < others.length && isBefore(others[index]!.span.start, loss.span.end); index++) {
       if (others[index]!.after <= loss.after) left.push(...difference(left.pop()!, [others[index]!.span]))

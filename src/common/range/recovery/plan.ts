@@ -64,6 +64,7 @@ export function planRecovery(inventories: readonly NodeInventory[]): RecoveryPas
   const ranges = byRange(inventories)
   const viable = new Set(ranges.filter(canElect))
   const claimed = new RangeMap<RangeExtent>((extent) => extent)
+  // Assigns to a replica the parts of its span that no earlier call has taken, and returns those parts.
   const claim = ({ descriptor, state }: Survivor): readonly Span[] => {
     const spans = state === 'none' ? [] : claimed.gaps(descriptor.span)
     for (const span of spans) claimed.insert({ ...descriptor, span })
@@ -86,11 +87,13 @@ export function planRecovery(inventories: readonly NodeInventory[]): RecoveryPas
   const recoverable = new Set(
     stuck.filter(([each]) => !mustWait(each!.descriptor.span, each!.descriptor.generation)).flat(),
   )
+  // Ranges that must wait claim their keys too, so that older replicas cannot take them, but get no steps yet.
   const claims = stuck
     .flat()
     .sort(newestFirst)
     .map((source) => ({ source, spans: claim(source) }))
     .filter(({ source }) => recoverable.has(source))
+  // Keys without any surviving copy become empty ranges, on the node with the lowest id.
   const gaps = [META_SPAN, DATA_SPAN].flatMap((span) => claimed.gaps(span)).filter((span) => !mustWait(span))
 
   const losses = [...claims.flatMap(lossesOf), ...gaps.map((span) => ({ span, after: NO_VERSION, source: null }))]
@@ -171,11 +174,15 @@ function isServed(replicas: readonly Survivor[]): boolean {
   return replicas.some(({ isServing }) => isServing)
 }
 
-/** The loss starts at the source's applied timestamp. A replay only adds writes, so this never understates it. */
+/**
+ * Reports the writes after the source's last applied entry as possibly lost, or all writes if the source is corrupt.
+ * Applying the rest of its log may still recover some, so the loss may be overstated, but never understated.
+ */
 function lossesOf({ source, spans }: Claim): readonly PlannedLoss[] {
   return spans.map((span) => ({ span, after: source.state === 'intact' ? source.clock : NO_VERSION, source }))
 }
 
+/** Keeps each range's first claim. The list is reversed because a Map keeps the last value for a key. */
 function firstOfEachRange(claims: readonly Claim[]): readonly Claim[] {
   return [...new Map(claims.toReversed().map((claim) => [rangeOf(claim.source), claim])).values()]
 }
@@ -183,7 +190,8 @@ function firstOfEachRange(claims: readonly Claim[]): readonly Claim[] {
 function nextIds(inventories: readonly NodeInventory[]): IdCounters {
   const highest = (name: keyof IdCounters) => Math.max(...inventories.map((inventory) => inventory.highest[name]))
   return {
-    // Node ids need no margin here: the recovery record reserves one, and all nodes store it before any step runs.
+    // Node ids need no margin here. The recovery record has already reserved the ids that unknown nodes may have (see
+    // record.ts), and `highestNode` includes those.
     node: (highestNode(inventories) + 1) as NodeId,
     range: (highest('range') + ID_MARGIN) as RangeId,
     generation: (highest('generation') + ID_MARGIN) as Generation,

@@ -20,6 +20,7 @@ export function canElect(survivors: readonly ReplicaInventory[]): boolean {
   })
 }
 
+/** A candidate needs an intact log, and must be a voter in its applied configuration or the latest one in its log. */
 function mayCampaign({ replica, descriptor, voters, isLogCorrupt }: ReplicaInventory): boolean {
   const wasVoter = descriptor.replicas.some((each) => each.replica === replica && each.role !== 'learner')
   return !isLogCorrupt && (wasVoter || voters.flat().includes(replica))

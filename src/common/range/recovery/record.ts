@@ -31,14 +31,17 @@ export function createRecoveryRecord(
   const absent = [...peerIds, ...possibleNodes(inventories, losses)].filter(
     (node) => !inventories.some((inventory) => inventory.node === node),
   )
-  // `peers` includes the ids that earlier records merely reserved, so being listed does not prove that a node existed.
+  // Separate the nodes known to have existed from ids that are only fenced off as a precaution (see `possibleNodes`).
+  // Being in `peers` is no proof, because `peers` also lists the ids that earlier recoveries reserved.
   const earlier = recoveryRecordsIn(inventories).flatMap((record) => record.lost)
   const seen = peers.filter(({ node, rejoins }) => rejoins.length > 0 || !earlier.some((each) => each.node === node))
   const known = new Set([...lost, ...knownLostNodes([...earlier, ...seen])])
   return {
+    // The time identifies the record, so it must be above that of all earlier records, even if the clock went back.
     atMs: Math.max(Math.floor(nowMs), ...recoveryRecordsIn(inventories).map(({ atMs }) => atMs + 1)),
     lost: [...new Set([...lost, ...absent])].map((node) => ({
       node,
+      // A lost node is readmitted only after a `holdfast node rejoin` that is not in this list.
       rejoins: known.has(node) ? [...rejoinsOf(node)] : [RESERVED_ID_MARKER],
     })),
     losses: coarsenToFit(losses.map(({ span, after }) => ({ span, after }))),

@@ -31,6 +31,7 @@ export function checkDecodable(writes: readonly Write[]): void {
 }
 
 function checkKey(key: Key): void {
+  // `decodeKey` falls back to returning the stored form of a key that it cannot decode.
   if (!isStoredKey(decodeKey(key))) return
   const message = 'the key is not a valid tuple, which KEY_TYPE_TUPLE requires: encode it as one, or use KEY_TYPE_RAW'
   throw new HoldfastError('INVALID_ARGUMENT', message)

@@ -58,7 +58,10 @@ export class UnaryDispatcher {
     this.#streams.stop()
   }
 
-  /** Returns a grpc-js handler for each method of `service`. The signature guarantees what the casts assume. */
+  /**
+   * Returns a grpc-js handler for each method of `service`. The casts are safe, because the type of `handlers` requires
+   * a matching function for every method.
+   */
   #bind<Service extends object>(service: Service, handlers: NoInfer<Handlers<Service>>): Record<string, GrpcHandler> {
     const bound: Record<string, GrpcHandler> = {}
     for (const [name, method] of Object.entries(service)) {
@@ -73,7 +76,8 @@ export class UnaryDispatcher {
 
   #grpcHandler(method: MethodCodecs<unknown, unknown>, run: Run): GrpcHandler {
     const serve = async (call: grpc.ServerUnaryCall<Buffer, Buffer>, hold: CallContext['hold']): Promise<Buffer> => {
-      // Authorize again, because the caller may have delayed its message since the auth interceptor ran.
+      // The auth interceptor ran when the call's headers arrived. The caller can send the message much later, after its
+      // permission was revoked, so authorize again.
       await principalOf(call).identity.renew?.()
       principalOf(call).requireAny(requiredVerbs(call.getPath()))
       const result = await run(decodeMessage(method.request, call.request), contextOf(call, hold))

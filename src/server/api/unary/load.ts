@@ -4,11 +4,12 @@ import { HoldfastError } from '../../../common/base/errors.js'
 import { limits } from '../../../common/base/limits.js'
 
 /**
- * A result up to this size is sent even if the byte limit has been reached. An error would be no smaller, and the
- * result may be the outcome of a write.
+ * A result up to this size is sent even if the byte limit has been reached. An error would save no memory. Also, the
+ * result may acknowledge a write, and OVERLOADED would wrongly tell the caller that the write was not applied.
  */
 const SMALL_RESULT_BYTES = 1_024
 const RETRY_AFTER_MS = 100
+/** Stays a little below the largest message that gRPC will send. */
 const RESULT_BYTES_MAX = limits.messageBytesMax - 64 * 1024
 
 /** The private properties of grpc-js that lead to a call's HTTP/2 stream. Each may be missing in another version. */

@@ -5,7 +5,10 @@ import type { RequestOf } from '../../../common/protocol/wire/runtime.js'
 
 /** limits.keyBytesMax includes the four bytes of the keyspace, which callers do not see. */
 const USER_KEY_BYTES_MAX = limits.keyBytesMax - 4
-/** The bootstrap config must fit into one message, and has each split key twice: as the end and the start of a range. */
+/**
+ * Limits the split keys of `init`. The list of a new cluster's ranges must fit into one message, and contains each
+ * split key twice: as the end of one range and the start of the next.
+ */
 const SPLIT_KEYS_BYTES_MAX = 2 * 1024 * 1024
 
 type Methods = typeof proto.KeyValue & typeof proto.Admin

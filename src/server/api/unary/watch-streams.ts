@@ -13,15 +13,18 @@ import { requestChecks } from './request-checks.js'
 type Call = grpc.ServerWritableStream<Buffer, Buffer>
 
 const STREAMS_MAX = limits.clientRequestsInFlightMax
-/**
- * If a caller reads no message for this long, its read-ahead is discarded. The watch resumes from the cursor once the
- * caller catches up.
- */
+/** A caller counts as stalled if a message to it stays unsent for this long. */
 const STALLED_MS = 1_000
 /** A message up to this size is sent even if the limit on unsent bytes has been reached. */
 const SMALL_MESSAGE_BYTES = 4 * 1024
 
-/** Serves the server-streaming call KeyValue.Watch. A caller that stops reading holds only one message in memory. */
+/**
+ * Serves the server-streaming call KeyValue.Watch.
+ *
+ * A watch fetches changes ahead of its caller, which wastes memory if the caller stops reading. So when a caller
+ * stalls, its watch is closed, and only the one unsent message stays in memory. Once that message is sent, a new watch
+ * continues from the message's cursor, on the same call.
+ */
 export class WatchStreams {
   readonly #logger: Logger
   readonly #open = new Set<AbortController>()
@@ -62,6 +65,7 @@ export class WatchStreams {
     for (const abort of this.#open) abort.abort()
   }
 
+  /** Sends results until one stalls. Returns that result's cursor, and a promise that resolves once it is sent. */
   async #sendUntilStalled(
     call: Call,
     results: AsyncIterable<WatchResponse>,

@@ -10,6 +10,7 @@ export function filesStore(files: Files, { root, location }: { root: string; loc
     for (const directory of [root, `${root}/manifests`, `${root}/chunks`]) await files.makeDirectory(directory)
   }
   const rethrow = (error: Error): never => {
+    // The folders may be missing, so the next write creates them again.
     foldersCreated = null
     const { code = '' } = error as NodeJS.ErrnoException
     const isWrongPath = ['EACCES', 'EPERM', 'EROFS', 'ENOTDIR', 'EEXIST'].includes(code)

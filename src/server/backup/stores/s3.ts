@@ -14,6 +14,7 @@ import type { BackupStore } from '../store.js'
 const ATTEMPTS = 8
 const TIMEOUT_MS = 60_000
 const DELETE_CONCURRENCY = 16
+/** HTTP statuses that suggest a wrong bucket, region or credentials, which a retry would not fix. */
 const MISCONFIGURATION_STATUSES = [301, 400, 401, 403, 404]
 
 /**
