@@ -75,7 +75,13 @@ test('during a rolling upgrade, replicas stay identical; the new range version a
   expect((await digests()).size).toBe(1)
 
   await restart(nodes[2]!, next)
-  await db.cluster.finalizeUpgrade()
+  // The leader learns of the last node's new build only once that node has reconnected to it.
+  await eventually(() =>
+    db.cluster.finalizeUpgrade().catch((error: Error) => {
+      expect(error.message).toContain('still reconnecting')
+      return null
+    }),
+  )
   await eventually(async () => {
     await db.put('a', 'two')
     return (await db.get('a')) === 'another'

@@ -37,6 +37,7 @@ const TAIL_ATTEMPTS_MAX = 10
  * suspension row, if there is one, and then the newest commit.
  */
 export async function* rowsNewestFirst(db: Holdfast, entity: EntityKey, upTo?: number): AsyncGenerator<LogRow> {
+  // Keys contain the negated revision, so a forward scan returns the newest commit first and ends at revision 0.
   const end = keys.commit(entity, 0)
   let start = upTo === undefined ? keys.entity(entity) : keys.commit(entity, upTo)
   for (let limit = FIRST_PAGE_ROWS; ; limit = Math.min(PAGE_ROWS_MAX, limit * 2)) {

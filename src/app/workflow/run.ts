@@ -1,6 +1,10 @@
 /**
  * The state of a workflow run, and the reducers that apply its events. The semantics follow Flipkart's Flux.
  *
+ * A *node* is a task, signal, timer or replay input of the graph. A *job* is one attempt of a task. A *sidelined* task
+ * has failed permanently and awaits repair. A *replay* sets a replay input, and reruns its task and everything
+ * downstream, like a reset in Temporal.
+ *
  * No task queue is stored. The tasks to dispatch are exactly the nodes whose status is 'running', so a commit cannot
  * record a result and lose the tasks that this result unblocks.
  */
@@ -119,6 +123,7 @@ export const reducers = {
   }),
   timerFired: reducer((node, { at }: NodeEvent) => {
     if (node.status === 'retrying') startJob(node, at)
+    // A signal that has a value was sent with a delay. One without a value has timed out.
     else setStatus(node, node.spec.type === 'timer' || node.bytes > 0 ? 'triggered' : 'skipped', at)
   }),
   completed: reducer((node, e: NodeEvent & SizedValue & AttemptInfo) => setStatus(node, 'completed', e.at, e)),
@@ -164,10 +169,10 @@ export const reducers = {
     node.bytes = e.bytes
     for (const each of dependentTasks(run, e.node)) if (hasFailed(each)) reset(each, e.at)
   }),
-  replayed: reducer((event, e: NodeEvent & SizedValue, run) => {
-    setStatus(event, 'triggered', e.at, e)
-    event.count++
-    event.execution = ++run.replays
+  replayed: reducer((replayInput, e: NodeEvent & SizedValue, run) => {
+    setStatus(replayInput, 'triggered', e.at, e)
+    replayInput.count++
+    replayInput.execution = ++run.replays
     for (const node of run.nodes) {
       if (!node.spec.inputs.some((input) => isEdge(input) && run.nodes[input.node]!.execution === run.replays)) continue
       node.execution = run.replays

@@ -1,6 +1,6 @@
 /**
- * A storage id is the four-byte prefix of a physical key in a node's state database. Ids from 1 hold the MVCC records
- * of replicas. This id holds the change logs, which list the changed keys and request outcomes of each applied entry.
+ * A storage id is the four-byte prefix of a physical key in a node's state database. Ids above 0 hold the MVCC records
+ * of replicas. Id 0 holds the change logs, which list the changed keys and request outcomes of each applied entry.
  */
 export const CHANGE_LOG_STORAGE = 0
 

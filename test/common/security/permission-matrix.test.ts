@@ -3,6 +3,9 @@ import { afterAll, beforeAll, expect, it } from 'vitest'
 import { serveConsole } from '../../../cli/admin/apps.js'
 import { routes } from '../../../src/app/console/console.js'
 import { consumer } from '../../../src/app/consumer/consumer.js'
+import { definitionOf } from '../../../src/app/entity/definition.js'
+import { deadLetterKey, parseMessageId } from '../../../src/app/entity/message.js'
+import { shardNumber } from '../../../src/app/entity/rows.js'
 import { encode } from '../../../src/app/entity/values.js'
 import type { HostRequest } from '../../../src/app/host/messages.js'
 import { GATEWAY_PERMISSIONS } from '../../../src/app/http/guard.js'
@@ -218,17 +221,29 @@ function consoleRows(): Row[] {
     return answer.location === undefined ? codeOfHttp(answer) : visit(certName, 'GET', answer.location)
   }
   return [...routes].flatMap(([path, { section, post }]) => {
-    const query = section in kinds ? `?app=app&type=${kinds[section]}&id=x&format=svg&action=terminate` : ''
+    // The action must be valid, or the console rejects it before any permission is checked.
+    const action = path.startsWith('/dead-letters') ? 'id=box/x%231.0&action=discard' : 'id=x&action=terminate'
+    const query = section in kinds ? `?app=app&type=${kinds[section]}&format=svg&${action}` : ''
     const row = (method: string, verb: string): Row => ({
       call: `console: ${method} ${path}`,
       verb,
-      attempt: (certName) =>
-        visit(certName, method, path.replace(':app/:type', `app/${kinds[section]}`).replace(':id', '1') + query),
+      attempt: async (certName) => {
+        if (path.startsWith('/dead-letters')) await storeDeadLetter()
+        return visit(certName, method, path.replace(':app/:type', `app/${kinds[section]}`).replace(':id', '1') + query)
+      },
     })
     // The list of entity types reads only the app's registry, which every caller of the app needs for routing.
     if (path === '/entities') return [row('GET', 'any-of-app')]
     return [row('GET', verbs[section]), ...(post === undefined ? [] : [row('POST', 'repair')])]
   })
+}
+
+/** Discarding a dead letter that does not exist is only a read, so each attempt needs one to discard. */
+async function storeDeadLetter(): Promise<void> {
+  const sender = { shard: ['app', 'box', shardNumber('x', definitionOf(Box).shards)], id: 'x' } as const
+  const message = { id: 'box/x#1.0', type: 'box', to: 'y', name: 'add', args: [], issuedAt: 0 }
+  const db = await fixture.as('user-root')
+  await db.put(deadLetterKey(sender, parseMessageId(message.id)), { message, code: 'TEST', reason: 'a test' })
 }
 
 const WORDS: Readonly<Record<string, string>> = {

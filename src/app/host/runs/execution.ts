@@ -26,7 +26,7 @@ export interface ExecutionHost {
 export class JobExecution {
   readonly job: Job
   /** The shard owners to notify when the worker no longer has this job. */
-  readonly followers = new Map<object, Respond>()
+  readonly waitingOwners = new Map<object, Respond>()
   isStopped = false
   readonly #host: ExecutionHost
   readonly #task: TaskDefinition

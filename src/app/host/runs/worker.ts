@@ -106,7 +106,7 @@ export class Worker implements ExecutionHost {
   /** Releases the reservations of a closed connection. Its jobs keep running. */
   forget(owner: object): void {
     for (const slots of this.#slots.values()) slots.forget(owner)
-    for (const { followers } of this.#jobs.values()) followers.delete(owner)
+    for (const { waitingOwners } of this.#jobs.values()) waitingOwners.delete(owner)
   }
 
   tick(): void {
@@ -206,11 +206,11 @@ export class Worker implements ExecutionHost {
   }
 
   #follow(owner: object, name: string, respond: Respond): void {
-    const followers = this.#jobs.get(name)?.followers
-    if (followers === undefined) return respond(DONE)
+    const waitingOwners = this.#jobs.get(name)?.waitingOwners
+    if (waitingOwners === undefined) return respond(DONE)
     // An earlier request on this connection belongs to a previous ownership of the shard, or was abandoned.
-    followers.get(owner)?.(DONE)
-    followers.set(owner, respond)
+    waitingOwners.get(owner)?.(DONE)
+    waitingOwners.set(owner, respond)
   }
 
   #abort(execution: JobExecution | undefined, reason: string): void {
@@ -225,7 +225,7 @@ export class Worker implements ExecutionHost {
     if (!execution.isStopped) this.#orphans.add(execution)
     const [runningSuspect] = this.#suspects
     if (this.#suspects.delete(execution) && execution === runningSuspect) this.#announceSuspect()
-    for (const respond of execution.followers.values()) respond(DONE)
+    for (const respond of execution.waitingOwners.values()) respond(DONE)
     if (this.#jobs.size === 0) this.#onIdle()
   }
 

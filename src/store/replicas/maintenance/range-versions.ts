@@ -53,7 +53,10 @@ export class RangeVersions {
     if (outdated === undefined) return this.#raise(meta, to, done)
     done(
       failed(
-        failure('PERMISSION_DENIED', `node ${outdated} runs an older release, or is down: upgrade all nodes first`),
+        failure(
+          'PERMISSION_DENIED',
+          `node ${outdated} runs an older release, or is down or still reconnecting: upgrade all nodes, then try again`,
+        ),
       ),
     )
   }

@@ -3,8 +3,8 @@ import type { PeerMessage } from '../../../store/replicas/ports.js'
 import type { Violations } from './violations.js'
 
 /**
- * Election safety (thesis 3.2): at most one leader per range and term. Only leaders send appends and heartbeats, so all
- * messages are checked.
+ * Election safety (thesis 3.2): at most one leader per range and term. Only leaders send appends and heartbeats, so the
+ * sender of each is recorded as the leader of its term.
  */
 export class LeaderChecker {
   readonly #violations: Violations

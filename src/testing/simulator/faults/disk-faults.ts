@@ -324,7 +324,7 @@ export class DiskFaults {
   }
 
   /**
-   * Handles a node that may not run on its disk. That is expected after a WAL swap or a rollback, and is otherwise a
+   * Handles a node that was rejected because of its disk's contents. That is expected after a WAL swap or a rollback, and is otherwise a
    * violation.
    */
   #onRejected(node: SimNode, reason: string): void {

@@ -56,7 +56,7 @@ export class SimConnector implements Connector {
     return connection
   }
 
-  /** The node's process has ended: the operating system closes its connections, if it is running. */
+  /** The node crashed or was killed. Each client gets a reset after the replies already in flight. */
   listenerEnded(listener: SimListener): void {
     for (const connection of [...this.#open]) connection.listenerEnded(listener)
   }

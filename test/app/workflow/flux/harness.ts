@@ -37,7 +37,8 @@ async function runScript(
 ) {
   const cluster = simulate({ seed, nodes: 3 })
   const hosts: SimulatedHost[] = []
-  const begun = new Set<string>()
+  const starts = new Map<string, number>()
+  const sparedUntilMs = [0, 0]
   const counts = { kills: 0, repeated: 0 }
   let crashing: Promise<void> | null = null
   const crashAndRestart = async (host: SimulatedHost) => {
@@ -55,9 +56,13 @@ async function runScript(
     (at: number): Work =>
     (context, ms) => {
       const name = `${context.idempotencyKey}/${context.attempt}`
-      if (begun.has(name)) counts.repeated++
-      else if (!isFaultFree) crashing ??= crashAndRestart(hosts[at]!)
-      begun.add(name)
+      const start = (starts.get(name) ?? 0) + 1
+      const nowMs = cluster.clock.now()
+      starts.set(name, start)
+      // An attempt that keeps losing its host is sidelined by design, so let it finish on its third start.
+      if (start >= 3) sparedUntilMs[at] = Math.max(sparedUntilMs[at]!, nowMs + ms + DOWN_MS)
+      if (start > 1) counts.repeated++
+      else if (!isFaultFree && nowMs >= sparedUntilMs[at]!) crashing ??= crashAndRestart(hosts[at]!)
       return cluster.clock.sleep(Math.max(ms, TASK_MS))
     }
   const body = async () => {
