@@ -44,7 +44,7 @@ export interface LinkOwner {
 
 /**
  * A client's connection to one node address, which is reopened on demand. The link batches queued calls, and matches
- * replies to requests. If the node owes replies but sends nothing for an election timeout, the link is marked silent,
+ * replies to requests. If replies are due but the node sends nothing for an election timeout, the link is marked silent,
  * and its calls fail over to other nodes.
  */
 export class NodeLink extends WheelTimer implements CallLink {

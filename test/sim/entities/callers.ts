@@ -97,7 +97,8 @@ export class Callers {
     const base = { ...target, token: `<${++this.#tokens}>` }
     const roll = random.next()
     if (roll < 0.6) return { ...base, name: 'pay', args: [randomAccount(random), 1 + random.below(70)] }
-    if (roll < 0.7) return { ...base, name: 'pad', args: [random.pick([0, 0, 200, 1_250])] }
+    // Under the small `rowBytesMax`, the longest padding fits into an event but not into the state.
+    if (roll < 0.7) return { ...base, name: 'pad', args: [random.pick([0, 200, 1_250, 1_470])] }
     const delayMs = random.chance(0.15) ? null : random.below(random.pick([200, 3_000]))
     return { ...base, name: 'wind', args: [random.pick(['bell', 'fee']), delayMs] }
   }
