@@ -310,6 +310,12 @@ export class EntityMachine {
     return isDue ? this.#buildStep({ timeMs: this.#nextCommitTime(nowMs) }) : null
   }
 
+  /** Whether the expiry timer is missing or too late, because a deploy has added or shortened `expireAfter`. */
+  needsExpiryTimer(nowMs: number): boolean {
+    const dueMs = this.pending.timers.get(EXPIRY_TIMER) ?? Number.POSITIVE_INFINITY
+    return this.exists && dueMs > nowMs + this.definition.expireAfterMs
+  }
+
   /** Makes the next step write a snapshot. */
   requireSnapshot(): void {
     this.#commitBytes = Math.max(this.#commitBytes, this.limits.rowBytesMax)

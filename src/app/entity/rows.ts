@@ -63,6 +63,8 @@ export interface StoredShardSummary {
   readonly erasedAt?: number
   /** The highest revision of any entity whose log has been purged. New logs start above it. */
   readonly purgedRevision?: number
+  /** Every entity of the shard has an expiry timer of at most this duration. If omitted, some may have none. */
+  readonly expireAfterMs?: number
   /** The consumers that have ever exceeded their `retentionHold`, so that unread commits were deleted. */
   readonly overrunConsumers?: readonly string[]
   /** The total number of commits with events that the shard has ever had. */

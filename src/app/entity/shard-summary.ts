@@ -35,6 +35,7 @@ export class ShardSummary {
   lastCommitAt: number
   erasedAt: number
   purgedRevision: number
+  expireAfterMs: number
   readonly overrunConsumers: Set<string>
   #changes: number
   #batches = 0
@@ -50,6 +51,7 @@ export class ShardSummary {
       changes = 0,
       erasedAt = 0,
       purgedRevision = 0,
+      expireAfterMs = Number.POSITIVE_INFINITY,
       overrunConsumers = [],
       counts = {},
       bufferedEntries = [],
@@ -58,6 +60,7 @@ export class ShardSummary {
     this.lastCommitAt = lastCommitAt
     this.erasedAt = erasedAt
     this.purgedRevision = purgedRevision
+    this.expireAfterMs = expireAfterMs
     this.overrunConsumers = new Set(overrunConsumers)
     this.#changes = changes
     this.#shard = shard
@@ -66,11 +69,12 @@ export class ShardSummary {
   }
 
   get stored(): StoredShardSummary {
-    const { lastCommitAt, erasedAt, purgedRevision, overrunConsumers } = this
+    const { lastCommitAt, erasedAt, purgedRevision, expireAfterMs, overrunConsumers } = this
     const common = {
       lastCommitAt,
       changes: this.#changes,
       ...(erasedAt > 0 && { erasedAt, purgedRevision }),
+      ...(Number.isFinite(expireAfterMs) && { expireAfterMs }),
       ...(overrunConsumers.size > 0 && { overrunConsumers: [...overrunConsumers] }),
     }
     if (this.#counts.size + this.#buffered.size === 0) return common

@@ -42,6 +42,20 @@ describe('a canary with a higher version', () => {
     }),
   )
 
+  it('does not upgrade quiet entities by compacting their logs', () => {
+    const options = (version: number) => ({
+      modules: [listEntity({ shards: 16, retention: '4s', version })],
+      limits: { timerIndexPeriodMs: 1_000 },
+    })
+    return scenario(options(1), async ({ app, cluster }) => {
+      for (const item of [1, 2]) await Promise.all(ids.map((id) => app.entity(List, id).add(item)))
+      const canary = await cluster.host({ name: 'test', ...options(2) })
+      await cluster.clock.sleep('10s')
+      await canary.close()
+      for (const id of ids) expect(await app.entity(List, id).add(3)).toBe(3)
+    })
+  })
+
   it('holds up only the entities that it has written, until that version returns', () =>
     scenario({ modules: [listEntity({ shards: 1 })] }, async ({ app, cluster, hosts }) => {
       const [written, neighbour] = [app.entity(List, 'a'), app.entity(List, 'b')]

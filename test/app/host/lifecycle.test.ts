@@ -278,6 +278,20 @@ describe('expireAfter', () => {
       expect(await all(app.listEntities(Cart))).toHaveLength(remaining)
     }),
   )
+
+  it.each([{}, { expireAfter: '1h' }] as const)(
+    'reaches entities that were idle before a deploy changed it from %o',
+    (old) =>
+      scenario({ modules: [cartEntity(old)], limits }, async ({ app, cluster, hosts }) => {
+        await Promise.all(['a', 'b', '😀'].map((id) => app.entity(Cart, id).add(1)))
+        await cluster.clock.sleep(PURGED_MS)
+        await hosts[0]!.restart({ modules: [Expiring] })
+        await cluster.clock.sleep(2_500)
+        expect(await all(app.listEntities(Cart))).toHaveLength(3)
+        await cluster.clock.sleep(5_000)
+        expect(await all(app.listEntities(Cart))).toEqual([])
+      }),
+  )
 })
 
 describe('timers with keys', () => {

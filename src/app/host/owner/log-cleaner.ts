@@ -10,7 +10,14 @@ import { versionMs } from '../../../common/base/version.js'
 import type { EntityDefinition } from '../../entity/definition.js'
 import { messageOf } from '../../entity/outcome.js'
 import { commitLifetimeMs, retentionIndexRow, retentionIndexTime } from '../../entity/retention.js'
-import { type EntityKey, keys, type RowKey, type RowWrite, type ShardKey } from '../../entity/rows.js'
+import {
+  type EntityKey,
+  keys,
+  type RowKey,
+  type RowWrite,
+  type ShardKey,
+  type StoredShardSummary,
+} from '../../entity/rows.js'
 import { type RetentionHold, readRetentionHolds } from '../consumers/holds.js'
 import { rowTypeOf } from '../log.js'
 import type { Activation, ParentShard } from './activation.js'
@@ -29,12 +36,16 @@ interface CleanedShard extends ParentShard {
 /** Cleans the logs of an owned shard about once per timer index period. Returns a function that stops this. */
 export function startLogCleaner(shard: CleanedShard): () => void {
   const { clock, limits, logger, random } = shard.host.ports
+  const { summary } = shard.fence
+  const { expireAfterMs } = shard.definition
+  if (summary.lastCommitAt === 0 || expireAfterMs > summary.expireAfterMs) summary.expireAfterMs = expireAfterMs
   // The jitter keeps the shards of a host from being cleaned at the same time.
   const schedule = () => clock.setTimer((limits.timerIndexPeriodMs * (1 + random.next())) / 2, () => void pass())
   const pass = async () => {
     try {
       if (await shard.fetch(() => hasExpiredCommits(shard.host, shard.definition, shard.key)))
         await new CleaningPass(shard, await shard.fetch(() => readRetentionHolds(shard))).run()
+      if (needsExpiryBackfill(shard.definition, summary) && !hasOlderHosts(shard)) await backfillExpiry(shard)
     } catch (error) {
       const what = `expired commits in shard ${shard.key[2]} of ${shard.key[1]} were not deleted`
       logger.log('warn', `${what}, which will be retried: ${messageOf(error)}`, { error })
@@ -54,6 +65,45 @@ export async function hasExpiredCommits(
   const span = indexSpan(shard, router.directory.nowMs() - commitLifetimeMs(definition))
   for await (const _ of ports.db.scan({ ...span, limit: 1, keysOnly: true })) return true
   return false
+}
+
+/** Returns whether a deploy has added or shortened `expireAfter`, and the shard's idle entities do not know yet. */
+export function needsExpiryBackfill(
+  definition: EntityDefinition,
+  summary: Pick<StoredShardSummary, 'expireAfterMs'>,
+): boolean {
+  return definition.expireAfterMs < (summary.expireAfterMs ?? Number.POSITIVE_INFINITY)
+}
+
+/**
+ * Sets the expiry timers of a shard's existing entities. They count from now, so that a deploy deletes nothing at once.
+ * An entity that cannot be loaded is skipped: it gets its timer with its next command.
+ */
+async function backfillExpiry(shard: CleanedShard): Promise<void> {
+  // A nested tuple sorts after every string, and so after every id.
+  for await (const page of pages(shard, {
+    start: keys.index(shard.key, 'all'),
+    end: keys.index(shard.key, 'all', []),
+  })) {
+    for (const { key } of page) {
+      const activation = await load(shard, key[2] as string)
+      if (activation.machine?.needsExpiryTimer(shard.nowMs())) activation.step(() => {})
+    }
+    await shard.commits.flushed()
+  }
+  if (shard.phase !== 'owned') return
+  shard.fence.summary.expireAfterMs = shard.definition.expireAfterMs
+  shard.commits.add([])
+}
+
+/**
+ * Returns whether a live host runs an older version of the type. Background work then writes no snapshots, because that
+ * host could not load them if this one turns out to be a canary that is removed.
+ */
+function hasOlderHosts({ host, definition }: CleanedShard): boolean {
+  return [...host.router.directory.hosts.values()].some(({ entityTypes }) =>
+    entityTypes.some(({ type, schemaVersion }) => type === definition.type && schemaVersion < definition.schemaVersion),
+  )
 }
 
 function indexSpan(shard: ShardKey, beforeMs: number): { start: RowKey; end: RowKey } {
@@ -85,7 +135,7 @@ class CleaningPass {
 
   async run(): Promise<void> {
     const shard = this.#shard
-    for await (const page of this.#pages(indexSpan(shard.key, this.#endMs))) {
+    for await (const page of pages(shard, indexSpan(shard.key, this.#endMs))) {
       const timesById = new Map<string, number[]>()
       for (const { key } of page) {
         const [ms, id] = key.slice(2) as [number, string]
@@ -115,14 +165,14 @@ class CleaningPass {
     const shard = this.#shard
     if (shard.activations.get(entity.id)?.holdsLog) return shard.nowMs()
     if (!Number.isFinite(shard.definition.retentionMs)) {
-      const { machine } = await this.#load(entity)
+      const { machine } = await load(this.#shard, entity.id)
       if (machine === null) return shard.nowMs()
       if (machine.exists) return null
     }
     // The scan goes from old to new, and returns each snapshot just before its commit.
     const span = { start: keys.commit(entity, Number.MAX_SAFE_INTEGER), end: keys.commit(entity, 0), reverse: true }
     const rows: StoredRow[] = []
-    for await (const page of this.#pages(span)) {
+    for await (const page of pages(shard, span)) {
       const kept = page.find((row) => !isSnapshot(row) && !this.#isExpired(row))
       rows.push(...(kept === undefined ? page : page.slice(0, page.indexOf(kept))))
       // The log must start with a snapshot whose commit has expired. That commit proves to `searchLog` that no call
@@ -141,13 +191,14 @@ class CleaningPass {
     const last = rows.at(-1)!
     const revision = -(last.key[2] as number)
     if (rows.length > 2) {
-      const { machine } = await this.#load(entity)
+      if (hasOlderHosts(this.#shard)) return false
+      const { machine } = await load(this.#shard, entity.id)
       const snapshot = machine?.revision === revision ? machine.snapshotRow() : null
       if (snapshot === null) return false
       this.#write([snapshot])
       await this.#delete(rows.slice(0, -1))
     }
-    const activation = await this.#load(entity)
+    const activation = await load(this.#shard, entity.id)
     const { machine } = activation
     if (machine?.revision !== revision || this.#shard.phase !== 'owned') return false
     if (machine.exists) return true
@@ -190,30 +241,33 @@ class CleaningPass {
   #write(rows: readonly RowWrite[]): void {
     if (this.#shard.phase === 'owned') this.#shard.commits.add(rows)
   }
+}
 
-  /** Loads an entity. If only the cleaner needs it, it is the first to be evicted again. */
-  async #load({ id }: EntityKey): Promise<Activation> {
-    const wasInMemory = this.#shard.activations.has(id)
-    const activation = await this.#shard.load(id)
-    if (!wasInMemory) activation.usedMs = Number.NEGATIVE_INFINITY
-    return activation
-  }
+/** Loads an entity. If only the cleaner needs it, it is the first to be evicted again. */
+async function load(shard: CleanedShard, id: string): Promise<Activation> {
+  const wasInMemory = shard.activations.has(id)
+  const activation = await shard.load(id)
+  if (!wasInMemory) activation.usedMs = Number.NEGATIVE_INFINITY
+  return activation
+}
 
-  /** Reads the keys of a span with one scan per page, so that a long pass does not hold back garbage collection. */
-  async *#pages(span: { start: RowKey; end: RowKey; reverse?: boolean }): AsyncGenerator<StoredRow[]> {
-    const { db } = this.#shard.host.ports
-    for (let rest = span; ; ) {
-      const options = { ...rest, limit: PAGE_ROWS, keysOnly: true } as const
-      const page = await this.#shard.fetch(async () => {
-        const rows: StoredRow[] = []
-        for await (const { key, version } of db.scan(options)) rows.push({ key: key as RowKey, version })
-        return rows
-      })
-      yield page
-      if (page.length < PAGE_ROWS) return
-      const { key } = page.at(-1)!
-      rest = span.reverse ? { ...span, end: key } : { ...span, start: [...key, null] }
-    }
+/** Reads the keys of a span with one scan per page, so that a long pass does not hold back garbage collection. */
+async function* pages(
+  shard: CleanedShard,
+  span: { start: RowKey; end: RowKey; reverse?: boolean },
+): AsyncGenerator<StoredRow[]> {
+  const { db } = shard.host.ports
+  for (let rest = span; ; ) {
+    const options = { ...rest, limit: PAGE_ROWS, keysOnly: true } as const
+    const page = await shard.fetch(async () => {
+      const rows: StoredRow[] = []
+      for await (const { key, version } of db.scan(options)) rows.push({ key: key as RowKey, version })
+      return rows
+    })
+    yield page
+    if (page.length < PAGE_ROWS) return
+    const { key } = page.at(-1)!
+    rest = span.reverse ? { ...span, end: key } : { ...span, start: [...key, null] }
   }
 }
 
