@@ -20,18 +20,8 @@ export async function registerEntityType(
   definition: EntityDefinition,
 ): Promise<void> {
   const { category, type, shards, schemaVersion } = definition
-  const source = isConsumer(definition) && {
-    source: definition.source.type,
-    retentionHoldMs: definition.retentionHoldMs,
-  }
   const key = keys.entityTypes(app, type)
-  const current: EntityTypeRow = {
-    category,
-    ...source,
-    shards,
-    schemaVersion,
-    members: category === 'entity' ? membersOf(definition) : [],
-  }
+  const current = entityTypeRow(definition)
   const entry = await ports.db.getEntry<EntityTypeRow>(key)
   const stored = entry?.value ?? { ...current, schemaVersion: 0 }
   if (stored.category !== category || stored.source !== current.source) {
@@ -40,7 +30,7 @@ export async function registerEntityType(
     throw new HoldfastError('INVALID_ARGUMENT', `${problem}; give it another name`)
   }
   if (stored.shards !== shards) {
-    const advice = `set ${source ? 'partitions' : 'shards'}: ${stored.shards}, or rename the app or the ${category}`
+    const advice = `set ${isConsumer(definition) ? 'partitions' : 'shards'}: ${stored.shards}, or rename the app or the ${category}`
     const problem = `${type} of the app ${app} is stored in ${stored.shards} shards, not ${shards}`
     throw new HoldfastError('INVALID_ARGUMENT', `${problem}; ${advice}`)
   }
@@ -62,6 +52,22 @@ export async function registerEntityType(
   } catch (error) {
     if (!(error instanceof HoldfastError) || error.code !== 'CONDITION_FAILED') throw error
     await registerEntityType(ports, app, definition)
+  }
+}
+
+/** Returns the row that registers a definition. */
+export function entityTypeRow(definition: EntityDefinition): EntityTypeRow {
+  const { category, shards, schemaVersion } = definition
+  const source = isConsumer(definition) && {
+    source: definition.source.type,
+    retentionHoldMs: definition.retentionHoldMs,
+  }
+  return {
+    category,
+    ...source,
+    shards,
+    schemaVersion,
+    members: category === 'entity' ? membersOf(definition) : [],
   }
 }
 

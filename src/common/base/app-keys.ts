@@ -36,3 +36,24 @@ export interface RestoredRow {
   readonly cluster: string
   readonly atMs: number
 }
+
+const DEPLOY = [APP_KEY_TAG, '$deploy'] as const
+const RUNNERS = [APP_KEY_TAG, '$runners'] as const
+type Key = readonly TupleElement[]
+
+/**
+ * The keys of deployed apps and runners, which src/app/deploy/rows.ts describes. Without its optional arguments, each
+ * function returns a prefix. No app name contains `$`, so these rows lie outside the spans that hosts may write.
+ */
+export const deployKeys = {
+  state: (...app: [string] | []): Key => [DEPLOY, 'state', ...app],
+  spec: (app: string): Key => [DEPLOY, 'state', app, 'spec'],
+  plan: (app: string): Key => [DEPLOY, 'state', app, 'plan'],
+  wake: (app: string): Key => [DEPLOY, 'state', app, 'wake'],
+  release: (app: string, ...release: [number] | []): Key => [DEPLOY, 'releases', app, ...release],
+  manifest: (app: string, ...release: [number] | []): Key => [DEPLOY, 'manifests', app, ...release],
+  code: (app: string, release: number, ...part: [number] | []): Key => [[APP_KEY_TAG, '$code', app, release], ...part],
+  runner: (...name: [string] | []): Key => [RUNNERS, 'members', ...name],
+  runnersChanged: (): Key => [RUNNERS, 'membersChanged'],
+  runnerHeartbeat: (name: string): Key => [RUNNERS, 'heartbeats', name],
+}

@@ -1,0 +1,58 @@
+import { isConsumer } from '../consumer/consumer.js'
+import { definitionsIn, type EntityDefinition } from '../entity/definition.js'
+import { commitLifetimeMs } from '../entity/retention.js'
+import type { EntityTypeRow } from '../entity/rows.js'
+import { entityTypeRow } from '../host/register.js'
+import { tasksIn } from '../workflow/task.js'
+
+/** The scaling options of an app, validated and with defaults applied. */
+export interface ScalingSettings {
+  readonly minHosts: number
+  readonly maxHosts: number
+  readonly idleTimeoutMs: number
+  readonly memoryMb: number
+}
+
+/** An entity type, workflow or consumer of a release. */
+export interface ManifestType extends EntityTypeRow {
+  readonly type: string
+  /** The age at which commits or finished runs are deleted, or null if they never are. */
+  readonly retentionMs: number | null
+}
+
+/** What a release defines. Runners and deployers read this, because they never load user code themselves. */
+export interface Manifest {
+  readonly types: readonly ManifestType[]
+  readonly tasks: readonly { readonly id: string; readonly concurrency: number; readonly timeoutMs: number }[]
+  readonly settings: ScalingSettings
+  /** Problems that do not prevent a deploy, such as a task that is defined but not exported. */
+  readonly warnings: readonly string[]
+}
+
+/** Describes the definitions that the given modules export. */
+export function manifestOf(
+  modules: readonly object[],
+  settings: ScalingSettings,
+  warnings: readonly string[] = [],
+): Manifest {
+  const definitions = definitionsIn(modules)
+  const missingSources = [...definitions.values()]
+    .filter(isConsumer)
+    .filter(({ source }) => !definitions.has(source.type))
+    .map(({ type, source }) => `the consumer ${type} reads ${source.type}, which is not exported`)
+  return {
+    types: [...definitions.values()].map(describeType),
+    tasks: [...tasksIn(modules).values()].map(({ id, concurrency, timeoutMs }) => ({ id, concurrency, timeoutMs })),
+    settings,
+    warnings: [...warnings, ...missingSources],
+  }
+}
+
+function describeType(definition: EntityDefinition): ManifestType {
+  const retentionMs = definition.category === 'workflow' ? definition.retentionMs : commitLifetimeMs(definition)
+  return {
+    ...entityTypeRow(definition),
+    type: definition.type,
+    retentionMs: Number.isFinite(retentionMs) ? retentionMs : null,
+  }
+}

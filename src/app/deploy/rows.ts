@@ -1,0 +1,127 @@
+/**
+ * The storage format of deployments. `deployKeys` builds the keys, and values are MessagePack.
+ *
+ * `D` stands for the key group `['$app', '$deploy']`, and `R` for `['$app', '$runners']`.
+ *
+ * | key | value | writer |
+ * |---|---|---|
+ * | `[D, 'state', app, 'spec']` | `AppSpec` | deployer |
+ * | `[D, 'state', app, 'plan']` | `Plan` | the app's scaler |
+ * | `[D, 'state', app, 'wake']` | null: a recent version means that a request is waiting for a host | any caller |
+ * | `[D, 'releases', app, release]` | `ReleaseRow` | deployer |
+ * | `[D, 'manifests', app, release]` | `ManifestRow` | the app's scaler; deleted by the deployer |
+ * | `[['$app', '$code', app, release], part]` | a part of the bundle | deployer |
+ * | `[R, 'members', name]` | `RunnerRow` | runners |
+ * | `[R, 'membersChanged']` | null: rewritten with every change to `members` | runners |
+ * | `[R, 'heartbeats', name]` | `RunnerHeartbeat` | runners |
+ *
+ * The `state` rows of all apps are adjacent, so that a runner follows any number of apps with one watch.
+ */
+import type { HostLoad } from '../host/load.js'
+import type { Manifest } from './manifest.js'
+
+/** An environment variable: plain text, or a secret that is encrypted to the runners' public key. */
+export type EnvValue = { readonly value: string } | { readonly secret: string }
+export type Env = Readonly<Record<string, EnvValue>>
+
+/** The desired state of an app. Every change is one compare-and-set of this row. */
+export interface AppSpec {
+  /** Rises with every change that replaces the hosts: deploy, rollback, environment, stop and start. */
+  readonly generation: number
+  /** The active release, or null until the first deploy has succeeded. */
+  readonly release: number | null
+  /** The highest release number that has been reserved. Only the deploy that holds it may finish. */
+  readonly lastReserved: number
+  /** A completely uploaded release that a runner should load, to write its manifest. */
+  readonly candidate: number | null
+  /** The stored releases that have been active, most recently active first. */
+  readonly history: readonly number[]
+  readonly env: Env
+  /** The highest version that has been active, for each entity type. */
+  readonly schemaVersions: readonly (readonly [type: string, version: number])[]
+  readonly isStopped: boolean
+}
+
+/** Describes an immutable bundle. It is written before the bundle's parts, and deleted after them. */
+export interface ReleaseRow {
+  /** The SHA-256 of the bundle, in hex. */
+  readonly sha256: string
+  readonly bytes: number
+  /** The version of Holdfast that made the bundle. */
+  readonly libraryVersion: string
+  readonly author: string
+}
+
+/** The result of loading a release without starting it. */
+export type ManifestRow = { readonly manifest: Manifest } | { readonly error: string }
+
+/** A host process that a runner should run. */
+export interface PlannedHost {
+  /** Unique within the app, and never reused. */
+  readonly id: number
+  readonly runner: string
+  readonly generation: number
+  readonly release: number
+  readonly memoryMb: number
+  /** If set, the host runs only these tasks of an earlier release, for runs that still need them. */
+  readonly tasks: readonly string[] | null
+  /** A `stopping` host has been told to stop. A `draining` one has confirmed that it takes no new work. */
+  readonly phase: 'starting' | 'ready' | 'stopping' | 'draining'
+  readonly httpAddress: string | null
+  /** The cluster time at which the host was planned. */
+  readonly createdAt: number
+}
+
+/** The hosts that an app should have, and why. It is rewritten only when it changes. */
+export interface Plan {
+  /** The generation of the spec that this plan is for. */
+  readonly generation: number
+  /** The highest generation of which a host has become ready. */
+  readonly served: number
+  readonly hosts: readonly PlannedHost[]
+  readonly lastHostId: number
+  /** Releases whose hosts keep exiting: how often in a row, why, and the cluster time of the next attempt. */
+  readonly crashes: readonly {
+    readonly release: number
+    readonly count: number
+    readonly error: string
+    readonly retryAt: number
+  }[]
+  /** The number of wanted hosts for which no runner has memory. */
+  readonly unplaced: number
+  /** Why the app is awake, or what it will wake for at `wakeAt`. */
+  readonly reason: string
+  /** For a sleeping app, the cluster time of its next work, if it has any. */
+  readonly wakeAt: number | null
+  /** The cluster time at which a host was last lost with its runner. Such a host may still be running. */
+  readonly lostAt: number | null
+}
+
+/** A runner's registration. */
+export interface RunnerRow {
+  /** The apps that it runs, or null for all. */
+  readonly apps: readonly string[] | null
+  /** The memory that its hosts may reserve in total. */
+  readonly memoryMb: number
+  /** The key to which secrets are encrypted, or null if the runner has none. */
+  readonly publicKey: string | null
+}
+
+/** What a runner reports about one planned host. */
+export interface ProcessReport {
+  readonly app: string
+  readonly id: number
+  readonly memoryMb: number
+  /** A `refused` host was never started, because the runner is out of memory or shutting down. */
+  readonly phase: 'starting' | 'ready' | 'exited' | 'refused'
+  readonly httpAddress: string | null
+  readonly load: HostLoad | null
+  readonly exitReason: string | null
+}
+
+/** A runner rewrites this row up to once a second, so never scan these rows: each has many versions. */
+export interface RunnerHeartbeat {
+  readonly processes: readonly ProcessReport[]
+  /** The runner is shutting down, and its hosts should be replaced. */
+  readonly isDraining: boolean
+}

@@ -1,0 +1,69 @@
+import type { Holdfast } from '../../client/types.js'
+import type { Clock } from '../../common/base/ports.js'
+import type { HostLoad } from '../host/load.js'
+import type { Manifest } from './manifest.js'
+import type { PlannedHost, ReleaseRow } from './rows.js'
+
+/** The app that a deploy operation acts on, and the ports that it uses. */
+export interface DeployContext {
+  readonly db: Holdfast
+  readonly clock: Clock
+  readonly app: string
+  /**
+   * How long to wait for runners at each step.
+   *
+   * @defaultValue 60,000
+   */
+  readonly timeoutMs?: number | undefined
+}
+
+/** The code of a release. Only the `Processes` port interprets `code`. */
+export interface Bundle extends Omit<ReleaseRow, 'bytes'> {
+  readonly code: Uint8Array
+}
+
+/** Confirms changes that a deploy or rollback otherwise refuses. */
+export interface ActivateOptions {
+  /** The entity types, workflows and consumers that the release may omit. Their data is kept. */
+  readonly drop?: readonly string[] | 'any' | undefined
+  /** Allows higher entity versions, after which earlier releases cannot be activated again. */
+  readonly raiseVersion?: boolean | undefined
+}
+
+/** The result of a deploy or rollback. */
+export interface Activated {
+  readonly release: number
+  readonly generation: number
+  readonly manifest: Manifest
+  readonly warnings: readonly string[]
+}
+
+export interface ReleaseInfo extends ReleaseRow {
+  readonly release: number
+  readonly createdAt: number
+  /** An `incomplete` release was never activated: its deploy is in progress, or was interrupted. */
+  readonly status: 'active' | 'inactive' | 'incomplete'
+  /** The tasks for which an inactive release is kept, because no release that was active later has them. */
+  readonly providedTasks: readonly string[]
+}
+
+export interface AppStatus {
+  readonly app: string
+  readonly state:
+    | 'awake'
+    | 'starting'
+    | 'asleep'
+    | 'crashing'
+    | 'no runner'
+    | 'no memory'
+    | 'no release'
+    | 'stopped'
+    | 'restored'
+  /** Explains the state, and says what to do if it is a problem. */
+  readonly reason: string
+  readonly release: number | null
+  readonly generation: number
+  /** For a sleeping app, the time of its next work in milliseconds since the Unix epoch, if it has any. */
+  readonly wakeAt: number | null
+  readonly hosts: readonly (PlannedHost & { readonly load: HostLoad | null })[]
+}

@@ -1,0 +1,14 @@
+/** What a host tells its runner, which decides from it how many hosts the app needs. */
+export interface HostLoad {
+  /** The host's name in the app's registry. */
+  readonly name: string
+  /** How long the host has had no request, watcher, result waiter or task, at most since it opened. */
+  readonly idleMs: number
+  /** The fraction of the last second in which the event loop was busy. */
+  readonly utilization: number
+  /** By task id, the attempts that run on this host, and those in its shards that wait for a slot. Zeros are omitted. */
+  readonly running: Readonly<Record<string, number>>
+  readonly queued: Readonly<Record<string, number>>
+  /** The host is closing, accepts no tasks, and has handed over all shards that another host can take. */
+  readonly isDraining: boolean
+}

@@ -1,0 +1,41 @@
+import type { RunnerRow } from '../deploy/rows.js'
+
+export interface RunnerOptions extends RunnerRow {
+  /** Must differ for every start of a runner, for example the machine's name with a random suffix. */
+  readonly name: string
+  /**
+   * The longest that a stopping host waits for its running tasks.
+   *
+   * @defaultValue 15 minutes
+   */
+  readonly maxGraceMs?: number | undefined
+}
+
+/** The demand of one app. Only the app's scaler reports it, so a sum over all runners counts each app once. */
+export interface AppDemand {
+  readonly app: string
+  readonly hosts: number
+  /** The number of further hosts for which no runner has memory. */
+  readonly unplacedHosts: number
+  /** The memory of all those hosts. Its sum, divided by the memory of one runner, is the number of runners needed. */
+  readonly wantedMemoryMb: number
+  readonly runningTasks: number
+  readonly queuedTasks: number
+  /** The number of consecutive crashes. */
+  readonly crashes: number
+}
+
+/** Starts and stops the hosts of deployed apps on one machine. */
+export interface Runner {
+  /** The memory that this runner's hosts have reserved. */
+  readonly reservedMemoryMb: number
+  /** Lists the apps whose scaler this runner currently is. */
+  demand(): AppDemand[]
+  /**
+   * Returns the HTTP addresses of an app's ready hosts, on any runner. If there are none, it wakes the app and waits.
+   * Resolves with an empty list once `signal` aborts or the runner has closed.
+   */
+  httpAddresses(app: string, signal: AbortSignal): Promise<readonly string[]>
+  /** Lets other runners replace this one's hosts, stops them, and unregisters. Kills what remains after `timeoutMs`. */
+  close(timeoutMs: number): Promise<void>
+}
