@@ -20,6 +20,7 @@ export { type CreateAppOptions, createApp, type RunningApp } from './create-app.
 export { entity } from './entity/definition.js'
 export { RejectedError } from './entity/outcome.js'
 export { applyPatch, type Patch, type PatchOperation } from './entity/patch.js'
+export type { Schema } from './entity/schema.js'
 export type {
   Context,
   Entity,

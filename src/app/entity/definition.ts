@@ -2,6 +2,7 @@ import { expectArgument, expectOptions, formatArgument, invalidArgument } from '
 import { durationMs, parseDuration } from '../../common/base/duration.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { RejectedError } from './outcome.js'
+import { expectSchema, type Schema } from './schema.js'
 import type { Commands, Context, Entity, EntityBehavior, EntityModel, Reducers, Views } from './types.js'
 
 /** A user-supplied function (command, reducer, view, timer handler or migration) with its types erased. */
@@ -34,6 +35,7 @@ export interface EntityDefinition {
   readonly migrations: ReadonlyMap<string, Handler>
   readonly events: ReadonlyMap<string, Handler>
   readonly commands: ReadonlyMap<string, Handler>
+  readonly commandSchemas: ReadonlyMap<string, readonly Schema[]>
   readonly timers: ReadonlyMap<string, Handler>
   readonly views: ReadonlyMap<string, Handler>
   readonly onRejected: Handler | undefined
@@ -100,6 +102,7 @@ export function entity<S, E extends Reducers<S>, C extends Commands<S, E>, V ext
   })
   expectOptions(behavior, {
     commands: 'an object',
+    schemas: 'an object or undefined',
     timers: 'an object or undefined',
     views: 'an object or undefined',
     onRejected: 'a function or undefined',
@@ -130,6 +133,7 @@ export function entity<S, E extends Reducers<S>, C extends Commands<S, E>, V ext
     migrations: handlerMap('migrations', migrations),
     events: handlerMap('events', model.events),
     commands: handlerMap('commands', behavior.commands),
+    commandSchemas: schemaMap(behavior.commands, behavior.schemas),
     timers: handlerMap('timers', behavior.timers),
     views: handlerMap('views', behavior.views),
     onRejected: behavior.onRejected as Handler | undefined,
@@ -299,6 +303,16 @@ function handlerMap(section: string, functions: object = {}): ReadonlyMap<string
   const entries = Object.entries(functions)
   for (const [name, handler] of entries) expectArgument(`${section}.${name}`, handler, 'a function')
   return new Map(entries.map(([name, handler]) => [name, (handler as Handler).bind(functions)]))
+}
+
+function schemaMap(commands: object, schemas: object = {}): ReadonlyMap<string, readonly Schema[]> {
+  const entries = Object.entries(schemas) as [string, Schema[]][]
+  for (const [name, list] of entries) {
+    if (!Object.hasOwn(commands, name)) throw invalidArgument('a key of schemas', name, 'the name of a command')
+    if (!Array.isArray(list)) throw invalidArgument(`schemas.${name}`, list, 'an array with one schema per argument')
+    for (const [at, schema] of list.entries()) expectSchema(`schemas.${name}[${at}]`, schema ?? null)
+  }
+  return new Map(entries)
 }
 
 /** Validates the retention option `name` and returns it in milliseconds. `'forever'` becomes Infinity. */

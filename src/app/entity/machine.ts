@@ -23,6 +23,7 @@ import {
   type RowWrite,
   type Snapshot,
 } from './rows.js'
+import { ValidationError, validateArguments } from './schema.js'
 import type { ListingChange } from './shard-summary.js'
 import { decode, decodeArguments, encode, encodeChecked, encodeStrictly, expectSynchronous } from './values.js'
 
@@ -209,7 +210,8 @@ export class EntityMachine {
       const command = handlerOf(this.definition, 'commands', name)
       if (refusal) throw refusal
       if (this.isOutboxExhausted) throw outboxExhaustedError(this.limits)
-      const reply = HandlerContext.run(this, commit, (ctx) => command(ctx, ...decodeArguments(args)))
+      const values = validateArguments(name, this.definition.commandSchemas.get(name), decodeArguments(args))
+      const reply = HandlerContext.run(this, commit, (ctx) => command(ctx, ...values))
       commit.outcome = reply === undefined ? {} : { reply }
       const outcome = reply === undefined ? NO_REPLY : encodeChecked('the reply', commit.outcome, this.limits)
       return { step: this.#buildHandlerStep(commit), outcome, failure: null }
@@ -432,8 +434,8 @@ export class EntityMachine {
         return this.#outcomeOf(encodingError, section, name)
       }
     }
-    const isKnown = this.definition[section].has(name)
-    const failure = isKnown
+    const isHandlerAtFault = this.definition[section].has(name) && !(error instanceof ValidationError)
+    const failure = isHandlerAtFault
       ? this.#handlerError(`the ${section.slice(0, -1)} ${formatArgument(name)}`, error)
       : (error as HoldfastError)
     return { outcome: { failed: failure.code, message: failure.message.toWellFormed() }, failure }

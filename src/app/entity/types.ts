@@ -1,5 +1,6 @@
 import type { Duration } from '../../common/base/duration.js'
 import type { RejectedError } from './outcome.js'
+import type { Schema } from './schema.js'
 
 /** `T`, read-only at every depth. */
 export type Immutable<T> = T extends Date | Uint8Array
@@ -16,6 +17,9 @@ export type Immutable<T> = T extends Date | Uint8Array
 export type Arguments<F> = F extends (first: never, ...rest: infer Rest) => unknown ? Rest : never
 /** The return type of a function. */
 export type Result<F> = F extends (...args: never) => infer R ? R : never
+
+/** One schema for each of the arguments `Args`. */
+export type Schemas<Args> = { readonly [At in keyof Args]: Schema<Args[At]> }
 
 /** Reducers by event name. Each mutates the state `S` in place. */
 export type Reducers<S> = Record<string, (state: S, event: never) => void>
@@ -152,6 +156,16 @@ export interface EntityBehavior<S, E, C, V> {
    * the entity is loaded, so they may use randomness.
    */
   readonly commands: C
+  /**
+   * Schemas by command name, one for each argument. The host validates every call and message, and passes the parsed
+   * values to the command. An invalid call fails with `INVALID_ARGUMENT`, which names the field.
+   *
+   * @example
+   * ```ts
+   * schemas: { add: [z.string(), z.int().positive()] }
+   * ```
+   */
+  readonly schemas?: NoInfer<{ readonly [Name in keyof C]?: Schemas<Arguments<C[Name]>> }>
   /** The handlers for {@link Context.setTimer}. `key` is the part of the timer's name after the first colon, or `''`. */
   readonly timers?: Readonly<Record<string, (ctx: Context<S, E>, key: string) => void>>
   /**
