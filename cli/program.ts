@@ -34,6 +34,7 @@ const COMMANDS: Readonly<Record<string, Record<string, CommandLoader>>> = {
     host: async () => (await import('./commands/host.js')).hostCommand,
     entity: async () => (await import('./commands/entity.js')).entityCommand,
     workflow: async () => (await import('./commands/workflow.js')).workflowCommand,
+    invoke: async () => (await import('./commands/invoke.js')).invokeCommand,
     consumer: async () => (await import('./commands/consumer.js')).consumerCommand,
     'dead-letter': async () => (await import('./commands/dead-letter.js')).deadLetterCommand,
   },

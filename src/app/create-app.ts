@@ -99,6 +99,8 @@ const consoleLogger: Logger = {
   log(level, message, fields = {}) {
     const { error, from, reason } = fields
     if (message === AUDIT) return console.error(JSON.stringify({ level, time: new Date(), ...fields, msg: message }))
+    // The lines of `ctx.log` are the user's own, and so are wanted at the info level too.
+    if ('runId' in fields && level !== 'debug') return console.error('%s', message, fields)
     if (typeof reason === 'string') return console.error(`holdfast: ${message} ${String(from)}: ${reason}`)
     const stack = error instanceof Error && !(error instanceof HoldfastError) ? `\n${error.stack}` : ''
     if (level === 'warn' || level === 'error') console.error(`holdfast: ${message}${stack}`)

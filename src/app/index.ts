@@ -32,7 +32,16 @@ export type {
 } from './entity/types.js'
 export { cloneValue } from './entity/values.js'
 export { type CheckedEntity, type CheckOptions, type CheckResult, check } from './host/inspect/check.js'
-export type { Run, RunCounts, RunFilter, RunList, RunSummary, StartOptions, WorkflowClient } from './host/run-types.js'
+export type {
+  InvokeOptions,
+  Run,
+  RunCounts,
+  RunFilter,
+  RunList,
+  RunSummary,
+  StartOptions,
+  WorkflowClient,
+} from './host/run-types.js'
 export type {
   App,
   AppDefinitions,
@@ -47,23 +56,22 @@ export type {
   WatchOptions,
 } from './host/types.js'
 export type { HttpOptions } from './http/gateway.js'
+export type { Ref, StepBuilder, TaskInputs, WorkflowBuilder } from './workflow/builder-types.js'
+export { type Fn, type FnOptions, fn } from './workflow/fn.js'
 export { NonRetryableError, SkipBranch, task } from './workflow/task.js'
+export type { Task, TaskContext, TaskOptions } from './workflow/task-types.js'
 export type {
+  AnySignals,
+  AnyTask,
   GraphNode,
   HistoryEvent,
-  Ref,
   RunGraph,
   RunStatus,
   SignalStatus,
-  StepBuilder,
-  Task,
-  TaskContext,
+  StepError,
   TaskFailure,
-  TaskInputs,
-  TaskOptions,
   TaskStatus,
   Workflow,
-  WorkflowBuilder,
   WorkflowOptions,
 } from './workflow/types.js'
 export { workflow } from './workflow/workflow.js'

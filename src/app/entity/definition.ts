@@ -173,13 +173,20 @@ export function definitionOf(value: unknown, name = 'the entity'): EntityDefinit
 }
 
 /** The options that list definitions of a single category, and the function that creates such definitions. */
-const DEFINITION_LISTS = { entities: 'entity', workflows: 'workflow', tasks: 'task', consumers: 'consumer' } as const
+const DEFINITION_LISTS = {
+  entities: 'entity',
+  workflows: 'workflow',
+  tasks: 'task',
+  functions: 'fn',
+  consumers: 'consumer',
+} as const
 
 /** The expected types of all options that list definitions, for `expectOptions`. */
 export const DEFINITION_OPTION_TYPES = {
   entities: 'an array or undefined',
   workflows: 'an array or undefined',
   tasks: 'an array or undefined',
+  functions: 'an array or undefined',
   consumers: 'an array or undefined',
   modules: 'an array or undefined',
 } as const
@@ -195,13 +202,16 @@ export function listedDefinitions(
   const all = [...(options.modules ?? [])]
   for (const [option, category] of Object.entries(DEFINITION_LISTS)) {
     for (const [at, item] of (options[option as keyof typeof DEFINITION_LISTS] ?? []).entries()) {
-      const matches =
-        category === 'task' ? TASK_BRAND in Object(item) : isDefinition(item) && item.category === category
-      if (!matches) throw invalidArgument(`${option}[${at}]`, item, `the result of ${category}()`)
+      if (!isCreatedBy(category, item)) throw invalidArgument(`${option}[${at}]`, item, `the result of ${category}()`)
       all.push(item)
     }
   }
   return all
+}
+
+function isCreatedBy(factory: string, item: object): boolean {
+  if (factory === 'fn') return isCreatedBy('task', item) && isCreatedBy('workflow', item)
+  return factory === 'task' ? TASK_BRAND in Object(item) : isDefinition(item) && item.category === factory
 }
 
 /** Collects the entity types, workflows and consumers from a list of definitions and modules, keyed by type name. */

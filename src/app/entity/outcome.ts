@@ -15,11 +15,12 @@ export class RejectedError extends Error {
   override readonly name = 'RejectedError'
   /** An application-defined code, such as `'NOT_YOUR_TURN'`. */
   readonly code: string
-  /** Any value that can be stored. If it is a string, it is also appended to the error message. */
+  /** Any value that can be stored. A string, or an object's `message`, is also appended to the error message. */
   readonly details: unknown
 
   constructor(code: string, details?: unknown) {
-    super(typeof details === 'string' ? `${code}: ${details}` : code)
+    const text = typeof details === 'string' ? details : (details as { message?: unknown } | null)?.message
+    super(typeof text === 'string' ? `${code}: ${text}` : code)
     this.code = code
     this.details = details
   }

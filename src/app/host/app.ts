@@ -20,7 +20,7 @@ import { listDeadLetters, repairDeadLetter } from './caller/dead-letters.js'
 import { deleteEntity, listEntities } from './caller/entities.js'
 import { callTimeoutMs, EntityHandle, type HandleSettings } from './caller/handle.js'
 import { RequestTracker } from './caller/requests.js'
-import { RunHandle, startRun } from './caller/run.js'
+import { invokeRun, RunHandle, startRun } from './caller/run.js'
 import { RunQuery } from './caller/runs.js'
 import type { EntityAddress } from './messages.js'
 import { HostGauges } from './owner/gauges.js'
@@ -32,7 +32,7 @@ import { HEARTBEAT_MS } from './routing/failure-detector.js'
 import { InboundConnections } from './routing/inbound.js'
 import { TICK_MS } from './routing/link.js'
 import { Router } from './routing/router.js'
-import type { RunFilter, RunList, StartOptions } from './run-types.js'
+import type { InvokeOptions, RunFilter, RunList, StartOptions } from './run-types.js'
 import { Worker } from './runs/worker.js'
 import { coalesced, every } from './timing.js'
 import type { App, AppOptions, DeadLetter, ListDeadLettersOptions, ListEntitiesOptions } from './types.js'
@@ -149,7 +149,7 @@ class AppImpl implements App {
       await Promise.all([...definitions.values()].map((each) => registerEntityType(ports, router.directory.app, each)))
       await ports.db.put(keys.apps(router.directory.app), null, { codec: 'msgpack' })
       const name = `h-${randomName(ports.random, 12)}`
-      const worker = new Worker(ports, router, name, tasks)
+      const worker = new Worker(ports, router, name, tasks, this)
       const onReleased = () => inbound.announce('released')
       const owner = new ShardOwner(ports, router, { name, definitions, worker, onReleased })
       const inbound: InboundConnections = new InboundConnections(ports, owner, router)
@@ -185,6 +185,10 @@ class AppImpl implements App {
 
   start(workflow: unknown, input?: unknown, options?: StartOptions): Promise<never> {
     return startRun(this.#context, workflow, input, options) as never
+  }
+
+  invoke(workflow: unknown, input?: unknown, options?: InvokeOptions): Promise<never> {
+    return invokeRun(this.#context, workflow, input, options) as never
   }
 
   getRun(workflow: unknown, id: string): never {

@@ -1,5 +1,5 @@
 import type { Duration } from '../../common/base/duration.js'
-import type { HistoryEvent, RunGraph, RunStatus, Workflow } from '../workflow/types.js'
+import type { AnySignals, HistoryEvent, RunGraph, RunStatus, Workflow } from '../workflow/types.js'
 
 /** The options of `app.start`. */
 export interface StartOptions {
@@ -15,6 +15,15 @@ export interface StartOptions {
   readonly fairnessKey?: string | undefined
 }
 
+/** The options of `app.invoke`. */
+export interface InvokeOptions extends StartOptions {
+  /**
+   * How long to wait for the result: at most `'10m'`, or `Infinity`. The run continues after a timeout.
+   * @defaultValue the app's timeout
+   */
+  readonly timeout?: Duration | undefined
+}
+
 /**
  * A handle to one run of a workflow. A call that changes the run is applied at most once, and resolves when the change
  * is on disk on a majority of replicas.
@@ -23,7 +32,7 @@ export interface StartOptions {
  * can occur: `NOT_FOUND` (no such run), `UNKNOWN_NAME` (no such step) and `FINISHED` (the run is completed or
  * terminated).
  */
-export interface Run<Result = unknown> {
+export interface Run<Result = unknown, Signals = AnySignals> {
   /** The name of the workflow. */
   readonly workflow: string
   /** The run id. */
@@ -48,7 +57,11 @@ export interface Run<Result = unknown> {
    * @throws RejectedError `ALREADY_SIGNALED` if it was sent with different data, or `EXPIRED` after the signal's
    * timeout.
    */
-  signal(name: string, data?: unknown, options?: { readonly at?: number | Date | undefined }): Promise<void>
+  signal<Name extends keyof Signals & string>(
+    name: Name,
+    data?: Signals[Name],
+    options?: { readonly at?: number | Date | undefined },
+  ): Promise<void>
   /**
    * Replaces the data of a signal or the result of a task, and retries the tasks that failed with the old value.
    *
@@ -161,17 +174,38 @@ export interface WorkflowClient {
    * @throws RejectedError `ALREADY_STARTED` if the id is in use with a different input.
    * @throws HoldfastError `INVALID_ARGUMENT` for an invalid graph, or `TOO_LARGE` if input and graph exceed 512 KiB.
    */
-  start<Input, Result>(
-    workflow: Workflow<Input, Result>,
+  start<Input, Result, Signals = AnySignals>(
+    workflow: Workflow<Input, Result, Signals>,
     input: NoInfer<Input>,
     options?: StartOptions,
-  ): Promise<Run<Result>>
+  ): Promise<Run<Result, Signals>>
   /** Starts a run of a workflow that takes no input. To give options, pass `undefined` as the input. */
-  start<Result>(workflow: Workflow<void, Result>): Promise<Run<Result>>
+  start<Result, Signals = AnySignals>(workflow: Workflow<void, Result, Signals>): Promise<Run<Result, Signals>>
   /** Starts a run by workflow name. A host builds the graph; an error in doing so is thrown as `COMMAND_FAILED`. */
   start(workflow: string, input?: unknown, options?: StartOptions): Promise<Run>
+  /**
+   * Starts a function or workflow, and waits for its result. With an `id`, a repeated call returns the same result.
+   *
+   * @example
+   * ```ts
+   * const price = await app.invoke(quote, ['pen', 'paper'], { timeout: '1m' })
+   * ```
+   * @throws RejectedError `FAILED` with a `StepError` as its `details`, or any error of `start` and `Run.result`.
+   */
+  invoke<Input, Result>(
+    workflow: Workflow<Input, Result>,
+    input: NoInfer<Input>,
+    options?: InvokeOptions,
+  ): Promise<Result>
+  /** Invokes a function or workflow that takes no input. */
+  invoke<Result>(workflow: Workflow<void, Result>): Promise<Result>
+  /** Invokes a function or workflow by name. */
+  invoke(workflow: string, input?: unknown, options?: InvokeOptions): Promise<unknown>
   /** Returns a handle to a run. Makes no request, and does not check that the run exists. */
-  getRun<Result>(workflow: Workflow<never, Result> | string, id: string): Run<Result>
+  getRun<Result, Signals = AnySignals>(
+    workflow: Workflow<never, Result, Signals> | string,
+    id: string,
+  ): Run<Result, Signals>
   /**
    * Selects runs to iterate over, count, retry or terminate. Iterating and counting need no host.
    *

@@ -2,7 +2,7 @@ import type { Duration } from '../../common/base/duration.js'
 import type { Consumer, ConsumerHandle } from '../consumer/types.js'
 import type { Patch } from '../entity/patch.js'
 import type { Arguments, Entity, EventOf, Message, Result } from '../entity/types.js'
-import type { Task, Workflow } from '../workflow/types.js'
+import type { AnyTask, Workflow } from '../workflow/types.js'
 import type { WorkflowClient } from './run-types.js'
 
 /** Lists the code of an app. Every list is empty by default. */
@@ -12,7 +12,9 @@ export interface AppDefinitions {
   /** Workflows, as returned by `workflow()`. Their tasks are listed separately, because other hosts may run them. */
   readonly workflows?: readonly Workflow[] | undefined
   /** Tasks, as returned by `task()`. */
-  readonly tasks?: readonly Task[] | undefined
+  readonly tasks?: readonly AnyTask[] | undefined
+  /** Functions, as returned by `fn()`. */
+  readonly functions?: readonly (AnyTask & Workflow)[] | undefined
   /** Consumers, as returned by `consumer()`. */
   readonly consumers?: readonly Consumer[] | undefined
   /**

@@ -34,8 +34,13 @@ export interface NodeSpec {
   readonly ms?: number
 }
 
-export interface Graph {
+/** The options of a workflow that each run stores. */
+export interface RunSettings {
   readonly version: number
+  readonly onFailure?: 'fail'
+}
+
+export interface Graph extends RunSettings {
   /** In topological order: every node comes after its inputs, so there are no cycles. */
   readonly nodes: readonly NodeSpec[]
   readonly result: NodeInput
@@ -66,7 +71,7 @@ class Ref {
  *
  * @throws HoldfastError `INVALID_ARGUMENT`, or whatever the function throws.
  */
-export function buildGraph(build: Handler, version: number, input: unknown): Graph {
+export function buildGraph(build: Handler, settings: RunSettings, input: unknown): Graph {
   const nodes: NodeSpec[] = []
   const add = (node: NodeSpec) => {
     if (nodes.length === NODES_MAX) throw tooMany()
@@ -112,7 +117,7 @@ export function buildGraph(build: Handler, version: number, input: unknown): Gra
       'the workflow function returned a promise; it must build the graph synchronously, so await inside tasks',
     )
   }
-  return { version, nodes, result: inputOf(returned) }
+  return { ...settings, nodes, result: inputOf(returned) }
 }
 
 /**

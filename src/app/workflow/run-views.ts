@@ -14,6 +14,10 @@ export function runOutcome(id: string, { run }: RunEntityState): Outcome | null 
   if (run === undefined) return rejectionOutcome(runNotFound(id))
   if (run.status === 'running') return null
   if (run.status === 'terminated') return reject('TERMINATED', `run ${id} was terminated`)
+  if (run.status === 'failed') {
+    const { name: step, error, failure } = run.nodes.find(({ status }) => status === 'sidelined')!
+    return { rejected: 'FAILED', details: { step, name: failure?.name ?? 'Error', message: failure?.message ?? error } }
+  }
   if (run.status === 'stuck') {
     const node = run.nodes.find(({ status }) => status === 'sidelined')
     return node === undefined ? null : reject('STUCK', `${node.name} of ${id} is sidelined: ${node.error}`)

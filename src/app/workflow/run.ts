@@ -67,6 +67,7 @@ export interface RunState {
   status: RunStatus
   updatedAt: number
   replays: number
+  readonly onFailure?: 'fail'
 }
 
 /** The state of the entity that holds a run. It is empty until the run is started. */
@@ -113,6 +114,7 @@ export const reducers = {
       status: 'running',
       updatedAt: at,
       replays: 0,
+      ...(graph.onFailure && { onFailure: graph.onFailure }),
     }
     advance(state.run, at)
   },
@@ -197,6 +199,10 @@ function reducer<E extends NodeEvent>(change: (node: NodeState, event: E, run: R
  * nodes are in topological order.
  */
 function advance(run: RunState, at: number): void {
+  if (run.onFailure && run.nodes.some(({ status }) => status === 'sidelined')) {
+    for (const node of run.nodes) if (!isSettled(node) && node.status !== 'sidelined') setStatus(node, 'skipped', at)
+    return setRunStatus(run, 'failed', at)
+  }
   let isOpen = false
   let isStuck = false
   for (const node of run.nodes) {

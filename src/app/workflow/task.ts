@@ -2,7 +2,7 @@ import { expectArgument, expectOptions } from '../../common/base/arguments.js'
 import { brandClass } from '../../common/base/brand.js'
 import { timeoutMs } from '../../common/base/duration.js'
 import { expectName, exportedBy, type Handler, TASK_BRAND } from '../entity/definition.js'
-import type { Task, TaskOptions } from './types.js'
+import type { Task, TaskOptions } from './task-types.js'
 
 /** Throw this from a task when another attempt would not help. The task is sidelined immediately. */
 export class NonRetryableError extends Error {
@@ -17,6 +17,14 @@ export class SkipBranch extends Error {
   override readonly name = 'SkipBranch'
 }
 brandClass(SkipBranch, 'SkipBranch')
+
+/** The expected types of {@link TaskOptions}, for `expectOptions`. */
+export const TASK_OPTION_TYPES = {
+  version: 'a positive integer or undefined',
+  timeout: 'a duration or undefined',
+  maxAttempts: 'a positive integer or undefined',
+  concurrency: 'a positive integer or undefined',
+} as const
 
 /** The internal form of a `Task`, validated and with defaults applied. */
 export interface TaskDefinition {
@@ -53,12 +61,7 @@ export function task<Args extends readonly unknown[], Result>(
 export function task(name: string, ...rest: unknown[]): Task {
   const [options, handler] = optionsAndFunction<TaskOptions>(rest)
   expectName('the name of the task', name)
-  expectOptions(options, {
-    version: 'a positive integer or undefined',
-    timeout: 'a duration or undefined',
-    maxAttempts: 'a positive integer or undefined',
-    concurrency: 'a positive integer or undefined',
-  })
+  expectOptions(options, TASK_OPTION_TYPES)
   expectArgument(`the handler of ${name}`, handler, 'a function')
   const { version = 1, timeout = '10m', maxAttempts = 5, concurrency = 100 } = options
   const definition: TaskDefinition = {

@@ -1,112 +1,33 @@
 import type { Duration } from '../../common/base/duration.js'
+import type { Schema } from '../entity/schema.js'
 import type { Entity } from '../entity/types.js'
 
-/** A placeholder for the future value of a step. To use the value, pass the `Ref` to a task. */
-export interface Ref<out T> {
-  /** Carries the type for the compiler. It does not exist at run time. */
-  readonly '~value': T
-}
-
-/** The arguments of a task in `w.run`. Each is a plain value or a `Ref` to one. */
-export type TaskInputs<Args extends readonly unknown[]> = { [At in keyof Args]: Args[At] | Ref<Args[At]> }
-
-/** The first argument of a task handler. */
-export interface TaskContext {
-  /** The name of the workflow. */
-  readonly workflow: string
-  /** The id of the run. */
-  readonly runId: string
-  /**
-   * A key with which other systems can deduplicate this task's effects. It is the same for all attempts of this step,
-   * on any host. Only `run.replay` changes it.
-   */
-  readonly idempotencyKey: string
-  /** The attempt number, starting at 1. Attempts that were lost with their host are not counted. */
-  readonly attempt: number
-  /** Aborted when the result is no longer needed: on timeout, `run.terminate`, `run.replay` or host shutdown. */
-  readonly signal: AbortSignal
-}
-
-/** The options of {@link task}. */
-export interface TaskOptions {
-  /**
-   * Runs refer to a task by name and version. If open runs must not get changed code, raise the version and keep
-   * hosting the old one as well.
-   * @defaultValue 1
-   */
-  readonly version?: number
-  /**
-   * The time limit for one attempt, at most `'24d'`.
-   * @defaultValue `'10m'`
-   */
-  readonly timeout?: Duration
-  /**
-   * The task is sidelined after this many failed attempts. The delay between attempts starts at 1 s and doubles up to a
-   * minute.
-   * @defaultValue 5
-   */
-  readonly maxAttempts?: number
-  /**
-   * How many attempts of this task each host runs concurrently.
-   * @defaultValue 100
-   */
-  readonly concurrency?: number
-}
-
-/** A task definition, as returned by {@link task}. */
-export interface Task<Args extends readonly unknown[] = never, Result = unknown> {
+/** A task definition, whatever its arguments and result. */
+export interface AnyTask {
   /** The name given to `task`. */
   readonly name: string
   /** See {@link TaskOptions.version}. */
   readonly version: number
-  /** The task's function, which unit tests can call directly. */
-  readonly handler: (context: TaskContext, ...args: Args) => Result | PromiseLike<Result>
 }
 
-/** Adds steps that can depend on other steps. */
-export interface StepBuilder {
-  /**
-   * Adds a task to the graph. It starts once all its inputs have values, and is skipped if a required input is skipped.
-   * The step is named after the task; further uses of the same task are named `name#2`, `name#3` and so on.
-   */
-  run<Args extends readonly unknown[], Result>(
-    task: Task<Args, Result>,
-    ...inputs: NoInfer<TaskInputs<Args>>
-  ): Ref<Result>
-  /** Adds a durable timer. Use it with `w.after` to delay other steps. */
-  sleep(duration: Duration): Ref<void>
-}
-
-/** Builds the graph of a run, which can have up to 1,000 tasks, signals and timers. */
-export interface WorkflowBuilder extends StepBuilder {
-  /**
-   * Adds a step whose value is sent with `run.signal(name, data)`. The step is skipped if no signal arrives within
-   * `timeout`, counted from the start of the run. By default it waits forever.
-   */
-  waitForSignal<T>(name: string, options?: { readonly timeout?: Duration }): Ref<T>
-  /**
-   * Adds a replay input, to be passed to exactly one task. It is undefined until `run.replay` sets it, which reruns
-   * that task and everything downstream.
-   */
-  replay<T>(name: string): Ref<T | undefined>
-  /**
-   * Makes an input optional: the task receives undefined if the input was skipped. The task is still skipped if all of
-   * its inputs were.
-   */
-  optional<T>(ref: Ref<T>): Ref<T | undefined>
-  /** Returns a builder whose steps wait for `refs` without receiving their values. */
-  after(...refs: readonly Ref<unknown>[]): StepBuilder
-}
+/** The signals of a workflow that does not declare them: any name, with any data. */
+export type AnySignals = Record<string, unknown>
 
 /** The options of {@link workflow}. */
-export interface WorkflowOptions {
+export interface WorkflowOptions<Input = unknown, Signals = AnySignals> {
+  /** Validates the input of each run. The workflow function gets the parsed value, and always runs on a host. */
+  readonly input?: Schema<Input>
+  /** Describes the result in the OpenAPI document. Results are not validated. */
+  readonly output?: Schema
+  /** Declares all signals, each with the schema of its data. This types `w.waitForSignal` and `run.signal`. */
+  readonly signals?: { readonly [Name in keyof Signals]: Schema<Signals[Name]> }
   /**
    * Recorded in each run, to show which code built its graph.
    * @defaultValue 1
    */
   readonly version?: number
   /**
-   * How long a run is kept after it is completed or terminated. A change also applies to existing runs.
+   * How long a run is kept after it has finished. A change also applies to existing runs.
    * @defaultValue `'30d'`
    */
   readonly retention?: Duration | 'forever'
@@ -116,6 +37,12 @@ export interface WorkflowOptions {
    * @defaultValue 16
    */
   readonly shards?: number
+  /**
+   * What happens when a step fails permanently and no `w.catch` handles it. With `'wait'`, the run is `stuck` until it
+   * is repaired. With `'fail'`, the run stops its other steps, runs its compensations, and ends as `failed`.
+   * @defaultValue `'wait'`
+   */
+  readonly onFailure?: 'wait' | 'fail'
 }
 
 /** The messages that entities and consumers can `send` to a run. */
@@ -129,13 +56,28 @@ export interface RunCommands<Input> {
 }
 
 /** A workflow definition, as returned by {@link workflow}. */
-export interface Workflow<Input = never, Result = unknown> extends Entity<unknown, unknown, RunCommands<Input>> {
+export interface Workflow<Input = never, Result = unknown, Signals = AnySignals>
+  extends Entity<unknown, unknown, RunCommands<Input>> {
   /** Carries the types for the compiler. It does not exist at run time. */
   readonly signature?: (input: Input) => Result
+  /** Carries the types of the signals in the same way. */
+  readonly signalTypes?: Signals
 }
 
 /** The status of a run. It is `stuck` while one of its tasks is sidelined or has no worker; other branches continue. */
-export type RunStatus = 'running' | 'stuck' | 'completed' | 'terminated'
+export type RunStatus = 'running' | 'stuck' | 'completed' | 'failed' | 'cancelled' | 'terminated'
+
+/** Why a step failed permanently: the value of `w.catch`, and the `details` of a `FAILED` rejection. */
+export interface StepError {
+  /** The name of the step. It is empty if the run as a whole has failed, for example by timing out. */
+  readonly step: string
+  /** The name of the error, such as `'TypeError'`. */
+  readonly name: string
+  /** The error's message, possibly shortened. */
+  readonly message: string
+  /** The error's `code` property, such as the code of a `RejectedError`. */
+  readonly code?: string | number
+}
 
 /**
  * The status of a task in a run.

@@ -1,18 +1,25 @@
 import { expectArgument, expectOptions, invalidArgument } from '../../common/base/arguments.js'
 import { builtInEntity, definitionOf, type EntityDefinition, retentionMs } from '../entity/definition.js'
 import { appLimits } from '../entity/limits.js'
+import { expectSchema, type Schema, validate } from '../entity/schema.js'
 import { decode, encodeChecked } from '../entity/values.js'
+import type { Ref, WorkflowBuilder } from './builder-types.js'
 import { commands, fireDueTimers, type RunContext, start, withTimerUpdate } from './commands.js'
 import { buildGraph, type Graph } from './graph.js'
 import { listingOf, type RunEntityState, reducers } from './run.js'
 import { optionsAndFunction } from './task.js'
-import type { Ref, Workflow, WorkflowBuilder, WorkflowOptions } from './types.js'
+import type { AnySignals, Workflow, WorkflowOptions } from './types.js'
 
 const SHARDS_DEFAULT = 16
 
 /** The internal form of a `Workflow`: an entity type whose commands and reducers are built in. */
 export interface WorkflowDefinition extends EntityDefinition {
   readonly retentionMs: number
+  readonly runSchemas: {
+    readonly input: Schema | undefined
+    readonly output: Schema | undefined
+    readonly signals: ReadonlyMap<string, Schema>
+  }
   /** Calls the user's workflow function. The caller must validate the result with `checkGraph`. */
   graphOf(input: unknown): Graph
 }
@@ -34,25 +41,42 @@ export function workflow<Input = void, Result = void>(
   build: (w: WorkflowBuilder, input: Input) => Result,
 ): Workflow<Input, Result extends Ref<infer Value> ? Value : Result>
 /** Defines a workflow with its own retention, version or number of shards. See {@link WorkflowOptions}. */
-export function workflow<Input = void, Result = void>(
+export function workflow<Input = void, Result = void, Signals = AnySignals>(
   name: string,
-  options: WorkflowOptions,
-  build: (w: WorkflowBuilder, input: Input) => Result,
-): Workflow<Input, Result extends Ref<infer Value> ? Value : Result>
+  options: WorkflowOptions<Input, Signals>,
+  build: (w: WorkflowBuilder<Signals>, input: Input) => Result,
+): Workflow<Input, Result extends Ref<infer Value> ? Value : Result, Signals>
 export function workflow(name: string, ...rest: unknown[]): Workflow {
   const [options, build] = optionsAndFunction<WorkflowOptions>(rest)
-  expectOptions(options, {
+  expectArgument('the options', options, 'an object')
+  const { input: inputSchema, output, ...others } = options
+  expectOptions(others, {
+    signals: 'an object or undefined',
     version: 'a positive integer or undefined',
     retention: 'a duration or undefined',
     shards: 'a positive integer or undefined',
+    onFailure: 'a string or undefined',
   })
   expectArgument('the workflow function', build, 'a function')
-  const { version = 1, retention = '30d', shards = SHARDS_DEFAULT } = options
-  const graphOf = (input: unknown) => buildGraph(build, version, copyOf('the input', input))
+  const { version = 1, retention = '30d', shards = SHARDS_DEFAULT, onFailure = 'wait' } = options
+  if (onFailure !== 'wait' && onFailure !== 'fail') throw invalidArgument('onFailure', onFailure, "'wait' or 'fail'")
+  const settings = { version, ...(onFailure === 'fail' && { onFailure }) }
+  const signals = new Map(Object.entries(options.signals ?? {}))
+  expectSchema('input', inputSchema)
+  expectSchema('output', output)
+  for (const [signal, schema] of signals) expectSchema(`signals.${signal}`, schema)
+  const graphOf = (input: unknown) =>
+    buildGraph(build, settings, validate('the input', inputSchema, copyOf('the input', input)))
+  const parseSignal = (signal: string, data: unknown) =>
+    signals.has(signal) ? copyOf('the data', validate(`the signal ${signal}`, signals.get(signal), data)) : data
   const all: Record<string, (ctx: RunContext, ...args: never[]) => unknown> = {
     ...commands,
+    // A caller's graph may have been built from an input that this host's schema does not accept.
     start: (ctx, input: unknown, key: string = '', graph?: Graph) =>
-      start(ctx, input, key, () => graph ?? copyOf('the graph', graphOf(input))),
+      start(ctx, input, key, () => (graph && !inputSchema ? graph : copyOf('the graph', graphOf(input)))),
+    signal: (ctx, signal: string, data: unknown, atMs?: number) =>
+      commands.signal(ctx, signal, parseSignal(signal, data), atMs),
+    override: (ctx, step: string, data: unknown) => commands.override(ctx, step, parseSignal(step, data)),
   }
   const timedCommands = Object.entries(all).map(([command, handler]) => {
     return [command, (ctx: RunContext, ...args: never[]) => withTimerUpdate(ctx, () => handler(ctx, ...args))] as const
@@ -70,6 +94,7 @@ export function workflow(name: string, ...rest: unknown[]): Workflow {
     listing: listingOf as NonNullable<EntityDefinition['listing']>,
     retentionMs: retentionMs('retention', retention),
     graphOf,
+    runSchemas: { input: inputSchema, output, signals },
   }
   return definition
 }

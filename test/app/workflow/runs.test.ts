@@ -181,6 +181,8 @@ describe('many runs', () => {
         running: 0,
         stuck: 300,
         completed: 40,
+        failed: 0,
+        cancelled: 0,
         terminated: 0,
         requiredTasks,
       })
@@ -197,6 +199,8 @@ describe('many runs', () => {
         running: 0,
         stuck: 0,
         completed: 41,
+        failed: 0,
+        cancelled: 0,
         terminated: 299,
         requiredTasks: {},
       })

@@ -1,4 +1,4 @@
-import { expectOptions } from '../../../common/base/arguments.js'
+import { expectArgument, expectOptions } from '../../../common/base/arguments.js'
 import { durationMs } from '../../../common/base/duration.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { expectId } from '../../entity/definition.js'
@@ -8,7 +8,7 @@ import { checkGraph } from '../../workflow/graph.js'
 import type { HistoryEvent, RunGraph } from '../../workflow/types.js'
 import { workflowOf } from '../../workflow/workflow.js'
 import { readGraph, readHistory } from '../inspect/runs.js'
-import type { Run, StartOptions } from '../run-types.js'
+import type { InvokeOptions, Run, StartOptions } from '../run-types.js'
 import { type AppContext, builtInTypeName, callBuiltIn, requireEntityType } from './built-in.js'
 
 const RESULT_TIMEOUT_MS_MAX = 600_000
@@ -39,6 +39,27 @@ export async function startRun(
   return run
 }
 
+/** Implements `app.invoke`. */
+export async function invokeRun(
+  context: AppContext,
+  workflow: unknown,
+  input: unknown,
+  options: InvokeOptions = {},
+): Promise<unknown> {
+  expectArgument('the options', options, 'an object')
+  const { timeout, ...startOptions } = options
+  // An invalid timeout must be reported before the run is started.
+  resultTimeoutMs(context, { timeout })
+  return (await startRun(context, workflow, input, startOptions)).result({ timeout })
+}
+
+function resultTimeoutMs(context: AppContext, options: Pick<InvokeOptions, 'timeout'>): number | null {
+  const { timeout = context.timeoutMs, ...others } = options
+  const isEndless = timeout === Number.POSITIVE_INFINITY
+  expectOptions(isEndless ? others : options, { timeout: 'a duration or undefined' })
+  return isEndless ? null : durationMs('timeout', timeout, { minMs: 1, maxMs: RESULT_TIMEOUT_MS_MAX })
+}
+
 /**
  * Implements `Run`. Changes and `result` go to the host that owns the run; the graph and history are read from the
  * store.
@@ -57,10 +78,7 @@ export class RunHandle implements Run {
 
   async result(options: Parameters<Run['result']>[0] = {}): Promise<unknown> {
     const { requests, polls } = this.#context
-    const { timeout = this.#context.timeoutMs, ...others } = options
-    const isEndless = timeout === Number.POSITIVE_INFINITY
-    expectOptions(isEndless ? others : options, { timeout: 'a duration or undefined' })
-    const waitMs = isEndless ? null : durationMs('timeout', timeout, { minMs: 1, maxMs: RESULT_TIMEOUT_MS_MAX })
+    const waitMs = resultTimeoutMs(this.#context, options)
     const pending = requests.query({ op: 'result', type: this.workflow, id: this.id }, waitMs)
     const end = () =>
       pending.fail({ code: 'CANCELLED', message: 'the app was closed while waiting for the result; the run continues' })

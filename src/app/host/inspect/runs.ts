@@ -22,7 +22,7 @@ import { readTail, rowsOldestFirst } from '../log.js'
 import type { RunCounts, RunFilter, RunSummary } from '../run-types.js'
 import { readShardRecords, type StoredEntityType, shardsOf } from './lists.js'
 
-export const RUN_STATUSES: readonly RunStatus[] = ['running', 'stuck', 'completed', 'terminated']
+export const RUN_STATUSES: readonly RunStatus[] = ['running', 'stuck', 'completed', 'failed', 'cancelled', 'terminated']
 
 /** In the order of their indexes, which are adjacent. */
 const OPEN_STATUSES: readonly RunStatus[] = ['running', 'stuck']

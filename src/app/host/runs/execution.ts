@@ -1,13 +1,17 @@
+import type { Holdfast } from '../../../client/types.js'
 import { HoldfastError } from '../../../common/base/errors.js'
+import { type LeveledLogger, toLeveledLogger } from '../../../common/base/logger.js'
+import type { Logger } from '../../../common/base/ports.js'
 import { messageOf } from '../../entity/outcome.js'
 import { decodeArguments } from '../../entity/values.js'
 import { sizeOfResult } from '../../workflow/commands.js'
 import { describeFailure } from '../../workflow/failure.js'
 import type { JobOutcome } from '../../workflow/jobs.js'
 import { NonRetryableError, SkipBranch, type TaskDefinition } from '../../workflow/task.js'
-import type { TaskContext } from '../../workflow/types.js'
+import type { TaskContext } from '../../workflow/task-types.js'
 import type { Job, Respond } from '../messages.js'
 import type { AppPorts, HandlerScope } from '../ports.js'
+import type { App } from '../types.js'
 
 /** A handler that ignores its abort signal keeps its slot for this long. */
 const ABANDONED_AFTER_MS = 60_000
@@ -16,6 +20,8 @@ const LATE_CAUSES = { 'timed out': 'the timeout', rejected: 'an unhandled reject
 export interface ExecutionHost {
   readonly ports: AppPorts
   readonly app: string
+  /** What tasks get as `ctx.app`. */
+  readonly client: App
   readonly name: string
   report(execution: JobExecution, outcome: JobOutcome, durationMs: number): void
   /** Called exactly once, when the handler has finished, has been abandoned, or will never be called. */
@@ -64,7 +70,7 @@ export class JobExecution {
     this.#cancelTimer = clock.setTimer(timeoutMs, () => this.#timeOut())
     let value: unknown
     try {
-      const context = new Context(this.#host.app, this)
+      const context = new Context(this.#host, this)
       // Resolve inside the scope, because a lazy thenable such as a query builder starts its work in `then`.
       value = await userCode.runHandler(this.#scope, () =>
         Promise.resolve(handler(context, ...decodeArguments(this.job.args))),
@@ -170,15 +176,28 @@ class Context implements TaskContext {
   readonly runId: string
   readonly idempotencyKey: string
   readonly attempt: number
+  readonly db: Holdfast
+  readonly app: App
+  readonly #logger: Logger
   readonly #execution: JobExecution
 
-  constructor(app: string, execution: JobExecution) {
+  constructor({ app, client, ports }: ExecutionHost, execution: JobExecution) {
     const { type, id, jobId, attempt } = execution.job
     this.workflow = type
     this.runId = id
     this.idempotencyKey = `${app}/${type}/${id}/${jobId.node}.${jobId.execution}@${jobId.startedAt}`
     this.attempt = attempt
+    this.db = ports.db
+    this.app = client
+    this.#logger = ports.logger
     this.#execution = execution
+  }
+
+  get log(): LeveledLogger {
+    const { type: workflow, id: runId, task, attempt } = this.#execution.job
+    return toLeveledLogger({
+      log: (level, message, fields) => this.#logger.log(level, message, { ...fields, workflow, runId, task, attempt }),
+    })
   }
 
   get signal(): AbortSignal {

@@ -18,7 +18,7 @@ export function startRetention(shard: Shard): () => void {
    * Where the next scan of each status index starts. Earlier entries are deleted, and scanning them would only read
    * tombstones.
    */
-  const fromMs = { completed: 0, terminated: 0, [ABSENT]: 0 }
+  const fromMs = { completed: 0, failed: 0, cancelled: 0, terminated: 0, [ABSENT]: 0 }
   const pass = coalesced(async () => {
     const beforeMs = shard.nowMs() - retentionMs
     const { counts = {} } = shard.fence.summary.stored

@@ -15,6 +15,7 @@ import {
 import { TimeSlice } from '../owner/time-slice.js'
 import type { AppPorts } from '../ports.js'
 import { backoffMs } from '../timing.js'
+import type { App } from '../types.js'
 import { type ExecutionHost, JobExecution } from './execution.js'
 import { TaskSlots } from './task-slots.js'
 
@@ -40,6 +41,7 @@ const LAST_REPORTS_MS = 1_000
 export class Worker implements ExecutionHost {
   readonly name: string
   readonly app: string
+  readonly client: App
   readonly ports: AppPorts
   readonly #router: ReportRouter
   readonly #tasks: ReadonlyMap<string, TaskDefinition>
@@ -58,7 +60,14 @@ export class Worker implements ExecutionHost {
   #phase: 'open' | 'draining' | 'closed' = 'open'
   #onIdle = () => {}
 
-  constructor(ports: AppPorts, router: ReportRouter, name: string, tasks: ReadonlyMap<string, TaskDefinition>) {
+  constructor(
+    ports: AppPorts,
+    router: ReportRouter,
+    name: string,
+    tasks: ReadonlyMap<string, TaskDefinition>,
+    client: App,
+  ) {
+    this.client = client
     this.name = name
     this.app = router.directory.app
     this.ports = ports

@@ -65,6 +65,8 @@ export class SimHost implements SimulatedHost {
 
   readonly start: App['start'] = (of: unknown, input?: unknown, options?: object) =>
     this.#app.start(of as string, input, options) as never
+  readonly invoke: App['invoke'] = (of: unknown, input?: unknown, options?: object) =>
+    this.#app.invoke(of as string, input, options) as never
   readonly getRun: App['getRun'] = (of: unknown, id: string) => this.#app.getRun(of as string, id) as never
   readonly listRuns: App['listRuns'] = (filter) => this.#app.listRuns(filter)
   readonly consumer: App['consumer'] = (of) => this.#app.consumer(of)

@@ -1,0 +1,60 @@
+import type { Holdfast } from '../../client/types.js'
+import type { Duration } from '../../common/base/duration.js'
+import type { LeveledLogger } from '../../common/base/logger.js'
+import type { App } from '../host/types.js'
+import type { AnyTask } from './types.js'
+
+/** The first argument of a task handler. */
+export interface TaskContext {
+  /** The name of the workflow. */
+  readonly workflow: string
+  /** The id of the run. */
+  readonly runId: string
+  /**
+   * A key with which other systems can deduplicate this task's effects. It is the same for all attempts of this step,
+   * on any host. Only `run.replay` changes it.
+   */
+  readonly idempotencyKey: string
+  /** The attempt number, starting at 1. Attempts that were lost with their host are not counted. */
+  readonly attempt: number
+  /** Aborted when the result is no longer needed: on timeout, `run.terminate`, `run.replay` or host shutdown. */
+  readonly signal: AbortSignal
+  /** The store client of the host that runs this attempt. */
+  readonly db: Holdfast
+  /** That host's app. Calls made through it are repeated with each attempt. */
+  readonly app: App
+  /** That host's logger. It adds the fields `workflow`, `runId`, `task` and `attempt` to each line. */
+  readonly log: LeveledLogger
+}
+
+/** The options of {@link task}. */
+export interface TaskOptions {
+  /**
+   * Runs refer to a task by name and version. If open runs must not get changed code, raise the version and keep
+   * hosting the old one as well.
+   * @defaultValue 1
+   */
+  readonly version?: number
+  /**
+   * The time limit for one attempt, at most `'24d'`.
+   * @defaultValue `'10m'`
+   */
+  readonly timeout?: Duration
+  /**
+   * The task is sidelined after this many failed attempts. The delay between attempts starts at 1 s and doubles up to a
+   * minute.
+   * @defaultValue 5
+   */
+  readonly maxAttempts?: number
+  /**
+   * How many attempts of this task each host runs concurrently.
+   * @defaultValue 100
+   */
+  readonly concurrency?: number
+}
+
+/** A task definition, as returned by {@link task}. */
+export interface Task<Args extends readonly unknown[] = never, Result = unknown> extends AnyTask {
+  /** The task's function, which unit tests can call directly. */
+  readonly handler: (context: TaskContext, ...args: Args) => Result | PromiseLike<Result>
+}
