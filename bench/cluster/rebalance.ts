@@ -57,7 +57,7 @@ await runCommand(
         about: 'duration of the measurements before, between and after the steps',
       },
       'split-interval': { value: 10, min: 1, max: 600, about: 'seconds between two splits' },
-      'snapshot-rate': { value: '', about: 'passed to the nodes, for example 8MiB' },
+      'snapshot-rate': { value: '', about: 'bytes per second, for example 8MiB' },
     },
     secondsMax: ({ 'size-mib': mib, seconds }) => 900 + 7 * seconds + 8 * mib,
   },

@@ -44,7 +44,7 @@ await runCommand(
       },
       'size-mib': { value: 60, min: 8, max: 4_096, about: `total size of the ${RANGES} ranges` },
       rate: { value: 400, min: 100, max: 20_000, about: 'requests per second' },
-      'snapshot-rate': { value: '', about: 'passed to the nodes, for example 8MiB' },
+      'snapshot-rate': { value: '', about: 'bytes per second, for example 8MiB' },
     },
     secondsMax: ({ moves, wipes, 'size-mib': mib }) => 120 + (2 + moves + wipes) * (800 + 6 * mib),
   },

@@ -1,4 +1,5 @@
 import { createHash } from 'node:crypto'
+import { parseSize } from '../../cli/input/size.js'
 import { ProcessCluster } from '../../jepsen-like-tests/cluster/processes.js'
 import type { Scope } from '../../jepsen-like-tests/runner/command.js'
 import type { Holdfast } from '../../src/client/index.js'
@@ -55,19 +56,19 @@ export class Dataset {
 interface LoadedClusterOptions {
   readonly rows: Dataset
   readonly ranges: number
-  /** The nodes' --snapshot-rate, or an empty string for the default. */
+  /** The cluster's snapshot rate, such as 8MiB, or an empty string for the default. */
   readonly snapshotRate: string
 }
 
 /** Starts a three-node cluster with `ranges` data ranges, and writes the data set to it. */
 export async function startLoadedCluster(scope: Scope, { rows, ranges, snapshotRate }: LoadedClusterOptions) {
-  const flags = snapshotRate === '' ? [] : ['--snapshot-rate', snapshotRate]
   const onCreated = (created: ProcessCluster) => scope.defer('processes', () => created.stop())
-  const cluster = await ProcessCluster.start({ splitAt: rows.splitKeys(ranges), flags, onCreated })
+  const cluster = await ProcessCluster.start({ splitAt: rows.splitKeys(ranges), onCreated })
   const db = await cluster.connect({ timeout: 60_000 })
   scope.defer('client', () => db.close())
+  if (snapshotRate !== '') await db.cluster.configure({ snapshotBytesPerSecond: parseSize(snapshotRate) })
   await rows.fill(db)
-  return { cluster, flags, db }
+  return { cluster, db }
 }
 
 export function rowKey(row: number): string {

@@ -11,7 +11,6 @@ type Placement = Awaited<ReturnType<Holdfast['cluster']['placement']>>
 
 interface ElasticClusterDeps {
   readonly cluster: ProcessCluster
-  readonly flags: readonly string[]
   readonly db: Holdfast
   readonly scope: Scope
 }
@@ -38,7 +37,7 @@ export class ElasticCluster {
   }
 
   async addNode(): Promise<number> {
-    const { cluster, flags, scope } = this.#deps
+    const { cluster, scope } = this.#deps
     const id = this.#receivedBytes.size + 1
     const [listen, peerListen, http] = (await freePorts(3)).map((port) => `127.0.0.1:${port}`)
     const directory = join(dirname(cluster.nodes[0]!.directory), `node-${id}`)
@@ -47,7 +46,6 @@ export class ElasticCluster {
       directory,
       logFile: `${directory}.log`,
       join: this.#running.map(({ peerAddress }) => peerAddress),
-      flags,
     })
     scope.defer(`node ${id}`, () => node.close())
     node.start()

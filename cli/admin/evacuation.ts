@@ -1,7 +1,7 @@
 import type { Command } from 'commander'
 import type { Holdfast, NodeMembership, NodePlacement, PlacementReport } from '../../src/client/index.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
-import { pluralize } from '../../src/common/base/placement.js'
+import { describeEstimate, pluralize } from '../../src/common/base/placement.js'
 import { type Context, withCluster } from '../context.js'
 import { type ClusterOptions, integer } from '../input/arguments.js'
 import { formatSize } from '../input/size.js'
@@ -92,9 +92,13 @@ async function waitUntilEvacuated(evacuation: Evacuation, db: Holdfast, terminal
 }
 
 /** Says how many moves off the node are running, or else what blocks them. */
-function progressDetail({ running, settings, problems: [problem] }: PlacementReport, node: NodePlacement): string {
+function progressDetail(
+  { running, progress, settings, problems: [problem] }: PlacementReport,
+  node: NodePlacement,
+): string {
   const moves = running.filter(({ from }) => from === node.id).length
-  if (moves > 0) return `, ${moves} in progress`
+  const estimate = progress !== null && node.membership === 'decommissioning' ? `, ${describeEstimate(progress)}` : ''
+  if (moves > 0) return `, ${moves} in progress${estimate}`
   if (settings.paused) return '; placement is paused until you run `holdfast placement resume`'
   return problem !== undefined && node.replicas > 0 ? `; range ${problem.range}: ${problem.reason}` : ''
 }

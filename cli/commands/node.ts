@@ -46,7 +46,7 @@ function decommissionCommand(context: Context): Command {
     summary: 'move all replicas off a node, so that it can be removed permanently',
     details: `
 The node may be down. The command fails if a replica has no other node to move to: add a node first.
-Under client load, moves are throttled; see "holdfast placement --help".`,
+For the rate at which replicas move, see "holdfast placement --help".`,
     examples: ['holdfast node decommission 1', 'holdfast node decommission 1 --cancel'],
   })
   return withEvacuation(context, DECOMMISSION, command)

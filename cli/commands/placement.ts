@@ -1,10 +1,10 @@
 import type { Command } from 'commander'
 import type { Holdfast } from '../../src/client/index.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
-import { REPLICAS_MAX } from '../../src/common/base/placement.js'
+import { REPLICAS_MAX, SNAPSHOT_RATE } from '../../src/common/base/placement.js'
 import { clusterCommand, commandGroup } from '../command.js'
 import { type Context, withCluster } from '../context.js'
-import { type ClusterOptions, duration, integer } from '../input/arguments.js'
+import { type ClusterOptions, duration, integer, size } from '../input/arguments.js'
 import { operationsTable, placementText } from '../output/placement-tables.js'
 import { writeResult } from '../output/terminal.js'
 
@@ -15,9 +15,11 @@ export function placementCommand(context: Context): Command {
   const spec = {
     summary: 'inspect and configure how replicas are placed on nodes',
     details: `
-The allocator moves replicas and leaderships to repair and balance the cluster. While clients send
-50 or more requests per second, ranges move at 1 MiB/s. To go faster, restart the nodes one at a
-time with a higher --snapshot-rate. Balancing moves are withdrawn while a voter is suspect. If a
+The allocator moves replicas and leaderships to repair and balance the cluster. Each node copies up
+to 32 MiB/s, and less while its clients are being delayed. To change the rate at any time, run
+"holdfast placement configure --snapshot-rate".
+
+Balancing moves are withdrawn while a voter is suspect. If a
 suspect node will not come back, "holdfast node decommission" replaces its replicas immediately.`,
   }
   const pause = clusterCommand('pause', {
@@ -72,7 +74,11 @@ function planCommand(context: Context): Command {
 function configureCommand(context: Context): Command {
   return clusterCommand('configure', {
     summary: 'change the placement settings of the whole cluster',
-    examples: ['holdfast placement configure --replicas 5', 'holdfast placement configure --dead-after 30m'],
+    examples: [
+      'holdfast placement configure --replicas 5',
+      'holdfast placement configure --dead-after 30m',
+      'holdfast placement configure --snapshot-rate 128MiB',
+    ],
   })
     .option('--replicas <n>', 'voting replicas per range', integer({ min: 1, max: REPLICAS_MAX }))
     .option(
@@ -80,11 +86,23 @@ function configureCommand(context: Context): Command {
       'replace a node that has been unreachable this long (at least 5s; initially 5m)',
       duration(),
     )
-    .action(async (options: ClusterOptions & { replicas?: number; deadAfter?: number }) => {
-      const { replicas, deadAfter } = options
-      if (!replicas && !deadAfter)
-        throw new HoldfastError('INVALID_ARGUMENT', 'nothing to change: pass --replicas or --dead-after')
-      await configure(context, options, { ...(replicas && { replicas }), ...(deadAfter && { deadAfter }) })
+    .option(
+      '--snapshot-rate <size>',
+      'bytes per second at which each node copies replicas (1MiB to 256MiB; initially 32MiB)',
+      size(SNAPSHOT_RATE),
+    )
+    .action(async (options: ClusterOptions & { replicas?: number; deadAfter?: number; snapshotRate?: number }) => {
+      const { replicas, deadAfter, snapshotRate } = options
+      if (!replicas && !deadAfter && !snapshotRate)
+        throw new HoldfastError(
+          'INVALID_ARGUMENT',
+          'nothing to change: pass --replicas, --dead-after or --snapshot-rate',
+        )
+      await configure(context, options, {
+        ...(replicas && { replicas }),
+        ...(deadAfter && { deadAfter }),
+        ...(snapshotRate && { snapshotBytesPerSecond: snapshotRate }),
+      })
       if (replicas === undefined || replicas >= FAULT_TOLERANT_REPLICAS) return
       const loss = replicas === 1 ? ', and losing one disk loses its data' : ''
       context.terminal.note(

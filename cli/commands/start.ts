@@ -48,7 +48,6 @@ interface StartFlags {
   readonly certs?: string
   readonly insecure?: true
   readonly locality?: string[]
-  readonly snapshotRate?: number
   readonly rangeMaxSize?: number
   readonly logLevel?: (typeof logLevels)[number]
 }
@@ -103,11 +102,6 @@ takes more than 15 seconds, it exits with 3.`,
       commaList,
     )
     .option(
-      '--snapshot-rate <size>',
-      'bytes per second for moving ranges under client load; repairs get four times as much (default: 1MiB)',
-      size({ min: SIZE_SETTING_MIN }),
-    )
-    .option(
       '--range-max-size <size>',
       'split a range once it takes this much disk space (default: 64MiB)',
       size({ min: SIZE_SETTING_MIN }),
@@ -141,7 +135,6 @@ interface NodeSettings {
   readonly certs: string | undefined
   readonly insecure: boolean
   readonly locality: readonly string[] | undefined
-  readonly snapshotBytesPerSecond: number | undefined
   readonly rangeMaxBytes: number | undefined
   readonly logLevel: LogLevel
 }
@@ -163,7 +156,6 @@ async function settingsOf(flags: StartFlags, context: Context): Promise<NodeSett
     certs: settings.certs,
     insecure: settings.insecure ?? false,
     locality: settings.locality,
-    snapshotBytesPerSecond: settings['snapshot-rate'],
     rangeMaxBytes: settings['range-max-size'],
     logLevel: settings['log-level'] ?? DEFAULTS.logLevel,
   }
@@ -190,7 +182,6 @@ function settingsOfFlags(flags: StartFlags): StartSettings {
     certs: flags.certs,
     insecure: flags.insecure,
     locality: flags.locality,
-    'snapshot-rate': flags.snapshotRate,
     'range-max-size': flags.rangeMaxSize,
     'log-level': flags.logLevel,
   }

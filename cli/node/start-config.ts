@@ -69,7 +69,6 @@ const settings = {
   certs: text,
   insecure: flag,
   locality: list,
-  'snapshot-rate': size,
   'range-max-size': size,
   'log-level': level,
 } as const

@@ -199,8 +199,23 @@ export class ClientCore {
   }
 
   async configure(changes: Partial<Omit<ConfigureBody, 'kind'>>, call: CoreCallOptions = {}): Promise<void> {
-    const { replicas = null, deadAfterMs = null, paused = null, node = null, finalizeUpgrade = null } = changes
-    const body = { kind: 'configure', replicas, deadAfterMs, paused, node, finalizeUpgrade } as const
+    const {
+      replicas = null,
+      deadAfterMs = null,
+      paused = null,
+      snapshotBytesPerSecond = null,
+      node = null,
+      finalizeUpgrade = null,
+    } = changes
+    const body = {
+      kind: 'configure',
+      replicas,
+      deadAfterMs,
+      paused,
+      snapshotBytesPerSecond,
+      node,
+      finalizeUpgrade,
+    } as const
     configure.check(body, { limits: this.#limits, formatKey: keyToHex })
     await this.#call(body, call, (answer) => (answer.kind === 'configured' ? answer : null), 'configured')
   }

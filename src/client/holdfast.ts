@@ -83,11 +83,12 @@ class ClusterClient implements ClusterApi {
       replicas: count,
       deadAfter: 'a duration or undefined',
       paused: 'true or false or undefined',
+      snapshotBytesPerSecond: count,
     })
-    const { replicas = null, deadAfter, paused = null } = settings
+    const { replicas = null, deadAfter, paused = null, snapshotBytesPerSecond = null } = settings
     const deadAfterMs =
       deadAfter === undefined ? null : durationMs('deadAfter', deadAfter, { minMs: DEAD_AFTER_MS.min })
-    await this.#core.configure({ replicas, deadAfterMs, paused }, options)
+    await this.#core.configure({ replicas, deadAfterMs, paused, snapshotBytesPerSecond }, options)
   }
 
   drain(node: number, options: CallOptions = {}): Promise<void> {

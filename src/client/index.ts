@@ -12,6 +12,7 @@ export type {
   NodeHealth,
   NodeMembership,
   PlacementOperationKind,
+  PlacementProgress,
   PlacementRule,
   PlacementSettings,
 } from '../common/base/placement.js'

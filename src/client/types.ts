@@ -252,6 +252,11 @@ export interface ClusterSettings {
   readonly deadAfter?: Duration | undefined
   /** Stops the allocator from starting operations, including repairs. Initially false. */
   readonly paused?: boolean | undefined
+  /**
+   * The bytes per second at which each node sends, and receives, the snapshots that move and repair replicas: from 1 to
+   * 256 MiB, and initially 32 MiB. A change also applies to running snapshots.
+   */
+  readonly snapshotBytesPerSecond?: number | undefined
 }
 
 /** Options of {@link ClusterApi.placement}. */

@@ -33,10 +33,9 @@ describe('settings of start', () => {
   })
 
   it('take sizes with units, and reject a size that is too small to be meant as bytes', async () => {
-    const [file, env] = [configFile('range-max-size: 1.5GiB\n'), { HOLDFAST_SNAPSHOT_RATE: '8MB' }]
+    const [file, env] = [configFile('range-max-size: 1.5GiB\n'), {}]
     expect(await readStartSettings({ file, env, flags: {} })).toEqual({
       'range-max-size': 1.5 * 2 ** 30,
-      'snapshot-rate': 8e6,
     })
     await expect(readStartSettings({ file: configFile('range-max-size: 64\n'), env, flags: {} })).rejects.toThrow(
       'such as 64MiB',

@@ -38,11 +38,12 @@ test('the summary warns if no replica of some range responded', () => {
 })
 
 test('the placement summary does not call a cluster with problems balanced, and marks a truncated count', () => {
-  const settings = { replicas: 3, deadAfterMs: 5_000, paused: false }
+  const settings = { replicas: 3, deadAfterMs: 5_000, paused: false, snapshotBytesPerSecond: 2 ** 25 }
   const line = (length: number, health: 'suspect' | 'dead' = 'dead') =>
     describePlacement({
       settings,
       balanced: true,
+      progress: null,
       running: [],
       problems: Array(length),
       nodes: [{ id: 3, health, replicas: 1 }],

@@ -141,19 +141,15 @@ const defaults = {
   logRetainedForSnapshotsBytes: 256 * MiB,
   /** Size of the records in one snapshot chunk. A larger single record is sent alone. */
   snapshotChunkBytes: 512 * KiB,
-  /**
-   * Snapshots that a node receives and sends concurrently. Up to two more are allowed if they have the highest
-   * priority.
-   */
+  /** Snapshots that a node receives and sends concurrently, apart from urgent and long-running ones. */
   snapshotsInMax: 2,
   snapshotsOutMax: 4,
-  /** Rate limit for all snapshots that a node sends, together. */
-  snapshotBytesPerSecond: 64 * MiB,
-  /**
-   * A lower rate limit for each direction, which applies while clients use the sending or the receiving node. Each
-   * record counts 512 bytes more than its size, and repairs count a quarter.
-   */
-  snapshotThrottledBytesPerSecond: 1 * MiB,
+  /** After this time, a running snapshot lets another one start beside it. */
+  snapshotSlotMs: 60_000,
+  /** Rate limit for all snapshots that a node sends, including those that are exempt from the snapshot rate. */
+  snapshotBytesPerSecondMax: 256 * MiB,
+  /** The snapshot rate of each node in each direction, until an operator configures another. */
+  snapshotBytesPerSecond: 32 * MiB,
   /** Both ends abort a snapshot that has made no progress for this long. */
   snapshotIdleMs: 10_000,
   /**

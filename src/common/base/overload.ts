@@ -49,10 +49,14 @@ export class OverloadDetector implements Backoff {
     return this.#clock.monotonicMs() < this.#untilMs ? PAUSE_MS : 0
   }
 
-  /** Records how late a timer fired. Starts a backoff period if the average lag is too high and the budget allows. */
+  /** Records how late a timer fired. Starts a backoff period if the average lag is too high. */
   timerFired(lateMs: number): void {
     this.#lagMs += (Math.min(lateMs, LATE_MS_MAX) - this.#lagMs) / TIMERS
-    if (!this.#limits.exceeds('overloadLagMs', this.#lagMs)) return
+    if (this.#limits.exceeds('overloadLagMs', this.#lagMs)) this.backOff()
+  }
+
+  /** Starts a backoff period, unless one is running or the budget is used up. */
+  backOff(): void {
     const nowMs = this.#clock.monotonicMs()
     const budgetMs = Math.min(BUDGET_MS_MAX, this.#budgetMs + (nowMs - this.#untilMs) * BUDGET_PER_MS)
     if (nowMs < this.#untilMs || budgetMs < PERIOD_MS) return

@@ -1,3 +1,5 @@
+import { limits } from './limits.js'
+
 /**
  * A node's liveness as seen by the allocator, which runs on the leader of the meta range.
  *
@@ -42,8 +44,21 @@ export interface PlacementSettings {
   readonly deadAfterMs: number
   /** Whether the allocator is paused. It then starts no operations, not even repairs. */
   readonly paused: boolean
+  /** The bytes per second at which each node sends, and receives, the snapshots that move and repair replicas. */
+  readonly snapshotBytesPerSecond: number
 }
 
+/** The copying that remains until all ranges are repaired and balanced. */
+export interface PlacementProgress {
+  /** The number of replicas that are being copied, or will be. */
+  readonly remainingReplicas: number
+  /** Their size on disk in bytes. */
+  readonly remainingBytes: number
+  /** The estimated milliseconds until they are copied, or null if the backlog has not shrunk in the last five minutes. */
+  readonly remainingMs: number | null
+}
+
+export const SNAPSHOT_RATE = { min: 2 ** 20, max: limits.snapshotBytesPerSecondMax } as const
 export const REPLICAS_MAX = 7
 /** The maximum number of problems in a placement report. */
 export const PROBLEMS_MAX = 1_000
@@ -105,10 +120,24 @@ export function formatMebibytes(bytes: number): string {
   return `${Math.round(bytes / 2 ** 20)} MiB`
 }
 
+/** Formats the estimated time until all pending replicas are copied. */
+export function describeEstimate({ remainingMs }: PlacementProgress): string {
+  if (remainingMs === null) return 'no time estimate yet'
+  const seconds = Math.ceil(remainingMs / 1_000)
+  if (seconds < 120) return `about ${seconds} s remaining`
+  return `about ${seconds < 7_200 ? `${Math.round(seconds / 60)} min` : `${Math.round(seconds / 3_600)} h`} remaining`
+}
+
+function describeProgress(progress: PlacementProgress): string {
+  const size = formatMebibytes(progress.remainingBytes)
+  return `${pluralize(progress.remainingReplicas, 'replica')} (${size}) to copy, ${describeEstimate(progress)}`
+}
+
 /** The state of placement and its settings, in one line. */
 export function describePlacement(report: {
   settings: PlacementSettings
   balanced: boolean
+  progress: PlacementProgress | null
   running: readonly unknown[]
   problems: readonly unknown[]
   nodes: readonly { id: number; health: NodeHealth; replicas: number }[]
@@ -124,5 +153,7 @@ export function describePlacement(report: {
       : idle
   const ranges = `${pluralize(problems.length, 'range')}${problems.length < PROBLEMS_MAX ? '' : ' or more'}`
   const problemSummary = problems.length > 0 ? `${ranges} with problems, ` : ''
-  return `${problemSummary}${state}; ${pluralize(settings.replicas, 'replica')} of each range, a node is dead after ${settings.deadAfterMs / 1_000} s`
+  const progress = report.progress === null ? '' : `, ${describeProgress(report.progress)}`
+  const rate = `snapshots at up to ${formatMebibytes(settings.snapshotBytesPerSecond)}/s`
+  return `${problemSummary}${state}${progress}; ${pluralize(settings.replicas, 'replica')} of each range, a node is dead after ${settings.deadAfterMs / 1_000} s, ${rate}`
 }

@@ -1,4 +1,4 @@
-import { DEAD_AFTER_MS, type NodeMembership, REPLICAS_MAX } from '../base/placement.js'
+import { DEAD_AFTER_MS, type NodeMembership, REPLICAS_MAX, SNAPSHOT_RATE } from '../base/placement.js'
 import { checkCount, invalid } from './checks.js'
 import * as proto from './generated/holdfast.js'
 import type { Operation } from './operation.js'
@@ -18,6 +18,7 @@ export interface ConfigureBody {
   readonly replicas: number | null
   readonly deadAfterMs: number | null
   readonly paused: boolean | null
+  readonly snapshotBytesPerSecond: number | null
   readonly node: MembershipChange | null
   /** See `ClusterApi.finalizeUpgrade`. It cannot be combined with other settings. */
   readonly finalizeUpgrade: boolean | null
@@ -33,13 +34,15 @@ export const configure: Operation<ConfigureBody, ConfigureReplyBody> = {
   replyKind: 'configured',
   keysOf: () => [],
   bytesOf: () => 0,
-  check({ replicas, deadAfterMs, paused, node, finalizeUpgrade }) {
-    if (finalizeUpgrade && (replicas ?? deadAfterMs ?? paused ?? node) !== null)
+  check({ replicas, deadAfterMs, paused, snapshotBytesPerSecond: rate, node, finalizeUpgrade }) {
+    if (finalizeUpgrade && (replicas ?? deadAfterMs ?? paused ?? rate ?? node) !== null)
       invalid('finalizeUpgrade cannot be combined with other settings')
     if (replicas !== null) checkCount('replicas', replicas, REPLICAS_MAX)
     if (deadAfterMs !== null && deadAfterMs < DEAD_AFTER_MS.min) {
       invalid(`a node would count as dead after ${deadAfterMs} ms, expected ${DEAD_AFTER_MS.min} or more`)
     }
+    if (rate !== null && (rate < SNAPSHOT_RATE.min || rate > SNAPSHOT_RATE.max))
+      invalid(`snapshotBytesPerSecond is ${rate}, expected ${SNAPSHOT_RATE.min} to ${SNAPSHOT_RATE.max}`)
     if (node?.membership === 'decommissioned')
       invalid(`node ${node.id} cannot be set to decommissioned, expected active, draining or decommissioning`)
   },

@@ -2,6 +2,7 @@ import type {
   NodeHealth,
   NodeMembership,
   PlacementOperationKind,
+  PlacementProgress,
   PlacementRule,
   PlacementSettings,
 } from '../base/placement.js'
@@ -63,6 +64,8 @@ export interface PlacementReport {
   readonly settings: PlacementSettings
   /** Whether all ranges have reported stats and no operation is running or needed. There may still be `problems`. */
   readonly balanced: boolean
+  /** How much remains to be copied and how long that will take, or null if nothing does. */
+  readonly progress: PlacementProgress | null
   /** The state of each node. */
   readonly nodes: readonly NodePlacement[]
   /** The operations in progress. */

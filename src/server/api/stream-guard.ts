@@ -119,8 +119,16 @@ function auditFieldsOf(request: Request): Record<string, unknown> | null {
   if (request.kind === 'transfer') return { range: request.range, to: request.to }
   if (request.kind === 'recover') return request.command.kind === 'inventory' ? null : { command: request.command.kind }
   if (request.kind !== 'configure') return null
-  const { replicas, deadAfterMs, paused, finalizeUpgrade, node } = request
-  const all = { replicas, deadAfterMs, paused, finalizeUpgrade, target: node?.id, membership: node?.membership }
+  const { replicas, deadAfterMs, paused, snapshotBytesPerSecond, finalizeUpgrade, node } = request
+  const all = {
+    replicas,
+    deadAfterMs,
+    paused,
+    snapshotBytesPerSecond,
+    finalizeUpgrade,
+    target: node?.id,
+    membership: node?.membership,
+  }
   return Object.fromEntries(Object.entries(all).filter(([, value]) => value != null))
 }
 

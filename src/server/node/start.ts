@@ -108,13 +108,6 @@ export interface NodeOptions {
    * @defaultValue only the host
    */
   readonly locality?: readonly string[] | undefined
-  /**
-   * Rate limit for Raft snapshots while the sender or the receiver has client load. Under-replicated ranges get four
-   * times this rate. A node never sends more than 64 MiB per second.
-   *
-   * @defaultValue 1 MiB
-   */
-  readonly snapshotBytesPerSecond?: number | undefined
   /** Receives the node's log, including the audit log. Pass `console` or `pino()`, for example. */
   readonly logger: LeveledLogger
   /**
@@ -165,7 +158,6 @@ const OPTION_TYPES = {
   walSegmentBytes: 'a positive integer or undefined',
   rangeMaxBytes: 'a positive integer or undefined',
   locality: 'an array of strings or undefined',
-  snapshotBytesPerSecond: 'a positive integer or undefined',
   logger: 'an object with debug, info, warn and error methods',
   fatal: 'a function or undefined',
 } satisfies Readonly<Record<keyof NodeOptions, ExpectedType>>
@@ -465,12 +457,7 @@ function admit({ store, peers }: OpenNode, request: JoinRequest): Promise<JoinRe
   })
 }
 
-function limitsOf({
-  walSegmentBytes = limits.walSegmentBytes,
-  rangeMaxBytes,
-  snapshotBytesPerSecond,
-}: NodeOptions): typeof limits {
+function limitsOf({ walSegmentBytes = limits.walSegmentBytes, rangeMaxBytes }: NodeOptions): typeof limits {
   const splitBytes = rangeMaxBytes ?? limits.splitBytes
-  const snapshotRate = snapshotBytesPerSecond ?? limits.snapshotThrottledBytesPerSecond
-  return { ...limits, walSegmentBytes, splitBytes, snapshotThrottledBytesPerSecond: snapshotRate }
+  return { ...limits, walSegmentBytes, splitBytes }
 }

@@ -18,7 +18,9 @@ export const NODE_SPAN: Span = { start: metaKey('n'), end: metaKey('o') }
 export const SETTINGS_KEY = metaKey('s')
 export const SETTINGS_SPAN: Span = { start: SETTINGS_KEY, end: metaKey('t') }
 
-export interface ClusterSettings extends PlacementSettings {
+export interface ClusterSettings extends Omit<PlacementSettings, 'snapshotBytesPerSecond'> {
+  /** Absent until an operator overrides the default. */
+  readonly snapshotBytesPerSecond?: number | undefined
   /** The membership status of each node id. Nodes that are not listed are 'active'. */
   readonly memberships: Readonly<Record<number, NodeMembership>>
   /** The locality that each node last reported to the allocator. */

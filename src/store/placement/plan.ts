@@ -89,3 +89,11 @@ export function planUntilBalanced(
 export function previewOperations(view: ClusterView): readonly AllocatorOperation[] {
   return planUntilBalanced(view, { operationsMax: PLANNED_MAX }).operations.slice(0, PLANNED_MAX)
 }
+
+/** The running replica moves, and all that would follow if nothing else changed. */
+export function remainingMoves(view: ClusterView): readonly AllocatorOperation[] {
+  const { operations } = planUntilBalanced(view, {
+    rules: [repair, spread, resolveLearners, relieveFullDisks, balanceBytes],
+  })
+  return [...view.running, ...operations].filter(({ kind }) => kind === 'move')
+}

@@ -170,8 +170,6 @@ export interface SnapshotPullMessage extends BetweenReplicas {
   readonly sequence: number
   /** What the receiver already has. Set only in the first pull. */
   readonly progress: SnapshotProgress | null
-  /** Whether the receiving node is serving client traffic, in which case the sender throttles the snapshot. */
-  readonly hasClientLoad: boolean
 }
 
 export interface SnapshotChunkMessage extends BetweenReplicas {
@@ -183,8 +181,8 @@ export interface SnapshotChunkMessage extends BetweenReplicas {
   readonly since: SnapshotProgress
   /** The receiver's progress once it has written this chunk. */
   readonly progress: SnapshotProgress
-  /** The bytes that the chunk is charged against both nodes' throttles, or 0 if it is not throttled. */
-  readonly cost: number
+  /** The snapshot's current priority (see `URGENCY`), which decides how both nodes throttle it. */
+  readonly urgency: number
   /** Encoded by storage (codec/chunk) with its own checksum. At most limits.frameBytesMax. */
   readonly bytes: Uint8Array
 }

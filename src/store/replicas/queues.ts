@@ -1,7 +1,7 @@
 import type { Limits } from '../../common/base/limits.js'
 import type { StateStore } from '../storage/types.js'
 import type { Replica } from './replica.js'
-import { EXTRA_SLOTS } from './snapshots/urgency.js'
+import { slotsMax } from './snapshots/urgency.js'
 
 /** The current size of a queue, and its limit. `length` and `bound` have the same unit, which `name` states. */
 export interface QueueUsage {
@@ -61,7 +61,7 @@ export function queueUsages(deps: {
       // Each range may start applying one more entry when the limit is almost reached.
       bound: writeBufferBytesMax + 2 * entryBytesMax * Math.max(1, all.length),
     },
-    { name: 'snapshots in', length: deps.snapshotsIn, bound: snapshotsInMax + EXTRA_SLOTS },
-    { name: 'snapshots out', length: deps.snapshotsOut, bound: snapshotsOutMax + EXTRA_SLOTS },
+    { name: 'snapshots in', length: deps.snapshotsIn, bound: slotsMax(snapshotsInMax) },
+    { name: 'snapshots out', length: deps.snapshotsOut, bound: slotsMax(snapshotsOutMax) },
   ]
 }

@@ -49,7 +49,7 @@ export interface RequestHandlerDeps {
   readonly replicas: ReadonlyMap<RangeId, Replica>
   readonly routes: Routes
   readonly ids: RangeIdPool
-  readonly throttle: Pick<SnapshotThrottle, 'countRequests'>
+  readonly throttle: Pick<SnapshotThrottle, 'onRequest'>
   readonly state: StateStore
   readonly outbox: StoreOutbox
   readonly buggify: Buggify
@@ -216,7 +216,7 @@ export class RequestHandler {
   }
 
   #read(request: GetRequest | ScanRequest, sink: ReplySink): void {
-    this.#deps.throttle.countRequests(1)
+    this.#deps.throttle.onRequest()
     const { weak } = request
     const isForAnyReplica = weak !== undefined && weak.kind !== 'leaderLease'
     const replica = isForAnyReplica ? this.#replicaFor(request, sink) : this.#leaderFor(request, sink)

@@ -100,7 +100,14 @@ export class StoreComponents {
     }
     this.#startedMs = monotonicMs()
     this.busy = new BusyMeter({ monotonicMs, busyMs: options.busyMs })
-    this.throttle = new SnapshotThrottle(limits, () => this.ticker.now, options.overload)
+    this.throttle = new SnapshotThrottle({
+      limits,
+      overload: options.overload,
+      bytesPerSecond: () => index.settings?.snapshotBytesPerSecond ?? limits.snapshotBytesPerSecond,
+      writeBufferBytes: () => state.writeBufferBytes,
+      tick: () => this.ticker.now,
+      monotonicMs,
+    })
     this.time = new LogTime(clock, limits)
     this.nodes = new KnownNodes(options.self, bootstrap.nodes, (info) => options.onNode?.(info))
     // A finished WAL batch may wait a few milliseconds for the next loop iteration. But only an iteration tells the
@@ -280,7 +287,7 @@ export class StoreComponents {
         onLeading: (replica) => this.placement.stats.markDirty(replica),
         onApplied: (replica, applied) => {
           this.stateSync.countApplied(applied.outcomes.length)
-          this.throttle.countRequests(applied.outcomes.length)
+          if (applied.outcomes.length > 0) this.throttle.onRequest()
           this.watches.onApplied(replica, applied)
           this.#options.onApplied?.(replica, applied)
         },

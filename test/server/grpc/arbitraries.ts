@@ -85,7 +85,8 @@ const few = <T>(item: fc.Arbitrary<T>) => fc.array(item, { maxLength: 2 })
 const operations = few(record({ ...operationFields, from: nullable(id), bytes: count, reason: fc.string() }))
 const placementReport = record({
   allocator: id,
-  settings: record({ replicas: id, deadAfterMs: count, paused: fc.boolean() }),
+  settings: record({ replicas: id, deadAfterMs: count, paused: fc.boolean(), snapshotBytesPerSecond: count }),
+  progress: nullable(record({ remainingReplicas: count, remainingBytes: count, remainingMs: nullable(count) })),
   balanced: fc.boolean(),
   nodes: few(
     record({
@@ -184,6 +185,7 @@ export const request: fc.Arbitrary<Request> = fc.oneof(
     ...common,
     replicas: nullable(count),
     deadAfterMs: nullable(count),
+    snapshotBytesPerSecond: nullable(count),
     paused: nullable(fc.boolean()),
     finalizeUpgrade: nullable(fc.boolean()),
     node: nullable(record({ id, membership })),
@@ -383,7 +385,6 @@ export const peerMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
     id: count,
     sequence: id,
     progress: nullable(progress),
-    hasClientLoad: fc.boolean(),
   }),
   record({
     type: fc.constant('snapshotChunk' as const),
@@ -393,7 +394,7 @@ export const peerMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
     last: fc.boolean(),
     since: progress,
     progress,
-    cost: count,
+    urgency: count,
     bytes,
   }),
   record({

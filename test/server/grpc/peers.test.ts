@@ -230,13 +230,8 @@ describe('peer transport', () => {
     const progress = { upTo: 1 as never, after: null }
     const between = { range: 1 as never, from: 1 as never, to: 2 as never, id: 7, sequence: 1, progress }
     const bytes = Buffer.alloc(1_000_000, 3)
-    const chunk: PeerMessage = { type: 'snapshotChunk', ...between, last: true, since: progress, cost: 0, bytes }
-    peers.send(TWO, [
-      heartbeat(1),
-      chunk,
-      { type: 'snapshotPull', ...between, hasClientLoad: false },
-      append(0, 70_000),
-    ])
+    const chunk: PeerMessage = { type: 'snapshotChunk', ...between, last: true, since: progress, urgency: 0, bytes }
+    peers.send(TWO, [heartbeat(1), chunk, { type: 'snapshotPull', ...between }, append(0, 70_000)])
     await node.frames.find(({ messages }) => messages.some(({ type }) => type === 'snapshotChunk'))
     await node.frames.find(({ messages }) => messages.some(({ type }) => type === 'append'))
     const kinds = node.frames.items.filter(withMessages).map(({ messages }) => messages.map(({ type }) => type))

@@ -75,7 +75,7 @@ it.each([false, true])(
   'the last intact replica is not removed in favour of a voter that has lost its state (during the joint change: %s)',
   (isDuringJoint) =>
     withPlacementFixture(
-      { ranges: 1, limits: { snapshotBytesPerSecond: 4_096, snapshotChunkBytes: 1_024 } },
+      { ranges: 1, limits: { snapshotBytesPerSecondMax: 4_096, snapshotChunkBytes: 1_024 } },
       async ({ db, move, replica, sleep }) => {
         await db.cluster.transferLeader({ range: 2, to: 1 })
         for (const key of rangeKeys(20)) await db.put(key, new Uint8Array(1_000))
@@ -274,7 +274,7 @@ it('a new allocator does not count the time in which only it could not reach a n
   ))
 
 it('a replica that waits for its first snapshot survives the loss of its leader', () =>
-  withPlacementFixture({ ranges: 1, limits: { snapshotBytesPerSecond: 4_096 } }, async (fixture) => {
+  withPlacementFixture({ ranges: 1, limits: { snapshotBytesPerSecondMax: 4_096 } }, async (fixture) => {
     const { db, cluster, join, move, replica, untilBalanced, sleep, until } = fixture
     await untilBalanced()
     await db.cluster.configure({ paused: true })

@@ -1,7 +1,9 @@
 import { afterEach, describe, expect, it, vi } from 'vitest'
 import type { NodeId, RangeId } from '../../../src/common/base/ids.js'
+import { describePlacement } from '../../../src/common/base/placement.js'
 import { PartialSnapshots } from '../../../src/store/replicas/snapshots/partial-snapshots.js'
 import { SnapshotReceiver } from '../../../src/store/replicas/snapshots/receiver.js'
+import { URGENCY } from '../../../src/store/replicas/snapshots/urgency.js'
 import { rawKey } from '../../../src/testing/simulator/workload/registers.js'
 import { Client, get } from '../../store/replicas/requests.js'
 import { type PlacementFixture, rangeKeys, withPlacementFixture } from './placement-fixture.js'
@@ -31,7 +33,7 @@ function startLoad({ cluster, sleep }: PlacementFixture, keys: Record<number, st
 }
 
 describe('under load, with a throttle of 20 kB/s, ranges of 200 kB move to a new node', () => {
-  const limits = { snapshotThrottledBytesPerSecond: 20_000 }
+  const limits = { snapshotBytesPerSecond: 20_000 }
 
   interface MoveScenario {
     readonly ranges: 1 | 2
@@ -52,7 +54,7 @@ describe('under load, with a throttle of 20 kB/s, ranges of 200 kB move to a new
       const leaders = [1, 2].slice(0, ranges)
       for (const leader of leaders) {
         await db.cluster.transferLeader({ range: (1 + leader) as RangeId, to: leader as NodeId })
-        for (let at = 0; at < 40; at++) await db.put(rawKey(`k${9 + leader} ${at}`), 'x'.repeat(4_000))
+        for (let at = 0; at < 50; at++) await db.put(rawKey(`k${9 + leader} ${at}`), 'x'.repeat(4_000))
       }
       const startMs = cluster.nowMs
       const moved = leaders.map((leader) => move(1 + leader, [1, 2, 4], leader))
@@ -79,12 +81,12 @@ describe('under load, with a throttle of 20 kB/s, ranges of 200 kB move to a new
     expect(await secondsToMove({ ranges: 2 })).toBeCloseTo(20, -0.6)
   })
 
-  it('four times as fast once they are under-replicated', async () => {
-    expect(await secondsToMove({ ranges: 1, lostAtMs: 2_000 })).toBeCloseTo(2 + 8 / 4, -0.6)
+  it('at the normal rate while a node without clients is overloaded', async () => {
+    expect(await secondsToMove({ ranges: 1, overloaded: 4 })).toBeLessThan(15)
   })
 
-  it.each([1, 4])('very slowly while node %i is overloaded, and at the normal rate afterwards', async (overloaded) => {
-    expect(await secondsToMove({ ranges: 1, overloaded })).toBeCloseTo(26, -1)
+  it('very slowly while the node with the clients is overloaded, and at the normal rate afterwards', async () => {
+    expect(await secondsToMove({ ranges: 1, overloaded: 1 })).toBeCloseTo(26, -1)
   })
 
   it('no faster when the sender is so overloaded that its ticks are late', async () => {
@@ -92,12 +94,12 @@ describe('under load, with a throttle of 20 kB/s, ranges of 200 kB move to a new
   })
 
   it.each([1, 4])('quickly once they are under-replicated, even while node %i is overloaded', async (overloaded) => {
-    expect(await secondsToMove({ ranges: 1, overloaded, lostAtMs: 2_000 })).toBeLessThan(10)
+    expect(await secondsToMove({ ranges: 1, overloaded, lostAtMs: 2_000 })).toBeLessThan(15)
   })
 })
 
 describe('while a move occupies the only snapshot slot', () => {
-  const slow = { snapshotThrottledBytesPerSecond: 2_000, logRetainedForFollowersBytes: 0, stateSyncEveryBytes: 1_000 }
+  const slow = { snapshotBytesPerSecond: 2_000, logRetainedForFollowersBytes: 0, stateSyncEveryBytes: 1_000 }
 
   it.each(['snapshotsOutMax', 'snapshotsInMax'])(
     'of %s, a range still gets a snapshot that it needs for a quorum',
@@ -130,7 +132,7 @@ describe('while a move occupies the only snapshot slot', () => {
 
 it('a wiped node discards no partial snapshot, although each snapshot is renewed twice', () => {
   const limits = {
-    snapshotThrottledBytesPerSecond: 20_000,
+    snapshotBytesPerSecond: 72_000,
     snapshotsOutMax: 1,
     snapshotMsMax: 3_000,
     historyRetentionMs: 7_500,
@@ -150,7 +152,7 @@ it('a wiped node discards no partial snapshot, although each snapshot is renewed
     cluster.restart(3)
     const missing = () =>
       rangeKeys(16).filter((_, at) => !cluster.node(3).store || !replica(3, 2 + at)?.hasState).length
-    // Sending 16 x 360 kB at 80 kB/s takes 72 s.
+    // Sending 16 x 325 kB at 72 kB/s takes 72 s.
     for (let second = 0; second < 110 && missing() > 0; second++) await sleep(1_000)
     stop()
     expect({ missing: missing(), dropped: dropped.mock.calls.length }).toEqual({ missing: 0, dropped: 0 })
@@ -158,7 +160,7 @@ it('a wiped node discards no partial snapshot, although each snapshot is renewed
 })
 
 it('the first snapshot of a range is throttled even if the receiver already has its parent range', () =>
-  withPlacementFixture({ ranges: 1, limits: { snapshotThrottledBytesPerSecond: 20_000 } }, async (fixture) => {
+  withPlacementFixture({ ranges: 1, limits: { snapshotBytesPerSecond: 20_000 } }, async (fixture) => {
     const { db, join, move, sleep } = fixture
     await db.cluster.configure({ paused: true })
     await join()
@@ -174,6 +176,72 @@ it('the first snapshot of a range is throttled even if the receiver already has 
     stop()
     const unthrottled = chunk.mock.calls
       .map(([, each]) => each)
-      .filter(({ range, cost }) => range === child && cost === 0)
+      .filter(({ range, urgency }) => range === child && urgency === URGENCY.outage)
     expect(unthrottled.map(({ bytes }) => bytes.length)).toEqual([])
   }))
+
+it('a decommission under load copies 12 MB within seconds at the default rate', () =>
+  withPlacementFixture({ ranges: 1 }, async (fixture) => {
+    const { db, cluster, join, until } = fixture
+    for (let row = 0; row < 24; row++) await db.put(`k10 ${row}`, new Uint8Array(500_000))
+    await db.cluster.transferLeader({ range: 2, to: 1 })
+    const stop = startLoad(fixture, { 1: 'k10' })
+    await join()
+    await until(({ nodes }) => nodes[3]?.health === 'up')
+    const startMs = cluster.nowMs
+    await db.cluster.decommission(3)
+    const { settings } = await until(({ nodes }) => nodes[2]!.replicas === 0)
+    stop()
+    expect(settings.snapshotBytesPerSecond).toBe(32 * 2 ** 20)
+    expect(cluster.nowMs - startMs).toBeLessThan(4_000)
+  }))
+
+it('a new snapshot rate applies to a running snapshot', () =>
+  withPlacementFixture(
+    { ranges: 1, limits: { snapshotBytesPerSecond: 4_000 } },
+    async ({ db, cluster, replica, sleep }) => {
+      await db.batch(rowsOf('k10'))
+      cluster.wipe(3)
+      cluster.restart(3)
+      await sleep(15_000)
+      expect((await db.cluster.placement()).progress).toMatchObject({ remainingReplicas: 1 })
+      await expect(db.cluster.configure({ snapshotBytesPerSecond: 32 })).rejects.toThrow('is 32, expected 1048576 to')
+      await db.cluster.configure({ snapshotBytesPerSecond: 2 ** 20 })
+      await sleep(2_000)
+      expect(replica(3, 2)?.hasState).toBe(true)
+    },
+  ))
+
+it('the placement report estimates when a decommission will finish', () =>
+  withPlacementFixture(
+    { ranges: 12, limits: { snapshotBytesPerSecond: 80_000 } },
+    async ({ db, cluster, join, until }) => {
+      for (const key of rangeKeys(12)) await db.batch(rowsOf(key))
+      await join()
+      await until(({ nodes }) => nodes[3]?.health === 'up')
+      await db.cluster.decommission(3)
+      const report = await until(({ progress }) => progress!.remainingReplicas <= 6)
+      const startMs = cluster.nowMs
+      await until(({ progress }) => progress === null)
+      expect(describePlacement(report)).toMatch(/\d replicas \(\d MiB\) to copy, about \d+ s remaining/)
+      expect(Math.abs(report.progress!.remainingMs! / (cluster.nowMs - startMs) - 1)).toBeLessThan(0.3)
+    },
+  ))
+
+it('the endless snapshot of a range that grows faster than the rate blocks no other snapshot', () => {
+  const slots = { snapshotsInMax: 1, snapshotsOutMax: 1, snapshotSlotMs: 5_000 }
+  const limits = { ...slots, snapshotBytesPerSecond: 20_000, snapshotMsMax: 2_000 }
+  return withPlacementFixture({ ranges: 2, limits }, async ({ db, join, move, replica, sleep }) => {
+    await db.cluster.configure({ paused: true })
+    await join()
+    for (const range of [2, 3]) await db.cluster.transferLeader({ range, to: 1 })
+    await db.batch(rowsOf('k10'))
+    await db.batch(rowsOf('k11').slice(0, 10))
+    for (let second = 0; second < 20; second++) {
+      if (second === 0 || second === 3) void move(second === 0 ? 2 : 3, [1, 2, 4]).catch(() => {})
+      await db.batch(rowsOf(`k10 z${100 + second}`).slice(0, 10))
+      await sleep(1_000)
+    }
+    expect([2, 3].map((range) => replica(4, range)?.hasState)).toEqual([false, true])
+  })
+})

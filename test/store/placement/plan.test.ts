@@ -240,7 +240,11 @@ it.each([
     node: (id: NodeId) => view.nodes[id - 1]!,
   }
   let nowMs = 0
-  const operations = new OperationTracker(silentLogger, () => nowMs)
+  const operations = new OperationTracker(
+    silentLogger,
+    () => nowMs,
+    () => 2 ** 25,
+  )
   operations.start(planPlacement(view)[0]!, before)
   nowMs = ageMs
   operations.checkProgress(() => ({ ...before, range: { ...before.range, bytes, learners: ids(4) } }))

@@ -10,7 +10,6 @@ import type {
   Term,
 } from '../../../src/common/base/ids.js'
 import { limits } from '../../../src/common/base/limits.js'
-import { noBackoff } from '../../../src/common/base/overload.js'
 import { neverBuggify, silentLogger } from '../../../src/common/base/ports.js'
 import type { ChangeLogRecord, StateRecord } from '../../../src/store/kv/types.js'
 import type {
@@ -103,6 +102,19 @@ function counting() {
   return { counted, metrics }
 }
 
+function throttleOf(monotonicMs: () => number, load = { pauseMs: 0, writeBufferBytes: 0 }): SnapshotThrottle {
+  const overload = Object.assign(load, { backOff: () => void Object.assign(load, { pauseMs: 1_000 }) })
+  const writeBufferBytes = () => load.writeBufferBytes
+  return new SnapshotThrottle({
+    limits,
+    overload,
+    writeBufferBytes,
+    bytesPerSecond: () => 10_000,
+    tick: () => 0,
+    monotonicMs,
+  })
+}
+
 function senderFixture({
   bytesPerSecond = 1e9,
   incarnation = 0,
@@ -131,7 +143,7 @@ function senderFixture({
     },
   } as unknown as Replica
   const sender = new SnapshotSender({
-    throttle: new SnapshotThrottle(limits, () => 0, noBackoff),
+    throttle: throttleOf(() => nowMs),
     incarnation: incarnation as IncarnationId,
     state: state as unknown as StateStore,
     encodeChunk: (chunk) => Uint8Array.from(Buffer.from(JSON.stringify(chunk.records.map(({ key }) => key)))),
@@ -140,10 +152,10 @@ function senderFixture({
     markActive: () => {},
     logger: silentLogger,
     metrics,
-    limits: { ...limits, snapshotChunkBytes: 1_000, snapshotBytesPerSecond: bytesPerSecond },
+    limits: { ...limits, snapshotChunkBytes: 1_000, snapshotBytesPerSecondMax: bytesPerSecond },
   })
-  const pull = (sequence: number, id = 1, progress: SnapshotProgress | null = null, hasClientLoad = false) =>
-    sender.onPull(to, { type: 'snapshotPull', range, from: learner, to: leader, id, sequence, progress, hasClientLoad })
+  const pull = (sequence: number, id = 1, progress: SnapshotProgress | null = null) =>
+    sender.onPull(to, { type: 'snapshotPull', range, from: learner, to: leader, id, sequence, progress })
   const chunks = () => sent.filter((message): message is SnapshotChunkMessage => message.type === 'snapshotChunk')
   const advance = (ms: number) => {
     nowMs += ms
@@ -191,19 +203,18 @@ describe('snapshots are counted', () => {
 
 describe('a snapshot being sent', () => {
   it.each([
-    ['all voters are healthy', {}, 1],
-    ['a voter does not answer', { silentTicks: limits.electionTicksMin }, 4],
-    ['a voter is being probed', { state: 'probe' }, 4],
-    ['a voter has its log but no state', { needsSnapshot: true }, 4],
-    ['a voter is gone, and a learner is there', { replica: 14 }, 4],
-  ])('is throttled less only if it is a repair: %s', (_, third, speed) => {
+    ['all voters are healthy', {}, URGENCY.move],
+    ['a voter does not answer', { silentTicks: limits.electionTicksMin }, URGENCY.repair],
+    ['a voter is being probed', { state: 'probe' }, URGENCY.repair],
+    ['a voter has its log but no state', { needsSnapshot: true }, URGENCY.repair],
+    ['a voter is gone, and a learner is there', { replica: 14 }, URGENCY.repair],
+  ])('is a repair only if the range is under-replicated: %s', (_, third, urgency) => {
     const healthy = { replica: 12, state: 'replicate', silentTicks: 0, needsSnapshot: false }
     const progress = [healthy, { ...healthy, replica: 13, ...third }]
     const { sender, replica, pull, chunks } = senderFixture({ progress, voters: [leader, 12, 13] })
     sender.start(replica, learner)
-    pull(1, 1, null, true)
-    const { cost, bytes } = chunks()[0]!
-    expect(Math.round((bytes.length + 3 * 512) / cost)).toBe(speed)
+    pull(1)
+    expect(chunks()[0]!.urgency).toBe(urgency)
   })
 
   it('is read only when it is pulled, chunk by chunk, and is done when the chunk after the last is requested', () => {
@@ -460,8 +471,8 @@ function receiverFixture() {
   let nowMs = 0
   let other: Replica | null = null
   const disk = { isFull: false }
-  const next = { cost: 0, pauseMs: 0 }
-  const throttle = new SnapshotThrottle(limits, () => 0, next)
+  const next = { urgency: 0, pauseMs: 0, writeBufferBytes: 0 }
+  const throttle = throttleOf(() => nowMs, next)
   const fake = {
     range,
     id: learner,
@@ -517,7 +528,18 @@ function receiverFixture() {
     } as unknown as SnapshotOfferMessage)
   const chunk = (sequence: number, last = false, bytes = Uint8Array.of(1), id = 1, since = pulledWith()!) =>
     receiver.chunk(from, {
-      ...{ type: 'snapshotChunk', range, from: leader, to: learner, id, sequence, last, since, cost: next.cost, bytes },
+      ...{
+        type: 'snapshotChunk',
+        range,
+        from: leader,
+        to: learner,
+        id,
+        sequence,
+        last,
+        since,
+        urgency: next.urgency,
+        bytes,
+      },
       progress: { upTo: v(10), after: last ? null : { key: k('k3'), version: v(4) } },
     })
   const written = () => {
@@ -565,11 +587,10 @@ function receiverFixture() {
 
 describe('a snapshot being received', () => {
   it('is throttled for at most a second per chunk, and delays other snapshots no longer', () => {
-    const { offer, allocated, chunk, written, pulls, advance, next, throttle } = receiverFixture()
+    const { offer, allocated, chunk, written, pulls, advance, throttle } = receiverFixture()
     offer()
     allocated()
-    next.cost = 60 * limits.snapshotThrottledBytesPerSecond
-    chunk(1)
+    chunk(1, false, new Uint8Array(600_000))
     written()
     advance(999)
     expect([pulls(), throttle.out.hasTokens(999)]).toEqual([[1], true])
@@ -578,16 +599,26 @@ describe('a snapshot being received', () => {
   })
 
   it.each([
-    ['waits on an overloaded node if it is a move', false, [1]],
-    ['continues on an overloaded node if the move has become a repair', true, [1, 2]],
-  ])('%s', (_, isRepair, expected) => {
-    const { offer, allocated, chunk, written, pulls, next } = receiverFixture()
+    ['a move on a healthy node', 0, true, {}],
+    ['a move on a lagging node without clients', 0, false, { pauseMs: 1_000 }],
+    ['a move on a lagging node', 1_000, true, { pauseMs: 1_000 }],
+    ['a move on a node whose disk is behind', 1_000, true, { writeBufferBytes: limits.writeBufferBytesMax }],
+    ['a repair on a lagging node', 100, true, { pauseMs: 1_000, urgency: URGENCY.repair }],
+    ['an outage on a lagging node', 0, true, { pauseMs: 1_000, urgency: URGENCY.outage }],
+  ])('for %s pauses %i ms between chunks', (_, expectedMs, hasClients, load) => {
+    const { offer, allocated, chunk, written, pulls, next, throttle, advance, receiver } = receiverFixture()
     offer()
     allocated()
-    Object.assign(next, { cost: isRepair ? 2_500 : 10_000, pauseMs: 1_000 })
-    chunk(1, false, new Uint8Array(8_000).fill(1))
+    Object.assign(next, load)
+    if (hasClients) throttle.onRequest()
+    chunk(1)
     written()
-    expect(pulls()).toEqual(expected)
+    let waitedMs = 0
+    for (; pulls().length === 1; waitedMs += 20) {
+      advance(20)
+      receiver.resumeThrottled()
+    }
+    expect(waitedMs).toBe(expectedMs)
   })
 
   it('pulls nothing before its storage id is durable in the WAL, and the next chunk only when the last is written', () => {
@@ -844,12 +875,17 @@ it.each([
   ['move move move', 'outage'],
   ['move outage', ''],
   ['move move move repair', ''],
+  ['endless endless move', 'move repair outage'],
+  ['endless endless endless endless', 'outage'],
 ])('a node that receives "%s" has a slot for "%s"', (open, expected) => {
   const offers = open
     .split(' ')
-    .map((name) => ({ offer: { urgency: URGENCY[name as 'move'] } as SnapshotOfferMessage }))
+    .map((name) => ({
+      offer: { urgency: URGENCY[name as 'move'] ?? URGENCY.repair } as SnapshotOfferMessage,
+      admittedMs: name === 'endless' ? -2 * limits.snapshotSlotMs : 0,
+    }))
   const admitted = Object.entries(URGENCY).filter(([, urgency]) =>
-    hasSlot(urgency, new Map(offers.entries()), { limits, limit: 'snapshotsInMax' }),
+    hasSlot(urgency, offers, { nowMs: 0, limits, limit: 'snapshotsInMax' }),
   )
   expect(admitted.map(([name]) => name).join(' ')).toBe(expected)
 })

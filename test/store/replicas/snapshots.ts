@@ -30,5 +30,5 @@ export async function sendSnapshot(harness: StoreHarness, changed: Partial<Descr
   const pull = harness.messagesTo(2, 'snapshotPull').at(-1) as SnapshotPullMessage
   const since = pull.progress!
   const progress = { upTo: v(5_000), after: null }
-  harness.receive(2, { type: 'snapshotChunk', ...between, sequence: 1, last: true, since, progress, cost: 0, bytes })
+  harness.receive(2, { type: 'snapshotChunk', ...between, sequence: 1, last: true, since, progress, urgency: 0, bytes })
 }

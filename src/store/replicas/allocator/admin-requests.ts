@@ -39,7 +39,8 @@ export function placementReply(allocator: Allocator, self: NodeId, request: Plac
     view.ranges.every(({ bytes, isJoint, leader }) => bytes !== null && leader !== null && !isJoint)
   const report = {
     allocator: self,
-    settings,
+    settings: { ...settings, snapshotBytesPerSecond: allocator.snapshotBytesPerSecond },
+    progress: allocator.progress(view),
     balanced: isSteady && planPlacement(view).length === 0,
     nodes: view.nodes.map((node) => nodeRow(node, view)),
     running: view.running.map(operationRow),
@@ -87,7 +88,7 @@ export function configuredReply(id: number, result: ProposalResult): Reply {
  */
 function applyChange(
   settings: ClusterSettings,
-  { replicas, deadAfterMs, paused, node }: ConfigureRequest,
+  { replicas, deadAfterMs, paused, snapshotBytesPerSecond, node }: ConfigureRequest,
 ): ClusterSettings {
   const { memberships } = settings
   const keepsMembership =
@@ -97,6 +98,7 @@ function applyChange(
     replicas: replicas ?? settings.replicas,
     deadAfterMs: deadAfterMs ?? settings.deadAfterMs,
     paused: paused ?? settings.paused,
+    snapshotBytesPerSecond: snapshotBytesPerSecond ?? settings.snapshotBytesPerSecond,
     memberships: keepsMembership ? memberships : { ...memberships, [node.id]: node.membership },
   }
 }

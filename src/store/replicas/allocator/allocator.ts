@@ -1,7 +1,7 @@
 import { type Descriptor, isJoint, voterNodes } from '../../../common/base/descriptor.js'
 import { META_RANGE, NO_VERSION, type NodeId, type RangeId, type Term } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
-import { DEAD_AFTER_MS } from '../../../common/base/placement.js'
+import { DEAD_AFTER_MS, type PlacementProgress } from '../../../common/base/placement.js'
 import type { Logger } from '../../../common/base/ports.js'
 import { type ClusterSettings, encodeSettings, SETTINGS_KEY } from '../../kv/meta.js'
 import {
@@ -19,6 +19,7 @@ import type { PlacementOperationMessage, StatsRequestMessage } from '../ports.js
 import type { Replica } from '../replica.js'
 import { failed, overloaded, type ProposalResult } from '../replies.js'
 import { OperationTracker, type RangeObservation } from './operation-tracker.js'
+import { isReplacingReplica, ProgressEstimator, pendingCopies } from './progress.js'
 import { StatsPoller } from './stats-poller.js'
 
 /** The allocator runs once per cycle (200 ms), and measures time in cycles. */
@@ -60,6 +61,7 @@ export class Allocator {
   readonly #deps: AllocatorDeps
   readonly #meta: Replica
   readonly #term: Term
+  readonly #estimator: ProgressEstimator
   /** The last cycle in which each node was active, and so could have become the target of an operation. */
   readonly #activeAt = new Map<NodeId, number>()
   #cycles = 0
@@ -79,7 +81,9 @@ export class Allocator {
     this.#term = meta.raft.term
     const cycleMs = ALLOCATOR_CYCLE_TICKS * deps.limits.tickMs
     this.poller = new StatsPoller(POLL_CYCLES * cycleMs, (node) => deps.unreachableTicks(node) * deps.limits.tickMs)
-    this.operations = new OperationTracker(deps.logger, () => this.#cycles * cycleMs)
+    const nowMs = () => this.#cycles * cycleMs
+    this.operations = new OperationTracker(deps.logger, nowMs, () => this.snapshotBytesPerSecond)
+    this.#estimator = new ProgressEstimator(nowMs)
   }
 
   get isCurrent(): boolean {
@@ -103,6 +107,21 @@ export class Allocator {
     const minimum = descriptor.generation > 1 && others().length > 0 ? REPLICAS_AFTER_RECOVERY : 1
     const replicas = Math.max(minimum, voterNodes(bootstrap.ranges[0] ?? descriptor).length)
     return { replicas, deadAfterMs: DEAD_AFTER_MS.default, paused: false, memberships: {} }
+  }
+
+  get snapshotBytesPerSecond(): number {
+    return this.settings.snapshotBytesPerSecond ?? this.#deps.limits.snapshotBytesPerSecond
+  }
+
+  progress(view: ClusterView): PlacementProgress | null {
+    return this.#estimator.update(pendingCopies(view, this.#descriptors))
+  }
+
+  /** Samples the backlog while replicas are being copied, so that even the first report has an estimate. */
+  #sampleProgress(view: ClusterView, planned: readonly AllocatorOperation[]): void {
+    const isMoving = [...view.running, ...planned].some(({ kind }) => kind === 'move')
+    if (!isMoving && !this.#descriptors.some(isReplacingReplica)) this.#estimator.update([])
+    else if (this.#estimator.isSampleDue) this.progress(view)
   }
 
   /** Call this only while `isReady`. With a single writer and one write at a time, no update is lost. */
@@ -159,6 +178,7 @@ export class Allocator {
     }
     const view = this.view()
     const operations = this.settings.paused ? [] : planPlacement(view)
+    this.#sampleProgress(view, operations)
     const settings = this.#settingsToSave(view)
     const isIdle = operations.length === 0 && settings === null
     this.#lastPass = {

@@ -13,10 +13,12 @@ import {
 /** An operation that shows no effect for this long is aborted. */
 const TIMEOUT_MS = { move: 30_000, transfer: 10_000, split: 60_000 }
 /**
- * The deadlines of a move whose learner already exists. The move is reported as late after 30 s plus the time to copy
- * the range at 83 kB/s, and is aborted after 20 times that long.
+ * A move is late after its timeout plus the time to copy the range at this fraction of the snapshot rate, which it
+ * shares with other moves. The size at the start counts, or the move of a growing range would never be late.
  */
-const STARTED_MOVE = { bytesPerMs: 83, abortFactor: 20 }
+const LATE_RATE_FRACTION = 1 / 16
+/** A move whose learner already exists is aborted only after this long, plus the time to copy the range at this rate. */
+const STARTED_MOVE = { timeoutMs: 600_000, bytesPerMs: 4 }
 const PINNED_MS = 600_000
 const EXCLUDED_MS = 30_000
 const HISTORY_MAX = 50
@@ -54,6 +56,7 @@ const NO_COOLDOWNS: Cooldowns = { pinnedNodes: [], isLeaderPinned: false, exclud
 export class OperationTracker {
   readonly #logger: Logger
   readonly #nowMs: () => number
+  readonly #snapshotBytesPerSecond: () => number
   readonly #running = new Map<RangeId, RunningOperation>()
   readonly #cooldowns = new Map<RangeId, readonly Cooldown[]>()
   /** The most recently completed operations, newest first. */
@@ -61,7 +64,8 @@ export class OperationTracker {
   /** Incremented when an operation ends or becomes late, or a cooldown expires. */
   revision = 0
 
-  constructor(logger: Logger, nowMs: () => number) {
+  constructor(logger: Logger, nowMs: () => number, snapshotBytesPerSecond: () => number) {
+    this.#snapshotBytesPerSecond = snapshotBytesPerSecond
     this.#logger = logger
     this.#nowMs = nowMs
   }
@@ -109,8 +113,9 @@ export class OperationTracker {
     const { kind, to, bytes, reason, isLate } = running.operation
     const ageMs = this.#nowMs() - running.startedAtMs
     const hasBegun = kind === 'move' && (range.isJoint || (to !== null && range.learners.includes(to)))
-    const lateMs = TIMEOUT_MS[kind] + Math.max(bytes, range.bytes ?? 0) / STARTED_MOVE.bytesPerMs
-    if (ageMs > (hasBegun ? STARTED_MOVE.abortFactor * lateMs : TIMEOUT_MS[kind])) return this.#abort(running.operation)
+    const startedTimeoutMs = STARTED_MOVE.timeoutMs + Math.max(bytes, range.bytes ?? 0) / STARTED_MOVE.bytesPerMs
+    if (ageMs > (hasBegun ? startedTimeoutMs : TIMEOUT_MS[kind])) return this.#abort(running.operation)
+    const lateMs = TIMEOUT_MS[kind] + (1_000 * bytes) / (LATE_RATE_FRACTION * this.#snapshotBytesPerSecond())
     if (isLate || ageMs <= lateMs) return
     const operation = {
       ...running.operation,

@@ -18,15 +18,15 @@ import type { Replica } from '../replica.js'
 import { localAncestorLogEnd } from './ancestor-logs.js'
 import { type PartialSnapshot, PartialSnapshots, type SnapshotTarget, withChunk } from './partial-snapshots.js'
 import { canResumeFrom, changeLogStart, isSameProgress, NO_PROGRESS } from './plan.js'
-import { chunkCost, type SnapshotThrottle } from './throttle.js'
-import { hasSlot } from './urgency.js'
+import type { SnapshotThrottle } from './throttle.js'
+import { hasSlot, URGENCY } from './urgency.js'
 
 /** A pull that gets no answer is repeated after this time. */
 const PULL_AGAIN_MS = 1_000
 
 export interface SnapshotReceiverDeps {
   readonly limits: Limits
-  readonly throttle: Pick<SnapshotThrottle, 'hasClientLoad' | 'in' | 'backoff'>
+  readonly throttle: Pick<SnapshotThrottle, 'in' | 'admits'>
   readonly replicas: ReadonlyMap<RangeId, Replica>
   readonly state: Pick<StateStore, 'ingest' | 'dropStorage' | 'hasChangeLogGap'>
   /** Returns null if the bytes are corrupt or are not a chunk. */
@@ -72,11 +72,10 @@ interface IncomingSnapshot {
   phase: 'allocating' | 'pulling' | 'writing' | 'installing'
   /** Whether the next pull is waiting for the throttle. It waits for at most `PULL_AGAIN_MS`. */
   isThrottled: boolean
-  /**
-   * Whether the snapshot only rebalances a healthy range, and so may be slowed down more than a repair. That can change
-   * during the transfer, so it is inferred from the last chunk, which costs less in a repair.
-   */
-  isMove: boolean
+  /** The urgency of the last chunk. */
+  urgency: number
+  /** When the snapshot, or the one that it has replaced, got its slot. */
+  readonly admittedMs: number
   /** Set if the transfer was aborted while a chunk was being written. */
   isAborted: boolean
   lastActivityMs: number
@@ -128,16 +127,10 @@ export class SnapshotReceiver {
    * concurrently.
    */
   resumeThrottled(): void {
-    for (const incoming of this.#incoming.values())
-      if (incoming.isThrottled && this.#isDue(incoming)) this.#pull(incoming)
-  }
-
-  #isDue({ isMove, pulledMs }: IncomingSnapshot): boolean {
-    const { throttle, limits, monotonicMs } = this.#deps
-    if (isMove && monotonicMs() - pulledMs < throttle.backoff.pauseMs) return false
-    if (throttle.in.hasTokens(monotonicMs())) return true
-    limits.hit('snapshotThrottledBytesPerSecond')
-    return false
+    for (const incoming of this.#incoming.values()) {
+      const { isThrottled, urgency, pulledMs } = incoming
+      if (isThrottled && this.#deps.throttle.admits('in', { urgency, previousMs: pulledMs })) this.#pull(incoming)
+    }
   }
 
   /**
@@ -175,7 +168,8 @@ export class SnapshotReceiver {
       sequence: 1,
       phase: 'pulling',
       isThrottled: false,
-      isMove: false,
+      urgency: offer.urgency,
+      admittedMs: existing?.admittedMs ?? nowMs,
       isAborted: false,
       lastActivityMs: nowMs,
       pulledMs: nowMs,
@@ -200,10 +194,10 @@ export class SnapshotReceiver {
     // Reject instead of stalling, which would occupy a slot that the sender could use for another node.
     if (this.#deps.isFull()) return "the receiver's disk is full"
     if (existing !== undefined && existing.phase === 'installing') return 'another snapshot is being installed'
-    const { limits } = this.#deps
+    const slots = { limits: this.#deps.limits, limit: 'snapshotsInMax', nowMs: this.#deps.monotonicMs() } as const
     // Aborting an overlapping transfer does not count as freeing a slot, because that transfer's range will immediately
     // offer a new snapshot.
-    if (existing === undefined && !hasSlot(offer.urgency, this.#incoming, { limits, limit: 'snapshotsInMax' }))
+    if (existing === undefined && !hasSlot(offer.urgency, this.#incoming.values(), slots))
       return 'the node is busy with other snapshots'
     if (this.#overlappingTransfers(offer).some((each) => !isEarlier(each, offer)))
       return 'an overlapping snapshot of another range is being received'
@@ -272,17 +266,7 @@ export class SnapshotReceiver {
     const { range, id, from, to } = incoming.offer
     const { sequence, partial } = incoming
     const progress = sequence === 1 && partial !== null ? partial.progress : null
-    const { hasClientLoad } = this.#deps.throttle
-    this.#deps.send(incoming.node, {
-      type: 'snapshotPull',
-      range,
-      from: to,
-      to: from,
-      id,
-      sequence,
-      progress,
-      hasClientLoad,
-    })
+    this.#deps.send(incoming.node, { type: 'snapshotPull', range, from: to, to: from, id, sequence, progress })
     this.#deps.markActive(incoming.replica)
   }
 
@@ -308,8 +292,8 @@ export class SnapshotReceiver {
     }
     incoming.lastActivityMs = this.#deps.monotonicMs()
     incoming.phase = 'writing'
-    incoming.isMove = message.cost >= chunkCost(chunk, message.bytes.length, false)
-    this.#deps.throttle.in.take(message.cost, PULL_AGAIN_MS)
+    incoming.urgency = message.urgency
+    if (message.urgency < URGENCY.outage) this.#deps.throttle.in.take(message.bytes.length, PULL_AGAIN_MS)
     const replaces = completedChangeLogSpan(incoming.offer, partial, message.progress)
     this.#deps.state.ingest({ ...batchOf(chunk, partial.target), ...(replaces === null ? {} : { replaces }) }, () => {
       incoming.phase = 'pulling'
@@ -321,9 +305,9 @@ export class SnapshotReceiver {
       if (incoming.isAborted) return this.#abort(incoming)
       incoming.lastActivityMs = this.#deps.monotonicMs()
       incoming.sequence++
-      if (message.last) this.#install(incoming, incoming.partial)
-      else if (message.cost === 0 || this.#isDue(incoming)) this.#pull(incoming)
-      else incoming.isThrottled = true
+      if (message.last) return this.#install(incoming, incoming.partial)
+      incoming.isThrottled = true
+      this.resumeThrottled()
     })
   }
 

@@ -15,7 +15,7 @@ import type {
 import type { Replica } from '../replica.js'
 import { canResumeFrom, isSameProgress, NO_PROGRESS } from './plan.js'
 import { type SnapshotCursor, SnapshotReader } from './reader.js'
-import { chunkCost, type SnapshotThrottle } from './throttle.js'
+import type { SnapshotThrottle } from './throttle.js'
 import { TokenBucket } from './token-bucket.js'
 import { hasSlot, URGENCY, urgencyOf } from './urgency.js'
 
@@ -67,6 +67,8 @@ interface OutgoingSnapshot {
   /** Null until the receiver's first pull has reported its progress. */
   reader: SnapshotReader | null
   readonly startedMs: number
+  /** When the snapshot got its slot. Unlike `startedMs`, this survives renewals. */
+  readonly admittedMs: number
   lastActivityMs: number
   offeredMs: number
   /**
@@ -80,7 +82,6 @@ interface OutgoingSnapshot {
   pendingPull: number | null
   /** When a pull was last served. */
   servedMs: number
-  receiverHasClientLoad: boolean
   /** The commit index at which the range has uncommitted entries, and since when. Null if everything is committed. */
   uncommitted: { readonly commit: LogIndex; readonly sinceMs: number } | null
   /**
@@ -130,7 +131,7 @@ export class SnapshotSender {
     this.#deps = deps
     this.#nextId = (deps.incarnation % 2 ** 32) * 2 ** 16 + 1
     this.#bucket = new TokenBucket({
-      perSecond: deps.limits.snapshotBytesPerSecond,
+      perSecond: () => deps.limits.snapshotBytesPerSecondMax,
       burstMs: 1_000,
       nowMs: deps.monotonicMs(),
     })
@@ -182,9 +183,11 @@ export class SnapshotSender {
     this.#supersede(replica, to)
     const node = replica.nodeOf(to)
     const { limits } = this.#deps
-    const isFull = !hasSlot(urgencyOf(replica, to, limits), this.#outgoing, { limits, limit: 'snapshotsOutMax' })
+    const nowMs = this.#deps.monotonicMs()
+    const slots = { limits, limit: 'snapshotsOutMax', nowMs } as const
+    const isFull = !hasSlot(urgencyOf(replica, to, limits), this.#outgoing.values(), slots)
     if (node === null || !replica.hasState || isFull) replica.raft.reportSnapshot(to, null)
-    else this.#offer(replica, to, node)
+    else this.#offer({ replica, to, node, admittedMs: nowMs })
   }
 
   /**
@@ -192,18 +195,18 @@ export class SnapshotSender {
    * so it inherits the slot on both nodes. If it had to queue again, the receiver's progress could become too old to
    * resume from.
    */
-  #renew({ replica, to, node, offer }: OutgoingSnapshot): void {
+  #renew({ replica, to, node, offer, admittedMs }: OutgoingSnapshot): void {
     const peer = progressOf(replica, to)
     const isWanted = peer?.state === 'snapshot' || peer?.needsSnapshot
     if (!isWanted || replica.raft.term !== offer.term || !replica.hasState) return this.#end(offer.id, 'failed')
     // The urgency has dropped, so the snapshot may hold an extra slot for which it no longer qualifies.
     if (urgencyOf(replica, to, this.#deps.limits) < offer.urgency) return this.#end(offer.id, 'failed')
     this.#supersede(replica, to)
-    this.#offer(replica, to, node)
+    this.#offer({ replica, to, node, admittedMs })
     this.#deps.markActive(replica)
   }
 
-  #offer(replica: Replica, to: ReplicaId, node: NodeId): void {
+  #offer({ replica, to, node, admittedMs }: Pick<OutgoingSnapshot, 'replica' | 'to' | 'node' | 'admittedMs'>): void {
     const id = this.#nextId++
     const bookkeeping = withoutObsoleteAncestors(replica.machine.bookkeeping)
     const offer: SnapshotOfferMessage = {
@@ -228,13 +231,13 @@ export class SnapshotSender {
       storages: replica.storages,
       reader: null,
       startedMs: nowMs,
+      admittedMs,
       lastActivityMs: nowMs,
       offeredMs: nowMs,
       chunk: null,
       next: null,
       pendingPull: null,
       servedMs: nowMs,
-      receiverHasClientLoad: false,
       uncommitted: null,
       isStalled: false,
     })
@@ -274,8 +277,8 @@ export class SnapshotSender {
     if (sequence === 0 || sequence < last || sequence > last + 1) return
     if (sequence === 1 && !this.#maybeBegin(outgoing, message)) return
     outgoing.pendingPull = sequence
-    outgoing.receiverHasClientLoad = message.hasClientLoad
-    this.#maybeSendNext(outgoing)
+    // Serve all waiting pulls, or a quick receiver could take the tokens before the others' turn at the next tick.
+    this.resumeThrottled()
   }
 
   /**
@@ -291,9 +294,7 @@ export class SnapshotSender {
       this.#end(offer.id, 'failed')
       return false
     }
-    const { throttle, limits } = this.#deps
-    const bytesMax = () =>
-      this.#shouldThrottle(outgoing) ? throttle.chunkBytes(this.#isRepair(outgoing)) : limits.snapshotChunkBytes
+    const bytesMax = () => this.#deps.throttle.chunkBytes(this.#chunkUrgency(outgoing))
     outgoing.reader ??= new SnapshotReader(this.#deps.state, { bookkeeping, storages, progress, bytesMax })
     return true
   }
@@ -321,11 +322,9 @@ export class SnapshotSender {
     const { pendingPull, chunk, reader } = outgoing
     if (pendingPull === null || reader === null || this.#reading.has(outgoing)) return
     const { throttle, limits, monotonicMs } = this.#deps
-    if (!this.#bucket.hasTokens(monotonicMs())) return limits.hit('snapshotBytesPerSecond')
-    const shouldThrottle = this.#shouldThrottle(outgoing)
-    if (shouldThrottle && !throttle.out.hasTokens(monotonicMs())) return limits.hit('snapshotThrottledBytesPerSecond')
-    if (shouldThrottle && monotonicMs() - outgoing.servedMs < throttle.backoff.pauseMs && !this.#isRepair(outgoing))
-      return
+    if (!this.#bucket.hasTokens(monotonicMs())) return limits.hit('snapshotBytesPerSecondMax')
+    const urgency = this.#chunkUrgency(outgoing)
+    if (!throttle.admits('out', { urgency, previousMs: outgoing.servedMs })) return
     outgoing.servedMs = monotonicMs()
     outgoing.pendingPull = null
     if (chunk !== null && pendingPull === chunk.sequence) return this.#send(outgoing, chunk)
@@ -351,8 +350,7 @@ export class SnapshotSender {
         return this.#end(id, 'failed')
       }
       const bytes = this.#deps.encodeChunk(read.chunk)
-      const cost = shouldThrottle ? chunkCost(read.chunk, bytes.length, this.#isRepair(outgoing)) : 0
-      throttle.out.take(cost)
+      if (urgency < URGENCY.outage) throttle.out.take(bytes.length)
       outgoing.next = read.next
       if (!read.last) this.#deps.limits.hit('snapshotChunkBytes')
       const positions = { since: reader.since, progress: reader.progressAt(read.next) }
@@ -365,7 +363,7 @@ export class SnapshotSender {
         sequence: pendingPull,
         last: read.last,
         ...positions,
-        cost,
+        urgency,
         bytes,
       }
       this.#send(outgoing, outgoing.chunk)
@@ -373,19 +371,14 @@ export class SnapshotSender {
   }
 
   /**
-   * A snapshot is throttled while either node is serving clients, with two exceptions. One is a range that may need the
-   * receiver for its quorum. The other is the phase that sends the changes since the receiver's earlier state, which
-   * must outpace new writes or the receiver would never catch up.
+   * The urgency is evaluated for each chunk, because a move becomes a repair if another replica fails meanwhile. Two
+   * cases are treated like an outage, and so are not throttled. One is a range whose commits have stalled. The other is
+   * the phase that sends the changes since the receiver's earlier state, which must outpace new writes or the receiver
+   * would never catch up.
    */
-  #shouldThrottle({ offer, reader, next, receiverHasClientLoad, isStalled }: OutgoingSnapshot): boolean {
-    const { throttle } = this.#deps
-    if (reader?.isInCatchUpPhase(next ?? reader.start) || isStalled) return false
-    return offer.urgency < URGENCY.outage && (throttle.hasClientLoad || receiverHasClientLoad)
-  }
-
-  /** Evaluated for each chunk, because a move becomes a repair if another replica fails meanwhile. */
-  #isRepair({ replica, to }: OutgoingSnapshot): boolean {
-    return urgencyOf(replica, to, this.#deps.limits) > URGENCY.move
+  #chunkUrgency({ replica, to, reader, next, isStalled }: OutgoingSnapshot): number {
+    if (isStalled || reader?.isInCatchUpPhase(next ?? reader.start)) return URGENCY.outage
+    return urgencyOf(replica, to, this.#deps.limits)
   }
 
   #send(outgoing: OutgoingSnapshot, chunk: SnapshotChunkMessage): void {

@@ -1,75 +1,71 @@
 import type { Limits } from '../../../common/base/limits.js'
-import type { Backoff } from '../../../common/base/overload.js'
-import type { StateChunk } from '../../storage/types.js'
+import type { OverloadDetector } from '../../../common/base/overload.js'
 import { TokenBucket } from './token-bucket.js'
+import { URGENCY } from './urgency.js'
 
-/** Below this request rate, few requests would be delayed by a chunk, so snapshots are not throttled. */
-const CALLS_PER_SECOND_MIN = 50
-const WINDOW_MS = 1_000
-/** The processing overhead of one record, expressed in bytes. */
-const RECORD_BYTES = 512
-/** Bounds the chunk rate, because each chunk costs both nodes a few loop iterations regardless of its size. */
-const CHUNKS_PER_SECOND = 20
+/** A node has clients for this long after a request. */
+const CLIENT_IDLE_MS = 2_000
+/** Covers several ticks, so that a late tick wastes no tokens. */
+const BURST_MS = 100
+/** At low rates chunks shrink, so that no snapshot times out while it waits for the chunks of others. */
+const CHUNKS_PER_SECOND_MIN = 20
+/** A repair backs off less than a move, because one more failure could make its range unavailable. */
+const REPAIR_PAUSE_FRACTION = 1 / 10
+
+interface SnapshotThrottleDeps {
+  readonly limits: Limits
+  readonly overload: Pick<OverloadDetector, 'pauseMs' | 'backOff'>
+  /** The cluster's current snapshot rate. */
+  bytesPerSecond(): number
+  writeBufferBytes(): number
+  tick(): number
+  monotonicMs(): number
+}
+
 /**
- * A repair (a snapshot for an under-replicated range) runs this many times faster than a move (one for a healthy
- * range). Clients may notice, but one more failure could make the range unavailable.
+ * Limits a node's outgoing and incoming snapshots to the cluster's snapshot rate, and slows them further while clients
+ * are waiting for an overloaded node (decision 0055). Chunks with the urgency of an outage are exempt from both.
  */
-const REPAIR_SPEED = 4
-
-/** Throttles a node's outgoing and incoming snapshots while it is serving client traffic (decision 0037). */
 export class SnapshotThrottle {
-  readonly #limits: Limits
-  readonly #tick: () => number
+  readonly #deps: SnapshotThrottleDeps
   readonly out: TokenBucket
   /** Separate from `out`, so that incoming snapshots cannot starve outgoing ones. */
   readonly in: TokenBucket
-  /** Further delays the throttled chunks of moves when the node is overloaded. Repairs do not back off. */
-  readonly backoff: Backoff
-  #calls = 0
-  #countedSinceMs = 0
-  #clientLoadUntilMs = 0
+  #lastRequestTick = Number.NEGATIVE_INFINITY
 
-  constructor(limits: Limits, tick: () => number, backoff: Backoff) {
-    this.backoff = backoff
-    this.#limits = limits
-    this.#tick = tick
-    const perSecond = limits.snapshotThrottledBytesPerSecond
-    const rate = { perSecond, burstMs: limits.tickMs, nowMs: 0 }
+  constructor(deps: SnapshotThrottleDeps) {
+    this.#deps = deps
+    const rate = { perSecond: deps.bytesPerSecond, burstMs: BURST_MS, nowMs: deps.monotonicMs() }
     this.out = new TokenBucket(rate)
     this.in = new TokenBucket(rate)
   }
 
-  /**
-   * Counts reads and applied commands as client load. CPU usage would be a poor measure, because it includes the
-   * snapshots themselves.
-   */
-  countRequests(calls: number): void {
-    const nowMs = this.#tick() * this.#limits.tickMs
-    if (nowMs - this.#countedSinceMs >= WINDOW_MS) {
-      this.#countedSinceMs = nowMs
-      this.#calls = 0
-    }
-    this.#calls += calls
-    if (this.#calls >= CALLS_PER_SECOND_MIN) this.#clientLoadUntilMs = nowMs + 2 * WINDOW_MS
+  /** Call this when the node serves a read or applies a write. */
+  onRequest(): void {
+    this.#lastRequestTick = this.#deps.tick()
   }
 
-  get hasClientLoad(): boolean {
-    return this.#tick() * this.#limits.tickMs < this.#clientLoadUntilMs
+  /** Whether a snapshot whose previous chunk started at `previousMs` may start the next one. */
+  admits(direction: 'in' | 'out', { urgency, previousMs }: { urgency: number; previousMs: number }): boolean {
+    if (urgency >= URGENCY.outage) return true
+    const nowMs = this.#deps.monotonicMs()
+    if (nowMs - previousMs < this.#pauseMs() * (urgency === URGENCY.repair ? REPAIR_PAUSE_FRACTION : 1)) return false
+    if (this[direction].hasTokens(nowMs)) return true
+    this.#deps.limits.hit('snapshotBytesPerSecond')
+    return false
   }
 
-  /** The size of a throttled chunk. It is small because a request on either node may have to wait for a whole chunk. */
-  chunkBytes(isRepair: boolean): number {
-    const { snapshotChunkBytes, snapshotThrottledBytesPerSecond } = this.#limits
-    const perSecond = snapshotThrottledBytesPerSecond * speedOf(isRepair)
-    return Math.min(snapshotChunkBytes, Math.ceil(perSecond / CHUNKS_PER_SECOND))
+  chunkBytes(urgency: number): number {
+    const { limits, bytesPerSecond } = this.#deps
+    if (urgency >= URGENCY.outage) return limits.snapshotChunkBytes
+    return Math.min(limits.snapshotChunkBytes, Math.ceil(bytesPerSecond() / CHUNKS_PER_SECOND_MIN))
   }
-}
 
-/** The bytes that a chunk is charged against both nodes' throttles. `bytes` is its encoded size. */
-export function chunkCost({ records, changeLogs }: StateChunk, bytes: number, isRepair: boolean): number {
-  return Math.ceil((bytes + RECORD_BYTES * (records.length + changeLogs.length)) / speedOf(isRepair))
-}
-
-function speedOf(isRepair: boolean): number {
-  return isRepair ? REPAIR_SPEED : 1
+  #pauseMs(): number {
+    const { limits, overload, tick, writeBufferBytes } = this.#deps
+    if ((tick() - this.#lastRequestTick) * limits.tickMs > CLIENT_IDLE_MS) return 0
+    // A slow disk causes no event loop lag, but writes are rejected once the buffer is full.
+    if (writeBufferBytes() > limits.writeBufferBytesMax / 2) overload.backOff()
+    return overload.pauseMs
+  }
 }

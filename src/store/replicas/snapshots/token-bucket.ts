@@ -3,28 +3,28 @@
  * bucket in debt. Callers wait until `hasTokens` shows that the debt is paid off.
  */
 export class TokenBucket {
-  readonly #perSecond: number
-  readonly #capacity: number
+  readonly #perSecond: () => number
+  readonly #burstMs: number
   #tokens: number
   #atMs: number
 
-  /** The bucket starts full, and holds `burstMs` worth of bytes. */
-  constructor({ perSecond, burstMs, nowMs }: { perSecond: number; burstMs: number; nowMs: number }) {
+  /** The bucket starts full, and holds `burstMs` worth of bytes. The rate may change at any time. */
+  constructor({ perSecond, burstMs, nowMs }: { perSecond(): number; burstMs: number; nowMs: number }) {
     this.#perSecond = perSecond
-    this.#capacity = (perSecond * burstMs) / 1_000
-    this.#tokens = this.#capacity
+    this.#burstMs = burstMs
+    this.#tokens = (perSecond() * burstMs) / 1_000
     this.#atMs = nowMs
   }
 
   hasTokens(nowMs: number): boolean {
-    const earned = ((nowMs - this.#atMs) / 1_000) * this.#perSecond
-    this.#tokens = Math.min(this.#capacity, this.#tokens + earned)
+    const perMs = this.#perSecond() / 1_000
+    this.#tokens = Math.min(perMs * this.#burstMs, this.#tokens + perMs * (nowMs - this.#atMs))
     this.#atMs = nowMs
     return this.#tokens > 0
   }
 
   /** Consumes tokens. The debt is capped so that the next caller waits for at most `waitMsMax`. */
   take(bytes: number, waitMsMax = Number.POSITIVE_INFINITY): void {
-    this.#tokens = Math.max(this.#tokens - bytes, (-this.#perSecond * waitMsMax) / 1_000)
+    this.#tokens = Math.max(this.#tokens - bytes, (-this.#perSecond() * waitMsMax) / 1_000)
   }
 }

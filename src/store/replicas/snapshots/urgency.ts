@@ -9,8 +9,6 @@ import type { Replica } from '../replica.js'
  * has no quorum without the receiver. The numbers are part of the wire protocol.
  */
 export const URGENCY = { move: 0, repair: 1, outage: 2 } as const
-/** How many urgent snapshots may run beyond the concurrency limit (see `hasSlot`). */
-export const EXTRA_SLOTS = URGENCY.outage
 
 /** The urgency of a snapshot from this leader to follower `to`. */
 export function urgencyOf({ id, raft }: Replica, to: ReplicaId, { electionTicksMin }: Limits): number {
@@ -27,17 +25,27 @@ export function urgencyOf({ id, raft }: Replica, to: ReplicaId, { electionTicksM
   return isUnderReplicated({ live: 1 + copies.length, voters: voters.length }) ? URGENCY.repair : URGENCY.move
 }
 
+/** The most snapshots that `hasSlot` admits under a concurrency limit. */
+export function slotsMax(limit: number): number {
+  return 2 * limit + URGENCY.outage
+}
+
 /**
- * Whether another snapshot may start beside the `open` ones. A throttled snapshot can run for minutes, and must not
- * hold up a more urgent one. So a snapshot that is more urgent than all open ones may exceed the limit: by one for a
- * repair, and by two for an outage.
+ * Whether another snapshot may start beside the `open` ones. A snapshot can run for minutes, or forever if its range
+ * grows fast enough, and must not hold up others. So the limit has two exceptions:
+ *
+ * - Snapshots that have run for `snapshotSlotMs` do not count, up to as many as the limit itself.
+ * - A snapshot that is more urgent than all counted ones may exceed it: by one for a repair, and by two for an outage.
  */
 export function hasSlot(
   urgency: number,
-  open: ReadonlyMap<unknown, { readonly offer: SnapshotOfferMessage }>,
-  { limits, limit }: { limits: Limits; limit: 'snapshotsInMax' | 'snapshotsOutMax' },
+  open: Iterable<{ readonly offer: SnapshotOfferMessage; readonly admittedMs: number }>,
+  { limits, limit, nowMs }: { limits: Limits; limit: 'snapshotsInMax' | 'snapshotsOutMax'; nowMs: number },
 ): boolean {
-  if (!limits.exceeds(limit, open.size + 1)) return true
-  const slots = limits[limit] + Math.min(urgency, EXTRA_SLOTS)
-  return open.size < slots && [...open.values()].every(({ offer }) => offer.urgency < urgency)
+  const counted = [...open]
+    .sort((a, b) => a.admittedMs - b.admittedMs)
+    .filter(({ admittedMs }, index) => index >= limits[limit] || !limits.exceeds('snapshotSlotMs', nowMs - admittedMs))
+  if (!limits.exceeds(limit, counted.length + 1)) return true
+  const slots = limits[limit] + Math.min(urgency, URGENCY.outage)
+  return counted.length < slots && counted.every(({ offer }) => offer.urgency < urgency)
 }

@@ -41,7 +41,7 @@ const generalChoices: { readonly [Name in LimitName]?: readonly number[] } = {
   walLookaheadBytes: [1 * KiB, 64 * KiB],
   walLazyItemsMax: [0, 16],
   snapshotChunkBytes: [1 * KiB, 32 * KiB],
-  snapshotBytesPerSecond: [64 * KiB],
+  snapshotBytesPerSecondMax: [64 * KiB],
   snapshotIdleMs: [1_500],
   snapshotMsMax: [1_000],
   logRetainedForSnapshotsBytes: [0, 64 * KiB],
@@ -111,7 +111,7 @@ export function randomLimits(random: SeededRandom): Partial<LimitValues> {
     ...randomElectionTimeouts(random),
     ...pickOverrides(readChoices, random.fork('reads')),
     ...repairs,
-    ...pickOverrides({ snapshotThrottledBytesPerSecond: [512 * KiB] }, random.fork('pace')),
+    ...pickOverrides({ snapshotBytesPerSecond: [512 * KiB], snapshotSlotMs: [10] }, random.fork('pace')),
     ...pickOverrides(memoryChoices, random.fork('memories')),
     ...pickOverrides({ unquiescingMax: [4] }, random.fork('rest')),
     // With this value, a single pause of the process triggers overload protection.

@@ -119,7 +119,7 @@ function manyRangesPlan(plan: FaultPlan): FaultPlan {
 function largeStatePlan(plan: FaultPlan, random: SeededRandom): FaultPlan {
   const limits = {
     ...plan.limits,
-    snapshotBytesPerSecond: random.pick([32, 64]) * 1024,
+    snapshotBytesPerSecondMax: random.pick([32, 64]) * 1024,
     logRetainedForFollowersBytes: random.pick([0, 16, 64]) * 1024,
     snapshotChunkBytes: random.pick([4, 16]) * 1024,
     snapshotMsMax: random.fork('long').pick([500, 1_000]),
@@ -133,7 +133,7 @@ function largeStatePlan(plan: FaultPlan, random: SeededRandom): FaultPlan {
   if (random.fork('whole').chance(0.5)) return { ...large, faults: [...plan.faults, lost], limits }
   // In the other runs, force frequent and fast full snapshots. Otherwise a state would rarely be replaced while a
   // client reads it.
-  const fastSnapshots = { snapshotBytesPerSecond: 256 * 1024, snapshotMsMax: 4_000 }
+  const fastSnapshots = { snapshotBytesPerSecondMax: 256 * 1024, snapshotMsMax: 4_000 }
   return { ...large, limits: { ...limits, ...fastSnapshots }, rare: { ...plan.rare, 'whole snapshot': 0.5 } }
 }
 
