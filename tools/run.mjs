@@ -54,6 +54,7 @@ const tasks = {
       profile: { about: 'where the time of a put goes', program: 'bench/store/profile.js' },
       gc: { about: 'the cost of deleting old versions and removed replicas', program: 'bench/store/gc.js' },
       overload: { about: 'memory of a node with slow clients or peers', program: 'bench/store/overload.js' },
+      large: { about: 'YCSB on data ten times the caches, against bare LevelDB', program: 'bench/store/large.js' },
       'large-dataset': {
         about: 'memory and restart times with a million keys',
         program: 'bench/store/large-dataset.js',

@@ -23,6 +23,11 @@ export function cpuSeconds(pid: number): number {
   return (Number(fields[11]) + Number(fields[12])) / 100
 }
 
+/** Returns the bytes that a process has written to storage since it started. Linux only. */
+export function writtenBytes(pid: number): number {
+  return Number(/^write_bytes: (\d+)$/m.exec(readFileSync(`/proc/${pid}/io`, 'utf8'))![1])
+}
+
 /** Samples the anonymous memory of processes periodically, to find its peak. */
 export class MemorySampler {
   readonly #pids: () => readonly number[]

@@ -49,6 +49,7 @@ interface StartFlags {
   readonly insecure?: true
   readonly locality?: string[]
   readonly rangeMaxSize?: number
+  readonly cacheSize?: number
   readonly logLevel?: (typeof logLevels)[number]
 }
 
@@ -106,6 +107,11 @@ takes more than 15 seconds, it exits with 3.`,
       'split a range once it takes this much disk space (default: 64MiB)',
       size({ min: SIZE_SETTING_MIN }),
     )
+    .option(
+      '--cache-size <size>',
+      'memory for caches, 16MiB to 4GiB (default: an eighth of the memory of the machine or container)',
+      size({ min: SIZE_SETTING_MIN }),
+    )
     .addOption(
       new Option('--log-level <level>', `minimum level of log messages (default: ${DEFAULTS.logLevel})`).choices(
         logLevels,
@@ -136,6 +142,7 @@ interface NodeSettings {
   readonly insecure: boolean
   readonly locality: readonly string[] | undefined
   readonly rangeMaxBytes: number | undefined
+  readonly cacheBytes: number | undefined
   readonly logLevel: LogLevel
 }
 
@@ -157,6 +164,7 @@ async function settingsOf(flags: StartFlags, context: Context): Promise<NodeSett
     insecure: settings.insecure ?? false,
     locality: settings.locality,
     rangeMaxBytes: settings['range-max-size'],
+    cacheBytes: settings['cache-size'],
     logLevel: settings['log-level'] ?? DEFAULTS.logLevel,
   }
 }
@@ -183,6 +191,7 @@ function settingsOfFlags(flags: StartFlags): StartSettings {
     insecure: flags.insecure,
     locality: flags.locality,
     'range-max-size': flags.rangeMaxSize,
+    'cache-size': flags.cacheSize,
     'log-level': flags.logLevel,
   }
   return Object.fromEntries(Object.entries(settings).filter(([, value]) => value !== undefined))

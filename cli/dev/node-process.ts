@@ -9,6 +9,8 @@ import type { DevDirectory, DevNode } from './directory.js'
  */
 const NODE_FLAGS = ['--max-semi-space-size=32']
 const NODE_ENV = { UV_THREADPOOL_SIZE: '8' }
+/** The default cache size assumes that a node has the machine to itself. */
+const NODE_SETTINGS = { HOLDFAST_CACHE_SIZE: '128MiB' }
 const LOG_BYTES_MAX = 16 * 1024 * 1024
 const STOP_MS_MAX = 20_000
 
@@ -45,7 +47,7 @@ export class NodeProcess {
     const child = spawn(process.execPath, [...NODE_FLAGS, mainScript(), ...this.#arguments()], {
       stdio: ['ignore', log, log, 'ipc'],
       detached: true,
-      env: { ...withoutSettings(process.env), ...NODE_ENV },
+      env: { ...withoutSettings(process.env), ...NODE_ENV, ...NODE_SETTINGS },
     })
     closeSync(log)
     this.#child = child

@@ -149,7 +149,9 @@ export class NodeProcess {
     const [command, ...rest] = [...(addresses.wrapper ?? []), process.execPath, this.build.cliPath, ...args]
     this.#sentSignal = null
     const fromByte = fstatSync(log).size
-    this.#child = spawn(command!, rest, { stdio: ['ignore', log, log], env: { ...process.env, ...env } })
+    // The default cache size assumes that a node has the machine to itself. Older builds reject the setting.
+    const defaults = this.build === THIS_BUILD ? { HOLDFAST_CACHE_SIZE: '128MiB' } : {}
+    this.#child = spawn(command!, rest, { stdio: ['ignore', log, log], env: { ...defaults, ...process.env, ...env } })
     // This listener is registered first, so it runs before another one can restart the node.
     this.#child.once('exit', (code, signal) => {
       const exit = unexpectedExit({ code, signal }, { sentSignal: this.#sentSignal, logFile: this.logFile, fromByte })

@@ -8,6 +8,7 @@ import { silentLogger } from '../common/base/ports.js'
 import { reservePorts } from '../common/process/free-ports.js'
 import { openDataDirectory } from '../store/storage/data-directory.js'
 import { newIdentity, writeIdentity } from '../store/storage/identity.js'
+import { SMALL_CACHE_BYTES } from '../store/storage/sizing.js'
 import { makeTemporaryDirectory } from '../store/storage/temporary-directory.js'
 import { createBootstrapConfig } from './membership/bootstrap-config.js'
 import { newClusterId, newToken } from './node/real-ports.js'
@@ -137,6 +138,7 @@ async function createDataDirectories(path: string, count: number, ports: readonl
 
 function start(location: NodeLocation, logger: LeveledLogger, failures: string[]): Promise<RunningNode> {
   return startNode({
+    cacheBytes: SMALL_CACHE_BYTES,
     ...location,
     logger,
     walSegmentBytes: SEGMENT_BYTES,

@@ -96,7 +96,7 @@ const defaults = {
    * Keys in a GC pass that visits only changed keys. It seeks to each key, so this many cost as much as a full pass.
    */
   gcPassKeysMax: 128,
-  /** Cache of the newest records of recently used keys, index included. */
+  /** Cache of the newest records of recently used keys, index included. A real node derives it from its cache size. */
   latestCacheBytes: 64 * MiB,
   /**
    * Scans remember spans in which they found only deleted records, and skip them from then on. This limits the number

@@ -49,6 +49,7 @@ export type CounterName =
   | 'snapshots_total'
   | 'snapshot_bytes_total'
   | 'overload_seconds_total'
+  | 'write_stall_seconds_total'
 
 /** Receives a node's metrics. The node's behaviour never depends on them. */
 export interface Metrics {

@@ -1,5 +1,6 @@
 import type { Certificates } from '../../common/security/certificates.js'
 import type { StoreStats } from '../../store/replicas/stats.js'
+import type { CompactionStats } from '../../store/storage/leveldb/compaction-stats.js'
 import { anonymousBytes } from '../../store/storage/memory.js'
 import type { ClientServer, ClientStats } from '../api/client-server.js'
 import type { OpenNode } from '../node/open-node.js'
@@ -78,6 +79,7 @@ export function nodeGauges(sources: GaugeSources): Readonly<Record<string, Sampl
       'Size of the applied writes not yet flushed to the state database',
       ({ writeBufferBytes }) => writeBufferBytes,
     ),
+    ...storageGauges(sources),
     wal_size_bytes: store('Total size of the WAL segments', ({ walBytes }) => walBytes),
     raft_uncommitted_entries: store(
       'Raft log entries not known to be committed, over all ranges',
@@ -124,5 +126,22 @@ export function nodeGauges(sources: GaugeSources): Readonly<Record<string, Sampl
       help: 'Size of the data queued for sending to other nodes',
       sample: () => sources.open?.peers.stats().unsentBytes ?? 0,
     },
+  }
+}
+
+function storageGauges(sources: GaugeSources): Readonly<Record<string, SampledGauge>> {
+  const gauge = (help: string, field: keyof CompactionStats): SampledGauge => ({
+    help,
+    sample: () => sources.open?.db.compactionStats?.[field] ?? 0,
+  })
+  return {
+    cache_capacity_bytes: {
+      help: 'Memory that caches and memtables may use',
+      sample: () => sources.open?.cacheBytes ?? 0,
+    },
+    state_size_bytes: gauge('Total size of the tables of the state database', 'bytes'),
+    state_tables: gauge('Table files of the state database', 'tables'),
+    state_level0_tables: gauge('Tables in level 0; writes slow down at 8 and stop at 12', 'level0Tables'),
+    compaction_backlog_bytes: gauge('Data that is waiting to be compacted into the next level', 'backlogBytes'),
   }
 }

@@ -31,6 +31,10 @@ const counters: Readonly<Record<CounterName, { readonly help: string; readonly l
     labels: ['direction', 'outcome'],
   },
   snapshot_bytes_total: { help: 'Bytes of snapshots received and sent', labels: ['direction'] },
+  write_stall_seconds_total: {
+    help: 'Time for which writes to the state database waited for compaction or the disk, in steps of 100 ms',
+    labels: [],
+  },
   overload_seconds_total: {
     help: 'Time for which background work was paused because the event loop lagged',
     labels: [],

@@ -16,9 +16,10 @@ import { replicaCodec } from '../../store/storage/codec/replica-codec.js'
 import type { DataDirectory } from '../../store/storage/data-directory.js'
 import type { Files } from '../../store/storage/files.js'
 import { incarnationHistoryOf, type NodeIdentity } from '../../store/storage/identity.js'
-import { memtableBytesOf } from '../../store/storage/leveldb/database.js'
+import type { LevelDb } from '../../store/storage/leveldb/database.js'
 import { openStateDb } from '../../store/storage/leveldb/open.js'
 import { openMemberWal } from '../../store/storage/member-wal.js'
+import { storageSizes } from '../../store/storage/sizing.js'
 import { openStateStore } from '../../store/storage/state/state-store.js'
 import { GrpcPeers } from '../peers/peers.js'
 import { newToken, realClock, realRandom } from './real-ports.js'
@@ -44,6 +45,8 @@ export interface OpenNodeOptions {
   /** If true, the previous process did not shut down cleanly, and all LevelDB tables are verified before use. */
   readonly wasUnclean: boolean
   readonly limits: Limits
+  /** The memory for all caches together. */
+  readonly cacheBytes: number
   /** The store's clock, instrumented by `LoopMonitor`. */
   readonly clock: Clock
   readonly logger: Logger
@@ -57,6 +60,8 @@ export interface OpenNodeOptions {
 export interface OpenNode {
   readonly store: Store
   readonly peers: GrpcPeers
+  readonly db: Pick<LevelDb, 'compactionStats'>
+  readonly cacheBytes: number
   close(): Promise<void>
 }
 
@@ -71,13 +76,21 @@ export async function openNode(options: OpenNodeOptions): Promise<OpenNode> {
   // Tell the state database what the WAL expects it to contain, so that it can detect lost data.
   const known = knownState(wal)
   const overload = new OverloadDetector(realClock, limits, metrics)
+  const { cacheBytes, site } = options
+  const sizes = storageSizes({
+    cacheBytes,
+    node: self.node,
+    capacityBytes: site.capacityBytes,
+    splitBytes: limits.splitBytes,
+  })
   const { db, health } = await openStateDb(join(options.dataDir, 'state'), {
     directoryToken: wal.node.directoryToken,
     marker: wal.node.stateMarker,
     verifyAll: options.wasUnclean,
     nextStorage: wal.node.nextStorage,
     ...known,
-    memtableBytes: memtableBytesOf(self.node),
+    sizes,
+    metrics,
     backoff: overload,
     logger,
   }).catch(async (error: unknown) => {
@@ -90,7 +103,7 @@ export async function openNode(options: OpenNodeOptions): Promise<OpenNode> {
   }
   const state = openStateStore({
     db,
-    limits,
+    limits: { ...limits, latestCacheBytes: sizes.latestCacheBytes },
     newestVersion: known.newestVersion,
     clock: realClock,
     backoff: overload,
@@ -124,7 +137,7 @@ export async function openNode(options: OpenNodeOptions): Promise<OpenNode> {
     stateVerdict: health,
     cluster,
     self,
-    site: options.site,
+    site,
     security: options.security,
     incarnation,
     bootstrap,
@@ -161,6 +174,8 @@ export async function openNode(options: OpenNodeOptions): Promise<OpenNode> {
   return {
     store,
     peers,
+    db,
+    cacheBytes,
     async close() {
       await new Promise<void>((resolve) => store.stop(resolve))
       await closeComponents()

@@ -29,6 +29,7 @@ import { NodeMonitor } from '../monitoring/node-monitor.js'
 import { startPeerServer } from '../peers/peer-server.js'
 import type { JoinRequest, JoinResponse } from '../peers/peer-types.js'
 import { UnaryService } from '../unary.js'
+import { resolveCacheBytes } from './cache-size.js'
 import { CleanShutdown } from './clean-shutdown.js'
 import { checkLocality, siteOf } from './locality.js'
 import { type OpenNode, openNode } from './open-node.js'
@@ -102,6 +103,13 @@ export interface NodeOptions {
    */
   readonly rangeMaxBytes?: number | undefined
   /**
+   * Memory for the node's caches and memtables, in bytes: from 16 MiB to 4 GiB, and at most half of the memory. Set it
+   * if several nodes share a machine without memory limits of their own.
+   *
+   * @defaultValue an eighth of the memory of the machine or cgroup, up to 4 GiB
+   */
+  readonly cacheBytes?: number | undefined
+  /**
    * The node's failure domains, widest first, such as `['region=eu', 'zone=a']`. The replicas of a range are spread
    * across them. The host of the peer address is appended, unless the last tier is `host=…`.
    *
@@ -156,6 +164,7 @@ const OPTION_TYPES = {
   certs: 'a string or undefined',
   insecure: 'true or false or undefined',
   walSegmentBytes: 'a positive integer or undefined',
+  cacheBytes: 'a positive integer or undefined',
   rangeMaxBytes: 'a positive integer or undefined',
   locality: 'an array of strings or undefined',
   logger: 'an object with debug, info, warn and error methods',
@@ -193,12 +202,13 @@ export async function startNode(options: NodeOptions): Promise<RunningNode> {
   expectOptions(options, OPTION_TYPES)
   checkLocality(options.locality ?? [])
   const addresses = parseAddresses(options)
+  const cacheBytes = resolveCacheBytes(options.cacheBytes)
   const metrics = new NodeMetrics()
   const cleanups: Cleanup[] = []
   try {
     const directory = await openDataDirectory(options.dataDir, { metrics })
     cleanups.push(() => directory.release())
-    return await startComponents({ directory, metrics }, options, addresses, cleanups)
+    return await startComponents({ directory, metrics }, { ...options, cacheBytes }, addresses, cleanups)
   } catch (error) {
     await closeAll(cleanups)
     throw isDiskFull(error as Error) ? diskFullError(options.dataDir, error) : error
@@ -247,7 +257,7 @@ async function closeAll(cleanups: Cleanup[]): Promise<void> {
  */
 async function startComponents(
   { directory: { files, moveAside }, metrics }: { directory: DataDirectory; metrics: NodeMetrics },
-  options: NodeOptions,
+  options: NodeOptions & { readonly cacheBytes: number },
   configured: Addresses,
   cleanups: Cleanup[],
 ): Promise<RunningNode> {
@@ -327,6 +337,7 @@ async function startComponents(
           peerRegistry: peerIncarnations,
           wasUnclean: shutdown.wasUnclean,
           limits: limitsOf(options),
+          cacheBytes: options.cacheBytes,
           clock: monitor.clock,
           logger,
           metrics,

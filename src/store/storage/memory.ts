@@ -1,4 +1,10 @@
 import { readFileSync } from 'node:fs'
+import { totalmem } from 'node:os'
+
+/** The memory of the machine, or the limit of this process's cgroup (its container) if that is lower. */
+export function memoryLimitBytes(): number {
+  return Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY)
+}
 
 /**
  * The resident memory of this process that is not backed by a file, which excludes the tables mapped by LevelDB. Null

@@ -39,7 +39,7 @@ export async function churn(options: ChurnOptions): Promise<number> {
     marker: 0,
     verifyAll: false,
     nextStorage: 2 as StorageId,
-    memtableBytes: options.writeBufferBytes,
+    sizes: { memtableBytes: options.writeBufferBytes },
   })
   const store = openStateStore({
     db,

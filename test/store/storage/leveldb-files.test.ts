@@ -10,12 +10,13 @@ import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
 import type { Key, NodeId, RangeId, StorageId, Version } from '../../../src/common/base/ids.js'
 import { LAST_VERSION } from '../../../src/common/base/version.js'
 import { crc32c } from '../../../src/store/storage/leveldb/crc32c.js'
-import { MEMTABLE_BYTES, memtableBytesOf, openLevel } from '../../../src/store/storage/leveldb/database.js'
+import { openLevel } from '../../../src/store/storage/leveldb/database.js'
 import { ManifestTail, readManifest } from '../../../src/store/storage/leveldb/manifest.js'
 import { openStateDb } from '../../../src/store/storage/leveldb/open.js'
 import { markerKey } from '../../../src/store/storage/leveldb/reserved-keys.js'
 import { Scrub } from '../../../src/store/storage/leveldb/scrub.js'
 import { realSyncer } from '../../../src/store/storage/leveldb/sync-files.js'
+import { SMALL_CACHE_BYTES, SMALL_LEVEL_SIZES, storageSizes } from '../../../src/store/storage/sizing.js'
 import { singleKeyBounds } from '../../../src/store/storage/state/bounds.js'
 import { encodeBatch } from '../../../src/store/storage/state/encode-batch.js'
 import { GapIndex } from '../../../src/store/storage/state/gaps.js'
@@ -46,7 +47,13 @@ function openDb(
   at = directory,
   { marker = 0, verifyAll = true, directoryToken = TOKEN }: Options = {},
 ): Promise<OpenedStateDb> {
-  const options = { directoryToken, marker, verifyAll, nextStorage: 4 as StorageId, memtableBytes: 64 * 1024 }
+  const options = {
+    directoryToken,
+    marker,
+    verifyAll,
+    nextStorage: 4 as StorageId,
+    sizes: { memtableBytes: 64 * 1024 },
+  }
   return openStateDb(at, { ...options, ...EXTENT })
 }
 
@@ -467,7 +474,7 @@ describe('the files of a state database', () => {
 
 describe('the scrub of a table of 4 MiB', () => {
   beforeEach(async () => {
-    const level = await openLevel(directory, MEMTABLE_BYTES)
+    const level = await openLevel(directory, SMALL_LEVEL_SIZES)
     for (let i = 0; i < 256; i++) await level.put(Uint8Array.of(i), randomBytes(16 * 1024))
     await level.close()
     // Opening turns the log into one table.
@@ -519,7 +526,13 @@ describe('the scrub of a table of 4 MiB', () => {
 })
 
 test.each([1, 4, 1_000])('five consecutive nodes from id %i have different memtable sizes', (first) => {
-  const shares = [0, 1, 2, 3, 4].map((n) => memtableBytesOf((first + n) as NodeId) / MEMTABLE_BYTES).sort()
+  const shares = [0, 1, 2, 3, 4]
+    .map(
+      (n) =>
+        storageSizes({ cacheBytes: SMALL_CACHE_BYTES, node: (first + n) as NodeId }).memtableBytes /
+        SMALL_LEVEL_SIZES.memtableBytes,
+    )
+    .sort()
   expect(shares[0]).toBeGreaterThan(0.75)
   expect(shares[4]).toBeLessThanOrEqual(1)
   for (let at = 1; at < 5; at++) expect(shares[at]! - shares[at - 1]!).toBeGreaterThan(0.03)
@@ -629,7 +642,7 @@ describe("LevelDB's log files", () => {
       },
     }
     const options = { directoryToken: TOKEN, marker: 0, verifyAll: false, nextStorage: 4 as StorageId, syncer }
-    const { db } = await openStateDb(directory, { ...options, memtableBytes: 512 * 1024 })
+    const { db } = await openStateDb(directory, { ...options, sizes: { memtableBytes: 512 * 1024 } })
     durable.clear()
     let count = 0
     const release = await blockFlushes()

@@ -2,11 +2,12 @@ import { appendFile, cp, mkdtemp, readFile, rm, truncate, writeFile } from 'node
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest'
-import { MEMTABLE_BYTES, openLevel } from '../../../src/store/storage/leveldb/database.js'
+import { openLevel } from '../../../src/store/storage/leveldb/database.js'
 import { BLOCK_BYTES, writeLogFile } from '../../../src/store/storage/leveldb/log-format.js'
 import { CHUNK_BYTES, ManifestTail, readManifest, Tag } from '../../../src/store/storage/leveldb/manifest.js'
 import { repairLogs } from '../../../src/store/storage/leveldb/repair-logs.js'
 import { Scrub } from '../../../src/store/storage/leveldb/scrub.js'
+import { SMALL_LEVEL_SIZES } from '../../../src/store/storage/sizing.js'
 
 const root = await mkdtemp(join(tmpdir(), 'holdfast-manifest-'))
 const original = join(root, 'original')
@@ -15,7 +16,7 @@ let path: string
 let file: Buffer
 
 beforeAll(async () => {
-  const level = await openLevel(original, MEMTABLE_BYTES)
+  const level = await openLevel(original, SMALL_LEVEL_SIZES)
   for (const byte of [1, 2, 3, 1, 2, 4]) {
     // Edits contain keys, so long keys make them cross block boundaries.
     const key = Buffer.alloc(7_000, byte)
@@ -52,7 +53,7 @@ test.each([3_001, BLOCK_BYTES, BLOCK_BYTES + 1])('follows a MANIFEST that grows 
 test('switches to the new MANIFEST of a reopened database', async () => {
   const tail = new ManifestTail(directory)
   const { size } = await tail.tables()
-  const level = await openLevel(directory, MEMTABLE_BYTES)
+  const level = await openLevel(directory, SMALL_LEVEL_SIZES)
   await level.put(Buffer.of(9), Buffer.of(9))
   await level.compactRange(Buffer.of(9), Buffer.of(9))
   await level.close()

@@ -1,10 +1,11 @@
 import { statfs } from 'node:fs/promises'
 import { setTimeout } from 'node:timers/promises'
 import { ClassicLevel } from 'classic-level'
-import type { NodeId } from '../../../common/base/ids.js'
 import type { Backoff } from '../../../common/base/overload.js'
+import type { Metrics } from '../../../common/base/ports.js'
 import { CorruptionError } from '../../../common/protocol/log/errors.js'
 import { isDiskFull } from '../disk-full.js'
+import type { LevelSizes } from '../sizing.js'
 import { storageOf } from '../state/keys.js'
 import type {
   CorruptionRepair,
@@ -16,6 +17,7 @@ import type {
   StateExtent,
   StateGap,
 } from '../types.js'
+import { type CompactionStats, parseCompactionStats, StallMeter } from './compaction-stats.js'
 import type { CorruptionFile } from './corruption-file.js'
 import { inspectDatabase } from './inspect.js'
 import { ManifestTail, userKey } from './manifest.js'
@@ -28,10 +30,6 @@ import { verifyTable } from './verify-table.js'
 
 export type Level = ClassicLevel<Uint8Array, Uint8Array>
 
-/** The size of LevelDB's memtable. For measurements and reasons see docs/internals/decisions/0003-state-store-format.md. */
-export const MEMTABLE_BYTES = 16 * 1024 * 1024
-const GOLDEN_RATIO = (1 + Math.sqrt(5)) / 2
-const BLOCK_CACHE_BYTES = 32 * 1024 * 1024
 /**
  * The number of level-0 tables at which LevelDB slows writes down. It starts compacting at 4 and stops writes at 12.
  */
@@ -61,21 +59,14 @@ interface Batch {
   write(): Promise<void>
 }
 
-/**
- * Picks a node's memtable size, between 75 % and 100 % of the default and far apart for consecutive ids. Nodes with the
- * same replicas receive the same writes, so with equal sizes they would all compact simultaneously and leave no fast
- * quorum.
- */
-export function memtableBytesOf(node: NodeId): number {
-  return Math.round(MEMTABLE_BYTES * (1 - (((node - 1) * GOLDEN_RATIO) % 1) / 4))
-}
-
-export async function openLevel(directory: string, memtableBytes: number): Promise<Level> {
+export async function openLevel(directory: string, sizes: LevelSizes): Promise<Level> {
   const level: Level = new ClassicLevel(directory, {
     keyEncoding: 'buffer',
     valueEncoding: 'buffer',
-    writeBufferSize: memtableBytes,
-    cacheSize: BLOCK_CACHE_BYTES,
+    writeBufferSize: sizes.memtableBytes,
+    cacheSize: sizes.blockCacheBytes,
+    maxFileSize: sizes.tableBytes,
+    maxOpenFiles: sizes.openTablesMax,
   })
   await level.open()
   return level
@@ -84,7 +75,8 @@ export async function openLevel(directory: string, memtableBytes: number): Promi
 export interface LevelDbDeps {
   readonly directory: string
   readonly level: Level
-  readonly memtableBytes: number
+  readonly sizes: LevelSizes
+  readonly metrics: Metrics
   readonly syncer: LevelSyncer
   readonly corruptionFile: CorruptionFile
   /** Tables that were checked before the database was opened. */
@@ -119,6 +111,7 @@ export class LevelDb implements StateDb {
   #highestStorage: number
   readonly #manifest: ManifestTail
   readonly #scrub: Scrub
+  readonly #stalls: StallMeter
   /** The tables awaiting repair, by table number, with a description of each problem. */
   readonly #knownProblems = new Map<number, string>()
   /** A compaction hit a corrupt table without reporting which, so the next reopen must verify all of them. */
@@ -137,6 +130,7 @@ export class LevelDb implements StateDb {
     this.#marker = Math.max(markers.at(-1) ?? 0, deps.marker)
     this.#lastStartedMarker = this.#marker
     this.#highestStorage = deps.highestStorage
+    this.#stalls = new StallMeter(deps.metrics)
     this.#manifest = new ManifestTail(deps.directory)
     this.#scrub = new Scrub({
       directory: deps.directory,
@@ -159,6 +153,11 @@ export class LevelDb implements StateDb {
     // While the database is being reopened it can't be queried.
     if (this.#level.status !== 'open') return true
     return Number(this.#level.getProperty('leveldb.num-files-at-level0')) >= BUSY_TABLES
+  }
+
+  /** Null while the database is being reopened. */
+  get compactionStats(): CompactionStats | null {
+    return this.#level.status === 'open' ? parseCompactionStats(this.#level.getProperty('leveldb.stats')) : null
   }
 
   get scrub(): ScrubStatus {
@@ -295,7 +294,7 @@ export class LevelDb implements StateDb {
 
   async #commit(batch: Batch): Promise<void> {
     try {
-      await batch.write()
+      await this.#stalls.track(batch.write())
     } catch (error) {
       const { code, message } = error as NodeJS.ErrnoException
       if (code !== 'LEVEL_CORRUPTION') throw error
@@ -375,10 +374,10 @@ export class LevelDb implements StateDb {
   }
 
   async #reopen(extent: Omit<StateExtent, 'highestStorage'>): Promise<StateCorruption | null> {
-    const { directory, memtableBytes } = this.#deps
+    const { directory, sizes } = this.#deps
     const { bavail, bsize } = await statfs(directory)
     // Opening writes both memtables to tables and starts a new log.
-    if (bavail * bsize < 3 * memtableBytes)
+    if (bavail * bsize < 3 * sizes.memtableBytes)
       throw Object.assign(new Error('not enough disk space to reopen the state database'), { code: 'ENOSPC' })
     await this.#level.close()
     const { lossReason, corruption, repair } = await inspectDatabase(directory, {
@@ -393,7 +392,7 @@ export class LevelDb implements StateDb {
     await repair()
     this.#knownProblems.clear()
     this.#isCorrupt = false
-    this.#level = await openWhenSpaceAvailable(directory, memtableBytes)
+    this.#level = await openWhenSpaceAvailable(directory, sizes)
     this.#isLastKeyDeleted ||= corruption !== null
     if (this.#lastWrittenKey !== null && !this.#isLastKeyDeleted) {
       const [found] = await this.#level.getMany([this.#lastWrittenKey])
@@ -407,10 +406,10 @@ export class LevelDb implements StateDb {
  * Opens the database, retrying for as long as the disk is full. The disk may have filled up again since the check, and
  * a closed database cannot serve reads, so callers have to wait.
  */
-async function openWhenSpaceAvailable(directory: string, memtableBytes: number): Promise<Level> {
+async function openWhenSpaceAvailable(directory: string, sizes: LevelSizes): Promise<Level> {
   for (;;) {
     try {
-      return await openLevel(directory, memtableBytes)
+      return await openLevel(directory, sizes)
     } catch (error) {
       if (!isDiskFull(error as Error)) throw error
       await setTimeout(DISK_FULL_RETRY_MS, undefined, { ref: false })

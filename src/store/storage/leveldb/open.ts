@@ -2,11 +2,12 @@ import { mkdir, readdir, rename, rm } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import type { RangeId, StorageId, Version } from '../../../common/base/ids.js'
 import { type Backoff, noBackoff } from '../../../common/base/overload.js'
-import { type Logger, silentLogger } from '../../../common/base/ports.js'
+import { type Logger, type Metrics, silentLogger, silentMetrics } from '../../../common/base/ports.js'
 import { LAST_VERSION } from '../../../common/base/version.js'
+import { type LevelSizes, SMALL_LEVEL_SIZES } from '../sizing.js'
 import type { OpenedStateDb } from '../types.js'
 import { CorruptionFile, quarantineDirectory } from './corruption-file.js'
-import { type Level, LevelDb, MEMTABLE_BYTES, openLevel } from './database.js'
+import { type Level, LevelDb, openLevel } from './database.js'
 import { inspectDatabase } from './inspect.js'
 import { MARKERS_END, markerKey, tokenKey, tokenOf } from './reserved-keys.js'
 import { type LevelSyncer, realSyncer, syncDirectory, syncLogFiles } from './sync-files.js'
@@ -48,10 +49,15 @@ export interface OpenStateDbOptions {
   readonly isBulk?: boolean
   /** Slows the scrub down in favour of foreground work. Off by default. */
   readonly backoff?: Backoff
-  /** The size of LevelDB's memtable. Defaults to 16 MiB. */
-  readonly memtableBytes?: number
+  /** Each size defaults to that in `SMALL_LEVEL_SIZES`. */
+  readonly sizes?: Partial<LevelSizes>
+  readonly metrics?: Metrics
   /** For tests. */
   readonly syncer?: LevelSyncer
+}
+
+interface OpenedLevelDb extends OpenedStateDb {
+  readonly db: LevelDb
 }
 
 /**
@@ -59,7 +65,7 @@ export interface OpenStateDbOptions {
  * is moved aside (`<directory>.lost`, `.lost-2`, …) and replaced by an empty one, which `health` reports. Throws
  * LevelDB's error if opening fails for another reason, such as a lock, disk space or permissions.
  */
-export async function openStateDb(directory: string, options: OpenStateDbOptions): Promise<OpenedStateDb> {
+export async function openStateDb(directory: string, options: OpenStateDbOptions): Promise<OpenedLevelDb> {
   const opener = new StateDbOpener(directory, options)
   const found = await opener.open()
   if (typeof found !== 'string') {
@@ -78,17 +84,17 @@ class StateDbOpener {
   readonly #directory: string
   readonly #options: OpenStateDbOptions
   readonly #syncer: LevelSyncer
-  readonly #memtableBytes: number
+  readonly #sizes: LevelSizes
 
   constructor(directory: string, options: OpenStateDbOptions) {
     this.#directory = directory
     this.#options = options
     this.#syncer = options.syncer ?? realSyncer
-    this.#memtableBytes = options.memtableBytes ?? MEMTABLE_BYTES
+    this.#sizes = { ...SMALL_LEVEL_SIZES, ...options.sizes }
   }
 
   /** Resolves to the open database, or to a string that explains why it is lost. */
-  async open(): Promise<OpenedStateDb | string> {
+  async open(): Promise<OpenedLevelDb | string> {
     const directory = this.#directory
     const { marker, verifyAll, nextStorage, newestVersion = LAST_VERSION, changeLogs = [] } = this.#options
     const extent = { highestStorage: nextStorage - 1, newestVersion, changeLogs }
@@ -109,7 +115,7 @@ class StateDbOpener {
     await inspection.repair()
     let level: Level
     try {
-      level = await openLevel(directory, this.#memtableBytes)
+      level = await openLevel(directory, this.#sizes)
     } catch (error) {
       const { cause } = error as Error
       if ((cause as NodeJS.ErrnoException | undefined)?.code === 'LEVEL_CORRUPTION') return (cause as Error).message
@@ -125,7 +131,8 @@ class StateDbOpener {
     const db = await LevelDb.create({
       directory,
       level,
-      memtableBytes: this.#memtableBytes,
+      sizes: this.#sizes,
+      metrics: this.#options.metrics ?? silentMetrics,
       syncer: this.#syncer,
       corruptionFile,
       verifiedTables: inspection.verifiedTables,
