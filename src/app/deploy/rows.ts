@@ -125,3 +125,25 @@ export interface RunnerHeartbeat {
   /** The runner is shutting down, and its hosts should be replaced. */
   readonly isDraining: boolean
 }
+
+/** The plan of an app that no scaler has seen yet. */
+export const EMPTY_PLAN: Plan = {
+  generation: 0,
+  served: 0,
+  hosts: [],
+  lastHostId: 0,
+  crashes: [],
+  unplaced: 0,
+  reason: '',
+  wakeAt: null,
+  lostAt: null,
+}
+
+/** Whether a host counts as capacity: it has not been told to stop. */
+export function isActive({ phase }: PlannedHost): boolean {
+  return phase === 'starting' || phase === 'ready'
+}
+
+export function runsApp({ apps }: RunnerRow, app: string): boolean {
+  return apps === null || apps.includes(app)
+}

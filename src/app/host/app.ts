@@ -22,8 +22,10 @@ import { callTimeoutMs, EntityHandle, type HandleSettings } from './caller/handl
 import { RequestTracker } from './caller/requests.js'
 import { invokeRun, RunHandle, startRun } from './caller/run.js'
 import { RunQuery } from './caller/runs.js'
+import type { HostLoad } from './load.js'
 import type { EntityAddress } from './messages.js'
 import { HostGauges } from './owner/gauges.js'
+import { LoadSampler } from './owner/load-sampler.js'
 import { withMemoryOptions } from './owner/memory.js'
 import { ShardOwner } from './owner/owner.js'
 import type { AppPorts, HostListener } from './ports.js'
@@ -95,7 +97,13 @@ export async function openApp(ports: AppPorts, options: AppOptions): Promise<App
   return app
 }
 
+/** Samples the load of a host. Call it about once a second, because idle time counts from the last busy sample. */
+export function hostLoadOf(app: App): Omit<HostLoad, 'utilization'> {
+  return (app as AppImpl).sampleLoad()
+}
+
 interface Hosting {
+  readonly sampler: LoadSampler
   readonly owner: ShardOwner
   readonly inbound: InboundConnections
   readonly listener: HostListener
@@ -159,7 +167,7 @@ class AppImpl implements App {
           await owner.close(0)
           throw error
         })
-      this.#hosting = { owner, inbound, listener }
+      this.#hosting = { owner, inbound, listener, sampler: new LoadSampler(owner) }
       ports.metrics?.setGaugeSource(new HostGauges(owner))
     }
     await this.#publish()
@@ -229,6 +237,10 @@ class AppImpl implements App {
 
   nowMs(): number {
     return this.#router.directory.nowMs()
+  }
+
+  sampleLoad(): Omit<HostLoad, 'utilization'> {
+    return this.#hosting!.sampler.sample(this.#closed !== null)
   }
 
   idempotencyKey(): string {

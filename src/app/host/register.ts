@@ -72,7 +72,7 @@ export function entityTypeRow(definition: EntityDefinition): EntityTypeRow {
 }
 
 /** Throws `PERMISSION_DENIED` if the app was restored from a backup and an operator has not resumed it yet. */
-export async function rejectIfRestored({ db }: AppPorts, app: string): Promise<void> {
+export async function rejectIfRestored({ db }: Pick<AppPorts, 'db'>, app: string): Promise<void> {
   const restored = await db.get<RestoredRow>(keys.restored(app))
   if (restored === undefined) return
   const what = `the app ${app} was restored from cluster ${restored.cluster} as of ${new Date(restored.atMs).toISOString()}`

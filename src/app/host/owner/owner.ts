@@ -59,6 +59,7 @@ export class ShardOwner implements LocalHost, ShardHost {
   readonly ownership: OwnershipChecker
   readonly worker: Worker
   readonly dispatcher: Dispatcher
+  requestsServed = 0
   readonly #slots = new Map<string, readonly ShardSlot[]>()
   readonly #outgoing: OutgoingHandovers
   readonly #onReleased: () => void
@@ -115,6 +116,7 @@ export class ShardOwner implements LocalHost, ShardHost {
   }
 
   serve(request: HostRequest, shard: number, respond: Respond): void {
+    this.requestsServed++
     this.#ensureClaimed(this.#slots.get(request.type)![shard]!).serve(request, respond)
   }
 

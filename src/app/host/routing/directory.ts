@@ -10,6 +10,8 @@ import { type Registry, readRegistry, registryChange } from './registry.js'
 
 const TIME_SAMPLES = 8
 const CLOCK_WARNING_MS = 10_000
+/** While no host writes heartbeats, a caller samples the time this often, so that its estimate does not drift. */
+const TIME_SYNC_MS = 60_000
 
 /** Reads an app's registry together with each host's last heartbeat and its cluster time, for inspection. */
 export async function readAppRegistry(db: Holdfast, app: string) {
@@ -44,6 +46,8 @@ export class Directory {
   readonly #offsetsMs: number[] = []
   #offsetMs = 0
   #newestMs = 0
+  /** The monotonic time of the last sample, or of the last attempt to take one. */
+  #sampledMs = Number.POSITIVE_INFINITY
   #registry: Registry = { hosts: new Map(), entityTypes: new Map(), version: 0 }
   /** The store version at which this host last registered, or null before its first heartbeat. */
   #registeredAt: number | null = null
@@ -142,6 +146,11 @@ export class Directory {
 
   /** Reads the heartbeat of a different host each time, because any one of them may have stopped. */
   async #readTime(): Promise<void> {
+    const nowMs = this.#ports.clock.monotonicMs()
+    if (nowMs - this.#sampledMs > TIME_SYNC_MS) {
+      this.#sampledMs = nowMs
+      await this.syncTime().catch(() => {})
+    }
     const name = [...this.hosts.keys()][this.#polls++ % this.hosts.size]
     if (name === undefined) return
     this.#sampleIfNewer((await this.#ports.db.getEntry(keys.heartbeat(this.app, name)))?.version ?? 0)
@@ -153,6 +162,7 @@ export class Directory {
   }
 
   #sampleTime(ms: number): void {
+    this.#sampledMs = this.#ports.clock.monotonicMs()
     this.#newestMs = Math.max(this.#newestMs, ms)
     if (this.#offsetsMs.push(ms - this.#ports.clock.monotonicMs()) > TIME_SAMPLES) this.#offsetsMs.shift()
     this.#offsetMs = Math.max(...this.#offsetsMs)

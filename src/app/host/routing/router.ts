@@ -7,6 +7,7 @@ import type { AppPorts } from '../ports.js'
 import type { Worker } from '../runs/worker.js'
 import { Directory } from './directory.js'
 import { HostLink } from './link.js'
+import { HostWaiters, Waker } from './waker.js'
 
 /** The host in this process. */
 export interface LocalHost {
@@ -44,6 +45,8 @@ export class Router {
   readonly #ports: AppPorts
   readonly #links = new Map<string, HostLink>()
   readonly #placements = new Map<string, Placement>()
+  readonly #waker: Waker
+  readonly #hostWaiters: HostWaiters
   #local: LocalHost | null = null
   #isDraining = false
   #isClosed = false
@@ -51,6 +54,8 @@ export class Router {
   constructor(ports: AppPorts, app: string) {
     this.#ports = ports
     this.directory = new Directory(ports, app, () => this.#updateLinks())
+    this.#waker = new Waker(ports, app)
+    this.#hostWaiters = new HostWaiters(ports, this.directory)
   }
 
   /** Sets the host in this process. Pass null if there is none, or if it is stopping. */
@@ -71,7 +76,7 @@ export class Router {
     const placement = this.#placementOf(type)
     const shard = shardNumber(id, placement?.shards ?? 1)
     const host = this.hostOf(type, shard)
-    if (host === null) void this.#explainNoHost(type, shard).then(respond)
+    if (host === null) void this.#onNoHost(type, shard).then(respond)
     else if (!(host instanceof HostLink)) host.serve(request, shard, respond)
     else {
       host.send(request, this.minVersionOf(type, shard), (reply) => {
@@ -202,6 +207,17 @@ export class Router {
       placement.liveVersion = null
     }
     this.#local?.onPlacementChanged()
+    this.#hostWaiters.release()
+  }
+
+  /** Wakes a deployed app, and delays the failure briefly, so that the retry comes just when a host has appeared. */
+  async #onNoHost(type: string, shard: number): Promise<Failure> {
+    const { app, entityTypes } = this.directory
+    const mayWake = entityTypes.has(type) && !this.#isClosed
+    const [explained, isDeployed] = await Promise.all([this.#explainNoHost(type, shard), mayWake && this.#waker.wake()])
+    if (!isDeployed) return explained
+    if (this.hostOf(type, shard) === null && !this.#isClosed) await this.#hostWaiters.wait()
+    return unavailable(`no host that can be reached runs ${type}; to see why, run \`holdfast app status ${app}\``)
   }
 
   /** Refreshes the directory, and builds an error that explains why no host can serve the shard. */

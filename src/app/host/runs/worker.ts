@@ -43,6 +43,7 @@ export class Worker implements ExecutionHost {
   readonly app: string
   readonly client: App
   readonly ports: AppPorts
+  jobsAccepted = 0
   readonly #router: ReportRouter
   readonly #tasks: ReadonlyMap<string, TaskDefinition>
   readonly #slots = new Map<string, TaskSlots>()
@@ -185,6 +186,7 @@ export class Worker implements ExecutionHost {
     if (this.#phase !== 'open' || !this.#slots.get(job.task)!.maybeTake(owner)) return false
     const execution = new JobExecution(this, this.#tasks.get(job.task)!, job)
     this.#jobs.set(job.name, execution)
+    this.jobsAccepted++
     if (!job.isSuspect) this.#startSoon(execution)
     else if (this.#suspects.add(execution).size === 1) this.#announceSuspect()
     return true

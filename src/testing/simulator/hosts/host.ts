@@ -2,7 +2,7 @@ import { inCleanContext } from '../../../app/async-context.js'
 import { DEFINITION_OPTION_TYPES } from '../../../app/entity/definition.js'
 import { appLimits } from '../../../app/entity/limits.js'
 import type { Entity } from '../../../app/entity/types.js'
-import { openApp } from '../../../app/host/app.js'
+import { hostLoadOf, openApp } from '../../../app/host/app.js'
 import type { AppPorts } from '../../../app/host/ports.js'
 import { retryTransient } from '../../../app/host/timing.js'
 import type { App, AppDefinitions } from '../../../app/host/types.js'
@@ -82,6 +82,10 @@ export class SimHost implements SimulatedHost {
 
   nowMs(): number {
     return this.#app.nowMs()
+  }
+
+  sampleLoad(): ReturnType<typeof hostLoadOf> {
+    return hostLoadOf(this.#app)
   }
 
   idempotencyKey(): string {

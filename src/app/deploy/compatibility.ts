@@ -1,0 +1,68 @@
+import type { EntityTypeRow } from '../entity/rows.js'
+import type { Manifest, ManifestType } from './manifest.js'
+import type { AppSpec } from './rows.js'
+import type { ActivateOptions } from './types.js'
+
+/** What a release must be compatible with. */
+export interface Baseline {
+  /** The types that hosts have registered. They lag behind `active` until one of its hosts has started. */
+  readonly registered: ReadonlyMap<string, EntityTypeRow>
+  readonly active: Manifest | undefined
+  readonly schemaVersions: AppSpec['schemaVersions']
+}
+
+/** Lists the reasons why a release must not be activated. Each says what to do. */
+export function incompatibilities(manifest: Manifest, baseline: Baseline, options: ActivateOptions): string[] {
+  if (manifest.types.length + manifest.tasks.length === 0)
+    return ['it exports no function, workflow, task, entity or consumer; export them from the deployed file']
+  const { registered, active } = baseline
+  const { drop = [] } = options
+  const omitted = (active?.types.map(({ type }) => type) ?? [...registered.keys()])
+    .filter((name) => !manifest.types.some(({ type }) => type === name) && drop !== 'any' && !drop.includes(name))
+    .map(
+      (name) =>
+        `it does not export ${name}, whose calls and pending work would stop; export it, or pass --drop ${name}`,
+    )
+  const changed = manifest.types.flatMap((next) => {
+    const known = [registered.get(next.type), active?.types.find(({ type }) => type === next.type)].filter(
+      (row) => row !== undefined,
+    )
+    const activatedVersion = new Map(baseline.schemaVersions).get(next.type) ?? 0
+    return layoutProblem(next, known[0] ?? next) ?? versionProblem(next, known, activatedVersion, options) ?? []
+  })
+  return [...omitted, ...changed]
+}
+
+/** Returns the highest activated versions after a compatible release has been activated. */
+export function schemaVersionsAfter({ schemaVersions }: AppSpec, { types }: Manifest): AppSpec['schemaVersions'] {
+  const entities = types.filter(({ category }) => category === 'entity')
+  return [...new Map([...schemaVersions, ...entities.map((each) => [each.type, each.schemaVersion] as const)])]
+}
+
+function layoutProblem(next: ManifestType, stored: EntityTypeRow): string | null {
+  const describe = ({ category, source }: EntityTypeRow) => (source ? `${category} of ${source}` : category)
+  if (describe(stored) !== describe(next))
+    return `${next.type} is stored as ${describe(stored)}, not as ${describe(next)}; give it another name`
+  if (stored.shards === next.shards) return null
+  const option = next.category === 'consumer' ? 'partitions' : 'shards'
+  return `${next.type} is stored in ${stored.shards} ${option}, not ${next.shards}; set ${option}: ${stored.shards}`
+}
+
+function versionProblem(
+  { type, category, schemaVersion, members }: ManifestType,
+  known: readonly EntityTypeRow[],
+  activatedVersion: number,
+  { raiseVersion }: ActivateOptions,
+): string | null {
+  const highest = Math.max(activatedVersion, ...known.map((row) => row.schemaVersion))
+  // The stored format of workflows and consumers depends on the runner's library, not on the release.
+  if (category !== 'entity' || highest === 0) return null
+  if (schemaVersion < highest)
+    return `it has version ${schemaVersion} of ${type}, which cannot read what version ${highest} has written; deploy code with version ${highest} or higher`
+  if (schemaVersion > highest && !raiseVersion)
+    return `it raises ${type} from version ${highest} to ${schemaVersion}, which cannot be rolled back; pass --raise-version to confirm`
+  const sameVersion = known.find((row) => row.schemaVersion === schemaVersion)
+  const added = members.filter((member) => sameVersion?.members.includes(member) === false)
+  if (added.length === 0) return null
+  return `${type} has a new ${added.join(', ')}, but is still version ${schemaVersion}; set version: ${schemaVersion + 1}, and add new fields to stored states with migrations`
+}

@@ -1,0 +1,195 @@
+/**
+ * The operations that change what an app runs. Each takes effect with one compare-and-set of the app's spec, so it can
+ * be interrupted at any point, and needs no lock.
+ */
+import { deployKeys } from '../../common/base/app-keys.js'
+import { invalidArgument } from '../../common/base/arguments.js'
+import { HoldfastError } from '../../common/base/errors.js'
+import { expectName } from '../entity/definition.js'
+import { messageOf } from '../entity/outcome.js'
+import { keys } from '../entity/rows.js'
+import { encode } from '../entity/values.js'
+import { rejectIfRestored } from '../host/register.js'
+import { readRegistry } from '../host/routing/registry.js'
+import { incompatibilities, schemaVersionsAfter } from './compatibility.js'
+import type { Manifest } from './manifest.js'
+import { codeRows, collectGarbage, eraseRelease, noSuchRelease, readManifests, releasesToKeep } from './releases.js'
+import type { AppSpec, EnvValue, ManifestRow, ReleaseRow } from './rows.js'
+import { readSpec, updateSpec } from './spec.js'
+import type { Activated, ActivateOptions, Bundle, DeployContext } from './types.js'
+import { expectRunner, poll, waitForRollout } from './waiting.js'
+
+const MiB = 1024 * 1024
+const BUNDLE_BYTES_MAX = 32 * MiB
+const ENV_BYTES_MAX = 64 * 1024
+
+/**
+ * Stores a bundle as a new release, has a runner load it, and activates it. Resolves once no host of an earlier release
+ * takes new work. Of two concurrent deploys, the one that started later wins.
+ *
+ * @throws HoldfastError `TOO_LARGE`; `INVALID_ARGUMENT` if the release does not load or is incompatible;
+ * `CONDITION_FAILED` if another deploy has started since; `UNAVAILABLE` if there is no runner or the hosts do not start.
+ */
+export async function deploy(
+  context: DeployContext,
+  bundle: Bundle,
+  options: ActivateOptions = {},
+): Promise<Activated> {
+  const release = await reserve(context, bundle)
+  let manifest: Manifest
+  let spec: AppSpec
+  try {
+    await upload(context, release, bundle.code)
+    await updateSpec(context, (current) => ({ ...expectReserved(context, current, release), candidate: release }))
+    manifest = await waitForManifest(context, release)
+    spec = await activate(context, { release, manifest }, options, (current) =>
+      expectReserved(context, current, release),
+    )
+  } catch (error) {
+    // If this fails too, the next deploy collects the garbage.
+    await abandon(context, release, bundle).catch(() => {})
+    throw error
+  }
+  const warnings = [...manifest.warnings, ...(await waitForRollout(context, spec))]
+  await collectGarbage(context).catch((error) => warnings.push(`old releases were not deleted: ${messageOf(error)}`))
+  return { release, generation: spec.generation, manifest, warnings }
+}
+
+/**
+ * Activates an earlier release, by default the newest one below the active release. The environment does not change.
+ *
+ * @throws HoldfastError `INVALID_ARGUMENT` if there is no such release, or it is incompatible with the stored data.
+ */
+export async function rollback(context: DeployContext, to?: number, options: ActivateOptions = {}): Promise<Activated> {
+  const { app } = context
+  const { history, release: active } = await readSpec(context)
+  const release = to ?? Math.max(...history.filter((each) => each < active!))
+  if (!Number.isFinite(release))
+    throw new HoldfastError('INVALID_ARGUMENT', `the app ${app} has no earlier release; deploy a fix instead`)
+  const manifest = (await readManifests(context, [release])).get(release)
+  if (manifest === undefined) throw noSuchRelease(app, release)
+  const spec = await activate(context, { release, manifest }, options, (current) => {
+    if (!current.history.includes(release)) throw noSuchRelease(app, release)
+  })
+  return { release, generation: spec.generation, manifest, warnings: await waitForRollout(context, spec) }
+}
+
+/** Sets environment variables, removes those given as null, and replaces the hosts. It works before the first deploy. */
+export async function updateEnv(
+  context: DeployContext,
+  changes: Readonly<Record<string, EnvValue | null>>,
+): Promise<void> {
+  const badName = Object.keys(changes).find((name) => !/^[A-Za-z_]\w*$/.test(name) || name === '__proto__')
+  if (badName !== undefined)
+    throw invalidArgument('the name of a variable', badName, 'letters, digits and _, not starting with a digit')
+  const spec = await updateSpec(context, (current) => {
+    const entries = Object.entries({ ...current.env, ...changes })
+    const env = Object.fromEntries(entries.filter((entry): entry is [string, EnvValue] => entry[1] !== null))
+    const { length } = encode(env)
+    if (length <= ENV_BYTES_MAX) return { env, generation: current.generation + 1 }
+    const problem = `the environment of ${context.app} would take ${length} bytes; expected at most ${ENV_BYTES_MAX}`
+    throw new HoldfastError('TOO_LARGE', `${problem}. Keep large values in the store`)
+  })
+  await waitForRollout(context, spec)
+}
+
+/** Stops an app, so that nothing wakes it, or starts it again. Its data and pending work are kept. */
+export async function setStopped(context: DeployContext, isStopped: boolean): Promise<void> {
+  let spec = await readSpec(context)
+  if (spec.isStopped !== isStopped)
+    spec = await updateSpec(context, ({ generation }) => ({ isStopped, generation: generation + 1 }))
+  await waitForRollout(context, spec)
+}
+
+/** Takes the next release number, which also supersedes any deploy in progress. */
+async function reserve(context: DeployContext, { code, sha256, libraryVersion, author }: Bundle): Promise<number> {
+  const { app } = context
+  expectName('the app', app)
+  if (code.length > BUNDLE_BYTES_MAX) {
+    const problem = `the bundle takes ${(code.length / MiB).toFixed(1)} MiB; expected at most ${BUNDLE_BYTES_MAX / MiB}`
+    throw new HoldfastError('TOO_LARGE', `${problem}. Leave large packages out with --external`)
+  }
+  await Promise.all([rejectIfRestored(context, app), expectRunner(context)])
+  const row: ReleaseRow = { sha256, libraryVersion, author, bytes: code.length }
+  const reserved = await updateSpec(
+    context,
+    ({ lastReserved }) => ({ lastReserved: lastReserved + 1, candidate: null }),
+    ({ lastReserved }) => [{ put: deployKeys.release(app, lastReserved), value: row }],
+  )
+  return reserved.lastReserved
+}
+
+function expectReserved({ app }: DeployContext, spec: AppSpec, release: number): AppSpec {
+  if (spec.lastReserved === release) return spec
+  const what = `release ${release} of ${app} was not activated, because another deploy has started since`
+  throw new HoldfastError(
+    'CONDITION_FAILED',
+    `${what}; see \`holdfast release list ${app}\`, and deploy again if needed`,
+  )
+}
+
+async function upload(context: DeployContext, release: number, code: Uint8Array): Promise<void> {
+  const { db, app } = context
+  // A restore pauses the apps in this index, which must include one whose first host has not started yet.
+  await db.put(keys.apps(app), null, { codec: 'msgpack' })
+  for (const { key, value } of codeRows(app, release, code)) {
+    expectReserved(context, await readSpec(context), release)
+    await db.put(key, value, { codec: 'bytes' })
+  }
+}
+
+async function waitForManifest(context: DeployContext, release: number): Promise<Manifest> {
+  const { db, app } = context
+  const row = await poll(context, async () => {
+    const found = await db.get<ManifestRow>(deployKeys.manifest(app, release))
+    expectReserved(context, await readSpec(context), release)
+    return found
+  })
+  if (row === undefined) {
+    await expectRunner(context)
+    throw new HoldfastError('UNAVAILABLE', `no runner has loaded release ${release} of ${app}; check the runners' logs`)
+  }
+  if ('manifest' in row) return row.manifest
+  const what = `release ${release} of ${app} failed to load, and was not activated; fix this and deploy again`
+  throw new HoldfastError('INVALID_ARGUMENT', `${what}: ${row.error}`)
+}
+
+/** `precondition` throws if the release may not replace the given spec. */
+function activate(
+  context: DeployContext,
+  { release, manifest }: Pick<Activated, 'release' | 'manifest'>,
+  options: ActivateOptions,
+  precondition: (spec: AppSpec) => void,
+): Promise<AppSpec> {
+  const { db, app } = context
+  const change = async (spec: AppSpec): Promise<Partial<AppSpec>> => {
+    precondition(spec)
+    const [manifests, { entityTypes }] = await Promise.all([
+      readManifests(context, spec.history),
+      readRegistry(db, app),
+    ])
+    const active = manifests.get(spec.release ?? 0)
+    const baseline = { registered: entityTypes, active, schemaVersions: spec.schemaVersions }
+    const problems = incompatibilities(manifest, baseline, options)
+    if (problems.length > 0)
+      throw new HoldfastError(
+        'INVALID_ARGUMENT',
+        `release ${release} of ${app} was not activated: ${problems.join('. Also, ')}`,
+      )
+    return {
+      generation: spec.generation + 1,
+      release,
+      candidate: spec.candidate === release ? null : spec.candidate,
+      history: releasesToKeep(new Map([[release, manifest], ...manifests])),
+      schemaVersions: schemaVersionsAfter(spec, manifest),
+    }
+  }
+  // The existence of the wake key tells callers that runners manage the app.
+  return updateSpec(context, change, () => [{ put: deployKeys.wake(app), value: null }])
+}
+
+/** Erases the release of a failed deploy. Rewriting the spec first settles an activation whose outcome is unknown. */
+async function abandon(context: DeployContext, release: number, { code }: Bundle): Promise<void> {
+  const { history } = await updateSpec(context, ({ candidate }) => (candidate === release ? { candidate: null } : {}))
+  if (!history.includes(release)) await eraseRelease(context, { release, bytes: code.length })
+}

@@ -1,0 +1,99 @@
+/** Explains the state of deployed apps from their rows, so that it also works while no runner does. */
+import type { Holdfast } from '../../client/types.js'
+import { deployKeys } from '../../common/base/app-keys.js'
+import type { Version } from '../../common/base/ids.js'
+import { versionMs } from '../../common/base/version.js'
+import { keys, type RowKey } from '../entity/rows.js'
+import { readApps } from '../host/inspect/lists.js'
+import { type AppSpec, EMPTY_PLAN, type Plan, type RunnerHeartbeat, type RunnerRow, runsApp } from './rows.js'
+import { readSpec } from './spec.js'
+import type { AppStatus } from './types.js'
+
+/** Longer than the time after which runners expire each other, because a reader cannot allow for store outages. */
+const RUNNER_LISTED_MS = 10_000
+const CRASH_SHOWN_MS = 60_000
+
+export type RunnerInfo = RunnerRow & RunnerHeartbeat & { readonly name: string }
+
+/** Lists the runners that have written a heartbeat shortly before `nowMs`. */
+export async function readRunners(db: Holdfast, nowMs: number): Promise<RunnerInfo[]> {
+  const withHeartbeats = [...(await readRunnerRows(db))].map(async ([name, row]) => {
+    const heartbeat = await db.getEntry<RunnerHeartbeat>(deployKeys.runnerHeartbeat(name))
+    const isAlive = heartbeat !== undefined && nowMs - versionMs(heartbeat.version as Version) < RUNNER_LISTED_MS
+    return isAlive ? [{ name, ...row, ...heartbeat.value }] : []
+  })
+  return (await Promise.all(withHeartbeats)).flat()
+}
+
+/** Reads the registrations of all runners, by name. */
+export async function readRunnerRows(db: Holdfast): Promise<Map<string, RunnerRow>> {
+  const rows = new Map<string, RunnerRow>()
+  for await (const { key, value } of db.scan<RunnerRow>({ prefix: deployKeys.runner() }))
+    rows.set((key as RowKey).at(-1) as string, value)
+  return rows
+}
+
+/** Lists the names of the apps that runners manage. */
+export async function readDeployedApps(db: Holdfast): Promise<string[]> {
+  const apps = await readApps(db)
+  const specs = await Promise.all(apps.map((app) => db.get(deployKeys.spec(app))))
+  return apps.filter((_, at) => specs[at] !== undefined)
+}
+
+/**
+ * Reads the state of an app, and the reason for it.
+ *
+ * @throws HoldfastError `INVALID_ARGUMENT` if the app has never been deployed.
+ */
+export async function readAppStatus(db: Holdfast, app: string, nowMs: number): Promise<AppStatus> {
+  const [spec, plan = EMPTY_PLAN, restored, runners] = await Promise.all([
+    readSpec({ db, app }),
+    db.get<Plan>(deployKeys.plan(app)),
+    db.get(keys.restored(app)),
+    readRunners(db, nowMs),
+  ])
+  const hosts = plan.hosts.flatMap((host) => {
+    const runner = runners.find(({ name }) => name === host.runner)
+    const load = runner?.processes.find((each) => each.app === app && each.id === host.id)?.load ?? null
+    return runner === undefined ? [] : [{ ...host, load }]
+  })
+  const hasRunner = runners.some((runner) => runsApp(runner, app) && !runner.isDraining)
+  const [state, reason] =
+    obstacle(app, spec, { isRestored: restored !== undefined, hasRunner }) ?? plannedState(app, spec, plan, nowMs)
+  const { release, generation } = spec
+  return { app, state, reason, release, generation, wakeAt: state === 'asleep' ? plan.wakeAt : null, hosts }
+}
+
+export function noRunnerMessage(app: string): string {
+  return `no runner is running the app ${app}; start one with \`holdfast runner\``
+}
+
+type Explained = [state: AppStatus['state'], reason: string]
+
+function obstacle(app: string, spec: AppSpec, facts: { isRestored: boolean; hasRunner: boolean }): Explained | null {
+  if (facts.isRestored)
+    return ['restored', `it was restored from a backup; let it run with \`holdfast app resume ${app}\``]
+  if (spec.isStopped) return ['stopped', `it was stopped; start it with \`holdfast app start ${app}\``]
+  if (spec.release === null) return ['no release', `deploy one with \`holdfast deploy FILE --app ${app}\``]
+  return facts.hasRunner ? null : ['no runner', noRunnerMessage(app)]
+}
+
+function plannedState(app: string, spec: AppSpec, plan: Plan, nowMs: number): Explained {
+  if (plan.generation < spec.generation) return ['starting', 'no runner has seen the last change yet']
+  const ready = plan.hosts.filter(({ phase }) => phase === 'ready')
+  const crash = plan.crashes.find(({ release, count, retryAt }) => {
+    const isReplaced = ready.some((host) => host.release === release && host.generation === plan.generation)
+    return nowMs < retryAt + CRASH_SHOWN_MS && (count > 1 || !isReplaced)
+  })
+  if (crash !== undefined) {
+    const times = crash.count === 1 ? 'once' : `${crash.count} times in a row`
+    const advice = `see \`holdfast logs ${app}\`, then deploy a fix or run \`holdfast rollback ${app}\``
+    return ['crashing', `a host of release ${crash.release} exited ${times}: ${crash.error}; ${advice}`]
+  }
+  if (plan.unplaced > 0) {
+    const advice = "add a runner, raise a runner's --memory-mb, or lower the app's memoryMb"
+    return ['no memory', `no runner has memory for ${plan.unplaced} of its hosts; ${advice}`]
+  }
+  if (ready.length > 0) return ['awake', plan.reason]
+  return [plan.hosts.some(({ phase }) => phase === 'starting') ? 'starting' : 'asleep', plan.reason]
+}

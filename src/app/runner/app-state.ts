@@ -1,0 +1,53 @@
+import type { Entry, Holdfast } from '../../client/types.js'
+import { deployKeys } from '../../common/base/app-keys.js'
+import { type Manifests, noSuchRelease, readCode, readManifests } from '../deploy/releases.js'
+import { type AppSpec, EMPTY_PLAN, type Plan, type ReleaseRow } from '../deploy/rows.js'
+import type { RowKey } from '../entity/rows.js'
+import type { ReleaseSource } from './ports.js'
+
+/** A runner's copy of the rows of one app. Rows arrive from a watch, reads and own writes, and never go back in time. */
+export class AppState {
+  readonly db: Holdfast
+  readonly app: string
+  spec: AppSpec | null = null
+  plan = EMPTY_PLAN
+  readonly versions = { spec: 0, plan: 0, wake: 0 }
+  readonly #onChange: () => void
+  #manifests: Manifests = new Map()
+
+  constructor(db: Holdfast, app: string, onChange: () => void) {
+    this.db = db
+    this.app = app
+    this.#onChange = onChange
+  }
+
+  apply({ key, value, version }: { key: RowKey | Entry['key']; value: unknown; version: number }): void {
+    const row = (key as RowKey).at(-1) as keyof AppState['versions']
+    if (!(version > this.versions[row])) return
+    this.versions[row] = version
+    if (row === 'spec') this.spec = value as AppSpec
+    if (row === 'plan') this.plan = value as Plan
+    this.#onChange()
+  }
+
+  /** Catches up without waiting for the watch. */
+  async refresh(): Promise<void> {
+    const reads = [deployKeys.spec, deployKeys.plan].map((keyOf) => this.db.getEntry(keyOf(this.app)))
+    for (const entry of await Promise.all(reads)) if (entry !== undefined) this.apply(entry)
+  }
+
+  /** Returns the manifests of a spec's releases. They are immutable, so they are read again only if the list changes. */
+  async manifests({ history }: AppSpec): Promise<Manifests> {
+    if (`${[...this.#manifests.keys()]}` !== `${history}`) this.#manifests = await readManifests(this, history)
+    return this.#manifests
+  }
+
+  /** Describes a release for the `Processes` port. `version` is the store version of its row. */
+  async source({ env }: AppSpec, release: number): Promise<{ source: ReleaseSource; version: number }> {
+    const { db, app } = this
+    const entry = await db.getEntry<ReleaseRow>(deployKeys.release(app, release))
+    if (entry === undefined) throw noSuchRelease(app, release)
+    const stored = { ...entry.value, release }
+    return { source: { ...stored, app, env, readCode: () => readCode(this, stored) }, version: entry.version }
+  }
+}

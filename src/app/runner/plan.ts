@@ -1,0 +1,162 @@
+/** Computes an app's next plan: first from what has happened to its hosts, then from what it needs. Pure. */
+import { isActive, type Plan, type PlannedHost, type ProcessReport } from '../deploy/rows.js'
+import { backlogOf, isIdle, type Situation } from './demand.js'
+
+/** An exit after this long is not part of a crash loop. */
+const HEALTHY_MS = 60_000
+const CRASH_BACKOFF = { initialMs: 1_000, maxMs: 30_000 }
+
+/** A live runner of the app. */
+export interface RunnerView {
+  readonly freeMb: number
+  readonly isDraining: boolean
+  /** Its reports about the app's hosts. */
+  readonly processes: readonly ProcessReport[]
+}
+
+export type RunnerViews = ReadonlyMap<string, RunnerView>
+
+export function reportOn({ runner, id }: PlannedHost, runners: RunnerViews): ProcessReport | undefined {
+  return runners.get(runner)?.processes.find((report) => report.id === id)
+}
+
+/** Records which hosts have become ready, have drained or are gone. */
+export function observeHosts(
+  plan: Plan,
+  runners: RunnerViews,
+  { generation, nowMs }: { generation: number; nowMs: number },
+): Plan {
+  const hosts: PlannedHost[] = []
+  let { lostAt } = plan
+  let crashes = plan.generation === generation ? plan.crashes : []
+  const isHealthy = ({ phase, createdAt }: PlannedHost) => phase === 'ready' && nowMs - createdAt >= HEALTHY_MS
+  for (const host of plan.hosts) {
+    const runner = runners.get(host.runner)
+    const report = reportOn(host, runners)
+    if (runner === undefined) lostAt = nowMs
+    else if (report?.phase === 'ready') hosts.push(advance(host, report))
+    else if (report === undefined || report.phase === 'starting') hosts.push(host)
+    else if (
+      report.phase === 'exited' &&
+      !runner.isDraining &&
+      isActive(host) &&
+      host.generation === generation &&
+      !isHealthy(host)
+    )
+      crashes = withCrash(crashes, host.release, report, nowMs)
+  }
+  const current = hosts.filter((host) => host.generation === generation)
+  const hasRecovered = ({ release, retryAt }: Plan['crashes'][number]) =>
+    nowMs - retryAt >= HEALTHY_MS && current.some((host) => host.release === release && isHealthy(host))
+  const served = current.some(({ phase, tasks }) => phase === 'ready' && tasks === null) ? generation : plan.served
+  return { ...plan, generation, served, hosts, crashes: crashes.filter((crash) => !hasRecovered(crash)), lostAt }
+}
+
+function advance(host: PlannedHost, { httpAddress, load }: ProcessReport): PlannedHost {
+  if (host.phase === 'starting') return { ...host, phase: 'ready', httpAddress }
+  return host.phase === 'stopping' && load?.isDraining ? { ...host, phase: 'draining' } : host
+}
+
+function withCrash(crashes: Plan['crashes'], release: number, { exitReason }: ProcessReport, nowMs: number) {
+  const earlier = crashes.find((crash) => crash.release === release)?.count ?? 0
+  const retryAt = nowMs + Math.min(CRASH_BACKOFF.maxMs, CRASH_BACKOFF.initialMs * 2 ** earlier)
+  const others = crashes.filter((crash) => crash.release !== release)
+  return [...others, { release, count: earlier + 1, error: exitReason ?? '', retryAt }]
+}
+
+/** Tells the given hosts to stop. They stay in the plan until they have exited. */
+export function stopHosts(plan: Plan, stopped: readonly PlannedHost[]): Plan {
+  const stop = (host: PlannedHost): PlannedHost => (isActive(host) ? { ...host, phase: 'stopping' } : host)
+  return { ...plan, hosts: plan.hosts.map((host) => (stopped.includes(host) ? stop(host) : host)) }
+}
+
+/** Starts and stops hosts of an app that is awake, to approach `count` hosts of the active release. */
+export function planHosts(situation: Situation, runners: RunnerViews, count: number): Plan {
+  const planner = new Planner(situation, runners)
+  // Scaling out must not take the memory that open runs need for their earlier tasks.
+  planner.planTaskProviders()
+  planner.planActiveRelease(count)
+  return planner.plan
+}
+
+class Planner {
+  plan: Plan
+  readonly #situation: Situation
+  readonly #runners: RunnerViews
+  readonly #freeMb: Map<string, number>
+
+  constructor(situation: Situation, runners: RunnerViews) {
+    this.plan = { ...situation.plan, unplaced: 0 }
+    this.#situation = situation
+    this.#runners = runners
+    this.#freeMb = new Map([...runners].map(([name, { freeMb, isDraining }]) => [name, isDraining ? 0 : freeMb]))
+  }
+
+  /** Replaces outdated hosts one at a time, and stops each only when its replacement is ready. */
+  planActiveRelease(count: number): void {
+    const { release, manifest } = this.#situation
+    const active = this.plan.hosts.filter((host) => isActive(host) && host.tasks === null)
+    const current = active.filter((host) => this.#isCurrent(host)).slice(0, count)
+    const ready = current.filter(({ phase }) => phase === 'ready').length
+    const outdated = active.filter((host) => !this.#isCurrent(host) && host.phase === 'ready').slice(0, count - ready)
+    this.#stop(active.filter((host) => !current.includes(host) && !outdated.includes(host)))
+    const wanted = Math.min(count, count + 1 - outdated.length)
+    for (let hosts = current.length; hosts < wanted; hosts++)
+      this.#maybeStart({ release, memoryMb: manifest.settings.memoryMb, tasks: null })
+    // Without spare memory, an outdated host has to make room, unless that would interrupt the service.
+    const isBlocked = this.plan.unplaced > 0 && this.plan.hosts.every(({ phase }) => phase === 'ready')
+    const dispensable = outdated.filter(({ id }) => ready + outdated.length > 1 || isIdle(this.#situation, id))
+    if (isBlocked) this.#stop(dispensable.slice(0, 1))
+  }
+
+  /** Runs one host of each earlier release whose tasks are in demand. */
+  planTaskProviders(): void {
+    const situation = this.#situation
+    const active = this.plan.hosts.filter((host) => isActive(host) && host.tasks !== null)
+    const kept: PlannedHost[] = []
+    for (const [release, { tasks, memoryMb }] of situation.providers) {
+      const host = active.find(
+        (each) => each.release === release && this.#isCurrent(each) && `${each.tasks}` === `${tasks}`,
+      )
+      const isNeeded = tasks.some((id) => backlogOf(situation, id) > 0)
+      if (host !== undefined && (isNeeded || !isIdle(situation, host.id))) kept.push(host)
+      else if (isNeeded && this.plan.served === this.plan.generation) this.#maybeStart({ release, memoryMb, tasks })
+    }
+    this.#stop(active.filter((host) => !kept.includes(host)))
+  }
+
+  #isCurrent({ generation, runner }: PlannedHost): boolean {
+    return generation === this.plan.generation && !this.#runners.get(runner)!.isDraining
+  }
+
+  #stop(hosts: readonly PlannedHost[]): void {
+    this.plan = stopHosts(this.plan, hosts)
+  }
+
+  /** Places a host on the runner with the most free memory. A crashing release gets one attempt at a time. */
+  #maybeStart(wanted: Pick<PlannedHost, 'release' | 'memoryMb' | 'tasks'>): void {
+    const { plan } = this
+    const { nowMs } = this.#situation
+    const crash = plan.crashes.find(({ release }) => release === wanted.release)
+    const isStarting = plan.hosts.some(({ release, phase }) => release === wanted.release && phase === 'starting')
+    if (crash !== undefined && (nowMs < crash.retryAt || isStarting)) return
+    const [runner, freeMb] = [...this.#freeMb].reduce((best, each) => (each[1] > best[1] ? each : best), ['', 0])
+    if (freeMb < wanted.memoryMb) {
+      this.plan = { ...plan, unplaced: plan.unplaced + 1 }
+      return
+    }
+    this.#freeMb.set(runner, freeMb - wanted.memoryMb)
+    const id = plan.lastHostId + 1
+    const { generation } = plan
+    const host: PlannedHost = {
+      id,
+      runner,
+      generation,
+      ...wanted,
+      phase: 'starting',
+      httpAddress: null,
+      createdAt: nowMs,
+    }
+    this.plan = { ...plan, hosts: [...plan.hosts, host], lastHostId: id }
+  }
+}

@@ -1,0 +1,189 @@
+import { deployKeys } from '../../common/base/app-keys.js'
+import type { Version } from '../../common/base/ids.js'
+import { versionMs } from '../../common/base/version.js'
+import { type Manifests, taskProviders } from '../deploy/releases.js'
+import { type AppSpec, isActive, type Plan } from '../deploy/rows.js'
+import { tryBatch } from '../deploy/spec.js'
+import { keys } from '../entity/rows.js'
+import { coalesced } from '../host/timing.js'
+import type { AppState } from './app-state.js'
+import { Autoscaler, reasonInUse, type Situation, START_EARLY_MS, type Verdict, verdictOnWork } from './demand.js'
+import { DueTracker } from './due-tracker.js'
+import type { Membership } from './membership.js'
+import { observeHosts, planHosts, type RunnerViews, reportOn, stopHosts } from './plan.js'
+import type { RunnerPorts } from './ports.js'
+import type { AppDemand } from './types.js'
+
+const RESTORED_POLL_MS = 5_000
+const LOAD_ERROR_LENGTH_MAX = 8_000
+
+/** What a scaler uses of its runner. */
+export interface ScalerServices {
+  readonly ports: RunnerPorts
+  readonly membership: Membership
+  runnerViews(app: string): RunnerViews
+  onError(error: unknown): void
+}
+
+/**
+ * Writes the plan of one app, and the manifest of its candidate. Two runners can briefly both be the scaler. That is
+ * harmless, because a plan replaces only the plan and spec from which it was computed.
+ */
+export class Scaler {
+  /** Brings the plan up to date. It never rejects, and the next tick repeats a failed step. */
+  readonly step = coalesced(() => this.#step().catch((error) => this.#services.onError(error)))
+  readonly #services: ScalerServices
+  readonly #state: AppState
+  readonly #dueTracker: DueTracker
+  #autoscaler = new Autoscaler()
+  #situation: Situation | null = null
+  /** The version of the last plan that this scaler has written or accounted for. */
+  #planVersion = -1
+  /** A restore happens only before a cluster starts, so this is not read again once it is false. */
+  #isRestored = true
+  #inspected: number | null = null
+  #isInspecting = false
+  /** Until this cluster time, only a change of the app's rows can change the plan. */
+  #quietUntilMs = 0
+
+  constructor(services: ScalerServices, state: AppState) {
+    this.#services = services
+    this.#state = state
+    this.#dueTracker = new DueTracker(state.db, state.app)
+  }
+
+  get demand(): AppDemand {
+    const { app, plan } = this.#state
+    const loads = [...(this.#situation?.loads.values() ?? [])]
+    const sum = (numbers: readonly number[]) => numbers.reduce((a, b) => a + b, 0)
+    const unplacedMb = plan.unplaced * (this.#situation?.manifest.settings.memoryMb ?? 0)
+    return {
+      app,
+      hosts: plan.hosts.length,
+      unplacedHosts: plan.unplaced,
+      wantedMemoryMb: sum(plan.hosts.map(({ memoryMb }) => memoryMb)) + unplacedMb,
+      runningTasks: sum(loads.flatMap(({ running }) => Object.values(running))),
+      queuedTasks: sum(loads.flatMap(({ queued }) => Object.values(queued))),
+      crashes: sum(plan.crashes.map(({ count }) => count)),
+    }
+  }
+
+  tick(nowMs: number): void {
+    if (nowMs >= this.#quietUntilMs) void this.step()
+  }
+
+  async #step(): Promise<void> {
+    const { membership, onError } = this.#services
+    const { db, app, spec, plan } = this.#state
+    const versions = { ...this.#state.versions }
+    this.#quietUntilMs = 0
+    if (spec === null || spec.generation < plan.generation) return
+    if (versions.plan !== this.#planVersion) {
+      // Another scaler wrote this plan. It may know runners that we do not, and may have seen hosts come and go.
+      await membership.refresh()
+      this.#dueTracker.invalidate()
+      this.#planVersion = versions.plan
+    }
+    this.#isRestored &&= (await db.get(keys.restored(app))) !== undefined
+    const manifests = await this.#state.manifests(spec)
+    if (!membership.isScalerOf(app)) return
+    this.#maybeInspect(spec).catch(onError)
+    const { next, quietUntilMs } = this.#decide(spec, plan, manifests)
+    if (JSON.stringify(next) !== JSON.stringify(plan)) await this.#write(next, versions)
+    else if (plan.hosts.length === 0 && !this.#isInspecting) this.#quietUntilMs = quietUntilMs
+  }
+
+  #decide(spec: AppSpec, stored: Plan, manifests: Manifests): { next: Plan; quietUntilMs: number } {
+    const nowMs = this.#services.membership.nowMs()
+    const runners = this.#services.runnerViews(this.#state.app)
+    const plan = observeHosts(stored, runners, { generation: spec.generation, nowMs })
+    // The host may have committed more work since the last read.
+    if (plan.hosts.length < stored.hosts.length) this.#dueTracker.invalidate()
+    if (spec.release === null || spec.isStopped || this.#isRestored) {
+      this.#situation = null
+      const quietUntilMs = this.#isRestored ? nowMs + RESTORED_POLL_MS : Number.POSITIVE_INFINITY
+      return { next: { ...this.#sleep(plan), reason: 'it was not allowed to run', wakeAt: null }, quietUntilMs }
+    }
+    const situation = this.#describe({ nowMs, plan, release: spec.release }, manifests, runners)
+    this.#situation = situation
+    const { isAwake, ...why } = this.#judge(situation)
+    const next = isAwake ? planHosts(situation, runners, this.#autoscaler.update(situation)) : this.#sleep(plan)
+    const { due, nextReadMs } = this.#dueTracker
+    const quietUntilMs = isAwake || due === null ? 0 : Math.min(nextReadMs, due.atMs - START_EARLY_MS)
+    return { next: { ...next, ...why }, quietUntilMs }
+  }
+
+  #describe(
+    known: Pick<Situation, 'nowMs' | 'plan' | 'release'>,
+    manifests: Manifests,
+    runners: RunnerViews,
+  ): Situation {
+    const providers = [...taskProviders(manifests)].map(
+      ([release, tasks]) => [release, { tasks, memoryMb: manifests.get(release)!.settings.memoryMb }] as const,
+    )
+    const loads = known.plan.hosts.filter(isActive).flatMap((host) => {
+      const load = reportOn(host, runners)?.load
+      return load ? [[host.id, load] as const] : []
+    })
+    const manifest = manifests.get(known.release)
+    if (manifest === undefined) throw new Error(`release ${known.release} of ${this.#state.app} has been deleted`)
+    const wokenAt = versionMs(this.#state.versions.wake as Version)
+    return { ...known, manifest, providers: new Map(providers), loads: new Map(loads), wokenAt }
+  }
+
+  #judge(situation: Situation): Verdict {
+    const reason = reasonInUse(situation)
+    if (reason !== null) {
+      this.#dueTracker.invalidate()
+      return { isAwake: true, reason, wakeAt: null }
+    }
+    // The read is not awaited, so that a slow shard cannot delay the answer to a wake key.
+    this.#dueTracker
+      .maybeRead(situation.manifest, situation.plan, situation.nowMs)
+      .then((hasRead) => (hasRead ? this.step() : undefined), this.#services.onError)
+    return verdictOnWork(situation, this.#dueTracker.due)
+  }
+
+  #sleep(plan: Plan): Plan {
+    this.#autoscaler = new Autoscaler()
+    return { ...stopHosts(plan, plan.hosts), unplaced: 0 }
+  }
+
+  async #write(plan: Plan, basis: AppState['versions']): Promise<void> {
+    const { db, app } = this.#state
+    const key = deployKeys.plan(app)
+    const version = await tryBatch(db, [
+      { check: deployKeys.spec(app), ifVersion: basis.spec },
+      { put: key, value: plan, ifVersion: basis.plan },
+    ])
+    if (version === null) return this.#state.refresh()
+    this.#planVersion = version
+    this.#state.apply({ key, value: plan, version })
+  }
+
+  async #maybeInspect(spec: AppSpec): Promise<void> {
+    const { candidate } = spec
+    if (candidate === null || candidate === this.#inspected || this.#isInspecting || this.#isRestored) return
+    this.#isInspecting = true
+    try {
+      await this.#writeManifest(spec, candidate)
+      this.#inspected = candidate
+    } finally {
+      this.#isInspecting = false
+    }
+  }
+
+  async #writeManifest(spec: AppSpec, release: number): Promise<void> {
+    const { db, app } = this.#state
+    const key = deployKeys.manifest(app, release)
+    if ((await db.get(key)) !== undefined) return
+    const { source, version } = await this.#state.source(spec, release)
+    const row = await this.#services.ports.processes.inspect(source)
+    const value = 'error' in row ? { error: row.error.slice(0, LOAD_ERROR_LENGTH_MAX).toWellFormed() } : row
+    // The check keeps a manifest from outliving a release that has been erased meanwhile.
+    await tryBatch(db, [
+      { check: deployKeys.release(app, release), ifVersion: version },
+      { put: key, value, ifAbsent: true },
+    ])
+  }
+}
