@@ -146,7 +146,8 @@ await runCommand(
     name: 'bench -- large',
     about: 'Runs YCSB A, B, C and E on a node whose data is ten times its caches, and compares it with bare LevelDB.',
     settings: {
-      mib: { value: 1_280, min: 160, max: 40_960, about: 'size of the data in MiB; the cache size is a tenth of it' },
+      mib: { value: 1_280, min: 160, max: 40_960, about: 'size of the data in MiB' },
+      cache: { value: 0, min: 0, max: 4_096, about: 'cache size in MiB, or 0 for a tenth of the data' },
       seconds: { value: 5, min: 1, max: 120, about: 'duration of each measurement' },
       concurrency: { value: 128, min: 1, max: 1_024, about: 'number of concurrent requests' },
     },
@@ -154,7 +155,7 @@ await runCommand(
   },
   async (settings, scope) => {
     if (process.platform !== 'linux') throw new SkipError('this benchmark reads /proc, which this system does not have')
-    const cacheMib = Math.floor(settings.mib / DATA_PER_CACHE)
+    const cacheMib = settings.cache || Math.floor(settings.mib / DATA_PER_CACHE)
     const cluster = await ProcessCluster.start({
       nodes: 1,
       flags: ['--cache-size', `${cacheMib}MiB`],

@@ -126,6 +126,12 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: LevelDB is not keeping up. Writes are rejected once the write buffer reaches 64 MiB.
+      - alert: HoldfastWriteStalls
+        expr: rate(holdfast_write_stall_seconds_total[5m]) > 0.25
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: Writes are waiting for compaction. Raise --cache-size, use a faster disk, or add nodes.
       - alert: HoldfastHistoryPinned
         expr: holdfast_history_pinned_seconds > 6 * 3600
         for: 5m

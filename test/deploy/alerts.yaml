@@ -185,6 +185,14 @@ tests:
         exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
   - interval: 1m
     input_series:
+      - { series: 'holdfast_write_stall_seconds_total{instance="bad"}', values: 0+30x30 }
+      - { series: 'holdfast_write_stall_seconds_total{instance="good"}', values: 0+3x30 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="HoldfastWriteStalls",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
       - { series: 'holdfast_history_pinned_seconds{instance="bad"}', values: 22000x30 }
       - { series: 'holdfast_history_pinned_seconds{instance="good"}', values: 3600x30 }
     promql_expr_test:

@@ -109,9 +109,9 @@ describe('the identity of a node', () => {
 
   it('is rejected if its format is newer, with both versions in the error', async () => {
     const files = memoryFiles()
-    await files.replace('node.json', new Uint8Array(Buffer.from('{ "format": 3 }')))
+    await files.replace('node.json', new Uint8Array(Buffer.from('{ "format": 4 }')))
     await expect(readIdentity(files)).rejects.toThrow(
-      'it has format 3, but this version of Holdfast reads only format 2',
+      'it has format 4, but this version of Holdfast reads only format 3',
     )
   })
 })

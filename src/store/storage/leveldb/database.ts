@@ -55,6 +55,12 @@ const LARGE_PUT_BYTES = 1024
  */
 const MANY_ROWS = 32
 
+/**
+ * Reads of up to this many rows put their blocks into the block cache, which iterators do not by default. Longer ones
+ * come from exports, snapshots and garbage collection, and would evict the blocks that clients use.
+ */
+const CACHED_READ_ROWS_MAX = 128
+
 interface Batch {
   write(): Promise<void>
 }
@@ -176,7 +182,7 @@ export class LevelDb implements StateDb {
     seeks: readonly { gte: Uint8Array; lt: Uint8Array }[],
     done: (error: Error | null, found: readonly (DbRow | null)[]) => void,
   ): void {
-    const reads = seeks.map((bounds) => this.#read({ ...bounds, limit: 1 }))
+    const reads = seeks.map(({ gte, lt }) => this.#read({ gte, lt, reverse: false, limit: 1, bytesMax: 1 }))
     toCallbacks(
       // Wait for all iterators even if one fails, because a delete may begin after `done` (see ReadBarrier).
       Promise.allSettled(reads).then(() => Promise.all(reads)),
@@ -318,13 +324,14 @@ export class LevelDb implements StateDb {
   async #read(bounds: {
     gte: Uint8Array
     lt: Uint8Array
-    reverse?: boolean
+    reverse: boolean
     limit: number
-    bytesMax?: number
+    bytesMax: number
   }): Promise<DbRow[]> {
-    const { gte, lt, reverse = false, limit, bytesMax = 1 } = bounds
+    const { gte, lt, reverse, limit, bytesMax } = bounds
+    const fillCache = limit <= CACHED_READ_ROWS_MAX
     // The iterator stops once it has read more than `highWaterMarkBytes`, so subtracting 1 stops it at `bytesMax`.
-    const iterator = this.#level.iterator({ gte, lt, reverse, highWaterMarkBytes: bytesMax - 1 })
+    const iterator = this.#level.iterator({ gte, lt, reverse, fillCache, highWaterMarkBytes: bytesMax - 1 })
     try {
       const rows = await iterator.nextv(limit)
       // Ignore errors in the extra row. A read that needs it will report them.

@@ -1,6 +1,6 @@
 import { CorruptionError } from '../../../common/protocol/log/errors.js'
 import type { StateCorruption, StateExtent } from '../types.js'
-import { checkLogs } from './log-check.js'
+import { checkLogs, type LogCheck } from './log-check.js'
 import { type LevelManifest, type LiveTable, listNumberedFiles, readManifest } from './manifest.js'
 import { repairLogs } from './repair-logs.js'
 import { repairTables } from './repair-tables.js'
@@ -41,11 +41,12 @@ export async function inspectDatabase(directory: string, options: InspectOptions
   const { extent, sentinelKey, bytesMax, knownProblems, markers } = options
   try {
     // Try to correct flipped bits first. The checks below then judge whatever damage remains.
-    if (!(await areLogsIntact(directory, sentinelKey))) await repairLogs(directory)
+    const intactLogs = await checkIfIntact(directory, sentinelKey)
+    if (intactLogs === null) await repairLogs(directory)
     const manifest = await readManifest(directory)
     if (manifest === null)
       return emptyInspection((await listNumberedFiles(directory, '.ldb')).length > 0 ? 'CURRENT is missing' : null)
-    const { hasSentinel, holes } = await checkLogs(directory, manifest, sentinelKey)
+    const { hasSentinel, holes } = intactLogs ?? (await checkLogs(directory, manifest, sentinelKey))
     if (holes.length > 0) return emptyInspection(`${hasSentinel ? '' : 'perhaps '}${holes.slice(0, 3).join(', ')}`)
     const { corruptTables, verifiedTables } = await verifyTables(directory, manifest, bytesMax)
     for (const table of manifest.tables) {
@@ -62,17 +63,18 @@ export async function inspectDatabase(directory: string, options: InspectOptions
 }
 
 /**
- * Whether CURRENT, the MANIFEST and the log files are intact up to the sentinel key (see `checkLogs`). If the key is in
- * no log file, any problem makes this false, even a harmless torn tail.
+ * Returns the result of `checkLogs` if CURRENT, the MANIFEST and the log files are intact up to the sentinel key, and
+ * otherwise null. If the key is in no log file, any problem counts, even a harmless torn tail.
  */
-async function areLogsIntact(directory: string, sentinelKey: Uint8Array | null): Promise<boolean> {
+async function checkIfIntact(directory: string, sentinelKey: Uint8Array | null): Promise<LogCheck | null> {
   try {
     const manifest = await readManifest(directory)
-    if (manifest === null) return false
-    const { hasSentinel, holes, isIntact } = await checkLogs(directory, manifest, sentinelKey)
-    return hasSentinel ? holes.length === 0 : isIntact
+    if (manifest === null) return null
+    const check = await checkLogs(directory, manifest, sentinelKey)
+    const isIntact = check.hasSentinel ? check.holes.length === 0 : check.isIntact
+    return isIntact ? check : null
   } catch (error) {
-    if (error instanceof CorruptionError) return false
+    if (error instanceof CorruptionError) return null
     throw error
   }
 }

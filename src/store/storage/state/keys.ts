@@ -65,16 +65,25 @@ function writeStorage(bytes: Uint8Array, offset: number, storage: number): numbe
   return offset + STORAGE_BYTES
 }
 
+/**
+ * Returns uninitialized bytes from Node's buffer pool. An array with its own memory would cost a native allocation as
+ * soon as LevelDB reads it, twice for every seek.
+ */
+function allocate(length: number): Uint8Array {
+  const { buffer, byteOffset } = Buffer.allocUnsafe(length)
+  return new Uint8Array(buffer, byteOffset, length)
+}
+
 /** The physical key of `key` at `version`: that version and all older ones are at or after it. */
 export function recordKey(storage: StorageId, key: string, version: Version): Uint8Array {
-  const bytes = new Uint8Array(recordKeyLength(key))
+  const bytes = allocate(recordKeyLength(key))
   writeRecordKey(bytes, 0, { storage, key, version })
   return bytes
 }
 
 /** A bound that sorts before every version of `key` and after all lower keys. */
 export function startOfKey(storage: StorageId, key: string): Uint8Array {
-  const bytes = new Uint8Array(recordKeyLength(key) - VERSION_BYTES)
+  const bytes = allocate(recordKeyLength(key) - VERSION_BYTES)
   writeKeyPart(bytes, 0, { storage, key })
   return bytes
 }
@@ -101,7 +110,7 @@ export function endOfStorage(storage: StorageId): Uint8Array {
 
 /** Extracts the user key and version. Throws CorruptionError if the bytes are not a record key. */
 export function decodeRecordKey(bytes: Uint8Array): { key: Key; version: Version } {
-  const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+  const buffer = Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
   const end = buffer.length - VERSION_BYTES - TERMINATOR_BYTES
   if (end < STORAGE_BYTES || buffer[end] !== 0 || buffer[end + 1] !== TERMINATOR) {
     throw new CorruptionError(`malformed state record key of ${buffer.length} bytes`)

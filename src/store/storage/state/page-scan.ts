@@ -108,7 +108,8 @@ export class PageScan {
     const { reverse } = this.#page
     const limit = this.#chunkRows
     this.#chunkRows = Math.min(2 * limit, CHUNK_ROWS_MAX)
-    this.#db.range({ ...this.#bounds, reverse, limit, bytesMax: CHUNK_BYTES }, (error, rows) => {
+    const { gte, lt } = this.#bounds
+    this.#db.range({ gte, lt, reverse, limit, bytesMax: CHUNK_BYTES }, (error, rows) => {
       if (error !== null) return this.#done(error, [], null)
       const bytes = bytesOf(rows)
       const hasMore = rows.length >= limit || bytes >= CHUNK_BYTES
