@@ -4,10 +4,13 @@ import { readFile } from 'node:fs/promises'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { connect } from 'holdfast'
-import { createApp } from 'holdfast/app'
+import { createApp, expose } from 'holdfast/app'
 import { startLocalCluster } from 'holdfast/testing'
 import { audit } from './audit.js'
 import { play } from './bot.js'
+import { Lobby } from './lobby.js'
+import { Table } from './table.js'
+import { Wallet } from './wallet.js'
 
 const RESTART_MS = 4_000
 const BOTS = {
@@ -57,8 +60,13 @@ async function serveAndPlay(): Promise<void> {
     name: 'cards',
     timeout: '1m',
     http: `127.0.0.1:${process.env.PORT ?? 7800}`,
+    expose: [
+      expose(Lobby, { views: ['tables'] }),
+      expose(Table, { commands: ['bet', 'fold', 'show', 'leave'], views: ['seat'] }),
+      expose(Wallet, { commands: ['buyIn'], views: ['chips'] }),
+    ],
     // Everybody is who they claim to be. A real game looks up a session cookie here.
-    authenticate: (request) => urlOf(request).searchParams.get('player') || null,
+    authenticate: (request) => new URL(request.url).searchParams.get('player') || null,
     fallback,
   })
   const think = () => sleep(800 + 1_200 * Math.random())
@@ -73,7 +81,7 @@ async function serveAndPlay(): Promise<void> {
 }
 
 async function fallback(request: IncomingMessage, response: ServerResponse): Promise<unknown> {
-  const { pathname } = urlOf(request)
+  const { pathname } = new URL(`http://localhost${request.url}`)
   if (request.method === 'POST' && pathname === '/kill-host') {
     const [oldest] = hosts
     oldest?.kill('SIGKILL')
@@ -96,8 +104,4 @@ function startHost(): Promise<unknown> {
     setTimeout(() => void startHost(), RESTART_MS)
   })
   return Promise.race([once(host, 'message'), once(host, 'exit')])
-}
-
-function urlOf(request: IncomingMessage): URL {
-  return new URL(`http://localhost${request.url}`)
 }

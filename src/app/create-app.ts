@@ -1,4 +1,4 @@
-import { randomInt } from 'node:crypto'
+import { randomInt, randomUUID } from 'node:crypto'
 import { connectionOf } from '../client/connections.js'
 import { realClock } from '../client/real-ports.js'
 import type { Holdfast } from '../client/types.js'
@@ -16,9 +16,13 @@ import { appLimits } from './entity/limits.js'
 import { APP_OPTION_TYPES, openApp, workerTimeouts } from './host/app.js'
 import type { App, AppOptions } from './host/types.js'
 import { GrpcHostNetwork } from './host-network.js'
-import { gatewayAddress, HttpGateway, type HttpOptions } from './http/gateway.js'
+import { gatewayAddress, HttpGateway } from './http/gateway.js'
 import { GatewayGuard } from './http/guard.js'
+import { createHandler, type HttpHandler } from './http/handler.js'
 import { gatewayLimits } from './http/limits.js'
+import { HANDLER_OPTION_TYPES, HTTP_OPTION_TYPES, type HttpHandlerOptions, type HttpOptions } from './http/options.js'
+import { HttpService } from './http/service.js'
+import { openTracer } from './monitoring/opentelemetry.js'
 import { openSecurity } from './security.js'
 import { closeOnSigterm } from './sigterm.js'
 import { ProcessUserCodeRunner } from './user-code.js'
@@ -45,6 +49,13 @@ export interface CreateAppOptions extends AppOptions, HttpOptions {
    * @defaultValue no metrics
    */
   readonly metrics?: string | undefined
+  /**
+   * Records OpenTelemetry spans for HTTP requests, commands, messages and tasks, and passes the active trace on with
+   * every call. It needs the package `@opentelemetry/api` and a registered SDK. Set it in every process of the app.
+   *
+   * @defaultValue false
+   */
+  readonly tracing?: boolean | undefined
   /**
    * Lets anyone call any entity without TLS, even on a non-loopback address. Otherwise callers need TLS and permissions
    * if `connect` was given `certs`, and the host may listen only on loopback if it was not.
@@ -75,6 +86,18 @@ export interface RunningApp extends App {
   readonly url: string | null
   /** The URL to scrape, such as `'http://127.0.0.1:7901/metrics'`. Null without the `metrics` option. */
   readonly metricsUrl: string | null
+  /**
+   * Creates a handler that serves the exposed commands, views, workflows and functions inside your own server. It acts
+   * with this process's permissions, so `authenticate` and `authorize` alone decide what a client may do.
+   *
+   * @throws HoldfastError `INVALID_ARGUMENT` if an option is wrong.
+   * @example
+   * ```ts
+   * const api = app.httpHandler({ basePath: '/api', expose: [expose(Counter, { views: ['count'] })] })
+   * express().use(api.node).listen(3000)
+   * ```
+   */
+  httpHandler(options: HttpHandlerOptions): HttpHandler
 }
 
 const OPTION_TYPES = {
@@ -86,8 +109,8 @@ const OPTION_TYPES = {
   watchdogTimeout: 'a duration or undefined',
   logger: 'an object with debug, info, warn and error methods or undefined',
   http: 'a string or undefined',
-  authenticate: 'a function or undefined',
-  fallback: 'a function or undefined',
+  ...HTTP_OPTION_TYPES,
+  tracing: 'true or false or undefined',
 } satisfies Readonly<Record<keyof CreateAppOptions, ExpectedType>>
 
 const WATCHDOG_MS = 2_000
@@ -138,6 +161,7 @@ async function startApp(db: Holdfast, options: CreateAppOptions): Promise<Runnin
   const { advertisedHost, ...listening } = resolveListenAddress(options, hasTls)
   const httpAddress = gatewayAddress(options, hasTls)
   const metricsAddress = resolveMetricsAddress(options, hasTls)
+  const tracer = options.tracing ? await openTracer(options.name) : undefined
   const hosts = modules.length > 0 ? [advertisedHost] : httpAddress && []
   // Anyone who can reach a port can cause rejected connections, so their log lines are rate-limited.
   const throttledLogger = new NodeLogger(logger, () => null, realClock)
@@ -163,6 +187,7 @@ async function startApp(db: Holdfast, options: CreateAppOptions): Promise<Runnin
     userCode,
     logger,
     metrics: metricsServer?.metrics,
+    tracer,
     limits: appLimits,
   }
   const app = await openApp(ports, {
@@ -178,21 +203,37 @@ async function startApp(db: Holdfast, options: CreateAppOptions): Promise<Runnin
   })
   const guard =
     security.tls && httpAddress && new GatewayGuard({ ...security, tls: security.tls }, options, httpAddress)
-  const gateway =
-    httpAddress && new HttpGateway({ app, guard, clock: realClock, logger, limits: gatewayLimits }, options)
+  const httpDeps = {
+    app,
+    name: options.name,
+    clock: realClock,
+    logger,
+    tracer,
+    limits: gatewayLimits,
+    newRunId: randomUUID,
+  }
+  const httpServices: { close(): Promise<void> }[] = []
+  const httpHandler = (handlerOptions: HttpHandlerOptions) => {
+    expectOptions(handlerOptions, HANDLER_OPTION_TYPES)
+    const service = new HttpService(httpDeps, handlerOptions)
+    httpServices.push(service)
+    return createHandler(service)
+  }
   const closeApp = app.close.bind(app)
   const close = async () => {
-    await gateway?.close()
+    await Promise.all(httpServices.map((each) => each.close()))
     await closeApp()
     metricsServer?.close()
     await userCode.close()
     removeSigtermHandler?.()
   }
-  const removeSigtermHandler = app.host === null && gateway === null ? null : closeOnSigterm(close)
+  const removeSigtermHandler = app.host === null && httpAddress === null ? null : closeOnSigterm(close)
   try {
+    const gateway = httpAddress && new HttpGateway({ ...httpDeps, guard }, options)
+    if (gateway !== null) httpServices.push(gateway)
     const url = (await gateway?.listen(httpAddress!)) ?? null
     const metricsUrl = (await metricsServer?.listen(metricsAddress!)) ?? null
-    return Object.assign(app, { close, url, metricsUrl })
+    return Object.assign(app, { close, url, metricsUrl, httpHandler })
   } catch (error) {
     await close()
     throw error

@@ -55,7 +55,17 @@ export type {
   MemoryOptions,
   WatchOptions,
 } from './host/types.js'
-export type { HttpOptions } from './http/gateway.js'
+export {
+  type ExposeEntityOptions,
+  type ExposeOptions,
+  type ExposeWorkflowOptions,
+  type Exposure,
+  expose,
+  type HttpAccess,
+  type RunOperation,
+} from './http/expose.js'
+export type { HttpHandler } from './http/handler.js'
+export type { Authentication, CorsOptions, HttpHandlerOptions, HttpOptions } from './http/options.js'
 export type { Ref, StepBuilder, TaskInputs, WorkflowBuilder } from './workflow/builder-types.js'
 export { type Fn, type FnOptions, fn } from './workflow/fn.js'
 export { NonRetryableError, SkipBranch, task } from './workflow/task.js'

@@ -20,6 +20,7 @@ export const SLOW = [
   // These need root, or programs other than Node.
   'jepsen-like-tests/test',
   'test/app/console/console.test.ts',
+  'test/app/http/nginx.test.ts',
   'test/conventions/mutants.test.ts',
   'test/deploy',
   'test/common/process/kill-process.test.ts',

@@ -23,7 +23,7 @@ async function request(url, options) {
 /** Retries until the outcome is known. All attempts share an idempotency key, so the command runs once. */
 async function call(path, ...args) {
   const url = urlOf(path)
-  const headers = { 'Idempotency-Key': `${crypto.randomUUID()}@${clusterMs()}` }
+  const headers = { 'Idempotency-Key': crypto.randomUUID() }
   $('moves').disabled = true
   for (;;) {
     const answer = await request(url, { method: 'POST', headers, body: JSON.stringify(args) }).catch(() => null)

@@ -59,6 +59,8 @@ const defaults = {
    * workflow run or consumer partition is suspended.
    */
   failuresMax: 5,
+  /** An idempotency record is kept for this long, plus the retention of its entity type. */
+  idempotencyRecordMs: 86_400_000,
   /** How far a call's `issuedAt` may be ahead of the host's estimate of cluster time. */
   callTimeAheadMsMax: 2_000,
   /** The granularity of the timer index, and the interval at which hosts scan it. Must be the same on all hosts. */

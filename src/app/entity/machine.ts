@@ -47,6 +47,8 @@ export interface Call {
   readonly args: Uint8Array
   /** Set if the caller generated the entity's id for this call, so that no other call can have created the entity. */
   readonly createsEntity?: true
+  /** The W3C trace context of the span that made the call, if it is traced. */
+  readonly traceparent?: string
 }
 
 /** The end of a log: the last snapshot, and the commits after it, oldest first. */
@@ -198,7 +200,7 @@ export class EntityMachine {
    * retry of the call finds the same outcome. With a `refusal`, the call fails with that error instead of running.
    */
   call(
-    { id, issuedAt, name, caller, args }: Call,
+    { id, issuedAt, name, caller, args, traceparent }: Call,
     nowMs: number,
     argsHash?: string,
     refusal?: HoldfastError | null,
@@ -206,6 +208,7 @@ export class EntityMachine {
     const call = argsHash === undefined ? { id, name, caller } : { id, name, caller, argsHash }
     const timeMs = this.#nextCommitTime(Math.max(nowMs, issuedAt))
     const commit: Commit = { timeMs, call }
+    if (traceparent !== undefined) commit.traceparent = traceparent
     try {
       const command = handlerOf(this.definition, 'commands', name)
       if (refusal) throw refusal

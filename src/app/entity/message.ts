@@ -21,6 +21,7 @@ export function addMessage(
   // The message contains its own size. Measure it with a placeholder whose encoding is as long as that of any real
   // size.
   const message = { id, revision, issuedAt: commit.timeMs, bytes: 2 ** 24, ...content }
+  if (commit.traceparent !== undefined) Object.assign(message, { traceparent: commit.traceparent })
   message.bytes = encode(message).length
   commit.sends.push(message)
 }

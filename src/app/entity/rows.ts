@@ -12,6 +12,8 @@
  * | `[S, id, -revision, 'state']` | `Snapshot`, after the first commit and then periodically |
  * | `[S, ['all'], id]` | null: index of all existing entities except workflow runs |
  * | `[S, ['retention'], ms, id]` | null: retention index; the log has commits before this time that will expire |
+ * | `[S, ['retention'], ms, id, callId]` | null: the idempotency record of this call will expire |
+ * | `[S, ['idempotency'], id, callId]` | `EarlierCall`: the outcome of a call whose idempotency key has no time |
  * | `[S, ['suspended'], id]` | null: index of suspended entities |
  * | `[S, ['deadLetters'], id, revision, position]` | `DeadLetterMessage` |
  * | `[S, ['outbox'], id, revision, row]` | `PendingMessage[]`: an overflow row of a large outbox |
@@ -100,6 +102,8 @@ export interface PendingMessage extends Message {
   overflowRow?: number
   /** Marks a dead letter that an operator has sent again. */
   readonly isResent?: true
+  /** See `Commit.traceparent`. */
+  readonly traceparent?: string
 }
 
 /** One record in an entity's log, holding everything that one step did. Empty fields are omitted. */
@@ -113,6 +117,8 @@ export interface Commit {
     /** Set if the call has an idempotency key, to detect a reuse of the key with other arguments. */
     readonly argsHash?: string
   }
+  /** The W3C trace context of this step, if it is traced. Its messages continue that trace. */
+  traceparent?: string
   /** The outcome of `call`. */
   outcome?: Outcome
   /** The name of the timer that fired. It is no longer pending, unless `timers` sets it again. */
@@ -243,6 +249,7 @@ export interface RowWrite {
 export type ShardIndex =
   | 'all'
   | 'deadLetters'
+  | 'idempotency'
   | 'outbox'
   | 'suspended'
   | 'timers'

@@ -18,8 +18,8 @@ export type Arguments<F> = F extends (first: never, ...rest: infer Rest) => unkn
 /** The return type of a function. */
 export type Result<F> = F extends (...args: never) => infer R ? R : never
 
-/** One schema for each of the arguments `Args`. */
-export type Schemas<Args> = { readonly [At in keyof Args]: Schema<Args[At]> }
+/** One schema for each of the arguments `Args`, which are `never[]` until the compiler has inferred the commands. */
+export type Schemas<Args> = never[] extends Args ? readonly Schema[] : { readonly [At in keyof Args]: Schema<Args[At]> }
 
 /** Reducers by event name. Each mutates the state `S` in place. */
 export type Reducers<S> = Record<string, (state: S, event: never) => void>

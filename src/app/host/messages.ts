@@ -11,6 +11,8 @@ export const HOST_PROTOCOL_VERSION = 3
 
 /** The prefix of the ids of calls that have an idempotency key. No other call or message id starts with it. */
 export const IDEMPOTENT_CALL_PREFIX = '/'
+/** The prefix if that key has no time. Such a call is deduplicated by an idempotency record instead of by the log. */
+export const RECORDED_CALL_PREFIX = '///'
 
 /**
  * Appends the user name to a call id, unless it is already there. Hosts that authenticate callers enforce this. Callers
@@ -183,8 +185,8 @@ export function overloaded(type: string): Failure {
 const ITEM_BYTES = 64
 
 /** Estimates the encoded size of a call, allowing three bytes per character. */
-export function callBytes({ id, name, caller, args }: Call): number {
-  return ITEM_BYTES + 3 * (id.length + name.length + (caller?.length ?? 0)) + args.length
+export function callBytes({ id, name, caller, args, traceparent = '' }: Call): number {
+  return ITEM_BYTES + 3 * (id.length + name.length + (caller?.length ?? 0) + traceparent.length) + args.length
 }
 
 export function requestBytes(request: HostRequest): number {

@@ -5,6 +5,7 @@ import type { Clock, Logger, Random } from '../../common/base/ports.js'
 import type { AppLimits } from '../entity/limits.js'
 import type { BlockedJob, EntityKey } from '../entity/rows.js'
 import type { HostMetrics } from './metrics.js'
+import type { Tracer } from './tracing.js'
 
 /** One end of a stream of frames. Frames arrive complete and in order until the connection breaks. */
 export interface HostConnection {
@@ -81,5 +82,7 @@ export interface AppPorts {
   readonly logger: Logger
   /** Undefined unless the host exports metrics. */
   readonly metrics?: HostMetrics | undefined
+  /** Undefined unless tracing is on. */
+  readonly tracer?: Tracer | undefined
   readonly limits: AppLimits
 }

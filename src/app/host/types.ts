@@ -143,8 +143,9 @@ export interface HandleOptions {
    * command, one runs and all receive its outcome. A call whose arguments differ from those of the one that ran fails
    * with `INVALID_ARGUMENT`.
    *
-   * Create a key with {@link App.idempotencyKey}, or write it as `uniqueText@time`, where `time` is `app.nowMs()` from
-   * before the first attempt.
+   * Any string works, and is remembered for a day plus the entity's `retention`. A key from {@link App.idempotencyKey}
+   * saves a read and two rows per call. It has the reserved form `text@digits`, where the digits are the time of the
+   * first attempt, and a retry after the `retention` fails with `OUTCOME_UNKNOWN`.
    */
   readonly idempotencyKey?: string | undefined
 }

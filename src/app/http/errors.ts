@@ -1,6 +1,7 @@
 import { valueToJson } from '../../client/data/value-json.js'
 import { type ErrorCode, errorCatalogue, HoldfastError } from '../../common/base/errors.js'
 import { RejectedError } from '../entity/outcome.js'
+import { ValidationError } from '../entity/schema.js'
 
 /** An error with an explicit HTTP status, for cases in which the code does not determine it. */
 export class HttpError extends HoldfastError {
@@ -10,6 +11,10 @@ export class HttpError extends HoldfastError {
     super(code, message)
     this.status = status
   }
+}
+
+export async function notFound(): Promise<never> {
+  throw new HttpError(404, 'INVALID_ARGUMENT', 'there is no such route; only what the expose option lists is served')
 }
 
 export interface ErrorResponse {
@@ -43,5 +48,6 @@ export function toErrorResponse(error: RejectedError | HoldfastError): ErrorResp
   }
   const defaultStatus = statuses[error.code] ?? (errorCatalogue[error.code].retry === 'never' ? 500 : 503)
   const status = error instanceof HttpError ? error.status : defaultStatus
-  return { status, body: { code, message, mayHaveBeenApplied: error.mayHaveBeenApplied } }
+  const details = error instanceof ValidationError ? { issues: error.issues } : undefined
+  return { status, body: { code, message, mayHaveBeenApplied: error.mayHaveBeenApplied, details } }
 }

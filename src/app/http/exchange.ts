@@ -1,52 +1,54 @@
-import type { IncomingMessage, ServerResponse } from 'node:http'
+import { onAbort } from '../../common/base/abort.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Clock } from '../../common/base/ports.js'
 import type { GatewayLimits } from './limits.js'
+import type { Transport } from './transport.js'
 
-/** State shared by all requests of one gateway, including their total memory use. */
-export interface GatewayState {
+/** State shared by all requests of one service, including their total memory use. */
+export interface ServiceState {
   readonly clock: Clock
   readonly limits: GatewayLimits
+  readonly streamMsMax: number
   heldBytes: number
+  newRunId(): string
+  logError(error: unknown): void
   nowMs(): number
 }
 
 /**
- * One HTTP request and its response. Bodies are read and written here and not by Hono, because every buffered byte
- * counts toward the gateway's memory limit until the socket has taken it, and stalled clients must be disconnected.
+ * One HTTP request and its response. Bodies are read and written only here, because every buffered byte
+ * counts toward the service's memory limit until the socket has taken it, and stalled clients must be disconnected.
  */
 export class Exchange {
-  readonly request: IncomingMessage
-  readonly response: ServerResponse
-  /** Resolves when the response has been written or the connection has closed. */
-  readonly closed: Promise<void>
-  readonly #shared: GatewayState
+  readonly shared: ServiceState
+  readonly transport: Transport
+  /** The headers of the response. */
+  readonly headers: Record<string, string> = { 'Cache-Control': 'no-store', 'X-Content-Type-Options': 'nosniff' }
+  /** Null until the response has been started. */
+  status: number | null = null
+  wantsStream = false
   readonly #interrupted = new AbortController()
+  /** Resolves each write in progress. */
+  readonly #writes = new Set<() => void>()
   #heldBytes = 0
-  /** Resolves the write in progress. */
-  #onWritten: (() => void) | null = null
+  #isClosed = false
 
-  constructor(shared: GatewayState, request: IncomingMessage, response: ServerResponse) {
-    this.#shared = shared
-    this.request = request
-    this.response = response
+  constructor(shared: ServiceState, transport: Transport) {
+    this.shared = shared
+    this.transport = transport
     this.trackMemory(shared.limits.requestBytes)
-    this.#setTimeHeader()
-    const { socket } = request
-    this.closed = new Promise((resolve) => {
-      const onClose = () => {
-        socket.off('close', onClose)
-        this.interrupt()
-        this.#onWritten?.()
-        resolve()
-      }
-      // The response to a pipelined request emits no 'close' when its connection closes, so watch the socket too.
-      socket.setMaxListeners(0).on('close', onClose)
-      response.on('close', onClose)
+    void transport.closed.then(() => {
+      this.#isClosed = true
+      this.interrupt()
+      for (const done of this.#writes) done()
     })
   }
 
-  /** Aborted when the client disconnects or the gateway closes. */
+  get request(): Request {
+    return this.transport.request
+  }
+
+  /** Aborted when the client disconnects or the service closes. */
   get signal(): AbortSignal {
     return this.#interrupted.signal
   }
@@ -55,10 +57,10 @@ export class Exchange {
     this.#interrupted.abort(null)
   }
 
-  /** Counts `bytes` toward the gateway's memory limit until `release`. A negative number gives memory back earlier. */
+  /** Counts `bytes` toward the service's memory limit until `release`. A negative number gives memory back earlier. */
   trackMemory(bytes: number): void {
     this.#heldBytes += bytes
-    this.#shared.heldBytes += bytes
+    this.shared.heldBytes += bytes
   }
 
   release(): void {
@@ -71,76 +73,81 @@ export class Exchange {
    * @throws HoldfastError `OVERLOADED` above the memory limit, or `UNAVAILABLE` if the exchange was interrupted.
    */
   admit(): void {
-    const { heldBytes, limits } = this.#shared
-    if (this.signal.aborted) throw new HoldfastError('UNAVAILABLE', 'the server is stopping; try again')
+    const { heldBytes, limits } = this.shared
+    if (this.signal.aborted) throw stoppingError()
     if (heldBytes > limits.heldBytesMax) throw new HoldfastError('OVERLOADED', 'too many requests are open; try again')
   }
 
-  /**
-   * Reads the body within the size and memory limits. On failure the rest is read and discarded, because closing the
-   * connection could lose the error response.
-   */
-  readBody(): Promise<Buffer> {
-    const { bodyBytesMax } = this.#shared.limits
-    const chunks: Buffer[] = []
-    let bytes = 0
-    this.admit()
+  /** Waits for `work`, but throws `UNAVAILABLE` as soon as the exchange is interrupted. */
+  unlessInterrupted<T>(work: Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
-      const check = () => {
-        try {
-          if (bytes > bodyBytesMax)
-            throw new HoldfastError('TOO_LARGE', `the request body exceeds the limit of ${bodyBytesMax} bytes`)
-          this.admit()
-        } catch (error) {
-          this.request.off('data', onData)
-          chunks.length = 0
-          reject(error)
-        }
-      }
-      const onData = (chunk: Buffer) => {
-        chunks.push(chunk)
-        bytes += chunk.length
-        this.trackMemory(chunk.length)
-        check()
-      }
-      this.signal.addEventListener('abort', check)
-      this.request.on('data', onData).on('end', () => resolve(Buffer.concat(chunks)))
+      if (this.signal.aborted) reject(stoppingError())
+      void work.then(resolve, reject).finally(onAbort(this.signal, () => reject(stoppingError())))
     })
   }
 
-  writeHead(status: number, type: string): void {
-    this.#setTimeHeader()
-    if (this.signal.aborted) this.response.setHeader('Connection', 'close')
-    if (status === 503) this.response.setHeader('Retry-After', 1)
-    const headers = { 'Content-Type': type, 'Cache-Control': 'no-store', 'X-Content-Type-Options': 'nosniff' }
-    this.response.writeHead(status, headers)
+  /** Reads the body within the size and memory limits. */
+  readBody(): Promise<Buffer> {
+    const { bodyBytesMax } = this.shared.limits
+    const chunks: Uint8Array[] = []
+    let bytes = 0
+    const body = new Promise<Buffer>((resolve, reject) => {
+      const onChunk = (chunk: Uint8Array) => {
+        try {
+          bytes += chunk.length
+          if (bytes > bodyBytesMax)
+            throw new HoldfastError('TOO_LARGE', `the request body exceeds the limit of ${bodyBytesMax} bytes`)
+          this.admit()
+          this.trackMemory(chunk.length)
+          chunks.push(chunk)
+          return true
+        } catch (error) {
+          chunks.length = 0
+          reject(error)
+          return false
+        }
+      }
+      this.transport.readBody(onChunk).then(() => resolve(Buffer.concat(chunks)), reject)
+    })
+    return this.unlessInterrupted(body)
+  }
+
+  writeHead(status: number, headers: Readonly<Record<string, string>> = {}): void {
+    this.status = status
+    if (this.signal.aborted) this.headers.Connection = 'close'
+    if (status === 503) this.headers['Retry-After'] = '1'
+    this.transport.writeHead(status, { ...this.headers, ...headers, 'Holdfast-Time': String(this.shared.nowMs()) })
   }
 
   sendJson(status: number, json: unknown): Promise<void> {
     const text = `${JSON.stringify(json)}\n`
-    this.response.setHeader('Content-Length', Buffer.byteLength(text))
-    this.writeHead(status, 'application/json')
+    this.writeHead(status, { 'Content-Type': 'application/json', 'Content-Length': String(Buffer.byteLength(text)) })
     return this.send('end', text)
   }
 
-  /**
-   * Writes `text`, and resolves when the kernel has accepted it or the connection has closed. Calls must not overlap.
-   */
-  async send(method: 'write' | 'end', text: string): Promise<void> {
-    const { clock, limits } = this.#shared
-    const { socket } = this.request
-    if (socket.destroyed) return this.interrupt()
-    const cancel = clock.setTimer(limits.stallMs, () => socket.destroy())
-    this.trackMemory(text.length)
-    await new Promise<void>((resolve) => {
-      this.#onWritten = resolve
-      this.response[method](text, () => resolve())
-    })
-    this.trackMemory(-text.length)
-    cancel()
+  sendNoContent(): Promise<void> {
+    this.writeHead(204)
+    return this.send('end', '')
   }
 
-  #setTimeHeader(): void {
-    this.response.setHeader('Holdfast-Time', this.#shared.nowMs())
+  /** Writes `text`, and resolves when the transport has taken it or the client has gone. */
+  async send(method: 'write' | 'end', text: string): Promise<void> {
+    if (this.#isClosed) return
+    const cancel = this.shared.clock.setTimer(this.shared.limits.stallMs, () => this.transport.destroy())
+    this.trackMemory(text.length)
+    await new Promise<void>((resolve) => {
+      const done = () => {
+        if (!this.#writes.delete(done)) return
+        this.trackMemory(-text.length)
+        cancel()
+        resolve()
+      }
+      this.#writes.add(done)
+      this.transport.send(method, text, done)
+    })
   }
+}
+
+function stoppingError(): HoldfastError {
+  return new HoldfastError('UNAVAILABLE', 'the server is stopping; try again')
 }

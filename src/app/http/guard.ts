@@ -1,4 +1,5 @@
 import type { IncomingMessage } from 'node:http'
+import type { AppVerb } from '../../common/access/permissions.js'
 import { ANONYMOUS } from '../../common/access/policy.js'
 import type { Principal } from '../../common/access/principal.js'
 import type { HoldfastError } from '../../common/base/errors.js'
@@ -8,10 +9,6 @@ import { type Authenticate, NO_CREDENTIALS, unauthenticated } from '../../common
 import { credentialsOf } from '../../common/security/http.js'
 import { RejectedError } from '../entity/outcome.js'
 import { hash } from '../entity/rows.js'
-import type { EntityRoute } from './request.js'
-
-/** The permission that each HTTP method requires on the entity type in the path. */
-export const GATEWAY_PERMISSIONS = { GET: 'view', HEAD: 'view', POST: 'call' } as const
 
 /** Authenticates, authorizes and audits the HTTP gateway's requests in a cluster with TLS. */
 export class GatewayGuard {
@@ -42,9 +39,9 @@ export class GatewayGuard {
    *
    * @throws HoldfastError `UNAUTHENTICATED`, `PERMISSION_DENIED` or `UNAVAILABLE`.
    */
-  async admit(request: IncomingMessage, type: string): Promise<Principal> {
+  async admit(request: IncomingMessage, permission: AppVerb, type: string): Promise<Principal> {
     const principal = await this.#identify(request)
-    principal.requireApp(GATEWAY_PERMISSIONS[request.method as keyof typeof GATEWAY_PERMISSIONS], this.#app, type)
+    principal.requireApp(permission, this.#app, type)
     return principal
   }
 
@@ -54,10 +51,10 @@ export class GatewayGuard {
    */
   async audited<Reply>(
     principal: Principal,
-    { type, id, name }: EntityRoute,
+    { type, id, name, permission }: { type: string; id: string; name: string; permission: AppVerb },
     call: () => Promise<Reply>,
   ): Promise<Reply> {
-    if (!principal.isAudited) return call()
+    if (!principal.isAudited && permission !== 'repair') return call()
     const audit = (outcome: string) =>
       principal.logChange('call', outcome, { app: this.#app, type, idHash: hash(id), command: name })
     const reply = await call().catch((error: unknown) => {
@@ -68,13 +65,10 @@ export class GatewayGuard {
     return reply
   }
 
-  /** Rechecks the permission before each update, so that revoking it ends the stream. */
-  async *watch<Update>(principal: Principal, type: string, updates: AsyncIterable<Update>): AsyncIterable<Update> {
-    for await (const update of updates) {
-      await principal.identity.renew?.()
-      principal.requireApp('view', this.#app, type)
-      yield update
-    }
+  /** Checks a permission of a client that was admitted earlier, whose credentials may have been revoked since. */
+  async recheck(principal: Principal, permission: AppVerb, type: string): Promise<void> {
+    await principal.identity.renew?.()
+    principal.requireApp(permission, this.#app, type)
   }
 
   #identify(request: IncomingMessage): Promise<Principal> {

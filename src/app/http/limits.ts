@@ -16,6 +16,8 @@ export const gatewayLimits = {
   stallMs: 10_000,
   /** The interval of keepalive comments, without which proxies would close idle streams. */
   keepAliveMs: 15_000,
+  /** How often the caller of an open stream is authenticated and authorized again. */
+  reauthenticateMs: 5_000,
 }
 
 export type GatewayLimits = Readonly<typeof gatewayLimits>

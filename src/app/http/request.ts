@@ -1,4 +1,5 @@
 import { isUtf8 } from 'node:buffer'
+import { createHash } from 'node:crypto'
 import type { IncomingMessage } from 'node:http'
 import { parseJson } from '../../client/data/json-text.js'
 import { valueFromJson } from '../../client/data/value-json.js'
@@ -10,65 +11,82 @@ import { messageOf } from '../entity/outcome.js'
 /** Arguments are spread into a function call, so too many would overflow the stack. */
 const ARGUMENTS_MAX = 256
 
-export interface EntityRoute {
-  readonly type: string
-  readonly id: string
-  /** The name of the command or view. */
-  readonly name: string
+/**
+ * Prevents DNS rebinding: any website can reach loopback under its own name, by making that name resolve to this
+ * machine. With TLS, the certificate rules this out.
+ */
+export function rejectUnknownHost(
+  { headers: { host = '' }, socket }: IncomingMessage,
+  publicOrigins: readonly string[],
+): void {
+  const name = host.replace(/:\d+$/, '').toLowerCase()
+  if ('encrypted' in socket || isLoopback(name.replace(/^\[(.*)\]$/, '$1'))) return
+  if (publicOrigins.some((origin) => new URL(origin).hostname === name)) return
+  const allowed = ['127.0.0.1', 'localhost', ...publicOrigins].join(' or ')
+  throw new HoldfastError('PERMISSION_DENIED', `the Host ${formatArgument(host)} is not allowed; use ${allowed}`)
+}
+
+/** Rejects all requests made by other websites, for pages that have no CORS. */
+export function rejectCrossOrigin(request: IncomingMessage, publicOrigins: readonly string[] = []): void {
+  rejectUnknownHost(request, publicOrigins)
+  const { host, origin } = request.headers
+  const own = `${'encrypted' in request.socket ? 'https' : 'http'}://${host}`
+  if (origin === undefined || origin === own || publicOrigins.includes(origin)) return
+  const problem = `the Origin ${formatArgument(origin)} is not allowed`
+  throw new HoldfastError('PERMISSION_DENIED', `${problem}; serve the page from ${host}`)
 }
 
 /**
- * Rejects requests made by other websites. Any page in a browser can send requests to loopback, either with its own
- * Origin, or with its own Host if its name is made to resolve to this machine (DNS rebinding). With TLS, the
- * certificate rules out the latter.
+ * Decodes the id in a path. It refuses what a URL parser would read as another path, because `authenticate` or a proxy
+ * might have approved that one.
  */
-export function rejectCrossOrigin({ headers: { host = '', origin }, socket }: IncomingMessage): void {
-  const scheme = 'encrypted' in socket ? 'https' : 'http'
-  const name = host.replace(/:\d+$/, '').replace(/^\[(.*)\]$/, '$1')
-  if (scheme === 'http' && !isLoopback(name.toLowerCase())) {
-    throw new HoldfastError(
-      'PERMISSION_DENIED',
-      `the Host ${formatArgument(host)} is not allowed; use 127.0.0.1 or localhost`,
-    )
-  }
-  if (origin !== undefined && origin !== `${scheme}://${host}`) {
-    throw new HoldfastError(
-      'PERMISSION_DENIED',
-      `the Origin ${formatArgument(origin)} is not allowed; serve the page from ${host}`,
-    )
-  }
-}
-
-/** Rejects malformed percent-encoding, which the router would silently pass through. */
-export function expectWellFormedUrl({ url = '' }: IncomingMessage): void {
+export function decodeId(segment: string, url: string): string {
+  if (/[\\#]|^(\.|%2e){1,2}$/i.test(segment))
+    throw invalidArgument('the id', segment, 'a result of encodeURIComponent other than "." and ".."')
   try {
+    // URLSearchParams would silently accept a malformed query.
     decodeURIComponent(url)
+    return decodeURIComponent(segment)
   } catch {
     throw invalidArgument('the URL', url, 'valid percent-encoding, as produced by encodeURIComponent')
   }
 }
 
-/** Parses a JSON array of arguments. Empty text means no arguments. `what` names the text in error messages. */
-export function parseArguments(what: string, text: string | Buffer): unknown[] {
-  if (text.length === 0) return []
-  let args: unknown
+/** Parses JSON. Empty text means undefined. `what` names the text in error messages. */
+export function parseValue(what: string, text: string | Buffer): unknown {
+  if (text.length === 0) return undefined
   try {
     if (typeof text !== 'string' && !isUtf8(text)) throw new SyntaxError('it is not UTF-8')
     // The parser appends to strings character by character, which takes 32 bytes for each until the string is copied.
-    args = valueFromJson(structuredClone(parseJson(text.toString())))
+    return valueFromJson(structuredClone(parseJson(text.toString())))
   } catch (error) {
     throw new HoldfastError('INVALID_ARGUMENT', `${what} can't be read as JSON: ${messageOf(error)}`)
   }
+}
+
+/** Parses a JSON array of arguments. Empty text means no arguments. */
+export function parseArguments(what: string, text: string | Buffer): unknown[] {
+  const args = text.length === 0 ? [] : parseValue(what, text)
   if (Array.isArray(args) && args.length <= ARGUMENTS_MAX) return args
   throw invalidArgument(what, args, `a JSON array of up to ${ARGUMENTS_MAX} arguments, such as [50]`)
 }
 
-export function wantsStream({ method, headers }: IncomingMessage): boolean {
-  return method === 'GET' && headers.accept?.includes('text/event-stream') === true
+/** Hashes the Idempotency-Key with the caller, so that any string gives a valid key or run id of the caller's own. */
+export function idempotencyKeyOf({ headers }: Request, caller: string | null): string | undefined {
+  const key = headers.get('idempotency-key')
+  if (!key) return undefined
+  return createHash('sha256')
+    .update(`${caller ?? ''}/${key}`)
+    .digest('hex')
+    .slice(0, 32)
 }
 
-export function lastEventId({ headers }: IncomingMessage): number | undefined {
-  const text = String(headers['last-event-id'] ?? '')
+export function wantsStream({ method, headers }: Request): boolean {
+  return method === 'GET' && headers.get('accept')?.includes('text/event-stream') === true
+}
+
+export function lastEventId({ headers }: Request): number | undefined {
+  const text = headers.get('last-event-id') ?? ''
   if (!/^\d{0,15}$/.test(text)) throw invalidArgument('Last-Event-ID', text, 'the id of an event of this stream')
   return text === '' ? undefined : Number(text)
 }

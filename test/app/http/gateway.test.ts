@@ -5,7 +5,16 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'v
 import { RESERVED_NAMES } from '../../../src/app/entity/definition.js'
 import { HttpGateway } from '../../../src/app/http/gateway.js'
 import { type GatewayLimits, gatewayLimits } from '../../../src/app/http/limits.js'
-import { type App, applyPatch, createApp, entity, RejectedError, type RunningApp } from '../../../src/app/index.js'
+import {
+  type App,
+  applyPatch,
+  createApp,
+  entity,
+  expose,
+  type HttpOptions,
+  RejectedError,
+  type RunningApp,
+} from '../../../src/app/index.js'
 import { realClock } from '../../../src/client/real-ports.js'
 import { type ErrorCode, HoldfastError } from '../../../src/common/base/errors.js'
 import { toLeveledLogger } from '../../../src/common/base/logger.js'
@@ -42,6 +51,13 @@ const Box = entity(
   },
 )
 
+const EXPOSED = [expose(Box, { commands: ['set', 'reject', 'crash'], views: ['value', 'echo'] })]
+const Fake = entity(
+  'a',
+  { initialState: () => ({}), events: {} },
+  { commands: { fail() {}, slow() {} }, views: { c: () => 0 } },
+)
+
 const LONG = { timeout: 60_000, interval: 5 }
 const NATIVE_GLOBALS = [Request, Response]
 const STREAM = { accept: 'text/event-stream' }
@@ -57,7 +73,9 @@ beforeAll(async () => {
     timeout: LONG.timeout,
     watchdogTimeout: 0,
     logger: toLeveledLogger(silentLogger),
-    async authenticate({ headers: { from = null } }) {
+    expose: EXPOSED,
+    async authenticate({ headers }) {
+      const from = headers.get('from')
       if (from === 'banned') throw new RejectedError('BANNED')
       if (from === 'bug') throw new Error('a bug')
       return from
@@ -101,17 +119,23 @@ async function listen(path: string, headers = {}) {
 }
 
 /** Starts a gateway whose app has one fake entity handle, and whose timers fire only when the test calls them. */
-async function fakeGateway(methods: object, limits: Partial<GatewayLimits> = {}) {
-  const handle: object = { withOptions: () => handle, query: () => 0, ...methods }
-  const timers = new Set<() => void>()
-  const setTimer = (_: number, action: () => void) => {
-    timers.add(action)
+async function fakeGateway(methods: object, limits: Partial<GatewayLimits> = {}, options: HttpOptions = {}) {
+  const handle: object = { as: () => handle, withOptions: () => handle, query: () => 0, ...methods }
+  const timers = new Map<() => void, number>()
+  const setTimer = (delayMs: number, action: () => void) => {
+    timers.set(action, delayMs)
     return () => void timers.delete(action)
   }
   const ports = { clock: { ...realClock, setTimer }, logger: silentLogger, limits: { ...gatewayLimits, ...limits } }
-  const gateway = new HttpGateway({ ...ports, app: { entity: () => handle, nowMs: () => 0 } as unknown as App }, {})
+  const gateway = new HttpGateway(
+    { ...ports, name: 'fake', newRunId: () => '', app: { entity: () => handle, nowMs: () => 0 } as unknown as App },
+    { expose: [expose(Fake, { commands: ['fail', 'slow'], views: ['c'] })], ...options },
+  )
   onTestFinished(() => gateway.close())
-  return { gateway, timers, url: await gateway.listen({ host: '127.0.0.1', port: 0 }) }
+  const fire = (delayMs: number) => {
+    for (const [action, ms] of [...timers]) if (ms === delayMs && timers.delete(action)) action()
+  }
+  return { gateway, timers, fire, url: await gateway.listen({ host: '127.0.0.1', port: 0 }) }
 }
 
 async function* silence({ signal }: { signal: AbortSignal }) {
@@ -121,7 +145,7 @@ async function* silence({ signal }: { signal: AbortSignal }) {
 
 describe('commands and views over HTTP', () => {
   it('runs a call once per idempotency key and caller', async () => {
-    const key = `k@${(await fetchJson('GET /')).headers['holdfast-time']}`
+    const key = 'order@99999999999999'
     const set = async (from: string) => {
       return (
         await fetchJson('POST /box/a%2Fb/set', { body: '[7]', headers: { from, 'idempotency-key': key } })
@@ -163,14 +187,13 @@ describe('commands and views over HTTP', () => {
     expect((await send('HEAD /box/x%252F.y/value')).resume().statusCode).toBe(200)
   })
 
-  it.each(['.', '..'])('takes the id %s literally', async (id) => {
-    await fetchJson(`POST /box/${id}/set`, { body: JSON.stringify([id]) })
-    expect(await app.entity(Box, id).query('value')).toBe(id)
+  it.each([...RESERVED_NAMES, '__proto__', 'value'])('does not serve %s as a command', async (name) => {
+    expect((await fetchJson(`POST /box/a/${name}`)).json).toBe(`/box/a/${name}`)
   })
 
   it('does not resolve a path to another entity than the one that authenticate saw', async () => {
     expect((await fetchJson('POST /box/ann/../bob/set')).json).toBe('/box/ann/../bob/set')
-    for (const id of ['ann/%2E%2E/bob', 'ann\\..\\bob']) {
+    for (const id of ['.', '..', '%2E%2e', 'ann#', 'ann\\..\\bob']) {
       expect((await send(`POST /box/${id}/set`)).resume().statusCode).toBe(400)
     }
   })
@@ -186,21 +209,16 @@ describe('commands and views over HTTP', () => {
   const bodies = ['5', '[', '[0.12345678901234567890123]', '[{"a":1,"a":2}]', Buffer.from('["\xff"]', 'latin1')]
   const hugeBodies = ['['.repeat(1e5) + ']'.repeat(1e5), `[${'0,'.repeat(2e5)}0]`, `[1.${'0'.repeat(1e6)}1]`]
   it.each<Case>([
-    ...[...RESERVED_NAMES, '__proto__', 'nothing'].map((name): Case => [400, `POST /box/bad/${name}`]),
     ...[...bodies, ...hugeBodies].map((body): Case => [400, SET, { body }]),
-    [400, 'GET /box/bad/stateAt'],
     [400, 'GET /box/%zz/value'],
     [400, 'GET /box/bad/echo?args=["%ff"]'],
-    [400, 'GET /nothing/bad/value', { headers: STREAM }],
     [400, 'GET /box/bad/value?mode=events', { headers: STREAM }],
     [400, 'GET /box/bad/value', { headers: { ...STREAM, 'last-event-id': 'x' } }],
     [400, 'GET /box/bad/value', { headers: { from: 'box/other' } }],
-    [400, SET, { headers: { 'idempotency-key': 'without-time' } }],
     [403, SET, { headers: { from: 'banned' } }],
     [403, SET, { headers: { origin: 'http://127.0.0.1:1' } }],
     [403, SET, { headers: { origin: 'null' } }],
     [403, 'GET /', { headers: { host: '127.0.0.1.example.com' } }],
-    [405, 'PUT /box/bad/set'],
     [409, 'POST /box/bad/reject'],
     [413, SET, { body: '[1]'.padEnd(gatewayLimits.bodyBytesMax + 1) }],
     [500, 'POST /box/bad/crash'],
@@ -218,7 +236,7 @@ describe('commands and views over HTTP', () => {
   })
 
   it('listens only on a free loopback address, and ends its streams when the app closes', async () => {
-    const at = (http: string) => createApp(cluster.db, { name: 'gateway', http })
+    const at = (http: string) => createApp(cluster.db, { name: 'gateway', http, expose: EXPOSED })
     await expect(at('0.0.0.0:0')).rejects.toMatchObject({ code: 'PERMISSION_DENIED' })
     await expect(at(new URL(app.url!).host)).rejects.toThrow('EADDRINUSE')
     const gateway = await at('127.0.0.1:0')
@@ -261,17 +279,55 @@ describe('server-sent events', () => {
   })
 })
 
+describe('a stream ends', () => {
+  const failure = (code: string) => `event: failure\nid:\ndata: {"code":"${code}"`
+  it.each([
+    ['logs out', () => null, 'UNAUTHENTICATED'],
+    ['becomes another user', () => 'bob', 'UNAUTHENTICATED'],
+    ['is banned', () => Promise.reject(new RejectedError('BANNED')), 'PERMISSION_DENIED'],
+    ['has an expired session', () => ({ caller: 'ann', expiresAt: 0 }), 'UNAUTHENTICATED'],
+    ['cannot be checked', () => new Promise<never>(() => {}), 'UNAVAILABLE'],
+  ])('if its caller %s, even though the view does not change', async (_, later, code) => {
+    const authenticate = vi.fn<NonNullable<HttpOptions['authenticate']>>(later).mockReturnValueOnce('ann')
+    const { url, fire } = await fakeGateway({ watch: silence }, {}, { authenticate })
+    const stream = await send('GET /a/b/c', { url, headers: STREAM })
+    fire(gatewayLimits.reauthenticateMs)
+    if (code === 'UNAVAILABLE') fire(gatewayLimits.reauthenticateMs)
+    expect(await text(stream)).toContain(failure(code))
+  })
+
+  it('if its caller is no longer authorized', async () => {
+    const authorize = vi.fn(() => false).mockReturnValueOnce(true)
+    const { url, fire } = await fakeGateway(
+      { watch: silence },
+      {},
+      { expose: [expose(Fake, { views: ['c'], authorize })] },
+    )
+    const stream = await send('GET /a/b/c', { url, headers: STREAM })
+    fire(gatewayLimits.reauthenticateMs)
+    expect(await text(stream)).toContain(failure('PERMISSION_DENIED'))
+  })
+
+  it('without a failure after maxStreamDuration, so that the browser resumes it', async () => {
+    const { url, fire } = await fakeGateway({ watch: silence }, {}, { maxStreamDuration: '7s' })
+    const stream = await send('GET /a/b/c', { url, headers: STREAM })
+    fire(gatewayLimits.reauthenticateMs)
+    fire(7_000)
+    expect(await text(stream)).toBe('retry: 500\n\nid: 1\ndata: 0\n\n')
+  })
+})
+
 describe('gateway limits', () => {
   it('stops pulling updates for a stalled client, and then disconnects it', async () => {
     let taken = 0
-    const { url, timers } = await fakeGateway({
+    const { url, timers, fire } = await fakeGateway({
       async *watch({ signal }: { signal: AbortSignal }) {
         while (!signal.aborted && taken < 100) yield { revision: ++taken, value: 'x'.repeat(1e6) }
       },
     })
     await send('GET /a/b/c', { url, headers: STREAM })
     await vi.waitUntil(() => {
-      for (const fire of [...timers]) if (timers.delete(fire)) fire()
+      fire(gatewayLimits.stallMs)
       return timers.size === 0
     }, LONG)
     expect(taken).toBeLessThan(100)

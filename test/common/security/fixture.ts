@@ -4,6 +4,7 @@ import { request } from 'node:https'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { issueCertificates } from '../../../cli/admin/cert-folder.js'
+import { expose, RUN_PERMISSIONS, type RunOperation } from '../../../src/app/http/expose.js'
 import { type CreateAppOptions, createApp, entity, NonRetryableError, task, workflow } from '../../../src/app/index.js'
 import { dialerOptionsFor } from '../../../src/client/credentials.js'
 import { type ConnectOptions, connect, type Holdfast, initCluster } from '../../../src/client/index.js'
@@ -31,6 +32,11 @@ export const fails = task('fails', () => {
   throw new NonRetryableError('as it should')
 })
 export const waiting = workflow('waiting', (w, isStuck: boolean) => (isStuck ? w.run(fails) : w.waitForSignal('go')))
+
+const EXPOSED = [
+  expose(Box, { commands: ['add'], views: ['n'] }),
+  expose(waiting, { operations: Object.keys(RUN_PERMISSIONS) as RunOperation[], signals: ['go'] }),
+]
 
 type PermissionsByUser = Readonly<Record<string, readonly string[]>>
 
@@ -104,6 +110,7 @@ export class TlsFixture extends ServerFixture {
       logger: this.hostLines,
       timeout: 60_000,
       watchdogTimeout: 0,
+      ...(options.http !== undefined && { expose: EXPOSED }),
       ...options,
     })
     this.onCleanup(() => app.close())

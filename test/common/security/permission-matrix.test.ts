@@ -8,7 +8,6 @@ import { deadLetterKey, parseMessageId } from '../../../src/app/entity/message.j
 import { shardNumber } from '../../../src/app/entity/rows.js'
 import { encode } from '../../../src/app/entity/values.js'
 import type { HostRequest } from '../../../src/app/host/messages.js'
-import { GATEWAY_PERMISSIONS } from '../../../src/app/http/guard.js'
 import { encodeKey } from '../../../src/client/data/keys.js'
 import { declaredPermissions } from '../../../src/common/grpc/declared-permissions.js'
 import { operations } from '../../../src/common/protocol/operations.js'
@@ -185,6 +184,22 @@ function codeOfHttp({ status, body }: { status: number | undefined; body: string
   return status === 403 ? 'PERMISSION_DENIED' : (/(PERMISSION_DENIED|UNAVAILABLE): /.exec(body)?.[1] ?? 'OK')
 }
 
+const GATEWAY_ROUTES = {
+  'GET /type/id/view': 'view',
+  'HEAD /type/id/view': 'view',
+  'POST /type/id/command': 'call',
+  'POST /-/runs/name': 'call',
+  'POST /-/runs/name/id/signals/signal': 'call',
+  'GET /-/runs/name/id/result': 'view',
+  'GET /-/runs/name': 'inspect',
+  'GET /-/runs/name/id': 'inspect',
+  'GET /-/runs/name/id/history': 'inspect',
+  ...Object.fromEntries(
+    ['terminate', 'retry', 'override', 'complete', 'replay'].map((name) => [`POST /-/runs/name/id/${name}`, 'repair']),
+  ),
+}
+const PATH_VALUES: Record<string, string> = { type: 'box', view: 'n', command: 'add', name: 'waiting', signal: 'go' }
+
 function httpRows(): Row[] {
   const row = (call: string, verb: string, url: string, method = 'GET'): Row => ({
     call,
@@ -195,9 +210,10 @@ function httpRows(): Row[] {
     ...Object.entries(MONITORING_PERMISSIONS).map(([path, verb]) =>
       row(`node: GET ${path}`, verb ?? 'none', `https://${fixture.nodes[0]!.http}${path}`),
     ),
-    ...Object.entries(GATEWAY_PERMISSIONS).map(([method, verb]) =>
-      row(`gateway: ${method} /type/id/name`, verb, `${host.url}/box/x/${verb === 'call' ? 'add' : 'n'}`, method),
-    ),
+    ...Object.entries(GATEWAY_ROUTES).map(([route, verb]) => {
+      const [method, path] = route.replace(/\w+/g, (word) => PATH_VALUES[word] ?? word).split(' ')
+      return row(`gateway: ${route}`, verb, `${host.url}${path}`, method)
+    }),
   ]
 }
 

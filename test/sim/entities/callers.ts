@@ -117,9 +117,10 @@ export class Callers {
   async #repeat(call: Call): Promise<void> {
     const random = this.#random
     const sinceMs = this.#randomApp().nowMs() + random.pick([-1_000, 0, 80])
+    const idempotencyKey = random.pick([call.token, `${call.token}@${sinceMs}`])
     for (let left = 2 + random.below(2); left > 0 && !this.#world.isHealed; left--) {
       const app = this.#randomApp()
-      if (sinceMs <= app.nowMs() + 80) this.#call(app, { ...call, idempotencyKey: `${call.token}@${sinceMs}` })
+      if (sinceMs <= app.nowMs() + 80) this.#call(app, { ...call, idempotencyKey })
       await this.#world.sleep(random.between(0, random.pick([0, 5, 3_000])))
     }
   }
@@ -131,9 +132,10 @@ export class Callers {
   #race(call: Call): void {
     const apps = this.#world.hosts.all.filter(isRunning)
     const sinceMs = Math.min(...apps.map((app) => app.nowMs())) - Math.min(this.#world.plan.retentionMs, 10_000)
+    const suffix = this.#random.pick(['', `@${sinceMs}`])
     for (const app of apps) {
       const own = app === apps[0] ? this.#randomCall(call) : call
-      this.#call(app, { ...own, idempotencyKey: `${own.token}@${sinceMs}` })
+      this.#call(app, { ...own, idempotencyKey: own.token + suffix })
     }
   }
 

@@ -33,36 +33,40 @@ export type WorkLimitName =
   | 'noWorkerMs'
   | 'deadLetterEntitiesMax'
 
-/** `outboxBytesMax` keeps its default, because no workload has a runaway cycle, and so no message may fail for it. */
-export const smallLimits: Readonly<Record<Exclude<AppLimitName, WorkLimitName | 'outboxBytesMax'>, readonly number[]>> =
-  {
-    rowBytesMax: [1_500],
-    snapshotAfterBytes: [1, 600],
-    outboxInlineBytesMax: [0, 300],
-    outboxBytesTarget: [100, 600],
-    commitBytesMax: [300, 1_000],
-    commitRowsMax: [1, 4],
-    shardCallsMax: [2, 8],
-    hostBytesMax: [2_000],
-    callerCallsMax: [12],
-    callerBytesMax: [3_000],
-    requestCallsMax: [1, 3],
-    messageBytesTarget: [100, 600],
-    activationsMax: [1, 4],
-    activationBytesMax: [500],
-    idleMs: [100, 1_000],
-    recentCallsMs: [150, 500],
-    logReadsMax: [1],
-    feedStepsMax: [1, 3],
-    feedBytesMax: [200],
-    watchersMax: [1, 2],
-    failuresMax: [1, 2],
-    callTimeAheadMsMax: [100],
-    timerIndexPeriodMs: [700, 2_000],
-    keySearchCommitsMax: [2],
-    entityFeedsMax: [1],
-    unpackedBytesMax: [1, 300],
-  }
+/**
+ * `outboxBytesMax` keeps its default, because no workload has a runaway cycle, and so no message may fail for it.
+ * `idempotencyRecordMs` does too, because a call that is retried after that time runs again.
+ */
+export const smallLimits: Readonly<
+  Record<Exclude<AppLimitName, 'idempotencyRecordMs' | WorkLimitName | 'outboxBytesMax'>, readonly number[]>
+> = {
+  rowBytesMax: [1_500],
+  snapshotAfterBytes: [1, 600],
+  outboxInlineBytesMax: [0, 300],
+  outboxBytesTarget: [100, 600],
+  commitBytesMax: [300, 1_000],
+  commitRowsMax: [1, 4],
+  shardCallsMax: [2, 8],
+  hostBytesMax: [2_000],
+  callerCallsMax: [12],
+  callerBytesMax: [3_000],
+  requestCallsMax: [1, 3],
+  messageBytesTarget: [100, 600],
+  activationsMax: [1, 4],
+  activationBytesMax: [500],
+  idleMs: [100, 1_000],
+  recentCallsMs: [150, 500],
+  logReadsMax: [1],
+  feedStepsMax: [1, 3],
+  feedBytesMax: [200],
+  watchersMax: [1, 2],
+  failuresMax: [1, 2],
+  callTimeAheadMsMax: [100],
+  timerIndexPeriodMs: [700, 2_000],
+  keySearchCommitsMax: [2],
+  entityFeedsMax: [1],
+  unpackedBytesMax: [1, 300],
+}
 
 /** These limits are small in most runs, because a run of a few seconds would rarely reach their production values. */
 const MOSTLY_SMALL: readonly string[] = ['snapshotAfterBytes', 'idleMs', 'timerIndexPeriodMs']

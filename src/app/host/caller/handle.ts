@@ -1,9 +1,10 @@
+import { createHash } from 'node:crypto'
 import { expectArgument, expectOptions, invalidArgument } from '../../../common/base/arguments.js'
 import { durationMs } from '../../../common/base/duration.js'
 import { limits as storeLimits } from '../../../common/base/limits.js'
 import { expectCaller, expectId, RESERVED_NAMES } from '../../entity/definition.js'
 import { encode, encodeChecked } from '../../entity/values.js'
-import { type EntityAddress, IDEMPOTENT_CALL_PREFIX } from '../messages.js'
+import { type EntityAddress, IDEMPOTENT_CALL_PREFIX, RECORDED_CALL_PREFIX } from '../messages.js'
 import type { HandleOptions } from '../types.js'
 import { type AnyWatchOptions, type WatchContext, watch } from './watch.js'
 
@@ -17,7 +18,13 @@ export interface HandleSettings {
   readonly caller: string | null
   readonly timeoutMs: number
   readonly isStale: boolean
-  readonly key: { readonly text: string; readonly issuedAt: number } | null
+  readonly key: IdempotencyKey | null
+}
+
+interface IdempotencyKey {
+  readonly text: string
+  /** Undefined unless the key ends with the time of the first attempt. */
+  readonly issuedAt?: number
 }
 
 const NO_ARGUMENTS = new Uint8Array(encode([]))
@@ -105,7 +112,7 @@ export class EntityHandle {
       const { caller, timeoutMs, key } = this.#settings
       const nowMs = context.nowMs()
       // The host would defer a call from the future, and so block all later calls from this app to the entity.
-      if (key !== null && key.issuedAt > nowMs + context.limits.callTimeAheadMsMax) {
+      if (key?.issuedAt !== undefined && key.issuedAt > nowMs + context.limits.callTimeAheadMsMax) {
         throw invalidArgument(
           'the time of the idempotency key',
           key.issuedAt,
@@ -113,7 +120,7 @@ export class EntityHandle {
         )
       }
       // The id includes the caller, so that one caller cannot obtain another's outcome by reusing its key.
-      const id = key === null ? context.newCallId() : `${IDEMPOTENT_CALL_PREFIX}${caller ?? ''}/${name}/${key.text}`
+      const id = key === null ? context.newCallId() : callIdOf(key, `${caller ?? ''}/${name}`)
       const call = { id, issuedAt: key?.issuedAt ?? nowMs, name, caller, args: this.#encode(values) }
       return context.requests.call(this.#target, call, timeoutMs)
     } catch (error) {
@@ -131,10 +138,18 @@ export function callTimeoutMs(timeout: unknown): number {
   return durationMs('timeout', timeout, { minMs: 1, maxMs: storeLimits.timeoutMsMax })
 }
 
-function parseIdempotencyKey(text: string): HandleSettings['key'] {
+function parseIdempotencyKey(text: string): IdempotencyKey {
+  if (text === '') throw invalidArgument('the idempotency key', text, 'a string that identifies the call')
   const issuedAt = /^[!-~]{1,128}@(\d{1,15})$/.exec(text)?.[1]
-  if (issuedAt !== undefined) return { text, issuedAt: Number(issuedAt) }
-  const expected =
-    'TEXT@TIME: up to 128 unique ASCII characters, and the cluster time in milliseconds before the first attempt'
-  throw invalidArgument('the idempotency key', text, expected)
+  return issuedAt === undefined ? { text } : { text, issuedAt: Number(issuedAt) }
+}
+
+function callIdOf({ text, issuedAt }: IdempotencyKey, scope: string): string {
+  if (issuedAt !== undefined) return `${IDEMPOTENT_CALL_PREFIX}${scope}/${text}`
+  return (
+    RECORDED_CALL_PREFIX +
+    createHash('sha256')
+      .update(JSON.stringify([scope, text]))
+      .digest('base64url')
+  )
 }

@@ -15,6 +15,7 @@ import {
 import type { AppPorts } from '../ports.js'
 import type { Router } from '../routing/router.js'
 import { backoffMs } from '../timing.js'
+import { withTraceparent } from '../tracing.js'
 
 const BACKOFF = { initialMs: 4, maxMs: 250 }
 
@@ -106,8 +107,9 @@ export class RequestTracker {
 
   /** Queues a call, and resolves with the command's reply. */
   call({ type, id }: EntityAddress, original: Call, timeoutMs: number): Promise<unknown> {
-    const { user } = this.#ports
-    const call = user === undefined ? original : { ...original, id: userScopedCallId(original.id, user) }
+    const { user, tracer } = this.#ports
+    const scoped = user === undefined ? original : { ...original, id: userScopedCallId(original.id, user) }
+    const call = withTraceparent(scoped, tracer?.activeTraceparent())
     const pending = this.#admit(callBytes(call), timeoutMs)
     if (pending.isDone) return pending.promise
     const name = `${type}/${id}`

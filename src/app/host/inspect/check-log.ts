@@ -12,6 +12,7 @@ import {
   type PendingMessage,
   type Snapshot,
 } from '../../entity/rows.js'
+import { hasRecord } from '../owner/idempotency.js'
 
 /**
  * Verifies the log of one entity, whose rows must be added oldest first. It keeps only the call ids and the commits
@@ -23,6 +24,8 @@ export class LogCheck {
   revision = 0
   /** The pending work according to the rows added so far. Null before the first snapshot. */
   pending: PendingWork | null = null
+  /** For calls with an idempotency record, the time from which the key may be used for a new call. */
+  readonly #keyExpiries = new Map<string, number>()
   /** Maps each call id seen so far to the revision of its commit. */
   readonly calls = new Map<string, number>()
   /** The ids of the calls that were rejected or failed. */
@@ -58,6 +61,10 @@ export class LogCheck {
     const report = (problem: string) => this.#report(`commit ${revision} ${problem}`)
     if (this.revision > 0 && revision !== this.revision + 1) report(`follows commit ${this.revision}`)
     if (timeMs < this.#timeMs) report('has an earlier time than the one before it')
+    if (call !== undefined && hasRecord(call)) {
+      if (commit.timeMs >= (this.#keyExpiries.get(call.id) ?? 0)) this.calls.delete(call.id)
+      this.#keyExpiries.set(call.id, commit.timeMs + appLimits.idempotencyRecordMs)
+    }
     if (call !== undefined && this.calls.has(call.id)) report(`repeats the call of commit ${this.calls.get(call.id)}`)
     if (call !== undefined) this.calls.set(call.id, revision)
     if (call !== undefined && ('rejected' in outcome || 'failed' in outcome)) this.rejected.add(call.id)

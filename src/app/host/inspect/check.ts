@@ -185,7 +185,7 @@ class ShardCheck {
   #addIndexRow(index: ShardIndex, rest: RowKey, value: unknown): void {
     const id = rest[index === 'timers' ? 1 : 0] as string
     if (index === 'all') this.#listed.add(id)
-    else if (index === 'retention') this.#inRetentionIndex.add(rest[1] as string)
+    else if (index === 'retention' && rest.length === 2) this.#inRetentionIndex.add(rest[1] as string)
     else if (index === 'status' || index === 'busy') this.#runIndexes.found([index, ...rest])
     else if (index === 'failedCommits') this.#report('warnings', '*', `commit ${rest[1]} of ${id} is dead-lettered`)
     else if (index === 'timers') {

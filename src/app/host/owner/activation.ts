@@ -29,13 +29,15 @@ import {
 } from '../messages.js'
 import type { Invocation } from '../ports.js'
 import { backoffMs } from '../timing.js'
+import { withTraceparent } from '../tracing.js'
 import { Backpressure, outboxFull } from './backpressure.js'
+import { startCommandSpan } from './command-span.js'
 import { DeadLetterRepairs } from './dead-letters.js'
 import { FencedError } from './fence.js'
-import { argsHashOf, repeatedOutcome } from './idempotency.js'
+import { argsHashOf, hasRecord, recordRows, repeatedOutcome } from './idempotency.js'
 import { EntityOutbox } from './outbox.js'
 import { quarantineError } from './quarantine.js'
-import { type CallBatch, searchLog, tooOldOutcome } from './search.js'
+import { type CallBatch, findEarlierCalls, needsSearch, tooOldOutcome } from './search.js'
 import type { ActiveEntity, HostServices, ShardServices } from './services.js'
 import { TimerRetries } from './timer-retries.js'
 import { EntityWatchers } from './watchers.js'
@@ -443,7 +445,7 @@ export class Activation implements ActiveEntity {
     if (this.#recent === null) {
       const commits = tail?.commits ?? []
       this.#recent = new RecentCalls({ revision: this.committed - commits.length, timeMs: snapshotAt })
-      for (const { call } of commits) if (call !== undefined) this.#recent.add(call.id)
+      for (const { call } of commits) if (call !== undefined && !hasRecord(call)) this.#recent.add(call.id)
     } else {
       const step = this.#machine.maybeCatchUpSnapshot(this.shard.nowMs())
       if (step !== null) this.#record(this.#machine, step)
@@ -511,7 +513,7 @@ export class Activation implements ActiveEntity {
   }
 
   #call(request: CallBatch): void {
-    const { calls, respond, found, searchedUpTo, senderOutboxBytes } = request
+    const { calls, respond, found, senderOutboxBytes } = request
     const machine = this.#machine
     if (machine === null) return this.#respondWithLoadFailure(respond)
     const { limits } = machine
@@ -525,7 +527,7 @@ export class Activation implements ActiveEntity {
     if (senderOutboxBytes !== undefined && calls[0] !== undefined && mustWait(calls[0]))
       return this.#refuse(machine, calls[0], respond)
     // This check is repeated after a search, because another attempt of the same call may have run meanwhile.
-    if (calls.some((call) => found?.has(call.id) !== true && recent.mayHaveRun(call, searchedUpTo))) {
+    if (calls.some((call) => needsSearch(call, request, recent))) {
       return this.#searches === null ? this.#search([request]) : void this.#searches.push(request)
     }
     const outcomes: Uint8Array[] = []
@@ -550,19 +552,25 @@ export class Activation implements ActiveEntity {
   }
 
   /** Returns whether the call may have run on an earlier entity with the same id, which has since been erased. */
-  #mayBeErased({ revision, createdAt }: EntityMachine, { issuedAt }: Call): boolean {
+  #mayBeErased({ revision, createdAt }: EntityMachine, { id, issuedAt }: Call): boolean {
+    if (hasRecord({ id })) return false
     const { erasedAt } = this.shard.fence.summary
     return erasedAt > 0 && issuedAt <= erasedAt && (revision === 0 || createdAt > issuedAt)
   }
 
   #run(machine: EntityMachine, call: Call, nowMs: number): Uint8Array {
     const invocation = { handler: `the command ${call.name}`, input: call.args }
-    const run = () => machine.call(call, nowMs, argsHashOf(call), this.#refusalOf(invocation))
-    const { step, outcome, failure } = this.runUserCode(run, invocation)
+    const { tracer } = this.shard.host.ports
+    const span = tracer && startCommandSpan(tracer, this.key, call)
+    const run = () =>
+      machine.call(withTraceparent(call, span?.traceparent), nowMs, argsHashOf(call), this.#refusalOf(invocation))
+    const { step, outcome, failure } = this.runUserCode(span ? () => span.run(run) : run, invocation)
     const result = failure !== null ? 'failed' : 'rejected' in step.commit.outcome! ? 'rejected' : 'ok'
     this.shard.host.ports.metrics?.onCall(machine.definition.type, result)
     this.#recent!.add(call.id)
+    if (hasRecord(call)) step.rows.push(...recordRows(machine, step.commit, outcome))
     this.#record(machine, step)
+    if (span) this.shard.commits.afterCommit(() => span.end({ 'holdfast.outcome': result }, failure?.message))
     if (failure !== null && failure.code !== 'INVALID_ARGUMENT') this.#logError(failure)
     if (machine.isStale) this.#reload()
     return outcome
@@ -582,7 +590,7 @@ export class Activation implements ActiveEntity {
       if (next.length > 0) this.#search(next)
     }
     shard.commits.afterCommit(() => {
-      shard.read(() => searchLog(shard.host.ports, this.key, this.committed, requests), {
+      shard.read(() => findEarlierCalls(shard.host.ports, this.key, this.committed, requests), {
         done: () => finish((request) => this.whenLoaded(() => this.#call(request))),
         failed: (error) => finish(({ respond }) => respond(failureOf(error))),
       })

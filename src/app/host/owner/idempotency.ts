@@ -1,17 +1,40 @@
 import { createHash } from 'node:crypto'
-import type { Call } from '../../entity/machine.js'
+import type { Call, EntityMachine } from '../../entity/machine.js'
 import type { Outcome } from '../../entity/outcome.js'
+import { type Commit, type EntityKey, keys, NO_VALUE, type RowKey, type RowWrite } from '../../entity/rows.js'
 import { decodeArguments, encode } from '../../entity/values.js'
-import { IDEMPOTENT_CALL_PREFIX } from '../messages.js'
+import { IDEMPOTENT_CALL_PREFIX, RECORDED_CALL_PREFIX } from '../messages.js'
 
 /** 96 bits in base64. */
 const HASH_LENGTH = 16
 
-/** What the log says about an earlier call with the same id. */
+/** What the log or an idempotency record says about an earlier call with the same id. */
 export interface EarlierCall {
   /** An encoded `Outcome`. */
   readonly outcome: Uint8Array
   readonly argsHash?: string | undefined
+}
+
+/** Whether the call gets an idempotency record. Its key has no time at which a search of the log could stop. */
+export function hasRecord({ id }: Pick<Call, 'id'>): boolean {
+  return id.startsWith(RECORDED_CALL_PREFIX)
+}
+
+export function recordKey({ shard, id }: EntityKey, callId: string): RowKey {
+  return keys.index(shard, 'idempotency', id, callId)
+}
+
+/** Returns the idempotency record of a commit's call, and the entry that tells the log cleaner when to delete it. */
+export function recordRows(
+  { key: entity, limits }: EntityMachine,
+  { call, timeMs }: Commit,
+  outcome: Uint8Array,
+): RowWrite[] {
+  const { id, argsHash } = call!
+  return [
+    { key: recordKey(entity, id), value: encode({ outcome, argsHash } satisfies EarlierCall) },
+    { key: keys.index(entity.shard, 'retention', timeMs + limits.idempotencyRecordMs, entity.id, id), value: NO_VALUE },
+  ]
 }
 
 /** Hashes the arguments of a call with an idempotency key. Other calls need no hash, because their ids are generated. */

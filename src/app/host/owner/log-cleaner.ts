@@ -5,6 +5,7 @@
  * Every commit that can expire is covered by an entry in its shard's retention index. So the cleaner finds entities that
  * nobody calls any more, and its work depends on the rate of commits, not on the number of entities.
  */
+
 import type { Version } from '../../../common/base/ids.js'
 import { versionMs } from '../../../common/base/version.js'
 import type { EntityDefinition } from '../../entity/definition.js'
@@ -21,6 +22,7 @@ import {
 import { type RetentionHold, readRetentionHolds } from '../consumers/holds.js'
 import { rowTypeOf } from '../log.js'
 import type { Activation, ParentShard } from './activation.js'
+import { recordKey } from './idempotency.js'
 import type { HostServices } from './services.js'
 
 /** The number of entities per shard that are cleaned at a time. Their reads share a queue with loads for calls. */
@@ -138,8 +140,9 @@ class CleaningPass {
     for await (const page of pages(shard, indexSpan(shard.key, this.#endMs))) {
       const timesById = new Map<string, number[]>()
       for (const { key } of page) {
-        const [ms, id] = key.slice(2) as [number, string]
-        timesById.set(id, [...(timesById.get(id) ?? []), ms])
+        const [ms, id, callId] = key.slice(2) as [number, string, string?]
+        if (callId === undefined) timesById.set(id, [...(timesById.get(id) ?? []), ms])
+        else this.#write([key, recordKey({ shard: shard.key, id }, callId)].map((each) => ({ key: each, value: null })))
       }
       const remaining = timesById.entries()
       const cleanRemaining = async () => {

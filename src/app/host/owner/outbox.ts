@@ -5,6 +5,7 @@ import { entityName, type PendingMessage } from '../../entity/rows.js'
 import { decode, encode } from '../../entity/values.js'
 import { callBytes, type HostReply } from '../messages.js'
 import { backoffMs } from '../timing.js'
+import { withTraceparent } from '../tracing.js'
 import type { ActiveEntity } from './services.js'
 
 const BACKOFF = { initialMs: 20, maxMs: 2_000 }
@@ -55,10 +56,12 @@ export class EntityOutbox {
     let bytes = 0
     const attempt = this.#receivers.get(name)?.attempt ?? 0
     // Probe a receiver that keeps refusing with one message, instead of encoding and sending the backlog each time.
-    for (const { id, issuedAt, name: command, args } of attempt < PROBE_FROM_ATTEMPT ? messages : [messages[0]!]) {
+    for (const { id, issuedAt, name: command, args, traceparent } of attempt < PROBE_FROM_ATTEMPT
+      ? messages
+      : [messages[0]!]) {
       if (ports.limits.exceeds('requestCallsMax', calls.length + 1)) break
       if (ports.limits.exceeds('messageBytesTarget', bytes)) break
-      calls.push({ id, issuedAt, name: command, caller, args: encode(args) })
+      calls.push(withTraceparent({ id, issuedAt, name: command, caller, args: encode(args) }, traceparent))
       bytes += callBytes(calls.at(-1)!)
     }
     this.#receivers.set(name, { nextSendAtMs: Number.POSITIVE_INFINITY, attempt })

@@ -1,11 +1,15 @@
 import type { Call } from '../../entity/machine.js'
 import type { Outcome } from '../../entity/outcome.js'
+import type { RecentCalls } from '../../entity/recent-calls.js'
 import { type Commit, type EntityKey, entityName } from '../../entity/rows.js'
 import { decode, encode } from '../../entity/values.js'
 import { rowsNewestFirst } from '../log.js'
 import { IDEMPOTENT_CALL_PREFIX, type Respond } from '../messages.js'
 import type { AppPorts } from '../ports.js'
-import type { EarlierCall } from './idempotency.js'
+import { type EarlierCall, hasRecord, recordKey } from './idempotency.js'
+
+/** The number of idempotency records that one search reads concurrently. */
+const RECORD_READS_MAX = 64
 
 /** The calls of one request, and the results of searching the log for earlier attempts of them. */
 export interface CallBatch {
@@ -19,17 +23,47 @@ export interface CallBatch {
   found: Map<string, EarlierCall> | null
 }
 
-/**
- * Deduplicates calls by searching the log backward from revision `upTo`, in one pass for all requests. The results are
- * stored in the requests. A call that is older than the searched history gets the outcome OUTCOME_UNKNOWN.
- */
-export async function searchLog(
-  { db, limits }: AppPorts,
+/** Returns whether the store must be searched, or searched again, before the call may run. */
+export function needsSearch(call: Call, { found, searchedUpTo }: CallBatch, recent: RecentCalls): boolean {
+  if (found?.has(call.id)) return false
+  if (!hasRecord(call)) return recent.mayHaveRun(call, searchedUpTo)
+  // The first attempt may have been made at any time, and its record may have outlived the log.
+  return found === null || recent.mayHaveRun({ id: call.id, issuedAt: 0 }, searchedUpTo)
+}
+
+/** Looks for earlier attempts of the calls, and stores the results in the requests. Revision `upTo` is committed. */
+export async function findEarlierCalls(
+  ports: AppPorts,
   entity: EntityKey,
   upTo: number,
   requests: readonly CallBatch[],
 ): Promise<void> {
   const calls = requests.flatMap((request) => request.calls)
+  const ids = [...new Set(calls.filter(hasRecord).map(({ id }) => id))]
+  const records = new Map<string, EarlierCall | undefined>()
+  while (ids.length > 0) {
+    const read = async (id: string) => records.set(id, await ports.db.get<EarlierCall>(recordKey(entity, id)))
+    await Promise.all(ids.splice(0, RECORD_READS_MAX).map(read))
+  }
+  if (!calls.every(hasRecord)) await searchLog(ports, entity, upTo, requests)
+  for (const request of requests) {
+    request.found ??= new Map()
+    request.searchedUpTo = upTo
+    for (const { id } of request.calls) if (records.get(id)) request.found.set(id, records.get(id)!)
+  }
+}
+
+/**
+ * Deduplicates calls by searching the log backward from revision `upTo`, in one pass for all requests. The results are
+ * stored in the requests. A call that is older than the searched history gets the outcome OUTCOME_UNKNOWN.
+ */
+async function searchLog(
+  { db, limits }: AppPorts,
+  entity: EntityKey,
+  upTo: number,
+  requests: readonly CallBatch[],
+): Promise<void> {
+  const calls = requests.flatMap((request) => request.calls).filter((call) => !hasRecord(call))
   const issuedAtMin = earliest(calls)
   // Anyone can make up an old idempotency key, so searches for keys are bounded. Searches for other calls are not.
   const trustedIssuedAtMin = earliest(calls.filter(({ id }) => !id.startsWith(IDEMPOTENT_CALL_PREFIX)))
@@ -50,11 +84,11 @@ export async function searchLog(
   for (const request of requests) {
     request.found ??= new Map()
     for (const { id, issuedAt } of request.calls) {
+      if (hasRecord({ id })) continue
       const isCovered = oldest.timeMs < issuedAt || oldest.revision <= request.searchedUpTo + 1
       const earlier = request.found.get(id) ?? earlierCalls.get(id)
       if (earlier !== undefined || !isCovered) request.found.set(id, earlier ?? { outcome: tooOldOutcome(entity) })
     }
-    request.searchedUpTo = upTo
   }
 }
 

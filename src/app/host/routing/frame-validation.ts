@@ -17,6 +17,8 @@ const orNull = (check: Validator) => anyOf(exactly(null), check)
 const isFlag: Validator = (value) => typeof value === 'boolean'
 const isText: Validator = (value) =>
   typeof value === 'string' && value.length <= TEXT_LENGTH_MAX && value.isWellFormed()
+const isTraceparent: Validator = (value) =>
+  value === undefined || (typeof value === 'string' && /^[\da-f-]{55}$/.test(value))
 const isBytes = (value: unknown) => value instanceof Uint8Array
 const isValue = (value: unknown): value is Uint8Array =>
   isBytes(value) && value.length <= appLimits.rowBytesMax && isSafeMsgpack(value, 'value')
@@ -40,6 +42,7 @@ const isCall = objectOf({
   name: isText,
   caller: orNull(isText),
   args: isArguments,
+  traceparent: isTraceparent,
   createsEntity: anyOf(exactly(undefined), exactly(true)),
 })
 

@@ -1,0 +1,105 @@
+import type { IncomingMessage } from 'node:http'
+import type { AppVerb } from '../../common/access/permissions.js'
+import { ANONYMOUS } from '../../common/access/policy.js'
+import { ANYBODY, type Principal } from '../../common/access/principal.js'
+import { HoldfastError } from '../../common/base/errors.js'
+import { expectCaller } from '../entity/definition.js'
+import { RejectedError } from '../entity/outcome.js'
+import type { Exchange } from './exchange.js'
+import type { ExposeOptions, HttpAccess } from './expose.js'
+import type { GatewayGuard } from './guard.js'
+import type { HttpHandlerOptions } from './options.js'
+
+interface AccessPolicy extends ExposeOptions, Pick<HttpHandlerOptions, 'authenticate'> {
+  /** Only a gateway with TLS has one. */
+  readonly guard: GatewayGuard | null | undefined
+  readonly type: string
+  readonly permission: AppVerb
+}
+
+export type Action = Omit<HttpAccess, 'caller'>
+
+/** Authenticates and authorizes one request, with the cluster's permissions and then with the app's own hooks. */
+export class Access {
+  caller: string | null = null
+  #expiresAtMs = Number.POSITIVE_INFINITY
+  #principal: Principal | undefined
+  readonly #exchange: Exchange
+  readonly #policy: AccessPolicy
+
+  constructor(exchange: Exchange, policy: AccessPolicy) {
+    this.#exchange = exchange
+    this.#policy = policy
+  }
+
+  /** Identifies the caller and returns the body. Every route starts with this. */
+  async admit(): Promise<Buffer> {
+    const { guard, permission, type } = this.#policy
+    const { transport, request } = this.#exchange
+    // Check the permission before buffering the body, and everything afterwards: a client could delay its body until
+    // its access is revoked.
+    this.#principal = await guard?.admit(transport.native as IncomingMessage, permission, type)
+    const body = ['GET', 'HEAD'].includes(request.method) ? Buffer.alloc(0) : await this.#exchange.readBody()
+    this.caller = await this.#authenticate()
+    await this.expectValid()
+    return body
+  }
+
+  /** Checks the expiry time and a cluster permission. It calls no hook, so it is cheap enough for every event. */
+  async expectValid(permission = this.#policy.permission): Promise<void> {
+    if (!(this.#exchange.shared.nowMs() < this.#expiresAtMs))
+      throw new HoldfastError('UNAUTHENTICATED', 'the authentication has expired; log in again')
+    await this.#policy.guard?.recheck(this.#principal!, permission, this.#policy.type)
+  }
+
+  async authorize(action: Action): Promise<void> {
+    const { authorize } = this.#policy
+    if (authorize === undefined) return
+    if ((await this.#callHook(() => authorize({ ...action, caller: this.caller }))) === true) return
+    const who = this.caller ?? 'an anonymous caller'
+    throw new HoldfastError('PERMISSION_DENIED', `${who} is not authorized for ${action.name ?? action.operation}`)
+  }
+
+  /** Repeats all checks, for a request that has been open for a while. */
+  async renew(action: Action, permission?: AppVerb): Promise<void> {
+    if ((await this.#authenticate()) !== this.caller)
+      throw new HoldfastError('UNAUTHENTICATED', 'the authentication has ended; log in again')
+    await this.expectValid(permission)
+    await this.authorize(action)
+  }
+
+  /** Authorizes, makes and audits a change. */
+  async change<T>(action: Action, call: () => Promise<T>): Promise<T> {
+    const { guard, type, permission } = this.#policy
+    await this.authorize(action)
+    const name = action.operation === 'command' ? action.name! : action.operation
+    return guard?.audited(this.#principal!, { type, id: action.id, name, permission }, call) ?? call()
+  }
+
+  async #authenticate(): Promise<string | null> {
+    const { authenticate } = this.#policy
+    const { request, native } = this.#exchange.transport
+    if (authenticate === undefined) {
+      const user = this.#principal?.user ?? ANONYMOUS
+      return user === ANONYMOUS || user === ANYBODY.user ? null : user
+    }
+    const result = (await this.#callHook(() => authenticate(request, native as never))) ?? null
+    if (result === null) return null
+    const { caller, expiresAt } =
+      typeof result === 'object' ? result : { caller: result, expiresAt: Number.POSITIVE_INFINITY }
+    expectCaller(caller)
+    this.#expiresAtMs = Number(expiresAt)
+    return caller
+  }
+
+  async #callHook<T>(hook: () => T | Promise<T>): Promise<T> {
+    try {
+      return await hook()
+    } catch (error) {
+      if (error instanceof RejectedError)
+        throw new HoldfastError(error.code === 'UNAUTHENTICATED' ? error.code : 'PERMISSION_DENIED', error.code)
+      this.#exchange.shared.logError(error)
+      throw new HoldfastError('UNAVAILABLE', "the caller's access could not be checked; see the server's log")
+    }
+  }
+}

@@ -1,0 +1,113 @@
+import { expectOptions, invalidArgument } from '../../common/base/arguments.js'
+import { definitionOf, expectName, handlerOf } from '../entity/definition.js'
+import type { Entity } from '../entity/types.js'
+import type { Workflow } from '../workflow/types.js'
+
+/** What an HTTP client can be allowed to do with runs. Most are named after the method of `Run` that they call. */
+export type RunOperation =
+  | 'start'
+  | 'result'
+  | 'list'
+  | 'graph'
+  | 'history'
+  | 'cancel'
+  | 'terminate'
+  | 'retry'
+  | 'override'
+  | 'complete'
+  | 'replay'
+
+/** The permission that each operation requires at the gateway of a cluster with TLS. */
+export const RUN_PERMISSIONS = {
+  start: 'call',
+  result: 'view',
+  list: 'inspect',
+  graph: 'inspect',
+  history: 'inspect',
+  cancel: 'repair',
+  terminate: 'repair',
+  retry: 'repair',
+  override: 'repair',
+  complete: 'repair',
+  replay: 'repair',
+} as const satisfies Record<RunOperation, string>
+
+/** What an HTTP client is about to do, as passed to `authorize`. */
+export interface HttpAccess {
+  /** The name that `authenticate` returned, or null for an anonymous client. */
+  readonly caller: string | null
+  /** The id of the entity or run. It is empty for `list`. */
+  readonly id: string
+  /** The kind of request. */
+  readonly operation: 'command' | 'view' | 'signal' | RunOperation
+  /** The name of the command, view or signal. */
+  readonly name?: string | undefined
+  /** The validated body: a command's array of arguments, a run's input, or a signal's data. */
+  readonly input?: unknown
+}
+
+/** The options of {@link expose} that entities and workflows share. */
+export interface ExposeOptions {
+  /**
+   * Decides whether a request may proceed. Any result but `true` responds with 403.
+   * @defaultValue every client that `authenticate` accepts may use every id
+   */
+  readonly authorize?: ((access: HttpAccess) => boolean | Promise<boolean>) | undefined
+}
+
+/** The parts of an entity type to serve. Both lists are empty by default. */
+export interface ExposeEntityOptions<C, V> extends ExposeOptions {
+  /** Served as `POST /type/id/command`. */
+  readonly commands?: readonly (keyof C & string)[] | undefined
+  /** Served as `GET /type/id/view`. */
+  readonly views?: readonly (keyof V & string)[] | undefined
+}
+
+/** The parts of a workflow or function to serve, under `/-/runs/name`. */
+export interface ExposeWorkflowOptions extends ExposeOptions {
+  /**
+   * What clients may do with runs.
+   * @defaultValue `['start', 'result']`
+   */
+  readonly operations?: readonly RunOperation[] | undefined
+  /**
+   * The signals that clients may send.
+   * @defaultValue none
+   */
+  readonly signals?: readonly string[] | undefined
+}
+
+/** An item of the `expose` option, as returned by {@link expose}. */
+export interface Exposure extends ExposeEntityOptions<never, never>, ExposeWorkflowOptions {
+  /** The entity type, workflow or function. */
+  readonly definition: Entity
+}
+
+/**
+ * Selects commands and views to serve over HTTP. Whatever is not selected cannot be reached.
+ *
+ * @throws HoldfastError `INVALID_ARGUMENT` if there is no such command or view.
+ * @example
+ * ```ts
+ * expose(Cart, { commands: ['add'], views: ['items'], authorize: ({ caller, id }) => caller === id })
+ * ```
+ */
+export function expose<S, E, C, V>(entity: Entity<S, E, C, V>, options: NoInfer<ExposeEntityOptions<C, V>>): Exposure
+/** Serves a workflow or function over HTTP. By default, clients can only start runs and read their results. */
+export function expose(workflow: Workflow, options?: ExposeWorkflowOptions): Exposure
+export function expose(target: Entity, options: Omit<Exposure, 'definition'> = {}): Exposure {
+  const definition = definitionOf(target, 'the first argument of expose')
+  const [names, authorize] = ['an array of strings or undefined', 'a function or undefined'] as const
+  const { commands = [], views = [], signals = [], operations = [] } = options
+  if (definition.category === 'workflow') expectOptions(options, { operations: names, signals: names, authorize })
+  else if (definition.category === 'entity') expectOptions(options, { commands: names, views: names, authorize })
+  else throw invalidArgument('the first argument of expose', definition.type, 'an entity type, workflow or function')
+  if (definition.category === 'entity' && commands.length + views.length === 0)
+    throw invalidArgument(`the exposure of ${definition.type}`, options, 'a list of commands or views to serve')
+  for (const name of commands) handlerOf(definition, 'commands', name)
+  for (const name of views) handlerOf(definition, 'views', name)
+  for (const name of [...commands, ...views, ...signals]) expectName('an exposed name', name)
+  const unknown = operations.find((name) => !Object.hasOwn(RUN_PERMISSIONS, name))
+  if (unknown !== undefined) throw invalidArgument('an operation', unknown, Object.keys(RUN_PERMISSIONS).join(', '))
+  return { ...options, definition }
+}

@@ -1,0 +1,102 @@
+/** Adapts the HTTP service to web frameworks. Their types are structural, so that none of them is a dependency. */
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import { notFound } from './errors.js'
+import type { HttpService, RequestLine } from './service.js'
+import { FetchTransport, type NodeRequest, NodeTransport } from './transport.js'
+
+/** Serves the exposed parts of an app inside your own server. All other requests are left to that server. */
+export interface HttpHandler {
+  /** A standard fetch handler. It responds with 404 to a request for a route that is not exposed. */
+  readonly fetch: (request: Request, native?: unknown) => Promise<Response>
+  /** A `node:http` listener and Express middleware: `server.use(api.node)`. It also works behind `express.json()`. */
+  readonly node: (request: IncomingMessage, response: ServerResponse, next?: () => void) => void
+  /** A Fastify plugin: `server.register(api.fastify)`. Closing the server closes the handler. */
+  readonly fastify: (instance: unknown) => Promise<void>
+  /** A Hono middleware: `server.use(api.hono)`. */
+  readonly hono: (
+    context: { readonly req: { readonly raw: Request; text(): Promise<string> } },
+    next: () => Promise<void>,
+  ) => Promise<Response | undefined>
+  /** Returns the OpenAPI 3.1 description of the routes. */
+  openapi(): object
+  /** Ends all streams, and waits up to 10 s for requests in flight. Later ones get 503. `app.close()` calls this. */
+  close(): Promise<void>
+}
+
+interface FastifyReply {
+  readonly raw: ServerResponse
+  getHeaders(): Record<string, string>
+  hijack(): void
+  callNotFound(): void
+}
+
+interface FastifyInstance {
+  readonly prefix: string
+  removeAllContentTypeParsers(): void
+  addContentTypeParser(type: string, parser: () => Promise<void>): void
+  addHook(name: 'preClose', hook: () => Promise<void>): void
+  route(options: {
+    method: string[]
+    url: string
+    handler(request: { raw: NodeRequest }, reply: FastifyReply): void
+  }): void
+}
+
+export function createHandler(service: HttpService): HttpHandler {
+  const fetch: HttpHandler['fetch'] = (request, native) => {
+    const transport = new FetchTransport(request, native)
+    void service.serve(transport, service.match(fetchRequestLine(request)) ?? notFound)
+    return transport.response
+  }
+  return {
+    fetch,
+    node(request, response, next) {
+      const respond = service.match(nodeRequestLine(request))
+      if (respond === null && next !== undefined) next()
+      else void service.serve(new NodeTransport(request, response), respond ?? notFound)
+    },
+    fastify: async (instance) => registerWithFastify(service, instance as FastifyInstance),
+    async hono(context, next) {
+      const { raw } = context.req
+      if (service.match(fetchRequestLine(raw)) === null) return void (await next())
+      if (!raw.bodyUsed) return fetch(raw, context)
+      // Hono keeps a body that earlier middleware has read.
+      const { url, method, headers, signal } = raw
+      return fetch(new Request(url, { method, headers, signal, body: await context.req.text() }), context)
+    },
+    openapi: () => service.openapi(),
+    close: () => service.close(),
+  }
+}
+
+/** Registers real routes instead of a wildcard, so that the server's hooks run and its own routes are unaffected. */
+function registerWithFastify(service: HttpService, fastify: FastifyInstance): void {
+  // This affects only the plugin's routes. Fastify's parser would round large integers.
+  fastify.removeAllContentTypeParsers()
+  fastify.addContentTypeParser('*', async () => {})
+  fastify.addHook('preClose', () => service.close())
+  for (const path of new Set(service.routes.map((route) => route.path))) {
+    fastify.route({
+      method: ['OPTIONS', ...service.routes.filter((route) => route.path === path).map(({ method }) => method)],
+      url: service.basePath + path,
+      handler(request, reply) {
+        const respond = service.match({ ...nodeRequestLine(request.raw), mountPath: fastify.prefix.replace(/\/$/, '') })
+        if (respond === null) return void reply.callNotFound()
+        reply.hijack()
+        for (const [name, value] of Object.entries(reply.getHeaders())) reply.raw.setHeader(name, value)
+        void service.serve(new NodeTransport(request.raw, reply.raw, request), respond)
+      },
+    })
+  }
+}
+
+export function nodeRequestLine({ method = '', baseUrl = '', url, headers }: NodeRequest): RequestLine {
+  const intended = method === 'OPTIONS' ? headers['access-control-request-method'] : null
+  return { method: intended ?? method, target: baseUrl + url, mountPath: baseUrl }
+}
+
+function fetchRequestLine({ method, url, headers }: Request): RequestLine {
+  const { pathname, search } = new URL(url)
+  const intended = method === 'OPTIONS' ? headers.get('access-control-request-method') : null
+  return { method: intended ?? method, target: pathname + search, mountPath: '' }
+}

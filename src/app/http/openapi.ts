@@ -1,0 +1,100 @@
+import type { StandardJSONSchemaV1 } from '@standard-schema/spec'
+import { type Schema, validate } from '../entity/schema.js'
+import type { Route, RouteDescription } from './route.js'
+
+const STRING = { type: 'string' }
+const PARAMETERS = {
+  id: { in: 'path', required: true, description: 'The id of the entity or run.' },
+  'Idempotency-Key': { in: 'header', description: 'Any string. Requests with the same key take effect once.' },
+  args: { in: 'query', description: "A JSON array of the view's arguments after the caller." },
+  mode: { in: 'query', description: 'What a stream carries.', schema: { enum: ['values', 'patches'] } },
+  wait: { in: 'query', description: 'How long to wait for the result, such as 30s. At most 1m.' },
+  status: { in: 'query', description: 'Lists only the runs with this status.' },
+  since: { in: 'query', description: 'Milliseconds since the Unix epoch.', schema: { type: 'integer' } },
+  after: { in: 'query', description: 'The "next" of the previous page.' },
+}
+const ERROR = {
+  type: 'object',
+  required: ['code', 'message', 'mayHaveBeenApplied'],
+  properties: { code: STRING, message: STRING, mayHaveBeenApplied: { type: 'boolean' }, details: {} },
+}
+
+/** The named schemas of a document. */
+type Components = Record<string, object>
+
+/** Describes the routes in OpenAPI 3.1. */
+export function describeRoutes(routes: readonly Route[], { title, basePath }: { title: string; basePath: string }) {
+  const schemas: Components = { Error: ERROR }
+  const paths: Record<string, object> = {}
+  for (const { method, path, type, description } of routes) {
+    const { operationId, summary, parameters = [] } = description
+    const template = path.replace(':id', '{id}')
+    const names = template === path ? parameters : (['id', ...parameters] as const)
+    const operation = {
+      operationId,
+      summary,
+      tags: [type],
+      parameters: names.map((name) => ({ name, schema: STRING, ...PARAMETERS[name] })),
+      requestBody: describeBody(schemas, description),
+      responses: describeResponses(schemas, description),
+    }
+    paths[template] = { ...paths[template], [method.toLowerCase()]: operation }
+  }
+  const servers = [{ url: basePath || '/' }]
+  return { openapi: '3.1.0', info: { title, version: '1' }, servers, paths, components: { schemas } }
+}
+
+function describeBody(schemas: Components, { body, operationId }: RouteDescription): object | undefined {
+  if (body === undefined) return undefined
+  if ('jsonSchema' in body) return { content: json(body.jsonSchema) }
+  if ('value' in body)
+    return { required: isRequired(body.value), content: json(addSchema(schemas, operationId, body.value, 'input')) }
+  if (body.arguments === undefined) return { content: json({ type: 'array' }) }
+  if (body.arguments.length === 0) return undefined
+  const prefixItems = body.arguments.map((each, at) => addSchema(schemas, `${operationId}.${at + 1}`, each, 'input'))
+  const minItems = body.arguments.findLastIndex(isRequired) + 1
+  return {
+    required: minItems > 0,
+    content: json({ type: 'array', prefixItems, minItems, maxItems: prefixItems.length }),
+  }
+}
+
+function describeResponses(schemas: Components, { operationId, statuses, output, canStream }: RouteDescription) {
+  const result = json(addSchema(schemas, operationId, output, 'output'))
+  const all = {
+    200: { description: 'The result.', content: canStream ? { ...result, 'text/event-stream': {} } : result },
+    202: { description: 'The run has no result yet.', content: json({ type: 'object', properties: { id: STRING } }) },
+    204: { description: 'Done.' },
+  }
+  const error = { description: 'An error.', content: json({ $ref: '#/components/schemas/Error' }) }
+  return { ...Object.fromEntries(statuses.map((status) => [status, all[status]])), default: error }
+}
+
+/** Adds a schema to the components, and returns a reference to it. A schema without a JSON form allows any value. */
+function addSchema(schemas: Components, owner: string, schema: Schema | undefined, side: 'input' | 'output'): object {
+  const converter = (schema?.['~standard'] as Partial<StandardJSONSchemaV1.Props> | undefined)?.jsonSchema
+  if (converter === undefined) return {}
+  const name = `${owner}.${side}`
+  const $ref = `#/components/schemas/${name}`
+  try {
+    // References within the schema are relative to its root, which is no longer the root of the document.
+    const text = JSON.stringify(converter[side]({ target: 'draft-2020-12' }))
+    schemas[name] = JSON.parse(text.replaceAll('"$ref":"#', `"$ref":"${$ref}`))
+    return { $ref }
+  } catch {
+    return { description: 'This value is validated, but JSON Schema cannot express its type.' }
+  }
+}
+
+function isRequired(schema: Schema | undefined): boolean {
+  try {
+    validate('a missing value', schema, undefined)
+    return false
+  } catch {
+    return true
+  }
+}
+
+function json(schema: object) {
+  return { 'application/json': { schema } }
+}

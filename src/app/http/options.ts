@@ -1,0 +1,93 @@
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import type { ExpectedType } from '../../common/base/arguments.js'
+import type { Duration } from '../../common/base/duration.js'
+import type { Exposure } from './expose.js'
+
+/**
+ * The result of `authenticate`: the caller's name, which cannot contain "/", or null for an anonymous caller. With
+ * `expiresAt`, in milliseconds since the Unix epoch, the caller's streams end at that time.
+ */
+export type Authentication = string | null | { readonly caller: string; readonly expiresAt: number | Date }
+
+/** Lets the pages of other sites use the API. */
+export interface CorsOptions {
+  /** Origins such as `'https://app.example.com'`, or `['*']` for every site. */
+  readonly origins: readonly string[]
+  /**
+   * Whether those pages may send cookies. It cannot be combined with `'*'`.
+   * @defaultValue false
+   */
+  readonly credentials?: boolean | undefined
+}
+
+/** The options of `app.httpHandler`. */
+export interface HttpHandlerOptions {
+  /**
+   * What to serve, as results of `expose()`.
+   * @defaultValue nothing
+   */
+  readonly expose?: readonly Exposure[] | undefined
+  /**
+   * A prefix of all routes, such as `'/api'`. It follows the mount path of Express or the `prefix` of Fastify.
+   * @defaultValue none
+   */
+  readonly basePath?: string | undefined
+  /**
+   * Identifies the caller from a request's headers or URL. Throw `RejectedError` to respond with 403, or with 401 if
+   * its code is `UNAUTHENTICATED`. Commands see the name as `ctx.caller`, and views as their first argument. For an
+   * open stream it is called again every five seconds, and the stream ends unless it returns the same name.
+   *
+   * `native` is the request object of Node, Express or Fastify, or the context of Hono. Declare its type to use it.
+   * @defaultValue the authenticated cluster user at a gateway with TLS, and otherwise null
+   */
+  readonly authenticate?: ((request: Request, native: never) => Authentication | Promise<Authentication>) | undefined
+  /**
+   * The origins at which browsers reach this server through a reverse proxy, such as `'https://shop.example.com'`.
+   * @defaultValue only the origin that the Host header names
+   */
+  readonly publicOrigins?: readonly string[] | undefined
+  /**
+   * The other sites whose pages may use the API.
+   * @defaultValue requests from other sites get 403
+   */
+  readonly cors?: CorsOptions | undefined
+  /**
+   * A stream ends after this time, from `'1s'` to `'24d'`. The browser then resumes it with a new request, which
+   * passes through your server's own authentication again.
+   * @defaultValue `'5m'`
+   */
+  readonly maxStreamDuration?: Duration | undefined
+  /**
+   * Serves an OpenAPI 3.1 description of the routes at `/-/openapi.json`.
+   * @defaultValue false
+   */
+  readonly openapi?: boolean | undefined
+}
+
+/** The options of `createApp` that configure the gateway, an HTTP server for programs that have none of their own. */
+export interface HttpOptions extends HttpHandlerOptions {
+  /**
+   * The `host:port` on which to serve what `expose` lists. Port 0 picks a free port. If the client was connected with
+   * `certs`, the gateway uses HTTPS and checks permissions. Otherwise the address must be a loopback address.
+   * @defaultValue no HTTP gateway
+   */
+  readonly http?: string | undefined
+  /**
+   * Handles all other requests, such as those for your own pages. Any `node:http` handler works.
+   * @defaultValue responds with 404
+   */
+  readonly fallback?: ((request: IncomingMessage, response: ServerResponse) => unknown) | undefined
+}
+
+export const HANDLER_OPTION_TYPES = {
+  expose: 'an array or undefined',
+  basePath: 'a string or undefined',
+  authenticate: 'a function or undefined',
+  publicOrigins: 'an array of strings or undefined',
+  cors: 'an object or undefined',
+  maxStreamDuration: 'a duration or undefined',
+  openapi: 'true or false or undefined',
+} as const satisfies Record<keyof HttpHandlerOptions, ExpectedType>
+
+/** The options of the gateway, other than its address. */
+export const HTTP_OPTION_TYPES = { ...HANDLER_OPTION_TYPES, fallback: 'a function or undefined' } as const

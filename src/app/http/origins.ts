@@ -1,0 +1,54 @@
+import { expectOptions, formatArgument, invalidArgument } from '../../common/base/arguments.js'
+import { HoldfastError } from '../../common/base/errors.js'
+import type { CorsOptions, HttpHandlerOptions } from './options.js'
+
+const PREFLIGHT_CACHE_SECONDS = 600
+
+/** Decides which websites may make requests. It prevents cross-site request forgery, and implements CORS. */
+export class OriginPolicy {
+  readonly #publicOrigins: readonly string[]
+  readonly #cors: CorsOptions
+
+  constructor({ publicOrigins = [], cors = { origins: [] } }: HttpHandlerOptions) {
+    expectOptions(cors, { origins: 'an array of strings', credentials: 'true or false or undefined' })
+    if (cors.credentials && cors.origins.includes('*'))
+      throw invalidArgument('cors.origins', cors.origins, 'a list of sites, because credentials is true')
+    for (const origin of [...publicOrigins, ...cors.origins.filter((each) => each !== '*')]) {
+      if (!URL.canParse(origin) || new URL(origin).origin !== origin)
+        throw invalidArgument('an origin', origin, "a scheme and host without a path, such as 'https://example.com'")
+    }
+    this.#publicOrigins = publicOrigins
+    this.#cors = cors
+  }
+
+  /**
+   * Checks where a request comes from, and adds any CORS headers to those of the response.
+   *
+   * @throws HoldfastError `PERMISSION_DENIED`.
+   */
+  admit({ method, url, headers }: Request, response: Record<string, string>): void {
+    const origin = headers.get('origin')
+    const { origins, credentials } = this.#cors
+    // Pages cannot forge Sec-Fetch-Site, and it stays correct when a proxy rewrites the Host.
+    if (origin === null || headers.get('sec-fetch-site') === 'same-origin') return
+    const own = new URL(url)
+    const isOwn = [own.origin, `https://${own.host}`, ...this.#publicOrigins].includes(origin)
+    if (!origins.includes(origin) && !origins.includes('*')) {
+      if (isOwn) return
+      const advice = 'list it in publicOrigins if it is this site, or in cors.origins if it is another'
+      throw new HoldfastError('PERMISSION_DENIED', `the Origin ${formatArgument(origin)} is not allowed; ${advice}`)
+    }
+    response['Access-Control-Allow-Origin'] = origin
+    response['Access-Control-Expose-Headers'] = 'Holdfast-Time, Location, Retry-After'
+    response.Vary = 'Origin'
+    if (credentials) response['Access-Control-Allow-Credentials'] = 'true'
+    if (method === 'OPTIONS') {
+      response['Access-Control-Allow-Methods'] = 'GET, HEAD, POST, PUT'
+      response['Access-Control-Allow-Headers'] = headers.get('access-control-request-headers') ?? ''
+      response['Access-Control-Max-Age'] = String(PREFLIGHT_CACHE_SECONDS)
+    }
+    // A form sends cookies without a preflight, but it cannot have this content type.
+    if (method === 'POST' && !isOwn && !credentials && !headers.get('content-type')?.startsWith('application/json'))
+      throw new HoldfastError('PERMISSION_DENIED', 'a POST from another site needs Content-Type: application/json')
+  }
+}

@@ -1,0 +1,42 @@
+import type { AppVerb } from '../../common/access/permissions.js'
+import type { Schema } from '../entity/schema.js'
+import type { App } from '../host/types.js'
+import type { Access } from './access.js'
+import type { Exchange } from './exchange.js'
+import type { ExposeOptions } from './expose.js'
+
+/** What a route needs to serve one request. */
+export interface RouteContext {
+  readonly app: App
+  readonly exchange: Exchange
+  readonly access: Access
+  /** The decoded `:id` of the path, or an empty string if the route has none. */
+  readonly id: string
+  readonly query: URLSearchParams
+  /** The part of the request's path that precedes the route's own. */
+  readonly basePath: string
+}
+
+/** One entry of the route table, from which both the router and the OpenAPI document are built. */
+export interface Route extends ExposeOptions {
+  readonly method: 'GET' | 'POST' | 'PUT'
+  readonly path: string
+  /** The entity type or workflow, on which the client needs `permission`. */
+  readonly type: string
+  readonly permission: AppVerb
+  readonly description: RouteDescription
+  serve(context: RouteContext): Promise<void>
+}
+
+export interface RouteDescription {
+  readonly operationId: string
+  readonly summary: string
+  readonly parameters?: readonly ('Idempotency-Key' | 'args' | 'mode' | 'wait' | 'status' | 'since' | 'after')[]
+  readonly body?:
+    | { readonly arguments: readonly Schema[] | undefined }
+    | { readonly value: Schema | undefined }
+    | { readonly jsonSchema: object }
+  readonly statuses: readonly (200 | 202 | 204)[]
+  readonly output?: Schema | undefined
+  readonly canStream?: true
+}

@@ -1,0 +1,190 @@
+/** The routes of workflows and functions. */
+import { valueToJson } from '../../client/data/value-json.js'
+import { expectOptions, invalidArgument } from '../../common/base/arguments.js'
+import { durationMs } from '../../common/base/duration.js'
+import { HoldfastError } from '../../common/base/errors.js'
+import { RejectedError } from '../entity/outcome.js'
+import { validate } from '../entity/schema.js'
+import type { Run, RunSummary } from '../host/run-types.js'
+import type { RunStatus } from '../workflow/types.js'
+import type { WorkflowDefinition } from '../workflow/workflow.js'
+import { toErrorResponse } from './errors.js'
+import { type Exposure, RUN_PERMISSIONS, type RunOperation } from './expose.js'
+import { idempotencyKeyOf, parseValue } from './request.js'
+import type { Route, RouteContext, RouteDescription } from './route.js'
+
+const WAIT_MS_MAX = 60_000
+const PAGE_RUNS = 100
+const STATUSES_WITH_OUTCOME: readonly string[] = ['completed', 'failed', 'cancelled', 'terminated', 'stuck']
+const STEP_BODY = { jsonSchema: { type: 'object', properties: { step: { type: 'string' }, value: {} } } }
+
+interface RunContext extends RouteContext {
+  readonly workflow: WorkflowDefinition
+  readonly operations: readonly RunOperation[]
+}
+
+interface RunRoute extends Pick<Route, 'method' | 'path'>, RouteDescription {
+  serve(context: RunContext): Promise<void>
+}
+
+export function runRoutes(workflow: WorkflowDefinition, exposure: Exposure): Route[] {
+  const { operations = ['start', 'result'], signals = [] } = exposure
+  const { type } = workflow
+  const toRoute = ({ method, path, serve, ...description }: RunRoute, permission: Route['permission']): Route => ({
+    method,
+    path: `/-/runs/${type}${path}`,
+    type,
+    permission,
+    description: { ...description, operationId: `${type}.${description.operationId}` },
+    serve: (context) =>
+      serve({ ...context, workflow, operations }).catch((error: unknown) => {
+        if (!(error instanceof RejectedError && error.code === 'NOT_FOUND')) throw error
+        return context.exchange.sendJson(404, toErrorResponse(error).body)
+      }),
+  })
+  return [
+    ...operations.flatMap((name) => routesOf(workflow, name).map((route) => toRoute(route, RUN_PERMISSIONS[name]))),
+    ...signals.map((name) => toRoute(signalRoute(workflow, name), 'call')),
+  ]
+}
+
+function routesOf({ runSchemas: { input, output } }: WorkflowDefinition, operation: RunOperation): RunRoute[] {
+  const get = { method: 'GET', path: `/:id/${operation}`, operationId: operation, statuses: [200] } as const
+  const start = {
+    summary: 'Start a run',
+    body: { value: input },
+    statuses: [200, 202],
+    output,
+    serve: serveStart,
+  } as const
+  switch (operation) {
+    case 'start':
+      return [
+        { ...start, method: 'POST', path: '', operationId: 'start', parameters: ['wait', 'Idempotency-Key'] },
+        { ...start, method: 'PUT', path: '/:id', operationId: 'startWithId', parameters: ['wait'] },
+      ]
+    case 'result':
+      return [
+        { ...get, summary: 'Get the result', parameters: ['wait'], statuses: [200, 202], output, serve: serveResult },
+      ]
+    case 'list':
+      return [{ ...get, path: '', summary: 'List runs', parameters: ['status', 'since', 'after'], serve: serveList }]
+    case 'graph':
+      return [{ ...get, path: '/:id', summary: 'Get the steps', serve: (context) => serveRead(context, operation) }]
+    case 'history':
+      return [{ ...get, summary: 'Get the history', serve: (context) => serveRead(context, operation) }]
+    default:
+      return [repairRoute(operation)]
+  }
+}
+
+function repairRoute(operation: Exclude<RunOperation, 'start' | 'result' | 'list' | 'graph' | 'history'>): RunRoute {
+  const endsRun = operation === 'cancel' || operation === 'terminate'
+  return {
+    method: 'POST',
+    path: `/:id/${operation}`,
+    operationId: operation,
+    summary: `Call run.${operation}()`,
+    ...(!endsRun && { body: STEP_BODY }),
+    statuses: [200],
+    async serve({ app, exchange, access, workflow, id }) {
+      const input = parseValue('the body', await access.admit()) ?? {}
+      const { value, ...named } = input as { step: string; value?: unknown }
+      expectOptions(named, { step: endsRun || operation === 'retry' ? 'a string or undefined' : 'a string' })
+      const run = app.getRun(workflow.type, id)
+      const call = () => (endsRun ? run[operation as 'terminate']() : run[operation](named.step, value))
+      await exchange.sendJson(200, (await access.change<unknown>({ operation, id, input }, call)) ?? null)
+    },
+  }
+}
+
+function signalRoute({ type, runSchemas }: WorkflowDefinition, name: string): RunRoute {
+  const schema = runSchemas.signals.get(name)
+  return {
+    method: 'POST',
+    path: `/:id/signals/${name}`,
+    operationId: `signal.${name}`,
+    summary: `Send the signal ${name}`,
+    body: { value: schema },
+    statuses: [204],
+    async serve({ app, exchange, access, id }) {
+      const data = parseValue('the body', await access.admit())
+      const input = validate(`the signal ${name}`, schema, data)
+      await access.change({ operation: 'signal', id, name, input }, () => app.getRun(type, id).signal(name, data))
+      await exchange.sendNoContent()
+    },
+  }
+}
+
+async function serveStart(context: RunContext): Promise<void> {
+  const { app, exchange, access, workflow } = context
+  const body = parseValue('the body', await access.admit())
+  const input = validate('the input', workflow.runSchemas.input, body)
+  const id = context.id || (idempotencyKeyOf(exchange.request, access.caller) ?? exchange.shared.newRunId())
+  const waitMs = waitMsOf(context)
+  if (waitMs > 0) {
+    if (!context.operations.includes('result'))
+      throw new HoldfastError('PERMISSION_DENIED', `the results of ${workflow.type} are not exposed; omit wait`)
+    await access.expectValid('view')
+    await access.authorize({ operation: 'result', id })
+  }
+  const run = await access.change({ operation: 'start', id, input }, () => app.start(workflow.type, body, { id }))
+  exchange.headers.Location = `${context.basePath}/-/runs/${workflow.type}/${encodeURIComponent(id)}/result`
+  if (waitMs === 0) return exchange.sendJson(202, { id })
+  // The run has started, so an error in waiting for it must not tell the client that nothing has happened.
+  await sendResult(context, run, waitMs).catch(() => exchange.sendJson(202, { id }))
+}
+
+async function serveResult(context: RunContext): Promise<void> {
+  const { app, exchange, access, workflow, id } = context
+  await access.admit()
+  await access.authorize({ operation: 'result', id })
+  const run = app.getRun(workflow.type, id)
+  const waitMs = waitMsOf(context)
+  if (waitMs > 0) return sendResult(context, run, waitMs)
+  const { status } = await run.graph()
+  return STATUSES_WITH_OUTCOME.includes(status) ? sendResult(context, run) : exchange.sendJson(202, { id })
+}
+
+async function sendResult({ exchange, access }: RunContext, run: Run, timeout?: number): Promise<void> {
+  const { id } = run
+  const [outcome] = await Promise.allSettled([exchange.unlessInterrupted(run.result({ timeout }))])
+  await access.renew({ operation: 'result', id }, 'view')
+  if (outcome.status === 'fulfilled') return exchange.sendJson(200, valueToJson(outcome.value ?? null))
+  const error = outcome.reason as HoldfastError | RejectedError
+  if (exchange.signal.aborted || error.code === 'DEADLINE_EXCEEDED') return exchange.sendJson(202, { id })
+  if (!(error instanceof RejectedError) || error.code === 'NOT_FOUND') throw error
+  // The other details quote a task's exception, which could reveal private data.
+  const { step } = Object(error.details)
+  const { body } = toErrorResponse(new RejectedError(error.code, step && { step }))
+  return exchange.sendJson(409, { ...body, mayHaveBeenApplied: exchange.request.method !== 'GET' })
+}
+
+async function serveRead({ app, exchange, access, workflow, id }: RunContext, operation: 'graph' | 'history') {
+  await access.admit()
+  await access.authorize({ operation, id })
+  await exchange.sendJson(200, valueToJson(await app.getRun(workflow.type, id)[operation]()))
+}
+
+async function serveList({ app, exchange, access, workflow, query }: RunContext): Promise<void> {
+  await access.admit()
+  await access.authorize({ operation: 'list', id: '' })
+  const { status, since, after } = Object.fromEntries(query)
+  const cursor = after === undefined ? undefined : /^(\d+):(.+)$/s.exec(after)
+  if (cursor === null) throw invalidArgument('after', after, 'the "next" of the previous page')
+  const page = app.listRuns({
+    workflow: workflow.type,
+    status: status as RunStatus | undefined,
+    since: since === undefined ? undefined : Number(since),
+    after: cursor && { updatedAt: Number(cursor[1]), id: cursor[2]! },
+    limit: PAGE_RUNS,
+  })
+  const runs: RunSummary[] = []
+  for await (const run of page) runs.push(run)
+  const last = runs[PAGE_RUNS - 1]
+  await exchange.sendJson(200, { runs, next: last === undefined ? null : `${last.updatedAt}:${last.id}` })
+}
+
+function waitMsOf({ query }: RunContext): number {
+  return durationMs('wait', query.get('wait') ?? 0, { maxMs: WAIT_MS_MAX })
+}

@@ -1,0 +1,210 @@
+import { TrieRouter } from 'hono/router/trie-router'
+import { invalidArgument } from '../../common/base/arguments.js'
+import { durationMs } from '../../common/base/duration.js'
+import { HoldfastError } from '../../common/base/errors.js'
+import type { Clock, Logger } from '../../common/base/ports.js'
+import { CHALLENGE } from '../../common/security/http.js'
+import { definitionOf } from '../entity/definition.js'
+import { messageOf, RejectedError } from '../entity/outcome.js'
+import type { Tracer } from '../host/tracing.js'
+import type { App } from '../host/types.js'
+import { workflowOf } from '../workflow/workflow.js'
+import { Access } from './access.js'
+import { entityRoutes } from './entity-routes.js'
+import { hasPrivateMessage, toErrorResponse } from './errors.js'
+import { failStream } from './event-stream.js'
+import { Exchange, type ServiceState } from './exchange.js'
+import type { Exposure } from './expose.js'
+import type { GatewayGuard } from './guard.js'
+import type { GatewayLimits } from './limits.js'
+import { describeRoutes } from './openapi.js'
+import type { HttpHandlerOptions } from './options.js'
+import { OriginPolicy } from './origins.js'
+import { decodeId, wantsStream } from './request.js'
+import type { Route } from './route.js'
+import { runRoutes } from './run-routes.js'
+import type { Transport } from './transport.js'
+
+export interface HttpDeps {
+  readonly app: App
+  readonly name: string
+  /** Checks cluster permissions. Only a gateway with TLS has one. */
+  readonly guard?: GatewayGuard | null
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly tracer?: Tracer | undefined
+  readonly limits: GatewayLimits
+  /** Returns an id that other clients cannot guess. */
+  readonly newRunId: () => string
+}
+
+/** What routing needs to know about a request. */
+export interface RequestLine {
+  /** For a CORS preflight, the method that it asks about. */
+  readonly method: string
+  /** The path and query, exactly as they were sent. */
+  readonly target: string
+  /** The path at which a framework has mounted the handler. */
+  readonly mountPath: string
+}
+
+type Responder = (exchange: Exchange) => Promise<void>
+
+/**
+ * Serves the exposed parts of an app, whichever server the requests come from. It calls entities and runs through an
+ * ordinary `App`, so it need not run on their host.
+ */
+export class HttpService {
+  readonly routes: readonly Route[]
+  readonly basePath: string
+  readonly #deps: HttpDeps
+  readonly #options: HttpHandlerOptions
+  readonly #origins: OriginPolicy
+  readonly #shared: ServiceState
+  readonly #router = new TrieRouter<Route>()
+  readonly #exchanges = new Set<Exchange>()
+  #isClosed = false
+
+  constructor(deps: HttpDeps, options: HttpHandlerOptions) {
+    const { expose = [], basePath = '', maxStreamDuration = '5m' } = options
+    if (!/^(\/[\w~-][\w.~-]*)*\/?$/.test(basePath)) throw invalidArgument('basePath', basePath, "a path such as '/api'")
+    this.basePath = basePath.replace(/\/$/, '')
+    this.#deps = deps
+    this.#options = options
+    this.#origins = new OriginPolicy(options)
+    this.#shared = {
+      clock: deps.clock,
+      limits: deps.limits,
+      streamMsMax: durationMs('maxStreamDuration', maxStreamDuration, { minMs: 1_000, maxMs: 24 * 86_400_000 }),
+      heldBytes: 0,
+      newRunId: deps.newRunId,
+      nowMs: () => deps.app.nowMs(),
+      logError: (error) => deps.logger.log('error', `an HTTP request failed: ${messageOf(error)}`, { error }),
+    }
+    this.routes = [...expose.flatMap(routesOf), ...(options.openapi ? [this.#openApiRoute()] : [])]
+    for (const route of this.routes) {
+      // With two routes for one request, the `authorize` of one of them would be ignored.
+      if (this.#router.match(route.method, route.path)[0].length > 0)
+        throw new HoldfastError('INVALID_ARGUMENT', `${route.method} ${route.path} is exposed twice; remove one`)
+      this.#router.add(route.method, route.path, route)
+    }
+  }
+
+  openapi(basePath = this.basePath): object {
+    return describeRoutes(
+      this.routes.filter(({ type }) => type !== '*'),
+      { title: this.#deps.name, basePath },
+    )
+  }
+
+  /** Returns what to pass to `serve`, or null if the request is not for an exposed route. */
+  match({ method, target, mountPath }: RequestLine): Responder | null {
+    const basePath = mountPath + this.basePath
+    if (!target.startsWith(`${basePath}/`)) return null
+    const path = target.split('?', 1)[0]!.slice(basePath.length)
+    const [found] = this.#router.match(method === 'HEAD' ? 'GET' : method, path)[0]
+    if (found === undefined) return null
+    const [route, { id = '' }] = found as [Route, { id?: string }]
+    return async (exchange) => {
+      const { app, guard } = this.#deps
+      const { request } = exchange
+      exchange.wantsStream = route.description.canStream === true && wantsStream(request)
+      this.#origins.admit(request, exchange.headers)
+      if (request.method === 'OPTIONS') return exchange.sendNoContent()
+      exchange.admit()
+      const access = new Access(exchange, { ...route, guard, authenticate: this.#options.authenticate })
+      const context = {
+        app,
+        exchange,
+        access,
+        basePath,
+        id: decodeId(id, target),
+        query: new URL(request.url).searchParams,
+      }
+      const serve = () => route.serve(context).catch((error) => this.#sendError(exchange, error))
+      await this.#traced(exchange, basePath + route.path, serve)
+    }
+  }
+
+  /** Runs `respond`, turns its errors into responses, and counts memory until the response is written. Never rejects. */
+  async serve(transport: Transport, respond: Responder): Promise<void> {
+    const exchange = new Exchange(this.#shared, transport)
+    this.#exchanges.add(exchange)
+    if (this.#isClosed) exchange.interrupt()
+    try {
+      await respond(exchange).catch((error) => this.#sendError(exchange, error))
+    } catch {
+      // Other code, such as the fallback or a timeout middleware, has already started a response.
+      transport.destroy()
+    }
+    await transport.closed
+    exchange.release()
+    this.#exchanges.delete(exchange)
+  }
+
+  /** Ends all streams, and waits up to `stallMs` for requests in flight to finish. */
+  async close(): Promise<void> {
+    this.#isClosed = true
+    const exchanges = [...this.#exchanges]
+    const cancel = this.#deps.clock.setTimer(this.#deps.limits.stallMs, () => {
+      for (const { transport } of this.#exchanges) transport.destroy()
+    })
+    for (const exchange of exchanges) exchange.interrupt()
+    for (const { transport } of exchanges) await transport.closed
+    cancel()
+  }
+
+  async #traced(exchange: Exchange, route: string, serve: () => Promise<void>): Promise<void> {
+    const { tracer } = this.#deps
+    if (tracer === undefined) return serve()
+    const { method, headers } = exchange.request
+    // An instrumented server has already continued the client's trace.
+    const active = tracer.activeTraceparent()
+    const span = tracer.startSpan(`${method} ${route}`, {
+      kind: active === undefined ? 'SERVER' : 'INTERNAL',
+      parent: active ?? headers.get('traceparent') ?? undefined,
+      attributes: { 'http.request.method': method, 'http.route': route },
+    })
+    await span.run(serve).finally(() => {
+      const status = exchange.status ?? 500
+      span.end({ 'http.response.status_code': status }, status >= 500 ? `status ${status}` : undefined)
+    })
+  }
+
+  #openApiRoute(): Route {
+    return {
+      method: 'GET',
+      path: '/-/openapi.json',
+      type: '*',
+      permission: 'inspect',
+      description: { operationId: 'openapi', summary: 'Describe the API', statuses: [200] },
+      serve: async ({ exchange, access, basePath }) => {
+        await access.admit()
+        await exchange.sendJson(200, this.openapi(basePath))
+      },
+    }
+  }
+
+  #sendError(exchange: Exchange, error: unknown): Promise<void> {
+    const isKnown = error instanceof RejectedError || error instanceof HoldfastError
+    // The reason for a suspension was already logged by the entity's host.
+    if (!isKnown || (hasPrivateMessage(error) && error.code !== 'SUSPENDED')) this.#shared.logError(error)
+    const problem = toErrorResponse(isKnown ? error : new HoldfastError('INTERNAL', messageOf(error)))
+    // An EventSource never reconnects after a status other than 200, so server errors are sent to it as events.
+    if (exchange.wantsStream && (exchange.status !== null || problem.status >= 500))
+      return failStream(exchange, problem)
+    if (problem.status === 401 && this.#options.authenticate === undefined)
+      exchange.headers[CHALLENGE[0]] = CHALLENGE[1]
+    return exchange.sendJson(problem.status, problem.body)
+  }
+}
+
+function routesOf(exposure: Exposure, at: number): Route[] {
+  if (exposure?.definition === undefined) throw invalidArgument(`expose[${at}]`, exposure, 'the result of expose()')
+  const definition = definitionOf(exposure.definition)
+  const routes =
+    definition.category === 'workflow'
+      ? runRoutes(workflowOf(definition), exposure)
+      : entityRoutes(definition, exposure)
+  return routes.map((route) => ({ ...route, authorize: exposure.authorize }))
+}

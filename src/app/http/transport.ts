@@ -1,0 +1,158 @@
+/** The two ways in which a request can arrive: as Node's objects, or as a fetch `Request`. */
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import { invalidArgument } from '../../common/base/arguments.js'
+import { HttpError } from './errors.js'
+
+/** Carries one request and its response. */
+export interface Transport {
+  /** The method, URL and headers. Throws `INVALID_ARGUMENT` if they are malformed. */
+  readonly request: Request
+  /** The framework's own object for this request. */
+  readonly native: unknown
+  /** Resolves when the response has been written or the client has gone. */
+  readonly closed: Promise<void>
+  /** Passes on the chunks of the body until it ends, or `onChunk` returns false. */
+  readBody(onChunk: (chunk: Uint8Array) => boolean): Promise<void>
+  writeHead(status: number, headers: Readonly<Record<string, string>>): void
+  /** Calls `done` once the text has been taken, which may never happen if the client has gone. */
+  send(method: 'write' | 'end', text: string, done: () => void): void
+  destroy(): void
+}
+
+/** A request as Express leaves it. */
+export type NodeRequest = IncomingMessage & { readonly baseUrl?: string; readonly body?: unknown }
+
+export class NodeTransport implements Transport {
+  readonly native: unknown
+  readonly closed: Promise<void>
+  readonly #incoming: NodeRequest
+  readonly #outgoing: ServerResponse
+  #request: Request | undefined
+
+  constructor(incoming: NodeRequest, outgoing: ServerResponse, native: unknown = incoming) {
+    this.#incoming = incoming
+    this.#outgoing = outgoing
+    this.native = native
+    const { socket } = incoming
+    this.closed = new Promise((resolve) => {
+      // The client may have left while earlier middleware was running.
+      if (socket.destroyed) return resolve()
+      const onClose = () => {
+        socket.off('close', onClose)
+        resolve()
+      }
+      // The response to a pipelined request emits no 'close' when its connection closes, so watch the socket too.
+      socket.setMaxListeners(0).on('close', onClose)
+      outgoing.on('close', onClose)
+    })
+  }
+
+  get request(): Request {
+    this.#request ??= toRequest(this.#incoming)
+    return this.#request
+  }
+
+  async readBody(onChunk: (chunk: Uint8Array) => boolean): Promise<void> {
+    const incoming = this.#incoming
+    if (incoming.readableEnded) return void onChunk(restoreBody(incoming))
+    // The rest of a refused body is discarded, because closing the connection could lose the error response.
+    const onData = (chunk: Buffer): unknown => onChunk(chunk) || incoming.off('data', onData)
+    await new Promise((resolve) => incoming.on('data', onData).on('end', resolve))
+  }
+
+  writeHead(status: number, headers: Readonly<Record<string, string>>): void {
+    this.#outgoing.writeHead(status, headers)
+  }
+
+  send(method: 'write' | 'end', text: string, done: () => void): void {
+    const outgoing = this.#outgoing
+    // Wait for events, because middleware such as compression drops the callback of `write`.
+    if (method === 'end') outgoing.once('finish', done).end(text)
+    else if (outgoing.write(text)) done()
+    else outgoing.once('drain', done)
+  }
+
+  destroy(): void {
+    this.#incoming.socket.destroy()
+  }
+}
+
+function toRequest({ method = 'GET', baseUrl = '', url, headers, socket }: NodeRequest): Request {
+  const host = String(headers.host ?? headers[':authority'] ?? 'localhost')
+  const origin = `${'encrypted' in socket ? 'https' : 'http'}://${host}`
+  // A Host with a slash would change the path that `authenticate` sees.
+  if (!/^[\w.:[\]-]+$/.test(host) || !URL.canParse(origin)) throw invalidArgument('the Host', host, 'host or host:port')
+  const names = Object.keys(headers).filter((name) => !name.startsWith(':'))
+  return new Request(origin + baseUrl + url, { method, headers: names.map((name) => [name, String(headers[name])]) })
+}
+
+/** Recovers a body that a body parser has already consumed. */
+function restoreBody({ body, headers }: NodeRequest): Uint8Array {
+  if (headers['transfer-encoding'] === undefined && Number(headers['content-length'] ?? 0) === 0) return Buffer.alloc(0)
+  if (body instanceof Uint8Array) return body
+  if (body !== undefined && headers['content-type']?.includes('json')) return Buffer.from(JSON.stringify(body))
+  if (typeof body === 'string') return Buffer.from(body)
+  throw new HttpError(415, 'INVALID_ARGUMENT', 'the body was not parsed as JSON; send Content-Type: application/json')
+}
+
+export class FetchTransport implements Transport {
+  readonly request: Request
+  readonly native: unknown
+  readonly closed: Promise<void>
+  readonly response: Promise<Response>
+  #respond!: (response: Response) => void
+  #close!: () => void
+  #head: ResponseInit = {}
+  #writer: WritableStreamDefaultWriter<Uint8Array> | undefined
+  #stream: TransformStreamDefaultController | undefined
+
+  constructor(request: Request, native: unknown) {
+    this.request = request
+    this.native = native
+    this.response = new Promise((resolve) => {
+      this.#respond = resolve
+    })
+    this.closed = new Promise((resolve) => {
+      this.#close = resolve
+    })
+    if (request.signal.aborted) this.destroy()
+    else request.signal.addEventListener('abort', () => this.destroy())
+  }
+
+  async readBody(onChunk: (chunk: Uint8Array) => boolean): Promise<void> {
+    for await (const chunk of this.request.body?.values({ preventCancel: true }) ?? []) if (!onChunk(chunk)) return
+  }
+
+  writeHead(status: number, headers: Readonly<Record<string, string>>): void {
+    this.#head = { status, headers }
+  }
+
+  send(method: 'write' | 'end', text: string, done: () => void): void {
+    if (method === 'end' && this.#writer === undefined) {
+      this.#respond(new Response(text === '' || this.request.method === 'HEAD' ? null : text, this.#head))
+      return this.#close()
+    }
+    this.#writer ??= this.#openStream()
+    this.#writer.write(Buffer.from(text)).then(done, done)
+    if (method === 'end') this.#writer.close().catch(done)
+  }
+
+  destroy(): void {
+    this.#stream?.terminate()
+    // Nobody receives this response, but the framework is waiting for one. The status is nginx's for a client that left.
+    this.#respond(new Response(null, { status: 499 }))
+    this.#close()
+  }
+
+  #openStream(): WritableStreamDefaultWriter<Uint8Array> {
+    const { readable, writable } = new TransformStream<Uint8Array, Uint8Array>({
+      start: (controller) => {
+        this.#stream = controller
+      },
+    })
+    const writer = writable.getWriter()
+    writer.closed.then(this.#close, this.#close)
+    this.#respond(new Response(readable, this.#head))
+    return writer
+  }
+}

@@ -1,0 +1,285 @@
+import { once } from 'node:events'
+import { createServer, type Server } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { createAdaptorServer } from '@hono/node-server'
+import { toStandardJsonSchema } from '@valibot/to-json-schema'
+import express from 'express'
+import Fastify from 'fastify'
+import { Hono } from 'hono'
+import * as v from 'valibot'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { z } from 'zod'
+import {
+  expose,
+  fn,
+  type HttpHandler,
+  type HttpHandlerOptions,
+  type RunningApp,
+  task,
+  workflow,
+} from '../../../src/app/index.js'
+import { type LocalCluster, startLocalCluster } from '../../../src/testing/index.js'
+import { Cart, eventsOf, openApp, post, STREAM } from './fixtures.js'
+
+const input = toStandardJsonSchema(v.object({ n: v.number() }))
+const double = fn('double', { input, output: z.number(), shards: 1 }, (_, { n }) => {
+  if (n < 0) throw new Error('the password is hunter2')
+  return 2 * n
+})
+const signals = { verdict: z.object({ ok: z.boolean() }) }
+const review = workflow('review', { signals, shards: 1 }, (w) => w.waitForSignal('verdict'))
+const fail = task('fail', { maxAttempts: 1 }, () => Promise.reject(new Error('the password is hunter2')))
+const broken = workflow('broken', { shards: 1 }, (w) => w.run(fail))
+const CART = expose(Cart, { commands: ['add', 'whoAmI'], views: ['count'] })
+
+let cluster: LocalCluster
+let app: RunningApp
+beforeAll(async () => {
+  cluster = await startLocalCluster({ nodes: 1 })
+  app = await openApp(cluster, { modules: [Cart, double, review, fail, broken] })
+})
+afterAll(async () => {
+  await app.close()
+  await cluster.stop()
+})
+
+async function listen(server: Server): Promise<string> {
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  onTestFinished(() => server.close().closeAllConnections())
+  return `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+}
+
+/** Each of these servers logs the user in by itself, and has a route of its own below the handler's base path. */
+const logIn = (request: object) => void Object.assign(request, { user: 'ann' })
+
+function withExpress(parser?: express.RequestHandler, mountPath = '/') {
+  return (api: HttpHandler) => {
+    const server = express().use((request, _, next) => next(logIn(request)))
+    if (parser) server.use(parser)
+    server.use(mountPath, api.node).get('/api/orders/open', (_, response) => void response.send('mine'))
+    return listen(createServer(server))
+  }
+}
+
+function withFastify(prefix = '') {
+  return (api: HttpHandler) => {
+    const server = Fastify({ forceCloseConnections: true }).addHook('preHandler', async (request) => logIn(request))
+    server.register(api.fastify, { prefix }).get('/api/orders/open', () => 'mine')
+    onTestFinished(() => server.close())
+    return server.listen({ host: '127.0.0.1', port: 0 })
+  }
+}
+
+function withHono(readsBody: boolean) {
+  return (api: HttpHandler) => {
+    const server = new Hono().use(async (context, next) => {
+      logIn(context)
+      if (readsBody && context.req.method === 'POST') await context.req.json().catch(() => {})
+      await next()
+    })
+    server.use(api.hono).get('/api/orders/open', (context) => context.text('mine'))
+    return listen(createAdaptorServer({ fetch: server.fetch, overrideGlobalObjects: false }) as Server)
+  }
+}
+
+it.each([
+  ['Express', '/api', withExpress()],
+  ['Express at a mount path', '', withExpress(undefined, '/api')],
+  ['Express behind its JSON parser', '/api', withExpress(express.json())],
+  ['Express behind its raw parser', '/api', withExpress(express.raw({ type: '*/*' }))],
+  ['Fastify', '/api', withFastify()],
+  ['Fastify with a prefix', '', withFastify('/api')],
+  ['Hono', '/api', withHono(false)],
+  ['Hono behind middleware that reads the body', '/api', withHono(true)],
+])('mounts in %s', async (name, basePath, mount) => {
+  const authenticate = (_: Request, { user }: { user: string }) => user
+  const cors = { origins: ['https://friend.example'] }
+  const api = app.httpHandler({ basePath, expose: [CART, expose(double)], authenticate, cors })
+  const url = await mount(api)
+  const cart = `${url}/api/cart/${name}`
+  const events = eventsOf(await fetch(`${cart}/count`, { headers: STREAM }))
+  expect((await events.next()).value).toBe(0)
+  expect((await fetch(`${cart}/credit`, post([]))).status).toBe(404)
+  expect((await fetch(`${cart}/secret`)).status).toBe(404)
+  expect((await fetch(`${cart}/add`, post([{ quantity: 0 }]))).status).toBe(400)
+  expect(await (await fetch(`${cart}/add`, post([{ quantity: 2 }], { origin: url }))).json()).toBe(2)
+  expect((await events.next()).value).toBe(2)
+  expect(await (await fetch(`${cart}/whoAmI`, post())).json()).toBe('ann')
+  expect(await (await fetch(`${url}/api/orders/open`)).text()).toBe('mine')
+  const headers = { origin: cors.origins[0]!, 'access-control-request-method': 'POST' }
+  expect((await fetch(`${cart}/add`, { method: 'OPTIONS', headers })).status).toBe(204)
+  const started = await fetch(`${url}/api/-/runs/double`, post({ n: 4 }))
+  expect(await (await fetch(`${url}${started.headers.get('location')}?wait=1m`)).json()).toBe(8)
+  await api.close()
+  expect((await events.next()).done).toBe(true)
+})
+
+function clientOf(options: HttpHandlerOptions) {
+  const api = app.httpHandler({ authenticate: ({ headers }) => headers.get('from'), ...options })
+  return async (path: string, init?: RequestInit) => {
+    const response = await api.fetch(new Request(`http://shop.example${path}`, init))
+    const json = JSON.parse((await response.text()) || 'null')
+    return { status: response.status, json, headers: Object.fromEntries(response.headers) }
+  }
+}
+
+describe('access', () => {
+  it('serves nothing by default, and of a workflow only start and result', async () => {
+    for (const path of ['/cart/a/count', '/-/openapi.json']) expect((await clientOf({})(path)).status).toBe(404)
+    const request = clientOf({ expose: [expose(review)] })
+    const { id } = await app.start(review)
+    for (const path of ['', `/${id}`, `/${id}/history`])
+      expect((await request(`/-/runs/review${path}`)).status).toBe(404)
+    for (const path of ['double', `review/${id}/terminate`, `review/${id}/signals/verdict`])
+      expect((await request(`/-/runs/${path}`, post())).status).toBe(404)
+  })
+
+  it('asks authorize on every route', async () => {
+    const operations = ['start', 'result', 'list', 'graph', 'history', 'cancel', 'terminate', 'retry'] as const
+    const authorize = () => false
+    const exposed = [
+      expose(Cart, { commands: ['whoAmI'], views: ['count'], authorize }),
+      expose(broken, { operations, signals: ['go'], authorize }),
+    ]
+    const request = clientOf({ expose: exposed, openapi: true })
+    const statuses = []
+    for (const [path, methods] of Object.entries<object>((await request('/-/openapi.json')).json.paths))
+      for (const method of Object.keys(methods)) statuses.push((await request(path, { method })).status)
+    expect(statuses).toEqual(Array(12).fill(403))
+  })
+
+  it('gives authorize the caller, the id and the parsed input', async () => {
+    const seen: unknown[] = []
+    const request = clientOf({
+      expose: [expose(Cart, { commands: ['add'], authorize: (each) => seen.push(each) > 0 })],
+    })
+    expect((await request('/cart/a%20b/add', post([{}], { from: 'ann' }))).json).toBe(1)
+    expect(seen).toEqual([{ caller: 'ann', id: 'a b', operation: 'command', name: 'add', input: [{ quantity: 1 }] }])
+  })
+
+  it('does not reveal a result through wait', async () => {
+    const request = clientOf({ expose: [expose(double, { operations: ['start'] })] })
+    expect((await request('/-/runs/double?wait=1s', post({ n: 1 }))).status).toBe(403)
+  })
+
+  it('refuses mistakes in its options', () => {
+    // @ts-expect-error The compiler finds this one too.
+    expect(() => expose(Cart, { commands: ['ad'] })).toThrow('cart has no command "ad"')
+    expect(() => clientOf({ expose: [Cart as never] })).toThrow('the result of expose()')
+    expect(() => clientOf({ expose: [CART, CART] })).toThrow('exposed twice')
+    expect(() => clientOf({ publicOrigins: ['https://shop.example/'] })).toThrow('without a path')
+    expect(() => clientOf({ cors: { origins: ['*'], credentials: true } })).toThrow('a list of sites')
+  })
+
+  const origin = 'https://other.example'
+  it.each<[number, HttpHandlerOptions, Record<string, string>]>([
+    [403, {}, {}],
+    [200, {}, { 'sec-fetch-site': 'same-origin' }],
+    [403, {}, { 'sec-fetch-site': 'same-site' }],
+    [200, { publicOrigins: [origin] }, {}],
+    [200, { cors: { origins: [origin], credentials: true } }, {}],
+    [200, { cors: { origins: ['*'] } }, {}],
+    [403, { cors: { origins: ['*'] } }, { 'content-type': 'text/plain' }],
+  ])('answers %i to another origin with %j and %j', async (status, options, headers) => {
+    const response = await clientOf({ expose: [CART], ...options })('/cart/a/whoAmI', post([], { origin, ...headers }))
+    expect(response.status).toBe(status)
+    expect(response.headers['access-control-allow-origin']).toBe(options.cors && origin)
+    expect(response.headers['access-control-allow-credentials']).toBe(options.cors?.credentials?.toString())
+  })
+})
+
+describe('schemas', () => {
+  const exposed = [CART, expose(double), expose(review, { signals: ['verdict'] })]
+  it.each([
+    ['/cart/a/add', [{ quantity: 'many' }], 'quantity'],
+    ['/-/runs/double', { n: 'one' }, 'n'],
+    ['/-/runs/review/a/signals/verdict', {}, 'ok'],
+  ])('make bad input to %s a 400 that names the field', async (path, body, field) => {
+    expect(await clientOf({ expose: exposed })(path, post(body))).toMatchObject({
+      status: 400,
+      json: { message: expect.stringContaining(` ${field}: `), details: { issues: [{ path: [field] }] } },
+    })
+  })
+
+  it('are enforced by the host for callers that do not have them', async () => {
+    const invalid = (text: string) => ({ code: 'INVALID_ARGUMENT', message: expect.stringContaining(text) })
+    await expect(app.entity('cart', 'a').add!({ quantity: -1 })).rejects.toMatchObject(invalid('quantity: '))
+    await expect(app.entity('cart', 'a').add!({}, 1)).rejects.toMatchObject(invalid('2 arguments'))
+    await expect(app.start('double', {})).rejects.toMatchObject(invalid(' n: '))
+    await expect((await app.start('review')).signal('verdict', {})).rejects.toMatchObject(invalid('ok: '))
+  })
+
+  it('appear in OpenAPI', async () => {
+    const { json } = await clientOf({ expose: exposed, openapi: true, basePath: '/v1' })('/v1/-/openapi.json')
+    expect(json.servers).toEqual([{ url: '/v1' }])
+    expect(json.paths['/cart/{id}/add'].post.requestBody.content['application/json'].schema).toMatchObject({
+      prefixItems: [{ $ref: '#/components/schemas/cart.call.add.1.input' }],
+      minItems: 1,
+    })
+    expect(json.components.schemas).toMatchObject({
+      'cart.call.add.1.input': { properties: { quantity: { type: 'integer' } } },
+      'double.start.input': { required: ['n'] },
+      'double.result.output': { type: 'number' },
+      'review.signal.verdict.input': { required: ['ok'] },
+    })
+  })
+
+  it('keep valid references in OpenAPI if they are recursive', () => {
+    const tree: z.ZodType = z.array(z.lazy(() => tree))
+    const api = app.httpHandler({ expose: [expose(workflow('tree', { input: tree }, () => {}))] })
+    const items = { $ref: '#/components/schemas/tree.start.input' }
+    expect(api.openapi()).toMatchObject({ components: { schemas: { 'tree.start.input': { items } } } })
+  })
+})
+
+describe('runs', () => {
+  it('are started, signaled and awaited', async () => {
+    const request = clientOf({ expose: [expose(review, { signals: ['verdict'] })] })
+    const run = '/-/runs/review/r%2F1'
+    for (const wait of ['', '?wait=1m']) expect((await request(`${run}/result${wait}`)).status).toBe(404)
+    for (const wait of ['', '?wait=5ms']) {
+      expect(await request(run + wait, { method: 'PUT' })).toMatchObject({ status: 202, json: { id: 'r/1' } })
+      expect((await request(`${run}/result${wait}`)).status).toBe(202)
+    }
+    expect((await request(`${run}/signals/verdict`, post({ ok: true }))).status).toBe(204)
+    expect(await request(`${run}/result`)).toMatchObject({ status: 200, json: { ok: true } })
+  })
+
+  it('start once per idempotency key and caller', async () => {
+    const request = clientOf({ expose: [expose(double)] })
+    const start = async (from: string, n = 1) =>
+      (await request('/-/runs/double', post({ n }, { from, 'idempotency-key': 'any text é'.repeat(99) }))).json
+    const { id } = await start('ann')
+    expect(await start('ann')).toEqual({ id })
+    expect(await start('bob')).toEqual({ id: expect.not.stringContaining(id) })
+    expect(await start('ann', 2)).toMatchObject({ code: 'ALREADY_STARTED' })
+  })
+
+  it.each([
+    ['double', 'FAILED'],
+    ['broken', 'STUCK'],
+  ])('of %s report %s without the exception', async (name, code) => {
+    const response = await clientOf({ expose: [expose(double), expose(broken)] })(
+      `/-/runs/${name}?wait=1m`,
+      post({ n: -1 }),
+    )
+    expect(response).toMatchObject({ status: 409, json: { code } })
+    expect(JSON.stringify(response)).not.toContain('hunter2')
+  })
+
+  it('can be inspected and repaired', async () => {
+    const request = clientOf({ expose: [expose(broken, { operations: ['list', 'graph', 'history', 'complete'] })] })
+    const run = await app.start(broken)
+    await expect(run.result()).rejects.toThrow('STUCK')
+    const path = `/-/runs/broken/${run.id}`
+    expect((await request(path)).json.status).toBe('stuck')
+    expect((await request(`${path}/history`)).json[0].type).toBe('started')
+    expect((await request(`${path}/complete`, post({ value: 7 }))).status).toBe(400)
+    expect((await request(`${path}/complete`, post({ step: 'fail', value: 7 }))).status).toBe(200)
+    expect(await run.result()).toBe(7)
+    expect((await request('/-/runs/broken?status=completed')).json).toMatchObject({
+      runs: [{ id: run.id }],
+      next: null,
+    })
+  })
+})
