@@ -36,7 +36,12 @@ await runCommand(
     const write = async (count: number): Promise<void> => {
       for (let n = 1; n <= count; n++) {
         const change = { key: String(1e15 + Math.floor((n * rows) / count)) as Key, version: ++clock as Version }
-        const changeLogs = [{ range, record: { timestamp: clock, outcomes: [], changes: [change] } }]
+        const changeLogs = [
+          {
+            range,
+            record: { timestamp: clock, previous: { version: clock, digest: 0 }, outcomes: [], changes: [change] },
+          },
+        ]
         state.write({ records: [{ storage, record: { ...change, codec: 'bytes', value: VALUE } }], changeLogs }, 0)
         if (n % 10_000 === 0 || n === count) await new Promise<void>((resolve) => state.sync(resolve))
       }

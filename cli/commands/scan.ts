@@ -82,7 +82,7 @@ function scanOptions(options: ScanCommandOptions): ScanOptions {
     .filter((pair): pair is [string, string] => pair[1] !== undefined)
     .map(([name, text]) => [name, parseKey(text, options)] as const)
   // With a bound, the SDK infers the key type from it.
-  const keyType = options.keyType ?? (keys.length === 0 ? 'all' : undefined)
+  const { keyType } = options
   return {
     ...Object.fromEntries(keys),
     ...(keyType && { keyType }),

@@ -469,8 +469,8 @@ export interface Holdfast {
    */
   increment(key: KeyInput, by?: number, options?: IncrementOptions): Promise<number>
   /**
-   * Iterates over a span of keys in order, fetching pages as needed. Without bounds it covers all string and byte keys;
-   * set `keyType` to scan tuples.
+   * Iterates over a span of keys in order, fetching pages as needed. Without bounds it covers all keys: strings and
+   * bytes first, then tuples.
    *
    * All entries of one range are read at the same version, even if the range splits meanwhile. Different ranges are read
    * at different times, all after the scan began.
@@ -493,7 +493,8 @@ export interface Holdfast {
    * ranges. Changes are fetched only while you iterate.
    *
    * @throws HoldfastError `COMPACTED` if the next changes are no longer retained, `WRONG_CLUSTER` if the cursor is from
-   * another cluster, or `DATA_LOSS` if their only copy is corrupt; start again with a snapshot. `UNAVAILABLE`,
+   * another cluster, or `DATA_LOSS` if their only copy is corrupt or the cluster was rolled back to before the cursor;
+   * start again with a snapshot. `UNAVAILABLE`,
    * `DEADLINE_EXCEEDED` or `OVERLOADED` after the timeout; resume from the last cursor. `INVALID_ARGUMENT` if the cursor
    * is malformed or for other keys. `CANCELLED` after `signal` aborts or the client closes.
    * @example

@@ -224,12 +224,13 @@ describe('scan', () => {
   }
 
   it.each<[ScanOptions, unknown[]]>([
-    [{}, ['a', 'b', 'ba', 'c', 'd']],
+    [{}, ['a', 'b', 'ba', 'c', 'd', ['u', 1], ['u', 2], ['v']]],
+    [{ keyType: 'raw' }, ['a', 'b', 'ba', 'c', 'd']],
     [{ start: 'b', end: 'd' }, ['b', 'ba', 'c']],
     [{ start: 'b', end: 'd', reverse: true }, ['c', 'ba', 'b']],
     [{ prefix: 'b' }, ['b', 'ba']],
     [{ limit: 3 }, ['a', 'b', 'ba']],
-    [{ limit: 3, reverse: true }, ['d', 'c', 'ba']],
+    [{ keyType: 'raw', limit: 3, reverse: true }, ['d', 'c', 'ba']],
     [{ start: 'b', end: 'b' }, []],
     [{ keyType: 'tuple' }, [['u', 1], ['u', 2], ['v']]],
     [{ keyType: 'all', reverse: true, limit: 4 }, [['v'], ['u', 2], ['u', 1], 'd']],

@@ -123,7 +123,7 @@ describe('spans', () => {
 
   it('a span without bounds covers all keys of one type', () => {
     expect(within({}, 'a')).toBe(true)
-    expect(within({}, ['a'])).toBe(false)
+    expect(within({}, ['a'])).toBe(true)
     expect(within({ keyType: 'tuple' }, ['a'])).toBe(true)
     expect(within({ prefix: [] }, ['a'])).toBe(true)
     expect(within({ prefix: '' }, 'a')).toBe(true)

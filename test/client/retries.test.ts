@@ -352,6 +352,24 @@ describe('connections', () => {
     expect(written.error).toMatchObject({ message: expect.stringMatching(/belongs to cluster ffff/) })
   })
 
+  it.each(['serve', 'refuse', 'hang'] as const)(
+    'calls fail with WRONG_CLUSTER once the cluster is replaced (second address: %s)',
+    async (mode) => {
+      const cluster = new FakeCluster({ nodes: 2, routes: [route({ range: 2, nodes: [1, 2] }, 2)] })
+      void outcomeOf(cluster.core.ready())
+      cluster.runDeferred()
+      cluster.node(2).mode = mode
+      for (const node of [cluster.node(1), cluster.node(2)]) {
+        node.hello = { ...node.hello, cluster: 'f'.repeat(32) as never }
+        node.drop()
+      }
+      const written = cluster.write(raw('a'), { timeout: 60_000 })
+      cluster.clock.advance(3_000)
+      await flushMicrotasks()
+      expect(written.error).toMatchObject({ code: 'WRONG_CLUSTER' })
+    },
+  )
+
   it('a refusing node is not dialled constantly', () => {
     const cluster = new FakeCluster({ nodes: 1 })
     cluster.node(1).mode = 'refuse'

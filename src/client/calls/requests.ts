@@ -45,11 +45,19 @@ function requestBodyOf(call: Call, body: RangeBody, range: Span, context: SendCo
     case 'scan':
       return { ...body, ...pageSpan(body, range) }
     case 'changes': {
-      const { after, bytesMax, keysOnly } = body
+      const { after, history, bytesMax, keysOnly } = body
       const span = pageSpan(body, range)
       // A watch normally long-polls. If this range covers only part of the span, ask for an immediate reply instead,
       // because the client starts polling the rest of the span only after that reply.
-      return { kind: 'changes', ...span, after, bytesMax, keysOnly, waitMs: span.end === body.end ? body.waitMs : 0 }
+      return {
+        kind: 'changes',
+        ...span,
+        after,
+        history,
+        bytesMax,
+        keysOnly,
+        waitMs: span.end === body.end ? body.waitMs : 0,
+      }
     }
     case 'transfer':
       return { kind: 'transfer', to: body.to }

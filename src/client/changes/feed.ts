@@ -4,8 +4,16 @@ import { maxVersion } from '../../common/base/version.js'
 import type { CoreCallOptions } from '../calls/call.js'
 import { PIN_RENEWALS } from '../scans/span-scanner.js'
 import { decodeCursor, encodeCursor, type FrontierEntry, type WatchPosition } from './cursor.js'
+import { expectRangeStart, probeHistory } from './history.js'
 import { ChangePoller } from './poller.js'
 import type { FeedDeps, FeedRequest, StoredBatch } from './ports.js'
+
+/** A span within one range, and a version that the range has reached. */
+interface RangeVersion {
+  readonly start: Key
+  readonly end: Key
+  readonly after: Version
+}
 
 /**
  * The change feed behind one call of `watch()`. It finds the starting position, scans the existing rows if a snapshot
@@ -25,7 +33,9 @@ export class ChangeFeed {
 
   async *batches(): AsyncGenerator<StoredBatch, void, undefined> {
     const first = await this.#begin()
+    if (typeof this.#options.from === 'object') await this.#verifySnapshot(first)
     yield* this.#snapshot(first)
+    await this.#verifySnapshot(first)
     const from = { ...first, snapshotFrom: null }
     // An empty batch marks the end of the snapshot, if any, and gives the caller a cursor before the first change.
     yield { changes: [], cursor: encodeCursor(from), snapshot: false }
@@ -46,14 +56,34 @@ export class ChangeFeed {
       throw new HoldfastError('INVALID_ARGUMENT', 'the span has no keys; expected a start below its end')
     if (typeof from === 'object') return this.#resume(decodeCursor(from.cursor))
     const { cluster } = await this.#deps.ready(this.#call)
-    const frontier = await this.#pinRanges(null, this.#call)
-    if (from === 'now') return { cluster, frontier, end, snapshotFrom: null }
+    const ranges = await this.#pinRanges(null, this.#call)
+    if (from === 'now') return { cluster, frontier: await this.#frontierOf(ranges), end, snapshotFrom: null }
     // A snapshot reads all ranges at one version, the highest that any of them has reached.
-    const at = frontier.map(({ after }) => after).reduce(maxVersion)
+    const at = ranges.map(({ after }) => after).reduce(maxVersion)
     // A range that is behind could still assign a version at or below `at` to a write, which the watch would miss. A
     // follower read at `at` prevents that, by advancing the range's clock.
-    if (frontier.length > 1) await this.#pinRanges(at, { ...this.#call, weak: { kind: 'follower' } })
-    return { cluster, frontier: [{ start, after: at }], end, snapshotFrom: start }
+    if (ranges.length > 1) await this.#pinRanges(at, { ...this.#call, weak: { kind: 'follower' } })
+    const frontier = await this.#frontierOf(ranges.map((range) => ({ ...range, after: at })))
+    return { cluster, frontier, end, snapshotFrom: start }
+  }
+
+  async #frontierOf(ranges: readonly RangeVersion[]): Promise<FrontierEntry[]> {
+    const frontier: FrontierEntry[] = []
+    for (const range of ranges) {
+      for (const { start, history } of await probeHistory(this.#deps, range, this.#call))
+        frontier.push({ start, after: range.after, history })
+    }
+    return frontier
+  }
+
+  /** Checks that a snapshot in progress still reads the history that it began with. Unlike polls, scans do not. */
+  async #verifySnapshot({ frontier, end, snapshotFrom }: WatchPosition): Promise<void> {
+    if (snapshotFrom === null) return
+    for (const [index, entry] of frontier.entries()) {
+      const segment = { ...entry, end: frontier[index + 1]?.start ?? end }
+      if (index > 0) await expectRangeStart(this.#deps, segment, this.#call)
+      await probeHistory(this.#deps, segment, this.#call)
+    }
   }
 
   async #resume(position: WatchPosition): Promise<WatchPosition> {
@@ -71,16 +101,17 @@ export class ChangeFeed {
    * Reads one key from each range of the span at version `at` (null for the latest). A read pins its version, which
    * protects it from MVCC garbage collection for a while. Returns the version that each range was read at.
    */
-  async #pinRanges(at: Version | null, call: CoreCallOptions): Promise<readonly FrontierEntry[]> {
+  async #pinRanges(at: Version | null, call: CoreCallOptions): Promise<readonly RangeVersion[]> {
     const { end } = this.#options
-    const frontier: FrontierEntry[] = []
+    const ranges: RangeVersion[] = []
     let start: Key = this.#options.start
     while (start < end) {
       const page = await this.#deps.scanPage({ start, end, at, reverse: false, keysOnly: true, limit: 1 }, call)
-      frontier.push({ start, after: page.version })
-      start = page.range.end ?? end
+      const next = page.range.end !== null && page.range.end < end ? page.range.end : end
+      ranges.push({ start, end: next, after: page.version })
+      start = next
     }
-    return frontier
+    return ranges
   }
 
   async *#snapshot(position: WatchPosition): AsyncGenerator<StoredBatch, void, undefined> {

@@ -4,6 +4,7 @@ import {
   bytesOfChange,
   bytesOfChanges,
   type ChangesReplyBody,
+  type HistoryDigest,
   type StoredChange,
 } from '../../common/protocol/changes.js'
 import type { FrontierEntry, WatchPosition } from './cursor.js'
@@ -15,6 +16,8 @@ export interface WatchSegment {
   /** Changes have been delivered to the caller up to version `after`, and received from the range up to `upTo`. */
   after: Version
   upTo: Version
+  /** The history that everything received belongs to. */
+  history: HistoryDigest
   /** The changes that were received but not yet delivered. */
   readonly changes: StoredChange[]
   bytes: number
@@ -26,7 +29,7 @@ export interface WatchSegment {
 }
 
 /** The changes to a segment's keys below `end`, complete up to `version`. */
-export interface SegmentPage extends Pick<ChangesReplyBody, 'changes' | 'splitVersion'> {
+export interface SegmentPage extends Pick<ChangesReplyBody, 'changes' | 'splitVersion' | 'history'> {
   readonly end: Key
   readonly version: Version
 }
@@ -65,7 +68,7 @@ export class ChangeMerger {
 
   /** For each segment, the version up to which its changes have been delivered. A watch resumes from here. */
   get frontier(): readonly FrontierEntry[] {
-    return this.#segments.map(({ start, after }) => ({ start, after }))
+    return this.#segments.map(({ start, after, history }) => ({ start, after, history }))
   }
 
   /** Buffers a range's reply. A page that covers only part of the segment reveals a split, and divides the segment. */
@@ -73,6 +76,7 @@ export class ChangeMerger {
     if (page.end < segment.end) this.#split(segment, page.end)
     append(segment, page.changes)
     segment.upTo = page.version
+    segment.history = page.history
     if (page.splitVersion < segment.splitVersion) segment.splitVersion = page.splitVersion
   }
 
@@ -97,7 +101,7 @@ export class ChangeMerger {
   }
 
   #split(segment: WatchSegment, start: Key): void {
-    const rest = { ...newSegment({ start, after: segment.after }, segment.end), upTo: segment.upTo }
+    const rest = { ...newSegment({ ...segment, start }, segment.end), upTo: segment.upTo }
     segment.end = start
     segment.bytes = 0
     for (const change of segment.changes.splice(0)) append(change.key < start ? segment : rest, [change])
@@ -156,8 +160,8 @@ export class ChangeMerger {
   }
 }
 
-function newSegment({ start, after }: FrontierEntry, end: Key): WatchSegment {
-  return { start, end, after, upTo: after, changes: [], bytes: 0, splitVersion: LAST_VERSION }
+function newSegment({ start, after, history }: FrontierEntry, end: Key): WatchSegment {
+  return { start, end, after, upTo: after, history, changes: [], bytes: 0, splitVersion: LAST_VERSION }
 }
 
 function append(segment: WatchSegment, changes: readonly StoredChange[]): void {

@@ -1,8 +1,10 @@
 import { onAbort } from '../../common/base/abort.js'
+import { LAST_VERSION } from '../../common/base/version.js'
 import type { StoredChange } from '../../common/protocol/changes.js'
 import type { CoreCallOptions } from '../calls/call.js'
 import { cancelled } from '../errors.js'
 import type { FrontierEntry, WatchPosition } from './cursor.js'
+import { expectRangeStart } from './history.js'
 import { ChangeMerger, type WatchSegment } from './merger.js'
 import type { FeedDeps, FeedRequest } from './ports.js'
 
@@ -13,6 +15,8 @@ const PAGE_BYTES_MIN = 16 * 1024
  * with a fresh cursor this many times per retention period.
  */
 const CURSORS_PER_RETENTION = 60
+/** How many segments may await their first reply at once. This bounds the requests that a forged cursor causes. */
+const FIRST_POLLS_MAX = 64
 
 interface PollState {
   readonly abort: AbortController
@@ -85,8 +89,10 @@ export class ChangePoller {
     // range could never fill it.
     const isFilling =
       this.#options.lingerMs > 0 && segments.reduce((sum, { bytes }) => sum + bytes, 0) < this.#options.bytesMax
+    let firstPolls = 0
     for (const segment of segments) {
       const source = this.#polls.get(segment) ?? { abort: new AbortController(), rotation: null, isInFlight: false }
+      if (source.rotation === null && segment.bytes === 0 && ++firstPolls > FIRST_POLLS_MAX) continue
       this.#polls.set(segment, source)
       if (!source.isInFlight && (isFilling || segment.bytes < share)) void this.#read(segment, source, share)
     }
@@ -99,6 +105,7 @@ export class ChangePoller {
       start: segment.start,
       end: segment.end,
       after: segment.upTo,
+      history: segment.history,
       bytesMax: Math.min(share, limits.changesBytesMax),
       // The first request must not wait. Until its reply says when the range was split off, the merger holds back the
       // changes of adjacent segments.
@@ -108,7 +115,11 @@ export class ChangePoller {
     } as const
     source.isInFlight = true
     try {
-      const page = await changesPage(body, { ...this.#call, signal: source.abort.signal })
+      const call = { ...this.#call, signal: source.abort.signal }
+      const page = await changesPage(body, call)
+      // The replica knows of no split at the segment's start. It may be lagging, so the leader decides.
+      if (page.splitVersion === LAST_VERSION && segment.start !== this.#options.start)
+        await expectRangeStart(this.#deps, segment, call)
       source.rotation = page.rotation
       this.#merger.receive(segment, page)
     } catch (error) {

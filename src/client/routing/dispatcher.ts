@@ -322,6 +322,8 @@ export class Dispatcher implements CallOwner, LinkOwner {
     for (const attempt of ended.lost) removeInFlight(attempt)
     // Every other node would reject these credentials too.
     if (link.lastError?.code === 'UNAUTHENTICATED') this.#calls.failAll(link.lastError)
+    // One foreign node may just have a reused address. If ours are all gone too, the cluster was replaced, as by a restore.
+    if (link.lastError?.code === 'WRONG_CLUSTER' && this.#links.probeClusterGone()) this.#calls.failAll(link.lastError)
     this.onSilent(link, { inFlight: ended.lost, unsent: ended.unsent })
   }
 

@@ -132,6 +132,14 @@ export class LinkPool {
     for (const link of this.#known()) link.maybeConnect()
   }
 
+  /** Whether no address leads to this pool's cluster. Dials those that are in doubt, so that a later call can tell. */
+  probeClusterGone(): boolean {
+    const nowMs = this.#deps.clock.monotonicMs()
+    const candidates = this.#known().filter((link) => !link.isUnreachable(nowMs))
+    for (const link of candidates) link.maybeConnect()
+    return candidates.length === 0
+  }
+
   /** Describes the state of every link, with the reason if it failed, for error messages. */
   describe(): string {
     return this.#known().map(describeLink).join(', ')

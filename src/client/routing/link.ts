@@ -13,6 +13,8 @@ export function silenceMsOf({ electionTicksMin, tickMs }: Pick<Limits, 'election
 }
 /** Timeout for opening a connection. */
 const CONNECT_MS_MAX = 5_000
+/** How long a failed connection attempt counts as evidence that the node is down. */
+const FAILURE_TTL_MS = 1_000
 const RECONNECT_MS_MIN = 50
 const RECONNECT_MS_MAX = 250
 const REQUEST_ID_MAX = 0xffff_fffe
@@ -100,6 +102,12 @@ export class NodeLink extends WheelTimer implements CallLink {
    */
   get isSilent(): boolean {
     return this.#silent
+  }
+
+  /** Whether an attempt to connect has just failed, or is overdue. */
+  isUnreachable(nowMs: number): boolean {
+    if (this.state === 'open') return false
+    return this.#silent || (this.lastError !== null && nowMs - this.#closedAtMs < FAILURE_TTL_MS)
   }
 
   /** Whether a request sent now has a good chance to be answered. */

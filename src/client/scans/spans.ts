@@ -26,7 +26,7 @@ export interface SpanOptions {
   /**
    * The type of keys to select when there are no bounds. `'all'` selects strings and bytes, followed by tuples.
    *
-   * @defaultValue the type of `start`, `end` or `prefix`; without these, `'raw'`
+   * @defaultValue the type of `start`, `end` or `prefix`; without these, `'all'`
    */
   readonly keyType?: KeyType | 'all'
   /**
@@ -77,7 +77,7 @@ export function storedSpan(options: SpanOptions): { start: Key; end: Key } {
 function resolveKeyType({ end, keyType, prefix, start }: SpanOptions): KeyType | 'all' {
   const boundTypes = [start, end, prefix].filter((key) => key !== undefined).map(keyTypeOf)
   const named = keyType === undefined ? boundTypes : [keyType, ...boundTypes]
-  const first = named[0] ?? 'raw'
+  const first = named[0] ?? 'all'
   if (first !== 'raw' && first !== 'tuple' && first !== 'all') {
     throw invalidArgument('keyType', first, 'raw, tuple or all')
   }

@@ -5,6 +5,15 @@ import * as proto from './generated/holdfast.js'
 import type { Operation } from './operation.js'
 
 /**
+ * Identifies a range's history: the digest of all its writes up to `version`. A version alone cannot, because a cluster
+ * that is restarted from old copies of its disks passes through the same versions with other writes (decision 0057).
+ */
+export interface HistoryDigest {
+  readonly version: Version
+  readonly digest: number
+}
+
+/**
  * One long poll of a watch. The SDK implements `watch()` by sending these `changes` requests in a loop. Each asks any
  * replica of one range for the writes to a span with versions (MVCC timestamps) above `after`.
  */
@@ -13,7 +22,12 @@ export interface ChangesBody {
   readonly start: Key
   readonly end: Key | null
   readonly after: Version
-  /** The size limit of the page, as counted by `bytesOfChange`. A single larger command is still returned whole. */
+  /** The `history` of the previous reply. The request fails with DATA_LOSS if the range has since lost that history. */
+  readonly history: HistoryDigest | null
+  /**
+   * The size limit of the page, as counted by `bytesOfChange`. A single larger command is still returned whole. With 0,
+   * the replica only checks and returns `history`.
+   */
   readonly bytesMax: number
   /** How long the replica may wait for a change before it returns an empty page. */
   readonly waitMs: number
@@ -43,6 +57,8 @@ export interface ChangesReplyBody {
    * changes of the neighbouring range.
    */
   readonly splitVersion: Version
+  /** The replica's current history, which includes the whole page. */
+  readonly history: HistoryDigest
 }
 
 /** Estimated memory of a change besides its key and value. */
@@ -64,7 +80,7 @@ export const changes: Operation<ChangesBody, ChangesReplyBody> = {
   bytesOf: ({ start, end }) => start.length + (end?.length ?? 0),
   check(body, { limits, formatKey }) {
     checkSpan(body, formatKey)
-    checkCount('bytesMax', body.bytesMax, limits.changesBytesMax)
+    if (body.bytesMax !== 0) checkCount('bytesMax', body.bytesMax, limits.changesBytesMax)
     if (body.waitMs > limits.changesWaitMs)
       invalid(`waitMs is ${body.waitMs}, expected at most ${limits.changesWaitMs}`)
   },

@@ -24,6 +24,11 @@ export class LazyReflectionService {
   /** One callback per unanswered request, in the order in which the worker will respond. */
   #waiting: ResponseCallback[] = []
   #callers = 0
+  readonly #createWorker: () => Worker
+
+  constructor(createWorker = createReflectionWorker) {
+    this.#createWorker = createWorker
+  }
 
   addTo(server: grpc.Server): void {
     const handlerFor = ({ path }: { readonly path: string }): grpc.handleBidiStreamingCall<Buffer, Buffer> => {
@@ -38,6 +43,7 @@ export class LazyReflectionService {
   #serve(call: grpc.ServerDuplexStream<Buffer, Buffer>, path: string): void {
     this.#callers++
     let isFinished = false
+    let answered = Promise.resolve()
     const finish = (): void => {
       if (isFinished) return
       isFinished = true
@@ -45,35 +51,33 @@ export class LazyReflectionService {
       if (this.#callers === 0) this.#stopWorker()
     }
     call.on('data', (bytes: Buffer) => {
+      if (isFinished) return
       // Handle one request at a time, so that backpressure reaches the caller.
       call.pause()
-      this.#forward({ path, bytes }, (response) => {
+      answered = this.#forward({ path, bytes }).then((response) => {
         if (isFinished) return
-        if (response === null) {
-          call.emit('error', statusOf(new HoldfastError('INTERNAL', 'reflection failed')))
-          return
-        }
-        call.write(Buffer.from(response))
-        call.resume()
+        if (response === null) call.emit('error', statusOf(new HoldfastError('INTERNAL', 'reflection failed')))
+        else call.write(Buffer.from(response), () => call.resume())
       })
     })
-    call.on('end', () => {
-      call.end()
-      finish()
-    })
+    // Even a paused stream ends as soon as its last request has been read, which is before that request is answered.
+    call.on('end', () => void answered.then(() => call.end()).then(finish))
     call.on('cancelled', finish)
     call.on('close', finish)
   }
 
-  #forward(request: ReflectionRequest, callback: ResponseCallback): void {
+  #forward(request: ReflectionRequest): Promise<Uint8Array | null> {
     this.#thread ??= this.#startWorker()
-    this.#waiting.push(callback)
     this.#thread.postMessage(request)
+    return new Promise((resolve) => this.#waiting.push(resolve))
   }
 
   #startWorker(): Worker {
-    const thread = new Worker(new URL('./reflection-worker.js', import.meta.url), { name: 'reflection', execArgv: [] })
-    thread.on('message', (response: Uint8Array) => this.#waiting.shift()?.(response))
+    const thread = this.#createWorker()
+    thread.on('message', (response: Uint8Array) => {
+      // A stopped worker still delivers what it had posted, but `#waiting` belongs to its successor by then.
+      if (this.#thread === thread) this.#waiting.shift()?.(response)
+    })
     thread.on('error', () => {
       if (this.#thread === thread) this.#stopWorker()
     })
@@ -86,4 +90,8 @@ export class LazyReflectionService {
     for (const callback of this.#waiting.splice(0)) callback(null)
     void thread?.terminate()
   }
+}
+
+function createReflectionWorker(): Worker {
+  return new Worker(new URL('./reflection-worker.js', import.meta.url), { name: 'reflection', execArgv: [] })
 }

@@ -1,7 +1,7 @@
 import { errorCatalogue, HoldfastError } from '../../common/base/errors.js'
 import { NO_VERSION, type Version } from '../../common/base/ids.js'
 import { type Random, randomBelow } from '../../common/base/ports.js'
-import { LAST_VERSION, nextVersion } from '../../common/base/version.js'
+import { LAST_VERSION, maxVersion, nextVersion, versionAt } from '../../common/base/version.js'
 import { BackupWriter, CHUNK_BYTES } from './backup-writer.js'
 import { type BackupCatalog, type BackupInfo, formatVersionTime } from './catalog.js'
 import { writeChanges } from './changes.js'
@@ -18,7 +18,9 @@ import {
   type BackupSource,
   closePointInTime,
   isHistoryCompacted,
+  type KeySpan,
   type PointInTime,
+  verifyHistory,
   withPinnedHistory,
 } from './source.js'
 
@@ -63,7 +65,21 @@ export class BackupJob {
    * the backup store.
    */
   async snapshot({ isFull = false } = {}): Promise<BackupResult> {
+    const { source, repository } = this.#deps
     const catalog = await this.#catalog()
+    const base = catalog.chainAt(LAST_VERSION).at(-1)
+    if (base === undefined) return this.#snapshotAfter(catalog, { isFull })
+    // Refuse a location of another format before writing to it. A corrupt base is dealt with later.
+    await repository.manifest(base).catch((error: unknown) => {
+      if (!(error instanceof CorruptBackupError)) throw error
+    })
+    if (isFull) return this.#snapshotAfter(catalog, { isFull })
+    const now = maxVersion(catalog.newest!, versionAt(Math.floor(source.clock.wallMs())))
+    const hold = await this.#identify({ kind: 'incremental', from: base.to, to: now })
+    return repository.withHold(hold, async () => this.#snapshotAfter(await this.#catalog(), { isFull }))
+  }
+
+  async #snapshotAfter(catalog: BackupCatalog, { isFull }: { isFull: boolean }): Promise<BackupResult> {
     const chain = catalog.chainAt(LAST_VERSION)
     const point = await closePointInTime(this.#deps.source, catalog.newest ?? NO_VERSION)
     return withPinnedHistory(this.#deps.source, point, point.version, async () => {
@@ -118,7 +134,7 @@ export class BackupJob {
   /** Backs up the changes from the first of `resumeVersions` that the cluster still has, or else takes a snapshot. */
   async #round(resumeVersions: readonly Version[]): Promise<BackupResult> {
     for (const from of resumeVersions) {
-      const written = await this.#writeChanges(from)
+      const written = await this.#writeChanges({ from, above: resumeVersions.at(-1)! })
       if (written !== null) return written
     }
     return this.snapshot()
@@ -132,29 +148,35 @@ export class BackupJob {
   /** Writes a snapshot on top of `chain`, a full backup and its incrementals. An empty chain gives a full backup. */
   async #writeSnapshot(point: PointInTime, chain: readonly BackupInfo[]): Promise<BackupResult> {
     const { source, repository } = this.#deps
-    const stored: StoredBackup[] = []
-    for (const backup of chain) stored.push({ backup, chunks: (await repository.manifest(backup)).chunks })
+    const stored: (StoredBackup & Manifest)[] = []
+    for (const backup of chain) stored.push({ backup, ...(await repository.completeManifest(backup)) })
     const from = chain.at(-1)?.to ?? NO_VERSION
-    const written = await this.#write(
-      { kind: chain.length === 0 ? 'full' : 'incremental', from, to: point.version },
-      (writer) =>
-        writeSnapshot(source, point, { writer, previousKeys: (span) => new PreviousKeys(repository, stored, span) }),
+    const previousKeys = (span: KeySpan) => new PreviousKeys(repository, stored, span)
+    const written = await this.#write({ kind: chain.length === 0 ? 'full' : 'incremental', from }, point, (writer) =>
+      writeSnapshot(source, point, { writer, base: stored.at(-1), previousKeys }),
     )
-    // Check that the new snapshot can be restored. A concurrent prune may have deleted part of its chain.
+    // Check that the new snapshot can be restored. Someone may have deleted part of its chain by hand.
     if ((await this.#catalog()).chainAt(point.version).at(-1)?.to === point.version) return written
     throw new CorruptBackupError(written.backup, 'the backup that it builds on was deleted while it was being written')
   }
 
-  /** Backs up the changes after `from`. Returns null if the cluster no longer has them. */
-  async #writeChanges(from: Version): Promise<BackupResult | null> {
-    const { source, note } = this.#deps
-    const point = await closePointInTime(source, from)
+  /** Backs up the changes from `from` to beyond `above`. Returns null if the cluster no longer has them. */
+  async #writeChanges({ from, above }: { from: Version; above: Version }): Promise<BackupResult | null> {
+    const { source, repository, note } = this.#deps
+    const point = await closePointInTime(source, above)
     const fill = (writer: BackupWriter) => writeChanges(source, point, writer).then(() => [])
-    const write = () => this.#write({ kind: 'changes', from, to: point.version }, fill)
+    const write = async () => {
+      // A restore may apply these changes on top of any backup that they overlap, so all must share their history.
+      const overlapped = await repository.endingBetween({ from, to: point.version })
+      if (overlapped.length === 0) return null
+      for (const backup of overlapped) await verifyHistory(source, (await repository.manifest(backup)).histories)
+      return this.#write({ kind: 'changes', from }, point, fill)
+    }
     return withPinnedHistory(source, point, nextVersion(from), write).catch((error: unknown) => {
       if (!isHistoryCompacted(error)) throw error
+      const fate = (error as HoldfastError).code === 'COMPACTED' ? 'no longer kept' : 'corrupt or were rolled back'
       note(
-        `the changes since ${formatVersionTime(from)} are no longer kept: points in time between then and the next backup cannot be restored`,
+        `the changes since ${formatVersionTime(from)} are ${fate}: points in time between then and the next backup cannot be restored`,
       )
       return null
     })
@@ -162,24 +184,20 @@ export class BackupJob {
 
   /** Lets `fill` write the chunks (data files) of a backup, then commits the backup by writing its manifest. */
   async #write(
-    extent: Pick<BackupInfo, 'kind' | 'from' | 'to'>,
+    extent: Pick<BackupInfo, 'kind' | 'from'>,
+    point: PointInTime,
     fill: (writer: BackupWriter) => Promise<readonly RangeSummary[]>,
   ): Promise<BackupResult> {
-    const { source, repository, random, chunkBytes = CHUNK_BYTES } = this.#deps
-    const { cluster } = await source.core.ready(source.call)
-    const backup = {
-      ...extent,
-      cluster,
-      nonce: randomBelow(random, 2 ** 32)
-        .toString(16)
-        .padStart(8, '0'),
-    }
+    const { source, repository, chunkBytes = CHUNK_BYTES } = this.#deps
+    const backup = await this.#identify({ ...extent, to: point.version })
     const writer = new BackupWriter(repository, backup, chunkBytes)
     const deadlineMs = source.clock.wallMs() + BACKUP_DURATION_MS_MAX
     const writeChunks = async (): Promise<Manifest> => {
       const policy = await source.policy()
       const ranges = await fill(writer)
-      if (source.clock.wallMs() <= deadlineMs) return { chunks: writer.chunks, ranges, policy }
+      // Requests for changes check the history themselves, but scans do not.
+      if (extent.kind !== 'changes') await verifyHistory(source, point.ranges).catch(rethrowAsTransient)
+      if (source.clock.wallMs() <= deadlineMs) return { chunks: writer.chunks, ranges, histories: point.ranges, policy }
       throw new HoldfastError(
         'DEADLINE_EXCEEDED',
         'the backup has taken more than a day, so its chunks may have been pruned',
@@ -194,6 +212,13 @@ export class BackupJob {
     return { backup, manifest }
   }
 
+  async #identify(extent: Pick<BackupInfo, 'kind' | 'from' | 'to'>): Promise<BackupInfo> {
+    const { source, random } = this.#deps
+    const { cluster } = await source.core.ready(source.call)
+    const nonce = randomBelow(random, 2 ** 32).toString(16)
+    return { ...extent, cluster, nonce: nonce.padStart(8, '0') }
+  }
+
   #sleep(ms: number): Promise<void> {
     const { clock, call } = this.#deps.source
     return new Promise((resolve) => {
@@ -206,6 +231,11 @@ export class BackupJob {
       call.signal?.addEventListener('abort', end)
     })
   }
+}
+
+function rethrowAsTransient(cause: unknown): never {
+  if (!(cause instanceof HoldfastError && cause.code === 'DATA_LOSS')) throw cause
+  throw new HoldfastError('UNAVAILABLE', 'the cluster lost writes during the backup; take another one', { cause })
 }
 
 /** Whether a retry may succeed. */

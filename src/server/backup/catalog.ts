@@ -37,7 +37,12 @@ const ID = /^(\d{16})-(full|incremental|changes)-(\d{1,16})-([0-9a-f]{32})-([0-9
 
 /** Returns the id of a backup. The names of all its files start with the id and a dot. */
 export function backupId({ to, kind, from, cluster, nonce }: BackupInfo): string {
-  return `${String(to).padStart(16, '0')}-${kind}-${from}-${cluster}-${nonce}`
+  return `${versionPrefix(to)}-${kind}-${from}-${cluster}-${nonce}`
+}
+
+/** The start of the ids of all backups that end at this version. */
+export function versionPrefix(to: Version): string {
+  return String(to).padStart(16, '0')
 }
 
 /** Returns the backup that a file belongs to, or null for an unrelated file. */

@@ -77,3 +77,7 @@ export function addToSummary(sum: RecordSummary, { rows, bytes, digest }: Record
   sum.digest = (sum.digest + digest) % DIGEST_MODULUS
   return sum
 }
+
+export function subtractFromSummary(sum: RecordSummary, { rows, bytes, digest }: RecordSummary): void {
+  addToSummary(sum, { rows: -rows, bytes: -bytes, digest: DIGEST_MODULUS - digest })
+}

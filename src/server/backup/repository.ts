@@ -1,10 +1,11 @@
 import { crc32 } from 'node:zlib'
+import type { SpanHistory } from '../../client/changes/history.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Key, Version } from '../../common/base/ids.js'
 import { versionAt, versionMs } from '../../common/base/version.js'
 import type { StateRecord } from '../../store/kv/types.js'
 import { decodeChecksummedJson, encodeChecksummedJson } from '../../store/storage/checksummed-json.js'
-import { BackupCatalog, type BackupInfo, backupId, formatVersionTime, parseFileName } from './catalog.js'
+import { BackupCatalog, type BackupInfo, backupId, formatVersionTime, parseFileName, versionPrefix } from './catalog.js'
 import {
   type Column,
   decodeHeaders,
@@ -17,10 +18,10 @@ import { inParallel } from './parallel.js'
 import type { BackupStore } from './store.js'
 
 /**
- * The version of the backup format. Format 1 is rejected, because it stored the rows of apps under other keys and with
- * other fields, so restoring it would lose all apps.
+ * The version of the backup format. Older ones are rejected: format 1 stored the rows of apps differently, and format 2
+ * did not record which history a backup belongs to.
  */
-const FORMAT = 2
+const FORMAT = 3
 const READ_CONCURRENCY = 4
 /**
  * A backup that takes longer than this fails. Chunks without a manifest can therefore be pruned safely after twice this
@@ -53,6 +54,8 @@ export interface Manifest {
   readonly chunks: readonly ChunkInfo[]
   /** For a snapshot, summarizes all data in the cluster, including unchanged rows. Empty for a 'changes' backup. */
   readonly ranges: readonly RangeSummary[]
+  /** The history of each range. A later backup continues from this one only if the cluster still has it. */
+  readonly histories: readonly SpanHistory[]
   /** Users and roles, as `db.auth.dump` returns them. */
   readonly policy: string
 }
@@ -85,11 +88,7 @@ export class BackupRepository {
    * they have format 1.
    */
   async catalog(cluster?: string): Promise<BackupCatalog> {
-    const names = await this.#store.list('manifests', '')
-    const backups = names.flatMap((name) => {
-      const backup = parseFileName(name)
-      return backup !== null && name === manifestName(backup) ? [backup] : []
-    })
+    const backups = await this.#list(manifestName)
     // Format 1 kept its manifests in the folder 'layers'.
     if (backups.length === 0 && (await this.#store.list('layers', '')).some(parseFileName)) throw this.#formatError(1)
     const [first, second] = new Set([cluster ?? [], backups.map((backup) => backup.cluster)].flat())
@@ -104,6 +103,47 @@ export class BackupRepository {
     if (catalog.backups.length > 0) return catalog
     const expected = 'expected a location to which `holdfast backup create` has written'
     throw new HoldfastError('INVALID_ARGUMENT', `there is no backup in ${this.location}; ${expected}`)
+  }
+
+  /** Lists the backups that end between two versions, inclusive, without listing the whole location. */
+  async endingBetween({ from, to }: Pick<BackupInfo, 'from' | 'to'>): Promise<BackupInfo[]> {
+    let prefix = versionPrefix(from)
+    while (!versionPrefix(to).startsWith(prefix)) prefix = prefix.slice(0, -1)
+    return (await this.#list(manifestName, prefix)).filter((backup) => from <= backup.to && backup.to <= to)
+  }
+
+  async #list(nameOf: (backup: BackupInfo) => string, prefix = ''): Promise<BackupInfo[]> {
+    return (await this.#store.list('manifests', prefix)).flatMap((name) => {
+      const backup = parseFileName(name)
+      return backup !== null && name === nameOf(backup) ? [backup] : []
+    })
+  }
+
+  /**
+   * Keeps `prune` from deleting the snapshot at `hold.from`, and all later ones, while `action` runs. `hold.to` is the
+   * current time, by which the hold of a killed process expires.
+   *
+   * The action must list the catalog again, and build on its newest snapshot. A prune that misses the hold has listed
+   * the catalog earlier, so to it that snapshot is either the newest or unknown, and it deletes neither.
+   */
+  async withHold<T>(hold: BackupInfo, action: () => Promise<T>): Promise<T> {
+    try {
+      await this.#store.write('manifests', holdName(hold), new Uint8Array())
+      return await action()
+    } finally {
+      await this.#store.remove('manifests', [holdName(hold)]).catch(() => {})
+    }
+  }
+
+  /** Like `manifest`, but also checks that the files of all its chunks exist. */
+  async completeManifest(backup: BackupInfo): Promise<Manifest> {
+    const manifest = await this.manifest(backup)
+    const existing = new Set(await this.#store.list('chunks', `${backupId(backup)}.`))
+    const missing = manifest.chunks
+      .flatMap(({ number }) => [chunkName(backup, number, 'keys'), chunkName(backup, number, 'values')])
+      .find((name) => !existing.has(name))
+    if (missing !== undefined) throw new CorruptBackupError(backup, `chunks/${missing} is missing`)
+    return manifest
   }
 
   async has(backup: BackupInfo): Promise<boolean> {
@@ -199,19 +239,26 @@ export class BackupRepository {
   async prune(retentionMs: number): Promise<readonly BackupInfo[]> {
     const catalog = await this.nonEmptyCatalog()
     const newestMs = versionMs(catalog.newest ?? (0 as Version))
-    const from = versionAt(Math.max(0, newestMs - retentionMs))
+    const isAbandoned = ({ to }: BackupInfo) => versionMs(to) < newestMs - 2 * BACKUP_DURATION_MS_MAX
+    const known = new Set(catalog.backups.map(backupId))
+    // A backup releases its hold after writing its manifest, so listing in this order finds one or the other.
+    const running = [...(await this.#list(holdName)), ...(await this.#list(manifestName))].filter(
+      (backup) => backup.kind === 'incremental' && !known.has(backupId(backup)) && !isAbandoned(backup),
+    )
+    const from = Math.min(
+      versionAt(Math.max(0, newestMs - retentionMs)),
+      ...running.map((each) => each.from),
+    ) as Version
     const obsolete = catalog.obsoleteAt(from)
     const [problem] = (await this.#check(obsolete.length === 0 ? [] : catalog.chainAt(from))).problems
     if (problem !== undefined) throw new HoldfastError('DATA_LOSS', `nothing was deleted, because ${problem}`)
     for (const backup of obsolete.toReversed()) await this.#store.remove('manifests', [manifestName(backup)])
-    const [known, removed] = [new Set(catalog.backups.map(backupId)), new Set(obsolete.map(backupId))]
+    const removed = new Set(obsolete.map(backupId))
     // A file without a manifest may belong to a backup that is still running, so it is deleted only once it is old.
     const isGarbage = (name: string): boolean => {
       const backup = parseFileName(name)
       if (backup === null) return false
-      return known.has(backupId(backup))
-        ? removed.has(backupId(backup))
-        : versionMs(backup.to) < newestMs - 2 * BACKUP_DURATION_MS_MAX
+      return known.has(backupId(backup)) ? removed.has(backupId(backup)) : isAbandoned(backup)
     }
     for (const folder of ['manifests', 'chunks'] as const)
       await this.#store.remove(folder, (await this.#store.list(folder, '')).filter(isGarbage))
@@ -237,6 +284,10 @@ export class BackupRepository {
 
 function manifestName(backup: BackupInfo): string {
   return `${backupId(backup)}.json`
+}
+
+function holdName(hold: BackupInfo): string {
+  return `${backupId(hold)}.hold`
 }
 
 function chunkName(backup: BackupInfo, number: number, column: Column): string {

@@ -176,7 +176,7 @@ export async function* recordsOf(repository: BackupRepository, steps: readonly R
 
 /**
  * Reads a restored range back. At the snapshot's version, it must match the manifest's summary, which was computed from
- * the live cluster independently of earlier backups. It must also contain all later changes.
+ * the live cluster's rows, not from the backup's chunks. It must also contain all later changes.
  */
 async function verifyRange(
   { descriptor, storage, changes }: LocalRange,

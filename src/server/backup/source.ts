@@ -1,3 +1,4 @@
+import { probeHistory, type SpanHistory } from '../../client/changes/history.js'
 import type { ClientCore, CoreCallOptions } from '../../client/core.js'
 import { PIN_RENEWALS } from '../../client/scans/span-scanner.js'
 import { storedSpan } from '../../client/scans/spans.js'
@@ -31,12 +32,12 @@ export interface BackupSource {
 }
 
 /**
- * The version (MVCC timestamp) that a backup reads at, and the range boundaries at about that time. The version is
+ * The version (MVCC timestamp) that a backup reads at, and the ranges and their histories at about that time. The version is
  * closed, like a closed timestamp in CockroachDB: nothing can be written at or below it any more.
  */
 export interface PointInTime {
   readonly version: Version
-  readonly ranges: readonly KeySpan[]
+  readonly ranges: readonly SpanHistory[]
 }
 
 /**
@@ -58,8 +59,23 @@ export async function closePointInTime(source: BackupSource, above: Version): Pr
     (highest, page) => maxVersion(highest, page.version),
     maxVersion(now.version, nextVersion(above)),
   )
-  const closed = await probeRanges(source, routedSpans, version, { weak: { kind: 'follower' } })
-  return { version, ranges: spansFrom(closed.map(({ range }) => range.start)) }
+  await probeRanges(source, routedSpans, version, { weak: { kind: 'follower' } })
+  const ranges: SpanHistory[] = []
+  await inParallel(routedSpans, RANGE_CONCURRENCY, async (span) => {
+    ranges.push(...(await probeHistory(source.core, { ...span, after: version }, source.call)))
+  })
+  return { version, ranges: ranges.sort((a, b) => (a.start < b.start ? -1 : 1)) }
+}
+
+/**
+ * Checks that the cluster still has the history that these ranges were read from.
+ *
+ * @throws HoldfastError DATA_LOSS if it has lost that history, or COMPACTED if it is too old to tell.
+ */
+export function verifyHistory({ core, call }: BackupSource, ranges: readonly SpanHistory[]): Promise<void> {
+  return inParallel(ranges, RANGE_CONCURRENCY, async (range) => {
+    await probeHistory(core, { ...range, after: range.history.version }, call)
+  })
 }
 
 /**
@@ -92,7 +108,7 @@ export async function withPinnedHistory<T>(
   }
 }
 
-/** Whether an error means that the history was garbage-collected, or that its only copy is corrupt. */
+/** Whether an error means that the history was garbage-collected or rolled back, or that its only copy is corrupt. */
 export function isHistoryCompacted(error: unknown): boolean {
   return error instanceof HoldfastError && ['COMPACTED', 'DATA_LOSS'].includes(error.code)
 }

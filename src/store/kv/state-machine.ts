@@ -4,6 +4,7 @@ import type { Key, LogIndex, RangeId, Term, Version } from '../../common/base/id
 import type { Limits } from '../../common/base/limits.js'
 import { checkRangeVersion } from '../../common/base/range-version.js'
 import { maxVersion } from '../../common/base/version.js'
+import type { HistoryDigest } from '../../common/protocol/changes.js'
 import type { RequestOrigin } from '../../common/protocol/origin.js'
 import type { WriteOrder } from '../../common/protocol/write.js'
 import { keysRead } from './command-keys.js'
@@ -162,14 +163,15 @@ export class RangeStateMachine {
       }
       outcomes.push(outcome)
     }
-    this.#advance(entry.timestamp, batch.records)
+    const changeLog = this.#changeLogRecord(entry.timestamp, recordedOutcomes, batch.records)
+    this.#advance(entry.timestamp, batch.records, changeLog)
     const replicas = this.#maybeChangeReplicas(entry, outcomes)
     const split = this.#maybeSplit(entry, outcomes)
     const { records } = batch
     const digest = entry.commands.some(({ kind }) => kind === 'digest') ? this.#bookkeeping.digest : null
     return {
       records,
-      changeLog: toChangeLogRecord(entry.timestamp, recordedOutcomes, records),
+      changeLog,
       outcomes,
       split,
       replicas,
@@ -177,14 +179,35 @@ export class RangeStateMachine {
     }
   }
 
+  #changeLogRecord(
+    timestamp: Version,
+    outcomes: ChangeLogRecord['outcomes'],
+    records: readonly StateRecord[],
+  ): ChangeLogRecord | null {
+    if (outcomes.length === 0 && records.length === 0) return null
+    const changes = records.map(({ key, version }) => ({ key, version }))
+    return { timestamp, previous: changeLogHead(this.#bookkeeping), outcomes, changes }
+  }
+
   /**
    * Advances the clock and digest. This runs for every entry, so it lists the fields instead of using a slow spread.
    */
-  #advance(clock: Version, records: readonly StateRecord[]): void {
+  #advance(clock: Version, records: readonly StateRecord[], changeLog: ChangeLogRecord | null): void {
     const { descriptor, gcThreshold, rangeVersion, lineage, splits } = this.#bookkeeping
     const expiryThreshold = this.#sessions.threshold
     const digest = addToDigest(this.#bookkeeping.digest, records, this.#ports.recordDigest)
-    this.#bookkeeping = { descriptor, clock, expiryThreshold, gcThreshold, rangeVersion, lineage, splits, digest }
+    const lastLogged = changeLog?.timestamp ?? this.#bookkeeping.lastLogged
+    this.#bookkeeping = {
+      descriptor,
+      clock,
+      lastLogged,
+      expiryThreshold,
+      gcThreshold,
+      rangeVersion,
+      lineage,
+      splits,
+      digest,
+    }
   }
 
   #checkVersions({ timestamp, commands }: CommittedEntry): void {
@@ -360,11 +383,7 @@ function isFirstExecution(command: SplitCommand, outcome: Outcome | undefined): 
   return outcome?.kind === 'split' && outcome.version === command.version
 }
 
-function toChangeLogRecord(
-  timestamp: Version,
-  outcomes: ChangeLogRecord['outcomes'],
-  records: readonly StateRecord[],
-): ChangeLogRecord | null {
-  if (outcomes.length === 0 && records.length === 0) return null
-  return { timestamp, outcomes, changes: records.map(({ key, version }) => ({ key, version })) }
+/** The link to the range's newest change log record, which the next record will store as `previous`. */
+export function changeLogHead({ lastLogged, digest }: RangeMetadata): HistoryDigest {
+  return { version: lastLogged, digest }
 }

@@ -1,5 +1,6 @@
 import type { Descriptor, NodeInfo, ReplicaDescriptor } from '../../common/base/descriptor.js'
 import type { Generation, Key, LogIndex, RangeId, ReplicaId, Term, Version } from '../../common/base/ids.js'
+import type { HistoryDigest } from '../../common/protocol/changes.js'
 import type { Codec } from '../../common/protocol/codecs.js'
 import type { Condition, FailedCondition } from '../../common/protocol/conditions.js'
 import type { RequestOrigin } from '../../common/protocol/origin.js'
@@ -158,6 +159,11 @@ export interface StateRecord {
  */
 export interface ChangeLogRecord {
   readonly timestamp: Version
+  /**
+   * The timestamp of the preceding record, which may be in an ancestor's log, and the range's digest between the two.
+   * This link lets a reader notice a missing record.
+   */
+  readonly previous: HistoryDigest
   readonly outcomes: readonly { readonly origin: RequestOrigin; readonly outcome: Outcome }[]
   readonly changes: readonly { readonly key: Key; readonly version: Version }[]
 }
@@ -194,6 +200,8 @@ export interface RangeMetadata {
   readonly descriptor: Descriptor
   /** Timestamp of the last applied entry. */
   readonly clock: Version
+  /** Timestamp of the newest change log record, or NO_VERSION if there has been none. */
+  readonly lastLogged: Version
   /** Session outcomes below this version are discarded, and requests first sent before it are rejected. */
   readonly expiryThreshold: Version
   /** Reads at this version or later are allowed. Older overwritten versions may have been garbage-collected. */

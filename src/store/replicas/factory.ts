@@ -259,6 +259,7 @@ export function initialBookkeeping(descriptor: Descriptor): RangeMetadata {
     rangeVersion: 1,
     lineage: null,
     splits: [],
+    lastLogged: NO_VERSION,
     digest: 0,
   }
 }

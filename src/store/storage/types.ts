@@ -464,7 +464,14 @@ export interface StateStore {
   ): void
   /** Like `readSnapshot`, for the change log records with from < timestamp <= to. */
   readChangeLog(
-    page: { range: RangeId; from: Version; to: Version; bytesMax: number },
+    page: {
+      range: RangeId
+      from: Version
+      to: Version
+      bytesMax: number
+      /** Called if the page is empty. If it returns true, the record at `to` is reported as lost to corruption. */
+      mustExist?: () => boolean
+    },
     done: (records: readonly ChangeLogRecord[] | null, more: boolean) => void,
   ): void
   /** Whether any of these change log records may have been lost. */

@@ -259,6 +259,12 @@ export class SimCluster {
     this.#checkers.onDiskWiped(node.id)
   }
 
+  /** Rolls every node back to its copy. That discards committed entries, which invalidates the checkers' models. */
+  rollBackAll(copies: readonly DiskCopy[]): void {
+    this.#checkers.violations.disableCheckers()
+    for (const [index, copy] of copies.entries()) this.rollBack(index + 1, copy)
+  }
+
   /** Does what `holdfast node rejoin` does for a node that is down, and starts it without its former replicas. */
   async rejoin(id: number): Promise<void> {
     const node = this.node(id)

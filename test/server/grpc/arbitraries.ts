@@ -158,6 +158,7 @@ export const request: fc.Arbitrary<Request> = fc.oneof(
   }),
   record({
     kind: fc.constant('changes' as const),
+    history: nullable(record({ version, digest: count })),
     ...common,
     start: binary,
     end: nullable(binary),
@@ -242,6 +243,7 @@ export const reply: fc.Arbitrary<Reply> = fc.oneof(
   record({
     ...head,
     kind: fc.constant('changed' as const),
+    history: record({ version, digest: count }),
     changes: listOf(
       fc.oneof(
         row,
@@ -302,6 +304,7 @@ const bookkeeping = record<RangeMetadata>({
   lineage: listOf(record({ range: branded<never>(id), to: version })).map((pieces) =>
     pieces.reduce<Lineage | null>((before, piece) => ({ ...piece, before }), null),
   ),
+  lastLogged: version,
   splits: listOf(record({ index: branded<never>(id), term: branded<never>(id) })),
   digest: count,
 })

@@ -324,6 +324,7 @@ describe('malformed input', () => {
       gcThreshold: 0,
       rangeVersion: 1,
       lineage: null,
+      lastLogged: 0 as Version,
       splits: [],
       digest: 0,
     }

@@ -311,7 +311,7 @@ describe('a client that exceeds a limit is rejected or disconnected, and the nod
     const requests = { start: head.keys[0]!, end: null, after: head.seen, bytesMax: 1, waitMs: 0, keysOnly: false }
     const count = limits.clientRequestsInFlightMax + 1
     client.connection.send(
-      Array.from({ length: count }, (_, i) => ({ ...head, ...requests, kind: 'changes', id: i + 1 })),
+      Array.from({ length: count }, (_, i) => ({ ...head, ...requests, history: null, kind: 'changes', id: i + 1 })),
     )
     client.connection.send([get(5_000)])
     expect(await client.replies.count(2)).toMatchObject([

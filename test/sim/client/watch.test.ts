@@ -1,4 +1,4 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import { decodeCursor, encodeCursor } from '../../../src/client/changes/cursor.js'
 import type { ChangeBatch, Holdfast, WatchOptions } from '../../../src/client/types.js'
 import { CHANGE_LOG_STORAGE } from '../../../src/store/storage/state/keys.js'
@@ -158,6 +158,26 @@ describe('a watcher', () => {
     expect((await watch({ from }).take(3)).flat()).toEqual(['a=1', 'a=2', 'a=3'])
   })
 
+  it.each([1, 3].flatMap((nodes) => [0, 1, 2].map((lost) => ({ nodes, lost }))))(
+    'skips nothing if change log record $lost vanishes without a trace on one of $nodes nodes',
+    async ({ nodes, lost }) => {
+      const { cluster, put, watch, currentCursor, preferredNode } = await startCluster({
+        nodes,
+        limits: { stateSyncEveryBytes: 1 },
+      })
+      const from = await currentCursor()
+      for (const value of [1, 2, 3]) await put(value, 'a')
+      const { db } = cluster.node(await preferredNode()).disk
+      const logKeys = () => db.keys().filter((key) => key[3] === CHANGE_LOG_STORAGE && key[10] === DATA)
+      db.onRemove = () => {}
+      await cluster.run(() => new Promise((resolve) => db.remove([logKeys()[lost]!], resolve)))
+      const changes = watch({ from }).take(3)
+      if (nodes === 1) return expect(changes).rejects.toThrow(/start again with a snapshot/)
+      expect((await changes).flat()).toEqual(['a=1', 'a=2', 'a=3'])
+      expect(await cluster.runWhile(() => logKeys().length < 3, 30_000), 'the record is repaired').toBe(true)
+    },
+  )
+
   it('switches away from a partitioned replica, and receives no old changes when it resumes there', async () => {
     const { cluster, put, watch, isolate, preferredNode } = await startCluster()
     const watcher = watch()
@@ -256,6 +276,28 @@ describe('a watcher', () => {
 })
 
 describe('the cost of watchers', () => {
+  it.each([false, true])(
+    'a forged cursor with 10,000 entries is refused after a few requests (in a snapshot: %s)',
+    async (isSnapshot) => {
+      const { cluster, currentCursor } = await startCluster()
+      const position = decodeCursor(await currentCursor())
+      const frontier = Array.from({ length: 10_000 }, (_, at) => ({
+        ...position.frontier[0]!,
+        start: rawKey(`${10_000 + at}`),
+      }))
+      const { start } = frontier[0]!
+      const from = { cursor: encodeCursor({ ...position, frontier, snapshotFrom: isSnapshot ? start : null }) }
+      const { core } = cluster.clientCore()
+      const polls = vi.spyOn(core, 'changesPage')
+      const request = { start, end: position.end, from, keysOnly: false, changesMax: 1, bytesMax: 1, lingerMs: 0 }
+      const batches = core.changes(request)[Symbol.asyncIterator]()
+      await expect(cluster.run(() => batches.next().then(() => batches.next()))).rejects.toThrow(
+        /range split that this cluster does not have/,
+      )
+      expect(polls.mock.calls.length).toBeLessThan(100)
+    },
+  )
+
   it('a watcher that stops reading fetches no pages, holds no memory on the nodes, and misses nothing', async () => {
     const { cluster, put, watch, queueLengths } = await startCluster({ limits: { recentChangesBytesMax: 2_000 } })
     const watcher = watch()

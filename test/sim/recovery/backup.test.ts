@@ -64,6 +64,55 @@ describe('a backup', () => {
     await check()
   })
 
+  it.each([300, 3_000])(
+    'after the first reads only what has changed among %i rows, even across a split',
+    async (count) => {
+      const { cluster, db, backups, put, snapshot, check } = await startCluster()
+      const longestKey = 'b'.repeat(4_092)
+      await put(1, ...numberedKeys('a', count), longestKey, 'z')
+      await snapshot()
+      await put(2, 'a3', 'a7', 'new', 'gone', longestKey)
+      await cluster.run(() => Promise.all([db.delete('a8'), db.delete('gone'), db.cluster.split('a5')]))
+      await put(3, 'a7')
+      const [scans, reads] = [vi.spyOn(backups.core, 'scanPage'), vi.spyOn(backups.store, 'read')]
+      const { backup, manifest } = await snapshot()
+      expect([backup.kind, manifest.chunks.reduce((sum, { records }) => sum + records, 0)]).toEqual(['incremental', 5])
+      expect(scans.mock.settledResults.flatMap(({ value }) => value.rows).length).toBeLessThan(15)
+      expect(reads.mock.calls.filter(([folder]) => folder === 'chunks')).toEqual([])
+      // With this many changes, the first range is scanned instead.
+      await put(4, ...numberedKeys('a', count / 3), 'z')
+      expect((await snapshot()).manifest.ranges).toHaveLength(3)
+      await check()
+    },
+  )
+
+  it('keeps its base from being pruned while it runs', async () => {
+    const { cluster, backups, put, snapshot, kinds, check } = await startCluster()
+    await snapshot()
+    await put(1, 'a')
+    const { repository } = backups
+    vi.spyOn(repository, 'commit').mockImplementationOnce(async (backup, manifest) => {
+      for (const _ of upTo(2)) await backups.backup().snapshot({ isFull: true })
+      expect(await repository.prune(0)).toEqual([])
+      return repository.commit(backup, manifest)
+    })
+    expect((await snapshot()).backup.kind).toBe('incremental')
+    await check()
+    await cluster.run(() => repository.prune(0))
+    expect(await kinds()).not.toContain('incremental')
+  })
+
+  it('that was killed two days ago no longer holds its base', async () => {
+    const { cluster, backups, snapshot } = await startCluster()
+    const { backup } = await snapshot()
+    const to = versionAt(versionMs(backup.to) - 2 * 86_400_000)
+    const hold = `manifests/${backupId({ ...backup, kind: 'incremental', from: backup.to, to })}.hold`
+    backups.store.files.set(hold, new Uint8Array())
+    for (const _ of upTo(2)) await snapshot(true)
+    expect(await cluster.run(() => backups.repository.prune(0))).toContainEqual(backup)
+    expect(backups.store.files.has(hold)).toBe(false)
+  })
+
   it('does not retain the buffers of unchanged rows while changed rows wait for their chunk', async () => {
     const { backups, put, snapshot } = await startCluster()
     await put(1, ...numberedKeys('a', 20))
@@ -120,6 +169,8 @@ describe('a backup', () => {
     }
     await interruptAtEachStep('backup', snapshot)
     await check()
+    // The holds of the interrupted backups would delay pruning by two days.
+    for (const path of backups.store.files.keys()) if (path.endsWith('.hold')) backups.store.files.delete(path)
     await snapshot(true)
     await interruptAtEachStep('prune', () => cluster.run(() => backups.repository.prune(0)))
     expect([await kinds(), failures.backup > 8, failures.prune > 1]).toEqual([['full'], true, true])
@@ -260,7 +311,11 @@ describe('continuous backup', () => {
     const { backups, put, follow, kinds } = await startCluster()
     await follow()
     await put(1, 'a')
-    backups.core.changesPage = () => Promise.reject(new HoldfastError('DATA_LOSS', 'changes of range 2 are corrupt'))
+    const changesPage = backups.core.changesPage.bind(backups.core)
+    backups.core.changesPage = (body, call) =>
+      body.bytesMax === 0
+        ? changesPage(body, call)
+        : Promise.reject(new HoldfastError('DATA_LOSS', 'changes of range 2 are corrupt'))
     await follow()
     expect(await kinds()).toEqual(['full', 'incremental'])
   })

@@ -15,6 +15,7 @@ import {
   nodeKey,
 } from '../../../src/store/kv/meta.js'
 import type { AllocateCommand, Command } from '../../../src/store/kv/types.js'
+import { previous } from '../../support/change-log.js'
 import { descriptor, Harness, k, put, span, v, writeAt } from './helpers.js'
 
 const node = (id: number, port = 7400): NodeInfo => ({
@@ -142,7 +143,12 @@ describe('publish', () => {
   test('published records appear in the change log', () => {
     const { changeLog, outcomes } = Harness.meta().apply(publish(1, [range(2, 'a', 'm')]))
     expect(outcomes).toEqual([{ kind: 'done', version: 1 }])
-    expect(changeLog).toEqual({ timestamp: 1, outcomes: [], changes: [{ key: descriptorKey(k('m')), version: 1 }] })
+    expect(changeLog).toEqual({
+      timestamp: 1,
+      outcomes: [],
+      previous,
+      changes: [{ key: descriptorKey(k('m')), version: 1 }],
+    })
   })
 })
 

@@ -6,6 +6,7 @@ import { encodeTuple } from '../../../src/common/base/tuple.js'
 import type { Condition } from '../../../src/common/protocol/conditions.js'
 import { neededAncestors } from '../../../src/store/kv/lineage.js'
 import type { Command, Lineage } from '../../../src/store/kv/types.js'
+import { previous } from '../../support/change-log.js'
 import {
   bookkeeping,
   bytes,
@@ -42,7 +43,7 @@ describe('writes', () => {
     const applied = range.apply(writeAt(5, [put('a', '1')]))
     expect(applied.records).toEqual([{ key: k('a'), version: 5, codec: 'utf8', value: bytes('1') }])
     expect(applied.outcomes).toEqual([{ kind: 'written', version: 5, results: [] }])
-    expect(applied.changeLog).toEqual({ timestamp: 5, outcomes: [], changes: [{ key: k('a'), version: 5 }] })
+    expect(applied.changeLog).toEqual({ timestamp: 5, outcomes: [], previous, changes: [{ key: k('a'), version: 5 }] })
     expect(range.machine.bookkeeping.clock).toBe(5)
   })
 
@@ -521,7 +522,7 @@ describe('split', () => {
 describe('restore', () => {
   test('a record newer than the bookkeeping fails an assertion', () => {
     const range = new Harness(bookkeeping({ clock: v(5) }))
-    expect(() => range.machine.restore({ timestamp: v(6), outcomes: [], changes: [] })).toThrow(
+    expect(() => range.machine.restore({ timestamp: v(6), outcomes: [], previous, changes: [] })).toThrow(
       "newer than the range's clock",
     )
   })

@@ -52,6 +52,16 @@ describe('a requested leadership transfer', () => {
     expect(replica.raft.isTransferring).toBe(false)
   })
 
+  it('pins only a target that it has accepted', async () => {
+    const { harness, client, followers } = await startLeader()
+    followers.mute.add(2)
+    await harness.runFor(ELECTION_MS)
+    await harness.submitAndWait(client, transfer(2))
+    harness.submit(client, transfer(3))
+    await harness.runFor(100)
+    expect([2, 3].map((node) => harness.messagesTo(node, 'pin').length)).toEqual([0, 1])
+  })
+
   it('is limited in the number of waiting callers', async () => {
     const { harness, client } = await startLeader({ transfersWaitingMax: 1 })
     const [first, second] = [transfer(2), transfer(2)]

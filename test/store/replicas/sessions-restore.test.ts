@@ -8,6 +8,7 @@ import type { ChangeLogRecord, Lineage } from '../../../src/store/kv/types.js'
 import { placeholderBookkeeping } from '../../../src/store/replicas/factory.js'
 import { restoreAllSessions } from '../../../src/store/replicas/state/sessions-restore.js'
 import type { StateStore } from '../../../src/store/storage/types.js'
+import { previous } from '../../support/change-log.js'
 
 const step = fc.record({
   range: fc.nat(),
@@ -28,7 +29,14 @@ function historyOf(steps: readonly (typeof step extends fc.Arbitrary<infer Step>
     lowest[session] = Math.max(lowest[session], version - back)
     const origin = { session, sequence: version, lowestPending: lowest[session], firstSent: at }
     const outcomes = [{ origin, outcome: { kind: 'written', version, results: [] } }] as never
-    records.push({ range, timestamp: version, outcomes, changes: [], isCorrupt: act === 'corrupt' && back < 2 })
+    records.push({
+      range,
+      timestamp: version,
+      outcomes,
+      previous,
+      changes: [],
+      isCorrupt: act === 'corrupt' && back < 2,
+    })
     if (!own.isFixed) own.clock = version
     if (!own.isFixed && act === 'threshold') own.threshold = Math.max(own.threshold, version - back)
     own.isFixed ||= act === 'checkpoint'

@@ -25,6 +25,7 @@ import { SnapshotSender } from '../../../src/store/replicas/snapshots/sender.js'
 import { SnapshotThrottle } from '../../../src/store/replicas/snapshots/throttle.js'
 import { hasSlot, URGENCY } from '../../../src/store/replicas/snapshots/urgency.js'
 import type { RecordId, StateBatch, StateStore } from '../../../src/store/storage/types.js'
+import { previous } from '../../support/change-log.js'
 import { k, v } from './requests.js'
 
 const range = 2 as RangeId
@@ -69,6 +70,7 @@ class FakeState {
     const found = rest.slice(0, 2).map(({ key, version }) => ({
       timestamp: version,
       outcomes: [],
+      previous,
       changes: [{ key, version }],
     }))
     done(found, rest.length > 2)
@@ -86,6 +88,7 @@ const bookkeeping = {
   expiryThreshold: v(0),
   gcThreshold: v(3),
   lineage: null,
+  lastLogged: 0 as never,
   splits: [],
   digest: 6,
 }

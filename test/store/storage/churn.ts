@@ -6,6 +6,7 @@ import type { StoredValue } from '../../../src/store/kv/types.js'
 import { openStateDb } from '../../../src/store/storage/leveldb/open.js'
 import { openStateStore } from '../../../src/store/storage/state/state-store.js'
 import type { StateStore } from '../../../src/store/storage/types.js'
+import { previous } from '../../support/change-log.js'
 
 const RANGE = 1 as RangeId
 const STORAGE = 1 as StorageId
@@ -107,7 +108,7 @@ class Churn {
     const value = isDelete ? null : this.#value.subarray(0, bytes)
     this.#model.set(key, isDelete ? null : { version, bytes })
     const records = [{ storage: STORAGE, record: { key, version, codec: 'bytes' as const, value } }]
-    const changeLogs = [{ range: RANGE, record: { timestamp: version, outcomes: [], changes: [] } }]
+    const changeLogs = [{ range: RANGE, record: { timestamp: version, outcomes: [], previous, changes: [] } }]
     this.#store.write({ records, changeLogs }, 0)
   }
 

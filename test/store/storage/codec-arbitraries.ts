@@ -128,5 +128,6 @@ export const anyOutcome = fc.oneof(
 export const anyChangeLogRecord: fc.Arbitrary<ChangeLogRecord> = fc.record({
   timestamp: anyVersion,
   outcomes: fc.array(fc.record({ origin: anyOrigin, outcome: anyOutcome }), { maxLength: 6 }),
+  previous: fc.record({ version: anyVersion, digest: fc.nat() }),
   changes: fc.array(fc.record({ key: anyKey, version: anyVersion }), { maxLength: 6 }),
 })

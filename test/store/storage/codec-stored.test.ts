@@ -7,6 +7,7 @@ import type { StateRecord } from '../../../src/store/kv/types.js'
 import { decodeChangeLogRecord, encodeChangeLogRecord } from '../../../src/store/storage/codec/change-log.js'
 import { decodeRecordValue, recordValueLength, writeRecordValue } from '../../../src/store/storage/codec/record.js'
 import { changeLogKey, recordKeyLength, writeRecordKey } from '../../../src/store/storage/state/keys.js'
+import { previous } from '../../support/change-log.js'
 import { times } from '../../support/property.js'
 import { anyChangeLogRecord, anyRecord } from './codec-arbitraries.js'
 
@@ -116,7 +117,12 @@ test('a result of an unknown kind is rejected', () => {
   const origin = { session: 'x'.repeat(22) as SessionId, sequence: 1, firstSent: 1 as Version, lowestPending: 1 }
   const outcome = { kind: 'written', version: 5 as Version, results: [true] } as const
   const key = changeLogKey(3 as RangeId, 5 as Version)
-  const bytes = encodeChangeLogRecord(key, { timestamp: 5 as Version, outcomes: [{ origin, outcome }], changes: [] })
+  const bytes = encodeChangeLogRecord(key, {
+    timestamp: 5 as Version,
+    outcomes: [{ origin, outcome }],
+    previous,
+    changes: [],
+  })
   // The bytes before the checksum: the result, and the number of changes.
   const newer = withEdit(key, bytes, (body) => body.fill(3, body.length - 2, body.length - 1))
   expect(() => decodeChangeLogRecord(key, newer)).toThrow('a result of kind 3')

@@ -9,6 +9,7 @@ import { openStateStore } from '../../../src/store/storage/state/state-store.js'
 import type { StateSlice } from '../../../src/store/storage/types.js'
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import { MemoryStateDb } from '../../../src/testing/simulator/world/state-db.js'
+import { previous } from '../../support/change-log.js'
 import { StepScheduler } from './step-scheduler.js'
 
 const storage = 3 as StorageId
@@ -51,7 +52,7 @@ function storeWithGap(records: readonly StateRecord[], lost: number) {
   db.open({ disk: 'test', marker: 0, written })
   const changeLogs = records.map(({ key, version }) => ({
     range,
-    record: { timestamp: version, outcomes: [], changes: [{ key, version }] },
+    record: { timestamp: version, outcomes: [], previous, changes: [{ key, version }] },
   }))
   open().ingest({ records: records.map((each) => ({ storage, record: each })), changeLogs }, () => {})
   steps.runAll()

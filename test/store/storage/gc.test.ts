@@ -13,6 +13,7 @@ import { UnsyncedDeletes } from '../../../src/store/storage/state/unsynced-delet
 import type { SnapshotPosition, StateBatch, StateChunk, StateStore } from '../../../src/store/storage/types.js'
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import { MemoryStateDb } from '../../../src/testing/simulator/world/state-db.js'
+import { previous } from '../../support/change-log.js'
 import { PROPERTY_MS_MAX, times } from '../../support/property.js'
 import { RANGE } from './state-model.js'
 import { StepScheduler, seededRandom } from './step-scheduler.js'
@@ -51,7 +52,7 @@ class Fixture {
 
   put(key: string, version: number, value: string | null, into = storage): void {
     const record = recordOf(key, version, value)
-    const changeLogs = [{ range: RANGE, record: { timestamp: v(version), outcomes: [], changes: [] } }]
+    const changeLogs = [{ range: RANGE, record: { timestamp: v(version), outcomes: [], previous, changes: [] } }]
     this.store.write({ records: [{ storage: into, record }], changeLogs }, 0)
   }
 
@@ -426,7 +427,7 @@ describe('the GC throttle', () => {
   const writes = {
     record: (fixture: Fixture, version: number) => fixture.put('other', version, 'x', other),
     outcome: ({ store }: Fixture, version: number) => {
-      const record = { timestamp: v(version), outcomes: [], changes: [] }
+      const record = { timestamp: v(version), outcomes: [], previous, changes: [] }
       store.write({ records: [], changeLogs: [{ range: RANGE, record }] }, 0)
     },
     chunk: ({ store }: Fixture, version: number) => {
@@ -618,7 +619,7 @@ describe('a snapshot', () => {
     const range = vi.spyOn(fixture.db, 'range')
     const changeLogs = [2, 4, 6].map((at) => ({
       range: RANGE,
-      record: { timestamp: v(at), outcomes: [], changes: [] },
+      record: { timestamp: v(at), outcomes: [], previous, changes: [] },
     }))
     const replaces = { range: RANGE, from: v(1), to: v(6) }
     fixture.run<null>((done) => fixture.store.ingest({ records: [], changeLogs, replaces }, () => done(null)))
@@ -644,7 +645,7 @@ describe('a snapshot', () => {
 
   test('rejects a chunk with any changed byte', () => {
     const records = [recordOf('a', 1, 'x'), recordOf('b', 2, null)]
-    const changeLogs = [{ range: 9 as RangeId, record: { timestamp: v(2), outcomes: [], changes: [] } }]
+    const changeLogs = [{ range: 9 as RangeId, record: { timestamp: v(2), outcomes: [], previous, changes: [] } }]
     const bytes = encodeChunk({ records, changeLogs })
     for (let at = 0; at < bytes.length; at++) {
       const wrong = new Uint8Array(bytes)

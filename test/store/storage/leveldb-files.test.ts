@@ -22,6 +22,7 @@ import { encodeBatch } from '../../../src/store/storage/state/encode-batch.js'
 import { GapIndex } from '../../../src/store/storage/state/gaps.js'
 import { endOfStorage, startOfKey } from '../../../src/store/storage/state/keys.js'
 import type { DbRow, OpenedStateDb, StateBatch, StateCorruption, StateDb } from '../../../src/store/storage/types.js'
+import { previous } from '../../support/change-log.js'
 import { seededRandom } from './step-scheduler.js'
 
 const TOKEN = 'disk 1'
@@ -93,7 +94,7 @@ async function fill(db: StateDb, perStorage = 1500): Promise<void> {
       )
     }
   }
-  const record = { timestamp: 1 as Version, outcomes: [], changes: [] }
+  const record = { timestamp: 1 as Version, outcomes: [], previous, changes: [] }
   await writeRows(db, [encoded({ records: [], changeLogs: [{ range: 9 as RangeId, record }] })])
 }
 

@@ -25,6 +25,7 @@ import type {
 } from '../../../src/store/storage/types.js'
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import { MemoryStateDb } from '../../../src/testing/simulator/world/state-db.js'
+import { previous } from '../../support/change-log.js'
 import { RANGE } from './state-model.js'
 import { StepScheduler, seededRandom } from './step-scheduler.js'
 
@@ -45,7 +46,7 @@ function batchOf(key: string, version: number, value: string | null): StateBatch
   const changes = [{ key: record.key, version: record.version }]
   return {
     records: [{ storage, record }],
-    changeLogs: [{ range: RANGE, record: { timestamp: record.version, outcomes: [], changes } }],
+    changeLogs: [{ range: RANGE, record: { previous, timestamp: record.version, outcomes: [], changes } }],
   }
 }
 

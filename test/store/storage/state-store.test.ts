@@ -8,6 +8,7 @@ import type { StoredValue } from '../../../src/store/kv/types.js'
 import { openStateStore } from '../../../src/store/storage/state/state-store.js'
 import type { StateStore } from '../../../src/store/storage/types.js'
 import { MemoryStateDb } from '../../../src/testing/simulator/world/state-db.js'
+import { previous } from '../../support/change-log.js'
 import { PROPERTY_MS_MAX, times } from '../../support/property.js'
 import { type ModelBatch, RANGE, StateModel } from './state-model.js'
 import { StepScheduler, seededRandom } from './step-scheduler.js'
@@ -169,7 +170,8 @@ class ModelChecker {
       },
     }))
     const changes = records.map(({ record }) => ({ key: record.key, version: timestamp }))
-    const changeLogs = writes.length > 0 ? [{ range: RANGE, record: { timestamp, outcomes: [], changes } }] : []
+    const changeLogs =
+      writes.length > 0 ? [{ range: RANGE, record: { previous, timestamp, outcomes: [], changes } }] : []
     const requiredWalBatch = this.model.walBatch + (newWalBatch ? 1 : 0)
     this.model.batches.push({ timestamp, requiredWalBatch, batch: { records, changeLogs } })
     this.#apply(this.model.batches.at(-1)!)

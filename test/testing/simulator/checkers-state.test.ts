@@ -14,6 +14,7 @@ import { RecordsModel } from '../../../src/testing/simulator/checkers/records.js
 import { SessionTableChecker } from '../../../src/testing/simulator/checkers/session-tables.js'
 import { Violations } from '../../../src/testing/simulator/checkers/violations.js'
 import { WriteAheadChecker } from '../../../src/testing/simulator/checkers/write-ahead.js'
+import { previous } from '../../support/change-log.js'
 
 function newViolations(): Violations {
   return new Violations(() => {})
@@ -47,7 +48,7 @@ describe('the outcomes in a session table', () => {
     const violations = newViolations()
     const checker = new SessionTableChecker(violations)
     requests.forEach((outcome, at) => {
-      const changeLog = { timestamp: outcome.outcome as never, outcomes: [outcome], changes: [] }
+      const changeLog = { previous, timestamp: outcome.outcome as never, outcomes: [outcome], changes: [] }
       checker.onApplied({ range: 2, index: at + 1 } as never, entryOf({ changeLog }))
     })
     const check = (sessions: SessionTable, { range = 2, applied = 3 } = {}) =>

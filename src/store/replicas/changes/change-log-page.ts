@@ -5,7 +5,7 @@ import type { ChangesRequest } from '../../../common/protocol/requests.js'
 import type { RecordId, StateStore } from '../../storage/types.js'
 import { matchesDescriptor } from '../matches-descriptor.js'
 import type { Replica } from '../replica.js'
-import { changeLogAbove } from '../snapshots/plan.js'
+import { hasChangeLogAbove, readChangeLogSection } from './change-log-reader.js'
 import { type ChangePage, pageOf } from './page.js'
 
 export interface ChangeLogPageDeps {
@@ -20,17 +20,6 @@ export interface ChangeLogPageDeps {
 export type ChangeLogPageResult = ChangePage | 'corrupt' | 'outdated' | 'compacted'
 
 /**
- * Whether the replica can still list every change after version `after`. A range's change log lists, for each applied
- * Raft entry, the keys that it wrote and the outcomes of its requests.
- *
- * The log is retained from the GC threshold on, inclusive, hence the `+ 1`. That matters for an idle range. If its last
- * write has version 100, the threshold eventually rises to 101, yet a new watch still starts after 100.
- */
-export function hasChangeLogAbove({ machine }: Replica, after: Version): boolean {
-  return after + 1 >= machine.bookkeeping.gcThreshold
-}
-
-/**
  * Reads a page of changes from disk, for a watcher that is behind. The change log of the range, or of a range that it
  * was split from, supplies the keys and versions. The MVCC records supply the values. `after` must satisfy
  * `hasChangeLogAbove` and be below the replica's clock (its last applied version).
@@ -38,7 +27,7 @@ export function hasChangeLogAbove({ machine }: Replica, after: Version): boolean
  * A watch must never skip a change. Every replica starts out with all the data above its GC threshold, because
  * snapshots carry it (see `snapshotSlices`). Data can then go missing in two ways:
  *
- * - It is lost to corruption. The state store knows of that, and fails the read.
+ * - It is lost to corruption. A link in the change log then leads nowhere, which fails the read.
  * - It is deleted during the read, because the threshold rose, a snapshot replaced the state, or a split took the keys
  *   away. None of these is ever undone, so it is enough to check `isRetained` after reading.
  */
@@ -71,13 +60,12 @@ export function readChangeLogPage(
       done(pageOf(completeRecords, { upTo: unread === undefined ? upTo : completeRecords.at(-1)!.version, bytesMax }))
     })
 
-  const slice = changeLogAbove(machine.bookkeeping, after)[0]!
-  state.readChangeLog({ ...slice, bytesMax: limits.changesLogReadBytes }, (changeLog, more) => {
+  readChangeLogSection(state, { replica, after, bytesMax: limits.changesLogReadBytes }, (section) => {
     if (!isRetained()) return done('outdated')
-    if (changeLog === null) return done('corrupt')
-    if (more) limits.hit('changesLogReadBytes')
-    const upTo = more ? changeLog.at(-1)!.timestamp : slice.to
-    const recordIds = changeLog
+    if (typeof section === 'string') return done(section)
+    if (section.isFull) limits.hit('changesLogReadBytes')
+    const { upTo } = section
+    const recordIds = section.records
       .flatMap(({ changes }) => changes)
       .filter(({ key, version }) => version > after && contains(request, key))
       .map(({ key, version }) => ({ storage: replica.storageOf(key), key, version }))

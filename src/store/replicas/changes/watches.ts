@@ -1,6 +1,6 @@
 import { NO_VERSION, type Version } from '../../../common/base/ids.js'
 import { LAST_VERSION, maxVersion, nextVersion } from '../../../common/base/version.js'
-import type { StoredChange } from '../../../common/protocol/changes.js'
+import type { HistoryDigest, StoredChange } from '../../../common/protocol/changes.js'
 import type { ChangesRequest, ReplyError, ReplySink } from '../../../common/protocol/requests.js'
 import type { AppliedEntry } from '../../kv/state-machine.js'
 import { isSoleVoter } from '../configuration.js'
@@ -11,14 +11,11 @@ import type { QueueUsage } from '../queues.js'
 import type { Replica } from '../replica.js'
 import { errorReply, failure } from '../replies.js'
 import { noStateError } from '../state/lost-state.js'
-import {
-  type ChangeLogPageDeps,
-  type ChangeLogPageResult,
-  hasChangeLogAbove,
-  readChangeLogPage,
-} from './change-log-page.js'
+import { type ChangeLogPageDeps, type ChangeLogPageResult, readChangeLogPage } from './change-log-page.js'
+import { hasChangeLogAbove, readChangeLogSection } from './change-log-reader.js'
 import { type ChangePage, pageOf } from './page.js'
 import { RecentChanges } from './recent.js'
+import { RecentDigests } from './recent-digests.js'
 
 /** A range counts as watched for this many times `changesWaitMs` after the last request. */
 const WATCHED_WAITS = 5
@@ -47,6 +44,8 @@ interface Poll {
    * watched keys.
    */
   after: Version
+  /** The history that the watcher has seen, until it is confirmed to be this replica's too. */
+  unverified: HistoryDigest | null
 }
 
 interface WatchedRange {
@@ -57,6 +56,7 @@ interface WatchedRange {
   readonly stateEpoch: number
   readonly generation: number
   readonly recent: RecentChanges
+  readonly digests: RecentDigests
   /** False if `recent` may lack changes that were lost to corruption. Only the change log lists those. */
   isComplete: boolean
   /** The polls that are waiting for a change. Each has an `after` at or above `clock`. */
@@ -112,7 +112,13 @@ export class Watches {
     // Like a scan, a lagging watcher pins the history that it has yet to read.
     const { gcThreshold } = replica.machine.bookkeeping
     if (hasChangeLogAbove(replica, after)) replica.retention.readers.record(maxVersion(after, gcThreshold))
-    this.#serve({ replica, request, sink, untilMs, after })
+    const poll = { replica, request, sink, untilMs, after, unverified: request.history }
+    if (!this.#mayServe(poll)) return
+    const needed = maxVersion(after, request.history?.version ?? after)
+    if (replica.clock >= needed) return this.#verify(poll)
+    // Either this replica lags, or the range has lost its latest history. A new entry lets the retry tell which.
+    this.#deps.advance(replica, nextVersion(replica.clock))
+    this.#unavailable(poll, `has not reached version ${needed}`)
   }
 
   onApplied(replica: Replica, { records, outcomes }: AppliedEntry): void {
@@ -159,9 +165,28 @@ export class Watches {
     return [...queued, ...this.#unwatch(replica)]
   }
 
+  /** Serves the poll if the range had the watcher's digest at the watcher's version (decision 0057). */
+  #verify(poll: Poll): void {
+    const { replica, unverified } = poll
+    if (unverified === null) return this.#serve(poll)
+    const { lastLogged, digest } = replica.machine.bookkeeping
+    const known = lastLogged <= unverified.version ? digest : this.#revalidate(replica)?.digests.at(unverified.version)
+    if (known === undefined) this.#queueDiskRead(poll)
+    else this.#serveIfSameDigest(poll, known)
+  }
+
+  #serveIfSameDigest(poll: Poll, digest: number): void {
+    const seen = poll.unverified!
+    poll.unverified = null
+    if (seen.digest === digest) return this.#serve(poll)
+    const problem = `range ${poll.replica.range} has lost writes that it had at version ${seen.version}`
+    this.#reject(poll, failure('DATA_LOSS', `${problem}, as after a rollback of the data directories: ${START_AGAIN}`))
+  }
+
   #serve(poll: Poll): void {
     if (!this.#mayServe(poll)) return
     const { replica, after } = poll
+    if (poll.request.bytesMax === 0) return this.#reply(poll, { changes: [], upTo: after })
     const { limits, monotonicMs } = this.#deps
     const nowMs = monotonicMs()
     const watched = this.#revalidate(replica) ?? this.#watch(replica)
@@ -211,6 +236,7 @@ export class Watches {
       stateEpoch,
       generation: descriptor.generation,
       recent: new RecentChanges(clock),
+      digests: new RecentDigests(),
       isComplete: true,
       waiting: [],
       clock,
@@ -301,16 +327,19 @@ export class Watches {
   }
 
   #read(poll: Poll): void {
-    const { replica, after } = poll
+    const { replica, unverified } = poll
+    const after = unverified?.version ?? poll.after
     if (!hasChangeLogAbove(replica, after)) return this.#rejectCompacted(poll)
-    if (after >= replica.clock) return this.#finish(poll, 'outdated')
     this.#reading++
-    readChangeLogPage(this.#deps, poll, (page) => {
+    const done = (result: ChangeLogPageResult | { readonly digestBefore: number }): void => {
       this.#reading--
-      this.#finish(poll, page)
+      if (typeof result === 'object' && 'digestBefore' in result) this.#serveIfSameDigest(poll, result.digestBefore)
+      else this.#finish(poll, result)
       this.#startReads()
       this.#deps.wake()
-    })
+    }
+    if (unverified === null) readChangeLogPage(this.#deps, poll, done)
+    else readChangeLogSection(this.#deps.state, { replica, after, bytesMax: 1 }, done)
   }
 
   #finish(poll: Poll, page: ChangeLogPageResult): void {
@@ -328,7 +357,16 @@ export class Watches {
     const changes = request.keysOnly ? page.changes.map(withoutValue) : page.changes
     const splitVersion =
       request.start === replica.descriptor.span.start ? (replica.lineage?.to ?? NO_VERSION) : LAST_VERSION
-    this.#deps.outbox.reply(sink, { kind: 'changed', id: request.id, version: page.upTo, changes, splitVersion })
+    const history = { version: replica.clock, digest: replica.machine.bookkeeping.digest }
+    this.#watched.get(replica)?.digests.add(history)
+    this.#deps.outbox.reply(sink, {
+      kind: 'changed',
+      id: request.id,
+      version: page.upTo,
+      changes,
+      splitVersion,
+      history,
+    })
   }
 
   #rejectCompacted(poll: Poll): void {

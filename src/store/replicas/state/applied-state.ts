@@ -4,7 +4,7 @@ import { NO_VERSION } from '../../../common/base/ids.js'
 import { contains } from '../../../common/base/span.js'
 import { keysRead, keysWritten } from '../../kv/command-keys.js'
 import type { AppliedEntry, SplitEffect } from '../../kv/state-machine.js'
-import { RangeStateMachine } from '../../kv/state-machine.js'
+import { changeLogHead, RangeStateMachine } from '../../kv/state-machine.js'
 import type { ChangeLogRecord, Command, StoredValue } from '../../kv/types.js'
 import type { Entry } from '../../raft/types.js'
 import type { Checkpoint } from '../../storage/types.js'
@@ -149,7 +149,7 @@ export class ReplicaAppliedState {
     let { changeLog: changeLogRecord } = applied
     for (const [index, { kind }] of applied.outcomes.entries()) {
       if (kind === 'lost')
-        changeLogRecord = withChanges(changeLogRecord, entry.timestamp, this.#markWritesLost(commands[index]!))
+        changeLogRecord = withChanges(changeLogRecord, this.#machine, this.#markWritesLost(commands[index]!))
     }
     this.#prefetched = null
     this.#lost = NONE
@@ -249,10 +249,16 @@ export class ReplicaAppliedState {
 /** Adds changed keys to an entry's change log record, and creates the record if the entry has none. */
 function withChanges(
   changeLogRecord: ChangeLogRecord | null,
-  timestamp: Version,
+  { bookkeeping }: RangeStateMachine,
   added: ChangeLogRecord['changes'],
 ): ChangeLogRecord | null {
   if (added.length === 0) return changeLogRecord
   const changes = [...(changeLogRecord?.changes ?? []), ...added].sort((a, b) => a.version - b.version)
-  return { timestamp, outcomes: changeLogRecord?.outcomes ?? [], changes }
+  return {
+    timestamp: bookkeeping.clock,
+    previous: changeLogHead(bookkeeping),
+    outcomes: [],
+    ...changeLogRecord,
+    changes,
+  }
 }

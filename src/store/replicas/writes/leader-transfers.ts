@@ -60,11 +60,14 @@ export class LeaderTransfers {
    */
   begin(replica: Replica, request: TransferRequest, sink: ReplySink): void {
     const { monotonicMs, outbox, markActive } = this.#deps
-    this.#deps.pin(replica, request.to)
-    if (replica.nodeOf(replica.id) === request.to) return outbox.reply(sink, transferredReply(request))
+    if (replica.nodeOf(replica.id) === request.to) {
+      this.#deps.pin(replica, request.to)
+      return outbox.reply(sink, transferredReply(request))
+    }
     const isFull = this.#deps.limits.exceeds('transfersWaitingMax', this.#waiting.length + 1)
     const rejection = isFull ? TOO_MANY_TRANSFERS : this.tryTransfer(replica, request.to)
     if (rejection !== null) return outbox.reply(sink, errorReply(request.id, rejection))
+    this.#deps.pin(replica, request.to)
     this.#waiting.push({ replica, request, sink, expiresAt: monotonicMs() + request.timeoutMs })
     markActive(replica)
   }

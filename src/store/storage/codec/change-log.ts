@@ -10,8 +10,8 @@ import type { ChangeLogRecord, Outcome } from '../../kv/types.js'
 import { readOrigin, SessionIdEncoder, writeOrigin } from './fields.js'
 import { readPayloadHeader, writePayloadHeader } from './header.js'
 
-// Layout of a change log record's value: header (see header.ts), timestamp, request outcomes, changed keys, and a
-// CRC-32 that covers the physical key and all of the above.
+// Layout of a change log record's value: header (see header.ts), timestamp, link to the previous record, request
+// outcomes, changed keys, and a CRC-32 that covers the physical key and all of the above.
 //
 // A range's change log lists, for each applied Raft entry, the keys that it wrote and the outcomes of its requests.
 
@@ -45,6 +45,8 @@ export function encodeChangeLogRecord(physicalKey: Uint8Array, record: ChangeLog
   sessions.reset()
   writePayloadHeader(writer, 0)
   writer.uint56(record.timestamp)
+  writer.uint56(record.previous.version)
+  writer.uint56(record.previous.digest)
   writer.varint(record.outcomes.length)
   for (const { origin, outcome } of record.outcomes) {
     writeOrigin(writer, sessions, origin)
@@ -75,6 +77,7 @@ export function decodeChangeLogRecord(physicalKey: Uint8Array, stored: Uint8Arra
   const reader = new ByteReader(stored, 0, end)
   readPayloadHeader(reader, 'a change log record', 0)
   const timestamp = reader.uint56() as Version
+  const previous = { version: reader.uint56() as Version, digest: reader.uint56() }
   const sessionIds: SessionId[] = []
   const outcomes = []
   for (let remaining = reader.count(); remaining > 0; remaining--) {
@@ -85,7 +88,7 @@ export function decodeChangeLogRecord(physicalKey: Uint8Array, stored: Uint8Arra
     changes.push({ key: reader.binary() as Key, version: reader.uint56() as Version })
   }
   if (reader.remaining > 0) throw new CorruptionError(`a change log record has ${reader.remaining} trailing bytes`)
-  return { timestamp, outcomes, changes }
+  return { timestamp, previous, outcomes, changes }
 }
 
 function writeOutcome(outcome: Outcome): void {

@@ -1,9 +1,9 @@
 import type { Span } from '../../../common/base/descriptor.js'
-import type { RangeId, StorageId, Version } from '../../../common/base/ids.js'
+import type { StorageId, Version } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
 import { CorruptionError } from '../../../common/protocol/log/errors.js'
 import type { ChangeLogRecord, StateRecord } from '../../kv/types.js'
-import type { DbRow, RecordId, SnapshotPosition, StateDb } from '../types.js'
+import type { DbRow, RecordId, SnapshotPosition, StateDb, StateStore } from '../types.js'
 import { singleKeyBounds } from './bounds.js'
 import { afterVersion, changeLogKey, endOfStorage, recordKey, startOfKey } from './keys.js'
 import { readChangeLogRecord, readRecord } from './read-record.js'
@@ -48,11 +48,14 @@ export function readRecords(source: Source, page: SnapshotPage, done: PageCallba
 /** Reads a page of the range's change log records with from < timestamp <= to. */
 export function readChangeLog(
   source: Source,
-  { range, from, to, bytesMax }: { range: RangeId; from: Version; to: Version; bytesMax: number },
+  { range, from, to, bytesMax, mustExist }: Parameters<StateStore['readChangeLog']>[0],
   done: PageCallback<ChangeLogRecord>,
 ): void {
   const bounds = { gte: changeLogKey(range, from + 1), lt: changeLogKey(range, to + 1) }
-  readPage(source, { bounds, bytesMax, decode: readChangeLogRecord }, done)
+  readPage(source, { bounds, bytesMax, decode: readChangeLogRecord }, (error, records, more) => {
+    if (error !== null || records.length > 0 || !mustExist?.()) return done(error, records, more)
+    done(new CorruptionError('a change log record is missing', changeLogKey(range, to)), [], false)
+  })
 }
 
 /** How many records are read concurrently. This bounds memory, since each may have a value of the maximum size. */
