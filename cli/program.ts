@@ -1,8 +1,8 @@
 import { Command, Help } from 'commander'
+import { packageVersion } from '../src/common/process/package.js'
 import { CONNECTION_OPTIONS } from './command.js'
 import type { Context } from './context.js'
 import { reportFailure } from './output/failure.js'
-import { packageVersion } from './package-version.js'
 
 type CommandLoader = () => Promise<(context: Context) => Command>
 
@@ -28,6 +28,14 @@ const COMMANDS: Readonly<Record<string, Record<string, CommandLoader>>> = {
     placement: async () => (await import('./commands/placement.js')).placementCommand,
     backup: async () => (await import('./commands/backup.js')).backupCommand,
     recovery: async () => (await import('./commands/recovery.js')).recoveryCommand,
+  },
+  'Deploying apps:': {
+    deploy: async () => (await import('./commands/deploy.js')).deployCommand,
+    rollback: async () => (await import('./commands/deploy.js')).rollbackCommand,
+    logs: async () => (await import('./commands/logs.js')).logsCommand,
+    release: async () => (await import('./commands/release.js')).releaseCommand,
+    env: async () => (await import('./commands/env.js')).envCommand,
+    runner: async () => (await import('./commands/runner.js')).runnerCommand,
   },
   'Apps:': {
     app: async () => (await import('./commands/app.js')).appCommand,

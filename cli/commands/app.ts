@@ -1,10 +1,12 @@
 import { pathToFileURL } from 'node:url'
 import type { Command } from 'commander'
+import { readAppStatus } from '../../src/app/deploy/status.js'
 import { messageOf } from '../../src/app/entity/outcome.js'
 import { keys } from '../../src/app/entity/rows.js'
 import { check } from '../../src/app/host/inspect/check.js'
 import { readApps } from '../../src/app/host/inspect/lists.js'
-import type { RestoredRow } from '../../src/common/base/app-keys.js'
+import type { Holdfast } from '../../src/client/index.js'
+import { deployKeys, type RestoredRow } from '../../src/common/base/app-keys.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
 import { selectApps } from '../admin/apps.js'
 import { clusterCommand, commandGroup } from '../command.js'
@@ -12,12 +14,14 @@ import { type Context, withCluster } from '../context.js'
 import { type ClusterOptions, commaList } from '../input/arguments.js'
 import { printable, table } from '../output/tables.js'
 import { writeResult } from '../output/terminal.js'
+import { lifecycleCommands } from './app-lifecycle.js'
 
 const EXIT_PROBLEMS = 1
 
 export function appCommand(context: Context): Command {
-  return commandGroup('app', { summary: 'list apps, check their stored data, and resume them after a restore' }, [
+  return commandGroup('app', { summary: 'list, stop and start apps, and check their stored data' }, [
     listCommand(context),
+    ...lifecycleCommands(context),
     checkCommand(context),
     resumeCommand(context),
   ])
@@ -25,27 +29,42 @@ export function appCommand(context: Context): Command {
 
 function listCommand(context: Context): Command {
   return clusterCommand('list', {
-    summary: 'list the apps, and show which are paused after a restore',
+    summary: 'list the apps and their states',
+    details: 'An app whose hosts you run yourself is "active". Any app is "paused" after a restore.',
     examples: ['holdfast app list'],
   }).action((options: ClusterOptions) =>
     withCluster(context, options, async (db) => {
-      const names = await readApps(db)
-      const restores = await db.getMany<RestoredRow>(names.map(keys.restored))
-      const apps = restores.map((restore, index) => ({
-        app: names[index]!,
-        state: restore === undefined ? 'active' : 'paused',
-        restoredTo: restore && new Date(restore.atMs).toISOString(),
-        restoredFrom: restore?.cluster,
-      }))
-      const rows = apps.map(({ app, state, restoredTo = '-', restoredFrom = '-' }) => [
-        app,
-        state,
-        restoredTo,
-        restoredFrom,
-      ])
-      await writeResult(context.terminal, options, apps, table(['APP', 'STATE', 'RESTORED TO', 'FROM CLUSTER'], rows))
+      const apps = await Promise.all((await readApps(db)).map((app) => summarize(db, app)))
+      const rows = apps.map(({ app, state, release, hosts, restoredTo, restoredFrom }) =>
+        [app, state, release, hosts, restoredTo, restoredFrom].map((cell) => cell ?? '-'),
+      )
+      const headings = ['APP', 'STATE', 'RELEASE', 'HOSTS', 'RESTORED TO', 'FROM CLUSTER']
+      await writeResult(context.terminal, options, apps, table(headings, rows))
     }),
   )
+}
+
+async function summarize(db: Holdfast, app: string) {
+  const restore = await ifPermitted(db.get<RestoredRow>(keys.restored(app)))
+  const deployed = await ifPermitted(
+    db.get(deployKeys.spec(app)).then((spec) => (spec ? readAppStatus(db, app, Date.now()) : null)),
+  )
+  return {
+    app,
+    state: restore ? 'paused' : deployed === undefined ? 'unknown' : (deployed?.state ?? 'active'),
+    release: deployed?.release,
+    hosts: deployed?.hosts.length,
+    restoredTo: restore && new Date(restore.atMs).toISOString(),
+    restoredFrom: restore?.cluster,
+  }
+}
+
+/** A user of one app may list the names of all apps, but not read their state. */
+function ifPermitted<T>(read: Promise<T>): Promise<T | undefined> {
+  return read.catch((error: unknown) => {
+    if (error instanceof HoldfastError && error.code === 'PERMISSION_DENIED') return undefined
+    throw error
+  })
 }
 
 function resumeCommand(context: Context): Command {

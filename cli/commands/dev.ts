@@ -1,10 +1,13 @@
+import { accessSync } from 'node:fs'
 import { basename } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Command } from 'commander'
+import { expectAppFile } from '../../src/app/deploy/bundle.js'
 import type { ClusterStatus, Holdfast } from '../../src/client/index.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
 import { localCommand } from '../command.js'
 import { type Context, ignoreUnavailable } from '../context.js'
+import type { DevAppOptions } from '../dev/apps.js'
 import { DevDirectory, type DevNode, type DevState } from '../dev/directory.js'
 import { followEvents } from '../dev/events.js'
 import { greeting } from '../dev/greeting.js'
@@ -12,6 +15,7 @@ import { lockFolder } from '../dev/lock.js'
 import { checkPortsFree, choosePorts } from '../dev/ports.js'
 import { isServing } from '../dev/status-changes.js'
 import { Supervisor } from '../dev/supervisor.js'
+import { appName, externalOption, httpOption, modulesOption } from '../input/apps.js'
 import { integer } from '../input/arguments.js'
 import { interruptible } from '../interrupt.js'
 import { HTTP_PORT_OFFSET } from '../node/start-config.js'
@@ -19,13 +23,14 @@ import { HTTP_PORT_OFFSET } from '../node/start-config.js'
 const DEFAULT_NODES = 3
 const DEFAULT_PORT = 7400
 const CONSOLE_PORT_OFFSET = 300
+const APP_PORT_OFFSET = 400
 const NODES_MAX = 9
 const RANGES_MAX = 1_000
 const REPLICAS_MAX = 3
 const STARTUP_TIMEOUT_MS = 60_000
 const POLL_MS = 100
 
-interface DevOptions {
+interface DevOptions extends DevAppOptions {
   readonly nodes?: number
   readonly ranges?: number
   readonly port?: number
@@ -36,16 +41,21 @@ interface DevOptions {
 
 export function devCommand(context: Context): Command {
   return localCommand('dev', {
-    summary: 'run a development cluster on this machine, in the foreground',
+    summary: 'run a development cluster and a runner on this machine, in the foreground',
     details: `
 Node 1 serves clients on --port, and the other nodes on the following ports. Peer ports are 100
 higher, metrics ports 200 higher, and the console is 300 higher. A node that dies is restarted after
 2 seconds. Each node logs to the file node.log next to its data.
 
 The data and ports are kept for the next start. With a different --port the cluster keeps its data
-but gets a new identity, so a copy of the directory can run beside the original.`,
+but gets a new identity, so a copy of the directory can run beside the original.
+
+With a file, it also deploys that app whenever you save it, prints its logs, and serves its HTTP
+gateway on a port 400 higher. After a failed build, the previous release keeps running. --modules
+defaults to ./node_modules.`,
     examples: [
       'holdfast dev',
+      'holdfast dev app.ts --env-file .env',
       'holdfast dev --nodes 5 --ranges 8 --reset',
       'holdfast dev --port 0 --data-dir /tmp/cluster',
     ],
@@ -69,11 +79,18 @@ but gets a new identity, so a copy of the directory can run beside the original.
     .option('--data-dir <folder>', 'directory of the cluster', '.holdfast')
     .option('--no-restart', 'do not restart a node that dies')
     .option('--reset', 'delete the existing data first')
-    .action((options: DevOptions) => runDev(options, context))
+    .argument('[file]', "the file that exports an app's definitions")
+    .option('--app <name>', "the name of that app (default: the name of the file's folder)", appName)
+    .option('--env-file <file>', 'environment variables of that app, as lines of NAME=VALUE')
+    .addOption(externalOption())
+    .addOption(modulesOption())
+    .addOption(httpOption())
+    .action((file: string | undefined, options: DevOptions) => runDev({ ...options, file }, context))
 }
 
 async function runDev(options: DevOptions, context: Context): Promise<void> {
   const log = (line: string) => void context.terminal.write(`${new Date().toTimeString().slice(0, 8)} ${line}\n`)
+  await checkAppOptions(options)
   const directory = new DevDirectory(options.dataDir)
   const unlock = lockFolder(directory)
   try {
@@ -82,7 +99,7 @@ async function runDev(options: DevOptions, context: Context): Promise<void> {
     const supervisor = new Supervisor({ nodes: state.nodes, directory, restart: options.restart, log })
     const serveUntil = async (stop: AbortSignal) => {
       try {
-        await serve({ state, directory, supervisor, log, context }, stop)
+        await serve({ state, directory, supervisor, log, context }, options, stop)
       } finally {
         log('stopping all nodes')
         await supervisor.stopAll()
@@ -93,6 +110,13 @@ async function runDev(options: DevOptions, context: Context): Promise<void> {
   } finally {
     unlock()
   }
+}
+
+async function checkAppOptions({ file, app, envFile, external }: DevAppOptions): Promise<void> {
+  if (envFile !== undefined) accessSync(envFile)
+  if (file !== undefined) return expectAppFile(file)
+  if ((app ?? envFile ?? external) === undefined) return
+  throw new HoldfastError('INVALID_ARGUMENT', '--app, --env-file and --external need a file: `holdfast dev app.ts`')
 }
 
 interface ServeDeps {
@@ -142,7 +166,11 @@ function checkNodeCount(saved: DevState, options: DevOptions, directory: DevDire
   )
 }
 
-async function serve({ state, directory, supervisor, log, context }: ServeDeps, stop: AbortSignal): Promise<void> {
+async function serve(
+  { state, directory, supervisor, log, context }: ServeDeps,
+  options: DevOptions,
+  stop: AbortSignal,
+): Promise<void> {
   const endpoints = state.nodes.map(({ port }) => `127.0.0.1:${port}`)
   log(`starting ${state.nodes.length} nodes in ${directory.folder}`)
   await supervisor.startAll(stop)
@@ -152,22 +180,28 @@ async function serve({ state, directory, supervisor, log, context }: ServeDeps, 
     directory.write({ ...state, initialised: true })
   }
   const db = await context.connect({ endpoints, timeout: STARTUP_TIMEOUT_MS, signal: stop })
+  const closers: (() => unknown)[] = [() => db.close()]
   try {
     const status = await waitUntilServing(db, state.nodes.length, stop)
     if (status === null) return
     const { serveConsole } = await import('../admin/apps.js')
     const [{ port, httpPort }] = state.nodes as [DevNode]
-    // If the nodes use random ports, so does the console: a fixed offset could collide with another cluster.
-    const consolePort = httpPort === port + HTTP_PORT_OFFSET ? port + CONSOLE_PORT_OFFSET : 0
-    const consoleServer = await serveConsole(db, `127.0.0.1:${consolePort}`).catch(() =>
+    // If the nodes use random ports, so do the console and the app: a fixed offset could collide with another cluster.
+    const portAt = (offset: number) => (httpPort === port + HTTP_PORT_OFFSET ? port + offset : 0)
+    const consoleServer = await serveConsole(db, `127.0.0.1:${portAt(CONSOLE_PORT_OFFSET)}`).catch(() =>
       serveConsole(db, '127.0.0.1:0'),
     )
+    closers.unshift(consoleServer.close)
+    const { startDevApps } = await import('../dev/apps.js')
+    const { secretsKeyFile } = directory
+    const apps = await startDevApps({ db, secretsKeyFile, httpPort: portAt(APP_PORT_OFFSET), log }, options)
+    closers.unshift(apps.close)
     await context.terminal.write(
       greeting(status, state, { command: commandName(context), consoleUrl: consoleServer.url }),
     )
-    await followEvents(status, { db, supervisor, ranges: state.ranges, log }, stop).finally(consoleServer.close)
+    await Promise.all([apps.follow(stop), followEvents(status, { db, supervisor, ranges: state.ranges, log }, stop)])
   } finally {
-    await db.close()
+    for (const close of closers) await close()
   }
 }
 

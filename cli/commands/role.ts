@@ -15,6 +15,8 @@ Permissions:
   inspect:APP/TYPE       read whole states, events, lists and histories
   repair:APP/TYPE        inspect, plus resume, retry, terminate, override and skip
   host:APP               run the app, which includes all of the above for it
+  deploy:APP             inspect, plus deploy, roll back, stop and set variables; APP may be *
+  runner:APP             inspect, plus be a runner of the app; APP may be *
   monitor                read the status, placement and /metrics
   operate                monitor, plus split, transfer leadership, drain, decommission and configure
   backup                 monitor, plus read everything, including password hashes

@@ -1,8 +1,8 @@
 import { readdir, readFile, stat, statfs } from 'node:fs/promises'
 import { availableParallelism, freemem, loadavg, release, totalmem } from 'node:os'
 import { join, relative } from 'node:path'
+import { packageVersion } from '../../src/common/process/package.js'
 import { Certificates } from '../../src/common/security/certificates.js'
-import { packageVersion } from '../package-version.js'
 
 const FILES_MAX = 5_000
 

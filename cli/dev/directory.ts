@@ -41,6 +41,10 @@ export class DevDirectory {
     return join(this.folder, 'dev.lock')
   }
 
+  get secretsKeyFile(): string {
+    return join(this.folder, 'secrets.key')
+  }
+
   dataFolder(number: number): string {
     return join(this.folder, `node-${number}`, 'data')
   }

@@ -1,4 +1,5 @@
 import { randomInt, randomUUID } from 'node:crypto'
+import type { Server } from 'node:http'
 import { connectionOf } from '../client/connections.js'
 import { realClock } from '../client/real-ports.js'
 import type { Holdfast } from '../client/types.js'
@@ -12,7 +13,7 @@ import { formatAddress, isLoopback, isWildcard, parseAddress, parseDialAddress }
 import { NodeLogger } from '../common/process/node-logger.js'
 import { inCleanContext } from './async-context.js'
 import { definitionsIn, listedDefinitions } from './entity/definition.js'
-import { appLimits } from './entity/limits.js'
+import { type AppLimits, appLimits } from './entity/limits.js'
 import { APP_OPTION_TYPES, openApp, workerTimeouts } from './host/app.js'
 import type { App, AppOptions } from './host/types.js'
 import { GrpcHostNetwork } from './host-network.js'
@@ -149,10 +150,15 @@ const consoleLogger: Logger = {
  */
 export function createApp(db: Holdfast, options: CreateAppOptions): Promise<RunningApp> {
   // Listeners and timers inherit the context in which they are created, and would pass it on to HTTP handlers.
-  return inCleanContext(() => startApp(db, options))
+  return inCleanContext(async () => (await startApp(db, options, appLimits)).app)
 }
 
-async function startApp(db: Holdfast, options: CreateAppOptions): Promise<RunningApp> {
+/** Implements `createApp`. A runner's child process calls it directly, to set the limits and observe HTTP traffic. */
+export async function startApp(
+  db: Holdfast,
+  options: CreateAppOptions,
+  limits: AppLimits,
+): Promise<{ app: RunningApp; httpServer: Server | undefined }> {
   const hasTls = connectionOf(db).credentials.certs !== undefined
   expectOptions(options, OPTION_TYPES)
   const modules = listedDefinitions(options)
@@ -174,7 +180,8 @@ async function startApp(db: Holdfast, options: CreateAppOptions): Promise<Runnin
   // Programs without metrics should not pay for loading prom-client.
   const monitoring = metricsAddress && (await import('./monitoring/server.js'))
   const metricsServer =
-    monitoring && new monitoring.MetricsServer(options.name, { ...security, clock: realClock, logger })
+    monitoring &&
+    new monitoring.MetricsServer(new monitoring.PrometheusHostMetrics(options.name, realClock), { ...security, logger })
   const network = new GrpcHostNetwork({ ...listening, ...security, logger: throttledLogger })
   const userCode = new ProcessUserCodeRunner(watchdogOptions(db, options), logger)
   const ports = {
@@ -188,7 +195,7 @@ async function startApp(db: Holdfast, options: CreateAppOptions): Promise<Runnin
     logger,
     metrics: metricsServer?.metrics,
     tracer,
-    limits: appLimits,
+    limits,
   }
   const app = await openApp(ports, {
     name: options.name,
@@ -233,7 +240,7 @@ async function startApp(db: Holdfast, options: CreateAppOptions): Promise<Runnin
     if (gateway !== null) httpServices.push(gateway)
     const url = (await gateway?.listen(httpAddress!)) ?? null
     const metricsUrl = (await metricsServer?.listen(metricsAddress!)) ?? null
-    return Object.assign(app, { close, url, metricsUrl, httpHandler })
+    return { app: Object.assign(app, { close, url, metricsUrl, httpHandler }), httpServer: gateway?.server }
   } catch (error) {
     await close()
     throw error

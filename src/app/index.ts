@@ -17,6 +17,7 @@ export type {
   ConsumerStatus,
 } from './consumer/types.js'
 export { type CreateAppOptions, createApp, type RunningApp } from './create-app.js'
+export { type AppConfig, defineApp } from './deploy/define-app.js'
 export { entity } from './entity/definition.js'
 export { RejectedError } from './entity/outcome.js'
 export { applyPatch, type Patch, type PatchOperation } from './entity/patch.js'

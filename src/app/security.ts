@@ -2,7 +2,7 @@ import { connectionOf } from '../client/connections.js'
 import { realClock } from '../client/real-ports.js'
 import type { Holdfast } from '../client/types.js'
 import { AuditLog } from '../common/access/audit.js'
-import { Permissions } from '../common/access/permissions.js'
+import { type AppVerb, formatAppPermission, Permissions } from '../common/access/permissions.js'
 import { HoldfastError } from '../common/base/errors.js'
 import type { Logger } from '../common/base/ports.js'
 import { Dialer } from '../common/grpc/dialer.js'
@@ -27,21 +27,28 @@ interface AppSecurityOptions {
  * @throws HoldfastError `INVALID_ARGUMENT` or `PERMISSION_DENIED` if the process is to listen but lacks a host
  * certificate or the host permission.
  */
-export async function openSecurity(db: Holdfast, { app, hosts, insecure, logger }: AppSecurityOptions) {
-  const { credentials, dialerOptions, auth } = connectionOf(db)
-  const { certs } = credentials
-  const certificates =
-    certs === undefined || hosts === null ? null : await Certificates.open(certs, { kinds: SERVERS, hosts }, logger)
-  const user = certs === undefined ? undefined : await requireAppPermission(db, app, hosts !== null)
-  const audit = new AuditLog(logger, realClock)
-  const callers = new CallerAuthenticator(realClock, (claim) => auth.call('identify', { app, ...claim }, LEASE_MS))
+export async function openSecurity(db: Holdfast, options: AppSecurityOptions) {
+  const { app, hosts, insecure } = options
+  const { credentials, dialerOptions } = connectionOf(db)
+  const listener = await openListenerSecurity(db, options)
+  const user = credentials.certs === undefined ? undefined : await requireAppPermission(db, app, hosts !== null)
   // Callers never send their password to a host. They send a token that is valid only for this app's hosts.
   const authorization = dialerOptions.authorization
     ? async () => formatAuthorization(await db.auth.login({ app }))
     : null
+  const dialer = new Dialer({ ...dialerOptions, authorization, expectedHolders: SERVERS, allowPlaintext: insecure })
+  return { user, dialer, ...listener }
+}
+
+/** Sets up TLS for the ports of a host or runner, and the authentication of those who connect to them. */
+export async function openListenerSecurity(db: Holdfast, { app, hosts, insecure, logger }: AppSecurityOptions) {
+  const { credentials, auth } = connectionOf(db)
+  const { certs } = credentials
+  const certificates =
+    certs === undefined || hosts === null ? null : await Certificates.open(certs, { kinds: SERVERS, hosts }, logger)
+  const audit = new AuditLog(logger, realClock)
+  const callers = new CallerAuthenticator(realClock, (claim) => auth.call('identify', { app, ...claim }, LEASE_MS))
   return {
-    user,
-    dialer: new Dialer({ ...dialerOptions, authorization, expectedHolders: SERVERS, allowPlaintext: insecure }),
     tls: certificates && { certificates, allowsPlaintext: insecure, audit },
     admit: authenticator({
       allowsUnauthenticated: insecure,
@@ -64,4 +71,12 @@ async function requireAppPermission(db: Holdfast, app: string, isHost: boolean):
     ? `the permission host:${app}, which is required to host the app or serve HTTP`
     : `a permission such as call:${app}/*`
   throw new HoldfastError('PERMISSION_DENIED', `the user ${user} lacks ${missing}`)
+}
+
+/** Fails early, and names the permission, unless the user has it on all of the app. */
+export async function requirePermission(db: Holdfast, verb: AppVerb, app: string): Promise<void> {
+  const { user, permissions } = await db.auth.whoAmI()
+  if (new Permissions(permissions).allowsApp(verb, app, '*')) return
+  const missing = formatAppPermission(verb, app, '*')
+  throw new HoldfastError('PERMISSION_DENIED', `the user ${user} lacks the permission ${missing}`)
 }

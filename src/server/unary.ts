@@ -161,9 +161,9 @@ export class UnaryService implements UnaryHandler {
     const { principal } = call
     principal.requireBatch({ conditions, writes })
     checkDecodable(writes)
-    const { isAudited } = principal
+    const isAudited = principal.auditsWrites(writes)
     const written = this.client.write({ conditions, writes, returnCurrent: false }, call)
-    return isAudited ? audited(written, (outcome) => principal.logWrites(writes.length, outcome)) : written
+    return isAudited ? audited(written, (outcome) => principal.logWrites(writes, outcome)) : written
   }
 
   /** @throws HoldfastError UNAVAILABLE while the node is starting or belongs to no cluster yet. */

@@ -13,8 +13,8 @@ export class CliProcess {
   err = ''
   readonly #waiting = new Set<() => void>()
 
-  constructor(argv: readonly string[], options: SpawnOptions = {}) {
-    this.child = spawn(process.execPath, [holdfast, ...argv], { stdio: ['ignore', 'pipe', 'pipe'], ...options })
+  constructor(argv: readonly string[], options: SpawnOptions = {}, program = holdfast) {
+    this.child = spawn(process.execPath, [program, ...argv], { stdio: ['ignore', 'pipe', 'pipe'], ...options })
     this.child.stdout!.setEncoding('utf8').on('data', (text: string) => {
       this.out += text
       this.#changed()

@@ -115,6 +115,8 @@ const restrictedPackages: readonly {
       'src/store/storage/',
       'cli/',
       'src/app/watchdog-worker.ts',
+      'src/app/deploy/bundle.ts',
+      'src/app/runner/node/',
       'src/server/backup/stores/open.ts',
       'src/common/security/certificates.ts',
       'src/common/grpc/declared-permissions.ts',

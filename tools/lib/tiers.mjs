@@ -28,10 +28,12 @@ export const SLOW = [
 
   // These start processes or real clusters, and so wait for real elections and timeouts.
   'test/app/processes.test.ts',
+  'test/app/runner/processes.test.ts',
   'test/cli/backup-process.test.ts',
   'test/cli/dev-process.test.ts',
   'test/cli/placement.test.ts',
   'test/cli/recover-process.test.ts',
+  'test/cli/serverless-process.test.ts',
   'test/cli/start-process.test.ts',
   'test/common/security',
   'test/conventions/module-systems.test.ts',

@@ -219,13 +219,16 @@ export function definitionsIn(modules: readonly object[]): ReadonlyMap<string, E
   return exportedBy(modules, isDefinition, ({ type }) => type)
 }
 
+export function isRunnable(value: unknown): boolean {
+  return isDefinition(value) || TASK_BRAND in Object(value)
+}
+
 /** Collects the definitions that match a predicate from a list of definitions and modules, keyed by name. */
 export function exportedBy<T>(
   modules: readonly object[],
   matches: (value: unknown) => value is T,
   nameOf: (definition: T) => string,
 ): ReadonlyMap<string, T> {
-  const isRunnable = (value: unknown) => isDefinition(value) || TASK_BRAND in Object(value)
   const found = new Map<string, T>()
   for (const [at, item] of modules.entries()) {
     const all: unknown[] = isRunnable(item) ? [item] : Object.values(item ?? {}).filter(isRunnable)

@@ -40,6 +40,8 @@ export interface HandlerScope {
   /** Names the handler and its input in logs. */
   readonly description: string
   readonly timeoutMs: number
+  /** For a task, its run as `WORKFLOW/ID` and its id. They label the console output of a deployed app. */
+  readonly logFields?: { readonly run: string; readonly task: string }
   /** For a task, what the watchdog needs to record a failed attempt. */
   readonly job?: Pick<BlockedJob, 'name' | 'host' | 'maxAttempts'>
   /** Receives the reason of a promise that was rejected without a handler, possibly after the call has ended. */

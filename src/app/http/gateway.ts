@@ -43,6 +43,10 @@ export class HttpGateway {
     this.#tlsAcceptor = withTls(this.#server, deps.guard?.tls)
   }
 
+  get server(): Server {
+    return this.#server
+  }
+
   /** Starts listening, and returns the gateway's URL. */
   async listen(address: HostPort): Promise<string> {
     const bound = await listenOn(this.#server, address, 'the HTTP gateway')

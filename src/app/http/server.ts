@@ -1,7 +1,7 @@
 /** Server setup shared by the HTTP gateway and the console. */
 import { once } from 'node:events'
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
-import type { AddressInfo } from 'node:net'
+import type { AddressInfo, Server as NetServer } from 'node:net'
 import { getRequestListener, type HttpBindings } from '@hono/node-server'
 import { HoldfastError } from '../../common/base/errors.js'
 import { formatAddress, type HostPort } from '../../common/process/addresses.js'
@@ -36,7 +36,7 @@ export function createLimitedServer(
 }
 
 /** Starts listening, and returns the bound address as host:port. `name` identifies the server in the error. */
-export async function listenOn(server: Server, { host, port }: HostPort, name: string): Promise<string> {
+export async function listenOn(server: NetServer, { host, port }: HostPort, name: string): Promise<string> {
   await once(server.listen(port, host), 'listening').catch((cause: unknown) => {
     const message = `cannot start ${name}: ${messageOf(cause)}; choose another address`
     throw new HoldfastError('UNAVAILABLE', message, { cause })

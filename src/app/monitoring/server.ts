@@ -2,7 +2,7 @@ import type { Server } from 'node:http'
 import type { HttpBindings } from '@hono/node-server'
 import { Hono } from 'hono'
 import { HoldfastError } from '../../common/base/errors.js'
-import type { Clock, Logger } from '../../common/base/ports.js'
+import type { Logger } from '../../common/base/ports.js'
 import type { HostPort } from '../../common/process/addresses.js'
 import { processMetrics } from '../../common/process/process-metrics.js'
 import type { ListenerTls, TlsAcceptor } from '../../common/security/acceptor.js'
@@ -10,26 +10,26 @@ import type { Authenticate } from '../../common/security/credentials.js'
 import { CHALLENGE, credentialsOf, withTls } from '../../common/security/http.js'
 import { messageOf } from '../entity/outcome.js'
 import { createHonoServer, listenOn } from '../http/server.js'
-import { PrometheusHostMetrics } from './prometheus.js'
+
+export { PrometheusHostMetrics } from './prometheus.js'
 
 const LIMITS = { stallMs: 5_000, connectionsMax: 128 }
 
 interface MetricsServerDeps {
-  readonly clock: Clock
   readonly logger: Logger
   readonly tls: ListenerTls | null
   readonly admit: Authenticate
 }
 
-/** Serves a host's `/metrics`. With TLS it requires the `monitor` permission, as a node does. */
-export class MetricsServer {
-  readonly metrics: PrometheusHostMetrics
+/** Serves the `/metrics` of a host or runner. With TLS it requires the `monitor` permission, as a node does. */
+export class MetricsServer<Metrics extends { render(): Promise<string> }> {
+  readonly metrics: Metrics
   readonly #deps: MetricsServerDeps
   readonly #server: Server
   #tlsAcceptor: TlsAcceptor | null = null
 
-  constructor(app: string, deps: MetricsServerDeps) {
-    this.metrics = new PrometheusHostMetrics(app, deps.clock)
+  constructor(metrics: Metrics, deps: MetricsServerDeps) {
+    this.metrics = metrics
     this.#deps = deps
     this.#server = createHonoServer(this.#createRoutes().fetch, LIMITS)
   }

@@ -26,6 +26,13 @@ export const TASK_OPTION_TYPES = {
   concurrency: 'a positive integer or undefined',
 } as const
 
+let onTaskDefined: ((id: string) => void) | undefined
+
+/** Reports every task that is defined from now on, so that a deploy can warn of those that are not exported. */
+export function observeTaskDefinitions(listener: (id: string) => void): void {
+  onTaskDefined = listener
+}
+
 /** The internal form of a `Task`, validated and with defaults applied. */
 export interface TaskDefinition {
   /** `name@version` */
@@ -71,6 +78,7 @@ export function task(name: string, ...rest: unknown[]): Task {
     concurrency,
     handler,
   }
+  onTaskDefined?.(definition.id)
   return Object.assign(definition, { name, version, [TASK_BRAND]: true })
 }
 
@@ -86,4 +94,11 @@ export function isTask(value: unknown): value is TaskDefinition {
 /** The tasks in a list of definitions and of modules that export some, by id. */
 export function tasksIn(modules: readonly object[]): ReadonlyMap<string, TaskDefinition> {
   return exportedBy(modules, isTask, ({ id }) => id)
+}
+
+/** Selects tasks by id, for a host that runs nothing else. A function is reduced to its task, without its workflow. */
+export function onlyTasks(modules: readonly object[], ids: readonly string[]): object[] {
+  const selected = [...tasksIn(modules).values()].filter(({ id }) => ids.includes(id))
+  // `Object.entries` leaves out the symbol that marks a workflow.
+  return selected.map((definition) => ({ ...Object.fromEntries(Object.entries(definition)), [TASK_BRAND]: true }))
 }

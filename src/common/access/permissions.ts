@@ -1,4 +1,4 @@
-import { APP_KEY_TAG } from '../base/app-keys.js'
+import { APP_KEY_TAG, appKeys, deployKeys } from '../base/app-keys.js'
 import { formatArgument, invalidArgument } from '../base/arguments.js'
 import type { Span } from '../base/descriptor.js'
 import type { Key } from '../base/ids.js'
@@ -9,16 +9,18 @@ import { encodeTuple, type TupleElement } from '../base/tuple.js'
 
 const KEY_VERBS = ['read', 'write'] as const
 const ENTITY_VERBS = ['call', 'view', 'inspect', 'repair'] as const
+const DEPLOYMENT_VERBS = ['deploy', 'runner'] as const
 const CLUSTER_VERBS = ['monitor', 'operate', 'backup', 'admin'] as const
-export const VERBS = [...KEY_VERBS, ...ENTITY_VERBS, 'host', ...CLUSTER_VERBS] as const
+export const VERBS = [...KEY_VERBS, ...ENTITY_VERBS, 'host', ...DEPLOYMENT_VERBS, ...CLUSTER_VERBS] as const
 
 export type Verb = (typeof VERBS)[number]
 export type KeyVerb = (typeof KEY_VERBS)[number]
-export type AppVerb = (typeof ENTITY_VERBS)[number] | 'host'
+type DeploymentVerb = (typeof DEPLOYMENT_VERBS)[number]
+export type AppVerb = (typeof ENTITY_VERBS)[number] | 'host' | DeploymentVerb
 
 const EXPECTED =
   `read: or write: with keys such as *, cart/*, ["user",*] or [["game",*]]; ${ENTITY_VERBS.join(':, ')}: with APP/TYPE ` +
-  `or APP/*; host:APP; or one of ${CLUSTER_VERBS.join(', ')}`
+  `or APP/*; host:APP; deploy: or runner: with APP or *; or one of ${CLUSTER_VERBS.join(', ')}`
 
 /**
  * A parsed set of permissions such as `read:cart/*`, which answers authorization checks. See docs/guides/security.md.
@@ -57,17 +59,17 @@ export class Permissions {
 
   allowsApp(verb: AppVerb, app: string, type: string): boolean {
     const granted = this.#appPermissions
-    return (
-      this.has('admin') ||
-      granted.has(`host:${app}`) ||
-      granted.has(`${verb}:${app}/*`) ||
-      granted.has(`${verb}:${app}/${type}`)
-    )
+    if (this.has('admin') || granted.has(`${verb}:*`)) return true
+    // An app's own code must not be able to replace itself.
+    if (isOneOf(DEPLOYMENT_VERBS, verb)) return granted.has(`${verb}:${app}`)
+    return granted.has(`host:${app}`) || granted.has(`${verb}:${app}/*`) || granted.has(`${verb}:${app}/${type}`)
   }
 
   /** Lists the permissions that apply to this app. */
   forApp(app: string): readonly string[] {
-    return this.has('admin') ? ['admin'] : [...this.#appPermissions].filter((text) => text.split(/[:/]/)[1] === app)
+    if (this.has('admin')) return ['admin']
+    const named = [...this.#appPermissions].filter((text) => text.split(/[:/]/)[1] === app)
+    return this.#appPermissions.has('inspect:*') ? [...named, `inspect:${app}/*`] : named
   }
 
   /** Adds a permission of the form VERB or VERB:SCOPE. Returns false if it is malformed. */
@@ -82,6 +84,7 @@ export class Permissions {
       if (span !== null) this.#addKeys(verb, span)
       return span !== null
     }
+    if (isOneOf(DEPLOYMENT_VERBS, verb)) return this.#addDeployment(verb, scope)
     // The scope of `host` is APP. The scope of the other app verbs is APP/TYPE or APP/*.
     const [, app, type] = /^(\w[\w.-]*)(?:\/(\w[\w.-]*|\*))?$/.exec(scope) ?? []
     if (app === undefined || (verb === 'host') !== (type === undefined)) return false
@@ -94,17 +97,36 @@ export class Permissions {
   /**
    * Apps keep their data in ordinary rows (see src/app/entity/rows.ts), so an app permission implies key permissions:
    *
-   * - Every verb may read the list of apps and the app's own metadata, such as its hosts.
-   * - `inspect`, `repair` and `host` may also read the rows of the entities.
+   * - Every verb may read the list of apps and the app's own metadata, such as its hosts, and may wake the app.
+   * - `inspect`, `repair` and `host` may also read the rows of the entities. For all types, they may also read the
+   *   status, releases and logs of the app's deployment, but not its code.
    * - `host` may also write all of the app's rows.
    */
   #addRows(verb: AppVerb, app: string, type: string): void {
     this.#addKeys('read', tuplePrefix(encodeTuple([[APP_KEY_TAG]])), tuplePrefix(encodeTuple([[APP_KEY_TAG, app]])))
+    for (const access of KEY_VERBS) this.#addKeys(access, tupleKeySpan(deployKeys.wake(app)))
     if (verb === 'call' || verb === 'view') return
+    if (type === '*') {
+      const { state, releases, manifests, logs, runners } = deploymentSpans(app)
+      this.#addKeys('read', state, releases, manifests, logs, runners)
+    }
     const rows = keyGroupPrefix(type === '*' ? [APP_KEY_TAG, app] : [APP_KEY_TAG, app, type])
     this.#addKeys('read', rows)
-    if (verb === 'host')
-      this.#addKeys('write', rows, singleKeySpan(storedKey(KEYSPACES.tuple, encodeTuple([[APP_KEY_TAG], app]))))
+    if (verb === 'host') this.#addKeys('write', rows, tupleKeySpan([[APP_KEY_TAG], app]))
+  }
+
+  /** Both verbs include `inspect`, read the code, and write their own rows (see src/app/deploy/rows.ts). */
+  #addDeployment(verb: DeploymentVerb, app: string): boolean {
+    if (app === '*') {
+      this.#verbs.add('inspect')
+      this.#appPermissions.add('inspect:*')
+      this.#addKeys('read', keyGroupPrefix([APP_KEY_TAG]))
+    } else if (!this.#add(`inspect:${app}/*`)) return false
+    this.#appPermissions.add(`${verb}:${app}`)
+    const { index, spec, plan, releases, manifests, code, logs, runners } = deploymentSpans(app)
+    this.#addKeys('read', code)
+    this.#addKeys('write', manifests, ...(verb === 'deploy' ? [index, spec, releases, code] : [plan, logs, runners]))
+    return true
   }
 
   #addKeys(verb: KeyVerb, ...spans: Span[]): void {
@@ -119,7 +141,25 @@ export function isOneOf<Name extends string>(names: readonly Name[], text: strin
 
 /** Formats an app permission for a message. The result is quoted and truncated, because `type` is untrusted. */
 export function formatAppPermission(verb: AppVerb, app: string, type: string): string {
-  return formatArgument(verb === 'host' ? `host:${app}` : `${verb}:${app}/${type}`)
+  return formatArgument(isOneOf(ENTITY_VERBS, verb) ? `${verb}:${app}/${type}` : `${verb}:${app}`)
+}
+
+/** The rows of one app's deployment, or of all for `*`. The specs and plans of all apps interleave, and share a span. */
+function deploymentSpans(app: string) {
+  const scope: [string] | [] = app === '*' ? [] : [app]
+  const prefix = (key: readonly TupleElement[]) => tuplePrefix(encodeTuple(app === '*' ? key.slice(0, -1) : key))
+  const state = prefix(deployKeys.state(app))
+  return {
+    state,
+    index: app === '*' ? prefix(appKeys.apps(app)) : tupleKeySpan(appKeys.apps(app)),
+    spec: app === '*' ? state : tupleKeySpan(deployKeys.spec(app)),
+    plan: app === '*' ? state : tupleKeySpan(deployKeys.plan(app)),
+    releases: prefix(deployKeys.release(app)),
+    manifests: prefix(deployKeys.manifest(app)),
+    code: keyGroupPrefix([APP_KEY_TAG, '$code', ...scope]),
+    logs: keyGroupPrefix([APP_KEY_TAG, '$logs', ...scope]),
+    runners: keyGroupPrefix([APP_KEY_TAG, '$runners']),
+  }
 }
 
 function spanOf(keys: string): Span | null {
@@ -141,12 +181,14 @@ function tupleSpanOf(keys: string): Span | null {
   try {
     const tuple = JSON.parse(head + tail) as TupleElement[]
     if (tail === ']]') return tuple.length === 1 ? keyGroupPrefix(tuple[0] as TupleElement[]) : null
-    return tail === ']'
-      ? tuplePrefix(encodeTuple(tuple))
-      : singleKeySpan(storedKey(KEYSPACES.tuple, encodeTuple(tuple)))
+    return tail === ']' ? tuplePrefix(encodeTuple(tuple)) : tupleKeySpan(tuple)
   } catch {
     return null
   }
+}
+
+function tupleKeySpan(tuple: readonly TupleElement[]): Span {
+  return singleKeySpan(storedKey(KEYSPACES.tuple, encodeTuple(tuple)))
 }
 
 function singleKeySpan(key: Key): Span {

@@ -1,3 +1,4 @@
+import { appOfSpecKey } from '../base/app-keys.js'
 import type { Span } from '../base/descriptor.js'
 import { HoldfastError } from '../base/errors.js'
 import type { Key } from '../base/ids.js'
@@ -95,8 +96,17 @@ export class Principal implements Actor {
     this.#audit.logChange(this, action, outcome, fields)
   }
 
-  logWrites(writes: number, outcome: string): void {
-    if (writes > 0) this.#audit.logWrites(this, writes, outcome)
+  /** Whether a batch is audited. A change to a deployment always is, whoever makes it. */
+  auditsWrites(writes: WriteBody['writes']): boolean {
+    return this.isAudited || (this.identity.kind === 'user' && writes.some(({ key }) => appOfSpecKey(key) !== null))
+  }
+
+  logWrites(writes: WriteBody['writes'], outcome: string): void {
+    if (writes.length > 0) this.#audit.logWrites(this, writes.length, outcome)
+    for (const { key } of writes) {
+      const app = appOfSpecKey(key)
+      if (app !== null) this.logChange('deploy', outcome, { app })
+    }
   }
 
   logRejection(reason: string): void {

@@ -53,7 +53,18 @@ export const deployKeys = {
   release: (app: string, ...release: [number] | []): Key => [DEPLOY, 'releases', app, ...release],
   manifest: (app: string, ...release: [number] | []): Key => [DEPLOY, 'manifests', app, ...release],
   code: (app: string, release: number, ...part: [number] | []): Key => [[APP_KEY_TAG, '$code', app, release], ...part],
+  logs: (app: string): Key => [[APP_KEY_TAG, '$logs', app]],
   runner: (...name: [string] | []): Key => [RUNNERS, 'members', ...name],
   runnersChanged: (): Key => [RUNNERS, 'membersChanged'],
   runnerHeartbeat: (name: string): Key => [RUNNERS, 'heartbeats', name],
+}
+
+const STATE_PREFIX = storedKey(KEYSPACES.tuple, encodeTuple(deployKeys.state()))
+const SPEC_SUFFIX = encodeTuple(['spec'])
+
+/** Returns the app if this stored key is its `deployKeys.spec`, which every change to a deployment writes. */
+export function appOfSpecKey(key: string): string | null {
+  if (!key.endsWith(SPEC_SUFFIX) || !key.startsWith(STATE_PREFIX)) return null
+  // An app's name is ASCII, and is encoded between a type byte and a terminator.
+  return key.slice(STATE_PREFIX.length + 1, -SPEC_SUFFIX.length - 1)
 }

@@ -22,7 +22,8 @@ export function createAuthHandler(users: UserStore): AuthHandler {
      * reported in `rejection`, because an UNAUTHENTICATED error would refer to the host's own credentials.
      */
     async identify({ app, ...claim }, { principal }) {
-      principal.requireApp('host', app)
+      // A runner identifies those who scrape its metrics.
+      if (!principal.identity.permissions().allowsApp('runner', app, '*')) principal.requireApp('host', app)
       const expiresInMs = () => Math.max(0, Math.floor(users.remainingMs))
       try {
         const { user, permissions } = await users.identify(claim, principal.from, { app })

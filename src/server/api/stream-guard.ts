@@ -108,7 +108,7 @@ export class StreamGuard {
   #auditOf(request: Request): ((outcome: string) => void) | null {
     const { principal } = this
     if (request.kind === 'write')
-      return principal.isAudited ? (outcome) => principal.logWrites(request.writes.length, outcome) : null
+      return principal.auditsWrites(request.writes) ? (outcome) => principal.logWrites(request.writes, outcome) : null
     const fields = auditFieldsOf(request)
     return fields && ((outcome) => principal.logChange(request.kind, outcome, fields))
   }

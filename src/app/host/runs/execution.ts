@@ -49,6 +49,7 @@ export class JobExecution {
     this.#task = task
     this.#scope = {
       description: `task ${job.task} of ${job.type}/${job.id}`,
+      logFields: { run: `${job.type}/${job.id}`, task: job.task },
       timeoutMs: task.timeoutMs,
       job: { name: job.name, host: host.name, maxAttempts: task.maxAttempts },
       onUnhandledRejection: (error) => this.#onUnhandledRejection(error),

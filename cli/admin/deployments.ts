@@ -1,0 +1,60 @@
+import { hostname } from 'node:os'
+import { type BundleOptions, bundleApp } from '../../src/app/deploy/bundle.js'
+import { deploy } from '../../src/app/deploy/operations.js'
+import { readSpec } from '../../src/app/deploy/spec.js'
+import type { Activated, ActivateOptions, DeployContext } from '../../src/app/deploy/types.js'
+import { requirePermission } from '../../src/app/security.js'
+import { realClock } from '../../src/client/real-ports.js'
+import { ANYBODY } from '../../src/common/access/principal.js'
+import { type Context, withCluster } from '../context.js'
+import type { ClusterOptions } from '../input/arguments.js'
+import { type OutputOptions, type Terminal, writeResult } from '../output/terminal.js'
+
+/** The least that a command waits for runners at each step. A longer --timeout raises it. */
+const RUNNER_TIMEOUT_MS = 60_000
+
+interface Access {
+  readonly app: string
+  readonly permission: 'deploy' | 'inspect'
+  /** Whether the app may be one that has never been deployed. */
+  readonly mayBeNew?: true
+}
+
+/** Connects to the cluster, and runs `action` on a deployed app. */
+export function withDeployment<T>(
+  context: Context,
+  options: ClusterOptions,
+  { app, permission, mayBeNew }: Access,
+  action: (deployment: DeployContext) => Promise<T>,
+): Promise<T> {
+  return withCluster(context, options, async (db) => {
+    await requirePermission(db, permission, app)
+    if (!mayBeNew) await readSpec({ db, app })
+    return action({ db, clock: realClock, app, timeoutMs: Math.max(RUNNER_TIMEOUT_MS, options.timeout) })
+  })
+}
+
+/** Bundles a file and deploys it. */
+export async function deployFile(
+  deployment: DeployContext,
+  file: string,
+  options: BundleOptions & ActivateOptions,
+): Promise<Activated> {
+  const { warnings, ...bundle } = await bundleApp(file, options)
+  const { user } = await deployment.db.auth.whoAmI()
+  const author = user === ANYBODY.user ? hostname() : user
+  const activated = await deploy(deployment, { ...bundle, author }, options)
+  return { ...activated, warnings: [...warnings, ...activated.warnings] }
+}
+
+export function describeActivation(app: string, { release, manifest }: Activated): string {
+  const types = manifest.types.map(({ type }) => type).filter((type) => !type.startsWith('$'))
+  const names = new Set([...types, ...manifest.tasks.map(({ id }) => id.replace(/@1$/, ''))])
+  return `release ${release} of ${app} is active: ${[...names].join(', ')}`
+}
+
+export function printActivation(terminal: Terminal, options: OutputOptions, app: string, activated: Activated) {
+  const { release, generation, warnings } = activated
+  for (const warning of warnings) terminal.note(`warning: ${warning}\n`)
+  return writeResult(terminal, options, { app, release, generation, warnings }, describeActivation(app, activated))
+}

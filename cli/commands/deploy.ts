@@ -1,0 +1,54 @@
+import { type Command, Option } from 'commander'
+import { type BundleOptions, expectAppFile } from '../../src/app/deploy/bundle.js'
+import { rollback } from '../../src/app/deploy/operations.js'
+import type { ActivateOptions } from '../../src/app/deploy/types.js'
+import { deployFile, printActivation, withDeployment } from '../admin/deployments.js'
+import { clusterCommand } from '../command.js'
+import type { Context } from '../context.js'
+import { appArgument, appName, externalOption } from '../input/apps.js'
+import { type ClusterOptions, commaList, integer } from '../input/arguments.js'
+
+const dropOption = () =>
+  new Option(
+    '--drop <name,…>',
+    'allow the release to lack these functions, workflows, entities or consumers',
+  ).argParser(commaList)
+
+export function deployCommand(context: Context): Command {
+  return clusterCommand('deploy', {
+    summary: 'bundle a TypeScript file, and make it the active release of an app',
+    details: `
+Everything that the file exports is deployed, with the npm packages that it imports. Types are not
+checked. A runner first loads the release; if that fails, or if the release is incompatible with the
+stored data, the previous one keeps serving. The command returns once old code takes no new work.`,
+    examples: ['holdfast deploy app.ts --app shop', 'holdfast deploy app.ts --app images --external sharp'],
+  })
+    .argument('<file>', "the file that exports the app's definitions")
+    .requiredOption('--app <name>', 'the app, which is created if it does not exist', appName)
+    .addOption(externalOption())
+    .addOption(dropOption())
+    .option('--raise-version', 'allow higher entity versions, which rules out a rollback to earlier releases')
+    .action(async (file: string, options: ClusterOptions & BundleOptions & ActivateOptions & { app: string }) => {
+      const { app } = options
+      await expectAppFile(file)
+      await withDeployment(context, options, { app, permission: 'deploy', mayBeNew: true }, async (deployment) =>
+        printActivation(context.terminal, options, app, await deployFile(deployment, file, options)),
+      )
+    })
+}
+
+export function rollbackCommand(context: Context): Command {
+  return clusterCommand('rollback', {
+    summary: 'make an earlier release of an app active again',
+    details: "Only the code changes. The app's data, environment variables and secrets stay as they are.",
+    examples: ['holdfast rollback shop', 'holdfast rollback shop 12'],
+  })
+    .addArgument(appArgument())
+    .argument('[release]', 'a number from "holdfast release list" (default: the previous release)', integer({ min: 1 }))
+    .addOption(dropOption())
+    .action((app: string, release: number | undefined, options: ClusterOptions & ActivateOptions) =>
+      withDeployment(context, options, { app, permission: 'deploy' }, async (deployment) =>
+        printActivation(context.terminal, options, app, await rollback(deployment, release, options)),
+      ),
+    )
+}

@@ -1,0 +1,151 @@
+import { isUtf8 } from 'node:buffer'
+import { writeFile } from 'node:fs/promises'
+import type { Command } from 'commander'
+import { updateEnv } from '../../src/app/deploy/operations.js'
+import { type EnvValue, runsApp } from '../../src/app/deploy/rows.js'
+import { encryptSecret, generateSecretsKey } from '../../src/app/deploy/secrets.js'
+import { readSpec } from '../../src/app/deploy/spec.js'
+import { readRunners } from '../../src/app/deploy/status.js'
+import type { DeployContext } from '../../src/app/deploy/types.js'
+import { invalidArgument } from '../../src/common/base/arguments.js'
+import { HoldfastError } from '../../src/common/base/errors.js'
+import { withDeployment } from '../admin/deployments.js'
+import { clusterCommand, commandGroup, localCommand } from '../command.js'
+import type { Context } from '../context.js'
+import { appArgument } from '../input/apps.js'
+import type { ClusterOptions } from '../input/arguments.js'
+import { oneLine, table } from '../output/tables.js'
+import { inputOf, type Terminal, writeLine, writeResult } from '../output/terminal.js'
+
+const SECRET_BYTES_MAX = 16 * 1024
+
+export function envCommand(context: Context): Command {
+  return commandGroup('env', { summary: 'manage the environment variables and secrets of a deployed app' }, [
+    listCommand(context),
+    setCommand(context),
+    unsetCommand(context),
+    createKeyCommand(context),
+  ])
+}
+
+function listCommand(context: Context): Command {
+  return clusterCommand('list', {
+    summary: "list an app's variables, without the values of secrets",
+    examples: ['holdfast env list shop'],
+  })
+    .addArgument(appArgument())
+    .action(async (app: string, options: ClusterOptions) => {
+      const { env } = await withDeployment(context, options, { app, permission: 'inspect' }, readSpec)
+      const variables = Object.entries(env).map(([name, stored]) =>
+        'value' in stored ? { name, secret: false, value: stored.value } : { name, secret: true },
+      )
+      const rows = variables.map(({ name, value }) => [name, oneLine(value ?? '[secret]')])
+      await writeResult(context.terminal, options, variables, table(['NAME', 'VALUE'], rows))
+    })
+}
+
+function setCommand(context: Context): Command {
+  return clusterCommand('set', {
+    summary: "set variables, and replace the app's hosts",
+    details: `
+Variables belong to the app, so they can be set before the first deploy, and survive a rollback. A
+secret is encrypted to the --secrets-key of the app's runners, one of which must be running.`,
+    examples: ['holdfast env set shop CURRENCY=EUR REGION=eu', 'holdfast env set shop API_KEY --secret < key.txt'],
+  })
+    .addArgument(appArgument())
+    .argument('<variable...>', 'NAME=VALUE, or one NAME with --secret')
+    .option('--secret', 'read the value from standard input, without its final line break, and encrypt it')
+    .action((app: string, variables: string[], options: ClusterOptions & { secret?: true }) =>
+      withDeployment(context, options, { app, permission: 'deploy', mayBeNew: true }, async (deployment) => {
+        const entries = options.secret
+          ? [await secretEntry(deployment, variables, context.terminal)]
+          : variables.map(plainEntry)
+        await updateEnv(deployment, Object.fromEntries(entries))
+        const names = entries.map(([name]) => name)
+        await writeResult(context.terminal, options, { app, set: names }, `set ${names.join(', ')} for ${app}`)
+      }),
+    )
+}
+
+function unsetCommand(context: Context): Command {
+  return clusterCommand('unset', {
+    summary: "remove variables or secrets, and replace the app's hosts",
+    examples: ['holdfast env unset shop API_KEY'],
+  })
+    .addArgument(appArgument())
+    .argument('<name...>', 'the variables')
+    .action((app: string, names: string[], options: ClusterOptions) =>
+      withDeployment(context, options, { app, permission: 'deploy' }, async (deployment) => {
+        // A misspelled name must not look like a revoked secret.
+        const { env } = await readSpec(deployment)
+        const missing = names.find((name) => !Object.hasOwn(env, name))
+        if (missing !== undefined) {
+          throw new HoldfastError(
+            'CONDITION_FAILED',
+            `${app} has no variable ${missing}; see \`holdfast env list ${app}\``,
+          )
+        }
+        await updateEnv(deployment, Object.fromEntries(names.map((name) => [name, null])))
+        await writeResult(context.terminal, options, { app, unset: names }, `unset ${names.join(', ')} for ${app}`)
+      }),
+    )
+}
+
+function createKeyCommand({ terminal }: Context): Command {
+  return localCommand('create-key', {
+    summary: 'create the private key with which runners decrypt secrets',
+    details: 'Keep a copy: backups do not contain the key. An existing file is never overwritten.',
+    examples: ['holdfast env create-key secrets.key'],
+    json: false,
+  })
+    .argument('<file>', 'the file to create')
+    .action(async (file: string) => {
+      await writeFile(file, generateSecretsKey(), { flag: 'wx', mode: 0o600, flush: true })
+      await writeLine(terminal, `created ${file}; pass it to every runner as --secrets-key`)
+    })
+}
+
+function plainEntry(text: string): [string, EnvValue] {
+  const at = text.indexOf('=')
+  if (at < 0) throw invalidArgument('the variable', text, 'NAME=VALUE, or NAME with --secret')
+  return [text.slice(0, at), { value: text.slice(at + 1) }]
+}
+
+async function secretEntry(
+  deployment: DeployContext,
+  [name = '', ...others]: readonly string[],
+  terminal: Terminal,
+): Promise<[string, EnvValue]> {
+  if (name.includes('=') || others.length > 0) {
+    const why = 'other users of this machine can see arguments'
+    throw new HoldfastError('INVALID_ARGUMENT', `with --secret, pass one NAME, and its value on standard input: ${why}`)
+  }
+  const publicKey = await publicKeyOf(deployment)
+  return [name, { secret: await encryptSecret(publicKey, { app: deployment.app, name }, await readSecret(terminal)) }]
+}
+
+async function readSecret(terminal: Terminal): Promise<string> {
+  let bytes = Buffer.alloc(0)
+  for await (const chunk of inputOf(terminal)) {
+    bytes = Buffer.concat([bytes, chunk])
+    if (bytes.length > SECRET_BYTES_MAX) break
+  }
+  const text = bytes.toString().replace(/\r?\n$/, '')
+  if (text !== '' && bytes.length <= SECRET_BYTES_MAX && isUtf8(bytes) && !text.includes('\0')) return text
+  const expected = `1 to ${SECRET_BYTES_MAX} bytes of text on standard input`
+  throw new HoldfastError('INVALID_ARGUMENT', `expected the secret as ${expected}; encode binary data as base64`)
+}
+
+/** Any runner of the app may have to decrypt the secret, so all of them must have the same key. */
+async function publicKeyOf({ db, clock, app }: DeployContext): Promise<string> {
+  const runners = (await readRunners(db, clock.wallMs())).filter((runner) => runsApp(runner, app))
+  if (runners.length === 0) {
+    const advice = 'start one with `holdfast runner --secrets-key FILE`'
+    throw new HoldfastError('UNAVAILABLE', `${app} has no runner to whose key the secret could be encrypted; ${advice}`)
+  }
+  const [key, ...others] = new Set(runners.map(({ publicKey }) => publicKey))
+  if (key && others.length === 0) return key
+  const problem = `the runners of ${app} (${runners.map(({ name }) => name).join(', ')}) do not share a key`
+  const advice = 'create one with `holdfast env create-key`, and pass it to each of them as --secrets-key'
+  throw new HoldfastError('INVALID_ARGUMENT', `${problem}; ${advice}`)
+}

@@ -1,0 +1,55 @@
+import type { Command } from 'commander'
+import { followLogs, type LogLine, readLogs } from '../../src/app/deploy/logs.js'
+import { invalidArgument } from '../../src/common/base/arguments.js'
+import { withDeployment } from '../admin/deployments.js'
+import { clusterCommand, JSON_LINES } from '../command.js'
+import type { Context } from '../context.js'
+import { appArgument } from '../input/apps.js'
+import { type ClusterOptions, integer, pointInTime } from '../input/arguments.js'
+import { interruptible } from '../interrupt.js'
+import { formatLogLine } from '../output/app-logs.js'
+
+const DEFAULT_TAIL = 200
+
+interface LogsOptions extends ClusterOptions {
+  readonly follow?: true
+  readonly since?: number
+  readonly run?: string
+  readonly tail?: number
+}
+
+export function logsCommand(context: Context): Command {
+  return clusterCommand('logs', {
+    summary: 'print the output of a deployed app, and why its hosts ended',
+    details: `
+The cluster keeps three days or 64 MiB of logs for each app. Above 64 KiB per second and host, lines
+are dropped and counted.`,
+    examples: ['holdfast logs shop --follow', 'holdfast logs shop --since 1h --run checkout/order-7'],
+    json: JSON_LINES,
+  })
+    .addArgument(appArgument())
+    .option('-f, --follow', 'keep printing new lines until Ctrl-C')
+    .option('--since <time>', 'only lines since this time, or of the last 10m, 2h, …', pointInTime('past'))
+    .option('--run <workflow/id>', 'only the lines that the tasks of this run wrote')
+    .option('--tail <n>', `only the last n lines (default: ${DEFAULT_TAIL}, or all with --since)`, integer({ min: 0 }))
+    .action((app: string, options: LogsOptions) => printLogs(context, app, options))
+}
+
+function printLogs(context: Context, app: string, options: LogsOptions): Promise<void> {
+  const { since: sinceMs, run, tail = sinceMs === undefined ? DEFAULT_TAIL : undefined } = options
+  if (run !== undefined && !run.includes('/')) throw invalidArgument('--run', run, 'WORKFLOW/ID')
+  const query = { sinceMs, run, limit: tail }
+  const format = (line: LogLine) =>
+    options.json ? JSON.stringify(line) : `${new Date(line.time).toISOString()} ${formatLogLine(line)}`
+  const print = (lines: readonly LogLine[]) => context.terminal.write(lines.map((line) => `${format(line)}\n`).join(''))
+  return withDeployment(context, options, { app, permission: 'inspect' }, async ({ db }) => {
+    if (!options.follow) return print(await readLogs(db, app, query))
+    await interruptible(async (signal) => {
+      try {
+        for await (const lines of followLogs(db, app, query, signal)) await print(lines)
+      } catch (error) {
+        if (!signal.aborted) throw error
+      }
+    })
+  })
+}

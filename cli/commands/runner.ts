@@ -1,0 +1,101 @@
+import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
+import { isIP } from 'node:net'
+import { type Command, InvalidArgumentError, Option } from 'commander'
+import { SecretsKey } from '../../src/app/deploy/secrets.js'
+import { defaultMemoryMb, type RunnerServiceOptions, startRunnerService } from '../../src/app/runner/node/service.js'
+import { clusterCommand } from '../command.js'
+import type { Context } from '../context.js'
+import { appName, existingFolder, httpOption, modulesOption } from '../input/apps.js'
+import {
+  address,
+  type ClusterOptions,
+  commaList,
+  credentialsOf,
+  duration,
+  endpointsOf,
+  integer,
+  splitAddress,
+} from '../input/arguments.js'
+import { interruptible } from '../interrupt.js'
+import { processLogger } from '../node/logging.js'
+
+interface RunnerFlags extends ClusterOptions, Partial<RunnerServiceOptions> {
+  readonly listen: string
+  readonly spares: number
+  readonly shutdownTimeout: number
+}
+
+export function runnerCommand(context: Context): Command {
+  return clusterCommand('runner', {
+    summary: 'run the hosts of deployed apps on this machine, in the foreground',
+    details: `
+Apps on one runner trust each other: they run as the same user, and can read the runner's files. To
+separate apps, give each its own runner with --apps, under another user or in another container.
+
+Hosts listen on free ports of --listen, which callers and other runners must be able to reach. On
+SIGTERM the runner hands its apps over to other runners. If it is killed, its hosts end with it.`,
+    examples: [
+      'holdfast runner --http shop=7800',
+      'holdfast runner --listen 10.0.0.5 --certs host-runner --app-certs apps --secrets-key secrets.key',
+    ],
+    json: false,
+  })
+    .option('--apps <name,…>', 'run only these apps (default: all)', (text, previous?: string[]) =>
+      commaList(text, previous).map(appName),
+    )
+    .option('--listen <host>', 'the IP address or DNS name of this machine', hostName, '127.0.0.1')
+    .addOption(httpOption())
+    .option(
+      '--memory-mb <n>',
+      'MiB that all hosts together may reserve (default: 75% of the memory)',
+      integer({ min: 128 }),
+    )
+    .option('--spares <n>', 'idle processes that shorten cold starts', integer({ min: 0, max: 64 }), 1)
+    .option(
+      '--app-certs <folder>',
+      'with TLS: has a certificate folder for each app, named like the app',
+      existingFolder,
+    )
+    .option(
+      '--secrets-key <file>',
+      'the key from "holdfast env create-key"',
+      (file) => new SecretsKey(readFileSync(file, 'utf8'), file),
+    )
+    .addOption(modulesOption())
+    .option('--metrics <host:port>', 'serve Prometheus metrics at /metrics', (text) => splitAddress(address(text)))
+    .addOption(
+      new Option('--shutdown-timeout <duration>', 'how long running tasks may take to finish after SIGTERM')
+        .argParser(duration({ minMs: 0, maxMs: 86_400_000 }))
+        .default(60_000, '1m'),
+    )
+    .option('--insecure', 'let anyone call the apps without TLS, even outside loopback')
+    .action((flags: RunnerFlags) => interruptible((stop) => runRunner(context, flags, stop)))
+}
+
+async function runRunner({ connect, terminal: { env } }: Context, flags: RunnerFlags, stop: AbortSignal) {
+  const logger = processLogger('info')
+  // Unlike other commands, a runner does not ask for its writes to be audited: they are heartbeats and logs.
+  const db = await connect({ endpoints: endpointsOf(flags, env), timeout: flags.timeout, ...credentialsOf(flags, env) })
+  try {
+    const options = { apps: null, http: new Map(), memoryMb: defaultMemoryMb(), insecure: false, ...flags, logger }
+    const { name, urls, metricsUrl, close } = await startRunnerService(db, options)
+    logger.log('info', 'ready', {
+      name,
+      memoryMb: options.memoryMb,
+      http: Object.fromEntries(urls),
+      metrics: metricsUrl,
+    })
+    if (!stop.aborted) await once(stop, 'abort')
+    logger.log('info', 'stopping')
+    await close(flags.shutdownTimeout)
+  } finally {
+    await db.close()
+    logger.flush()
+  }
+}
+
+function hostName(text: string): string {
+  if (isIP(text) !== 0 || /^[\w.-]+$/.test(text)) return text
+  throw new InvalidArgumentError('Expected an IP address or a DNS name, without a port.')
+}

@@ -1,0 +1,130 @@
+/** The serverless half of `holdfast dev`: a runner, and an app that is deployed whenever it is saved. */
+import { existsSync, readFileSync, writeFileSync } from 'node:fs'
+import { basename, dirname, resolve } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { isDeepStrictEqual, parseEnv } from 'node:util'
+import { followLogs } from '../../src/app/deploy/logs.js'
+import { updateEnv } from '../../src/app/deploy/operations.js'
+import type { AppSpec } from '../../src/app/deploy/rows.js'
+import { generateSecretsKey, SecretsKey } from '../../src/app/deploy/secrets.js'
+import type { DeployContext } from '../../src/app/deploy/types.js'
+import { coalesced } from '../../src/app/host/timing.js'
+import { defaultMemoryMb, startRunnerService } from '../../src/app/runner/node/service.js'
+import type { Holdfast } from '../../src/client/index.js'
+import { realClock } from '../../src/client/real-ports.js'
+import { deployKeys } from '../../src/common/base/app-keys.js'
+import { deployFile, describeActivation } from '../admin/deployments.js'
+import { ignoreUnavailable } from '../context.js'
+import { formatLogLine } from '../output/app-logs.js'
+import { SourceWatcher } from './source-watcher.js'
+
+/** Saving a file should not wait for long tasks. Interrupted ones run again with the new code. */
+const GRACE_MS = 1_000
+const SHUTDOWN_TIMEOUT_MS = 3_000
+const RECONNECT_DELAY_MS = 1_000
+
+export interface DevAppOptions {
+  readonly file?: string | undefined
+  readonly app?: string
+  readonly envFile?: string
+  readonly external?: readonly string[]
+  readonly modules?: string
+  readonly http?: ReadonlyMap<string, number>
+}
+
+interface DevAppDeps {
+  readonly db: Holdfast
+  readonly secretsKeyFile: string
+  /** The HTTP port of the app in `file`, unless `http` names another. */
+  readonly httpPort: number
+  readonly log: (line: string) => void
+}
+
+/** Starts the runner. `follow` then deploys the app and prints its logs, until `stop` aborts. */
+export async function startDevApps({ db, secretsKeyFile, httpPort, log }: DevAppDeps, options: DevAppOptions) {
+  const { file, app = defaultAppName(file ?? ''), modules = 'node_modules' } = options
+  if (!existsSync(secretsKeyFile)) writeFileSync(secretsKeyFile, generateSecretsKey(), { mode: 0o600, flush: true })
+  const runner = await startRunnerService(db, {
+    apps: null,
+    listen: '127.0.0.1',
+    insecure: false,
+    http: new Map([...(file === undefined ? [] : [[app, httpPort] as const]), ...(options.http ?? [])]),
+    memoryMb: defaultMemoryMb(),
+    spares: 1,
+    maxGraceMs: GRACE_MS,
+    modules,
+    secretsKey: new SecretsKey(readFileSync(secretsKeyFile, 'utf8'), secretsKeyFile),
+    logger: {
+      log(level, message) {
+        if (level === 'warn' || level === 'error') log(`runner: ${message}`)
+      },
+    },
+  })
+  return {
+    async follow(stop: AbortSignal): Promise<void> {
+      for (const [name, url] of runner.urls) log(`${name} serves HTTP at ${url}`)
+      if (file === undefined) return log('a runner is ready for "holdfast deploy"')
+      const deployment = { db, clock: realClock, app }
+      const watcher = deployOnSave(deployment, { ...options, file }, (line) => {
+        if (!stop.aborted) log(line)
+      })
+      await printLogs(deployment, log, stop).finally(() => watcher.close())
+    },
+    close: () => runner.close(SHUTDOWN_TIMEOUT_MS),
+  }
+}
+
+/** Names an app after the folder of its file, or after the project if that folder is `src`. */
+function defaultAppName(file: string): string {
+  const folder = basename(dirname(resolve(file)).replace(/\/src$/, ''))
+  return /\w[\w.-]{0,63}/.exec(folder.replaceAll(' ', '-'))?.[0] ?? 'app'
+}
+
+function deployOnSave(
+  deployment: DeployContext,
+  { file, envFile, external }: DevAppOptions & { file: string },
+  log: DevAppDeps['log'],
+): SourceWatcher {
+  const envNames = new Set<string>()
+  const report = (error: Error) => log(`error: ${error.message}`)
+  const redeploy = coalesced(async () => {
+    log(`deploying ${file}`)
+    // The old release may fail with the new variables, which must not keep the new release from being deployed.
+    if (envFile !== undefined) await applyEnvFile(deployment, envFile, envNames).catch(report)
+    const options = { external, onFile: (path: string) => watcher.add(path), drop: 'any', raiseVersion: true } as const
+    const activated = await deployFile(deployment, file, options).catch(report)
+    watcher.includesSiblings = !activated
+    if (!activated) return log('waiting for changes')
+    for (const warning of activated.warnings) log(`warning: ${warning}`)
+    log(describeActivation(deployment.app, activated))
+  })
+  const watcher: SourceWatcher = new SourceWatcher(() => void redeploy())
+  watcher.add(file)
+  if (envFile !== undefined) watcher.add(envFile)
+  void redeploy()
+  return watcher
+}
+
+/** Sets the file's variables, and unsets those in `names` that it no longer has. Adds its variables to `names`. */
+async function applyEnvFile(deployment: DeployContext, file: string, names: Set<string>): Promise<void> {
+  const values = parseEnv(readFileSync(file, 'utf8')) as Record<string, string>
+  const env = (await deployment.db.get<AppSpec>(deployKeys.spec(deployment.app)))?.env ?? {}
+  for (const name of Object.keys(values)) names.add(name)
+  const changes = [...names]
+    .map((name) => [name, values[name] === undefined ? null : { value: values[name] }] as const)
+    .filter(([name, value]) => !isDeepStrictEqual(env[name] ?? null, value))
+  if (changes.length > 0) await updateEnv(deployment, Object.fromEntries(changes))
+}
+
+async function printLogs({ db, app }: DeployContext, log: DevAppDeps['log'], stop: AbortSignal): Promise<void> {
+  let sinceMs = Date.now()
+  while (!stop.aborted) {
+    await ignoreUnavailable(async () => {
+      for await (const lines of followLogs(db, app, { sinceMs }, stop)) {
+        for (const line of lines) log(formatLogLine(line))
+        sinceMs = Math.max(sinceMs, (lines.at(-1)?.time ?? 0) + 1)
+      }
+    })
+    await sleep(RECONNECT_DELAY_MS, undefined, { signal: stop }).catch(() => {})
+  }
+}

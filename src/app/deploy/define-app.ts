@@ -1,0 +1,86 @@
+import { expectOptions, invalidArgument } from '../../common/base/arguments.js'
+import { type Duration, durationMs } from '../../common/base/duration.js'
+import type { CreateAppOptions } from '../create-app.js'
+import { HTTP_OPTION_TYPES, type HttpOptions } from '../http/options.js'
+import type { ScalingSettings } from './manifest.js'
+
+/** A host needs about 80 MiB before it does any work. */
+const MEMORY_MB_MIN = 128
+const HOSTS_MAX = 1_000
+const BRAND = Symbol.for('holdfast.appConfig')
+
+/** The settings of a deployed app. They belong to a release, so a rollback restores them. */
+export interface AppConfig extends Omit<HttpOptions, 'http'>, Pick<CreateAppOptions, 'tracing'> {
+  /**
+   * The number of hosts that keep running while the app is idle. Set it to 1 to avoid cold starts.
+   *
+   * @defaultValue 0
+   */
+  readonly minHosts?: number | undefined
+  /**
+   * The number of hosts up to which the app scales out. Hosts that are being replaced do not count.
+   *
+   * @defaultValue 4, or `minHosts` if that is higher
+   */
+  readonly maxHosts?: number | undefined
+  /**
+   * The app goes to sleep after this long without requests or tasks. At least one second.
+   *
+   * @defaultValue `'5m'`
+   */
+  readonly idleTimeout?: Duration | undefined
+  /**
+   * The resident memory, in MiB, above which a host is killed and replaced. At least 128.
+   *
+   * @defaultValue 512
+   */
+  readonly memoryMb?: number | undefined
+}
+
+/**
+ * Configures an app for `holdfast deploy`. Make the result the default export of the file that exports the app's
+ * functions, workflows and entities. An app without one gets the defaults.
+ *
+ * @throws HoldfastError `INVALID_ARGUMENT` if an option is wrong.
+ * @example
+ * ```ts
+ * const config = defineApp({ maxHosts: 8, idleTimeout: '1m', memoryMb: 1024 })
+ * ```
+ */
+export function defineApp(config: AppConfig): AppConfig {
+  parseConfig(config)
+  return Object.defineProperty({ ...config }, BRAND, { value: true })
+}
+
+export function isAppConfig(value: unknown): value is AppConfig {
+  return BRAND in Object(value)
+}
+
+/** Validates a configuration, and separates what the scaler needs from what a host needs. */
+export function parseConfig(config: AppConfig): {
+  settings: ScalingSettings
+  http: HttpOptions
+  tracing: boolean | undefined
+} {
+  expectOptions(config, {
+    minHosts: 'a whole number or undefined',
+    maxHosts: 'a positive integer or undefined',
+    idleTimeout: 'a duration or undefined',
+    memoryMb: 'a positive integer or undefined',
+    tracing: 'true or false or undefined',
+    ...HTTP_OPTION_TYPES,
+  })
+  const {
+    minHosts = 0,
+    maxHosts = Math.max(4, minHosts),
+    idleTimeout = '5m',
+    memoryMb = 512,
+    tracing,
+    ...http
+  } = config
+  if (minHosts > maxHosts) throw invalidArgument('minHosts', minHosts, `at most maxHosts, which is ${maxHosts}`)
+  if (maxHosts > HOSTS_MAX) throw invalidArgument('maxHosts', maxHosts, `at most ${HOSTS_MAX}`)
+  if (memoryMb < MEMORY_MB_MIN) throw invalidArgument('memoryMb', memoryMb, `at least ${MEMORY_MB_MIN}`)
+  const idleTimeoutMs = durationMs('idleTimeout', idleTimeout, { minMs: 1_000 })
+  return { settings: { minHosts, maxHosts, idleTimeoutMs, memoryMb }, http, tracing }
+}

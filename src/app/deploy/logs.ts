@@ -1,0 +1,130 @@
+/**
+ * Stores the output of deployed apps. `L` stands for the key group `['$app', '$logs', app]`.
+ *
+ * | key | value |
+ * |---|---|
+ * | `[L, 'batches', timeMs, id, bytes]` | `LogLine[]`, none of them later than `timeMs` |
+ * | `[L, 'bytes']` | the sum of `bytes` over all batches |
+ *
+ * The sum changes atomically with the batches, so retention reads only the keys that it deletes.
+ */
+import type { BatchOperation, Holdfast } from '../../client/types.js'
+import { deployKeys } from '../../common/base/app-keys.js'
+import { HoldfastError } from '../../common/base/errors.js'
+import type { LogLevel } from '../../common/base/ports.js'
+
+export const LOG_RETENTION = { ageMs: 3 * 86_400_000, bytes: 64 * 2 ** 20 }
+/** Trimming frees a little more than necessary, so that not every later write needs it again. */
+const TRIM_TARGET_RATIO = 0.95
+const TRIM_PAGE_ROWS = 256
+/** The approximate encoded size of a line's field names and numbers. */
+const LINE_OVERHEAD_BYTES = 64
+
+export interface LogLine {
+  /** Milliseconds since the Unix epoch, by the runner's clock. */
+  readonly time: number
+  readonly level: LogLevel
+  /** The output of one `console` call, which may span several lines. */
+  readonly text: string
+  /** `host-N`, or `check` for the process that loads a release before it is activated. */
+  readonly host: string
+  readonly release: number
+  /** `WORKFLOW/ID`, if a task wrote the line. */
+  readonly run?: string
+  readonly task?: string
+}
+
+export interface LogQuery {
+  readonly sinceMs?: number | undefined
+  /** `WORKFLOW/ID` */
+  readonly run?: string | undefined
+  /** Selects only the last so many stored lines. */
+  readonly limit?: number | undefined
+}
+
+type BatchKey = [group: unknown, tag: 'batches', timeMs: number, id: string, bytes: number]
+
+const batchKey = (app: string, ...rest: (string | number)[]) => [...deployKeys.logs(app), 'batches', ...rest]
+const sizeKey = (app: string) => [...deployKeys.logs(app), 'bytes']
+
+export function sizeOfLine({ text, run = '', task = '' }: LogLine): number {
+  return LINE_OVERHEAD_BYTES + Buffer.byteLength(text) + Buffer.byteLength(run) + Buffer.byteLength(task)
+}
+
+/** Stores one or more lines under an `id` that is never used again. Returns the new size of the app's log. */
+export async function appendLogs(db: Holdfast, app: string, id: string, lines: readonly LogLine[]): Promise<number> {
+  const bytes = lines.reduce((sum, line) => sum + sizeOfLine(line), 0)
+  const { results } = await db.batch(
+    [
+      { increment: sizeKey(app), by: bytes },
+      { put: batchKey(app, lines.at(-1)!.time, id, bytes), value: lines },
+    ],
+    { codec: 'msgpack', timeout: '1m' },
+  )
+  return results[0]!
+}
+
+/** Deletes the oldest lines until the log is within its retention. Gives way if another runner is doing the same. */
+export async function trimLogs(db: Holdfast, app: string, nowMs: number, retention = LOG_RETENTION): Promise<void> {
+  const size = (await db.get<number>(sizeKey(app))) ?? 0
+  let excess = size > retention.bytes ? size - retention.bytes * TRIM_TARGET_RATIO : 0
+  let deletes: BatchOperation[] = []
+  let freed = 0
+  const commit = async () => {
+    await db.batch([...deletes, { increment: sizeKey(app), by: -freed }], { codec: 'msgpack' })
+    deletes = []
+    freed = 0
+  }
+  try {
+    for await (const { key, version } of db.scan({ prefix: batchKey(app), keysOnly: true })) {
+      const [, , timeMs, , bytes] = key as BatchKey
+      if (excess <= 0 && timeMs >= nowMs - retention.ageMs) break
+      excess -= bytes
+      freed += bytes
+      if (deletes.push({ delete: key, ifVersion: version }) === TRIM_PAGE_ROWS) await commit()
+    }
+    if (deletes.length > 0) await commit()
+  } catch (error) {
+    if (!(error instanceof HoldfastError) || error.code !== 'CONDITION_FAILED') throw error
+  }
+}
+
+/** Returns the stored lines that match the query, oldest first. Batches after the version `upTo` are left out. */
+export async function readLogs(
+  db: Holdfast,
+  app: string,
+  query: LogQuery = {},
+  upTo = Number.POSITIVE_INFINITY,
+): Promise<LogLine[]> {
+  const { sinceMs = 0, limit = Number.POSITIVE_INFINITY } = query
+  const span = { start: batchKey(app, sinceMs), end: batchKey(app, Number.MAX_SAFE_INTEGER) }
+  const batches: LogLine[][] = []
+  let count = 0
+  for await (const { value, version } of db.scan<LogLine[]>({ ...span, reverse: true })) {
+    if (count >= limit) break
+    const lines = version <= upTo ? matching(value, query) : []
+    if (lines.length > 0) batches.push(lines)
+    count += lines.length
+  }
+  const lines = batches.reverse().flat()
+  return lines.sort((a, b) => a.time - b.time).slice(Math.max(0, count - limit))
+}
+
+/** Yields the stored lines and then new ones, each exactly once. Throws `CANCELLED` when `signal` aborts. */
+export async function* followLogs(db: Holdfast, app: string, query: LogQuery, signal: AbortSignal) {
+  let storedVersion: number | undefined
+  for await (const { changes } of db.watch<LogLine[]>({ prefix: batchKey(app), signal })) {
+    if (storedVersion === undefined) {
+      // The watch has started, so it will deliver every batch after this version.
+      storedVersion = (await db.getEntry(sizeKey(app)))?.version ?? 0
+      yield await readLogs(db, app, query, storedVersion)
+    }
+    for (const change of changes) {
+      if (!change.deleted && change.version > storedVersion) yield matching(change.value, query)
+    }
+  }
+}
+
+function matching(lines: readonly LogLine[], { sinceMs = 0, run }: LogQuery): LogLine[] {
+  return lines.filter((line) => line.time >= sinceMs && (run === undefined || line.run === run))
+}

@@ -1,0 +1,92 @@
+import { performance } from 'node:perf_hooks'
+import { inspect } from 'node:util'
+import { connect } from '../../../../client/index.js'
+import { AUDIT } from '../../../../common/access/audit.js'
+import { HoldfastError } from '../../../../common/base/errors.js'
+import { toLeveledLogger } from '../../../../common/base/logger.js'
+import type { Logger } from '../../../../common/base/ports.js'
+import { formatAddress, isLoopback } from '../../../../common/process/addresses.js'
+import { startApp } from '../../../create-app.js'
+import { type AppLimits, appLimits } from '../../../entity/limits.js'
+import { hostLoadOf } from '../../../host/app.js'
+import { onlyTasks } from '../../../workflow/task.js'
+import type { FromChild, HostRequest } from '../protocol.js'
+import { HttpTraffic } from './http-traffic.js'
+import { writeRecord } from './output.js'
+import { loadRelease } from './release.js'
+
+const REPORT_INTERVAL_MS = 1_000
+/** A deploy waits to hear that the old host takes no new work. */
+const DRAIN_REPORT_INTERVAL_MS = 100
+/** The memory for which the default limits of a host are meant. */
+const FULL_MEMORY_MB = 2_048
+
+type Send = (message: FromChild) => void
+
+/** Runs a release as an ordinary host, until `stopped` resolves and the host has drained. */
+export async function runHost(request: HostRequest, send: Send, stopped: Promise<void>): Promise<void> {
+  const { tasks, listen, insecure, env } = request
+  const [db, { module, settings, http, tracing }] = await Promise.all([connect(), loadRelease(request.file)])
+  const address = formatAddress({ host: listen, port: 0 })
+  const servesHttp = tasks === null && (isLoopback(listen) || env.HOLDFAST_CERTS !== undefined)
+  const { app, httpServer } = await startApp(
+    db,
+    {
+      name: request.app,
+      ...(tasks === null ? { modules: [module] } : { modules: onlyTasks([module], tasks) }),
+      ...(servesHttp && { ...http, http: address }),
+      listen: address,
+      insecure,
+      tracing,
+      shutdownGracePeriod: request.graceMs,
+      logger: toLeveledLogger(hostLogger(send)),
+    },
+    limitsFor(settings.memoryMb),
+  )
+  const traffic = httpServer && new HttpTraffic(httpServer)
+  send({ kind: 'ready', httpAddress: app.url && new URL(app.url).host })
+
+  let previous = performance.eventLoopUtilization()
+  const report = () => {
+    const { utilization } = performance.eventLoopUtilization(previous)
+    previous = performance.eventLoopUtilization()
+    const load = hostLoadOf(app)
+    const idleMs = Math.min(load.idleMs, traffic?.idleMs ?? load.idleMs)
+    send({ kind: 'load', load: { ...load, idleMs, utilization: utilization || 0 } })
+  }
+  report()
+  setInterval(report, REPORT_INTERVAL_MS)
+
+  await stopped
+  setInterval(report, DRAIN_REPORT_INTERVAL_MS)
+  await traffic?.drain()
+  await app.close()
+  await db.close()
+}
+
+/** Shrinks a host's caches and buffers, so that it applies backpressure before it is killed for its memory. */
+function limitsFor(memoryMb: number): AppLimits {
+  const scale = (limit: number) => Math.ceil(limit * Math.min(1, memoryMb / FULL_MEMORY_MB))
+  return {
+    ...appLimits,
+    activationsMax: scale(appLimits.activationsMax),
+    activationBytesMax: scale(appLimits.activationBytesMax),
+    hostBytesMax: scale(appLimits.hostBytesMax),
+    callerBytesMax: scale(appLimits.callerBytesMax),
+  }
+}
+
+/** Audit records go to the runner's own log, because the app's log is rate-limited. */
+function hostLogger(send: Send): Logger {
+  return {
+    log(level, message, fields = {}) {
+      if (message === AUDIT) return send({ kind: 'audit', fields })
+      if (level === 'debug') return
+      // The record names the run and task of `ctx.log` by itself.
+      const { error, workflow, runId, task, ...others } = fields
+      const details = Object.keys(others).length === 0 ? '' : ` ${inspect(others, { breakLength: Infinity })}`
+      const stack = error instanceof Error && !(error instanceof HoldfastError) ? `\n${error.stack}` : ''
+      writeRecord(level, message + details + stack)
+    },
+  }
+}

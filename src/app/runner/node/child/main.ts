@@ -1,0 +1,52 @@
+/**
+ * The entry point of a runner's child process. It loads the library and then waits as a spare, without credentials or
+ * an environment, until the runner gives it one release.
+ */
+// Every bundle imports this module, so load it in advance.
+import '../../../index.js'
+import { inspect } from 'node:util'
+import { packageRoot } from '../../../../common/process/package.js'
+import { type FromChild, TEXT_LENGTH_MAX, type ToChild } from '../protocol.js'
+import { runHost } from './host.js'
+import { captureConsole } from './output.js'
+import { inspectRelease } from './release.js'
+
+const send = (message: FromChild) => void process.send!(message)
+let stop = () => {}
+const stopped = new Promise<void>((resolve) => {
+  stop = resolve
+})
+
+process.on('message', (message: ToChild) => {
+  if (message.kind === 'stop') return stop()
+  run(message).catch((error: unknown) => send({ kind: 'failed', error: describeError(error) }))
+})
+// Report a fatal error, so that the app's status shows more than an exit code.
+process.on('uncaughtExceptionMonitor', (error) => {
+  if (process.listenerCount('uncaughtException') === 0) send({ kind: 'failed', error: describeError(error) })
+})
+
+async function run(request: Exclude<ToChild, { kind: 'stop' }>): Promise<void> {
+  Object.assign(process.env, request.env)
+  // Enabled this late, Node.js parses the source map of the bundle but not those of the library.
+  process.setSourceMapsEnabled(true)
+  captureConsole()
+  send({ kind: 'loading' })
+  if (request.kind === 'inspect') return send({ kind: 'manifest', manifest: await inspectRelease(request.file) })
+  await runHost(request, send, stopped)
+  // The app's own timers and connections would keep the process alive.
+  process.stdout.write('', () => process.exit(0))
+}
+
+/** Formats an error with only the stack frames of the app. */
+function describeError(error: unknown): string {
+  if (!(error instanceof Error)) return inspect(error).slice(0, TEXT_LENGTH_MAX)
+  const [, missing] = /^Cannot find (?:package|module) '([^'./][^']*)'/.exec(error.message) ?? []
+  if (missing !== undefined) {
+    return `the package ${missing} is not in the bundle; install it in the folder that the runner's --modules names`
+  }
+  const isInternal = (line: string) =>
+    /^\s+at /.test(line) && (line.includes('node:') || line.includes(`${packageRoot()}/dist/src/`))
+  const lines = (error.stack ?? error.message).split('\n').filter((line) => !isInternal(line))
+  return lines.join('\n').slice(0, TEXT_LENGTH_MAX)
+}

@@ -1,0 +1,32 @@
+import { pathToFileURL } from 'node:url'
+import { HoldfastError } from '../../../../common/base/errors.js'
+import { isAppConfig, parseConfig } from '../../../deploy/define-app.js'
+import { type Manifest, manifestOf } from '../../../deploy/manifest.js'
+import { isRunnable } from '../../../entity/definition.js'
+import { observeTaskDefinitions, tasksIn } from '../../../workflow/task.js'
+
+/** Runs the top-level code of a bundle, and returns its exports and configuration. */
+export async function loadRelease(file: string) {
+  const module: Record<string, unknown> = await import(pathToFileURL(file).href)
+  if (!Object.values(module).some(isRunnable)) {
+    const example = "export const greet = fn('greet', (ctx, name) => …)"
+    throw new HoldfastError('INVALID_ARGUMENT', `the file exports nothing to run; write, for example, ${example}`)
+  }
+  const [name = 'default', config = {}] = Object.entries(module).find(([, value]) => isAppConfig(value)) ?? []
+  if (name !== 'default') {
+    throw new HoldfastError('INVALID_ARGUMENT', `defineApp() is exported as ${name}; make it the default export`)
+  }
+  return { module, ...parseConfig(config as object) }
+}
+
+/** Describes a bundle without opening its app, which would claim shards for code that may yet be refused. */
+export async function inspectRelease(file: string): Promise<Manifest> {
+  const defined = new Set<string>()
+  observeTaskDefinitions((id) => defined.add(id))
+  const { module, settings } = await loadRelease(file)
+  const exported = tasksIn([module])
+  const warnings = [...defined]
+    .filter((id) => !exported.has(id))
+    .map((id) => `the task ${id} is defined but not exported, so this release will not run it`)
+  return manifestOf([module], settings, warnings)
+}

@@ -1,0 +1,32 @@
+import { Gauge, Registry } from 'prom-client'
+import type { AppDemand, Runner } from '../types.js'
+import type { HttpProxy } from './proxy.js'
+
+const MiB = 2 ** 20
+
+const APP_GAUGES: Readonly<Record<string, readonly [help: string, read: (demand: AppDemand) => number]>> = {
+  hosts: ['Hosts of the app, on all runners.', ({ hosts }) => hosts],
+  unplaced_hosts: ['Further hosts for which no runner has memory.', ({ unplacedHosts }) => unplacedHosts],
+  running_tasks: ['Tasks that are running.', ({ runningTasks }) => runningTasks],
+  queued_tasks: ['Tasks that wait for a slot.', ({ queuedTasks }) => queuedTasks],
+  consecutive_crashes: ['Hosts that crashed in a row.', ({ crashes }) => crashes],
+}
+
+/** Renders a runner's metrics for Prometheus. Each app appears on one runner only, its scaler. */
+export function renderRunnerMetrics(runner: Runner, memoryMb: number, proxies: readonly HttpProxy[]): Promise<string> {
+  const registry = new Registry()
+  const gauge = (name: string, help: string, ...labelNames: string[]) =>
+    new Gauge({ name: `holdfast_runner_${name}`, help, labelNames, registers: [registry] })
+  const demands = runner.demand()
+  const wantedMb = demands.reduce((sum, { wantedMemoryMb }) => sum + wantedMemoryMb, 0)
+  gauge('memory_limit_bytes', 'Memory that hosts on this runner may reserve.').set(memoryMb * MiB)
+  gauge('memory_reserved_bytes', 'Memory that they have reserved.').set(runner.reservedMemoryMb * MiB)
+  gauge('memory_wanted_bytes', 'Memory that the apps need. Autoscale on its mean over all runners.').set(wantedMb * MiB)
+  for (const [name, [help, read]] of Object.entries(APP_GAUGES)) {
+    const metric = gauge(name, help, 'app')
+    for (const demand of demands) metric.set({ app: demand.app }, read(demand))
+  }
+  const connections = gauge('waiting_connections', 'HTTP connections that wait for a host.', 'app')
+  for (const { app, waiting } of proxies) connections.set({ app }, waiting)
+  return registry.metrics()
+}

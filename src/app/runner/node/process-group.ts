@@ -1,0 +1,37 @@
+/**
+ * Cleans up after a runner that was killed. Each function leaves a shell waiting on a pipe from the runner, and the
+ * kernel closes that pipe however the runner ends. A handler in the child itself would not run while the child is in an
+ * endless loop, and would miss the child's own subprocesses.
+ */
+import { type ChildProcess, spawn } from 'node:child_process'
+import { once } from 'node:events'
+
+/** File descriptor 3 is the IPC channel, and 4 the pipe. `exec` keeps the pid, and `kill 0` means the whole group. */
+const GUARDED = `(trap '' TERM INT HUP; read _ <&4; kill -9 0) >/dev/null 2>&1 3>&- & exec "$@" 4<&-`
+
+/**
+ * Starts Node.js in a new process group, with an IPC channel and only the given environment. The whole group is killed when
+ * either the child or this process ends.
+ */
+export function spawnNodeGroup(args: readonly string[], env: NodeJS.ProcessEnv): ChildProcess {
+  const child = spawn('/bin/sh', ['-c', GUARDED, 'holdfast-guard', process.execPath, ...args], {
+    env,
+    detached: true,
+    stdio: ['ignore', 'pipe', 'pipe', 'ipc', 'pipe'],
+  })
+  return child.once('exit', () => child.stdio[4]?.destroy())
+}
+
+/** Deletes a folder when this process ends, or earlier if the returned function is called. */
+export function removeOnExit(folder: string): () => Promise<void> {
+  const script = `trap '' TERM INT HUP; read _; rm -rf -- "$1"`
+  const shell = spawn('/bin/sh', ['-c', script, 'holdfast-cleanup', folder], {
+    detached: true,
+    stdio: ['pipe', 'ignore', 'ignore'],
+  })
+  const exited = once(shell, 'exit')
+  return async () => {
+    shell.stdin.destroy()
+    await exited
+  }
+}

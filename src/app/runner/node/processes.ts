@@ -1,0 +1,176 @@
+import { setTimeout as sleep } from 'node:timers/promises'
+import { AUDIT } from '../../../common/access/audit.js'
+import { HoldfastError } from '../../../common/base/errors.js'
+import type { Clock, Logger } from '../../../common/base/ports.js'
+import type { Manifest } from '../../deploy/manifest.js'
+import type { ManifestRow } from '../../deploy/rows.js'
+import { messageOf } from '../../entity/outcome.js'
+import type { HostLaunch, HostProcess, ProcessEvents, Processes, ReleaseSource } from '../ports.js'
+import { BundleCache } from './bundle-cache.js'
+import { type Child, EXITED_NORMALLY } from './child-process.js'
+import { type EnvironmentDeps, environmentOf } from './environment.js'
+import { LogCollector } from './log-collector.js'
+import type { LogStore } from './log-store.js'
+import type { FromChild, LoadRequest, OutputRecord, ToChild } from './protocol.js'
+import { SparePool } from './spare-pool.js'
+
+const TIMEOUTS = { loadMs: 10_000, heartbeatMs: 30_000 }
+/** How long a stopping runner tries to store the last lines of its hosts. */
+const FLUSH_TIMEOUT_MS = 3_000
+
+export interface ProcessOptions extends Omit<EnvironmentDeps, 'db'> {
+  /** The host name or IP address on which hosts listen, and at which callers reach them. */
+  readonly listen: string
+  readonly insecure: boolean
+  readonly spares: number
+  /** The memory of all hosts together. It also limits a release that is being checked, whose own limit is unknown. */
+  readonly memoryMb: number
+  /** A node_modules folder with the packages that bundles left external. */
+  readonly modules?: string | undefined
+}
+
+interface ProcessesDeps extends ProcessOptions, EnvironmentDeps {
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly logs: Pick<LogStore, 'append'>
+}
+
+interface Job {
+  readonly source: ReleaseSource
+  readonly logs: LogCollector
+  readonly memoryMb: number
+  /** Aborting it kills the process, and its reason becomes the reason of the exit. */
+  readonly controller: AbortController
+  request(load: LoadRequest): ToChild
+  onMessage(message: FromChild, child: Child): void
+}
+
+/** The production `Processes`: runs each host, and each check of a release, in a child process of its own. */
+export class NodeProcesses implements Processes {
+  readonly #deps: ProcessesDeps
+  readonly #timeouts: typeof TIMEOUTS
+  readonly #cache: BundleCache
+  readonly #spares: SparePool
+  /** For each job, a promise that resolves when its process has ended and its last lines are stored. */
+  readonly #jobs = new Map<Job, Promise<void>>()
+  #isClosed = false
+
+  constructor(deps: ProcessesDeps, timeouts = TIMEOUTS) {
+    this.#deps = deps
+    this.#timeouts = timeouts
+    this.#cache = new BundleCache(deps.modules)
+    this.#spares = new SparePool(deps.spares)
+  }
+
+  async inspect(source: ReleaseSource): Promise<ManifestRow> {
+    const { loadMs } = this.#timeouts
+    const hung = `did not finish loading within ${loadMs / 1_000} s; move slow top-level code into a handler`
+    const controller = new AbortController()
+    let manifest: Manifest | undefined
+    let cancelTimer = () => {}
+    const job: Job = {
+      source,
+      controller,
+      logs: this.#collectorFor(source, 'check'),
+      memoryMb: this.#deps.memoryMb,
+      request: (load) => ({ kind: 'inspect', ...load }),
+      onMessage: (message) => {
+        if (message.kind === 'loading') cancelTimer = this.#deps.clock.setTimer(loadMs, () => controller.abort(hung))
+        if (message.kind !== 'manifest') return
+        manifest = message.manifest
+        controller.abort('was checked')
+      },
+    }
+    const exited = this.#run(job).finally(() => cancelTimer())
+    this.#track(job, exited, () => undefined)
+    try {
+      const reason = await exited
+      if (this.#isClosed) throw new HoldfastError('CANCELLED', 'the runner stopped')
+      return manifest === undefined ? { error: `the app ${reason}` } : { manifest }
+    } catch (error) {
+      if (error instanceof HoldfastError && error.code === 'INVALID_ARGUMENT') return { error: error.message }
+      throw error
+    }
+  }
+
+  start(launch: HostLaunch, events: ProcessEvents): HostProcess {
+    const { app, generation, tasks, graceMs, memoryMb } = launch
+    const { listen, insecure, logger } = this.#deps
+    let readyChild: Child | undefined
+    let isStopping = false
+    const job: Job = {
+      source: launch,
+      controller: new AbortController(),
+      logs: this.#collectorFor(launch, `host-${launch.id}`),
+      memoryMb,
+      request: (load) => ({ kind: 'host', ...load, app, generation, tasks, graceMs, listen, insecure }),
+      onMessage: (message, child) => {
+        if (message.kind === 'load') events.onLoad(message.load)
+        else if (message.kind === 'audit') logger.log('info', AUDIT, { ...message.fields, app })
+        else if (message.kind === 'ready' && readyChild === undefined) {
+          readyChild = child
+          job.logs.note('info', `the host started release ${launch.release} as process ${child.pid}`)
+          events.onReady(message.httpAddress)
+        }
+      },
+    }
+    const exited = this.#run(job).catch((error: unknown) => `could not be started: ${messageOf(error)}`)
+    void exited.then((reason) => events.onExit(reason))
+    this.#track(job, exited, (reason) =>
+      isStopping && reason === EXITED_NORMALLY
+        ? { level: 'info', text: 'the host stopped' }
+        : { level: 'error', text: `the host ended: ${reason}` },
+    )
+    return {
+      stop() {
+        isStopping = true
+        readyChild?.send({ kind: 'stop' })
+      },
+      kill: (reason) => job.controller.abort(reason),
+    }
+  }
+
+  /** Kills all remaining processes, and deletes the cached bundles. */
+  async close(): Promise<void> {
+    this.#isClosed = true
+    for (const { controller } of this.#jobs.keys()) controller.abort('the runner stopped')
+    const timedOut = sleep(FLUSH_TIMEOUT_MS, undefined, { ref: false })
+    await Promise.all([this.#spares.close(), Promise.race([Promise.all(this.#jobs.values()), timedOut])])
+    await this.#cache.close()
+  }
+
+  /** Runs a job's process, and resolves with the reason of its exit. Rejects if the release could not be prepared. */
+  async #run({ source, logs, memoryMb, controller: { signal }, request, onMessage }: Job): Promise<string> {
+    const { env, secrets } = await environmentOf(this.#deps, source)
+    if (signal.aborted || this.#isClosed) return String(signal.reason ?? 'the runner stopped')
+    logs.setSecrets(secrets)
+    // A new process loads the library while the bundle is downloaded.
+    const child = this.#spares.take(env)
+    signal.addEventListener('abort', () => child.kill(String(signal.reason)))
+    const file = await this.#cache.fetch(source, child.exited).catch((error: unknown) => {
+      child.kill(messageOf(error))
+      throw error
+    })
+    child.assign({
+      request: request({ file, env }),
+      memoryMb,
+      heartbeatTimeoutMs: this.#timeouts.heartbeatMs,
+      logs,
+      onMessage: (message) => onMessage(message, child),
+    })
+    return logs.mask(await child.exited).toWellFormed()
+  }
+
+  #track(job: Job, exited: Promise<string>, lastLine: (reason: string) => OutputRecord | undefined): void {
+    const finish = async (last?: OutputRecord) => {
+      await job.logs.close(last)
+      this.#jobs.delete(job)
+    }
+    this.#jobs.set(job, exited.then(lastLine, () => undefined).then(finish))
+  }
+
+  #collectorFor({ app, release }: ReleaseSource, host: string): LogCollector {
+    const { clock, logs } = this.#deps
+    return new LogCollector({ clock, source: { host, release }, store: (lines) => logs.append(app, lines) })
+  }
+}

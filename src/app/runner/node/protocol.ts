@@ -1,0 +1,53 @@
+/** The messages between a runner and its child processes, which always run the same build of the library. */
+import type { LogLevel } from '../../../common/base/ports.js'
+import type { Manifest } from '../../deploy/manifest.js'
+import type { HostLoad } from '../../host/load.js'
+
+export interface LoadRequest {
+  /** The path of the verified bundle. */
+  readonly file: string
+  readonly env: Readonly<Record<string, string>>
+}
+
+export interface HostRequest extends LoadRequest {
+  readonly app: string
+  readonly generation: number
+  readonly tasks: readonly string[] | null
+  readonly graceMs: number
+  /** The host name or IP address to listen on. */
+  readonly listen: string
+  readonly insecure: boolean
+}
+
+/** A child gets exactly one `inspect` or `host` message. */
+export type ToChild =
+  | ({ readonly kind: 'inspect' } & LoadRequest)
+  | ({ readonly kind: 'host' } & HostRequest)
+  | { readonly kind: 'stop' }
+
+export type FromChild =
+  /** The child is about to run the bundle's top-level code. */
+  | { readonly kind: 'loading' }
+  | { readonly kind: 'manifest'; readonly manifest: Manifest }
+  | { readonly kind: 'ready'; readonly httpAddress: string | null }
+  /** Also serves as the heartbeat. */
+  | { readonly kind: 'load'; readonly load: HostLoad }
+  | { readonly kind: 'audit'; readonly fields: Readonly<Record<string, unknown>> }
+  | { readonly kind: 'failed'; readonly error: string }
+
+/**
+ * On standard output, this character starts an `OutputRecord` in JSON, which ends with the line (as in RFC 7464).
+ * Records share that stream with plain output so that both keep their order.
+ */
+export const RECORD_SEPARATOR = '\x1e'
+/** Starts a line with the number of records that the child had to drop. */
+export const DROPPED_PREFIX = `${RECORD_SEPARATOR}dropped `
+/** Longer texts are truncated. */
+export const TEXT_LENGTH_MAX = 8_192
+
+export interface OutputRecord {
+  readonly level: LogLevel
+  readonly text: string
+  readonly run?: string
+  readonly task?: string
+}

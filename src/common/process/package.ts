@@ -1,0 +1,13 @@
+import { createRequire } from 'node:module'
+import { dirname } from 'node:path'
+
+const require = createRequire(import.meta.url)
+
+/** The folder of this package. It is found through the package's name, because this module may have been bundled. */
+export function packageRoot(): string {
+  return dirname(require.resolve('holdfast/package.json'))
+}
+
+export function packageVersion(): string {
+  return (require('holdfast/package.json') as { version: string }).version
+}

@@ -1,0 +1,91 @@
+import { join } from 'node:path'
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
+import { bundleApp } from '../../../src/app/deploy/bundle.js'
+import type { LogLine } from '../../../src/app/deploy/logs.js'
+import { readHosts } from '../../../src/app/host/inspect/lists.js'
+import { NodeProcesses } from '../../../src/app/runner/node/processes.js'
+import type { ReleaseSource } from '../../../src/app/runner/ports.js'
+import { connect, type Holdfast } from '../../../src/client/index.js'
+import { realClock } from '../../../src/client/real-ports.js'
+import { silentLogger } from '../../../src/common/base/ports.js'
+import { startLocalCluster } from '../../../src/testing/index.js'
+import { eventually } from '../../support/eventually.js'
+import { haveEnded } from '../../support/process-table.js'
+import { ProjectFolder } from '../../support/project-folder.js'
+
+const APP = "import { fn, task } from 'holdfast/app'\nexport const a = fn('a', () => 1), b = fn('b', () => 2)\n"
+const project = new ProjectFolder()
+let db: Holdfast
+
+beforeAll(async () => {
+  const cluster = await startLocalCluster({ nodes: 1 })
+  db = await connect({ endpoints: cluster.endpoints, timeout: '1m' })
+  return () => db.close().then(() => cluster.stop())
+}, 120_000)
+afterAll(() => project.remove())
+
+function setUp(timeouts = {}) {
+  const lines: LogLine[] = []
+  const logs = { append: async (_: string, batch: readonly LogLine[]) => void lines.push(...batch) }
+  const options = { listen: '127.0.0.1', insecure: false, spares: 0, memoryMb: 512, modules: join(project.path, 'lib') }
+  const processes = new NodeProcesses(
+    { ...options, db, clock: realClock, logger: silentLogger, logs },
+    { loadMs: 60_000, heartbeatMs: 60_000, ...timeouts },
+  )
+  onTestFinished(() => processes.close())
+  return { processes, lines }
+}
+
+async function sourceOf(text: string): Promise<ReleaseSource> {
+  const { code, ...bundle } = await bundleApp(project.write('app.ts', text), { external: ['native'] })
+  return { ...bundle, app: 'shop', release: 1, author: '', bytes: code.length, env: {}, readCode: async () => code }
+}
+
+it('loads a release with its external packages and NODE_OPTIONS, and warns of a task that is not exported', async () => {
+  project.write('lib/native/index.js', 'module.exports = process.title')
+  const source = await sourceOf(`${APP}import name from 'native'\ntask(name, () => {})`)
+  expect(
+    await setUp().processes.inspect({ ...source, env: { NODE_OPTIONS: { value: '--title=hidden' } } }),
+  ).toMatchObject({
+    manifest: {
+      tasks: [{ id: 'a@1' }, { id: 'b@1' }],
+      warnings: [expect.stringContaining('hidden@1 is defined but not')],
+    },
+  })
+})
+
+it.each([
+  [{ loadMs: 200 }, 'did not finish loading within 0.2 s; move slow top-level code'],
+  [{ heartbeatMs: 1_000 }, 'did not respond for 1 s and was killed'],
+])('kills code that hangs, with the timeout %j', async (timeouts, message) => {
+  const result = await setUp(timeouts).processes.inspect(await sourceOf('for (;;);'))
+  expect(result).toEqual({ error: expect.stringContaining(message) })
+})
+
+it.each([
+  ['half a bundle', { readCode: async () => Buffer.from('import') }, 'does not match its checksum'],
+  ['a bundle for a newer library', { libraryVersion: '100.0.0' }, 'upgrade the runners'],
+  ['a secret without a key', { env: { KEY: { secret: '…' } } }, 'start the runner with --secrets-key'],
+])('refuses %s', async (_, change, message) => {
+  const result = await setUp().processes.inspect({ ...(await sourceOf(APP)), ...change })
+  expect(result).toEqual({ error: expect.stringContaining(message) })
+})
+
+it('runs only the named tasks of an old release; after a crash, keeps its last lines and ends its subprocesses', async () => {
+  const { processes, lines } = setUp()
+  const source = await sourceOf(`${APP}import { spawn } from 'node:child_process'
+    process.on('SIGUSR2', () => { console.log('spawned', spawn('sleep', ['600']).pid); throw new Error('boom') })`)
+  const exited = new Promise((onExit) => {
+    const launch = { ...source, id: 1, generation: 1, memoryMb: 512, tasks: ['b@1'], graceMs: 0 }
+    processes.start(launch, { onReady() {}, onLoad() {}, onExit })
+  })
+  const loggedPid = async (pattern: RegExp) => Number((await eventually(() => pattern.exec(JSON.stringify(lines))))[1])
+  const pid = await loggedPid(/as process (\d+)/)
+  const [host] = await readHosts(db, ['shop'], Date.now())
+  expect([host!.entityTypes, Object.keys(host!.tasks)]).toEqual([[], ['b@1']])
+
+  process.kill(pid, 'SIGUSR2')
+  expect(await exited).toMatch(/Error: boom\n.*app\.ts:4:/)
+  const subprocess = await loggedPid(/spawned (\d+)/)
+  await eventually(() => haveEnded([pid, subprocess]))
+})
