@@ -67,19 +67,31 @@ export {
 } from './http/expose.js'
 export type { HttpHandler } from './http/handler.js'
 export type { Authentication, CorsOptions, HttpHandlerOptions, HttpOptions } from './http/options.js'
-export type { Ref, StepBuilder, TaskInputs, WorkflowBuilder } from './workflow/builder-types.js'
+export type {
+  CompensationBuilder,
+  LoopOptions,
+  MapOptions,
+  MapRef,
+  Ref,
+  StepBuilder,
+  TaskInputs,
+  WorkflowBuilder,
+} from './workflow/builder-types.js'
 export { type Fn, type FnOptions, fn } from './workflow/fn.js'
-export { NonRetryableError, SkipBranch, task } from './workflow/task.js'
+export { NonRetryableError, RetryAfter, SkipBranch, task } from './workflow/task.js'
 export type { Task, TaskContext, TaskOptions } from './workflow/task-types.js'
 export type {
   AnySignals,
   AnyTask,
+  ChildRuns,
   GraphNode,
   HistoryEvent,
   RunGraph,
   RunStatus,
   SignalStatus,
   StepError,
+  StepOutcome,
+  StepType,
   TaskFailure,
   TaskStatus,
   Workflow,

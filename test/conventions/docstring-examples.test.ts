@@ -9,6 +9,7 @@ const PRELUDE = `
 import { expect } from 'vitest'
 import { connect, initCluster } from 'holdfast'
 import { check, cloneValue, consumer, createApp, entity, RejectedError, task, workflow } from 'holdfast/app'
+import { fn, RetryAfter } from 'holdfast/app'
 import { forkNode, rejoinNode, restoreNode, startNode } from 'holdfast/server'
 import { checkHistory, checkLinearizability, describeOperations, SeededRandom } from 'holdfast/testing'
 import { simulate, startLocalCluster, testEntity } from 'holdfast/testing'
@@ -23,6 +24,7 @@ const price = task('price', (_, item: string) => item.length)
 const total = task('total', (_, ...prices: number[]) => prices.length)
 const quote = workflow('quote', (w, items: string[]) => w.run(total, items.length))
 declare const ctx: import('holdfast/app').Context<{ balance: number }, {}>
+declare const w: import('holdfast/app').WorkflowBuilder
 declare const operations: Parameters<typeof checkLinearizability>[0]
 declare const amount: number, seed: number, password: string
 declare const catalog: { priceOf(item: string): number }, bank: { charge(cents: number, key: string): void }

@@ -69,7 +69,11 @@ export function missingHostWarning(
   )
   const needed = new Set([
     workflow,
-    ...nodes.flatMap((node) => (node.status === 'running' && !node.hasNoWorker ? node.task! : [])),
+    ...nodes.flatMap((node) =>
+      node.status === 'running' && !node.hasNoWorker
+        ? (node.task ?? node.children?.workflow ?? node.entity?.type ?? [])
+        : [],
+    ),
   ])
   const absent = [...needed].filter((name) => !hosted.includes(name))
   return absent.length === 0 || isFinished(status) ? null : `No running host has the code of ${absent.join(', ')}.`

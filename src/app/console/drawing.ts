@@ -10,6 +10,8 @@ const COLORS: Readonly<Record<GraphNode['status'], readonly [string, string]>> =
   triggered: ['#dafbe1', '#1a7f37'],
   retrying: ['#fff8c5', '#9a6700'],
   sidelined: ['#ffebe9', '#cf222e'],
+  failed: ['#ffebe9', '#cf222e'],
+  cancelled: ['#eaeef2', '#afb8c1'],
   skipped: ['#eaeef2', '#afb8c1'],
 }
 

@@ -6,7 +6,8 @@ import { ReadOnlyAccess } from './isolation/read-only.js'
 import type { AppLimits } from './limits.js'
 import { addMessage } from './message.js'
 import { messageOf } from './outcome.js'
-import type { Commit, EntityKey } from './rows.js'
+import type { PendingWork } from './pending-work.js'
+import { type Commit, type EntityKey, entityName, type MessageContent } from './rows.js'
 import { decode, encodeChecked, expectSynchronous } from './values.js'
 
 /** The entity that a handler runs on. `nextRevision` is that of the current step's commit. */
@@ -17,7 +18,18 @@ interface ContextEntity {
   readonly state: unknown
   readonly exists: boolean
   readonly nextRevision: number
+  readonly pending: PendingWork
   changeState(reducer: (state: object) => void): void
+}
+
+/** What the handlers of built-in types can do besides using their `Context`. */
+export interface Sender {
+  /** The entity's `type/id`. */
+  readonly name: string
+  /** The size of the undelivered messages, including those of the current step. */
+  readonly outboxBytes: number
+  /** Sends a message by type name. Its arguments must be storable, and must not be changed afterwards. */
+  send(message: MessageContent): void
 }
 
 const RETURNED_NEW_STATE = 'it returned a new state, which would be dropped; change the state in place'
@@ -49,6 +61,23 @@ export class HandlerContext {
     } finally {
       ctx.#hasReturned = true
     }
+  }
+
+  /** Returns the `Sender` behind the context of a running handler. */
+  static senderOf(context: { readonly id: string }): Sender {
+    const entity = (context as HandlerContext).#entity
+    const commit = (context as HandlerContext).#currentCommit()
+    const { messages, messageBytes } = entity.pending
+    const earlierBytes = messageBytes - (messages.get(commit.settled ?? '')?.bytes ?? 0)
+    const sender = {
+      name: entityName(entity.key),
+      outboxBytes: (commit.sends ?? []).reduce((sum, { bytes }) => sum + bytes, earlierBytes),
+      send(message: MessageContent) {
+        addMessage(entity, commit, message)
+        sender.outboxBytes += commit.sends!.at(-1)!.bytes
+      },
+    }
+    return sender
   }
 
   private constructor(entity: ContextEntity, commit: Commit) {

@@ -1,7 +1,7 @@
 import { expectArgument, expectOptions, formatArgument, invalidArgument } from '../../common/base/arguments.js'
 import { durationMs, parseDuration } from '../../common/base/duration.js'
 import { HoldfastError } from '../../common/base/errors.js'
-import { RejectedError } from './outcome.js'
+import { type Outcome, RejectedError } from './outcome.js'
 import { expectSchema, type Schema } from './schema.js'
 import type { Commands, Context, Entity, EntityBehavior, EntityModel, Reducers, Views } from './types.js'
 
@@ -39,6 +39,11 @@ export interface EntityDefinition {
   readonly timers: ReadonlyMap<string, Handler>
   readonly views: ReadonlyMap<string, Handler>
   readonly onRejected: Handler | undefined
+  /**
+   * For built-in types: receives the context, each settled `PendingMessage` and its `Outcome`, even a successful or
+   * unknown one. Such a type has no dead letters.
+   */
+  readonly onSettled?: (ctx: never, message: never, outcome: Outcome) => void
   /** Computes the listing. Set only for types that are indexed by status, whose initial state must be `{}`. */
   readonly listing?: (state: unknown, createdMs: number) => Listing
 }

@@ -49,6 +49,8 @@ export interface Call {
   readonly createsEntity?: true
   /** The W3C trace context of the span that made the call, if it is traced. */
   readonly traceparent?: string
+  /** Whether the outcome is kept as a receipt, or the call only releases an earlier one. See receipts.ts. */
+  readonly receipt?: 'keep' | 'release'
 }
 
 /** The end of a log: the last snapshot, and the commits after it, oldest first. */
@@ -203,7 +205,7 @@ export class EntityMachine {
     { id, issuedAt, name, caller, args, traceparent }: Call,
     nowMs: number,
     argsHash?: string,
-    refusal?: HoldfastError | null,
+    refusal?: HoldfastError | RejectedError | null,
   ): CallStep {
     const call = argsHash === undefined ? { id, name, caller } : { id, name, caller, argsHash }
     const timeMs = this.#nextCommitTime(Math.max(nowMs, issuedAt))
@@ -260,6 +262,9 @@ export class EntityMachine {
    */
   settleMessage(message: PendingMessage, outcome: Outcome, nowMs: number, handlerError?: string): Step {
     const commit: Commit = { timeMs: this.#nextCommitTime(nowMs), settled: message.id }
+    const { onSettled } = this.definition
+    if (onSettled)
+      return this.#runHandler(commit, 'a step', (ctx) => onSettled(ctx as never, message as never, outcome))
     if (!('rejected' in outcome || 'failed' in outcome)) return this.#buildStep(commit)
     const onRejected = handlerError === undefined ? this.definition.onRejected : undefined
     const isSenderDeleted = this.createdRevision === null || message.revision < this.createdRevision

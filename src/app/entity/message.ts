@@ -1,7 +1,6 @@
 import { invalidArgument } from '../../common/base/arguments.js'
-import { isId } from './definition.js'
-import { type Commit, type EntityKey, entityName, keys, type PendingMessage, type RowKey } from './rows.js'
-import type { Message } from './types.js'
+import { type EntityDefinition, isId } from './definition.js'
+import { type Commit, type EntityKey, entityName, keys, type MessageContent, type RowKey } from './rows.js'
 import { encode } from './values.js'
 
 /** Identifies a message among those of its sender: the commit that sent it, and its index in that commit. */
@@ -12,12 +11,18 @@ export interface MessagePosition {
 
 /** Adds a message to the commit that an entity is building. */
 export function addMessage(
-  { key, nextRevision: revision }: { readonly key: EntityKey; readonly nextRevision: number },
+  {
+    definition,
+    key,
+    nextRevision: revision,
+  }: { readonly definition: EntityDefinition; readonly key: EntityKey; readonly nextRevision: number },
   commit: Commit,
-  content: Message & Pick<PendingMessage, 'isResent'>,
+  content: MessageContent,
 ): void {
   commit.sends ??= []
-  const id = `${entityName(key)}#${revision}.${commit.sends.length}`
+  // A run that reuses the id of a deleted run also reuses its revisions, but has later timestamps.
+  const sender = definition.category === 'workflow' ? `${entityName(key)}@${commit.timeMs}` : entityName(key)
+  const id = `${sender}#${revision}.${commit.sends.length}`
   // The message contains its own size. Measure it with a placeholder whose encoding is as long as that of any real
   // size.
   const message = { id, revision, issuedAt: commit.timeMs, bytes: 2 ** 24, ...content }

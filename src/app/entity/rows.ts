@@ -17,6 +17,7 @@
  * | `[S, ['suspended'], id]` | null: index of suspended entities |
  * | `[S, ['deadLetters'], id, revision, position]` | `DeadLetterMessage` |
  * | `[S, ['outbox'], id, revision, row]` | `PendingMessage[]`: an overflow row of a large outbox |
+ * | `[S, ['receipts'], id, callId]` | the `Outcome` of a workflow's command, until its run has recorded it |
  * | `[S, ['timers'], ms, id]` | null: timer index; a timer or message may be due from this time on |
  * | `[S, ['status'], status, ms, id]` | null: index of runs by status |
  * | `[S, ['busy'], fairnessKey, id]` | null: index of runs that have tasks to execute |
@@ -104,7 +105,14 @@ export interface PendingMessage extends Message {
   readonly isResent?: true
   /** See `Commit.traceparent`. */
   readonly traceparent?: string
+  /** See `Call.receipt`. */
+  readonly receipt?: 'keep' | 'release'
+  /** For a message of a workflow run, the index of the step that waits for it. */
+  readonly node?: number
 }
+
+/** The part of a message that its sender chooses. */
+export type MessageContent = Message & Pick<PendingMessage, 'isResent' | 'receipt' | 'node'>
 
 /** One record in an entity's log, holding everything that one step did. Empty fields are omitted. */
 export interface Commit {
@@ -164,9 +172,20 @@ export interface Snapshot {
   readonly activeAt?: number
 }
 
+/** The version of the state and events of workflow runs. It keeps hosts with an older library from owning them. */
+export const RUN_SCHEMA_VERSION = 2
+
 /** Returns the implicit snapshot that precedes a commit with `isOrigin`. */
 export function emptySnapshotBefore({ timeMs }: Commit): Snapshot {
-  return { schemaVersion: 1, state: {}, timers: [], messages: [], wakeAt: null, createdAt: timeMs, createdRevision: 0 }
+  return {
+    schemaVersion: RUN_SCHEMA_VERSION,
+    state: {},
+    timers: [],
+    messages: [],
+    wakeAt: null,
+    createdAt: timeMs,
+    createdRevision: 0,
+  }
 }
 
 /** Marks an entity as suspended. It runs no calls, timers or messages until it is resumed. */
@@ -251,6 +270,7 @@ export type ShardIndex =
   | 'deadLetters'
   | 'idempotency'
   | 'outbox'
+  | 'receipts'
   | 'suspended'
   | 'timers'
   | 'retention'

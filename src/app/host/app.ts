@@ -132,6 +132,7 @@ class AppImpl implements App {
     this.#context = {
       requests: new RequestTracker(ports, this.#router),
       db: ports.db,
+      clock: ports.clock,
       directory: this.#router.directory,
       timeoutMs,
       limits: ports.limits,

@@ -7,7 +7,7 @@ import type { MessagePosition } from '../entity/message.js'
 import { messageOf } from '../entity/outcome.js'
 import type { JobId } from '../workflow/jobs.js'
 
-export const HOST_PROTOCOL_VERSION = 3
+export const HOST_PROTOCOL_VERSION = 4
 
 /** The prefix of the ids of calls that have an idempotency key. No other call or message id starts with it. */
 export const IDEMPOTENT_CALL_PREFIX = '/'
@@ -78,6 +78,10 @@ export interface Job extends EntityAddress {
   readonly attempt: number
   /** The job was lost repeatedly, and may be what crashes its hosts. A worker runs one suspect at a time. */
   readonly isSuspect: boolean
+  /** The encoded progress of an earlier attempt. */
+  readonly progress?: Uint8Array
+  /** The step that this task undoes. */
+  readonly compensates?: Pick<JobId, 'node' | 'execution'>
   readonly args: Uint8Array
 }
 
@@ -87,8 +91,11 @@ export type WorkerRequest =
   | { readonly op: 'slots'; readonly task: string; readonly count: number }
   /** Starts a job. The worker replies once it is done with the job, or with OVERLOADED if it has no free slot. */
   | { readonly op: 'run'; readonly job: Job }
-  /** `follow` waits like `run`, for a job that the worker already has. `abort` cancels a job. */
-  | { readonly op: 'follow' | 'abort'; readonly name: string }
+  /**
+   * `follow` waits like `run`, for a job that the worker already has. `abort` and `cancel` both signal the handler.
+   * After `abort` the worker forgets the job, whereas after `cancel` it reports when the handler has ended.
+   */
+  | { readonly op: 'follow' | 'abort' | 'cancel'; readonly name: string }
   | { readonly op: 'list'; readonly type: string; readonly shard: number }
 
 /** A request about one entity, which is routed to the owner of the entity's shard. */
@@ -197,7 +204,9 @@ export function requestBytes(request: HostRequest): number {
 }
 
 export function workerRequestBytes(request: WorkerRequest): number {
-  return request.op === 'run' ? jobNameBytes(request.job) + request.job.args.length : 16 * ITEM_BYTES
+  return request.op === 'run'
+    ? jobNameBytes(request.job) + request.job.args.length + (request.job.progress?.length ?? 0)
+    : 16 * ITEM_BYTES
 }
 
 export function jobNameBytes({ name }: Pick<Job, 'name'>): number {

@@ -4,7 +4,8 @@ import type { AnySignals, HistoryEvent, RunGraph, RunStatus, Workflow } from '..
 /** The options of `app.start`. */
 export interface StartOptions {
   /**
-   * The run id, 1 to 256 characters. Choosing the id makes `start` safe to repeat, and costs one read.
+   * The run id, 1 to 256 characters, of which the first is not `$`.
+   * Choosing the id makes `start` safe to repeat, and costs one read.
    * @defaultValue a new unique id
    */
   readonly id?: string | undefined
@@ -29,8 +30,9 @@ export interface InvokeOptions extends StartOptions {
  * is on disk on a majority of replicas.
  *
  * A rejected call throws `RejectedError` with an explanation in `details`. Besides the codes listed per method, these
- * can occur: `NOT_FOUND` (no such run), `UNKNOWN_NAME` (no such step) and `FINISHED` (the run is completed or
- * terminated).
+ * can occur: `NOT_FOUND` (no such run), `UNKNOWN_NAME` (no such step) and `FINISHED` (the run has ended, or is
+ * stopping). Since a start that was sent with `ctx.send` may still be on its way, `result`, `signal`, `cancel` and
+ * `terminate` wait up to five seconds for the run to appear.
  */
 export interface Run<Result = unknown, Signals = AnySignals> {
   /** The name of the workflow. */
@@ -41,8 +43,8 @@ export interface Run<Result = unknown, Signals = AnySignals> {
    * Waits for the run to complete and returns its result. Works from any process for as long as the run is retained.
    * `timeout` is at most `'10m'`, or `Infinity`, and defaults to the app's timeout.
    *
-   * @throws RejectedError `STUCK` if a task is sidelined (call again after repairing it), `TERMINATED`, or `SKIPPED` if
-   * the step that the workflow returns was skipped.
+   * @throws RejectedError `STUCK` if a task is sidelined (call again after repairing it), `FAILED` with a `StepError`
+   * as its `details`, `CANCELLED`, `TERMINATED`, or `SKIPPED` if the step that the workflow returns was skipped.
    * @throws HoldfastError `DEADLINE_EXCEEDED` on timeout. The run continues.
    */
   result(options?: { readonly timeout?: Duration | undefined }): Promise<Result>
@@ -90,7 +92,12 @@ export interface Run<Result = unknown, Signals = AnySignals> {
    * @throws RejectedError `INVALID_STATE` unless the task has failed or has no worker.
    */
   complete(task: string, result?: unknown): Promise<void>
-  /** Ends the run permanently, without any cleanup. Running tasks are aborted and their results discarded. */
+  /**
+   * Stops the run's steps and cancels its children, waits for them, and runs the compensations. Resolves once the
+   * request is stored; `result()` rejects with `CANCELLED` once all that is done.
+   */
+  cancel(): Promise<void>
+  /** Ends the run and its children at once, without compensating. Running tasks are aborted, and their results discarded. */
   terminate(): Promise<void>
   /** Returns the status and value of every step. Reads the store directly, so no host is needed. */
   graph(): Promise<RunGraph>
@@ -152,6 +159,8 @@ export interface RunList extends AsyncIterable<RunSummary> {
    * @throws HoldfastError if some runs could not be retried, after retrying the others. The message has both numbers.
    */
   retry(): Promise<number>
+  /** Cancels all matching runs that are running or stuck. Returns their number, and throws like `terminate`. */
+  cancel(): Promise<number>
   /**
    * Terminates all matching runs that are running or stuck. Returns their number.
    *

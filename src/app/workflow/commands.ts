@@ -1,26 +1,29 @@
 /**
  * The commands of a workflow run: start, signal, and the repair operations. Each validates its request against the
- * run's state and then emits events for the reducers in run.ts.
+ * run's state and then emits events for the reducers in reducers.ts.
  *
  * Rejection messages never quote a stored value, because the caller may lack the permission to read it.
  */
+
 import { expectArgument, formatArgument } from '../../common/base/arguments.js'
 import { HoldfastError } from '../../common/base/errors.js'
-import { expectId } from '../entity/definition.js'
+import { expectId, INTERNAL_CALLER } from '../entity/definition.js'
 import { appLimits } from '../entity/limits.js'
 import { RejectedError } from '../entity/outcome.js'
 import { diff } from '../entity/patch.js'
 import type { Context } from '../entity/types.js'
 import { encode, encodeChecked } from '../entity/values.js'
-import { checkGraph, type Graph } from './graph.js'
+import { CHILD_ID_PREFIX, type ParentLink } from './child-protocol.js'
+import { checkGraph, type Edge, type Graph } from './graph.js'
+import type { reducers } from './reducers.js'
 import {
-  dependentTasks,
+  dependentsOf,
+  downstreamOf,
   hasFailed,
   isFinished,
   type NodeState,
   type RunEntityState,
   type RunState,
-  type reducers,
   type SizedValue,
   VALUES_BYTES_MAX,
 } from './run.js'
@@ -28,6 +31,8 @@ import {
 export type RunContext = Context<RunEntityState, typeof reducers>
 
 const REPLAYS_MAX = 5
+const DEPTH_MAX = 16
+const ACTION_TYPES = ['task', 'command', 'child', 'map', 'loop'] as const
 const NAMES_SHOWN = 20
 /** The latest time for which a signal can be scheduled: about the year 3000. */
 const TIME_MS_MAX = 32e12
@@ -36,9 +41,20 @@ const TIME_MS_MAX = 32e12
  * Starts the run, or does nothing if it was already started with an equal input. `build` supplies the graph, and is
  * called only for a new run.
  */
-export function start(ctx: RunContext, input: unknown, fairnessKey: string, build: () => Graph): void {
+export function start(
+  ctx: RunContext,
+  input: unknown,
+  fairnessKey: string,
+  build: () => Graph,
+  parent?: ParentLink,
+): void {
+  if (ctx.id.startsWith(CHILD_ID_PREFIX) !== (parent !== undefined))
+    throw rejection(
+      'RESERVED_ID',
+      `ids that start with ${CHILD_ID_PREFIX} belong to child runs; use another id than ${ctx.id}`,
+    )
   if (ctx.state.run !== undefined) {
-    if (isEqual(ctx.state.run.input, input)) return
+    if (isEqual(ctx.state.run.input, input) && isEqual(ctx.state.run.parent, parent)) return
     const problem = `run ${ctx.id} was already started with an input other than ${formatArgument(input)}`
     throw rejection('ALREADY_STARTED', `${problem}; use another id`)
   }
@@ -46,7 +62,16 @@ export function start(ctx: RunContext, input: unknown, fairnessKey: string, buil
   const graph = build()
   checkGraph(graph)
   const bytes = sizeOf('the graph and input', [graph, input])
-  ctx.emit('started', { at: ctx.nowMs, graph, fairnessKey, value: input, bytes })
+  ctx.emit('started', { at: ctx.nowMs, graph, fairnessKey, value: input, bytes, ...(parent && { parent }) })
+}
+
+/** Returns the link to the entity that has sent `startChild`. */
+export function parentLink({ caller }: RunContext, depth: number, tag: unknown): ParentLink {
+  if (caller === INTERNAL_CALLER) throw rejection('RESERVED_ID', 'a child run can be started only by its parent')
+  if (depth > DEPTH_MAX)
+    throw rejection('TOO_DEEP', `child runs are nested more than ${DEPTH_MAX} deep; use w.loop instead of recursion`)
+  const slash = caller!.indexOf('/')
+  return { type: caller!.slice(0, slash), id: caller!.slice(slash + 1), depth, tag }
 }
 
 export const commands = {
@@ -54,7 +79,7 @@ export const commands = {
     expectArgument('at', atMs, 'a whole number or undefined')
     const { run, node, baseEvent } = findNode(ctx, name, ['signal'])
     if (node.bytes > 0 && node.status !== 'skipped' && isEqual(node.value, value)) return
-    expectOpen(ctx, run, `signal ${name} = ${formatArgument(value)} is too late`)
+    expectActive(ctx, run, `signal ${name} = ${formatArgument(value)} is too late`)
     if (node.bytes > 0)
       throw rejection(
         'ALREADY_SIGNALED',
@@ -62,20 +87,23 @@ export const commands = {
       )
     const dueAt = atMs !== undefined && atMs > ctx.nowMs ? atMs : null
     if (node.status === 'skipped' || (dueAt !== null && dueAt > (node.dueAt ?? TIME_MS_MAX))) {
-      throw rejection('EXPIRED', `signal ${name} = ${formatArgument(value)} would arrive after its timeout`)
+      throw rejection(
+        'EXPIRED',
+        `signal ${name} = ${formatArgument(value)} would arrive after its timeout, or was skipped`,
+      )
     }
     ctx.emit('signaled', { ...baseEvent, ...checkedValue(run, node, value), ...(dueAt !== null && { dueAt }) })
   },
 
   override(ctx: RunContext, name: string, value: unknown): void {
-    const { run, node, baseEvent } = findNode(ctx, name, ['signal', 'task', 'replay'])
+    const { run, node, baseEvent } = findNode(ctx, name, ['signal', 'replay', ...ACTION_TYPES])
     expectOpen(ctx, run, `${name} cannot be overridden`)
     if (node.bytes === 0)
       throw rejection(
         'INVALID_STATE',
         `${name} is ${node.status} and has no value to override; override one of its inputs, or use signal or complete`,
       )
-    const dependents = dependentTasks(run, baseEvent.node)
+    const dependents = dependentsOf(run, baseEvent.node)
     const running = dependents.find(({ status }) => status === 'running')
     if (running !== undefined)
       throw rejection('INVALID_STATE', `${running.name} is running with the value of ${name}; wait until it finishes`)
@@ -89,14 +117,24 @@ export const commands = {
         `overriding ${name} would have no effect: no pending or failed task depends on it`,
       )
     }
+    const map = run.nodes.find(
+      ({ spec, children }) =>
+        spec.type === 'map' && children?.next && (spec.inputs[0] as Edge | undefined)?.node === baseEvent.node,
+    )
+    if (map !== undefined && !(Array.isArray(value) && value.length === map.children!.total))
+      throw rejection(
+        'INVALID_STATE',
+        `${map.name} has started on the items of ${name}; give a list of the same length`,
+      )
     ctx.emit('overridden', { ...baseEvent, ...checkedValue(run, node, value) })
   },
 
   replay(ctx: RunContext, name: string, value: unknown): void {
     const { run, node, baseEvent } = findNode(ctx, name, ['replay'])
-    if (run.status === 'terminated') expectOpen(ctx, run, "it can't be replayed")
-    const task = dependentTasks(run, baseEvent.node)[0]!
-    if (task.status !== 'completed' && !hasFailed(task)) {
+    // The parent of a completed child has already used its result.
+    if (run.status !== 'completed' || run.parent) expectActive(ctx, run, "it can't be replayed")
+    const task = dependentsOf(run, baseEvent.node)[0]!
+    if (task.status !== 'completed' && task.status !== 'failed' && !hasFailed(task)) {
       throw rejection(
         'INVALID_STATE',
         `${task.name} is ${task.status}; only a completed, retrying or sidelined task can be replayed`,
@@ -104,30 +142,43 @@ export const commands = {
     }
     if (node.count === REPLAYS_MAX)
       throw rejection('TOO_MANY_REPLAYS', `${name} has reached the limit of ${REPLAYS_MAX} replays; start a new run`)
+    for (const each of downstreamOf(run, baseEvent.node)) expectReplayable(run, each)
     ctx.emit('replayed', { ...baseEvent, ...checkedValue(run, node, value) })
   },
 
   /** Retries the named task, or all failed tasks. Returns how many were retried. */
   retry(ctx: RunContext, name?: string): number {
     const { nodes } = requireRun(ctx)
-    const failed = name === undefined ? nodes.filter(hasFailed) : [findNode(ctx, name, ['task']).node]
+    const failed =
+      name === undefined
+        ? nodes.filter((node) => hasFailed(node) && !node.isResultLost)
+        : [findNode(ctx, name, ACTION_TYPES).node]
     for (const node of failed) {
       if (!hasFailed(node))
         throw rejection('INVALID_STATE', `${name} is ${node.status}; only a retrying or sidelined task can be retried`)
+      if (node.isResultLost)
+        throw rejection('INVALID_STATE', `${name} has taken effect, and only its result was lost; use complete`)
       ctx.emit('retried', { at: ctx.nowMs, node: nodes.indexOf(node) })
     }
     return failed.length
   },
 
   complete(ctx: RunContext, name: string, value: unknown): void {
-    const { run, node, baseEvent } = findNode(ctx, name, ['task'])
-    if (!hasFailed(node) && !node.hasNoWorker) {
+    const { run, node, baseEvent } = findNode(ctx, name, ACTION_TYPES)
+    if (!hasFailed(node) && !(node.hasNoWorker && node.spec.type === 'task')) {
       throw rejection(
         'INVALID_STATE',
         `${name} is ${node.status}; only a task that has failed or has no worker can be completed manually`,
       )
     }
     ctx.emit('completed', { ...baseEvent, ...checkedValue(run, node, value) })
+  },
+
+  cancel(ctx: RunContext): void {
+    const run = requireRun(ctx)
+    if (run.status === 'cancelled') return
+    expectOpen(ctx, run, 'it cannot be cancelled')
+    if (run.stop === undefined) ctx.emit('cancelRequested', { at: ctx.nowMs })
   },
 
   terminate(ctx: RunContext): void {
@@ -138,39 +189,13 @@ export const commands = {
   },
 }
 
-/**
- * Handles the run's entity timer. All sleeps, retry delays, scheduled signals and signal timeouts share that one timer.
- */
-export function fireDueTimers(ctx: RunContext): void {
-  const run = requireRun(ctx)
-  for (
-    let dueMs = nextDueMs(ctx.state as RunEntityState);
-    dueMs !== null && dueMs <= ctx.nowMs;
-    dueMs = nextDueMs({ run })
-  ) {
-    ctx.emit('timerFired', { at: ctx.nowMs, node: run.nodes.findIndex((node) => node.dueAt === dueMs) })
-  }
-}
-
-/** Runs `step`, then moves the run's timer to the earliest `dueAt` of any node if that has changed. */
-export function withTimerUpdate<T>(
-  ctx: RunContext,
-  step: () => T,
-  beforeMs = nextDueMs(ctx.state as RunEntityState),
-): T {
-  const result = step()
-  const dueMs = nextDueMs(ctx.state as RunEntityState)
-  if (dueMs === beforeMs) return result
-  if (dueMs === null) ctx.cancelTimer('due')
-  else ctx.setTimer('due', dueMs - ctx.nowMs)
-  return result
-}
-
-function nextDueMs({ run }: RunEntityState): number | null {
-  if (run === undefined || isFinished(run.status)) return null
-  let first: number | null = null
-  for (const { dueAt } of run.nodes) if (dueAt !== null && (first === null || dueAt < first)) first = dueAt
-  return first
+/** A replay forgets a step's earlier execution, so the run must have nothing left to await or undo for it. */
+function expectReplayable({ nodes }: RunState, node: NodeState): void {
+  if (node.status === 'running' && node.spec.type !== 'task')
+    throw rejection('INVALID_STATE', `${node.name} is running; wait until it has ended, or cancel its child runs`)
+  const index = nodes.indexOf(node)
+  if (node.startedAt !== undefined && nodes.some(({ spec }) => spec.compensates === index))
+    throw rejection('INVALID_STATE', `${node.name} would run twice, but be compensated only once; start a new run`)
 }
 
 /**
@@ -178,7 +203,7 @@ function nextDueMs({ run }: RunEntityState): number | null {
  *
  * @throws HoldfastError `INVALID_ARGUMENT` or `TOO_LARGE`.
  */
-function sizeOf(what: string, value: unknown): number {
+export function sizeOf(what: string, value: unknown): number {
   // Nest the value as deeply as any row will, so that a depth error surfaces here and not when the row is encoded.
   const { length } = encodeChecked(what, [[[[[[value]]]]]], UNBOUNDED, encode)
   if (length > VALUES_BYTES_MAX) throw tooLarge(what, length, VALUES_BYTES_MAX)
@@ -195,13 +220,21 @@ const UNBOUNDED = { ...appLimits, rowBytesMax: Number.POSITIVE_INFINITY }
 
 /**
  * Returns a `TOO_LARGE` error if giving `node` a value of this size would exceed the run's size limit, otherwise null.
+ * The value replaces all that the node holds.
  */
 export function sizeLimitError(run: RunState, node: NodeState, bytes: number): HoldfastError | null {
-  const availableBytes = run.nodes.reduce((sum, each) => sum - each.bytes, VALUES_BYTES_MAX - run.bytes + node.bytes)
+  const availableBytes = run.nodes.reduce(
+    (sum, each) => sum - bytesOf(each),
+    VALUES_BYTES_MAX - run.bytes + bytesOf(node),
+  )
   return bytes > availableBytes ? tooLarge(`the value of ${node.name}`, bytes, availableBytes) : null
 }
 
-function tooLarge(what: string, bytes: number, availableBytes: number): HoldfastError {
+function bytesOf({ bytes, progress, children }: NodeState): number {
+  return bytes + (progress?.bytes ?? 0) + (children?.bytes ?? 0)
+}
+
+export function tooLarge(what: string, bytes: number, availableBytes: number): HoldfastError {
   const advice = 'keep large data in the store or elsewhere, and pass its key'
   return new HoldfastError(
     'TOO_LARGE',
@@ -221,8 +254,7 @@ export function rejection(code: string, message: string): RejectedError {
 }
 
 export function runNotFound(id: string): RejectedError {
-  const problem = `run ${id} was never started, or was deleted after its retention period`
-  return rejection('NOT_FOUND', `${problem}; if its start was just sent with ctx.send, retry shortly`)
+  return rejection('NOT_FOUND', `run ${id} was never started, or was deleted after its retention period`)
 }
 
 export function requireRun(ctx: RunContext): RunState {
@@ -236,7 +268,7 @@ function findNode(ctx: RunContext, name: string, types: readonly NodeState['spec
   const node = candidates.find((each) => each.name === name)
   if (node !== undefined) return { run, node, baseEvent: { at: ctx.nowMs, node: run.nodes.indexOf(node) } }
   const names = candidates.slice(0, NAMES_SHOWN).map((each) => each.name)
-  const what = types.join(' or ').replace('replay', 'replay input')
+  const what = types.length > 1 ? 'step' : types[0]!.replace('replay', 'replay input')
   throw rejection(
     'UNKNOWN_NAME',
     `${ctx.id} has no ${what} ${formatArgument(name)}; it has ${names.join(', ') || 'none'}`,
@@ -245,6 +277,12 @@ function findNode(ctx: RunContext, name: string, types: readonly NodeState['spec
 
 function expectOpen(ctx: RunContext, { status }: RunState, consequence: string): void {
   if (isFinished(status)) throw rejection('FINISHED', `${ctx.id} is ${status}, so ${consequence}`)
+}
+
+/** Like `expectOpen`, but also rejects a run that is stopping. */
+function expectActive(ctx: RunContext, run: RunState, consequence: string): void {
+  expectOpen(ctx, run, consequence)
+  if (run.stop !== undefined) throw rejection('FINISHED', `${ctx.id} will end as ${run.stop.status}, so ${consequence}`)
 }
 
 function isEqual(a: unknown, b: unknown): boolean {

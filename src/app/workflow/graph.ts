@@ -1,17 +1,18 @@
-/** The stored form of a run's graph, the builder with which a workflow function creates it, and its validation. */
+/** The stored form of a run's graph, and its validation. */
 
-import { expectOptions, invalidArgument } from '../../common/base/arguments.js'
-import { type Duration, durationMs } from '../../common/base/duration.js'
 import { HoldfastError } from '../../common/base/errors.js'
-import { expectName, type Handler } from '../entity/definition.js'
-import { isTask } from './task.js'
+import { expectName } from '../entity/definition.js'
+import type { StepType } from './types.js'
 
 export const NODES_MAX = 1_000
+/** The limit on the items of a map, on the rounds of a loop, and on the total concurrency of a run's maps. */
+export const CHILDREN_MAX = 10_000
 /**
  * How often a task may take the same node as an argument. Each is a copy, and all must fit into one message to a
  * worker.
  */
 const REPEATS_MAX = 8
+const ACTIONS = 'a task, command, child, map or loop'
 
 /** A dependency on another node. */
 export interface Edge {
@@ -26,98 +27,35 @@ export interface Edge {
 export type NodeInput = Edge | { readonly value: unknown }
 
 export interface NodeSpec {
-  readonly type: 'task' | 'signal' | 'replay' | 'timer'
-  /** `name@version` for a task, the name of a signal or replay input, or 'sleep' for a timer. */
+  readonly type: StepType
+  /**
+   * `name@version` for a task, the entity type for a command, the workflow for a step with child runs, and otherwise
+   * the name of the step.
+   */
   readonly target: string
+  /** The first input of a command is the entity's id. */
   readonly inputs: readonly NodeInput[]
-  /** The duration of a timer, or the timeout of a signal. */
+  /** The duration of a timer, the timeout of a signal, or the delay between the rounds of a loop. */
   readonly ms?: number
+  readonly command?: string
+  readonly concurrency?: number
+  readonly collect?: false
+  readonly maxRounds?: number
+  /** The index of the node that this one undoes. It then starts only if the run fails or is cancelled. */
+  readonly compensates?: number
 }
 
 /** The options of a workflow that each run stores. */
 export interface RunSettings {
   readonly version: number
   readonly onFailure?: 'fail'
+  readonly timeoutMs?: number
 }
 
 export interface Graph extends RunSettings {
   /** In topological order: every node comes after its inputs, so there are no cycles. */
   readonly nodes: readonly NodeSpec[]
   readonly result: NodeInput
-}
-
-class Ref {
-  readonly nodes: readonly NodeSpec[]
-  readonly edge: Edge
-
-  constructor(nodes: readonly NodeSpec[], edge: Edge) {
-    this.nodes = nodes
-    this.edge = edge
-  }
-
-  // Throw on property access. In plain JavaScript, `ref.field` would otherwise silently be undefined.
-  static {
-    const get = (plain: object, name: string | symbol) => {
-      const isProbe = typeof name === 'symbol' ? name !== Symbol.toPrimitive : name === 'then' || name === 'href'
-      if (isProbe) return Reflect.get(plain, name)
-      throw invalid('a Ref has no value while the graph is built; pass it to a task, and compute there')
-    }
-    Object.setPrototypeOf(Ref.prototype, new Proxy({}, { get }))
-  }
-}
-
-/**
- * Calls a workflow function with a `WorkflowBuilder`, and returns the graph that the function described.
- *
- * @throws HoldfastError `INVALID_ARGUMENT`, or whatever the function throws.
- */
-export function buildGraph(build: Handler, settings: RunSettings, input: unknown): Graph {
-  const nodes: NodeSpec[] = []
-  const add = (node: NodeSpec) => {
-    if (nodes.length === NODES_MAX) throw tooMany()
-    return new Ref(nodes, { node: nodes.push(node) - 1 })
-  }
-  const edgeOf = (ref: unknown): Edge => {
-    if (!(ref instanceof Ref))
-      throw invalidArgument('the argument', ref, 'a Ref, as returned by w.run or w.waitForSignal')
-    if (ref.nodes === nodes) return ref.edge
-    throw invalid(
-      `the input ${ref.nodes[ref.edge.node]!.target} is a Ref of another run; create it with this run's builder`,
-    )
-  }
-  const inputOf = (value: unknown): NodeInput => (value instanceof Ref ? edgeOf(value) : { value: withoutRefs(value) })
-  const steps = (after: readonly Edge[]) => ({
-    run(task: unknown, ...inputs: unknown[]) {
-      if (!isTask(task)) throw invalidArgument('the first argument of w.run', task, 'a task defined with task()')
-      return add({ type: 'task', target: task.id, inputs: [...inputs.map(inputOf), ...after] })
-    },
-    sleep: (time: Duration) =>
-      add({ type: 'timer', target: 'sleep', inputs: after, ms: durationMs('the duration of w.sleep', time) }),
-  })
-  const builder = {
-    ...steps([]),
-    waitForSignal(target: string, options: { timeout?: Duration } = {}) {
-      expectOptions(options, { timeout: 'a duration or undefined' })
-      const { timeout } = options
-      return add({
-        type: 'signal',
-        target,
-        inputs: [],
-        ...(timeout !== undefined && { ms: durationMs('timeout', timeout) }),
-      })
-    },
-    replay: (target: string) => add({ type: 'replay', target, inputs: [] }),
-    optional: (ref: unknown) => new Ref(nodes, { ...edgeOf(ref), optional: true }),
-    after: (...refs: unknown[]) => steps(refs.map((ref) => ({ ...edgeOf(ref), after: true }))),
-  }
-  const returned = build(builder, input)
-  if (typeof (returned as PromiseLike<unknown> | null)?.then === 'function') {
-    void (returned as PromiseLike<unknown>).then(undefined, () => {})
-    throw invalid(
-      'the workflow function returned a promise; it must build the graph synchronously, so await inside tasks',
-    )
-  }
-  return { ...settings, nodes, result: inputOf(returned) }
 }
 
 /**
@@ -133,21 +71,26 @@ export function checkGraph({ nodes, result }: Graph): void {
     if (Number.isInteger(node) && nodes[node] !== undefined) return nodes[node]
     throw invalid(`${name} has an input that is not in the graph`)
   }
-  for (const [index, { type, target, inputs }] of nodes.entries()) {
+  for (const [index, { type, target, inputs, compensates }] of nodes.entries()) {
     const name = names[index]!
     if (type === 'signal' || type === 'replay') expectName('the name of a signal or replay input', target)
     if (name !== target && (type === 'signal' || type === 'replay')) {
       throw invalid(`the name ${target} is used twice; each signal and replay input needs a unique name`)
     }
     if (inputs.length > REPEATS_MAX) checkRepeats(name, inputs, names)
+    if (compensates !== undefined && !isAction(sourceOf(name, { node: compensates })))
+      throw invalid(`${name} compensates ${names[compensates]}, which has no effect; expected ${ACTIONS}`)
     let ownReplayInput: number | undefined
     for (const edge of inputs.filter(isEdge)) {
       const source = sourceOf(name, edge)
       if (edge.node >= index)
         throw invalid(`${name} needs ${names[edge.node]}, which does not precede it; a graph cannot have a cycle`)
+      if (type === 'catch' && !isAction(source))
+        throw invalid(`w.catch was given ${names[edge.node]}, which cannot fail; expected ${ACTIONS}`)
       if (source.type !== 'replay' || ownReplayInput === edge.node) continue
       const other = replayed.get(edge.node)
-      if (type !== 'task') throw invalid(`the replay input ${source.target} belongs to a timer; expected a task`)
+      const owner = compensates === undefined ? type : 'compensation'
+      if (owner !== 'task') throw invalid(`the replay input ${source.target} belongs to a ${owner}; expected a task`)
       if (other) throw invalid(`the replay input ${source.target} belongs to ${other} and ${name}; expected one task`)
       if (ownReplayInput !== undefined)
         throw invalid(`${name} has the replay inputs ${names[ownReplayInput]} and ${source.target}; expected one`)
@@ -155,6 +98,9 @@ export function checkGraph({ nodes, result }: Graph): void {
       replayed.set(ownReplayInput, name)
     }
   }
+  const concurrency = nodes.reduce((sum, node) => sum + (node.concurrency ?? 0), 0)
+  if (concurrency > CHILDREN_MAX)
+    throw invalid(`the maps of the graph have a total concurrency of ${concurrency}; expected at most ${CHILDREN_MAX}`)
   if (isEdge(result)) sourceOf('the result', result)
   const unused = nodes.find(({ type }, index) => type === 'replay' && !replayed.has(index))
   if (unused !== undefined) throw invalid(`the replay input ${unused.target} belongs to no task; pass it to one`)
@@ -172,32 +118,32 @@ function checkRepeats(name: string, inputs: readonly NodeInput[], names: readonl
 /** Gives each node a unique name: `price`, `price#2` and so on. */
 export function nodeNames(nodes: readonly NodeSpec[]): string[] {
   const uses = new Map<string, number>()
-  return nodes.map(({ type, target }) => {
-    const name = type === 'task' ? target.slice(0, target.lastIndexOf('@')) : target
+  return nodes.map(({ type, target, command }) => {
+    const fullName = command === undefined ? target : `${target}.${command}`
+    const name = type === 'task' ? target.slice(0, target.lastIndexOf('@')) : fullName
     const use = (uses.get(name) ?? 0) + 1
     uses.set(name, use)
     return use === 1 ? name : `${name}#${use}`
   })
 }
 
+/** Whether a node does work, and so can fail and be compensated. */
+export function isAction(spec: NodeSpec): boolean {
+  return spec.type === 'task' || spec.type === 'command' || hasChildren(spec)
+}
+
+export function hasChildren({ type }: NodeSpec): boolean {
+  return type === 'child' || type === 'map' || type === 'loop'
+}
+
 export function isEdge(input: NodeInput): input is Edge {
   return 'node' in input
 }
 
-/**
- * Rejects a Ref directly inside an array or object. The encoder catches deeper ones too, but with a less helpful
- * message.
- */
-function withoutRefs(value: unknown): unknown {
-  const parts = typeof value === 'object' && value !== null && !ArrayBuffer.isView(value) ? Object.values(value) : []
-  if (!parts.some((part) => part instanceof Ref)) return value
-  throw invalid('a Ref cannot be nested in an array or object; pass each Ref to the task as a separate argument')
+export function tooMany(): HoldfastError {
+  return invalid(`the graph has more than ${NODES_MAX} nodes; use w.map or w.child`)
 }
 
-function tooMany(): HoldfastError {
-  return invalid(`the graph has more than ${NODES_MAX} nodes; let tasks start further runs`)
-}
-
-function invalid(message: string): HoldfastError {
+export function invalid(message: string): HoldfastError {
   return new HoldfastError('INVALID_ARGUMENT', message)
 }

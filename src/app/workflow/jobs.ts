@@ -3,17 +3,20 @@
  * may be running copies of the same job, and only one result is accepted.
  */
 
-import { type RunContext, requireRun, sizeLimitError, withTimerUpdate } from './commands.js'
+import { type RunContext, requireRun, sizeLimitError } from './commands.js'
+import { outcomeOf } from './compensation.js'
+import { withEffects } from './effects.js'
 import {
   type AttemptFailure,
-  inputValue,
+  inputValues,
   LOSSES_UNTIL_SUSPECT,
   type NodeState,
+  type Progress,
   type RunState,
   type SizedValue,
 } from './run.js'
+import { BACKOFF_DEFAULT, retryDelayMs } from './task.js'
 
-const RETRY_DELAY_MS = { first: 1_000, last: 60_000 }
 /** A task is sidelined once it has been lost with its host this many times while running as a suspect. */
 const CRASHES_MAX = 3
 
@@ -29,10 +32,14 @@ export type JobOutcome =
   | ({ readonly type: 'completed' } & SizedValue)
   /** The handler returned after it had timed out or been aborted. */
   | ({ readonly type: 'late'; readonly error: string } & SizedValue)
-  | ({ readonly type: 'failed'; readonly maxAttempts: number } & AttemptFailure)
-  /** Notices that leave the job open: it is about to start as a suspect, or was aborted by a shutdown. */
+  /** `delayMs` is the wait before the next attempt. It is missing if the worker has died. */
+  | ({ readonly type: 'failed'; readonly maxAttempts: number; readonly delayMs?: number } & AttemptFailure)
+  /** Notices that leave the job open: it is about to start as a suspect, has progressed, or was aborted by a shutdown. */
   | { readonly type: 'suspected' }
+  | { readonly type: 'progressed' }
   | { readonly type: 'interrupted' }
+  /** The run has cancelled the job, and the handler has ended without a reliable outcome. */
+  | { readonly type: 'aborted' }
   | { readonly type: 'skipped'; readonly error: string }
 
 export interface JobReport {
@@ -40,6 +47,11 @@ export interface JobReport {
   readonly host: string
   readonly durationMs: number
   readonly outcome: JobOutcome
+  readonly progress?: Progress
+}
+
+export function isNotice({ type }: JobOutcome): boolean {
+  return type === 'suspected' || type === 'progressed' || type === 'interrupted'
 }
 
 /** Whether the run is still waiting for this job. */
@@ -54,8 +66,10 @@ export function isSuspect({ losses }: NodeState): boolean {
   return losses >= LOSSES_UNTIL_SUSPECT
 }
 
-export function argumentsOf(run: RunState, { spec }: NodeState): unknown[] {
-  return spec.inputs.filter((input) => !('after' in input)).map((input) => inputValue(run, input))
+export function argumentsOf(run: RunState, node: NodeState): unknown[] {
+  const { compensates } = node.spec
+  const values = inputValues(run, node)
+  return compensates === undefined ? values : [...values, outcomeOf(run.nodes[compensates]!)]
 }
 
 /**
@@ -70,23 +84,30 @@ export function shouldRecordReport(run: RunState | undefined, { jobId, outcome }
 }
 
 /** Emits the event for a job's outcome, and schedules a retry if the task failed and has attempts left. */
-export function recordReport(ctx: RunContext, { jobId, host, durationMs, outcome }: JobReport): void {
+export function recordReport(ctx: RunContext, { jobId, host, durationMs, outcome, progress }: JobReport): void {
   const run = requireRun(ctx)
   const node = run.nodes[jobId.node]!
   const baseEvent = { at: ctx.nowMs, node: jobId.node, host, durationMs }
-  withTimerUpdate(ctx, () => {
-    if (outcome.type === 'suspected' || outcome.type === 'interrupted') return ctx.emit(outcome.type, baseEvent)
+  withEffects(ctx, () => {
+    // Reports are retried independently, so an older checkpoint can arrive after a newer one.
+    const isNewer = progress !== undefined && (outcome.type !== 'progressed' || progress.at > (node.progress?.at ?? 0))
+    if (isNewer && sizeLimitError(run, node, progress.bytes) === null)
+      ctx.emit('progressed', { ...baseEvent, value: progress.value, bytes: progress.bytes, reportedAt: progress.at })
+    if (outcome.type === 'progressed') return
+    if (outcome.type === 'suspected' || outcome.type === 'interrupted' || outcome.type === 'aborted')
+      return ctx.emit(outcome.type, baseEvent)
     if (outcome.type === 'skipped')
       return ctx.emit('skipped', { ...baseEvent, ...(outcome.error && { error: outcome.error }) })
     if (outcome.type === 'failed') {
-      const delayMs = Math.min(RETRY_DELAY_MS.last, RETRY_DELAY_MS.first * 2 ** node.count)
+      const { delayMs = retryDelayMs(BACKOFF_DEFAULT, node.count + 1, 0) } = outcome
       const dueAt = node.count + 1 < outcome.maxAttempts ? ctx.nowMs + delayMs : null
-      const { error, failure, killedHost } = outcome
+      const { error, failure, killedHost, isDefinite } = outcome
       return ctx.emit('failed', {
         ...baseEvent,
         error,
         ...(failure && { failure }),
         ...(killedHost && { killedHost }),
+        ...(isDefinite && { isDefinite }),
         dueAt,
       })
     }
@@ -111,13 +132,20 @@ export function reassign(ctx: RunContext, node: number, reason: string, wasLost:
   if (!wasLost || notice !== 'suspected' || crashes + 1 < CRASHES_MAX)
     return ctx.emit('reassigned', { ...baseEvent, error: reason, wasLost })
   const error = `the task was lost with its host ${CRASHES_MAX} times while it was the only suspect; check whether it crashes or blocks the process`
-  ctx.emit('failed', { ...baseEvent, error, dueAt: null })
+  withEffects(ctx, () => ctx.emit('failed', { ...baseEvent, error, dueAt: null }))
 }
 
-export function markNoWorker(ctx: RunContext, node: number): void {
-  ctx.emit('noWorker', { at: ctx.nowMs, node, error: noWorkerMessage(requireRun(ctx).nodes[node]!) })
+/** Ends a task of a stopping run that no worker has. */
+export function abortJob(ctx: RunContext, node: number): void {
+  withEffects(ctx, () => ctx.emit('aborted', { at: ctx.nowMs, node }))
+}
+
+export function markNoWorker(ctx: RunContext, node: number, reason?: string): void {
+  ctx.emit('noWorker', { at: ctx.nowMs, node, error: reason ?? noWorkerMessage(requireRun(ctx).nodes[node]!) })
 }
 
 export function noWorkerMessage({ spec }: NodeState): string {
+  if (spec.type !== 'task')
+    return `no host accepts messages for ${spec.target}; the run continues once it is hosted, and not suspended`
   return `no worker for task ${spec.target}; the run continues once a host lists it in createApp(db, { tasks })`
 }

@@ -2,11 +2,13 @@
 import type { Handler } from '../entity/definition.js'
 import { type Outcome, rejectionOutcome } from '../entity/outcome.js'
 import type { Commit } from '../entity/rows.js'
+import { childId } from './children.js'
 import { rejection, runNotFound } from './commands.js'
 import { isEdge } from './graph.js'
 import { noWorkerMessage } from './jobs.js'
-import { inputValue, type NodeState, type RunEntityState, type RunState, reducers } from './run.js'
-import type { GraphNode, HistoryEvent, RunGraph } from './types.js'
+import { reducers } from './reducers.js'
+import { type Child, inputValue, missingResultOf, type NodeState, type RunEntityState, type RunState } from './run.js'
+import type { ChildRuns, GraphNode, HistoryEvent, RunGraph } from './types.js'
 
 /** Returns the outcome of `run.result()`, or null if the caller must keep waiting. */
 export function runOutcome(id: string, { run }: RunEntityState): Outcome | null {
@@ -14,24 +16,24 @@ export function runOutcome(id: string, { run }: RunEntityState): Outcome | null 
   if (run === undefined) return rejectionOutcome(runNotFound(id))
   if (run.status === 'running') return null
   if (run.status === 'terminated') return reject('TERMINATED', `run ${id} was terminated`)
-  if (run.status === 'failed') {
-    const { name: step, error, failure } = run.nodes.find(({ status }) => status === 'sidelined')!
-    return { rejected: 'FAILED', details: { step, name: failure?.name ?? 'Error', message: failure?.message ?? error } }
-  }
+  if (run.status === 'cancelled') return reject('CANCELLED', `run ${id} was cancelled`)
+  if (run.status === 'failed' && run.stop?.status === 'failed') return { rejected: 'FAILED', details: run.stop.error }
   if (run.status === 'stuck') {
     const node = run.nodes.find(({ status }) => status === 'sidelined')
     return node === undefined ? null : reject('STUCK', `${node.name} of ${id} is sidelined: ${node.error}`)
   }
-  const source = isEdge(run.result) && !run.result.optional ? run.nodes[run.result.node]! : null
-  if (source?.status === 'skipped')
-    return reject('SKIPPED', `run ${id} has no result because ${source.name} was skipped`)
+  const source = missingResultOf(run)
+  if (source !== null) {
+    const what = source.status === 'failed' ? 'has failed' : 'was skipped'
+    return reject('SKIPPED', `run ${id} has no result because ${source.name} ${what}`)
+  }
   return { reply: inputValue(run, run.result) }
 }
 
 export function graphOf(workflow: string, id: string, run: RunState): RunGraph {
-  const { version, status, updatedAt, startedAt, input, fairnessKey } = run
+  const { version, status, updatedAt, startedAt, input, fairnessKey, stop, deadline, parent } = run
   const result = status === 'completed' ? inputValue(run, run.result) : undefined
-  const nodes = run.nodes.map((node) => nodeOf(run, node))
+  const nodes = run.nodes.map((_, index) => nodeOf(`${workflow}/${id}`, run, index))
   return {
     workflow,
     id,
@@ -41,20 +43,36 @@ export function graphOf(workflow: string, id: string, run: RunState): RunGraph {
     startedAt,
     input,
     fairnessKey,
-    ...omitUndefined({ result }),
+    ...omitUndefined({
+      result,
+      deadline,
+      parent: parent && { type: parent.type, id: parent.id },
+      error: stop?.status === 'failed' ? stop.error : undefined,
+      endingAs: status === 'running' || status === 'stuck' ? stop?.status : undefined,
+    }),
     nodes,
   }
 }
 
-function nodeOf({ nodes }: RunState, node: NodeState): GraphNode {
-  const { name, spec, status, updatedAt, execution, value } = node
-  const { type } = spec
+function nodeOf(runName: string, run: RunState, index: number): GraphNode {
+  const { nodes } = run
+  const node = nodes[index]!
+  const { name, spec, updatedAt, execution, value, progress } = node
+  const { type, compensates } = spec
+  // Unused compensations stay pending in the state, because a replay can reopen the run.
+  const status = compensates !== undefined && run.status === 'completed' ? 'skipped' : node.status
+  const entityId = type === 'command' ? inputValue(run, spec.inputs[0]!) : undefined
   const inputs = spec.inputs.filter(isEdge).map(({ node: from, optional = false }) => {
     return { from: nodes[from]!.name, isOptional: optional || nodes[from]!.spec.type === 'replay' }
   })
   const error = node.hasNoWorker ? noWorkerMessage(node) : (node.error ?? undefined)
   const optional = omitUndefined({
     task: type === 'task' ? spec.target : undefined,
+    entity: typeof entityId === 'string' ? { type: spec.target, id: entityId } : undefined,
+    children: node.children && childRunsOf(runName, run, index),
+    compensates: compensates === undefined ? undefined : nodes[compensates]!.name,
+    startedAt: node.startedAt,
+    progress: progress && { value: progress.value, updatedAt: progress.at },
     value,
     error,
     failure: node.failure,
@@ -62,7 +80,22 @@ function nodeOf({ nodes }: RunState, node: NodeState): GraphNode {
     hasNoWorker: node.hasNoWorker || undefined,
     dueAt: node.dueAt ?? undefined,
   })
-  return { name, type, status, updatedAt, inputs, execution, failures: type === 'task' ? node.count : 0, ...optional }
+  return { name, type, status, updatedAt, inputs, execution, failures: type === 'replay' ? 0 : node.count, ...optional }
+}
+
+function childRunsOf(runName: string, run: RunState, index: number): ChildRuns {
+  const { spec, children } = run.nodes[index]!
+  const { total, completed, open, failed, lastCompleted } = children!
+  const idOf = (child: Child) => childId(runName, run, index, child)
+  const undoesMap = spec.type === 'map' && spec.compensates !== undefined
+  return {
+    workflow: spec.target,
+    total: undoesMap ? run.nodes[spec.compensates]!.children!.completed : total,
+    completed,
+    open: run.status === 'terminated' ? [] : open.map(idOf),
+    failed: (run.status === 'terminated' ? [...failed, ...open] : failed).map(idOf),
+    ...(lastCompleted && { lastCompleted: idOf(lastCompleted) }),
+  }
 }
 
 /** Yields the history events of one commit, and applies the commit to `state` while doing so. */
@@ -88,8 +121,18 @@ export function* historyOf(state: RunEntityState, revision: number, commit: Comm
     const changed = state.run!.nodes.filter((each, at) =>
       before ? fingerprint(each) !== before[at] : each.status === 'running',
     )
-    const { host, durationMs, value, error, failure, execution = node?.execution } = event
-    const optional = omitUndefined({ node: node?.name, execution, attempt, host, durationMs, value, error, failure })
+    const { host, durationMs, value, error, failure, child, execution = node?.execution } = event
+    const optional = omitUndefined({
+      node: node?.name,
+      execution,
+      attempt,
+      host,
+      durationMs,
+      value,
+      error,
+      failure,
+      child,
+    })
     yield {
       revision,
       timestamp,

@@ -1,7 +1,7 @@
 /**
- * The state of a workflow run, and the reducers that apply its events. The semantics follow Flipkart's Flux.
+ * The state of a workflow run. The semantics follow Flipkart's Flux.
  *
- * A *node* is a task, signal, timer or replay input of the graph. A *job* is one attempt of a task. A *sidelined* task
+ * A *node* is a step of the graph. A *job* is one attempt of a task. A *sidelined* task
  * has failed permanently and awaits repair. A *replay* sets a replay input, and reruns its task and everything
  * downstream, like a reset in Temporal.
  *
@@ -11,8 +11,9 @@
 
 import type { Listing } from '../entity/definition.js'
 import { encode } from '../entity/values.js'
-import { type Graph, isEdge, type NodeInput, type NodeSpec, nodeNames } from './graph.js'
-import type { RunStatus, SignalStatus, TaskFailure, TaskStatus } from './types.js'
+import type { ParentLink } from './child-protocol.js'
+import { isAction, isEdge, type NodeInput, type NodeSpec } from './graph.js'
+import type { RunStatus, SignalStatus, StepError, TaskFailure, TaskStatus } from './types.js'
 
 /**
  * The limit on the total size of a run's input, graph and values. The next two constants limit the total size of its
@@ -32,10 +33,12 @@ export interface NodeState {
   readonly name: string
   status: TaskStatus | SignalStatus
   updatedAt: number
+  /** When the node's inputs became ready. */
+  startedAt?: number
   /** The number of the last replay that reset this node, or 0. */
   execution: number
   /**
-   * Incremented whenever the task becomes 'running'. Distinguishes the current job's report from those of earlier jobs.
+   * Incremented whenever the node becomes 'running'. Distinguishes the current job's report from those of earlier jobs.
    */
   jobNumber: number
   /** For a task, the number of failed attempts. For a replay input, the number of replays. */
@@ -45,7 +48,7 @@ export interface NodeState {
   crashes: number
   /** What a worker has reported about the job since it was last dispatched. */
   notice?: 'suspected' | 'interrupted'
-  /** The task is ready, but no host has its code. */
+  /** The node is ready, but no host has its task, or accepts its message. */
   hasNoWorker: boolean
   dueAt: number | null
   value: unknown
@@ -53,7 +56,44 @@ export interface NodeState {
   bytes: number
   error: string | null
   failure?: TaskFailure
+  /** Some attempt has ended without a result, and may have had an effect nevertheless. */
+  isUncertain?: true
+  /** The work has succeeded, but its result did not fit into the run. A retry would repeat the effect. */
+  isResultLost?: true
+  /** The message of a command is in the outbox. */
+  isSent?: true
+  progress?: Progress
+  children?: Children
 }
+
+/** The last checkpoint of a task. `at` is the cluster time at which the task reported it. */
+export interface Progress extends SizedValue {
+  readonly at: number
+}
+
+/** A child run: the index of its item or round, and the `jobNumber` under which it was started. */
+export type Child = readonly [item: number, attempt: number]
+
+/** The progress of a child, map or loop node. Apart from `results`, its size is bounded by the node's concurrency. */
+export interface Children {
+  /** The number of items, or the round at which a loop fails. */
+  total: number
+  /** The first item that has never been started. Each earlier one is open, failed or completed. */
+  next: number
+  completed: number
+  readonly open: Child[]
+  /** The children that have ended without a result. A retry starts their items again. */
+  readonly failed: Child[]
+  /** The open children that have yet to be sent a cancel or terminate message. */
+  toStop: Child[]
+  lastCompleted?: Child
+  /** The results of a map by item, or the input of a loop's next round. `bytes` is their encoded size. */
+  results: unknown[]
+  bytes: number
+}
+
+/** Why a run is stopping its steps and compensating them, or has done so. */
+export type Stop = { readonly status: 'cancelled' } | { readonly status: 'failed'; readonly error: StepError }
 
 export interface RunState {
   readonly version: number
@@ -68,16 +108,15 @@ export interface RunState {
   updatedAt: number
   replays: number
   readonly onFailure?: 'fail'
+  /** When the run times out. */
+  deadline?: number
+  readonly parent?: ParentLink
+  stop?: Stop
 }
 
 /** The state of the entity that holds a run. It is empty until the run is started. */
 export interface RunEntityState {
   run?: RunState
-}
-
-interface NodeEvent {
-  readonly at: number
-  readonly node: number
 }
 
 export interface SizedValue {
@@ -90,179 +129,17 @@ export interface AttemptFailure {
   readonly failure?: TaskFailure
   /** The watchdog killed the host because of this attempt. */
   readonly killedHost?: true
+  /** The attempt is known to have had no effect. */
+  readonly isDefinite?: boolean
 }
 
-interface AttemptInfo {
-  readonly host?: string
-  readonly durationMs?: number
-}
-
-export const reducers = {
-  started(state: RunEntityState, e: { at: number; graph: Graph; fairnessKey: string } & SizedValue): void {
-    const { at, graph, fairnessKey, value: input, bytes } = e
-    const names = nodeNames(graph.nodes)
-    const nodes = graph.nodes.map((spec, position) => newNode(spec, names[position]!, at))
-    const { version, result } = graph
-    state.run = {
-      version,
-      input,
-      fairnessKey,
-      startedAt: at,
-      bytes,
-      nodes,
-      result,
-      status: 'running',
-      updatedAt: at,
-      replays: 0,
-      ...(graph.onFailure && { onFailure: graph.onFailure }),
-    }
-    advance(state.run, at)
-  },
-  /** A signal was sent. If `dueAt` is set, the signal stays pending until then. */
-  signaled: reducer((node, e: NodeEvent & SizedValue & { dueAt?: number }) => {
-    setStatus(node, e.dueAt === undefined ? 'triggered' : 'pending', e.at, e)
-    node.dueAt = e.dueAt ?? null
-  }),
-  timerFired: reducer((node, { at }: NodeEvent) => {
-    if (node.status === 'retrying') startJob(node, at)
-    // A signal that has a value was sent with a delay. One without a value has timed out.
-    else setStatus(node, node.spec.type === 'timer' || node.bytes > 0 ? 'triggered' : 'skipped', at)
-  }),
-  completed: reducer((node, e: NodeEvent & SizedValue & AttemptInfo) => setStatus(node, 'completed', e.at, e)),
-  /** An attempt failed. The task is retried at `dueAt`, or sidelined if that is null. */
-  failed: reducer((node, e: NodeEvent & AttemptInfo & AttemptFailure & { dueAt: number | null }, { nodes }) => {
-    setStatus(node, e.dueAt === null ? 'sidelined' : 'retrying', e.at)
-    node.count++
-    // Retry as a suspect. Otherwise the next kills would be blamed on whichever suspect runs beside the task.
-    node.losses = e.killedHost ? LOSSES_UNTIL_SUSPECT : 0
-    node.dueAt = e.dueAt
-    node.error = e.error.slice(0, ERRORS_LENGTH_MAX / nodes.length).toWellFormed()
-    if (e.failure === undefined) return
-    const failures = [e.failure, ...nodes.flatMap(({ failure }) => failure ?? [])]
-    if (encode(failures).length <= FAILURES_BYTES_MAX) node.failure = e.failure
-  }),
-  /** The task threw `SkipBranch`. */
-  skipped: reducer((node, { at }: NodeEvent & AttemptInfo & { error?: string }) => setStatus(node, 'skipped', at)),
-  reassigned: reducer((node, { wasLost }: NodeEvent & { error: string; wasLost: boolean }) => {
-    if (wasLost && node.notice !== 'interrupted') node.losses++
-    if (wasLost && node.notice === 'suspected') node.crashes++
-    delete node.notice
-    node.hasNoWorker = false
-  }),
-  /** A worker is about to start the job as its only suspect. */
-  suspected: reducer((node, _: NodeEvent & AttemptInfo) => {
-    node.notice = 'suspected'
-  }),
-  /** A worker has aborted the job in order to shut down. */
-  interrupted: reducer((node, _: NodeEvent & AttemptInfo) => {
-    node.notice = 'interrupted'
-  }),
-  noWorker: reducer((node, _: NodeEvent & { error: string }) => {
-    node.hasNoWorker = true
-  }),
-  /** A result arrived too late. It appears in the history and changes nothing. */
-  discarded(
-    _state: RunEntityState,
-    _: NodeEvent & AttemptInfo & { execution: number; value: unknown; error: string },
-  ): void {},
-  retried: reducer((node, { at }: NodeEvent) => reset(node, at)),
-  overridden: reducer((node, e: NodeEvent & SizedValue, run) => {
-    node.value = e.value
-    node.bytes = e.bytes
-    for (const each of dependentTasks(run, e.node)) if (hasFailed(each)) reset(each, e.at)
-  }),
-  replayed: reducer((replayInput, e: NodeEvent & SizedValue, run) => {
-    setStatus(replayInput, 'triggered', e.at, e)
-    replayInput.count++
-    replayInput.execution = ++run.replays
-    for (const node of run.nodes) {
-      if (!node.spec.inputs.some((input) => isEdge(input) && run.nodes[input.node]!.execution === run.replays)) continue
-      node.execution = run.replays
-      reset(node, e.at)
-    }
-  }),
-  terminated({ run }: RunEntityState, { at }: { at: number }): void {
-    for (const node of run!.nodes) if (!isSettled(node)) setStatus(node, 'skipped', at)
-    setRunStatus(run!, 'terminated', at)
-  },
-}
-
-function reducer<E extends NodeEvent>(change: (node: NodeState, event: E, run: RunState) => void) {
-  return ({ run }: RunEntityState, event: E): void => {
-    change(run!.nodes[event.node]!, event, run!)
-    advance(run!, event.at)
-  }
-}
-
-/**
- * Starts or skips every pending node whose inputs allow it, and updates the run's status. One pass is enough, because
- * nodes are in topological order.
- */
-function advance(run: RunState, at: number): void {
-  if (run.onFailure && run.nodes.some(({ status }) => status === 'sidelined')) {
-    for (const node of run.nodes) if (!isSettled(node) && node.status !== 'sidelined') setStatus(node, 'skipped', at)
-    return setRunStatus(run, 'failed', at)
-  }
-  let isOpen = false
-  let isStuck = false
-  for (const node of run.nodes) {
-    const { type, ms } = node.spec
-    const isWaiting = node.status === 'pending' && (type === 'task' || (type === 'timer' && node.dueAt === null))
-    const inputs = isWaiting ? readiness(run, node.spec.inputs) : 'missing'
-    if (inputs === 'skipped') setStatus(node, 'skipped', at)
-    else if (inputs === 'ready' && type === 'timer') node.dueAt = at + ms!
-    else if (inputs === 'ready') startJob(node, at)
-    isOpen ||= (type === 'task' || type === 'timer') && !isSettled(node)
-    isStuck ||= node.status === 'sidelined' || node.hasNoWorker
-  }
-  isOpen ||= readiness(run, [run.result]) === 'missing'
-  const status = isStuck ? 'stuck' : isOpen ? 'running' : 'completed'
-  if (status !== run.status) setRunStatus(run, status, at)
-}
-
-function setRunStatus(run: RunState, status: RunStatus, at: number): void {
+export function setRunStatus(run: RunState, status: RunStatus, at: number): void {
+  if (run.status === status) return
   run.status = status
   run.updatedAt = at
 }
 
-/**
- * Whether a node with these inputs can start. Plain values are always ready, and replay inputs are ignored. The node is
- * skipped if a required input was skipped, or if all of its inputs were.
- */
-function readiness({ nodes }: RunState, inputs: readonly NodeInput[]): 'ready' | 'missing' | 'skipped' {
-  let [ready, missing, skipped] = [0, 0, 0]
-  for (const input of inputs) {
-    const source = isEdge(input) ? nodes[input.node]! : null
-    if (source?.spec.type === 'replay') continue
-    if (source !== null && !isSettled(source)) missing++
-    else if (source?.status !== 'skipped') ready++
-    else if ('optional' in input) skipped++
-    else return 'skipped'
-  }
-  if (missing > 0) return 'missing'
-  return skipped > 0 && ready === 0 ? 'skipped' : 'ready'
-}
-
-function newNode(spec: NodeSpec, name: string, updatedAt: number): NodeState {
-  return {
-    spec,
-    name,
-    status: 'pending',
-    updatedAt,
-    execution: 0,
-    jobNumber: 0,
-    count: 0,
-    losses: 0,
-    crashes: 0,
-    hasNoWorker: false,
-    dueAt: spec.type === 'signal' && spec.ms !== undefined ? updatedAt + spec.ms : null,
-    value: undefined,
-    bytes: 0,
-    error: null,
-  }
-}
-
-function setStatus(
+export function setStatus(
   node: NodeState,
   status: NodeState['status'],
   at: number,
@@ -275,27 +152,56 @@ function setStatus(
   node.dueAt = null
   node.hasNoWorker = false
   delete node.notice
-  if (status === 'running') return
+  if (status !== 'pending' && status !== 'completed' && status !== 'skipped') return
   node.error = null
   delete node.failure
+  if (status !== 'pending') delete node.progress
 }
 
-function startJob(node: NodeState, at: number): void {
-  setStatus(node, 'running', at)
-  node.jobNumber++
-  node.crashes = 0
+/** Stores why an attempt failed, within the run's limits for errors. */
+export function recordError(run: RunState, node: NodeState, { error, failure, isDefinite }: AttemptFailure): void {
+  node.error = error.slice(0, ERRORS_LENGTH_MAX / run.nodes.length).toWellFormed()
+  if (!isDefinite) node.isUncertain = true
+  delete node.failure
+  if (failure === undefined) return
+  const failures = [failure, ...run.nodes.flatMap((each) => each.failure ?? [])]
+  if (encode(failures).length <= FAILURES_BYTES_MAX) node.failure = failure
+  // The steps after a catch may branch on the name or the code.
+  else if (isCaught(run, node)) node.failure = { ...nameAndCode(failure), message: node.error }
 }
 
-function reset(node: NodeState, at: number): void {
-  setStatus(node, 'pending', at, { value: undefined, bytes: 0 })
-  node.count = 0
-  node.losses = 0
+export function stepErrorOf({ name, error, failure }: NodeState): StepError {
+  return { step: name, ...nameAndCode(failure ?? { name: 'Error' }), message: failure?.message ?? error ?? '' }
 }
 
-export function isSettled({ status }: NodeState): boolean {
-  return status === 'completed' || status === 'triggered' || status === 'skipped'
+export function nameAndCode({ name, code }: Pick<TaskFailure, 'name' | 'code'>): Pick<TaskFailure, 'name' | 'code'> {
+  return code === undefined ? { name } : { name, code }
 }
 
+export function isCaught({ nodes }: RunState, node: NodeState): boolean {
+  return nodes.some(
+    ({ spec }) => spec.type === 'catch' && spec.inputs.some((it) => isEdge(it) && nodes[it.node] === node),
+  )
+}
+
+/** Whether the run wants this node to end as soon as possible. */
+export function isStopping(run: RunState, { spec }: NodeState): boolean {
+  return run.stop !== undefined && spec.compensates === undefined
+}
+
+export function hasValue({ status }: NodeState): boolean {
+  return status === 'completed' || status === 'triggered'
+}
+
+export function isSettled(node: NodeState): boolean {
+  return hasValue(node) || node.status === 'skipped' || node.status === 'failed' || node.status === 'cancelled'
+}
+
+export function isRunningTask({ status, spec }: NodeState): boolean {
+  return status === 'running' && spec.type === 'task'
+}
+
+/** Whether a node has failed and can be repaired. */
 export function hasFailed({ status }: NodeState): boolean {
   return status === 'retrying' || status === 'sidelined'
 }
@@ -304,9 +210,25 @@ export function isFinished(status: string): boolean {
   return status !== 'running' && status !== 'stuck'
 }
 
-/** The tasks that have this node as an input. */
-export function dependentTasks({ nodes }: RunState, node: number): NodeState[] {
-  return nodes.filter(({ spec }) => spec.type === 'task' && spec.inputs.some((it) => isEdge(it) && it.node === node))
+/** The actions that have this node as an input. */
+export function dependentsOf({ nodes }: RunState, node: number): NodeState[] {
+  return nodes.filter(({ spec }) => isAction(spec) && spec.inputs.some((it) => isEdge(it) && it.node === node))
+}
+
+/** The nodes that depend on this one, directly or indirectly. */
+export function downstreamOf({ nodes }: RunState, origin: number): NodeState[] {
+  const reached = new Set([origin])
+  return nodes.filter(({ spec }, at) => spec.inputs.some((it) => isEdge(it) && reached.has(it.node)) && reached.add(at))
+}
+
+/** Returns the step that the workflow returns, if it has ended without the value that the result requires. */
+export function missingResultOf({ nodes, result }: RunState): NodeState | null {
+  const source = isEdge(result) && !result.optional ? nodes[result.node]! : null
+  return source !== null && isSettled(source) && !hasValue(source) ? source : null
+}
+
+export function inputValues(run: RunState, { spec }: NodeState): unknown[] {
+  return spec.inputs.filter((input) => !('after' in input)).map((input) => inputValue(run, input))
 }
 
 export function inputValue({ nodes }: RunState, input: NodeInput): unknown {
@@ -321,6 +243,6 @@ export function listingOf({ run }: RunEntityState, createdMs: number): Listing {
   if (run === undefined) return { status: ABSENT, updatedAt: createdMs, busyKey: null, tags: () => [] }
   const { status, updatedAt, fairnessKey, nodes } = run
   const requiredTasks = () => new Set(nodes.filter(({ spec }) => spec.type === 'task').map(({ spec }) => spec.target))
-  const busyKey = nodes.some((node) => node.status === 'running') ? fairnessKey : null
+  const busyKey = nodes.some(isRunningTask) ? fairnessKey : null
   return { status, updatedAt, busyKey, tags: isFinished(status) ? () => [] : requiredTasks }
 }

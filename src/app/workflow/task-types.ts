@@ -17,14 +17,25 @@ export interface TaskContext {
   readonly idempotencyKey: string
   /** The attempt number, starting at 1. Attempts that were lost with their host are not counted. */
   readonly attempt: number
-  /** Aborted when the result is no longer needed: on timeout, `run.terminate`, `run.replay` or host shutdown. */
+  /** Aborted when the result is no longer needed: on a timeout, a replay, host shutdown, or the end of the run. */
   readonly signal: AbortSignal
   /** The store client of the host that runs this attempt. */
   readonly db: Holdfast
-  /** That host's app. Calls made through it are repeated with each attempt. */
+  /** That host's app. Calls made through it are repeated with each attempt; `w.call` applies a command once. */
   readonly app: App
   /** That host's logger. It adds the fields `workflow`, `runId`, `task` and `attempt` to each line. */
   readonly log: LeveledLogger
+  /** In a compensation, the `idempotencyKey` of the step that it undoes. */
+  readonly compensates: string | undefined
+  /** The last stored value that an earlier attempt passed to `progress`. */
+  readonly lastProgress: unknown
+  /**
+   * Sends a heartbeat. A `value` of up to 1 KiB is also a checkpoint, which is stored at most every 10 seconds and when
+   * the attempt fails. After a crash, the next attempt may therefore get an older one.
+   *
+   * @throws HoldfastError `TOO_LARGE` or `INVALID_ARGUMENT` if the value cannot be stored.
+   */
+  progress(value?: unknown): void
 }
 
 /** The options of {@link task}. */
@@ -41,11 +52,21 @@ export interface TaskOptions {
    */
   readonly timeout?: Duration
   /**
-   * The task is sidelined after this many failed attempts. The delay between attempts starts at 1 s and doubles up to a
-   * minute.
+   * The step fails after this many failed attempts.
    * @defaultValue 5
    */
   readonly maxAttempts?: number
+  /**
+   * The delay between attempts starts at `initial`, and grows by `factor` up to `max`. Each is randomly shortened by up
+   * to 20%.
+   * @defaultValue `{ initial: '1s', factor: 2, max: '1m' }`
+   */
+  readonly backoff?: { readonly initial?: Duration; readonly factor?: number; readonly max?: Duration }
+  /**
+   * An attempt fails if it does not call `ctx.progress` for this long.
+   * @defaultValue no heartbeats are required
+   */
+  readonly heartbeatTimeout?: Duration
   /**
    * How many attempts of this task each host runs concurrently.
    * @defaultValue 100

@@ -1,10 +1,13 @@
-import { expectArgument, expectOptions } from '../../common/base/arguments.js'
+import { expectArgument, expectOptions, invalidArgument } from '../../common/base/arguments.js'
 import { brandClass } from '../../common/base/brand.js'
-import { timeoutMs } from '../../common/base/duration.js'
+import { type Duration, durationMs, timeoutMs } from '../../common/base/duration.js'
 import { expectName, exportedBy, type Handler, TASK_BRAND } from '../entity/definition.js'
 import type { Task, TaskOptions } from './task-types.js'
 
-/** Throw this from a task when another attempt would not help. The task is sidelined immediately. */
+/**
+ * Throw this from a task if the attempt has had no effect and another would not help, as when a card is declined. The
+ * step fails immediately.
+ */
 export class NonRetryableError extends Error {
   /** The name of the error class. */
   override readonly name = 'NonRetryableError'
@@ -18,12 +21,49 @@ export class SkipBranch extends Error {
 }
 brandClass(SkipBranch, 'SkipBranch')
 
+/**
+ * Throw this from a task to choose the delay before its next attempt. It counts as a failed attempt.
+ *
+ * @example
+ * ```ts
+ * throw new RetryAfter('30s', 'rate limited')
+ * ```
+ */
+export class RetryAfter extends Error {
+  /** The name of the error class. */
+  override readonly name = 'RetryAfter'
+  /** The delay in milliseconds. */
+  readonly delayMs: number
+
+  constructor(delay: Duration, message = 'the task asked to be retried later', options?: ErrorOptions) {
+    super(message, options)
+    this.delayMs = durationMs('the delay of RetryAfter', delay)
+  }
+}
+brandClass(RetryAfter, 'RetryAfter')
+
+interface Backoff {
+  readonly initialMs: number
+  readonly factor: number
+  readonly maxMs: number
+}
+
+export const BACKOFF_DEFAULT: Backoff = { initialMs: 1_000, factor: 2, maxMs: 60_000 }
+const JITTER = 0.2
+
+/** Returns the delay after the given attempt, which counts from 1. `random` is in [0, 1). */
+export function retryDelayMs({ initialMs, factor, maxMs }: Backoff, attempt: number, random: number): number {
+  return Math.ceil(Math.min(maxMs, initialMs * factor ** (attempt - 1)) * (1 - JITTER * random))
+}
+
 /** The expected types of {@link TaskOptions}, for `expectOptions`. */
 export const TASK_OPTION_TYPES = {
   version: 'a positive integer or undefined',
   timeout: 'a duration or undefined',
   maxAttempts: 'a positive integer or undefined',
   concurrency: 'a positive integer or undefined',
+  backoff: 'an object or undefined',
+  heartbeatTimeout: 'a duration or undefined',
 } as const
 
 let onTaskDefined: ((id: string) => void) | undefined
@@ -40,6 +80,8 @@ export interface TaskDefinition {
   readonly timeoutMs: number
   readonly maxAttempts: number
   readonly concurrency: number
+  readonly backoff: Backoff
+  readonly heartbeatTimeoutMs: number | null
   readonly handler: Handler
 }
 
@@ -70,16 +112,30 @@ export function task(name: string, ...rest: unknown[]): Task {
   expectName('the name of the task', name)
   expectOptions(options, TASK_OPTION_TYPES)
   expectArgument(`the handler of ${name}`, handler, 'a function')
-  const { version = 1, timeout = '10m', maxAttempts = 5, concurrency = 100 } = options
+  const { version = 1, timeout = '10m', maxAttempts = 5, concurrency = 100, heartbeatTimeout } = options
   const definition: TaskDefinition = {
     id: `${name}@${version}`,
     timeoutMs: timeoutMs('timeout', timeout),
     maxAttempts,
     concurrency,
+    backoff: backoffOf(options.backoff),
+    heartbeatTimeoutMs: heartbeatTimeout === undefined ? null : timeoutMs('heartbeatTimeout', heartbeatTimeout),
     handler,
   }
   onTaskDefined?.(definition.id)
   return Object.assign(definition, { name, version, [TASK_BRAND]: true })
+}
+
+function backoffOf(options: TaskOptions['backoff'] = {}): Backoff {
+  expectOptions(options, {
+    initial: 'a duration or undefined',
+    factor: 'a number or undefined',
+    max: 'a duration or undefined',
+  })
+  const initialMs = durationMs('backoff.initial', options.initial ?? BACKOFF_DEFAULT.initialMs, { minMs: 1 })
+  const { factor = BACKOFF_DEFAULT.factor, max = Math.max(initialMs, BACKOFF_DEFAULT.maxMs) } = options
+  if (factor < 1) throw invalidArgument('backoff.factor', factor, 'a number of at least 1')
+  return { initialMs, factor, maxMs: durationMs('backoff.max', max, { minMs: initialMs }) }
 }
 
 /** Splits the trailing arguments of `task` and `workflow`, whose options are optional. The caller validates both. */

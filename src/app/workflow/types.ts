@@ -43,6 +43,12 @@ export interface WorkflowOptions<Input = unknown, Signals = AnySignals> {
    * @defaultValue `'wait'`
    */
   readonly onFailure?: 'wait' | 'fail'
+  /**
+   * A run that has not completed this long after its start fails, whatever `onFailure` says. Its compensations may
+   * take longer.
+   * @defaultValue no limit
+   */
+  readonly runTimeout?: Duration
 }
 
 /** The messages that entities and consumers can `send` to a run. */
@@ -51,6 +57,8 @@ export interface RunCommands<Input> {
   start(ctx: never, input: Input, fairnessKey?: string): void
   /** Sends a signal, like `run.signal`. */
   signal(ctx: never, name: string, data?: unknown): void
+  /** Cancels the run, like `run.cancel`. */
+  cancel(ctx: never): void
   /** Terminates the run, like `run.terminate`. */
   terminate(ctx: never): void
 }
@@ -80,7 +88,40 @@ export interface StepError {
 }
 
 /**
- * The status of a task in a run.
+ * What is known about the effect of a step. A compensating task gets this as its last argument.
+ *
+ * - `completed`: the step has succeeded.
+ * - `failed`: it has had no effect. Every attempt of the task threw `NonRetryableError` or `SkipBranch`, the entity
+ *   rejected the command, or the child run has undone all its steps.
+ * - `unknown`: it may have had all, some or none of its effect. An attempt timed out, was lost or aborted, or threw
+ *   another error. For a map or loop, `completedItems` has the indexes of the items or rounds that have succeeded.
+ */
+export type StepOutcome<T = unknown> =
+  | { readonly status: 'completed'; readonly value: T }
+  | { readonly status: 'failed'; readonly error?: StepError }
+  | { readonly status: 'unknown'; readonly error?: StepError; readonly completedItems?: readonly number[] }
+
+/** The kind of a step. `w.run` adds a task, `w.call` a command, `w.sleep` a timer, and `w.waitForSignal` a signal. */
+export type StepType = 'task' | 'command' | 'child' | 'map' | 'loop' | 'signal' | 'replay' | 'timer' | 'catch'
+
+/** The child runs of a step. The parent's history has the ids of all of them. */
+export interface ChildRuns {
+  /** The name of their workflow. */
+  readonly workflow: string
+  /** The number of items, or the round limit of a loop. */
+  readonly total: number
+  /** How many have completed. */
+  readonly completed: number
+  /** The ids of those that the step is waiting for. */
+  readonly open: readonly string[]
+  /** The ids of those that have ended without a result or could not start, and have not been retried. */
+  readonly failed: readonly string[]
+  /** The id of the one that completed last. */
+  readonly lastCompleted?: string
+}
+
+/**
+ * The status of a task, command, child, map or loop.
  *
  * - `pending`: waiting for its inputs.
  * - `running`: executing on a worker, or queued for one.
@@ -88,10 +129,20 @@ export interface StepError {
  * - `skipped`: it threw `SkipBranch`, a required input was skipped, or the run was terminated.
  * - `retrying`: an attempt failed, and the next one is scheduled.
  * - `sidelined`: it failed permanently, and waits for `retry`, `override` or `complete`.
+ * - `failed`: it failed permanently, and `w.catch` has handled that, or the run has stopped.
+ * - `cancelled`: the run failed or was cancelled before the step had an outcome.
  */
-export type TaskStatus = 'pending' | 'running' | 'completed' | 'skipped' | 'retrying' | 'sidelined'
-/** The status of a signal, timer or replay input. A signal that times out is `skipped`. */
-export type SignalStatus = 'pending' | 'triggered' | 'skipped'
+export type TaskStatus =
+  | 'pending'
+  | 'running'
+  | 'completed'
+  | 'skipped'
+  | 'retrying'
+  | 'sidelined'
+  | 'failed'
+  | 'cancelled'
+/** The status of a signal, timer, catch or replay input. A signal that times out is `skipped`. */
+export type SignalStatus = 'pending' | 'triggered' | 'skipped' | 'cancelled'
 
 /** The error that a task threw. */
 export interface TaskFailure {
@@ -111,14 +162,24 @@ export interface TaskFailure {
 export interface GraphNode {
   /** The step's name, unique within the run, such as `price` or `price#2`. */
   readonly name: string
-  /** Whether the step was added by `w.run`, `w.waitForSignal`, `w.replay` or `w.sleep`. */
-  readonly type: 'task' | 'signal' | 'replay' | 'timer'
-  /** A `TaskStatus` for a task, otherwise a `SignalStatus`. */
+  /** The kind of step. */
+  readonly type: StepType
+  /** A `TaskStatus` for a step that does work, otherwise a `SignalStatus`. */
   readonly status: TaskStatus | SignalStatus
   /** When the status last changed. */
   readonly updatedAt: number
   /** `name@version`, for a task. */
   readonly task?: string
+  /** The receiver of a command, once its id is known. */
+  readonly entity?: { readonly type: string; readonly id: string }
+  /** The runs of a child, map or loop step that has started. */
+  readonly children?: ChildRuns
+  /** For a compensation, the name of the step that it undoes. */
+  readonly compensates?: string
+  /** When the step's inputs became ready. Once the step has ended, `updatedAt` is its end. */
+  readonly startedAt?: number
+  /** The last stored value of `ctx.progress`, until the task completes. */
+  readonly progress?: { readonly value: unknown; readonly updatedAt: number }
   /** The steps that this one depends on, by name. */
   readonly inputs: readonly { readonly from: string; readonly isOptional: boolean }[]
   /** The number of the last replay that reran this step, or 0 if none has. */
@@ -134,9 +195,9 @@ export interface GraphNode {
    * appear only in its history.
    */
   readonly failure?: TaskFailure
-  /** Set if the task is ready, but no host has its code. */
+  /** Set if the step is ready, but no host has its task or accepts its message. */
   readonly hasNoWorker?: true
-  /** Set if the signal has been sent for a future time, and is pending until `dueAt`. */
+  /** Set if the signal has been sent, and is pending until `dueAt` or until its inputs are ready. */
   readonly isScheduled?: true
   /** When the task is retried, the timer or scheduled signal fires, or the wait for a signal times out. */
   readonly dueAt?: number
@@ -162,6 +223,14 @@ export interface RunGraph {
   readonly fairnessKey: string
   /** The result, once the run is completed. */
   readonly result?: unknown
+  /** Why the run has failed, or is failing. */
+  readonly error?: StepError
+  /** Set while the run is stopping its steps and compensating them: the status that it will then have. */
+  readonly endingAs?: 'failed' | 'cancelled'
+  /** When the run's `runTimeout` expires. */
+  readonly deadline?: number
+  /** For a child run, the run or other entity that started it. */
+  readonly parent?: { readonly type: string; readonly id: string }
   /** The steps, each listed after its inputs. */
   readonly nodes: readonly GraphNode[]
 }
@@ -176,7 +245,9 @@ export interface HistoryEvent {
    * What happened. `completed`, `failed` and `skipped` are outcomes of a task. `timerFired` ends a sleep, a retry delay
    * or the wait for a signal. `reassigned` means that an attempt was dispatched again, `discarded` that a result came
    * too late, and `rejected` that a call to the run failed. `interrupted` means that a host aborted the attempt to shut
-   * down, and `suspected` that a repeatedly lost attempt was started apart from other such attempts.
+   * down, and `suspected` that a repeatedly lost attempt was started apart from other such attempts. `aborted`
+   * ends a task of a stopping run. `sent` starts a command, and `delivered` ends a `noWorker` of a command or child.
+   * `resultLost` means that one of those has succeeded with a result that is too large.
    */
   readonly type:
     | 'started'
@@ -193,10 +264,23 @@ export interface HistoryEvent {
     | 'retried'
     | 'overridden'
     | 'replayed'
+    | 'progressed'
+    | 'aborted'
+    | 'sent'
+    | 'delivered'
+    | 'resultLost'
+    | 'childStarted'
+    | 'childCompleted'
+    | 'childFailed'
+    | 'childrenStopped'
+    | 'cancelRequested'
+    | 'timedOut'
     | 'terminated'
     | 'rejected'
   /** The name of the step that the event concerns. */
   readonly node?: string
+  /** The id of the child run that the event concerns. */
+  readonly child?: string
   /** See {@link GraphNode.execution}. */
   readonly execution?: number
   /** The attempt number, if a worker reported the event. */

@@ -1,12 +1,18 @@
 import { expectArgument, expectOptions, invalidArgument } from '../../common/base/arguments.js'
+import { durationMs } from '../../common/base/duration.js'
 import { builtInEntity, definitionOf, type EntityDefinition, retentionMs } from '../entity/definition.js'
 import { appLimits } from '../entity/limits.js'
+import { type PendingMessage, RUN_SCHEMA_VERSION } from '../entity/rows.js'
 import { expectSchema, type Schema, validate } from '../entity/schema.js'
 import { decode, encodeChecked } from '../entity/values.js'
+import { buildGraph } from './builder.js'
 import type { Ref, WorkflowBuilder } from './builder-types.js'
-import { commands, fireDueTimers, type RunContext, start, withTimerUpdate } from './commands.js'
-import { buildGraph, type Graph } from './graph.js'
-import { listingOf, type RunEntityState, reducers } from './run.js'
+import { commands, parentLink, type RunContext, start } from './commands.js'
+import { fireDueTimers, withEffects } from './effects.js'
+import type { Graph } from './graph.js'
+import { childEnded, onSettled } from './incoming.js'
+import { reducers } from './reducers.js'
+import { listingOf, type RunEntityState } from './run.js'
 import { optionsAndFunction } from './task.js'
 import type { AnySignals, Workflow, WorkflowOptions } from './types.js'
 
@@ -55,12 +61,17 @@ export function workflow(name: string, ...rest: unknown[]): Workflow {
     version: 'a positive integer or undefined',
     retention: 'a duration or undefined',
     shards: 'a positive integer or undefined',
+    runTimeout: 'a duration or undefined',
     onFailure: 'a string or undefined',
   })
   expectArgument('the workflow function', build, 'a function')
-  const { version = 1, retention = '30d', shards = SHARDS_DEFAULT, onFailure = 'wait' } = options
+  const { version = 1, retention = '30d', shards = SHARDS_DEFAULT, onFailure = 'wait', runTimeout } = options
   if (onFailure !== 'wait' && onFailure !== 'fail') throw invalidArgument('onFailure', onFailure, "'wait' or 'fail'")
-  const settings = { version, ...(onFailure === 'fail' && { onFailure }) }
+  const settings = {
+    version,
+    ...(onFailure === 'fail' && { onFailure }),
+    ...(runTimeout !== undefined && { timeoutMs: durationMs('runTimeout', runTimeout, { minMs: 1 }) }),
+  }
   const signals = new Map(Object.entries(options.signals ?? {}))
   expectSchema('input', inputSchema)
   expectSchema('output', output)
@@ -74,23 +85,34 @@ export function workflow(name: string, ...rest: unknown[]): Workflow {
     // A caller's graph may have been built from an input that this host's schema does not accept.
     start: (ctx, input: unknown, key: string = '', graph?: Graph) =>
       start(ctx, input, key, () => (graph && !inputSchema ? graph : copyOf('the graph', graphOf(input)))),
+    startChild: (ctx, input: unknown, key: string, depth: number, tag: unknown) =>
+      start(ctx, input, key, () => copyOf('the graph', graphOf(input)), parentLink(ctx, depth, tag)),
+    childEnded,
     signal: (ctx, signal: string, data: unknown, atMs?: number) =>
       commands.signal(ctx, signal, parseSignal(signal, data), atMs),
     override: (ctx, step: string, data: unknown) => commands.override(ctx, step, parseSignal(step, data)),
   }
   const timedCommands = Object.entries(all).map(([command, handler]) => {
-    return [command, (ctx: RunContext, ...args: never[]) => withTimerUpdate(ctx, () => handler(ctx, ...args))] as const
+    return [command, (ctx: RunContext, ...args: never[]) => withEffects(ctx, () => handler(ctx, ...args))] as const
   })
   const definition: WorkflowDefinition = {
     ...builtInEntity(
       'workflow',
       name,
-      { shards, retention: 'forever', initialState: (): RunEntityState => ({}), events: reducers },
+      {
+        version: RUN_SCHEMA_VERSION,
+        shards,
+        retention: 'forever',
+        initialState: (): RunEntityState => ({}),
+        events: reducers,
+      },
       {
         commands: Object.fromEntries(timedCommands),
-        timers: { due: (ctx) => withTimerUpdate(ctx, () => fireDueTimers(ctx), null) },
+        timers: { due: (ctx) => withEffects(ctx, () => fireDueTimers(ctx), null) },
       },
     ),
+    onSettled: (ctx: RunContext, message: PendingMessage, outcome) =>
+      withEffects(ctx, () => onSettled(ctx, message, outcome)),
     listing: listingOf as NonNullable<EntityDefinition['listing']>,
     retentionMs: retentionMs('retention', retention),
     graphOf,

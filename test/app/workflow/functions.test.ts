@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { fn } from '../../../src/app/index.js'
+import { fn, RetryAfter } from '../../../src/app/index.js'
 import { errorOf, scenario } from '../host/fixtures.js'
 
 const invert = fn('invert', { shards: 1 }, (_, n: number) => {
@@ -29,4 +29,40 @@ describe('a function', () => {
       expect(await app.invoke(outer)).toBe(0.5)
     })
   })
+})
+
+describe('the attempts of a task', () => {
+  it('follow its backoff with jitter, or RetryAfter', () => {
+    const times: number[] = []
+    const flaky = fn('flaky', { shards: 1, maxAttempts: 5, backoff: { initial: 500, factor: 3, max: '2s' } }, (ctx) => {
+      times.push(ctx.app.nowMs())
+      throw ctx.attempt < 4 ? new Error('down') : new RetryAfter('3s')
+    })
+    return scenario({ modules: [flaky] }, async ({ app }) => {
+      expect(await errorOf(app.invoke(flaky))).toMatch(/^FAILED/)
+      const shares = [500, 1_500, 2_000, 3_000].map((ms, at) => (times[at + 1]! - times[at]!) / ms)
+      expect(shares.filter((share) => share >= 0.8 && share < 1.1)).toHaveLength(4)
+      expect(Math.min(...shares)).toBeLessThan(1)
+    })
+  })
+
+  it('fail without heartbeats, and continue from the last progress', () =>
+    scenario({}, async ({ app, cluster }) => {
+      const copy = fn('copy', { shards: 1, maxAttempts: 2, heartbeatTimeout: '2s' }, async (ctx) => {
+        if (ctx.lastProgress !== undefined) return ctx.lastProgress
+        expect(() => ctx.progress('x'.repeat(2_000))).toThrow(/at most 1024/)
+        for (let page = 0; page < 9; page++) {
+          ctx.progress(page)
+          await cluster.clock.sleep(1_500)
+        }
+        return new Promise(() => {})
+      })
+      await cluster.host({ name: 'test', functions: [copy] })
+      const run = await app.start(copy)
+      await cluster.clock.sleep(4_000)
+      expect((await run.graph()).nodes[0]!.progress?.value).toBe(0)
+      expect(await run.result({ timeout: '20s' })).toBe(8)
+      const events = (await run.history()).slice(1, 5).map(({ value, error }) => value ?? error)
+      expect(events).toEqual([0, 6, 8, 'the task did not call ctx.progress for 2000 ms'])
+    }))
 })

@@ -87,7 +87,8 @@ describe('a run', () => {
       const run = await app.start(flow)
       expect(await errorOf(run.result())).toMatch(/^STUCK.*flaky .* down at attempt 4 \({"status":503}\)/)
       const times = (await run.history()).filter(({ type }) => type === 'failed').map(({ timestamp }) => timestamp)
-      expect(times.map((ms) => Math.floor((ms - times[0]!) / 1_000))).toEqual([0, 1, 3, 7])
+      // Jitter shortens each delay by up to 20%.
+      expect(times.slice(1).map((ms, at) => Math.round(Math.log2((ms - times[at]!) / 1_000) + 1))).toEqual([1, 2, 3])
       expect(await run.retry()).toBe(1)
       await run.result()
       expect(keys).toEqual(Array(5).fill(keys[0]))
@@ -132,7 +133,7 @@ describe('a run', () => {
       { commands: { go: (ctx) => ctx.send(chain, 'sent').start(1) } },
     )
     return scenario({ modules: [...runs, Starter] }, async ({ app, cluster }) => {
-      expect(await errorOf(app.getRun(chain, 'sent').result())).toMatch(/^NOT_FOUND.*ctx\.send, retry shortly/)
+      expect(await errorOf(app.getRun(chain, 'sent').result())).toMatch(/^NOT_FOUND.*never started/)
       expect(await errorOf(app.entity('chain', 'sent').as('ann').start!(2))).toMatch(/^NOT_AN_ENTITY/)
       expect(await errorOf(app.getRun('starter', 'a').terminate())).toMatch(/^INVALID_ARGUMENT.*chain, texts, waits/)
       await app.entity(Starter, 'a').go()

@@ -3,6 +3,7 @@
 import type { Holdfast } from '../../../client/types.js'
 import { invalidArgument } from '../../../common/base/arguments.js'
 import { errorCatalogue, HoldfastError } from '../../../common/base/errors.js'
+import type { Clock } from '../../../common/base/ports.js'
 import { type EntityCategory, type EntityDefinition, expectName, INTERNAL_CALLER } from '../../entity/definition.js'
 import type { EntityTypeRow } from '../../entity/rows.js'
 import { encodeChecked } from '../../entity/values.js'
@@ -12,6 +13,7 @@ import type { Directory } from '../routing/directory.js'
 import type { HandleContext } from './handle.js'
 
 export interface AppContext extends HandleContext {
+  readonly clock: Clock
   readonly db: Holdfast
   readonly directory: Directory
   readonly timeoutMs: number

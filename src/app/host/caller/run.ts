@@ -2,6 +2,7 @@ import { expectArgument, expectOptions } from '../../../common/base/arguments.js
 import { durationMs } from '../../../common/base/duration.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { expectId } from '../../entity/definition.js'
+import { RejectedError } from '../../entity/outcome.js'
 import { type EntityKey, shardNumber } from '../../entity/rows.js'
 import { encodeChecked } from '../../entity/values.js'
 import { checkGraph } from '../../workflow/graph.js'
@@ -9,9 +10,11 @@ import type { HistoryEvent, RunGraph } from '../../workflow/types.js'
 import { workflowOf } from '../../workflow/workflow.js'
 import { readGraph, readHistory } from '../inspect/runs.js'
 import type { InvokeOptions, Run, StartOptions } from '../run-types.js'
+import { START_WAIT_MS } from '../runs/early-calls.js'
 import { type AppContext, builtInTypeName, callBuiltIn, requireEntityType } from './built-in.js'
 
 const RESULT_TIMEOUT_MS_MAX = 600_000
+const START_POLL_MS = { first: 5, last: 250 }
 
 /**
  * Implements `app.start`. Given a definition, it builds the graph in this process; given a name, it leaves that to the
@@ -77,9 +80,29 @@ export class RunHandle implements Run {
   }
 
   async result(options: Parameters<Run['result']>[0] = {}): Promise<unknown> {
-    const { requests, polls } = this.#context
+    const { clock } = this.#context
     const waitMs = resultTimeoutMs(this.#context, options)
-    const pending = requests.query({ op: 'result', type: this.workflow, id: this.id }, waitMs)
+    const startedMs = clock.monotonicMs()
+    const elapsedMs = () => clock.monotonicMs() - startedMs
+    // Leave half of the timeout for the last request, so that a missing run is not reported as a slow one.
+    const startWaitMs = Math.min(START_WAIT_MS, (waitMs ?? Number.POSITIVE_INFINITY) / 2)
+    for (let delayMs = START_POLL_MS.first; ; delayMs = Math.min(2 * delayMs, START_POLL_MS.last)) {
+      try {
+        return await this.#awaitResult(waitMs, elapsedMs())
+      } catch (error) {
+        const isMissing = error instanceof RejectedError && error.code === 'NOT_FOUND'
+        if (!isMissing || elapsedMs() + delayMs > startWaitMs) throw error
+      }
+      await new Promise<void>((resolve) => clock.setTimer(delayMs, resolve))
+    }
+  }
+
+  async #awaitResult(waitMs: number | null, elapsedMs: number): Promise<unknown> {
+    const { requests, polls } = this.#context
+    const pending = requests.query(
+      { op: 'result', type: this.workflow, id: this.id },
+      waitMs && Math.max(1, waitMs - elapsedMs),
+    )
     const end = () =>
       pending.fail({ code: 'CANCELLED', message: 'the app was closed while waiting for the result; the run continues' })
     polls.add(end)
@@ -117,6 +140,10 @@ export class RunHandle implements Run {
 
   async complete(task: string, result?: unknown): Promise<void> {
     await this.#call('complete', task, result)
+  }
+
+  async cancel(): Promise<void> {
+    await this.#call('cancel')
   }
 
   async terminate(): Promise<void> {

@@ -53,6 +53,10 @@ export class RunQuery implements RunList {
     return this.#forEachOpen('retried', async (run) => (await run.retry()) > 0)
   }
 
+  cancel(): Promise<number> {
+    return this.#forEachOpen('cancelled', (run) => run.cancel().then(() => true))
+  }
+
   terminate(): Promise<number> {
     return this.#forEachOpen('terminated', (run) => run.terminate().then(() => true))
   }

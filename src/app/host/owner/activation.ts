@@ -2,7 +2,8 @@ import { invalidArgument } from '../../../common/base/arguments.js'
 import { assertNever } from '../../../common/base/assert.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { type Call, EntityMachine, type LogTail, type Step, withoutState } from '../../entity/machine.js'
-import { messageOf, type Outcome } from '../../entity/outcome.js'
+import { messageOf, type Outcome, RejectedError } from '../../entity/outcome.js'
+import { MESSAGE_EXPIRED, receiptRow } from '../../entity/receipts.js'
 import { RecentCalls } from '../../entity/recent-calls.js'
 import {
   type DeadLetterMessage,
@@ -13,7 +14,7 @@ import {
   type Suspension,
   suspensionRows,
 } from '../../entity/rows.js'
-import { encode, encodeChecked } from '../../entity/values.js'
+import { decodeArguments, encode, encodeChecked } from '../../entity/values.js'
 import { readEntity, readTail, type StoredEntity, trimmedError } from '../log.js'
 import {
   type Failure,
@@ -67,6 +68,9 @@ export interface ShardDriver {
   onChange(activation: Activation, step: Step | 'loaded'): void
   /** Serves a workflow-specific request for a loaded entity. */
   serve?(activation: Activation, request: RunRequest, respond: Respond): void
+  /** Returns a retryable failure if the call has arrived too early. */
+  deferralOf?(machine: EntityMachine, call: Call): Failure | null
+  onUndelivered?(activation: Activation, message: PendingMessage, reason: Failure): void
   isOverloadedBy?(request: HostRequest): boolean
   /** Called every few seconds. */
   sweep?(nowMs: number): void
@@ -261,6 +265,10 @@ export class Activation implements ActiveEntity {
     })
   }
 
+  onUndelivered(message: PendingMessage, reason: Failure): void {
+    if (this.#machine?.pending.messages.has(message.id)) this.shard.driver?.onUndelivered?.(this, message, reason)
+  }
+
   /** Sends a dead letter again, atomically with the `deletion` of its row. Returns null, or why that is impossible. */
   resendMessage(message: PendingMessage, deletion: RowWrite): Failure | null {
     const machine = this.#machine
@@ -298,7 +306,7 @@ export class Activation implements ActiveEntity {
   erase(rows: readonly RowWrite[]): void {
     const { timeMs, listing, revision } = this.#machine!
     const stats = this.shard.commits.add(rows, listing && { id: this.key.id, before: listing, after: null })
-    // The log of a run always starts at revision 1, because runs have no consumers and send no messages.
+    // The log of a run always starts at revision 1, because runs have no consumers, and their message ids have a time.
     if (listing === null) stats.purgedRevision = Math.max(stats.purgedRevision, revision)
     stats.erasedAt = Math.max(stats.erasedAt, timeMs)
     this.#machine = null
@@ -522,20 +530,25 @@ export class Activation implements ActiveEntity {
     if (calls.some(({ issuedAt }) => limits.exceeds('callTimeAheadMsMax', issuedAt - nowMs))) {
       return respond(unavailable("the call's timestamp is ahead of the host's estimate of the cluster time"))
     }
+    const deferral = calls[0] && this.shard.driver?.deferralOf?.(machine, calls[0])
+    if (deferral) return this.shard.confirmOwnership(() => respond(deferral))
     const mustWait = (call: Call) => this.#backpressure?.blocksCall(machine, call, senderOutboxBytes) === true
     // Messages are retried without end, so refuse them before each retry costs a search of the log.
     if (senderOutboxBytes !== undefined && calls[0] !== undefined && mustWait(calls[0]))
       return this.#refuse(machine, calls[0], respond)
+    const needsReceipt =
+      found === null && calls.some((call) => call.receipt === 'keep' && this.#mayBeErased(machine, call))
     // This check is repeated after a search, because another attempt of the same call may have run meanwhile.
-    if (calls.some((call) => needsSearch(call, request, recent))) {
+    if (needsReceipt || calls.some((call) => needsSearch(call, request, recent))) {
       return this.#searches === null ? this.#search([request]) : void this.#searches.push(request)
     }
     const outcomes: Uint8Array[] = []
     const { load, slice } = this.shard.host
     let bytes = -load.bytes
     for (const call of calls) {
+      const isTooOld = this.#mayBeErased(machine, call) || request.expired?.has(call.id) === true
       const known =
-        found?.get(call.id) ?? (this.#mayBeErased(machine, call) ? { outcome: tooOldOutcome(this.key) } : undefined)
+        found?.get(call.id) ?? (isTooOld && !call.receipt ? { outcome: tooOldOutcome(this.key) } : undefined)
       // A request may contain one idempotency key twice.
       if (known === undefined && outcomes.length > 0 && recent.has(call.id)) break
       if (known === undefined && mustWait(call)) {
@@ -543,7 +556,7 @@ export class Activation implements ActiveEntity {
         break
       }
       if (known === undefined && slice.isUsedUp()) break
-      outcomes.push(known === undefined ? this.#run(machine, call, nowMs) : repeatedOutcome(call, known))
+      outcomes.push(known === undefined ? this.#run(machine, call, nowMs, isTooOld) : repeatedOutcome(call, known))
       bytes += outcomes.at(-1)!.length
       if (this.#machine === null || limits.exceeds('messageBytesTarget', bytes + load.bytes)) break
     }
@@ -558,16 +571,22 @@ export class Activation implements ActiveEntity {
     return erasedAt > 0 && issuedAt <= erasedAt && (revision === 0 || createdAt > issuedAt)
   }
 
-  #run(machine: EntityMachine, call: Call, nowMs: number): Uint8Array {
+  #run(machine: EntityMachine, call: Call, nowMs: number, isExpired: boolean): Uint8Array {
+    if (call.receipt === 'release') {
+      this.shard.commits.add([receiptRow(this.key, String(decodeArguments(call.args)[0]), null)])
+      return encode({})
+    }
     const invocation = { handler: `the command ${call.name}`, input: call.args }
     const { tracer } = this.shard.host.ports
     const span = tracer && startCommandSpan(tracer, this.key, call)
-    const run = () =>
-      machine.call(withTraceparent(call, span?.traceparent), nowMs, argsHashOf(call), this.#refusalOf(invocation))
+    // The expiry is committed like any rejection, so that no other delivery of the call can still run.
+    const refusal = isExpired ? new RejectedError(MESSAGE_EXPIRED) : this.#refusalOf(invocation)
+    const run = () => machine.call(withTraceparent(call, span?.traceparent), nowMs, argsHashOf(call), refusal)
     const { step, outcome, failure } = this.runUserCode(span ? () => span.run(run) : run, invocation)
     const result = failure !== null ? 'failed' : 'rejected' in step.commit.outcome! ? 'rejected' : 'ok'
     this.shard.host.ports.metrics?.onCall(machine.definition.type, result)
     this.#recent!.add(call.id)
+    if (call.receipt === 'keep' && !isExpired) step.rows.push(receiptRow(this.key, call.id, outcome))
     if (hasRecord(call)) step.rows.push(...recordRows(machine, step.commit, outcome))
     this.#record(machine, step)
     if (span) this.shard.commits.afterCommit(() => span.end({ 'holdfast.outcome': result }, failure?.message))

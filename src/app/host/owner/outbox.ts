@@ -56,12 +56,17 @@ export class EntityOutbox {
     let bytes = 0
     const attempt = this.#receivers.get(name)?.attempt ?? 0
     // Probe a receiver that keeps refusing with one message, instead of encoding and sending the backlog each time.
-    for (const { id, issuedAt, name: command, args, traceparent } of attempt < PROBE_FROM_ATTEMPT
+    for (const { id, issuedAt, name: command, args, traceparent, receipt } of attempt < PROBE_FROM_ATTEMPT
       ? messages
       : [messages[0]!]) {
       if (ports.limits.exceeds('requestCallsMax', calls.length + 1)) break
       if (ports.limits.exceeds('messageBytesTarget', bytes)) break
-      calls.push(withTraceparent({ id, issuedAt, name: command, caller, args: encode(args) }, traceparent))
+      calls.push(
+        withTraceparent(
+          { id, issuedAt, name: command, caller, args: encode(args), ...(receipt && { receipt }) },
+          traceparent,
+        ),
+      )
       bytes += callBytes(calls.at(-1)!)
     }
     this.#receivers.set(name, { nextSendAtMs: Number.POSITIVE_INFINITY, attempt })
@@ -81,6 +86,7 @@ export class EntityOutbox {
     this.inFlight--
     const settle = (outcome: Uint8Array, at: number) => sender.settleMessage(messages[at]!, decode<Outcome>(outcome))
     if (reply.type === 'outcomes' && reply.outcomes.every(settle)) return void this.#receivers.delete(name)
+    if (reply.type === 'failure') sender.onUndelivered(messages[0]!, reply)
     if (reply.type === 'failure' && attempt === WARN_AT_ATTEMPT) {
       shard.host.ports.logger.log(
         'warn',

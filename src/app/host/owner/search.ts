@@ -1,5 +1,6 @@
 import type { Call } from '../../entity/machine.js'
 import type { Outcome } from '../../entity/outcome.js'
+import { receiptKey } from '../../entity/receipts.js'
 import type { RecentCalls } from '../../entity/recent-calls.js'
 import { type Commit, type EntityKey, entityName } from '../../entity/rows.js'
 import { decode, encode } from '../../entity/values.js'
@@ -21,6 +22,8 @@ export interface CallBatch {
   searchedUpTo: number
   /** The calls that were found, by call id. */
   found: Map<string, EarlierCall> | null
+  /** The calls that would have a receipt but have none, and are older than the log. */
+  expired?: Set<string>
 }
 
 /** Returns whether the store must be searched, or searched again, before the call may run. */
@@ -55,7 +58,8 @@ export async function findEarlierCalls(
 
 /**
  * Deduplicates calls by searching the log backward from revision `upTo`, in one pass for all requests. The results are
- * stored in the requests. A call that is older than the searched history gets the outcome OUTCOME_UNKNOWN.
+ * stored in the requests. A call that is older than the searched history gets the outcome OUTCOME_UNKNOWN, unless it
+ * uses a receipt.
  */
 async function searchLog(
   { db, limits }: AppPorts,
@@ -81,13 +85,20 @@ async function searchLog(
     if (wanted.size === 0 || timeMs < issuedAtMin || revision <= searchedMin + 1) break
     if (timeMs < trustedIssuedAtMin && limits.exceeds('keySearchCommitsMax', upTo - revision + 2)) break
   }
+  for (const { id, receipt } of calls) {
+    const outcome = receipt === 'keep' && wanted.delete(id) ? await db.get<Outcome>(receiptKey(entity, id)) : undefined
+    if (outcome !== undefined) earlierCalls.set(id, { outcome: encode(outcome) })
+  }
   for (const request of requests) {
+    request.expired ??= new Set()
     request.found ??= new Map()
-    for (const { id, issuedAt } of request.calls) {
+    for (const { id, issuedAt, receipt } of request.calls) {
       if (hasRecord({ id })) continue
       const isCovered = oldest.timeMs < issuedAt || oldest.revision <= request.searchedUpTo + 1
       const earlier = request.found.get(id) ?? earlierCalls.get(id)
-      if (earlier !== undefined || !isCovered) request.found.set(id, earlier ?? { outcome: tooOldOutcome(entity) })
+      if (earlier !== undefined) request.found.set(id, earlier)
+      else if (!isCovered && receipt) request.expired.add(id)
+      else if (!isCovered) request.found.set(id, { outcome: tooOldOutcome(entity) })
     }
   }
 }

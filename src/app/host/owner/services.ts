@@ -112,6 +112,8 @@ export interface ActiveEntity {
   whenLoaded(action: () => void): void
   /** Takes a step that records the receiver's outcome. Returns false if the message stays pending and needs a retry. */
   settleMessage(message: PendingMessage, outcome: Outcome): boolean
+  /** Called after each failed attempt to deliver a message. */
+  onUndelivered(message: PendingMessage, reason: Failure): void
   /** Puts a dead letter back into the outbox, atomically with the `deletion` of its row. Returns null on success. */
   resendMessage(message: PendingMessage, deletion: RowWrite): Failure | null
   /** Returns the encoded `Outcome` of a view, which runs in a clean async context and under the watchdog. */

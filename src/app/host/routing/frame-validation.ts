@@ -43,6 +43,7 @@ const isCall = objectOf({
   caller: orNull(isText),
   args: isArguments,
   traceparent: isTraceparent,
+  receipt: anyOf(exactly(undefined), exactly('keep'), exactly('release')),
   createsEntity: anyOf(exactly(undefined), exactly(true)),
 })
 
@@ -73,6 +74,8 @@ const isRequest: Validator = (value) =>
 const isJob = objectOf({
   ...{ type: isText, id: isId, name: isText, shard: isCount, task: isText, attempt: isCount, args: isBytes },
   isSuspect: isFlag,
+  progress: anyOf(exactly(undefined), isBytes),
+  compensates: anyOf(exactly(undefined), objectOf({ node: isCount, execution: isCount })),
   jobId: objectOf({ startedAt: isCount, node: isCount, jobNumber: isCount, execution: isCount }),
 })
 
@@ -80,6 +83,7 @@ const isWorkerRequest = byOp({
   slots: { task: isText, count: isCount },
   run: { job: isJob },
   follow: { name: isText },
+  cancel: { name: isText },
   abort: { name: isText },
   list: { type: isText, shard: isCount },
 } satisfies Record<WorkerRequest['op'], object>)

@@ -1,10 +1,12 @@
-import type { Call, Step } from '../../entity/machine.js'
-import { type BlockedJob, keys, type RowKey } from '../../entity/rows.js'
+import type { Call, EntityMachine, Step } from '../../entity/machine.js'
+import { type BlockedJob, keys, type PendingMessage, type RowKey } from '../../entity/rows.js'
 import { decode, decodeArguments, encode } from '../../entity/values.js'
 import type { RunContext } from '../../workflow/commands.js'
 import {
+  abortJob,
   argumentsOf,
   isCurrentJob,
+  isNotice,
   isSuspect,
   type JobReport,
   markNoWorker,
@@ -12,11 +14,20 @@ import {
   recordReport,
   shouldRecordReport,
 } from '../../workflow/jobs.js'
-import type { RunEntityState, RunState } from '../../workflow/run.js'
-import { DONE, type HostRequest, type Job, type Respond, type RunRequest, unavailable } from '../messages.js'
+import { isRunningTask, isStopping, type RunEntityState, type RunState } from '../../workflow/run.js'
+import {
+  DONE,
+  type Failure,
+  type HostRequest,
+  type Job,
+  type Respond,
+  type RunRequest,
+  unavailable,
+} from '../messages.js'
 import type { Activation, ShardDriver } from '../owner/activation.js'
 import type { Shard } from '../owner/shard.js'
 import type { Dispatcher } from './dispatcher.js'
+import { earlyCallFailure } from './early-calls.js'
 import { FairQueue } from './fair-queue.js'
 import { isWaiting, type QueuedTask, type TaskSource, type WorkerLink } from './queued-task.js'
 import { ResultWaiters } from './results.js'
@@ -92,10 +103,15 @@ export class RunsDriver implements ShardDriver, TaskSource {
     if (existing.length + created.length === 0) this.#tasksByRun.delete(id)
     else this.#tasksByRun.set(id, [...existing, ...created])
     this.#results.onChange(activation)
+    if (run?.stop !== undefined) this.#cancelTasks(run, [...existing, ...created])
     if (created.length === 0) return
     if (step === 'loaded') {
+      for (const queued of created) queued.holds++
       void this.#reconciled.then(() => {
-        for (const queued of created) this.#dispatcher.recover(queued)
+        for (const queued of created) {
+          queued.holds--
+          this.#dispatcher.recover(queued)
+        }
       })
     } else {
       this.#afterConfirmation(() => {
@@ -112,12 +128,14 @@ export class RunsDriver implements ShardDriver, TaskSource {
     const isCurrent =
       queued !== undefined && isCurrentJob(runOf(activation), report.jobId) && report.outcome.type !== 'late'
     const others = isCurrent ? queued.workers.filter(({ name }) => name !== report.host) : NONE
-    const isNotice = report.outcome.type === 'suspected' || report.outcome.type === 'interrupted'
+    const { outcome } = report
     // A failure or notice from a worker that was presumed lost must not affect the copy of the job that replaced it.
     const isSuperseded =
-      (isNotice || report.outcome.type === 'failed') && others.length > 0 && others.length === queued!.workers.length
+      (isNotice(outcome) || outcome.type === 'failed' || outcome.type === 'aborted') &&
+      others.length > 0 &&
+      others.length === queued!.workers.length
     if (!isSuperseded && shouldRecordReport(runOf(activation), report)) {
-      if (isCurrent && !isNotice) queued.workers = others
+      if (isCurrent && !isNotice(outcome)) queued.workers = others
       if (!activation.step((ctx: RunContext) => recordReport(ctx, report)))
         return respond(unavailable('the run cannot commit the report now'))
     }
@@ -126,7 +144,24 @@ export class RunsDriver implements ShardDriver, TaskSource {
 
   isOverloadedBy(request: HostRequest): boolean {
     const call = request.op === 'calls' ? request.calls[0] : undefined
-    return call?.name === 'start' && this.#dispatcher.isFull(() => fairnessKeyOf(call))
+    return (call?.name === 'start' || call?.name === 'startChild') && this.#dispatcher.isFull(() => fairnessKeyOf(call))
+  }
+
+  deferralOf(machine: EntityMachine, call: Call): Failure | null {
+    return earlyCallFailure(machine, call, this.#shard.nowMs())
+  }
+
+  /** Makes a run stuck if the message of one of its steps has found no host for too long. */
+  onUndelivered(activation: Activation, message: PendingMessage, { code, message: reason }: Failure): void {
+    const { limits } = this.#shard.host.ports
+    if (code === 'OVERLOADED' || !limits.exceeds('noWorkerMs', this.#shard.nowMs() - message.issuedAt)) return
+    const run = guardedRunOf(activation)
+    const node = run.nodes[message.node ?? -1]
+    if (node?.status === 'running' && !node.hasNoWorker)
+      activation.step((ctx: RunContext) => markNoWorker(ctx, message.node!, reason.toWellFormed()))
+    // The receiver's type has never been hosted. Its messages would keep a terminated run from ever being deleted.
+    else if (run.status === 'terminated' && code === 'INVALID_ARGUMENT')
+      activation.settleMessage(message, { failed: code, message: reason })
   }
 
   /** Reconfirms ownership while callers or tasks are waiting, so that an idle owner notices a takeover. */
@@ -162,6 +197,12 @@ export class RunsDriver implements ShardDriver, TaskSource {
     })
   }
 
+  endCancelled(queued: QueuedTask): void {
+    this.#withRun(queued, (activation) => {
+      if (isWaiting(queued)) activation.step((ctx: RunContext) => abortJob(ctx, queued.jobId.node))
+    })
+  }
+
   failIfBlocked(queued: QueuedTask, blocked: readonly BlockedJob[]): boolean {
     const job = blocked.find(({ name }) => name === this.#nameOf(queued))
     if (job === undefined) return false
@@ -192,6 +233,22 @@ export class RunsDriver implements ShardDriver, TaskSource {
     })
   }
 
+  /** Asks the workers to stop the tasks of a stopping run, once the decision to stop is durable. */
+  #cancelTasks(run: RunState, tasks: readonly QueuedTask[]): void {
+    for (const queued of tasks) {
+      if (queued.isCancelled || !isStopping(run, run.nodes[queued.jobId.node]!)) continue
+      queued.isCancelled = true
+      this.#sendCancel(queued)
+    }
+  }
+
+  #sendCancel(queued: QueuedTask): void {
+    this.#afterConfirmation(() => {
+      for (const worker of queued.workers) worker.send({ op: 'cancel', name: this.#nameOf(queued) }, () => {})
+      this.endCancelled(queued)
+    })
+  }
+
   #adopt(worker: WorkerLink, { id, name }: Pick<Job, 'id' | 'name'>): void {
     const queued = this.#tasksByRun.get(id)?.find((each) => this.#nameOf(each) === name)
     // Abort an unknown job only after confirming ownership, because a newer owner may have dispatched it.
@@ -199,6 +256,7 @@ export class RunsDriver implements ShardDriver, TaskSource {
     if (queued.workers.includes(worker)) return
     queued.wasLost = false
     this.#dispatcher.queueOf(queued).assign(worker, queued, { op: 'follow', name })
+    if (queued.isCancelled) this.#sendCancel(queued)
     if (queued.hasNoWorker) this.#withRun(queued, (activation) => this.#recordReassignment(activation, queued))
   }
 
@@ -220,8 +278,8 @@ export class RunsDriver implements ShardDriver, TaskSource {
     const known = existing.length === 0 ? null : new Set(existing.map(({ jobId }) => jobId.node))
     const created: QueuedTask[] = []
     for (let node = 0; node < nodes.length; node++) {
-      const { status, spec, jobNumber, execution, hasNoWorker } = nodes[node]!
-      if (status !== 'running' || known?.has(node)) continue
+      const { spec, jobNumber, execution, hasNoWorker } = nodes[node]!
+      if (!isRunningTask(nodes[node]!) || known?.has(node)) continue
       const jobId = { startedAt, node, jobNumber, execution }
       created.push({
         source: this,
@@ -231,6 +289,7 @@ export class RunsDriver implements ShardDriver, TaskSource {
         jobId,
         isOpen: true,
         isQueued: true,
+        isCancelled: false,
         hasNoWorker,
         reassignReason,
         wasLost: reassignReason !== null,
@@ -273,6 +332,7 @@ export class RunsDriver implements ShardDriver, TaskSource {
     const [, type, shard] = this.#shard.key
     const node = run.nodes[jobId.node]!
     const args = encode(argumentsOf(run, node))
+    const { compensates } = node.spec
     return {
       type,
       id,
@@ -283,6 +343,10 @@ export class RunsDriver implements ShardDriver, TaskSource {
       attempt: node.count + 1,
       isSuspect: isSuspect(node),
       args,
+      ...(node.progress && { progress: encode([node.progress.value]) }),
+      ...(compensates !== undefined && {
+        compensates: { node: compensates, execution: run.nodes[compensates]!.execution },
+      }),
     }
   }
 

@@ -7,11 +7,13 @@ import { decodeArguments } from '../../entity/values.js'
 import { sizeOfResult } from '../../workflow/commands.js'
 import { describeFailure } from '../../workflow/failure.js'
 import type { JobOutcome } from '../../workflow/jobs.js'
-import { NonRetryableError, SkipBranch, type TaskDefinition } from '../../workflow/task.js'
+import type { Progress } from '../../workflow/run.js'
+import { NonRetryableError, RetryAfter, retryDelayMs, SkipBranch, type TaskDefinition } from '../../workflow/task.js'
 import type { TaskContext } from '../../workflow/task-types.js'
 import type { Job, Respond } from '../messages.js'
 import type { AppPorts, HandlerScope } from '../ports.js'
 import type { App } from '../types.js'
+import { Heartbeats } from './heartbeats.js'
 
 /** A handler that ignores its abort signal keeps its slot for this long. */
 const ABANDONED_AFTER_MS = 60_000
@@ -40,6 +42,9 @@ export class JobExecution {
   #phase: 'waiting' | 'running' | 'timed out' | 'rejected' | 'aborted' | 'ended' = 'waiting'
   #controller: AbortController | null = null
   #startedMs = 0
+  #heartbeats: Heartbeats | null = null
+  #isCancelled = false
+  #isSignalUsed = false
 
   #cancelTimer = () => {}
 
@@ -62,6 +67,20 @@ export class JobExecution {
     return this.#controller
   }
 
+  /** The handler's `ctx.signal`. */
+  get signal(): AbortSignal {
+    this.#isSignalUsed = true
+    return this.controller.signal
+  }
+
+  get progress(): Progress | undefined {
+    return this.#heartbeats?.progress
+  }
+
+  heartbeat(value: unknown): void {
+    if (this.#phase === 'running') this.#startHeartbeats().beat(value, this.#host.client.nowMs())
+  }
+
   async run(): Promise<void> {
     if (this.#phase !== 'waiting') return
     const { clock, userCode } = this.#host.ports
@@ -69,6 +88,7 @@ export class JobExecution {
     this.#phase = 'running'
     this.#startedMs = clock.monotonicMs()
     this.#cancelTimer = clock.setTimer(timeoutMs, () => this.#timeOut())
+    if (this.#task.heartbeatTimeoutMs !== null) this.#startHeartbeats()
     let value: unknown
     try {
       const context = new Context(this.#host, this)
@@ -90,6 +110,17 @@ export class JobExecution {
     this.#host.report(this, { type: 'interrupted' }, durationMs)
   }
 
+  /** Signals the handler, but reports only once it has ended or timed out, because compensations wait for that. */
+  cancel(): void {
+    const reason = new HoldfastError('CANCELLED', 'the run has failed or was cancelled')
+    this.#isCancelled = true
+    if (this.#phase === 'running')
+      this.#host.ports.userCode.runHandler(this.#scope, () => this.controller.abort(reason))
+    if (this.#phase !== 'waiting') return
+    this.abort(reason.message)
+    this.#host.report(this, { type: 'aborted' }, 0)
+  }
+
   abort(reason: string): void {
     if (this.#phase === 'running') return this.#signal('aborted', new HoldfastError('CANCELLED', reason))
     if (this.#phase !== 'waiting') return
@@ -100,15 +131,30 @@ export class JobExecution {
   /** Releases the job's slot and cancels its timer. */
   stop(): void {
     this.#cancelTimer()
+    this.#heartbeats?.stop()
     if (this.isStopped) return
     this.isStopped = true
     this.#host.onStopped(this)
+  }
+
+  #startHeartbeats(): Heartbeats {
+    const { heartbeatTimeoutMs } = this.#task
+    this.#heartbeats ??= new Heartbeats(this.#host.ports.clock, heartbeatTimeoutMs, {
+      onMissed: () => this.#timeOut(`the task did not call ctx.progress for ${heartbeatTimeoutMs} ms`),
+      onCheckpointDue: () => this.#host.report(this, { type: 'progressed' }, this.#elapsedMs()),
+    })
+    return this.#heartbeats
   }
 
   #end(getOutcome: () => JobOutcome): void {
     const outcome = getOutcome()
     // A handler that blocked the event loop may have kept the timeout from firing.
     if (this.#phase === 'running' && this.#elapsedMs() > this.#task.timeoutMs) this.#timeOut()
+    // A cancelled handler that never looked at its signal has run to its end, so its result is complete.
+    if (this.#phase === 'running' && this.#isCancelled && this.#isSignalUsed && outcome.type === 'completed') {
+      this.#host.report(this, { type: 'aborted' }, this.#elapsedMs())
+      this.#phase = 'aborted'
+    }
     // An aborted handler may return a partial result, so that is reported as 'late' and only appears in the history.
     if (this.#phase === 'running') this.#host.report(this, outcome, this.#elapsedMs())
     else if (outcome.type === 'completed') {
@@ -123,18 +169,21 @@ export class JobExecution {
     const message = `${this.#scope.description} did not await a promise that was rejected: ${messageOf(error)}`
     this.#host.ports.logger.log('error', message, { error })
     if (this.#phase !== 'running') return
-    this.#host.report(this, this.#outcomeOfError(error), this.#elapsedMs())
+    const outcome = this.#outcomeOfError(error)
+    // The handler is still running, so it may yet have an effect.
+    this.#host.report(this, outcome.type === 'failed' ? { ...outcome, isDefinite: false } : outcome, this.#elapsedMs())
     this.#signal('rejected', error)
   }
 
-  #timeOut(): void {
-    const error = new HoldfastError('DEADLINE_EXCEEDED', `the task timed out after ${this.#task.timeoutMs} ms`)
+  #timeOut(message = `the task timed out after ${this.#task.timeoutMs} ms`): void {
+    const error = new HoldfastError('DEADLINE_EXCEEDED', message)
     this.#host.report(this, this.#outcomeOfError(error), this.#elapsedMs())
     this.#signal('timed out', error)
   }
 
   #signal(phase: keyof typeof LATE_CAUSES, reason: unknown): void {
     this.#phase = phase
+    this.#heartbeats?.stop()
     this.#cancelTimer()
     this.#cancelTimer = this.#host.ports.clock.setTimer(ABANDONED_AFTER_MS, () => this.stop())
     this.#host.ports.userCode.runHandler(this.#scope, () => this.controller.abort(reason))
@@ -143,16 +192,25 @@ export class JobExecution {
   #outcomeOfError(error: unknown): JobOutcome {
     if (error instanceof SkipBranch) return { type: 'skipped', error: messageOf(error.message) }
     const { type, id, task, attempt } = this.job
-    const maxAttempts = error instanceof NonRetryableError ? 1 : this.#task.maxAttempts
+    const isDefinite = error instanceof NonRetryableError
+    if (this.#isCancelled && !isDefinite) return { type: 'aborted' }
+    const maxAttempts = isDefinite ? 1 : this.#task.maxAttempts
     if (this.#phase === 'running') {
       const message = `${task} of ${type}/${id} failed, attempt ${attempt}${attempt < maxAttempts ? '' : ', the last'}: ${messageOf(error)}`
-      this.#host.ports.logger.log(
-        attempt < maxAttempts ? 'info' : 'warn',
-        message,
-        error instanceof NonRetryableError ? {} : { error },
-      )
+      this.#host.ports.logger.log(attempt < maxAttempts ? 'info' : 'warn', message, isDefinite ? {} : { error })
     }
-    return { type: 'failed', error: messageOf(error), failure: describeFailure(error), maxAttempts }
+    const delayMs =
+      error instanceof RetryAfter
+        ? error.delayMs
+        : retryDelayMs(this.#task.backoff, attempt, this.#host.ports.random.next())
+    return {
+      type: 'failed',
+      error: messageOf(error),
+      failure: describeFailure(error),
+      maxAttempts,
+      delayMs,
+      ...(isDefinite && { isDefinite }),
+    }
   }
 
   #elapsedMs(): number {
@@ -177,22 +235,30 @@ class Context implements TaskContext {
   readonly runId: string
   readonly idempotencyKey: string
   readonly attempt: number
+  readonly compensates: string | undefined
+  readonly lastProgress: unknown
   readonly db: Holdfast
   readonly app: App
   readonly #logger: Logger
   readonly #execution: JobExecution
 
   constructor({ app, client, ports }: ExecutionHost, execution: JobExecution) {
-    const { type, id, jobId, attempt } = execution.job
+    const { type, id, jobId, attempt, compensates, progress } = execution.job
+    const keyOf = (step: NonNullable<Job['compensates']>) =>
+      `${app}/${type}/${id}/${step.node}.${step.execution}@${jobId.startedAt}`
     this.workflow = type
     this.runId = id
-    this.idempotencyKey = `${app}/${type}/${id}/${jobId.node}.${jobId.execution}@${jobId.startedAt}`
+    this.idempotencyKey = keyOf(jobId)
+    this.compensates = compensates && keyOf(compensates)
+    this.lastProgress = progress && decodeArguments(progress)[0]
     this.attempt = attempt
     this.db = ports.db
     this.app = client
     this.#logger = ports.logger
     this.#execution = execution
   }
+
+  readonly progress = (value?: unknown): void => this.#execution.heartbeat(value)
 
   get log(): LeveledLogger {
     const { type: workflow, id: runId, task, attempt } = this.#execution.job
@@ -202,6 +268,6 @@ class Context implements TaskContext {
   }
 
   get signal(): AbortSignal {
-    return this.#execution.controller.signal
+    return this.#execution.signal
   }
 }

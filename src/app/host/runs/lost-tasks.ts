@@ -57,7 +57,11 @@ export class LostTasks {
     const blocked = await readBlockedJobs(this.#ports.db, this.#owner.app).catch(() => [])
     for (const queued of tasks) {
       queued.holds--
-      if (isWaiting(queued) && !queued.source.failIfBlocked(queued, blocked) && !queued.isQueued)
+      if (
+        isWaiting(queued) &&
+        !queued.source.failIfBlocked(queued, blocked) &&
+        (!queued.isQueued || queued.isCancelled)
+      )
         this.#owner.requeue(queued)
     }
   })

@@ -24,9 +24,11 @@ export interface QueuedTask {
   isOpen: boolean
   /** Whether the task is in its queue, about to be enqueued, or being prepared. */
   isQueued: boolean
-  /** The number of times that `LostTasks` is currently holding the task back. */
+  /** The number of times that the task is being held back, because a worker may be running it unnoticed. */
   holds: number
   hasNoWorker: boolean
+  /** The run is stopping, and waits until no worker has this attempt. */
+  isCancelled: boolean
   /** If set, the run must record a 'reassigned' event with this reason before the task is dispatched. */
   reassignReason: string | null
   /** Whether the reassignment may be due to a crash. */
@@ -41,6 +43,8 @@ export interface TaskSource {
   maybeJob(queued: QueuedTask): Job | null
   /** Loads the run, records any reassignment and confirms ownership. Calls `done` only if all that succeeds. */
   prepare(queued: QueuedTask, done: (jobOf: () => Job | null) => void): void
+  /** Ends a cancelled task, unless a worker may be running it. */
+  endCancelled(queued: QueuedTask): void
   markNoWorker(queued: QueuedTask): void
   /** Records a failed attempt if the task's job is among those that a watchdog has killed. Returns whether it is. */
   failIfBlocked(queued: QueuedTask, blocked: readonly BlockedJob[]): boolean

@@ -59,6 +59,8 @@ async function maybeErase(shard: Shard, id: string, beforeMs: number): Promise<b
   if (!isIdle || !found?.listing || !isFinished(found.listing.status) || found.listing.updatedAt >= beforeMs)
     return false
   const { revision, pending } = found
+  // Its parent, children or receivers still depend on these messages.
+  if (pending.messages.size > 0) return false
   const rows =
     found.snapshotBytes === 0
       ? Array.from({ length: revision }, (_, at) => keys.commit(key, at + 1))

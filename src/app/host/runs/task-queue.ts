@@ -55,7 +55,8 @@ export class TaskQueue {
   }
 
   push(queued: QueuedTask): void {
-    queued.isQueued = isWaiting(queued)
+    queued.isQueued = isWaiting(queued) && !queued.isCancelled
+    if (queued.isCancelled) queued.source.endCancelled(queued)
     if (!queued.isQueued) return
     this.#waiting.push(queued.fairnessKey, queued)
     this.#unmarked?.push(queued)
@@ -83,7 +84,7 @@ export class TaskQueue {
         queued.wasLost = true
         this.#lost.add(queued, [worker.name])
       }
-      if (!queued.isQueued) this.push(queued)
+      if (!queued.isQueued || queued.isCancelled) this.push(queued)
     })
   }
 
@@ -168,7 +169,7 @@ export class TaskQueue {
     while (unused > 0 && (this.#prepared.length > 0 || (this.#waiting.size > 0 && unused > this.#preparing))) {
       const [queued, prepared] = this.#prepared.shift() ?? [this.#waiting.shift()!]
       queued.isQueued = false
-      if (!isWaiting(queued)) continue
+      if (!isWaiting(queued) || queued.isCancelled) continue
       const job = prepared?.() ?? queued.source.maybeJob(queued)
       if (job === null) this.#prepare(queued, slots)
       else {

@@ -106,6 +106,9 @@ export class Worker implements ExecutionHost {
       case 'abort':
         this.#abort(this.#jobs.get(request.name), 'the result of this task is no longer needed')
         return respond(DONE)
+      case 'cancel':
+        this.#jobs.get(request.name)?.cancel()
+        return respond(DONE)
       case 'list':
         return respond({ type: 'jobs', jobs: this.#list(request) })
       default:
@@ -142,8 +145,16 @@ export class Worker implements ExecutionHost {
   report(execution: JobExecution, outcome: JobOutcome, durationMs: number): void {
     const { clock, metrics, random } = this.ports
     const { type, id, jobId, task } = execution.job
-    if (outcome.type !== 'suspected' && outcome.type !== 'late') metrics?.onTaskAttempt(task, outcome.type, durationMs)
-    const args = encode({ jobId, host: this.name, durationMs, outcome } satisfies JobReport)
+    const endsJob = outcome.type !== 'suspected' && outcome.type !== 'progressed' && outcome.type !== 'late'
+    const progress = outcome.type === 'completed' || outcome.type === 'late' ? undefined : execution.progress
+    if (endsJob) metrics?.onTaskAttempt(task, outcome.type, durationMs)
+    const args = encode({
+      jobId,
+      host: this.name,
+      durationMs,
+      outcome,
+      ...(progress && { progress }),
+    } satisfies JobReport)
     const send = (retries: number) => {
       if (this.#phase === 'closed') return
       this.#router.send({ op: 'report', type, id, args }, (reply) => {
@@ -153,7 +164,7 @@ export class Worker implements ExecutionHost {
         this.#reports.count--
         this.#reports.bytes -= args.length
         if (outcome.type === 'suspected') this.#startSoon(execution)
-        else if (outcome.type !== 'late') this.#drop(execution)
+        else if (endsJob) this.#drop(execution)
       })
     }
     this.#reports.count++

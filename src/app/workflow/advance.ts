@@ -1,0 +1,134 @@
+/**
+ * Derives all consequences of an event: which nodes start or are skipped, and the status of the run.
+ *
+ * A run that fails or is cancelled *stops* in two phases (decision 0063). It first waits until none of its steps is
+ * running, so that a refund cannot overtake its charge. It then runs its compensations, one at a time.
+ */
+import { advanceChildren, prepareChildren } from './children.js'
+import { compensationsOf, isNeeded } from './compensation.js'
+import { type Edge, hasChildren, isAction, isEdge, type NodeInput } from './graph.js'
+import {
+  hasValue,
+  isCaught,
+  isRunningTask,
+  isSettled,
+  type NodeState,
+  type RunState,
+  type Stop,
+  setRunStatus,
+  setStatus,
+  stepErrorOf,
+} from './run.js'
+
+export const NO_VALUE = { value: undefined, bytes: 0 }
+
+/** One pass is enough, because nodes are in topological order. */
+export function advance(run: RunState, at: number): void {
+  if (run.stop !== undefined) return advanceStop(run, run.stop, at)
+  let isOpen = false
+  let isStuck = false
+  for (const node of run.nodes) {
+    const { type, compensates } = node.spec
+    if (compensates !== undefined || type === 'replay') continue
+    if (node.status === 'pending') advancePending(run, node, at)
+    if (node.status === 'running' && node.children) advanceChildren(run, node, at)
+    if (node.status === 'sidelined' && isCaught(run, node)) setStatus(node, 'failed', at)
+    if (failsRun(run, node)) return stop(run, { status: 'failed', error: stepErrorOf(node) }, at)
+    isOpen ||= type !== 'signal' && !isSettled(node)
+    isStuck ||= needsRepair(node)
+  }
+  isOpen ||= readiness(run, [run.result]) === 'missing'
+  setRunStatus(run, isStuck ? 'stuck' : isOpen ? 'running' : 'completed', at)
+}
+
+export function stop(run: RunState, reason: Stop, at: number): void {
+  run.stop = reason
+  // Running tasks need not be awaited unless this run or its parent may compensate afterwards.
+  const awaitsTasks = run.parent !== undefined || compensationsOf(run).length > 0
+  for (const node of run.nodes) {
+    if (node.children) node.children.toStop = [...node.children.open]
+    if (isRunningTask(node) && !awaitsTasks) setStatus(node, 'cancelled', at)
+  }
+  advanceStop(run, reason, at)
+}
+
+export function startAction(run: RunState, node: NodeState, at: number): void {
+  setStatus(node, 'running', at)
+  node.startedAt ??= at
+  node.jobNumber++
+  node.crashes = 0
+  delete node.isSent
+  if (hasChildren(node.spec)) prepareChildren(run, node)
+}
+
+function advancePending(run: RunState, node: NodeState, at: number): void {
+  const { type, inputs, ms } = node.spec
+  if (type === 'catch') {
+    const source = run.nodes[(inputs[0] as Edge).node]!
+    if (source.status === 'failed') setStatus(node, 'triggered', at, { value: stepErrorOf(source), bytes: 0 })
+    else if (isSettled(source)) setStatus(node, 'skipped', at)
+    return
+  }
+  const state = readiness(run, inputs)
+  if (state === 'missing') return
+  if (state === 'skipped') return setStatus(node, 'skipped', at, NO_VALUE)
+  if (isAction(node.spec)) return startAction(run, node, at)
+  node.startedAt ??= at
+  if (node.dueAt !== null) return
+  if (node.bytes > 0) setStatus(node, 'triggered', at)
+  else if (ms !== undefined) node.dueAt = at + ms
+}
+
+function failsRun(run: RunState, node: NodeState): boolean {
+  if (run.onFailure !== 'fail') return false
+  // A map with a failed item cannot succeed any more, so its other children are cancelled instead of awaited.
+  const hasFailedItem = node.status === 'running' && node.children !== undefined && node.error !== null
+  return node.status === 'sidelined' || (hasFailedItem && !isCaught(run, node))
+}
+
+function advanceStop(run: RunState, reason: Stop, at: number): void {
+  const steps = run.nodes.filter(({ spec }) => spec.compensates === undefined && spec.type !== 'replay')
+  for (const node of steps) stopNode(run, node, at)
+  if (!steps.every(isSettled)) return setRunStatus(run, steps.some(needsRepair) ? 'stuck' : 'running', at)
+  const compensations = compensationsOf(run)
+  for (const node of compensations) {
+    if (node.status === 'pending' && !isNeeded(run, node)) setStatus(node, 'skipped', at)
+    if (node.status === 'pending') startAction(run, node, at)
+    if (node.status === 'running' && node.children) advanceChildren(run, node, at)
+    if (!isSettled(node)) return setRunStatus(run, needsRepair(node) ? 'stuck' : 'running', at)
+  }
+  // A child that has done all its work and undone none must say so, or its parent would not compensate it.
+  const hasDoneAll = compensations.length === 0 && steps.every((node) => hasValue(node) || node.status === 'skipped')
+  if (run.parent === undefined || !hasDoneAll) return setRunStatus(run, reason.status, at)
+  delete run.stop
+  setRunStatus(run, 'completed', at)
+}
+
+/** Ends a node, unless it has work in progress elsewhere. */
+function stopNode(run: RunState, node: NodeState, at: number): void {
+  if (node.status === 'running' && node.children) advanceChildren(run, node, at)
+  const isInProgress = node.status === 'running' && (node.spec.type !== 'command' || node.isSent)
+  if (!isInProgress && !isSettled(node)) setStatus(node, node.status === 'sidelined' ? 'failed' : 'cancelled', at)
+}
+
+function needsRepair({ status, hasNoWorker }: NodeState): boolean {
+  return status === 'sidelined' || hasNoWorker
+}
+
+/**
+ * Whether a node with these inputs can start. Plain values are always ready, and replay inputs are ignored. The node is
+ * skipped if a required input was skipped, or if all of its inputs were.
+ */
+function readiness({ nodes }: RunState, inputs: readonly NodeInput[]): 'ready' | 'missing' | 'skipped' {
+  let [ready, missing, skipped] = [0, 0, 0]
+  for (const input of inputs) {
+    const source = isEdge(input) ? nodes[input.node]! : null
+    if (source?.spec.type === 'replay') continue
+    if (source !== null && !isSettled(source)) missing++
+    else if (source === null || hasValue(source)) ready++
+    else if ('optional' in input) skipped++
+    else return 'skipped'
+  }
+  if (missing > 0) return 'missing'
+  return skipped > 0 && ready === 0 ? 'skipped' : 'ready'
+}

@@ -1,0 +1,156 @@
+/** The builder with which a workflow function creates the graph of a run. */
+
+import { expectOptions, invalidArgument } from '../../common/base/arguments.js'
+import { type Duration, durationMs } from '../../common/base/duration.js'
+import { definitionOf, type EntityDefinition, expectId, type Handler } from '../entity/definition.js'
+import type { LoopOptions, MapOptions } from './builder-types.js'
+import {
+  CHILDREN_MAX,
+  type Edge,
+  type Graph,
+  invalid,
+  NODES_MAX,
+  type NodeInput,
+  type NodeSpec,
+  type RunSettings,
+  tooMany,
+} from './graph.js'
+import { isTask } from './task.js'
+
+const MAP_CONCURRENCY = { default: 100, max: 1_000 }
+const ROUNDS_DEFAULT = 1_000
+
+/** Adds a node, whose inputs are `Ref`s or plain values. */
+type AddNode = (spec: Omit<NodeSpec, 'inputs'>, ...inputs: unknown[]) => Ref | undefined
+
+class Ref {
+  readonly nodes: readonly NodeSpec[]
+  readonly edge: Edge
+
+  constructor(nodes: readonly NodeSpec[], edge: Edge) {
+    this.nodes = nodes
+    this.edge = edge
+  }
+
+  // Throw on property access. In plain JavaScript, `ref.field` would otherwise silently be undefined.
+  static {
+    const get = (plain: object, name: string | symbol) => {
+      const isProbe = typeof name === 'symbol' ? name !== Symbol.toPrimitive : name === 'then' || name === 'href'
+      if (isProbe) return Reflect.get(plain, name)
+      throw invalid('a Ref has no value while the graph is built; pass it to a task, and compute there')
+    }
+    Object.setPrototypeOf(Ref.prototype, new Proxy({}, { get }))
+  }
+}
+
+/**
+ * Calls a workflow function with a `WorkflowBuilder`, and returns the graph that the function described.
+ *
+ * @throws HoldfastError `INVALID_ARGUMENT`, or whatever the function throws.
+ */
+export function buildGraph(build: Handler, settings: RunSettings, input: unknown): Graph {
+  const nodes: NodeSpec[] = []
+  const edgeOf = (ref: unknown): Edge => {
+    if (!(ref instanceof Ref))
+      throw invalidArgument('the argument', ref, 'a Ref, as returned by w.run or w.waitForSignal')
+    if (ref.nodes === nodes) return ref.edge
+    throw invalid(
+      `the input ${ref.nodes[ref.edge.node]!.target} is a Ref of another run; create it with this run's builder`,
+    )
+  }
+  const inputOf = (value: unknown): NodeInput => (value instanceof Ref ? edgeOf(value) : { value: withoutRefs(value) })
+  const add: AddNode = (spec, ...inputs) => {
+    if (nodes.length === NODES_MAX) throw tooMany()
+    return new Ref(nodes, { node: nodes.push(Object.assign(spec, { inputs: inputs.map(inputOf) })) - 1 })
+  }
+  const builder = Object.assign(stepBuilder(add), {
+    replay: (target: string) => add({ type: 'replay', target }),
+    optional: (ref: unknown) => new Ref(nodes, { ...edgeOf(ref), optional: true }),
+    catch: (ref: unknown) => add({ type: 'catch', target: 'catch' }, new Ref(nodes, { node: edgeOf(ref).node })),
+    after(...refs: unknown[]) {
+      const awaited = refs.map((ref) => new Ref(nodes, { ...edgeOf(ref), after: true }))
+      return stepBuilder((spec, ...inputs) => add(spec, ...inputs, ...awaited))
+    },
+    compensate(ref: unknown, ...others: unknown[]) {
+      if (others.length > 0)
+        throw invalid('w.compensate takes only the step; write w.compensate(step).run(task, ...inputs)')
+      const compensates = edgeOf(ref).node
+      return compensationBuilder(
+        (spec, ...inputs) => void add({ ...spec, compensates }, ...inputs),
+        nodes[compensates]!,
+      )
+    },
+  })
+  const returned = build(builder, input)
+  if (typeof (returned as PromiseLike<unknown> | null)?.then === 'function') {
+    void (returned as PromiseLike<unknown>).then(undefined, () => {})
+    throw invalid(
+      'the workflow function returned a promise; it must build the graph synchronously, so await inside tasks',
+    )
+  }
+  return { nodes, result: inputOf(returned), ...settings }
+}
+
+function stepBuilder(add: AddNode) {
+  return {
+    run(task: unknown, ...inputs: unknown[]) {
+      if (!isTask(task)) throw invalidArgument('the first argument of w.run', task, 'a task defined with task()')
+      return add({ type: 'task', target: task.id }, ...inputs)
+    },
+    call(entity: unknown, id: unknown) {
+      const { category, type: target, commands } = definitionOf(entity, 'the first argument of w.call')
+      if (category !== 'entity') throw invalid(`w.call was given the ${category} ${target}; expected an entity type`)
+      if (!(id instanceof Ref)) expectId(`the id of the ${target}`, id)
+      const method =
+        (command: string) =>
+        (...inputs: unknown[]) =>
+          add({ type: 'command', target, command }, id, ...inputs)
+      return Object.fromEntries([...commands.keys()].map((command) => [command, method(command)]))
+    },
+    child: (workflow: unknown, input: unknown) => add({ type: 'child', target: workflowName(workflow) }, input),
+    map(workflow: unknown, items: unknown, options: MapOptions & { collect?: boolean } = {}) {
+      expectOptions(options, { concurrency: 'a positive integer or undefined', collect: 'true or false or undefined' })
+      const { concurrency = MAP_CONCURRENCY.default, collect = true } = options
+      if (concurrency > MAP_CONCURRENCY.max)
+        throw invalidArgument('concurrency', concurrency, `at most ${MAP_CONCURRENCY.max}`)
+      return add({ type: 'map', target: workflowName(workflow), concurrency, ...(!collect && { collect }) }, items)
+    },
+    loop(workflow: unknown, first: unknown, options: LoopOptions = {}) {
+      expectOptions(options, { delay: 'a duration or undefined', maxRounds: 'a positive integer or undefined' })
+      const { delay = 0, maxRounds = ROUNDS_DEFAULT } = options
+      if (maxRounds > CHILDREN_MAX) throw invalidArgument('maxRounds', maxRounds, `at most ${CHILDREN_MAX}`)
+      return add({ type: 'loop', target: workflowName(workflow), ms: durationMs('delay', delay), maxRounds }, first)
+    },
+    sleep: (time: Duration) => add({ type: 'timer', target: 'sleep', ms: durationMs('the duration of w.sleep', time) }),
+    waitForSignal(target: string, options: { timeout?: Duration } = {}) {
+      expectOptions(options, { timeout: 'a duration or undefined' })
+      const { timeout } = options
+      return add({ type: 'signal', target, ...(timeout !== undefined && { ms: durationMs('timeout', timeout) }) })
+    },
+  }
+}
+
+function compensationBuilder(add: AddNode, step: NodeSpec) {
+  const { run, call, child } = stepBuilder(add)
+  const each = (workflow: unknown) => {
+    if (step.type !== 'map')
+      throw invalid(`each() compensates a map, but ${step.target} is a ${step.type}; use run, call or child`)
+    add({ type: 'map', target: workflowName(workflow), concurrency: step.concurrency!, collect: false })
+  }
+  return { run, call, child, each }
+}
+
+function workflowName(value: unknown): string {
+  if ((value as EntityDefinition | null)?.category === 'workflow') return (value as EntityDefinition).type
+  throw invalidArgument('the child workflow', value, 'the result of workflow() or fn()')
+}
+
+/**
+ * Rejects a Ref directly inside an array or object. The encoder catches deeper ones too, but with a less helpful
+ * message.
+ */
+function withoutRefs(value: unknown): unknown {
+  const parts = typeof value === 'object' && value !== null && !ArrayBuffer.isView(value) ? Object.values(value) : []
+  if (!parts.some((part) => part instanceof Ref)) return value
+  throw invalid('a Ref cannot be nested in an array or object; pass each Ref to the task as a separate argument')
+}

@@ -1,0 +1,60 @@
+/**
+ * The messages between a child run and its parent, which can be any entity (decision 0063).
+ *
+ * The parent sends `startChild`, and possibly `cancel` or `terminate`. The commit that finishes the child sends the
+ * command `childEnded(outcome, tag)` to the parent. That message is repeated if its outcome is unknown, so the parent
+ * must ignore it unless `ctx.caller` names a child that it is waiting for.
+ *
+ * A child is not deleted until its parent has received `childEnded`. So if `startChild` is answered with
+ * OUTCOME_UNKNOWN while the parent still waits, the child does not exist, and the start can be sent again.
+ */
+import { hash } from '../entity/rows.js'
+import type { Message } from '../entity/types.js'
+import type { StepError } from './types.js'
+
+/** Only `startChild` accepts an id with this prefix, so no caller can take the place of a child. */
+export const CHILD_ID_PREFIX = '$'
+
+/** What a child stores about its parent. */
+export interface ParentLink {
+  readonly type: string
+  readonly id: string
+  /** The number of the child's ancestors. */
+  readonly depth: number
+  /** Any small value, which is returned with the outcome. */
+  readonly tag: unknown
+}
+
+export type ChildOutcome =
+  /** `isSkipped` is set if the step that the workflow returns was skipped. */
+  | { readonly status: 'completed'; readonly value: unknown; readonly isSkipped?: true }
+  /** The child has completed, but its result is too large for a message. */
+  | { readonly status: 'completed'; readonly error: StepError }
+  /** `isUndone` says that each of the child's steps has definitely failed, or was compensated. */
+  | { readonly status: 'failed' | 'cancelled' | 'terminated'; readonly error: StepError; readonly isUndone: boolean }
+
+export interface ChildStart extends Pick<ParentLink, 'depth' | 'tag'> {
+  readonly workflow: string
+  /** Must start with `CHILD_ID_PREFIX`. */
+  readonly id: string
+  readonly input: unknown
+  readonly fairnessKey: string
+}
+
+export function startChildMessage({ workflow, id, input, fairnessKey, depth, tag }: ChildStart): Message {
+  return { type: workflow, to: id, name: 'startChild', args: [input, fairnessKey, depth, tag] }
+}
+
+/** Derives an id of fixed length. A collision cannot mix up results, because a child rejects a second parent. */
+export function childIdFrom(text: string): string {
+  return (
+    CHILD_ID_PREFIX +
+    ['a', 'bb', 'ccc', 'dddd']
+      .map((salt) =>
+        hash(salt + text)
+          .toString(36)
+          .padStart(7, '0'),
+      )
+      .join('')
+  )
+}

@@ -1,0 +1,132 @@
+/** The bookkeeping of the steps that start child runs: child, map and loop. No operation here visits all items. */
+import { childIdFrom } from './child-protocol.js'
+import { CHILDREN_MAX } from './graph.js'
+import {
+  type Child,
+  type Children,
+  inputValue,
+  isStopping,
+  type NodeState,
+  type RunState,
+  recordError,
+  type SizedValue,
+  setStatus,
+} from './run.js'
+
+/** A result that has been checked against the run's size limit. */
+export interface ChildResult extends SizedValue {
+  /** Set if the result ends the step: it is that of a single child, or of the last round of a loop. */
+  readonly ends?: 'completed' | 'skipped'
+}
+
+/** `parent` is the run's `workflow/id`. Its start time distinguishes it from deleted runs with the same id. */
+export function childId(parent: string, { startedAt }: RunState, node: number, [item, attempt]: Child): string {
+  return `${childIdFrom(`${startedAt}.${node}.${attempt}.${parent}`)}.${item}`
+}
+
+/** Prepares a node that has become ready, or is being retried. */
+export function prepareChildren(run: RunState, node: NodeState): void {
+  const { type, maxRounds, compensates } = node.spec
+  node.children ??= { total: 1, next: 0, completed: 0, open: [], failed: [], toStop: [], results: [], bytes: 0 }
+  const { children } = node
+  if (type === 'loop' && (children.next === 0 || children.completed === children.total))
+    children.total = children.completed + maxRounds!
+  if (type !== 'map') return
+  const items = itemsOf(run, node)
+  if (Array.isArray(items) && items.length <= CHILDREN_MAX) {
+    children.total = compensates === undefined ? items.length : run.nodes[compensates]!.children!.next
+    return skipUncompletedItems(run, node)
+  }
+  const problem = Array.isArray(items) ? `${items.length} items` : `a value of type ${typeof items}`
+  const error = `w.map was given ${problem}; expected an array of at most ${CHILDREN_MAX} items (nest maps for more)`
+  recordError(run, node, { error, isDefinite: true })
+}
+
+/** Returns the item or round that a running node may start now, or null. */
+export function nextItem(run: RunState, node: NodeState): number | null {
+  const { open, failed, next, total } = node.children!
+  if (node.error !== null || node.dueAt !== null || isStopping(run, node)) return null
+  if (open.length >= (node.spec.concurrency ?? 1)) return null
+  return failed[0]?.[0] ?? (next < total ? next : null)
+}
+
+export function childInput(run: RunState, node: NodeState, item: number): unknown {
+  if (node.spec.type === 'map') return (itemsOf(run, node) as unknown[])[item]
+  return item === 0 ? inputValue(run, node.spec.inputs[0]!) : node.children!.results[0]
+}
+
+export function openChild(run: RunState, node: NodeState, item: number): void {
+  const children = node.children!
+  children.open.push([item, node.jobNumber])
+  if (item < children.next) return void children.failed.shift()
+  children.next++
+  if (collectsResults(node)) children.results.push(undefined)
+  skipUncompletedItems(run, node)
+}
+
+/** Removes an item from the open children, and returns its child. */
+export function closeChild(children: Children, item: number): Child {
+  children.toStop = children.toStop.filter(([each]) => each !== item)
+  return children.open.splice(
+    children.open.findIndex(([each]) => each === item),
+    1,
+  )[0]!
+}
+
+export function storeResult(node: NodeState, item: number, result: ChildResult, at: number): void {
+  const children = node.children!
+  if (result.ends !== undefined) finishChildren(node, result, at)
+  else if (collectsResults(node)) {
+    children.results[item] = result.value
+    children.bytes += result.bytes
+  } else if (node.spec.type === 'loop') {
+    children.results = [result.value]
+    children.bytes = result.bytes
+    if (node.spec.ms! > 0) node.dueAt = at + node.spec.ms!
+  }
+}
+
+/** Ends a running node once it has no open child, and will start no more. */
+export function advanceChildren(run: RunState, node: NodeState, at: number): void {
+  const { open, failed, next, total, results, bytes } = node.children!
+  if (open.length > 0) return
+  const isExhausted = next >= total && failed.length === 0
+  if (isExhausted && node.spec.type === 'loop' && node.error === null)
+    recordError(run, node, { error: `the loop is not done after ${total} rounds; retry it, or raise maxRounds` })
+  if (node.error !== null) {
+    node.count++
+    setStatus(node, 'sidelined', at)
+  } else if (isExhausted)
+    finishChildren(node, { value: collectsResults(node) ? results : undefined, bytes: bytes || 1 }, at)
+  else if (isStopping(run, node)) setStatus(node, 'cancelled', at)
+}
+
+/** Lists the completed items of a node that has no open child. */
+export function completedItems({ next, failed }: Children): number[] {
+  const failedItems = new Set(failed.map(([item]) => item))
+  return Array.from({ length: next }, (_, item) => item).filter((item) => !failedItems.has(item))
+}
+
+/** Sets the value of a node, which replaces its intermediate results. */
+export function finishChildren(node: NodeState, result: ChildResult, at: number): void {
+  setStatus(node, result.ends ?? 'completed', at, result)
+  node.children!.results = []
+  node.children!.bytes = 0
+}
+
+function collectsResults({ spec }: NodeState): boolean {
+  return spec.type === 'map' && spec.collect !== false
+}
+
+/** A map that compensates another map uses that map's list. */
+function itemsOf(run: RunState, { spec }: NodeState): unknown {
+  const { inputs } = spec.compensates === undefined ? spec : run.nodes[spec.compensates]!.spec
+  return inputValue(run, inputs[0]!)
+}
+
+/** A compensating map leaves out the items that did not complete, because their runs have compensated themselves. */
+function skipUncompletedItems(run: RunState, { spec, children }: NodeState): void {
+  if (spec.type !== 'map' || spec.compensates === undefined) return
+  const { failed } = run.nodes[spec.compensates]!.children!
+  while (failed.some(([item]) => item === children!.next)) children!.next++
+}

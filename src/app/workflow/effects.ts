@@ -1,0 +1,36 @@
+/** Brings a run's timer and outbox in line with its state, in the same commit that changes the state. */
+import { type RunContext, requireRun } from './commands.js'
+import { reportToParent, sendDueMessages } from './outgoing.js'
+import { isFinished, type RunEntityState } from './run.js'
+
+/** Every handler of a run goes through this. `beforeMs` is the time for which the run's timer is set. */
+export function withEffects<T>(ctx: RunContext, handler: () => T, beforeMs = nextDueMs(ctx)): T {
+  const wasFinished = isFinished(ctx.state.run?.status ?? 'running')
+  const result = handler()
+  const { run } = ctx.state as RunEntityState
+  if (run === undefined) return result
+  sendDueMessages(ctx, run)
+  if (run.parent !== undefined && !wasFinished && isFinished(run.status)) reportToParent(ctx, run, run.parent)
+  const dueMs = nextDueMs(ctx)
+  if (dueMs === beforeMs) return result
+  if (dueMs === null) ctx.cancelTimer('due')
+  else ctx.setTimer('due', dueMs - ctx.nowMs)
+  return result
+}
+
+/** Handles the run's entity timer. All sleeps, delays, scheduled signals and timeouts share that one timer. */
+export function fireDueTimers(ctx: RunContext): void {
+  const run = requireRun(ctx)
+  for (let dueMs = nextDueMs(ctx); dueMs !== null && dueMs <= ctx.nowMs; dueMs = nextDueMs(ctx)) {
+    const node = run.nodes.findIndex(({ dueAt }) => dueAt === dueMs)
+    if (node < 0) ctx.emit('timedOut', { at: ctx.nowMs })
+    else ctx.emit('timerFired', { at: ctx.nowMs, node })
+  }
+}
+
+function nextDueMs({ state: { run } }: RunContext): number | null {
+  if (run === undefined || isFinished(run.status)) return null
+  let first = run.stop === undefined ? (run.deadline ?? null) : null
+  for (const { dueAt } of run.nodes) if (dueAt !== null && (first === null || dueAt < first)) first = dueAt
+  return first
+}

@@ -1,0 +1,129 @@
+/** Turns the replies to a run's messages, and the outcomes of its children, into events. */
+import { HoldfastError } from '../../common/base/errors.js'
+import { HandlerContext } from '../entity/context.js'
+import { type Outcome, unwrapOutcome } from '../entity/outcome.js'
+import { MESSAGE_EXPIRED, releaseOf } from '../entity/receipts.js'
+import type { PendingMessage } from '../entity/rows.js'
+import type { ChildOutcome } from './child-protocol.js'
+import { type ChildResult, childId } from './children.js'
+import { type RunContext, requireRun, sizeLimitError, sizeOf } from './commands.js'
+import { describeFailure } from './failure.js'
+import { checked, definiteFailure } from './outgoing.js'
+import { isStopping, type NodeState, nameAndCode, type RunEntityState, type RunState } from './run.js'
+
+export function onSettled(ctx: RunContext, message: PendingMessage, outcome: Outcome): void {
+  const run = requireRun(ctx)
+  const { node } = message
+  if (node !== undefined && run.nodes[node]!.hasNoWorker) ctx.emit('delivered', { at: ctx.nowMs, node })
+  if (message.receipt === 'keep') return onCommandSettled(ctx, run, message, outcome)
+  const failure = failureOf(outcome)
+  if (failure === null) return
+  const isUnknown = 'failed' in outcome && outcome.failed === 'OUTCOME_UNKNOWN'
+  // All other messages are idempotent, and a rejection means that their receiver has ended.
+  if (message.name !== 'startChild') return isUnknown ? resend(ctx, message) : undefined
+  const event = openChildEvent(ctx, node!, `${message.type}/${message.to}`)
+  if (event === null) return
+  // The child does not exist (see child-protocol.ts). A start that is resent would arrive after its cancellation.
+  if (isUnknown && !isStopping(run, run.nodes[node!]!)) resend(ctx, message)
+  else ctx.emit('childFailed', { ...event, ...failure, ...(isUnknown && { isExpected: true }) })
+}
+
+/** The command with which a child reports its outcome. Its tag is the index of its node. */
+export function childEnded(ctx: RunContext, outcome: ChildOutcome, index: number): void {
+  const event = openChildEvent(ctx, index, ctx.caller!)
+  if (event === null) return
+  const run = requireRun(ctx)
+  const node = run.nodes[index]!
+  if (outcome.status === 'completed' && node.spec.collect === false)
+    return ctx.emit('childCompleted', { ...event, value: undefined, bytes: 0 })
+  if ('error' in outcome) {
+    const { step, message } = outcome.error
+    const failed = {
+      ...event,
+      error: step ? `${step}: ${message}` : message,
+      failure: { ...nameAndCode(outcome.error), message },
+    }
+    if (outcome.status === 'completed') return ctx.emit('resultLost', failed)
+    const isExpected = outcome.status === 'cancelled' && isStopping(run, node)
+    return ctx.emit('childFailed', {
+      ...failed,
+      ...(outcome.isUndone && { isDefinite: true }),
+      ...(isExpected && { isExpected }),
+    })
+  }
+  const result = checked(() => childResultOf(run, node, outcome))
+  if (result instanceof HoldfastError) ctx.emit('resultLost', { ...event, ...definiteFailure(result) })
+  else if (result !== null) ctx.emit('childCompleted', Object.assign(event, result))
+  else ctx.emit('childFailed', { ...event, error: `a round of ${node.name} must return either { next } or { done }` })
+}
+
+function onCommandSettled(ctx: RunContext, run: RunState, message: PendingMessage, outcome: Outcome): void {
+  const node = run.nodes[message.node!]!
+  const isExpired = 'rejected' in outcome && outcome.rejected === MESSAGE_EXPIRED
+  if (!isExpired) HandlerContext.senderOf(ctx).send(releaseOf(message))
+  if (run.status === 'terminated') return
+  if (isExpired) return resend(ctx, message)
+  const event = { at: ctx.nowMs, node: message.node! }
+  const failure = failureOf(outcome)
+  if (failure !== null) return ctx.emit('failed', { ...event, ...failure, dueAt: null })
+  const value = unwrapOutcome(outcome)
+  const bytes = checked(() => resultBytes(run, node, value))
+  if (bytes instanceof HoldfastError) ctx.emit('resultLost', { ...event, ...definiteFailure(bytes) })
+  else ctx.emit('completed', { ...event, value, bytes })
+}
+
+/** Returns null if a round of a loop has returned a value of the wrong shape. */
+function childResultOf(
+  run: RunState,
+  node: NodeState,
+  { value, isSkipped }: { value: unknown; isSkipped?: true },
+): ChildResult | null {
+  const sized = (kept: unknown) => ({ value: kept, bytes: resultBytes(run, node, kept) })
+  if (node.spec.type === 'map') return sized(value)
+  if (node.spec.type === 'child')
+    return isSkipped ? { value, bytes: 0, ends: 'skipped' } : { ...sized(value), ends: 'completed' }
+  const round = Object(value) as { next?: unknown; done?: unknown }
+  if (Object.hasOwn(round, 'next') === Object.hasOwn(round, 'done')) return null
+  return Object.hasOwn(round, 'next') ? sized(round.next) : { ...sized(round.done), ends: 'completed' }
+}
+
+/** @throws HoldfastError if the run has no room for the value. */
+function resultBytes(run: RunState, node: NodeState, value: unknown): number {
+  // The results of a map are nested one level deeper than other values.
+  const bytes = sizeOf(`the result of ${node.name}`, [value])
+  const error = sizeLimitError(run, node, bytes + (node.spec.type === 'map' ? node.children!.bytes : 0))
+  if (error !== null) throw error
+  return bytes
+}
+
+/** Returns the common fields of a child's events, or null unless the node is waiting for the run `workflow/id`. */
+function openChildEvent(ctx: RunContext, index: number, name: string) {
+  const { run } = ctx.state as RunEntityState
+  const node = run?.nodes[index]
+  const item = Number(name.slice(name.lastIndexOf('.') + 1))
+  const open = node?.status === 'running' ? node.children?.open.find(([each]) => each === item) : undefined
+  if (open === undefined) return null
+  const child = childId(HandlerContext.senderOf(ctx).name, run!, index, open)
+  return name === `${node!.spec.target}/${child}` ? { at: ctx.nowMs, node: index, item, child } : null
+}
+
+function failureOf(outcome: Outcome): ReturnType<typeof definiteFailure> | null {
+  try {
+    unwrapOutcome(outcome)
+    return null
+  } catch (error) {
+    return definiteFailure({ code: '', ...describeFailure(error) })
+  }
+}
+
+/** Sends a message again, with a new id and time. */
+function resend(ctx: RunContext, { type, to, name, args, receipt, node }: PendingMessage): void {
+  HandlerContext.senderOf(ctx).send({
+    type,
+    to,
+    name,
+    args,
+    ...(receipt && { receipt }),
+    ...(node !== undefined && { node }),
+  })
+}

@@ -1,0 +1,140 @@
+/**
+ * Sends the messages that a run's state calls for: commands to entities, starts and cancellations to children, and its
+ * outcome to its parent. Whatever does not fit into the outbox is sent by the commit that settles an earlier message.
+ */
+import { HoldfastError } from '../../common/base/errors.js'
+import { HandlerContext, type Sender } from '../entity/context.js'
+import { expectId } from '../entity/definition.js'
+import { type ChildOutcome, type ParentLink, startChildMessage } from './child-protocol.js'
+import { childId, childInput, nextItem } from './children.js'
+import { type RunContext, sizeOf, tooLarge } from './commands.js'
+import { isUndone } from './compensation.js'
+import { inputValue, inputValues, missingResultOf, type NodeState, type RunState } from './run.js'
+import type { TaskFailure } from './types.js'
+
+/** The limit on a run's outbox, and so on a command's arguments and a child's input and result. */
+const OUTBOX_BYTES_MAX = 256 * 1024
+
+export function sendDueMessages(ctx: RunContext, run: RunState): void {
+  let sender: Sender | undefined
+  // Search from the start each time, because a message that cannot be sent fails its step, which may stop the run.
+  for (let index = nextSender(run); index >= 0; index = nextSender(run)) {
+    sender ??= HandlerContext.senderOf(ctx)
+    const { children } = run.nodes[index]!
+    const send =
+      children === undefined ? maybeSendCommand : children.toStop.length > 0 ? maybeStopChildren : maybeStartChild
+    if (!send(ctx, sender, run, index)) return
+  }
+}
+
+export function reportToParent(ctx: RunContext, run: RunState, { type, id, tag }: ParentLink): void {
+  const sender = HandlerContext.senderOf(ctx)
+  sender.send({ type, to: id, name: 'childEnded', args: [childOutcomeOf(sender.name, run), tag] })
+}
+
+/** The fields of an event for a failure that is known to have had no effect. */
+export function definiteFailure({ name, code, message }: Required<Pick<TaskFailure, 'name' | 'code' | 'message'>>) {
+  const error = message.startsWith(String(code)) ? message : `${code}: ${message}`
+  return { error, failure: { name, code, message }, isDefinite: true } as const
+}
+
+/** Returns the result of a size or argument check, or the error that it throws. */
+export function checked<T>(check: () => T): T | HoldfastError {
+  try {
+    return check()
+  } catch (error) {
+    if (error instanceof HoldfastError) return error
+    throw error
+  }
+}
+
+/** Returns the index of the first node that has a message to send, or -1. */
+export function nextSender(run: RunState): number {
+  return run.nodes.findIndex((node) => hasMessageToSend(run, node))
+}
+
+function hasMessageToSend(run: RunState, node: NodeState): boolean {
+  const { status, spec, children, isSent } = node
+  if (children === undefined) return status === 'running' && spec.type === 'command' && !isSent
+  return children.toStop.length > 0 || (status === 'running' && nextItem(run, node) !== null)
+}
+
+function maybeSendCommand(ctx: RunContext, sender: Sender, run: RunState, index: number): boolean {
+  const node = run.nodes[index]!
+  const [to, ...args] = inputValues(run, node)
+  const event = { at: ctx.nowMs, node: index }
+  const bytes = checked(() => {
+    expectId(`the id of the ${node.spec.target}`, to)
+    return payloadBytes(`the arguments of ${node.name}`, args)
+  })
+  if (bytes instanceof HoldfastError) ctx.emit('failed', { ...event, ...definiteFailure(bytes), dueAt: null })
+  else if (!hasRoom(sender, bytes)) return false
+  else {
+    sender.send({
+      type: node.spec.target,
+      to: to as string,
+      name: node.spec.command!,
+      args,
+      receipt: 'keep',
+      node: index,
+    })
+    ctx.emit('sent', event)
+  }
+  return true
+}
+
+function maybeStartChild(ctx: RunContext, sender: Sender, run: RunState, index: number): boolean {
+  const node = run.nodes[index]!
+  const item = nextItem(run, node)!
+  const input = childInput(run, node, item)
+  const bytes = checked(() => payloadBytes(`the input of ${node.name}`, input))
+  if (typeof bytes === 'number' && !hasRoom(sender, bytes)) return false
+  const id = childId(sender.name, run, index, [item, node.jobNumber])
+  const event = { at: ctx.nowMs, node: index, item, child: id }
+  ctx.emit('childStarted', event)
+  if (bytes instanceof HoldfastError) ctx.emit('childFailed', { ...event, ...definiteFailure(bytes) })
+  else {
+    const depth = (run.parent?.depth ?? 0) + 1
+    const start = { workflow: node.spec.target, id, input, fairnessKey: run.fairnessKey, depth, tag: index }
+    sender.send({ node: index, ...startChildMessage(start) })
+  }
+  return true
+}
+
+function maybeStopChildren(ctx: RunContext, sender: Sender, run: RunState, index: number): boolean {
+  const { spec, children } = run.nodes[index]!
+  const name = run.status === 'terminated' ? 'terminate' : 'cancel'
+  let count = 0
+  for (const child of children!.toStop) {
+    if (!hasRoom(sender, 0)) break
+    sender.send({ type: spec.target, to: childId(sender.name, run, index, child), name, args: [], node: index })
+    count++
+  }
+  if (count > 0) ctx.emit('childrenStopped', { at: ctx.nowMs, node: index, count })
+  return count > 0
+}
+
+function childOutcomeOf(name: string, run: RunState): ChildOutcome {
+  if (run.status !== 'completed') {
+    const status = run.status === 'terminated' ? run.status : run.stop!.status
+    const ended = { step: '', name: 'RejectedError', code: status.toUpperCase(), message: `${name} was ${status}` }
+    const error = status === 'failed' && run.stop?.status === status ? run.stop.error : ended
+    return { status, error, isUndone: isUndone(run) }
+  }
+  if (missingResultOf(run) !== null) return { status: 'completed', value: undefined, isSkipped: true }
+  const value = inputValue(run, run.result)
+  const bytes = checked(() => payloadBytes(`the result of ${name}`, value))
+  if (bytes instanceof HoldfastError)
+    return { status: 'completed', error: { step: '', ...definiteFailure(bytes).failure } }
+  return { status: 'completed', value }
+}
+
+function hasRoom({ outboxBytes }: Sender, bytes: number): boolean {
+  return outboxBytes + bytes <= OUTBOX_BYTES_MAX
+}
+
+function payloadBytes(what: string, value: unknown): number {
+  const bytes = sizeOf(what, value)
+  if (bytes > OUTBOX_BYTES_MAX) throw tooLarge(what, bytes, OUTBOX_BYTES_MAX)
+  return bytes
+}

@@ -1,0 +1,229 @@
+/** The events of a workflow run. Each reducer records what has happened, and `advance` derives the rest. */
+import { advance, NO_VALUE, startAction, stop } from './advance.js'
+import type { ParentLink } from './child-protocol.js'
+import { type ChildResult, closeChild, finishChildren, openChild, storeResult } from './children.js'
+import { type Graph, type NodeSpec, nodeNames } from './graph.js'
+import {
+  type AttemptFailure,
+  dependentsOf,
+  downstreamOf,
+  hasFailed,
+  isSettled,
+  LOSSES_UNTIL_SUSPECT,
+  type NodeState,
+  type RunEntityState,
+  type RunState,
+  recordError,
+  type SizedValue,
+  setRunStatus,
+  setStatus,
+} from './run.js'
+
+interface NodeEvent {
+  readonly at: number
+  readonly node: number
+}
+
+interface AttemptInfo {
+  readonly host?: string
+  readonly durationMs?: number
+}
+
+interface ChildEvent extends NodeEvent {
+  readonly item: number
+  /** The id of the child run. */
+  readonly child: string
+}
+
+export const reducers = {
+  started(
+    state: RunEntityState,
+    e: { at: number; graph: Graph; fairnessKey: string; parent?: ParentLink } & SizedValue,
+  ): void {
+    const { at, graph, fairnessKey, value: input, bytes } = e
+    const names = nodeNames(graph.nodes)
+    const nodes = graph.nodes.map((spec, position) => newNode(spec, names[position]!, at))
+    const { version, result } = graph
+    state.run = {
+      version,
+      input,
+      fairnessKey,
+      startedAt: at,
+      bytes,
+      nodes,
+      result,
+      status: 'running',
+      updatedAt: at,
+      replays: 0,
+      ...(graph.timeoutMs !== undefined && { deadline: at + graph.timeoutMs }),
+      ...(e.parent && { parent: e.parent }),
+      ...(graph.onFailure && { onFailure: graph.onFailure }),
+    }
+    advance(state.run, at)
+  },
+  /** A signal was sent. It stays pending until its inputs are ready, and until `dueAt` if that is set. */
+  signaled: reducer((node, e: NodeEvent & SizedValue & { dueAt?: number }) => {
+    setStatus(node, 'pending', e.at, e)
+    node.dueAt = e.dueAt ?? null
+  }),
+  timerFired: reducer((node, { at }: NodeEvent, run) => {
+    node.dueAt = null
+    if (node.status === 'retrying') startAction(run, node, at)
+    else if (node.spec.type === 'timer') setStatus(node, 'triggered', at)
+    // A signal that has a value was sent with a delay. One without a value has timed out.
+    else if (node.spec.type === 'signal' && node.bytes === 0) setStatus(node, 'skipped', at)
+  }),
+  completed: reducer((node, e: NodeEvent & SizedValue & AttemptInfo) =>
+    node.children ? finishChildren(node, e, e.at) : setStatus(node, 'completed', e.at, e),
+  ),
+  /** An attempt failed. The task is retried at `dueAt`, or sidelined if that is null. */
+  failed: reducer((node, e: NodeEvent & AttemptInfo & AttemptFailure & { dueAt: number | null }, run) => {
+    setStatus(node, e.dueAt === null ? 'sidelined' : 'retrying', e.at)
+    node.count++
+    // Retry as a suspect. Otherwise the next kills would be blamed on whichever suspect runs beside the task.
+    node.losses = e.killedHost ? LOSSES_UNTIL_SUSPECT : 0
+    node.dueAt = e.dueAt
+    recordError(run, node, e)
+  }),
+  progressed: reducer(
+    (node, { value, bytes, reportedAt }: NodeEvent & AttemptInfo & SizedValue & { reportedAt: number }) => {
+      node.progress = { value, bytes, at: reportedAt }
+    },
+  ),
+  /** A task of a stopping run has ended without an outcome. */
+  aborted: reducer((node, { at }: NodeEvent & AttemptInfo) => {
+    setStatus(node, 'cancelled', at)
+    node.isUncertain = true
+  }),
+  /** The message of a command was added to the outbox. */
+  sent({ run }: RunEntityState, { node }: NodeEvent): void {
+    run!.nodes[node]!.isSent = true
+  },
+  /** A message that had found no host has arrived. */
+  delivered: reducer((node, _: NodeEvent) => {
+    node.hasNoWorker = false
+  }),
+  /** A command or child has succeeded, but the run has no room for its result. */
+  resultLost: reducer((node, e: NodeEvent & Partial<ChildEvent> & AttemptFailure, run) => {
+    if (e.item === undefined) setStatus(node, 'sidelined', e.at)
+    else countCompleted(node, e.item)
+    recordError(run, node, e)
+    node.isResultLost = true
+  }),
+  childStarted({ run }: RunEntityState, { node, item }: ChildEvent): void {
+    openChild(run!, run!.nodes[node]!, item)
+  },
+  childCompleted: reducer((node, e: ChildEvent & ChildResult) => {
+    countCompleted(node, e.item)
+    storeResult(node, e.item, e, e.at)
+  }),
+  /** `isExpected` is set if this run has cancelled the child. The step reports its first other failure. */
+  childFailed: reducer((node, e: ChildEvent & AttemptFailure & { isExpected?: true }, run) => {
+    node.children!.failed.push(closeChild(node.children!, e.item))
+    if (!e.isDefinite) node.isUncertain = true
+    if (node.error === null && !e.isExpected) recordError(run, node, e)
+  }),
+  /** Cancel or terminate messages for the next `count` children were added to the outbox. */
+  childrenStopped({ run }: RunEntityState, { node, count }: NodeEvent & { count: number }): void {
+    run!.nodes[node]!.children!.toStop.splice(0, count)
+  },
+  /** The task threw `SkipBranch`. */
+  skipped: reducer((node, { at }: NodeEvent & AttemptInfo & { error?: string }) => setStatus(node, 'skipped', at)),
+  reassigned: reducer((node, { wasLost }: NodeEvent & { error: string; wasLost: boolean }) => {
+    if (wasLost && node.notice !== 'interrupted') node.losses++
+    if (wasLost && node.notice === 'suspected') node.crashes++
+    delete node.notice
+    node.isUncertain = true
+    node.hasNoWorker = false
+  }),
+  /** A worker is about to start the job as its only suspect. */
+  suspected: reducer((node, _: NodeEvent & AttemptInfo) => {
+    node.notice = 'suspected'
+  }),
+  /** A worker has aborted the job in order to shut down. */
+  interrupted: reducer((node, _: NodeEvent & AttemptInfo) => {
+    node.notice = 'interrupted'
+  }),
+  noWorker: reducer((node, _: NodeEvent & { error: string }) => {
+    node.hasNoWorker = true
+  }),
+  /** A result arrived too late. It appears in the history and changes nothing. */
+  discarded(
+    _state: RunEntityState,
+    _: NodeEvent & AttemptInfo & { execution: number; value: unknown; error: string },
+  ): void {},
+  retried: reducer((node, { at }: NodeEvent) => reset(node, at)),
+  overridden: reducer((node, e: NodeEvent & SizedValue, run) => {
+    node.value = e.value
+    node.bytes = e.bytes
+    for (const each of dependentsOf(run, e.node)) {
+      if (!hasFailed(each) || each.isResultLost) continue
+      reset(each, e.at)
+      delete each.progress
+    }
+  }),
+  replayed: reducer((replayInput, e: NodeEvent & SizedValue, run) => {
+    setStatus(replayInput, 'triggered', e.at, e)
+    replayInput.count++
+    replayInput.execution = ++run.replays
+    // The time during which the run was completed does not count toward its timeout.
+    if (run.status === 'completed' && run.deadline !== undefined) run.deadline += e.at - run.updatedAt
+    for (const node of downstreamOf(run, e.node)) {
+      node.execution = run.replays
+      reset(node, e.at)
+      for (const field of ['startedAt', 'progress', 'children', 'isResultLost'] as const) delete node[field]
+    }
+  }),
+  cancelRequested({ run }: RunEntityState, { at }: { at: number }): void {
+    stop(run!, { status: 'cancelled' }, at)
+  },
+  timedOut({ run }: RunEntityState, { at }: { at: number }): void {
+    const error = { step: '', name: 'TimeoutError', code: 'DEADLINE_EXCEEDED', message: 'the run exceeded its timeout' }
+    stop(run!, { status: 'failed', error }, at)
+  },
+  terminated({ run }: RunEntityState, { at }: { at: number }): void {
+    for (const node of run!.nodes) {
+      if (!isSettled(node)) setStatus(node, 'skipped', at)
+      if (node.children) node.children.toStop = [...node.children.open]
+    }
+    setRunStatus(run!, 'terminated', at)
+  },
+}
+
+function reducer<E extends NodeEvent>(change: (node: NodeState, event: E, run: RunState) => void) {
+  return ({ run }: RunEntityState, event: E): void => {
+    change(run!.nodes[event.node]!, event, run!)
+    advance(run!, event.at)
+  }
+}
+
+function countCompleted({ children }: NodeState, item: number): void {
+  children!.lastCompleted = closeChild(children!, item)
+  children!.completed++
+}
+
+function newNode(spec: NodeSpec, name: string, updatedAt: number): NodeState {
+  return {
+    spec,
+    name,
+    status: 'pending',
+    updatedAt,
+    execution: 0,
+    jobNumber: 0,
+    count: 0,
+    losses: 0,
+    crashes: 0,
+    hasNoWorker: false,
+    dueAt: null,
+    value: undefined,
+    bytes: 0,
+    error: null,
+  }
+}
+
+/** Makes a node start again. It keeps its progress and completed children, and what is known about its effects. */
+function reset(node: NodeState, at: number): void {
+  setStatus(node, 'pending', at, NO_VALUE)
+  node.count = 0
+  node.losses = 0
+}
