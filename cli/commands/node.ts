@@ -4,15 +4,17 @@ import { DECOMMISSION, DRAIN, withEvacuation } from '../admin/evacuation.js'
 import { clusterCommand, commandGroup, localCommand } from '../command.js'
 import { type Context, withCluster } from '../context.js'
 import { address, type ClusterOptions, integer } from '../input/arguments.js'
+import { formatSize } from '../input/size.js'
 import { tryPlacement } from '../output/placement-reports.js'
 import { nodesTable } from '../output/status-tables.js'
 import { writeJson, writeResult } from '../output/terminal.js'
 
 export function nodeCommand(context: Context): Command {
-  return commandGroup('node', { summary: 'list, drain, decommission and repair nodes' }, [
+  return commandGroup('node', { summary: 'list, drain, decommission, compact and repair nodes' }, [
     listCommand(context),
     drainCommand(context),
     decommissionCommand(context),
+    compactCommand(context),
     finalizeUpgradeCommand(context),
     rejoinCommand(context),
     forkCommand(context),
@@ -50,6 +52,22 @@ For the rate at which replicas move, see "holdfast placement --help".`,
     examples: ['holdfast node decommission 1', 'holdfast node decommission 1 --cancel'],
   })
   return withEvacuation(context, DECOMMISSION, command)
+}
+
+function compactCommand(context: Context): Command {
+  return clusterCommand('compact', {
+    summary: "rewrite a node's data files to free the space of deleted data",
+    details: `
+Nodes compact by themselves wherever a quarter of the data is garbage; this command frees the rest.
+Deleted and overwritten values become garbage after ten minutes, and are kept until then. The node
+keeps serving, and continues to compact after Ctrl-C.`,
+    examples: ['holdfast node compact 2'],
+  })
+    .argument('<node>', 'the node id, from `holdfast node list`', integer({ min: 1, max: 2 ** 32 - 1 }))
+    .action(async (node: number, options: ClusterOptions) => {
+      const { bytes } = await withCluster(context, options, (db) => db.cluster.compact(node))
+      await writeResult(context.terminal, options, { node, bytes }, `node ${node} is compacted to ${formatSize(bytes)}`)
+    })
 }
 
 function finalizeUpgradeCommand(context: Context): Command {

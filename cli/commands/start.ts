@@ -48,6 +48,7 @@ interface StartFlags {
   readonly certs?: string
   readonly insecure?: true
   readonly locality?: string[]
+  readonly diskReserve?: number
   readonly rangeMaxSize?: number
   readonly cacheSize?: number
   readonly logLevel?: (typeof logLevels)[number]
@@ -103,6 +104,11 @@ takes more than 15 seconds, it exits with 3.`,
       commaList,
     )
     .option(
+      '--disk-reserve <size>',
+      'reject puts below this much free disk space (default: 5% of the disk, from 256MiB to 2GiB)',
+      size({ min: SIZE_SETTING_MIN }),
+    )
+    .option(
       '--range-max-size <size>',
       'split a range once it takes this much disk space (default: 64MiB)',
       size({ min: SIZE_SETTING_MIN }),
@@ -141,6 +147,7 @@ interface NodeSettings {
   readonly certs: string | undefined
   readonly insecure: boolean
   readonly locality: readonly string[] | undefined
+  readonly diskReserveBytes: number | undefined
   readonly rangeMaxBytes: number | undefined
   readonly cacheBytes: number | undefined
   readonly logLevel: LogLevel
@@ -163,6 +170,7 @@ async function settingsOf(flags: StartFlags, context: Context): Promise<NodeSett
     certs: settings.certs,
     insecure: settings.insecure ?? false,
     locality: settings.locality,
+    diskReserveBytes: settings['disk-reserve'],
     rangeMaxBytes: settings['range-max-size'],
     cacheBytes: settings['cache-size'],
     logLevel: settings['log-level'] ?? DEFAULTS.logLevel,
@@ -190,6 +198,7 @@ function settingsOfFlags(flags: StartFlags): StartSettings {
     certs: flags.certs,
     insecure: flags.insecure,
     locality: flags.locality,
+    'disk-reserve': flags.diskReserve,
     'range-max-size': flags.rangeMaxSize,
     'cache-size': flags.cacheSize,
     'log-level': flags.logLevel,

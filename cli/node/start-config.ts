@@ -70,6 +70,7 @@ const settings = {
   insecure: flag,
   locality: list,
   'range-max-size': size,
+  'disk-reserve': size,
   'cache-size': size,
   'log-level': level,
 } as const

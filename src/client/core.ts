@@ -1,3 +1,4 @@
+import { invalidArgument } from '../common/base/arguments.js'
 import type { NodeInfo } from '../common/base/descriptor.js'
 import { parseDuration } from '../common/base/duration.js'
 import { HoldfastError } from '../common/base/errors.js'
@@ -35,6 +36,7 @@ const STATUS_TIMEOUT_MS = 2_000
 /** Errors that do not mean that a node is down. */
 const CALLER_ERRORS = ['CANCELLED', 'PERMISSION_DENIED', 'UNAUTHENTICATED']
 const ROUTE_RETRY_MS = 50
+const COMPACT_POLL_MS = 250
 
 export interface CoreWriteResult extends WriteResults {
   readonly version: Version
@@ -308,6 +310,20 @@ export class ClientCore {
     if (listed.size === 0) throw new HoldfastError('UNAVAILABLE', `no node answered: ${links.describe()}`)
     for (const { info } of all) if (!listed.has(info.node)) links.forget(info)
     return all.filter(({ info }) => listed.has(info.node))
+  }
+
+  /** Compacts a node's state database, and returns its new size in bytes. The timeout applies to each request. */
+  async compact(node: NodeId, call: CoreCallOptions = {}): Promise<number> {
+    const { nodes } = await this.routes(call)
+    const extract = (answer: CallResult) => (answer.kind === 'compacting' ? answer : null)
+    for (let start = true; ; start = false) {
+      const link = this.#dispatcher.links.forNode(node)
+      if (link === undefined)
+        throw invalidArgument('the node', node, `one of ${nodes.map((each) => each.node).join(', ')}`)
+      const { bytes } = await this.#call({ kind: 'compact', start, link }, call, extract, 'compacting')
+      if (bytes !== null) return bytes
+      await new Promise<void>((resolve) => this.#clock.setTimer(COMPACT_POLL_MS, resolve))
+    }
   }
 
   /** Creates a recovery coordinator. The timeout applies to each of its requests. */

@@ -109,6 +109,12 @@ class ClusterClient implements ClusterApi {
     await this.#core.configure({ node: { id, membership } }, options)
   }
 
+  async compact(node: number, options: CallOptions = {}): Promise<{ bytes: number }> {
+    checkOptions('call', options)
+    expectArgument('the node', node, 'a positive integer')
+    return { bytes: await this.#core.compact(node as NodeId, options) }
+  }
+
   async planRecovery(options: CallOptions = {}): Promise<RecoveryPlan> {
     checkOptions('call', options)
     return this.#core.recovery(options).plan()

@@ -337,6 +337,16 @@ export interface ClusterApi {
   /** Cancels a running or finished `drain` or `decommission`, so that the node gets replicas and leaderships again. */
   recommission(node: number, options?: CallOptions): Promise<void>
   /**
+   * Rewrites a node's data files without the rows that garbage collection has removed, while the node keeps serving.
+   * Nodes do this by themselves wherever a quarter of the data is garbage. The history of the last ten minutes is kept.
+   * The timeout applies to each poll for the result.
+   *
+   * @returns The size of the node's data files afterwards, in bytes and without its WAL.
+   * @throws HoldfastError `INVALID_ARGUMENT` if the node does not exist. `UNAVAILABLE` if it is down. `DISK_FULL` if even
+   * its disk reserve is used up.
+   */
+  compact(node: number, options?: CallOptions): Promise<{ bytes: number }>
+  /**
    * Reports what `recover` would do if the unreachable nodes were permanently lost. It changes nothing. The timeout
    * applies to each request that it makes.
    *

@@ -38,6 +38,7 @@ export class MemoryCluster implements Cluster {
   readonly explain = notInMemory
   readonly configure = notInMemory
   readonly drain = notInMemory
+  readonly compact = notInMemory
   readonly finalizeUpgrade = notInMemory
   readonly decommission = notInMemory
   readonly recommission = notInMemory

@@ -79,7 +79,7 @@ export class ModelCluster extends FakeCluster {
   execute(incoming: ReceivedRequest): void {
     const { request } = incoming
     if (request.kind === 'routes') throw new Error('route lookups are answered by FakeCluster')
-    if (request.kind === 'recover') throw new Error('the model has no recovery')
+    if (request.kind === 'recover' || request.kind === 'compact') throw new Error(`the model cannot ${request.kind}`)
     if (request.kind === 'status') {
       const replicas = this.actualRoutes.map(({ descriptor }) => replicaStatus(descriptor))
       const status = nodeStatus(incoming.node.info.node, replicas)

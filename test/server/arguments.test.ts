@@ -174,6 +174,7 @@ const methods: Record<string, () => CallCase> = {
   recommission: () => clientCase('recommission', [2, callOptions]),
   planRecovery: () => clientCase('planRecovery', [callOptions]),
   recover: () => clientCase('recover', [{ lost: [2, 3] }, callOptions]),
+  compact: () => clientCase('compact', [1, callOptions]),
   finalizeUpgrade: () => clientCase('finalizeUpgrade', [callOptions]),
   recoveries: () => clientCase('recoveries', [callOptions]),
   ranges: () => clientCase('ranges', [callOptions]),

@@ -64,6 +64,7 @@ export const SLOW = [
   'test/sim/ranges/skipped-split.test.ts',
   'test/sim/replication/replacement.test.ts',
   'test/sim/replication/throttled-snapshots.test.ts',
+  'test/server/disk-space.test.ts',
   'test/store/raft/schedule.test.ts',
 
   // These run the compiler, search exhaustively, or test the simulator itself.

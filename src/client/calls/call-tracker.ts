@@ -75,6 +75,7 @@ export class CallTracker {
       body.kind === 'routes' ||
       body.kind === 'status' ||
       body.kind === 'recover' ||
+      body.kind === 'compact' ||
       body.kind === 'hello' ||
       call.isLongPoll
     ) {

@@ -54,6 +54,10 @@ export interface RecoverBody extends RequestBodyOf<'recover'> {
   readonly link: CallLink
 }
 
+interface CompactBody extends RequestBodyOf<'compact'> {
+  readonly link: CallLink
+}
+
 /** Waits until any node accepts the connection. Sends nothing. */
 export interface HelloBody {
   readonly kind: 'hello'
@@ -68,7 +72,7 @@ export type RangeBody =
   | ChangesBody
   | TransferBody
   | Exclude<WireRangeBody, { kind: 'get' | 'changes' | 'transfer' }>
-export type CallBody = RangeBody | RoutesBody | StatusBody | RecoverBody | HelloBody
+export type CallBody = RangeBody | RoutesBody | StatusBody | RecoverBody | CompactBody | HelloBody
 
 export type CallResult = Exclude<Reply, { kind: 'error' }> | { readonly kind: 'hello'; readonly hello: ServerHello }
 

@@ -27,6 +27,7 @@ export function requestOf(call: Call, context: SendContext): Request {
   const { body, route } = call
   if (body.kind === 'routes') return { kind: 'routes', id, timeoutMs, from: body.from, limit: body.limit }
   if (body.kind === 'recover') return { kind: 'recover', id, timeoutMs, command: body.command }
+  if (body.kind === 'compact') return { kind: 'compact', id, timeoutMs, start: body.start }
   if (body.kind === 'status') return { kind: 'status', id, timeoutMs }
   assert(route !== null && body.kind !== 'hello', 'a call to a range has a route')
   const { range, generation } = route.descriptor

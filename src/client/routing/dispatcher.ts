@@ -141,6 +141,7 @@ export class Dispatcher implements CallOwner, LinkOwner {
       case 'routes':
         this.#queueOrBackOff(call, this.#links.any(body.rotation + call.retries))
         return
+      case 'compact':
       case 'recover':
       case 'status':
         if (body.link.connectNow()) this.#queue(call, body.link)

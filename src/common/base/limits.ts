@@ -107,7 +107,8 @@ const defaults = {
   unsyncedSpansMax: 64,
   /** Larger values are not cached. */
   latestCacheValueBytesMax: 2 * KiB,
-  walSegmentBytes: 32 * MiB,
+  /** Even an empty node holds two segments: the current one and a spare. */
+  walSegmentBytes: 16 * MiB,
   /**
    * How far WAL recovery reads past the last valid batch. Before a larger batch is written, the preceding batch must
    * announce it.

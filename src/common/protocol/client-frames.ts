@@ -116,7 +116,8 @@ function readRequest(reader: Reader): Request | MalformedRequest {
   try {
     const body = readBody(reader, header)
     if (body === null) return { id: header.id, reason: 'its kind is missing or not known' }
-    if (body.kind !== 'routes' && body.kind !== 'status' && body.kind !== 'recover') return rangeRequest(header, body)
+    if (body.kind !== 'routes' && body.kind !== 'status' && body.kind !== 'recover' && body.kind !== 'compact')
+      return rangeRequest(header, body)
     return { ...body, id: header.id, timeoutMs: header.timeoutMs }
   } catch (error) {
     if (!(error instanceof WireError) || header.id === 0) throw error

@@ -1,5 +1,6 @@
 import type { Key } from '../base/ids.js'
 import { changes } from './changes.js'
+import { compact } from './compact.js'
 import { configure } from './configure.js'
 import { get } from './get.js'
 import type { Operation } from './operation.js'
@@ -13,7 +14,20 @@ import { transfer } from './transfer.js'
 import { write } from './write.js'
 
 /** All operations that a client can request from a node. */
-export const operations = { get, scan, changes, write, split, transfer, placement, configure, routes, status, recover }
+export const operations = {
+  get,
+  scan,
+  changes,
+  write,
+  split,
+  transfer,
+  placement,
+  configure,
+  routes,
+  status,
+  recover,
+  compact,
+}
 
 export type OperationKind = keyof typeof operations
 export type RequestBodyOf<K extends OperationKind> =

@@ -2,6 +2,7 @@ import type { NodeInfo } from '../base/descriptor.js'
 import type { ErrorCode } from '../base/errors.js'
 import type { ClusterId, Generation, NodeId, RangeId, Version } from '../base/ids.js'
 import type { ChangesBody } from './changes.js'
+import type { CompactBody } from './compact.js'
 import type { FailedCondition } from './conditions.js'
 import type { ConfigureBody } from './configure.js'
 import type { GetBody } from './get.js'
@@ -53,14 +54,15 @@ export interface PlacementRequest extends RangeRequestHeader, PlacementBody {}
 export interface ConfigureRequest extends RangeRequestHeader, ConfigureBody {}
 export interface RoutesRequest extends RequestHeader, RoutesBody {}
 export interface StatusRequest extends RequestHeader, StatusBody {}
+export interface CompactRequest extends RequestHeader, CompactBody {}
 export interface RecoverRequest extends RequestHeader, RecoverBody {}
 
 /** The bodies of requests that are addressed to a range, as opposed to a node. */
-export type RangeBody = Exclude<RequestBody, RoutesBody | StatusBody | RecoverBody>
+export type RangeBody = Exclude<RequestBody, RoutesBody | StatusBody | RecoverBody | CompactBody>
 /** Adds the header to each member of a union of bodies. The condition only makes the type distribute. */
 type ToRange<Body> = Body extends unknown ? RangeRequestHeader & Body : never
 export type RangeRequest = ToRange<RangeBody>
-export type Request = RangeRequest | RoutesRequest | StatusRequest | RecoverRequest
+export type Request = RangeRequest | RoutesRequest | StatusRequest | RecoverRequest | CompactRequest
 
 /**
  * Builds a request to a range. The two hot kinds are spelled out: an object literal is several times cheaper than two

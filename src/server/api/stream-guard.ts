@@ -71,6 +71,7 @@ export class StreamGuard {
       case 'placement':
       case 'routes':
       case 'status':
+      case 'compact':
       case 'recover':
         return
       default:
@@ -118,6 +119,7 @@ function auditFieldsOf(request: Request): Record<string, unknown> | null {
   if (request.kind === 'split') return { range: request.range }
   if (request.kind === 'transfer') return { range: request.range, to: request.to }
   if (request.kind === 'recover') return request.command.kind === 'inventory' ? null : { command: request.command.kind }
+  if (request.kind === 'compact') return request.start ? {} : null
   if (request.kind !== 'configure') return null
   const { replicas, deadAfterMs, paused, snapshotBytesPerSecond, finalizeUpgrade, node } = request
   const all = {

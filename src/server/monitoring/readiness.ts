@@ -31,11 +31,12 @@ export function readinessOf(node: {
   if (node.phase === 'draining') return { ready: false, reason: 'draining' }
   if (node.phase === 'running' && !node.isMember) return { ready: false, reason: 'no cluster' }
   if (node.phase === 'starting' || node.stats === null) return { ready: false, reason: 'starting' }
-  const { replicas, diskFull, leaderless } = node.stats
+  const { replicas, diskExhausted, leaderless } = node.stats
   // Every member gets a replica of the meta range, the index of all ranges. A node that has just joined cannot route
   // requests until that replica arrives.
   if (replicas === 0) return { ready: false, reason: 'no replicas' }
-  if (diskFull) return { ready: false, reason: 'disk full' }
+  // A node that only rejects puts stays ready, or a load balancer would block the deletes that free its disk.
+  if (diskExhausted) return { ready: false, reason: 'disk full' }
   if (leaderless.length > 0) return { ready: false, reason: 'ranges without a known leader', ranges: leaderless }
   return { ready: true }
 }

@@ -14,6 +14,7 @@ import { Store } from '../../store/replicas/store.js'
 import type { NodeSite } from '../../store/replicas/store-options.js'
 import { replicaCodec } from '../../store/storage/codec/replica-codec.js'
 import type { DataDirectory } from '../../store/storage/data-directory.js'
+import { DiskMonitor, defaultReserveBytes } from '../../store/storage/disk-monitor.js'
 import type { Files } from '../../store/storage/files.js'
 import { incarnationHistoryOf, type NodeIdentity } from '../../store/storage/identity.js'
 import type { LevelDb } from '../../store/storage/leveldb/database.js'
@@ -34,6 +35,8 @@ export interface OpenNodeOptions {
   readonly self: NodeInfo
   /** The node's locality and disk capacity, which the allocator uses to place replicas. */
   readonly site: NodeSite
+  /** See `NodeOptions`. */
+  readonly diskReserveBytes: number | undefined
   readonly security: NodeSecurity
   /** The random id of this run of the node's process. */
   readonly incarnation: IncarnationId
@@ -132,12 +135,14 @@ export async function openNode(options: OpenNodeOptions): Promise<OpenNode> {
     onRejected,
   })
   const bootstrap = identity.bootstrap ?? { nodes: [], ranges: [] }
+  const reserveBytes = options.diskReserveBytes ?? defaultReserveBytes(site.capacityBytes)
   const store: Store = new Store({
     limits,
     stateVerdict: health,
     cluster,
     self,
     site,
+    disk: new DiskMonitor({ directory: options.dataDir, reserveBytes, wal }),
     security: options.security,
     incarnation,
     bootstrap,

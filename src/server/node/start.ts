@@ -93,7 +93,7 @@ export interface NodeOptions {
    * Size of a WAL segment file, in bytes. Two are preallocated at the first start. A larger write batch gets a larger
    * segment.
    *
-   * @defaultValue 32 MiB
+   * @defaultValue 16 MiB
    */
   readonly walSegmentBytes?: number
   /**
@@ -102,6 +102,13 @@ export interface NodeOptions {
    * @defaultValue 64 MiB
    */
   readonly rangeMaxBytes?: number | undefined
+  /**
+   * The free disk space below which the node counts as full and rejects puts. The reserve keeps reads, backups, deletes
+   * and compaction working.
+   *
+   * @defaultValue 5 % of the disk, from 256 MiB to 2 GiB, but at most half of the disk
+   */
+  readonly diskReserveBytes?: number | undefined
   /**
    * Memory for the node's caches and memtables, in bytes: from 16 MiB to 4 GiB, and at most half of the memory. Set it
    * if several nodes share a machine without memory limits of their own.
@@ -165,6 +172,7 @@ const OPTION_TYPES = {
   insecure: 'true or false or undefined',
   walSegmentBytes: 'a positive integer or undefined',
   cacheBytes: 'a positive integer or undefined',
+  diskReserveBytes: 'a positive integer or undefined',
   rangeMaxBytes: 'a positive integer or undefined',
   locality: 'an array of strings or undefined',
   logger: 'an object with debug, info, warn and error methods',
@@ -336,6 +344,7 @@ async function startComponents(
           dialer,
           peerRegistry: peerIncarnations,
           wasUnclean: shutdown.wasUnclean,
+          diskReserveBytes: options.diskReserveBytes,
           limits: limitsOf(options),
           cacheBytes: options.cacheBytes,
           clock: monitor.clock,

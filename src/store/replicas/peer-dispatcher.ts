@@ -87,7 +87,7 @@ export class PeerDispatcher {
       case 'allocated':
         return ids.onAllocated(message.request, message.first)
       case 'full':
-        return diskSpace.onPeerFull(from)
+        return diskSpace.onPeerFull(from, message)
       case 'absent':
         return membership.onAbsent(from, message)
       case 'vacant':
@@ -147,6 +147,7 @@ export class PeerDispatcher {
     const replica = this.#deps.replicas.get(message.range)
     if (replica === undefined && message.type === 'vote') this.#earlyVotes.add(from, message)
     if (replica === undefined || replica.id !== message.to) return this.#deps.creator.onUnknownReplica(from, message)
+    if (message.type === 'append' && message.entries.length > 0 && this.#deps.diskSpace.isPaused(replica)) return
     if (replica.addressBook.acceptSender(message.from, from)) {
       replica.syncTicks()
       replica.raft.step(message)

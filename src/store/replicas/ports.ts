@@ -55,6 +55,8 @@ export interface RecoveredMessage {
 /** Reports that the sender's disk is full. Repeated for as long as it is. */
 export interface DiskFullMessage {
   readonly type: 'full'
+  /** Whether the sender has stopped replicating the ranges that can do without it (see `DiskSpace`). */
+  readonly isCritical: boolean
 }
 
 /**
@@ -148,6 +150,8 @@ export interface SnapshotOfferMessage extends BetweenReplicas {
   readonly timestamp: Version
   /** The range's metadata as of `index`. */
   readonly bookkeeping: RangeMetadata
+  /** The range's last measured size on the sender's disk, or null if there is none. */
+  readonly bytes: number | null
   /** The snapshot's priority when transfers compete (see `URGENCY`). */
   readonly urgency: number
 }

@@ -29,6 +29,7 @@ import { writeKind } from '../../common/protocol/writes.js'
 import type { StateStore } from '../storage/types.js'
 import type { Watches } from './changes/watches.js'
 import type { Routes } from './index/routes.js'
+import { compactReply } from './maintenance/compact-request.js'
 import type { DiskSpace } from './maintenance/disk-space.js'
 import { matchesDescriptor } from './matches-descriptor.js'
 import type { StoreOutbox } from './outbox.js'
@@ -101,6 +102,8 @@ export class RequestHandler {
     switch (request.kind) {
       case 'status':
         return this.#deps.outbox.reply(sink, this.#deps.status(request.id))
+      case 'compact':
+        return this.#deps.outbox.reply(sink, compactReply(this.#deps.state, request))
       case 'recover':
         return this.#deps.outbox.reply(sink, this.#deps.recover(request))
       case 'routes':
@@ -297,7 +300,10 @@ export class RequestHandler {
           'UNAVAILABLE',
           `the disk of the node that leads range ${replica.range} is full: another node will lead it`,
         )
-      : failure('DISK_FULL', `the disks of too many nodes with range ${replica.range} are full`)
+      : failure(
+          'DISK_FULL',
+          `the disks of too many nodes with range ${replica.range} are full, except for their reserve (--disk-reserve): delete data or add space`,
+        )
     this.reject(request, sink, error)
     return true
   }

@@ -2,6 +2,7 @@ import type { NodeInfo } from '../../common/base/descriptor.js'
 import type { ClusterId, RangeId } from '../../common/base/ids.js'
 import type { NodeStatus } from '../../common/protocol/status.js'
 import type { StateStore, Wal } from '../storage/types.js'
+import type { DiskSpace } from './maintenance/disk-space.js'
 import type { Lag, ReplicaCounters } from './quiescence/replica-counters.js'
 import type { Replica } from './replica.js'
 
@@ -25,6 +26,8 @@ export interface StoreStats {
   readonly snapshots: { readonly in: number; readonly out: number }
   /** Whether the disk has too little free space to accept writes. */
   readonly diskFull: boolean
+  /** Whether the disk's reserve is running out too, so that even reads and deletes may fail. */
+  readonly diskExhausted: boolean
   readonly writeBufferBytes: number
   readonly walBytes: number
   /** Log entries that are not known to be committed. */
@@ -49,8 +52,9 @@ export function storeStats(deps: {
   readonly frames: number
   readonly clockAheadMs: number
   readonly snapshots: StoreStats['snapshots']
-  readonly state: Pick<StateStore, 'writeBufferBytes' | 'isFull'>
-  readonly wal: Pick<Wal, 'diskBytes' | 'isFull'>
+  readonly state: Pick<StateStore, 'writeBufferBytes'>
+  readonly wal: Pick<Wal, 'diskBytes'>
+  readonly diskSpace: Pick<DiskSpace, 'isLocalDiskFull' | 'isReserveExhausted'>
 }): StoreStats {
   return {
     ...deps.replicas.counters.totals(),
@@ -58,7 +62,8 @@ export function storeStats(deps: {
     coldReads: deps.coldReads,
     frames: deps.frames,
     snapshots: deps.snapshots,
-    diskFull: deps.state.isFull || deps.wal.isFull,
+    diskFull: deps.diskSpace.isLocalDiskFull,
+    diskExhausted: deps.diskSpace.isReserveExhausted,
     writeBufferBytes: deps.state.writeBufferBytes,
     walBytes: deps.wal.diskBytes,
     clockAheadMs: deps.clockAheadMs,

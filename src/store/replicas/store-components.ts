@@ -124,6 +124,8 @@ export class StoreComponents {
       wake,
       buggify,
       limits,
+      hasPausedReplica: (replica) =>
+        replica.descriptor.replicas.some(({ node }) => this.diskSpace.isPaused(replica, node)),
       pinned: (replica) => this.maintenance.sender.pinnedLogIndex(replica),
     })
     const { stateSync } = this
@@ -146,7 +148,8 @@ export class StoreComponents {
       self: options.self.node,
       replicas,
       random,
-      isFull: () => wal.isFull || state.isFull,
+      ...{ wal, state, disk: options.disk, logger: options.logger },
+      isReachable: (node) => this.nodeHeartbeats.reachability.unreachableTicks(node) < limits.electionTicksMax,
       others: () => nodes.others,
       send,
       monotonicMs,

@@ -5,7 +5,7 @@ import type { OverloadDetector } from '../../common/base/overload.js'
 import type { Buggify, Clock, Fatal, Logger, Metrics, Random } from '../../common/base/ports.js'
 import type { NodeSecurity } from '../../common/protocol/status.js'
 import type { AppliedEntry } from '../kv/state-machine.js'
-import type { StateDbHealth, StateStore, Wal } from '../storage/types.js'
+import type { DiskUsage, StateDbHealth, StateStore, Wal } from '../storage/types.js'
 import type { BootstrapConfig } from './factory.js'
 import type { PeerRegistry, PeerTransport } from './ports.js'
 import type { Replica } from './replica.js'
@@ -30,6 +30,7 @@ export interface StoreOptions {
   readonly incarnation: IncarnationId
   /** The nodes and ranges that the cluster started with. Ranges without a replica on this node are ignored. */
   readonly bootstrap: BootstrapConfig
+  readonly disk: DiskUsage
   readonly wal: Wal
   readonly state: StateStore
   readonly codec: EntryCodec

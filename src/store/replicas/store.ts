@@ -428,6 +428,7 @@ export class Store {
     const { requests, replicas, time } = this.#components
     const { state, wal } = this.#options
     return storeStats({
+      diskSpace: this.#components.diskSpace,
       replicas,
       coldReads: requests.coldReads,
       frames: this.#frames.length,

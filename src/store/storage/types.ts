@@ -41,6 +41,8 @@ export interface StateDb {
   ): void
   /** Estimates the size of the rows on disk without reading them. The latest writes may not be counted. */
   size(bounds: KeyBounds, done: (error: Error | null, bytes: number) => void): void
+  /** Frees the disk space of deleted rows. Only one call may run at a time. */
+  compact(request: CompactionRequest, done: (result: CompactionResult | Error) => void): void
   /**
    * Makes every batch that completed before the call durable. `marker` is an increasing number that identifies this
    * sync. It is stored in the database, so the next open can verify that the synced data is still there.
@@ -74,6 +76,29 @@ export interface StateDb {
   markRepaired(repair: CorruptionRepair): void
   readonly scrub: ScrubStatus
   close(): Promise<void>
+}
+
+export interface CompactionRequest {
+  /** Whether to compact everything, instead of only the parts with much garbage. */
+  readonly isForced: boolean
+  /** Calls `start` once no delete is running, and holds deletes back until `end` is called (see `ReadBarrier`). */
+  read(start: (end: () => void) => void): void
+  /** Calls `StateDb.remove` when that is safe. */
+  remove(keys: readonly Uint8Array[], done: () => void): void
+}
+
+/** The number and total size of the table files after a compaction. */
+export interface CompactionResult {
+  readonly tables: number
+  readonly bytes: number
+}
+
+/** The free space on a node's disk. */
+export interface DiskUsage {
+  /** A recent measurement, or null if there is none. */
+  readonly freeBytes: number | null
+  /** The free space that is kept for deletes, garbage collection and compaction. */
+  readonly reserveBytes: number
 }
 
 /** Upper bounds on what the state database contains. Used to work out what a gap may have held. */
@@ -504,6 +529,11 @@ export interface StateStore {
    * its recorded corruption. The request is not persisted, so repeat it after a restart.
    */
   dropStorage(storage: StorageId, span?: Span): void
+  /**
+   * Compacts the whole database in the background. Call it with `start`, and then poll without it until the result is
+   * not null. A poll after a restart starts the compaction again.
+   */
+  compact(request: { readonly start: boolean }): CompactionResult | Error | null
   /**
    * Runs one bounded pass of MVCC garbage collection from the start of the span, deleting versions that no read at or
    * above `gcThreshold` can see. Both `gcThreshold` and `checkpointVersion` must come from the last durable checkpoint.

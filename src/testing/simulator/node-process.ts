@@ -226,6 +226,7 @@ export class SimNodeProcess<Node extends NodeMachine> {
       bootstrap,
       wal: new ObservedWal(wal, (items) => observer.onWalWrite(this.#node, items)),
       state,
+      disk: this.#node.disk.usage,
       stateVerdict,
       peerRegistry,
       codec: { ...replicaCodec, rangeVersion: this.#node.rangeVersion },

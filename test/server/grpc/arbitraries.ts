@@ -192,6 +192,7 @@ export const request: fc.Arbitrary<Request> = fc.oneof(
     node: nullable(record({ id, membership })),
   }),
   record({ kind: fc.constant('transfer' as const), ...common, to: branded<never>(count) }),
+  record({ kind: fc.constant('compact' as const), id: count, timeoutMs: count, start: fc.boolean() }),
   record({ kind: fc.constant('recover' as const), id: count, timeoutMs: count, command: recoveryCommand }),
   record({ kind: fc.constant('routes' as const), id: count, timeoutMs: count, from: binary, limit: count }),
   record({ kind: fc.constant('status' as const), id: count, timeoutMs: count }),
@@ -316,7 +317,7 @@ export const peerMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
     .tuple(append, record({ ...type('append'), previousTerm: index, commit: index, allPersisted: index }))
     .map(([entries, rest]) => ({ ...rest, ...entries })),
   record({ type: fc.constant('recovered' as const), record: recoveryRecord }),
-  fc.constant({ type: 'full' as const }),
+  record({ type: fc.constant('full' as const), isCritical: fc.boolean() }),
   record({ ...type('appendAccepted'), matchIndex: index }),
   record({
     ...type('appendRejected'),
@@ -380,6 +381,7 @@ export const peerMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
     entryTerm: branded<never>(id),
     timestamp: version,
     bookkeeping,
+    bytes: nullable(count),
     urgency: fc.nat(2),
   }),
   record({

@@ -80,7 +80,7 @@ const kinds = {
     target,
     isEverywhere: z.literal(true).exactOptional(),
   }),
-  full: z.strictObject({ kind: z.literal('full'), ...timing, target }),
+  full: z.strictObject({ kind: z.literal('full'), ...timing, target, reserveLeft: z.number().exactOptional() }),
   hang: z.strictObject({
     kind: z.literal('hang'),
     ...timing,

@@ -208,6 +208,7 @@ export class StoreHarness {
     })
     const { onApplied } = this.#options
     const store = new Store({
+      disk: { freeBytes: null, reserveBytes: 0 },
       site: { locality: ['host=bench'], capacityBytes: null },
       limits: own,
       cluster: '0'.repeat(32) as ClusterId,

@@ -146,6 +146,7 @@ function senderFixture({
     },
   } as unknown as Replica
   const sender = new SnapshotSender({
+    bytesOf: () => null,
     throttle: throttleOf(() => nowMs),
     incarnation: incarnation as IncarnationId,
     state: state as unknown as StateStore,
@@ -505,7 +506,7 @@ function receiverFixture() {
     onDivergence: (of) => diverged.push(of),
     allocateStorage: (done) => allocations.push(() => done(storage)),
     overlapping: () => other,
-    isFull: () => disk.isFull,
+    hasSpaceFor: () => !disk.isFull,
     install: (_, __, ___, done) => installs.push(done),
     send: (_, message) => sent.push(message),
     monotonicMs: () => nowMs,
@@ -881,12 +882,10 @@ it.each([
   ['endless endless move', 'move repair outage'],
   ['endless endless endless endless', 'outage'],
 ])('a node that receives "%s" has a slot for "%s"', (open, expected) => {
-  const offers = open
-    .split(' ')
-    .map((name) => ({
-      offer: { urgency: URGENCY[name as 'move'] ?? URGENCY.repair } as SnapshotOfferMessage,
-      admittedMs: name === 'endless' ? -2 * limits.snapshotSlotMs : 0,
-    }))
+  const offers = open.split(' ').map((name) => ({
+    offer: { urgency: URGENCY[name as 'move'] ?? URGENCY.repair } as SnapshotOfferMessage,
+    admittedMs: name === 'endless' ? -2 * limits.snapshotSlotMs : 0,
+  }))
   const admitted = Object.entries(URGENCY).filter(([, urgency]) =>
     hasSlot(urgency, offers, { nowMs: 0, limits, limit: 'snapshotsInMax' }),
   )

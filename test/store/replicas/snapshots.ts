@@ -23,6 +23,7 @@ export async function sendSnapshot(harness: StoreHarness, changed: Partial<Descr
     entryTerm: 2 as Term,
     timestamp: v(5_000),
     urgency: 0,
+    bytes: null,
     bookkeeping: { ...bookkeeping, clock: v(5_000), descriptor: { ...bookkeeping.descriptor, ...changed } },
   })
   await harness.runWhile(() => harness.messagesTo(2, 'snapshotPull').length === 0)

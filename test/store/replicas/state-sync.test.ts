@@ -29,6 +29,7 @@ function createFixture() {
   let synced: () => void = () => {}
   let durable: () => void = () => {}
   const stateSync = new StateSync({
+    hasPausedReplica: () => false,
     wal: { appendedBytes: 0 } as Wal,
     state: { marker: 9, sync: (done: () => void) => (synced = done) } as unknown as StateStore,
     writer: {

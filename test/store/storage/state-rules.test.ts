@@ -114,6 +114,8 @@ class SpyDb implements StateDb {
     return this.inner.marker
   }
 
+  readonly compact: StateDb['compact'] = (request, done) => this.inner.compact(request, done)
+
   get isBusy(): boolean {
     return this.inner.isBusy
   }

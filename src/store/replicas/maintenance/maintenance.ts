@@ -161,6 +161,7 @@ export class Maintenance {
     this.membership = new MembershipChanger({ limits, replicas, send, monotonicMs, markActive, logger })
     this.orphans = new OrphanedReplicas({ ...deps, remove })
     this.sender = new SnapshotSender({
+      bytesOf: (replica) => this.splitter.bytesOf(replica),
       throttle: deps.throttle,
       incarnation: deps.incarnation,
       state,
@@ -185,7 +186,7 @@ export class Maintenance {
       allocateStorage: (done) => lifecycle.allocateStorage(done),
       overlapping: (replica, offer) => lifecycle.overlapping(replica, offer),
       install: (replica, offer, target, done) => lifecycle.install(replica, offer, target, done),
-      isFull: () => deps.diskSpace.isLocalDiskFull,
+      hasSpaceFor: (replica, offer) => deps.diskSpace.hasSpaceFor(replica, offer),
       buggify: deps.buggify ?? neverBuggify,
       send,
       monotonicMs,

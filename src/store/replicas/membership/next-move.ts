@@ -68,7 +68,8 @@ function enterJoint(view: MoveView, goal: PlacementGoal): readonly ReplicaDescri
  * cannot be undone if either of its two majorities is unresponsive. The allocator's information may be stale, so the
  * leader checks for itself:
  *
- * - Rebalancing is optional, so it requires all old and new voters to be caught up.
+ * - Rebalancing is optional, so it requires all old and new voters to be caught up. A voter that leaves a full
+ *   disk is exempt, because it may have stopped replicating.
  * - A voter that the allocator considers dead is not removed if it responds to this leader.
  * - A repair requires a caught-up majority of both the old and the new voters. It must not reduce the number of
  *   caught-up voters, unless all remaining voters are caught up.
@@ -79,6 +80,7 @@ function isSafe(
   { voters, next, outgoing }: Readonly<Record<'voters' | 'next' | 'outgoing', readonly ReplicaDescriptor[]>>,
 ): boolean {
   const live = (among: readonly ReplicaDescriptor[]) => among.filter(({ replica }) => view.isCaughtUp(replica)).length
+  if (rule === 'capacity') return live(next) === next.length && 2 * live(voters) > voters.length
   if (!isRepair(rule)) return [...voters, ...next].every(({ replica }) => view.isCaughtUp(replica))
   if (rule === 'dead' && outgoing.some(({ replica }) => view.isResponsive(replica))) return false
   const hasMajorities = [voters, next].every((among) => 2 * live(among) > among.length)

@@ -54,8 +54,7 @@ export interface SnapshotReceiverDeps {
   send(to: NodeId, message: PeerMessage): void
   monotonicMs(): number
   markActive(replica: Replica): void
-  /** Whether the local disk is full. */
-  isFull(): boolean
+  hasSpaceFor(replica: Replica, offer: SnapshotOfferMessage): boolean
   readonly buggify: Buggify
   readonly logger: Logger
   readonly metrics: Pick<Metrics, 'count'>
@@ -192,7 +191,7 @@ export class SnapshotReceiver {
     // After the repair, an incremental snapshot will be enough.
     if (replica.isBeingRepaired) return 'the replica is being repaired'
     // Reject instead of stalling, which would occupy a slot that the sender could use for another node.
-    if (this.#deps.isFull()) return "the receiver's disk is full"
+    if (!this.#deps.hasSpaceFor(replica, offer)) return "the receiver's disk is full"
     if (existing !== undefined && existing.phase === 'installing') return 'another snapshot is being installed'
     const slots = { limits: this.#deps.limits, limit: 'snapshotsInMax', nowMs: this.#deps.monotonicMs() } as const
     // Aborting an overlapping transfer does not count as freeing a slot, because that transfer's range will immediately

@@ -44,6 +44,7 @@ const STALLED_MS = 1_000
 export interface SnapshotSenderDeps {
   readonly incarnation: IncarnationId
   readonly state: Pick<StateStore, 'readSnapshot' | 'readChangeLog' | 'readRecordsById'>
+  bytesOf(replica: Replica): number | null
   encodeChunk(chunk: StateChunk): Uint8Array
   send(to: NodeId, message: PeerMessage): void
   monotonicMs(): number
@@ -220,6 +221,7 @@ export class SnapshotSender {
       entryTerm: replica.appliedTerm,
       timestamp: bookkeeping.clock,
       bookkeeping,
+      bytes: this.#deps.bytesOf(replica),
       urgency: urgencyOf(replica, to, this.#deps.limits),
     }
     const nowMs = this.#deps.monotonicMs()

@@ -2,7 +2,7 @@ import type { LogIndex, RangeId } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
 import type { Buggify } from '../../../common/base/ports.js'
 import type { Checkpoint, StateStore, Wal } from '../../storage/types.js'
-import { truncationPoints } from '../log/truncation.js'
+import { type TruncationBounds, truncationPoints } from '../log/truncation.js'
 import type { WalWriter } from '../log/wal-writer.js'
 import type { Replica } from '../replica.js'
 
@@ -43,6 +43,7 @@ export class StateSync {
   readonly #limits: Limits
   readonly #buggify: Buggify
   readonly #pinned: (replica: Replica) => LogIndex | null
+  readonly #hasPausedReplica: (replica: Replica) => boolean
   #running = false
   #isRequested = false
   #walBytesAtLastSync = 0
@@ -64,6 +65,8 @@ export class StateSync {
     buggify: Buggify
     /** Receivers of snapshots need the log above this index; null if there are none. */
     pinned: (replica: Replica) => LogIndex | null
+    /** Whether one of the range's replicas takes no entries because its disk is full. */
+    hasPausedReplica: (replica: Replica) => boolean
   }) {
     this.#wal = deps.wal
     this.#state = deps.state
@@ -71,6 +74,7 @@ export class StateSync {
     this.#replicas = deps.replicas
     this.#wake = deps.wake
     this.#pinned = deps.pinned
+    this.#hasPausedReplica = deps.hasPausedReplica
     this.#limits = deps.limits
     this.#buggify = deps.buggify
   }
@@ -151,7 +155,7 @@ export class StateSync {
 
   #captureCheckpoints(): readonly PendingCheckpoint[] {
     const replicas = [...this.#replicas.values()].filter((each) => !isFullyCheckpointed(each) && each.isCheckpointable)
-    const ranges = replicas.map((replica) => ({ ...replica.truncationBounds, pinned: this.#pinned(replica) }))
+    const ranges = replicas.map((replica) => this.#truncationBounds(replica))
     const truncateEarly = this.#buggify('log cut early')
     const { logRetainedForFollowersBytes, logRetainedForSnapshotsBytes: snapshotBytesMax } = this.#limits
     const points = truncationPoints(ranges, {
@@ -167,6 +171,14 @@ export class StateSync {
       const { range, stateEpoch } = replica
       return [{ range, replica, stateEpoch, checkpoint: replica.checkpoint(points[index]!) }]
     })
+  }
+
+  /** No log is retained for a paused replica. It has no space for the puts, so later deletes must reach it by snapshot. */
+  #truncationBounds(replica: Replica): TruncationBounds {
+    const bounds = { ...replica.truncationBounds, pinned: this.#pinned(replica) }
+    return bounds.pinned === null && this.#hasPausedReplica(replica)
+      ? { ...bounds, allPersisted: bounds.applied }
+      : bounds
   }
 
   #isCurrent(replica: Replica, stateEpoch: number): boolean {

@@ -8,6 +8,8 @@ import { isDiskFull } from '../disk-full.js'
 import type { LevelSizes } from '../sizing.js'
 import { storageOf } from '../state/keys.js'
 import type {
+  CompactionRequest,
+  CompactionResult,
   CorruptionRepair,
   DbRow,
   KeyBounds,
@@ -18,6 +20,7 @@ import type {
   StateGap,
 } from '../types.js'
 import { type CompactionStats, parseCompactionStats, StallMeter } from './compaction-stats.js'
+import { Compactor } from './compactor.js'
 import type { CorruptionFile } from './corruption-file.js'
 import { inspectDatabase } from './inspect.js'
 import { ManifestTail, userKey } from './manifest.js'
@@ -212,6 +215,12 @@ export class LevelDb implements StateDb {
       (bytes) => done(null, bytes),
       (error) => done(error, 0),
     )
+  }
+
+  compact(request: CompactionRequest, done: (result: CompactionResult | Error) => void): void {
+    const { directory, backoff } = this.#deps
+    const compactor = new Compactor({ directory, backoff, level: this.#level, manifest: this.#manifest }, request)
+    toCallbacks(compactor.run(), done, done)
   }
 
   sync(done: (error: Error | null, marker: number) => void): void {

@@ -1,8 +1,8 @@
 import { CorruptionError } from '../../../common/protocol/log/errors.js'
 import { maskedCrc32c } from './crc32c.js'
-import type { LiveTable } from './manifest.js'
+import { type LiveTable, userKey } from './manifest.js'
 import type { TableFile } from './table-file.js'
-import { type BlockHandle, blockContents, blocksOf, FOOTER_BYTES, readFooter } from './table-format.js'
+import { type BlockHandle, blockContents, blocksOf, entriesOf, FOOTER_BYTES, readFooter } from './table-format.js'
 import { readUint32 } from './varint.js'
 
 /**
@@ -21,6 +21,22 @@ export async function verifyTable(table: LiveTable, file: TableFile): Promise<st
     if (error instanceof CorruptionError) return error.message
     throw error
   }
+}
+
+/** Returns `count` keys from evenly spaced offsets of a table, so that large rows are more likely. Throws CorruptionError. */
+export async function sampleKeys(file: TableFile, count: number): Promise<Uint8Array[]> {
+  const { index } = readFooter(await file.read(file.bytes - FOOTER_BYTES, file.bytes), file.bytes)
+  const blocks = await blocksIn(file, index, 'index')
+  const dataBytes = blocks.at(-1)!.offset + blocks.at(-1)!.size
+  const keys: Uint8Array[] = []
+  for (const block of blocks) {
+    const wanted = Math.round((count * (block.offset + block.size)) / dataBytes)
+    if (keys.length === wanted) continue
+    // A block ends with the row that has filled it.
+    const { key } = [...entriesOf(blockContents(await check(file, block, 'data')))].at(-1)!
+    while (keys.length < wanted) keys.push(userKey(key))
+  }
+  return keys
 }
 
 /**

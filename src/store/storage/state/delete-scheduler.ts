@@ -37,6 +37,7 @@ export class DeleteScheduler {
   readonly #writer: DbWriter
   readonly #clock: Pick<Clock, 'setTimer' | 'monotonicMs'>
   readonly #heldBytesMax: number
+  readonly #onDeleted: () => void
   /** Until this time, deletes run even if LevelDB is busy (rule 3). */
   #noWaitUntilMs = 0
   #closed = false
@@ -47,7 +48,9 @@ export class DeleteScheduler {
     writer: DbWriter
     clock: Pick<Clock, 'setTimer' | 'monotonicMs'>
     limits: Pick<Limits, 'writeBufferBytesMax'>
+    onDeleted(): void
   }) {
+    this.#onDeleted = deps.onDeleted
     this.#db = deps.db
     this.#queue = deps.queue
     this.#writer = deps.writer
@@ -91,6 +94,7 @@ export class DeleteScheduler {
       write: (onWritten) => this.#db.remove(keys, onWritten),
       done: () => {
         release()
+        this.#onDeleted()
         done(true)
       },
     })

@@ -25,6 +25,7 @@ import type {
   StateStore,
 } from '../types.js'
 import { changeLogBounds, enclosingBounds, type KeyBounds, recordBounds, singleKeyBounds } from './bounds.js'
+import { CompactionScheduler } from './compaction-scheduler.js'
 import { CorruptionReporter } from './corruption-reporter.js'
 import { DbReader } from './db-reader.js'
 import { DbWriter } from './db-writer.js'
@@ -100,6 +101,7 @@ class LevelStateStore implements StateStore {
   readonly #queue: WriteQueue
   readonly #ingester: SnapshotIngester
   readonly #deletions: DeleteScheduler
+  readonly #compactions: CompactionScheduler
   readonly #throttle: GcThrottle
   readonly #collector: GarbageCollector
   readonly #corruption: CorruptionReporter
@@ -144,7 +146,13 @@ class LevelStateStore implements StateStore {
       onFlushed: (record) => this.#writeBuffer.remove(record),
     })
     this.#ingester = new SnapshotIngester({ db, queue: this.#queue, writer: this.#writer })
-    this.#deletions = new DeleteScheduler({ db, queue: this.#queue, writer: this.#writer, clock, limits })
+    const onDeleted = () => this.#compactions.request()
+    this.#deletions = new DeleteScheduler({ db, queue: this.#queue, writer: this.#writer, clock, limits, onDeleted })
+    this.#compactions = new CompactionScheduler({
+      ...{ db, clock, logger },
+      read: (start) => barrier.read(start),
+      remove: (keys, done) => this.#deletions.remove(keys, () => done()),
+    })
     this.#throttle = new GcThrottle(clock, backoff)
     this.#collector = new GarbageCollector({
       db,
@@ -394,8 +402,12 @@ class LevelStateStore implements StateStore {
   }
 
   gc(work: GcWork, done: (result: GcResult) => void): void {
+    // Even if this deletes nothing, the previous process may have stopped before it compacted its deletes.
+    this.#compactions.request()
     this.#collector.collect(work, done)
   }
+
+  readonly compact: StateStore['compact'] = (request) => this.#compactions.force(request)
 
   readonly estimateSplit: StateStore['estimateSplit'] = (work, done) =>
     estimateSplit({ db: this.#db, reader: this.#reader }, work, done)
@@ -447,6 +459,7 @@ class LevelStateStore implements StateStore {
   async close(): Promise<void> {
     this.#reader.close()
     this.#queue.close()
+    this.#compactions.close()
     this.#deletions.close()
     this.#collector.close()
     await this.#writer.close()

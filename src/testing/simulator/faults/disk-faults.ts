@@ -61,7 +61,7 @@ export class DiskFaults {
       case 'disk fault':
         return this.#injectDataLoss(fault)
       case 'full':
-        return this.#onServing(fault.target, ({ disk }) => fill(disk))
+        return this.#onServing(fault.target, ({ disk }) => fill(disk, fault.reserveLeft))
       case 'hang':
         return this.#onServing(fault.target, ({ disk }) => hang(disk, fault.part))
       case 'fsync':
@@ -394,10 +394,12 @@ function readJson<T>(bytes: Uint8Array | null, fallback: T): T {
   return bytes === null ? fallback : (JSON.parse(Buffer.from(bytes).toString('utf8')) as T)
 }
 
-function fill(disk: SimDisk): EndFault {
-  disk.isFull = true
+function fill(disk: SimDisk, reserveLeft: number | undefined): EndFault {
+  if (reserveLeft === undefined) disk.isFull = true
+  else disk.usage.freeBytes = reserveLeft * disk.usage.reserveBytes
   return () => {
     disk.isFull = false
+    disk.usage.freeBytes = null
   }
 }
 

@@ -133,7 +133,11 @@ export const FAULT_GROUPS: readonly FaultGroup[] = [
   {
     chance: RARE,
     faults: {
-      full: (input) => ({ kind: 'full', target: randomTarget(input) }),
+      full: (input) => ({
+        kind: 'full',
+        target: randomTarget(input),
+        ...input.random.fork('reserve').pick([{}, {}, { reserveLeft: 0.9 }, { reserveLeft: 0.25 }]),
+      }),
       hang: (input) => ({
         kind: 'hang',
         target: randomTarget(input),

@@ -110,8 +110,8 @@ export type FaultAction =
       /** Every node loses a different record, not just the target. Applies only to 'record hidden'. */
       readonly isEverywhere?: true
     }
-  /** The disk is full. */
-  | { readonly kind: 'full'; readonly target: FaultTarget }
+  /** The disk is full. Writes fail, unless `reserveLeft` says which fraction of the node's reserve is still free. */
+  | { readonly kind: 'full'; readonly target: FaultTarget; readonly reserveLeft?: number }
   /** The disk accepts operations but does not complete them. With `part: 'state'`, only the state database hangs. */
   | { readonly kind: 'hang'; readonly target: FaultTarget; readonly part?: DiskPart }
   /** Every fsync fails. The process must exit, and the unsynced data is lost at the next power failure. */

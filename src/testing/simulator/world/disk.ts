@@ -58,6 +58,9 @@ export class SimDisk {
     return this.#hang !== null
   }
 
+  /** The free space that the node measures. It is independent of `isFull`, as with a quota that `statfs` omits. */
+  readonly usage: { freeBytes: number | null; reserveBytes: number } = { freeBytes: null, reserveBytes: 2 ** 20 }
+
   /** Whether the next crash tears the WAL write in progress, so that only its first part survives. */
   tearNextWrite = false
 
@@ -97,6 +100,7 @@ export class SimDisk {
   heal(): void {
     this.#clearSyncFaults()
     this.isFull = false
+    this.usage.freeBytes = null
     this.release()
   }
 

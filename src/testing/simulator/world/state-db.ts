@@ -281,6 +281,10 @@ export class MemoryStateDb implements StateDb {
     })
   }
 
+  /** Deleted rows take no space in this model, so this only reports the size. */
+  readonly compact: StateDb['compact'] = (_, done) =>
+    done({ tables: 0, bytes: this.all().reduce((sum, { key, value }) => sum + key.length + value.length, 0) })
+
   sync(done: (error: Error | null, marker: number) => void): void {
     if (this.isFull) return this.#after(this.#latencyMs, () => done(diskFull(), 0))
     const covered = new Set(this.#covered())

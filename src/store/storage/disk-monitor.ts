@@ -1,0 +1,50 @@
+import { statfs } from 'node:fs/promises'
+import type { DiskUsage, Wal } from './types.js'
+
+const MiB = 2 ** 20
+/** The minimum covers the Raft log between two checkpoints, two memtables and the output of a compaction. */
+const RESERVE = { fraction: 0.05, bytesMin: 256 * MiB, bytesMax: 2_048 * MiB }
+const REFRESH = { afterMs: 1_000, afterWalBytes: 2 * MiB }
+
+/** The default reserve for a disk of this size. It is 0 if the file system does not report its size. */
+export function defaultReserveBytes(capacityBytes: number | null): number {
+  if (capacityBytes === null) return 0
+  const bytes = Math.max(RESERVE.bytesMin, RESERVE.fraction * capacityBytes)
+  return Math.round(Math.min(bytes, RESERVE.bytesMax, capacityBytes / 2))
+}
+
+/**
+ * Measures the free space of a data directory. Reading an outdated value starts a new measurement in the background, so
+ * a hung disk never blocks the caller.
+ */
+export class DiskMonitor implements DiskUsage {
+  readonly reserveBytes: number
+  readonly #directory: string
+  readonly #wal: Pick<Wal, 'appendedBytes'>
+  #freeBytes: number | null = null
+  /** When the next measurement is due. Null while one is running. */
+  #due: { readonly atMs: number; readonly walBytes: number } | null = null
+
+  constructor(deps: { directory: string; reserveBytes: number; wal: Pick<Wal, 'appendedBytes'> }) {
+    this.reserveBytes = deps.reserveBytes
+    this.#directory = deps.directory
+    this.#wal = deps.wal
+    void this.#measure()
+  }
+
+  get freeBytes(): number | null {
+    const due = this.#due
+    if (due !== null && (this.#wal.appendedBytes >= due.walBytes || performance.now() >= due.atMs)) void this.#measure()
+    return this.#freeBytes
+  }
+
+  async #measure(): Promise<void> {
+    this.#due = null
+    const walBytes = this.#wal.appendedBytes + REFRESH.afterWalBytes
+    const stats = await statfs(this.#directory).catch(() => null)
+    // Some network file systems report no size, or exabytes.
+    const isPlausible = stats !== null && stats.blocks > 0 && Number.isSafeInteger(stats.bavail * stats.bsize)
+    this.#freeBytes = isPlausible ? stats.bavail * stats.bsize : null
+    this.#due = { atMs: performance.now() + REFRESH.afterMs, walBytes }
+  }
+}
