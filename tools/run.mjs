@@ -87,6 +87,10 @@ const tasks = {
         about: 'random workflows and a consumer under faults of hosts and nodes',
         program: 'test/sim/workflows/run.js',
       },
+      serverless: {
+        about: 'deploys, sleeping apps and scaling under faults of runners',
+        program: 'test/sim/serverless/run.js',
+      },
       recovery: { about: 'recovery from the permanent loss of a majority', program: 'test/sim/recovery/run.js' },
       mutants: { about: 'applies known bugs, and shows which tests detect each', program: 'test/mutants/run.js' },
     },

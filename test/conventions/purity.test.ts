@@ -18,6 +18,7 @@ const PORT_MODULES = [
   'src/store/replicas',
   'src/client',
   'src/app/host',
+  'src/app/runner',
   'src/app/http',
   'src/server/backup',
   'src/testing/simulator',
@@ -108,6 +109,7 @@ describe('pure folders', () => {
 describe('folders that run in the simulator', () => {
   const exceptions: readonly { readonly path: string; readonly name: RegExp; readonly why: string }[] = [
     { path: 'src/client/grpc/auth-connection.ts', name: /./, why: 'real gRPC, which the simulator replaces' },
+    { path: 'src/app/runner/node', name: /./, why: 'real processes, which the simulator replaces' },
     { path: 'src/client/real-ports.ts', name: /./, why: "the SDK's real clock and random numbers" },
     {
       path: 'src/testing/simulator/world/scheduler.ts',
@@ -115,8 +117,7 @@ describe('folders that run in the simulator', () => {
       why: 'lets the promises of client code settle, in no virtual time',
     },
   ]
-  const isExcepted = (found: string) =>
-    exceptions.some(({ path, name }) => found.startsWith(`${path}:`) && name.test(found))
+  const isExcepted = (found: string) => exceptions.some(({ path, name }) => found.startsWith(path) && name.test(found))
 
   it.each(PORT_MODULES)('%s gets time and randomness from its ports', (module) => {
     const found = readSources(module).flatMap((source) => findBanned(source, bannedEverywhere))

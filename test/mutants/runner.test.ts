@@ -30,6 +30,7 @@ describe('a mutant', () => {
     ['src/app/entity/machine.ts', 'entities'],
     ['src/app/host/owner/', 'entities'],
     ['src/app/entity/shard-summary.ts', 'workflows'],
+    ['src/app/runner/', 'serverless'],
     ['src/app/workflow/', 'workflows'],
     ['src/app/consumer/', 'workflows'],
     ['src/app/host/runs/', 'workflows'],

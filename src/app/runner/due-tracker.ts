@@ -6,6 +6,8 @@ import { readRegistry } from '../host/routing/registry.js'
 import { type Due, DueReader } from './next-due.js'
 
 const RETRY_MS = 1_000
+/** After this many failed reads in a row the app is woken, so that one unreadable shard does not hold up the others. */
+const FAILURES_MAX = 15
 const AWAKE_INTERVAL_MS = 5_000
 const ASLEEP_INTERVAL_MS = 60_000
 const FULL_READ_INTERVAL_MS = 3_600_000
@@ -26,6 +28,7 @@ export class DueTracker {
   readonly #reader: DueReader
   #epoch = 0
   #isReading = false
+  #failures = 0
   /** Set if the last full read found no live host. A host registers before it commits, which changes the version. */
   #vacancy: { readonly registryVersion: number; readonly untilMs: number } | null = null
 
@@ -50,6 +53,12 @@ export class DueTracker {
     this.nextReadMs = nowMs + RETRY_MS
     try {
       if (!(await this.#isStillVacant(plan, nowMs))) await this.#read(manifest, nowMs)
+      this.#failures = 0
+    } catch (error) {
+      this.#vacancy = null
+      if (++this.#failures >= FAILURES_MAX)
+        this.due = { atMs: 0, reason: "possible work that its runner cannot read; see the runner's log" }
+      throw error
     } finally {
       this.#isReading = false
       if (epoch !== this.#epoch) this.invalidate()

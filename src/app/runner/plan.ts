@@ -47,7 +47,7 @@ export function observeHosts(
   }
   const current = hosts.filter((host) => host.generation === generation)
   const hasRecovered = ({ release, retryAt }: Plan['crashes'][number]) =>
-    nowMs - retryAt >= HEALTHY_MS && current.some((host) => host.release === release && isHealthy(host))
+    nowMs - retryAt >= HEALTHY_MS && current.every((host) => host.release !== release || isHealthy(host))
   const served = current.some(({ phase, tasks }) => phase === 'ready' && tasks === null) ? generation : plan.served
   return { ...plan, generation, served, hosts, crashes: crashes.filter((crash) => !hasRecovered(crash)), lostAt }
 }

@@ -11,7 +11,8 @@ import type { EntityJob, EntityOutcome } from './simulation.js'
 /** A simulation with hosts. */
 interface Suite {
   readonly name: SuiteName
-  planOf(seed: number): EntityPlan
+  /** Undefined if the simulation chooses its faults as it runs. */
+  readonly planOf?: (seed: number) => EntityPlan
   /**
    * The CI seeds must hit each of these limits and produce each of `requiredEvents`, or the checks would prove little.
    */
@@ -56,7 +57,12 @@ export async function runSuite(suite: Suite): Promise<void> {
 async function main(suite: Suite): Promise<number> {
   const began = performance.now()
   const first = numberOf('seed') ?? numberOf('from') ?? 1
-  const chosen = seedsFrom(first, values.moves ? (seed) => suite.planOf(seed).store : null)
+  const { planOf } = suite
+  if (values.moves && planOf === undefined) {
+    console.error(`--moves does not apply to ${suite.name}, which moves no replicas`)
+    return 2
+  }
+  const chosen = seedsFrom(first, values.moves ? (seed) => planOf!(seed).store : null)
   const seeds = values.ci
     ? suites[suite.name].seeds
     : Array.from({ length: numberOf('seeds') ?? 1 }, () => chosen.next().value)
@@ -74,7 +80,7 @@ async function main(suite: Suite): Promise<number> {
   const hits = totals(outcomes.map(({ limitsHit }) => limitsHit))
   const row = (name: string, times: unknown) => `${name.padEnd(20)}${String(times).padStart(9)}`
   console.log(formatTotals(counts))
-  if (seeds.length > 1) {
+  if (seeds.length > 1 && suite.limits.length > 0) {
     console.log([row('limit', 'times hit'), ...suite.limits.map((name) => row(name, hits.get(name) ?? 0))].join('\n'))
   }
   const missing = values.ci
@@ -89,11 +95,11 @@ async function main(suite: Suite): Promise<number> {
 }
 
 function show(suite: Suite, { seed, hash, violation, virtualMs, counts, lastEvents }: EntityOutcome): void {
-  if (values.verbose) {
+  if (values.verbose && suite.planOf !== undefined) {
     const { store, ...plan } = suite.planOf(seed)
-    const events = lastEvents.filter((line) => /^ *[\d.]+ (host|plan) (?!.* frame )/.test(line))
-    console.log([JSON.stringify(plan), describePlan(store), ...events].join('\n'))
+    console.log([JSON.stringify(plan), describePlan(store)].join('\n'))
   }
+  for (const line of lastEvents) if (/^ *[\d.]+ (host|runner|plan) (?!.* frame )/.test(line)) console.log(line)
   const stats = suite.printedCounts.map((name) => `${counts[name] ?? 0} ${name}`).join(', ')
   const line = `seed ${seed} ${hash} ${stats}, ${(virtualMs / 1000).toFixed(1)} virtual s`
   if (violation === null) console.log(`ok     ${line}`)

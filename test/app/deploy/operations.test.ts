@@ -1,0 +1,102 @@
+import { describe, expect, it } from 'vitest'
+import { manifestOf } from '../../../src/app/deploy/manifest.js'
+import { deploy, rollback, setStopped, updateEnv } from '../../../src/app/deploy/operations.js'
+import { deleteRelease, listReleases, releasesToKeep } from '../../../src/app/deploy/releases.js'
+import { readDeployedApps } from '../../../src/app/deploy/status.js'
+import { entity, task, workflow } from '../../../src/app/index.js'
+import { Model, SETTINGS } from '../../sim/serverless/model.js'
+import { APP, withRunner } from '../../sim/serverless/platform.js'
+
+const exporting = (...definitions: object[]) => ({ settings: SETTINGS, load: () => definitions })
+const cart = (options: object = {}) =>
+  entity('cart', { shards: 1, initialState: () => ({}), events: {}, ...options }, { commands: { ping: () => 'pong' } })
+
+describe('a deploy', () => {
+  it('refuses bad releases with advice, erases them, and leaves the previous one serving', () =>
+    withRunner(async (platform) => {
+      await platform.deploy(exporting(cart({ version: 2 })))
+      const refused = [
+        [{ settings: SETTINGS, load: () => JSON.parse('{') }, 'failed to load'],
+        [exporting(), 'exports no function'],
+        [exporting(task('other', () => {})), 'pass --drop cart'],
+        [exporting(workflow('cart', () => {})), 'stored as entity, not as workflow'],
+        [exporting(cart({ version: 2, shards: 2 })), 'set shards: 1'],
+        [exporting(cart({ version: 2, events: { added() {} } })), 'new event added, but is still version 2'],
+        [exporting(cart({ version: 3 })), 'pass --raise-version'],
+        [exporting(cart()), 'deploy code with version 2 or higher'],
+      ] as const
+      for (const [program, advice] of refused) await expect(platform.deploy(program)).rejects.toThrow(advice)
+      const huge = { ...platform.bundle(exporting()), code: new Uint8Array(33 << 20) }
+      await expect(deploy(platform.context(), huge)).rejects.toThrow('33.0 MiB; expected at most 32')
+      expect(await listReleases(platform.context())).toMatchObject([{ release: 1, status: 'active', author: 'ada' }])
+      expect(await (await platform.addCaller()).entity('cart', 'a').ping!()).toBe('pong')
+    }))
+
+  it('stores a bundle of several parts, and needs a runner for its app', () =>
+    withRunner(
+      async (platform, machine) => {
+        await deploy(platform.context(), platform.bundle(exporting(cart()), 600_000))
+        await expect(platform.deploy(exporting(cart()), { app: 'other' })).rejects.toThrow('`holdfast runner`')
+        expect(await readDeployedApps(platform.db)).toEqual([APP])
+        await machine.close()
+        expect(await platform.status()).toMatchObject({ state: 'no runner', hosts: [] })
+      },
+      { apps: [APP] },
+    ))
+
+  it('fails if another one starts before it has finished', () =>
+    withRunner(async (platform) => {
+      const results = await Promise.allSettled([1, 2].map(() => platform.deploy(exporting(cart()))))
+      const outcomes = results.map((each) => (each.status === 'fulfilled' ? each.value.release : each.reason.code))
+      expect(outcomes.sort()).toEqual([2, 'CONDITION_FAILED'])
+    }))
+
+  it('records a raised version even if no host has run it', () =>
+    withRunner(async (platform) => {
+      await platform.deploy(exporting(cart()))
+      await setStopped(platform.context(), true)
+      const { warnings } = await platform.deploy(exporting(cart({ version: 2 })), { raiseVersion: true })
+      expect(warnings).toEqual([expect.stringContaining('holdfast app start shop')])
+      await platform.deploy(exporting(task('other', () => {})), { drop: ['cart'] })
+      await expect(rollback(platform.context(), 1)).rejects.toThrow('cannot read what version 2 has written')
+    }))
+})
+
+describe('releases', () => {
+  it('are rolled back without the environment', () =>
+    withRunner(async (platform) => {
+      const [context, model] = [platform.context(), new Model(platform.cluster)]
+      await updateEnv(context, { OLD: { secret: 'revoked' } })
+      await platform.deploy(model.program())
+      await expect(rollback(context)).rejects.toThrow('no earlier release')
+      await platform.deploy(model.program())
+      await updateEnv(context, { OLD: null, NEW: { value: '1' } })
+      await rollback(context)
+      const counter = (await platform.addCaller()).entity('counter', 'a')
+      expect(await counter.describe!()).toEqual({ release: 1, env: { NEW: { value: '1' } } })
+      await expect(rollback(context, 7)).rejects.toThrow('has no release 7')
+      await expect(updateEnv(context, { 'A=B': null })).rejects.toThrow('A=B')
+      await expect(updateEnv(context, { A: { value: 'x'.repeat(70_000) } })).rejects.toThrow('at most 65536')
+    }))
+
+  it('provide their tasks to open runs, and cannot be deleted until those have finished', () =>
+    withRunner(async (platform) => {
+      const [context, model] = [platform.context(), new Model(platform.cluster)]
+      await platform.deploy(model.program())
+      const run = await (await platform.addCaller()).start('approval')
+      await platform.deploy(model.program({ taskVersion: 2, maxHosts: 1 }))
+      await expect(deleteRelease(context, 2)).rejects.toThrow('is active')
+      await expect(deleteRelease(context, 1)).rejects.toThrow('provides approve@1, which open runs need')
+      await run.signal('go')
+      expect(await run.result()).toBe(1)
+      expect(platform.children().map(({ launch }) => launch.tasks)).toEqual([null, ['approve@1']])
+      await deleteRelease(context, 1)
+      expect(await listReleases(context)).toMatchObject([{ release: 2 }])
+    }))
+
+  it('are kept if they are among the last 20, or the last to have a task', () => {
+    const history = Array.from({ length: 25 }, (_, at) => 25 - at)
+    const manifest = (release: number) => manifestOf([task(release <= 2 ? 'old' : 'new', () => {})], SETTINGS)
+    expect(releasesToKeep(new Map(history.map((each) => [each, manifest(each)])))).toEqual([...history.slice(0, 20), 2])
+  })
+})

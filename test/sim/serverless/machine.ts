@@ -1,0 +1,174 @@
+import { manifestOf, type ScalingSettings } from '../../../src/app/deploy/manifest.js'
+import type { Env, ManifestRow } from '../../../src/app/deploy/rows.js'
+import { messageOf } from '../../../src/app/entity/outcome.js'
+import { retryTransient } from '../../../src/app/host/timing.js'
+import type { HostLaunch, HostProcess, ProcessEvents, Processes, ReleaseSource } from '../../../src/app/runner/ports.js'
+import { startRunner } from '../../../src/app/runner/runner.js'
+import type { Runner, RunnerOptions } from '../../../src/app/runner/types.js'
+import { tasksIn } from '../../../src/app/workflow/task.js'
+import { HoldfastClient } from '../../../src/client/holdfast.js'
+import type { Holdfast } from '../../../src/client/types.js'
+import type { SimHost } from '../../../src/testing/simulator/hosts/host.js'
+import type { SimHosts } from '../../../src/testing/simulator/hosts/hosts.js'
+import type { SimProcess } from '../../../src/testing/simulator/world/process.js'
+import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
+
+/** With the default of a minute, apps would wake that much earlier, which only makes simulations longer. */
+export const HOST_LIMITS = { timerIndexPeriodMs: 5_000 }
+
+/** What simulated user code can use of its process. */
+export interface Runtime {
+  readonly release: number
+  readonly env: Env
+  /** Never resolves once the process has ended. */
+  sleep(ms: number): Promise<void>
+}
+
+/** Stands for the code in a bundle. */
+export interface Program {
+  readonly settings: ScalingSettings
+  load(runtime: Runtime): object[]
+}
+
+export interface MachineWorld {
+  readonly hosts: SimHosts
+  readonly random: SeededRandom
+  programOf(source: ReleaseSource): Promise<Program>
+}
+
+/** Wraps a client, and calls `before` ahead of each of its methods. A promise from `before` delays the call. */
+export function intercept(db: Holdfast, before: (method: string, argument: unknown) => unknown): Holdfast {
+  return new Proxy(db, {
+    get:
+      (target, method: 'get') =>
+      (...args: Parameters<Holdfast['get']>) => {
+        const delay = before(method, args[0])
+        return delay instanceof Promise ? delay.then(() => target[method](...args)) : target[method](...args)
+      },
+  })
+}
+
+/** A simulated machine with a runner, whose child processes are simulated hosts. */
+export class Machine implements Processes {
+  readonly name: string
+  readonly process: SimProcess
+  readonly started: Promise<Runner>
+  readonly children = new Set<Child>()
+  /** The virtual times at which hosts were started. */
+  readonly starts: number[] = []
+  /** Called before each use of the store by the runner. See `intercept`. */
+  beforeCall: Parameters<typeof intercept>[1] = () => {}
+  readonly world: MachineWorld
+
+  constructor(world: MachineWorld, options: RunnerOptions) {
+    const { cluster } = world.hosts
+    const { core, process } = cluster.clientCore(undefined, options.name)
+    this.name = options.name
+    this.world = world
+    this.process = process
+    const ports = {
+      db: intercept(new HoldfastClient(core, 'msgpack'), (method, argument) => this.beforeCall(method, argument)),
+      clock: process.clock,
+      logger: { log: (level: string, text: string) => cluster.trace.event(cluster.nowMs, this.name, level, text) },
+      processes: this,
+    }
+    this.started = retryTransient(
+      ports,
+      () => true,
+      () => startRunner(ports, options),
+    )
+  }
+
+  async inspect(source: ReleaseSource): Promise<ManifestRow> {
+    const { load, settings } = await this.world.programOf(source)
+    try {
+      return { manifest: manifestOf(load({ ...source, sleep: async () => {} }), settings) }
+    } catch (error) {
+      return { error: messageOf(error) }
+    }
+  }
+
+  start(launch: HostLaunch, events: ProcessEvents): HostProcess {
+    this.starts.push(this.world.hosts.cluster.nowMs)
+    const child = new Child(this, launch, events)
+    this.children.add(child)
+    return child
+  }
+
+  crash(): void {
+    this.process.end()
+    for (const child of this.children) child.kill('its runner has died')
+  }
+
+  async close(): Promise<void> {
+    await (await this.started).close(30_000)
+    this.crash()
+  }
+
+  /** Cuts the runner, but not its hosts, off from the store. Returns a function that heals this. */
+  partition(): () => void {
+    const { network, nodes } = this.world.hosts.cluster
+    const links = nodes.flatMap(({ endpoint }) => [[endpoint, this.name] as const, [this.name, endpoint] as const])
+    for (const link of links) network.block(...link)
+    return () => {
+      for (const link of links) network.unblock(...link)
+    }
+  }
+}
+
+/** A host process, which takes a random time to boot and to react to a stop. */
+export class Child implements HostProcess {
+  readonly launch: HostLaunch
+  host: SimHost | null = null
+  isStopping = false
+  readonly #machine: Machine
+  readonly #events: ProcessEvents
+  #hasExited = false
+
+  constructor(machine: Machine, launch: HostLaunch, events: ProcessEvents) {
+    this.#machine = machine
+    this.launch = launch
+    this.#events = events
+    const boot = () => void this.#run().catch((error) => this.kill(messageOf(error)))
+    machine.process.clock.setTimer(machine.world.random.between(20, 600), boot)
+  }
+
+  stop(): void {
+    this.isStopping = true
+    void this.#sleep(this.#machine.world.random.between(0, 200))
+      .then(() => this.host!.close())
+      .then(() => this.kill('it was stopped'))
+  }
+
+  kill(reason: string): void {
+    this.#emit(() => this.#events.onExit(reason))
+    this.#hasExited = true
+    this.host?.crash()
+    this.#machine.children.delete(this)
+  }
+
+  async #run(): Promise<void> {
+    const { world } = this.#machine
+    const { app, tasks, graceMs, id } = this.launch
+    const all = (await world.programOf(this.launch)).load({ ...this.launch, sleep: (ms) => this.#sleep(ms) })
+    if (this.#hasExited) return
+    const modules = tasks?.map((task) => tasksIn(all).get(task)!) ?? all
+    const opened = world.hosts.add('host', { name: app, modules, shutdownGracePeriod: graceMs, limits: HOST_LIMITS })
+    this.host = world.hosts.all.at(-1)!
+    await opened
+    this.#emit(() => this.#events.onReady(tasks === null ? `${app}:${id}` : null))
+    while (!this.#hasExited) {
+      const load = { ...this.host.sampleLoad(), utilization: 0 }
+      this.#emit(() => this.#events.onLoad(load))
+      await this.#sleep(1_000)
+    }
+  }
+
+  #emit(event: () => void): void {
+    if (!this.#hasExited) this.#machine.process.clock.defer(event)
+  }
+
+  #sleep(ms: number): Promise<void> {
+    return new Promise((resolve) => this.host!.process.clock.setTimer(ms, resolve))
+  }
+}

@@ -1,0 +1,104 @@
+import type { ScalingSettings } from '../../../src/app/deploy/manifest.js'
+import { type App, consumer, type Entity, entity, task, workflow } from '../../../src/app/index.js'
+import type { Program, Runtime } from './machine.js'
+import { MAX_HOSTS } from './platform.js'
+
+export const SETTINGS: ScalingSettings = { minHosts: 0, maxHosts: MAX_HOSTS, idleTimeoutMs: 2_000, memoryMb: 100 }
+
+/** One execution of user code. For a task it is recorded at the start, and again as `finished`. */
+export interface Execution {
+  readonly what: 'command' | 'started' | 'finished'
+  readonly id: string
+  readonly release: number
+  readonly atMs: number
+}
+
+interface Variant extends Partial<ScalingSettings> {
+  readonly entityVersion?: number
+  /** The version of the task that the workflow `approval` runs. */
+  readonly taskVersion?: number
+}
+
+/** The ways to leave work behind. Each ends with a `finished` execution, about `delayMs` later if it is timed. */
+export const CAUSES = {
+  timer: (app, id, delayMs) => app.entity('bell', id).arm!(delayMs),
+  sleep: (app, id, delayMs) => app.start('job', { id, delayMs, failures: 0 }, { id }),
+  message: (app, id) => app.entity('bell', id).forward!(),
+  consumer: (app, id) => app.entity('bell', id).note!(),
+  task: (app, id) => app.start('job', { id, delayMs: 0, failures: 0 }, { id }),
+  retry: (app, id) => app.start('job', { id, delayMs: 0, failures: 1 }, { id }),
+} satisfies Record<string, (app: App, id: string, delayMs: number) => Promise<unknown>>
+
+/** An app with every kind of pending work, which records what its code executes. */
+export class Model {
+  readonly executions: Execution[] = []
+  taskMs = 700
+  readonly #cluster: { readonly nowMs: number }
+
+  constructor(cluster: { readonly nowMs: number }) {
+    this.#cluster = cluster
+  }
+
+  program({ entityVersion = 1, taskVersion = 1, ...settings }: Variant = {}): Program {
+    return {
+      settings: { ...SETTINGS, ...settings },
+      load: (runtime) => [...this.#entities(runtime, entityVersion), ...this.#workflows(runtime, taskVersion)],
+    }
+  }
+
+  find(what: Execution['what'], id: string): Execution[] {
+    return this.executions.filter((each) => each.what === what && each.id === id)
+  }
+
+  #record({ release }: Runtime, what: Execution['what'], id: string): void {
+    this.executions.push({ what, id, release, atMs: this.#cluster.nowMs })
+  }
+
+  #entities(runtime: Runtime, version: number): object[] {
+    const finish = ({ id }: { id: string }) => this.#record(runtime, 'finished', id)
+    const Counter = entity(
+      'counter',
+      { shards: 2, version, initialState: () => ({ count: 0 }), events: { added: (state) => void state.count++ } },
+      {
+        commands: {
+          add: (ctx) => {
+            this.#record(runtime, 'command', ctx.id)
+            ctx.emit('added')
+            return ctx.state.count
+          },
+          receive: finish,
+          describe: () => ({ release: runtime.release, env: runtime.env }),
+        },
+        views: { count: ({ count }) => count },
+      },
+    )
+    const Bell: Entity = entity(
+      'bell',
+      { shards: 2, initialState: () => ({}), events: { noted() {} } },
+      {
+        commands: {
+          arm: (ctx, delayMs: number) => ctx.setTimer('ring', delayMs),
+          note: (ctx) => ctx.emit('noted'),
+          forward: (ctx) => ctx.send(Counter, ctx.id).receive(),
+        },
+        timers: { ring: finish },
+      },
+    )
+    const options = { source: Bell, partitions: 1, batch: { linger: 700 } }
+    return [Counter, Bell, consumer('reader', options, (batch) => batch.map(finish))]
+  }
+
+  #workflows(runtime: Runtime, version: number): object[] {
+    const work = task('work', { concurrency: 2 }, async (ctx, id: string, failures: number) => {
+      if (ctx.attempt <= failures) throw new Error('on purpose')
+      this.#record(runtime, 'started', id)
+      await runtime.sleep(this.taskMs)
+      this.#record(runtime, 'finished', id)
+    })
+    const job = workflow('job', { shards: 2 }, (w, input: { id: string; delayMs: number; failures: number }) =>
+      (input.delayMs > 0 ? w.after(w.sleep(input.delayMs)) : w).run(work, input.id, input.failures),
+    )
+    const approve = task('approve', { version }, () => version)
+    return [work, job, approve, workflow('approval', { shards: 1 }, (w) => w.after(w.waitForSignal('go')).run(approve))]
+  }
+}

@@ -1,0 +1,30 @@
+import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
+import type { EntityJob, EntityOutcome } from '../entities/simulation.js'
+import { deployUnderLoad, killedDeploys, racingDeploys } from './deploying.js'
+import { Model } from './model.js'
+import { Platform } from './platform.js'
+import { callDuringShutdown, lateCommit, pendingWork } from './waking.js'
+
+/** Seeds take these in turn. Every other one checks the main promise: that no pending work is forgotten. */
+const SCENARIOS = [deployUnderLoad, callDuringShutdown, lateCommit, killedDeploys, racingDeploys].flatMap((other) => [
+  pendingWork,
+  other,
+])
+
+/** Runs one scenario with up to three runners, and then checks that all apps go to sleep with consistent rows. */
+export async function simulateServerless({ seed, keepEvents = 0 }: EntityJob): Promise<EntityOutcome> {
+  const platform = new Platform({ seed, keepEvents, nodes: new SeededRandom(seed).fork('nodes').pick([1, 1, 3]) })
+  const { cluster, random, counts } = platform
+  const scenario = SCENARIOS[(seed - 1) % SCENARIOS.length]!
+  const run = async () => {
+    platform.count(scenario.name)
+    await Promise.all(Array.from({ length: 1 + random.below(3) }, () => platform.addMachine()))
+    await scenario(platform, new Model(cluster))
+    await platform.untilAsleep(150_000)
+    await platform.hosts.check(platform.db)
+  }
+  await platform.run(run).catch((error) => cluster.report(error.stack))
+  const { trace, violations, nowMs } = cluster
+  const stats = { virtualMs: nowMs, counts, limitsHit: {} }
+  return { seed, hash: trace.hash, violation: violations[0] ?? null, ...stats, lastEvents: trace.last }
+}
