@@ -6,10 +6,11 @@ import { filesUnder, root } from './project.js'
 
 /** The names that an `@example` may use without declaring them. */
 const PRELUDE = `
+import express from 'express'
 import { expect } from 'vitest'
 import { connect, initCluster } from 'holdfast'
 import { check, cloneValue, consumer, createApp, entity, RejectedError, task, workflow } from 'holdfast/app'
-import { fn, RetryAfter } from 'holdfast/app'
+import { expose, fn, RetryAfter } from 'holdfast/app'
 import { forkNode, rejoinNode, restoreNode, startNode } from 'holdfast/server'
 import { checkHistory, checkLinearizability, describeOperations, SeededRandom } from 'holdfast/testing'
 import { simulate, startLocalCluster, testEntity } from 'holdfast/testing'

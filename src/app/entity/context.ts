@@ -80,6 +80,11 @@ export class HandlerContext {
     return sender
   }
 
+  /** Returns the trace context of the running command, if it is traced. */
+  static traceparentOf(context: { readonly id: string }): string | undefined {
+    return (context as HandlerContext).#commit.traceparent
+  }
+
   private constructor(entity: ContextEntity, commit: Commit) {
     this.id = entity.key.id
     this.#access = entity.definition.category === 'entity' ? new ReadOnlyAccess() : null

@@ -44,6 +44,8 @@ export interface EntityDefinition {
    * unknown one. Such a type has no dead letters.
    */
   readonly onSettled?: (ctx: never, message: never, outcome: Outcome) => void
+  /** Returns the trace that all the entity's messages belong to, whichever call causes them. Only runs have one. */
+  readonly traceparentOf?: (state: unknown) => string | undefined
   /** Computes the listing. Set only for types that are indexed by status, whose initial state must be `{}`. */
   readonly listing?: (state: unknown, createdMs: number) => Listing
 }

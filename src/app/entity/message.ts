@@ -14,8 +14,14 @@ export function addMessage(
   {
     definition,
     key,
+    state,
     nextRevision: revision,
-  }: { readonly definition: EntityDefinition; readonly key: EntityKey; readonly nextRevision: number },
+  }: {
+    readonly definition: EntityDefinition
+    readonly key: EntityKey
+    readonly state: unknown
+    readonly nextRevision: number
+  },
   commit: Commit,
   content: MessageContent,
 ): void {
@@ -26,7 +32,8 @@ export function addMessage(
   // The message contains its own size. Measure it with a placeholder whose encoding is as long as that of any real
   // size.
   const message = { id, revision, issuedAt: commit.timeMs, bytes: 2 ** 24, ...content }
-  if (commit.traceparent !== undefined) Object.assign(message, { traceparent: commit.traceparent })
+  const traceparent = definition.traceparentOf?.(state) ?? commit.traceparent
+  if (traceparent !== undefined) Object.assign(message, { traceparent })
   message.bytes = encode(message).length
   commit.sends.push(message)
 }

@@ -160,10 +160,7 @@ export interface EntityBehavior<S, E, C, V> {
    * Schemas by command name, one for each argument. The host validates every call and message, and passes the parsed
    * values to the command. An invalid call fails with `INVALID_ARGUMENT`, which names the field.
    *
-   * @example
-   * ```ts
-   * schemas: { add: [z.string(), z.int().positive()] }
-   * ```
+   * For `add(ctx, sku: string, count: number)`, write `{ add: [z.string(), z.int().positive()] }`.
    */
   readonly schemas?: NoInfer<{ readonly [Name in keyof C]?: Schemas<Arguments<C[Name]>> }>
   /** The handlers for {@link Context.setTimer}. `key` is the part of the timer's name after the first colon, or `''`. */

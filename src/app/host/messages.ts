@@ -78,6 +78,8 @@ export interface Job extends EntityAddress {
   readonly attempt: number
   /** The job was lost repeatedly, and may be what crashes its hosts. A worker runs one suspect at a time. */
   readonly isSuspect: boolean
+  /** See `RunState.traceparent`. */
+  readonly traceparent?: string
   /** The encoded progress of an earlier attempt. */
   readonly progress?: Uint8Array
   /** The step that this task undoes. */

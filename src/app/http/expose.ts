@@ -89,7 +89,7 @@ export interface Exposure extends ExposeEntityOptions<never, never>, ExposeWorkf
  * @throws HoldfastError `INVALID_ARGUMENT` if there is no such command or view.
  * @example
  * ```ts
- * expose(Cart, { commands: ['add'], views: ['items'], authorize: ({ caller, id }) => caller === id })
+ * expose(Counter, { commands: ['add'], views: ['count'], authorize: ({ caller, id }) => caller === id })
  * ```
  */
 export function expose<S, E, C, V>(entity: Entity<S, E, C, V>, options: NoInfer<ExposeEntityOptions<C, V>>): Exposure

@@ -15,7 +15,6 @@ import type { Route, RouteContext, RouteDescription } from './route.js'
 
 const WAIT_MS_MAX = 60_000
 const PAGE_RUNS = 100
-const STATUSES_WITH_OUTCOME: readonly string[] = ['completed', 'failed', 'cancelled', 'terminated', 'stuck']
 const STEP_BODY = { jsonSchema: { type: 'object', properties: { step: { type: 'string' }, value: {} } } }
 
 interface RunContext extends RouteContext {
@@ -92,7 +91,7 @@ function repairRoute(operation: Exclude<RunOperation, 'start' | 'result' | 'list
       const { value, ...named } = input as { step: string; value?: unknown }
       expectOptions(named, { step: endsRun || operation === 'retry' ? 'a string or undefined' : 'a string' })
       const run = app.getRun(workflow.type, id)
-      const call = () => (endsRun ? run[operation as 'terminate']() : run[operation](named.step, value))
+      const call = () => (endsRun ? run[operation]() : run[operation](named.step, value))
       await exchange.sendJson(200, (await access.change<unknown>({ operation, id, input }, call)) ?? null)
     },
   }
@@ -143,7 +142,7 @@ async function serveResult(context: RunContext): Promise<void> {
   const waitMs = waitMsOf(context)
   if (waitMs > 0) return sendResult(context, run, waitMs)
   const { status } = await run.graph()
-  return STATUSES_WITH_OUTCOME.includes(status) ? sendResult(context, run) : exchange.sendJson(202, { id })
+  return status === 'running' ? exchange.sendJson(202, { id }) : sendResult(context, run)
 }
 
 async function sendResult({ exchange, access }: RunContext, run: Run, timeout?: number): Promise<void> {

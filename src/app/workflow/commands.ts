@@ -7,6 +7,7 @@
 
 import { expectArgument, formatArgument } from '../../common/base/arguments.js'
 import { HoldfastError } from '../../common/base/errors.js'
+import { HandlerContext } from '../entity/context.js'
 import { expectId, INTERNAL_CALLER } from '../entity/definition.js'
 import { appLimits } from '../entity/limits.js'
 import { RejectedError } from '../entity/outcome.js'
@@ -62,7 +63,16 @@ export function start(
   const graph = build()
   checkGraph(graph)
   const bytes = sizeOf('the graph and input', [graph, input])
-  ctx.emit('started', { at: ctx.nowMs, graph, fairnessKey, value: input, bytes, ...(parent && { parent }) })
+  const traceparent = HandlerContext.traceparentOf(ctx)
+  ctx.emit('started', {
+    at: ctx.nowMs,
+    graph,
+    fairnessKey,
+    value: input,
+    bytes,
+    ...(parent && { parent }),
+    ...(traceparent && { traceparent }),
+  })
 }
 
 /** Returns the link to the entity that has sent `startChild`. */

@@ -38,7 +38,7 @@ interface ChildEvent extends NodeEvent {
 export const reducers = {
   started(
     state: RunEntityState,
-    e: { at: number; graph: Graph; fairnessKey: string; parent?: ParentLink } & SizedValue,
+    e: { at: number; graph: Graph; fairnessKey: string; parent?: ParentLink; traceparent?: string } & SizedValue,
   ): void {
     const { at, graph, fairnessKey, value: input, bytes } = e
     const names = nodeNames(graph.nodes)
@@ -56,6 +56,7 @@ export const reducers = {
       updatedAt: at,
       replays: 0,
       ...(graph.timeoutMs !== undefined && { deadline: at + graph.timeoutMs }),
+      ...(e.traceparent && { traceparent: e.traceparent }),
       ...(e.parent && { parent: e.parent }),
       ...(graph.onFailure && { onFailure: graph.onFailure }),
     }

@@ -111,6 +111,8 @@ export interface RunState {
   /** When the run times out. */
   deadline?: number
   readonly parent?: ParentLink
+  /** The W3C trace context of the run's start, which its tasks and messages continue. */
+  readonly traceparent?: string
   stop?: Stop
 }
 

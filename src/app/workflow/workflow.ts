@@ -113,6 +113,7 @@ export function workflow(name: string, ...rest: unknown[]): Workflow {
     ),
     onSettled: (ctx: RunContext, message: PendingMessage, outcome) =>
       withEffects(ctx, () => onSettled(ctx, message, outcome)),
+    traceparentOf: (state) => (state as RunEntityState).run?.traceparent,
     listing: listingOf as NonNullable<EntityDefinition['listing']>,
     retentionMs: retentionMs('retention', retention),
     graphOf,

@@ -10,6 +10,7 @@ import * as v from 'valibot'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { z } from 'zod'
 import {
+  entity,
   expose,
   fn,
   type HttpHandler,
@@ -209,6 +210,15 @@ describe('schemas', () => {
     await expect((await app.start('review')).signal('verdict', {})).rejects.toMatchObject(invalid('ok: '))
   })
 
+  it('must fit the commands', () => {
+    const model = { initialState: () => ({}), events: {} }
+    const commands = { add: (_: unknown, n: number) => n }
+    // @ts-expect-error The command takes a number.
+    entity('a', model, { commands, schemas: { add: [z.string()] } })
+    // @ts-expect-error There is no such command.
+    expect(() => entity('a', model, { commands, schemas: { ad: [] } })).toThrow('the name of a command')
+  })
+
   it('appear in OpenAPI', async () => {
     const { json } = await clientOf({ expose: exposed, openapi: true, basePath: '/v1' })('/v1/-/openapi.json')
     expect(json.servers).toEqual([{ url: '/v1' }])
@@ -236,13 +246,20 @@ describe('runs', () => {
   it('are started, signaled and awaited', async () => {
     const request = clientOf({ expose: [expose(review, { signals: ['verdict'] })] })
     const run = '/-/runs/review/r%2F1'
-    for (const wait of ['', '?wait=1m']) expect((await request(`${run}/result${wait}`)).status).toBe(404)
+    expect((await request(`${run}/result`)).status).toBe(404)
     for (const wait of ['', '?wait=5ms']) {
       expect(await request(run + wait, { method: 'PUT' })).toMatchObject({ status: 202, json: { id: 'r/1' } })
       expect((await request(`${run}/result${wait}`)).status).toBe(202)
     }
     expect((await request(`${run}/signals/verdict`, post({ ok: true }))).status).toBe(204)
     expect(await request(`${run}/result`)).toMatchObject({ status: 200, json: { ok: true } })
+  })
+
+  it('can be cancelled', async () => {
+    const request = clientOf({ expose: [expose(review, { operations: ['cancel', 'result'] })] })
+    const run = `/-/runs/review/${(await app.start(review)).id}`
+    expect((await request(`${run}/cancel`, post())).status).toBe(200)
+    expect(await request(`${run}/result`)).toMatchObject({ status: 409, json: { code: 'CANCELLED' } })
   })
 
   it('start once per idempotency key and caller', async () => {

@@ -100,6 +100,8 @@ beforeAll(async () => {
   })
   fixture.onCleanup(async () => served.close())
   consoleUrl = served.url
+  // Requests for a run that does not exist would wait for it to start.
+  await host.start(waiting, false, { id: PATH_VALUES.id })
 })
 afterAll(() => fixture.clear())
 
@@ -195,10 +197,20 @@ const GATEWAY_ROUTES = {
   'GET /-/runs/name/id': 'inspect',
   'GET /-/runs/name/id/history': 'inspect',
   ...Object.fromEntries(
-    ['terminate', 'retry', 'override', 'complete', 'replay'].map((name) => [`POST /-/runs/name/id/${name}`, 'repair']),
+    ['cancel', 'terminate', 'retry', 'override', 'complete', 'replay'].map((name) => [
+      `POST /-/runs/name/id/${name}`,
+      'repair',
+    ]),
   ),
 }
-const PATH_VALUES: Record<string, string> = { type: 'box', view: 'n', command: 'add', name: 'waiting', signal: 'go' }
+const PATH_VALUES: Record<string, string> = {
+  type: 'box',
+  view: 'n',
+  command: 'add',
+  name: 'waiting',
+  signal: 'go',
+  id: 'http',
+}
 
 function httpRows(): Row[] {
   const row = (call: string, verb: string, url: string, method = 'GET'): Row => ({

@@ -74,6 +74,7 @@ const isRequest: Validator = (value) =>
 const isJob = objectOf({
   ...{ type: isText, id: isId, name: isText, shard: isCount, task: isText, attempt: isCount, args: isBytes },
   isSuspect: isFlag,
+  traceparent: isTraceparent,
   progress: anyOf(exactly(undefined), isBytes),
   compensates: anyOf(exactly(undefined), objectOf({ node: isCount, execution: isCount })),
   jobId: objectOf({ startedAt: isCount, node: isCount, jobNumber: isCount, execution: isCount }),

@@ -343,6 +343,7 @@ export class RunsDriver implements ShardDriver, TaskSource {
       attempt: node.count + 1,
       isSuspect: isSuspect(node),
       args,
+      ...(run.traceparent && { traceparent: run.traceparent }),
       ...(node.progress && { progress: encode([node.progress.value]) }),
       ...(compensates !== undefined && {
         compensates: { node: compensates, execution: run.nodes[compensates]!.execution },

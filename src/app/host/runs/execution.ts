@@ -12,6 +12,7 @@ import { NonRetryableError, RetryAfter, retryDelayMs, SkipBranch, type TaskDefin
 import type { TaskContext } from '../../workflow/task-types.js'
 import type { Job, Respond } from '../messages.js'
 import type { AppPorts, HandlerScope } from '../ports.js'
+import type { Span } from '../tracing.js'
 import type { App } from '../types.js'
 import { Heartbeats } from './heartbeats.js'
 
@@ -43,6 +44,7 @@ export class JobExecution {
   #controller: AbortController | null = null
   #startedMs = 0
   #heartbeats: Heartbeats | null = null
+  #span: Span | undefined
   #isCancelled = false
   #isSignalUsed = false
 
@@ -89,13 +91,13 @@ export class JobExecution {
     this.#startedMs = clock.monotonicMs()
     this.#cancelTimer = clock.setTimer(timeoutMs, () => this.#timeOut())
     if (this.#task.heartbeatTimeoutMs !== null) this.#startHeartbeats()
+    const span = this.#startSpan()
     let value: unknown
     try {
       const context = new Context(this.#host, this)
       // Resolve inside the scope, because a lazy thenable such as a query builder starts its work in `then`.
-      value = await userCode.runHandler(this.#scope, () =>
-        Promise.resolve(handler(context, ...decodeArguments(this.job.args))),
-      )
+      const call = () => Promise.resolve(handler(context, ...decodeArguments(this.job.args)))
+      value = await userCode.runHandler(this.#scope, span ? () => span.run(call) : call)
     } catch (error) {
       return this.#end(() => this.#outcomeOfError(error))
     }
@@ -137,6 +139,21 @@ export class JobExecution {
     this.#host.onStopped(this)
   }
 
+  #startSpan(): Span | undefined {
+    const { type, id, task, attempt, traceparent } = this.job
+    this.#span = this.#host.ports.tracer?.startSpan(`task ${task}`, {
+      kind: 'CONSUMER',
+      parent: traceparent,
+      attributes: { 'holdfast.type': type, 'holdfast.id': id, 'holdfast.attempt': attempt },
+    })
+    return this.#span
+  }
+
+  #endSpan(outcome: JobOutcome['type'], error?: string): void {
+    this.#span?.end({ 'holdfast.outcome': outcome }, error)
+    this.#span = undefined
+  }
+
   #startHeartbeats(): Heartbeats {
     const { heartbeatTimeoutMs } = this.#task
     this.#heartbeats ??= new Heartbeats(this.#host.ports.clock, heartbeatTimeoutMs, {
@@ -155,6 +172,10 @@ export class JobExecution {
       this.#host.report(this, { type: 'aborted' }, this.#elapsedMs())
       this.#phase = 'aborted'
     }
+    this.#endSpan(
+      this.#phase === 'running' ? outcome.type : 'aborted',
+      outcome.type === 'failed' ? outcome.error : undefined,
+    )
     // An aborted handler may return a partial result, so that is reported as 'late' and only appears in the history.
     if (this.#phase === 'running') this.#host.report(this, outcome, this.#elapsedMs())
     else if (outcome.type === 'completed') {
@@ -183,6 +204,8 @@ export class JobExecution {
 
   #signal(phase: keyof typeof LATE_CAUSES, reason: unknown): void {
     this.#phase = phase
+    if (phase === 'aborted') this.#endSpan('aborted')
+    else this.#endSpan('failed', messageOf(reason))
     this.#heartbeats?.stop()
     this.#cancelTimer()
     this.#cancelTimer = this.#host.ports.clock.setTimer(ABANDONED_AFTER_MS, () => this.stop())
