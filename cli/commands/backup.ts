@@ -237,7 +237,7 @@ Restored apps are paused until you run "holdfast app resume".`,
     .option('--name <name>', 'name of the new cluster: the same on all of its nodes, and different for each restore')
     .option(
       '--replicas <n>',
-      'replicas per range (default: 3, or the number of nodes if that is lower)',
+      'replicas per range (default: 3, which a smaller cluster reaches as nodes join)',
       integer({ min: 1, max: REPLICAS_MAX }),
     )
     .action(async (location: string, { dataDir, peers = [DEFAULT_PEER], json, ...flags }: RestoreFlags) => {

@@ -33,7 +33,7 @@ setting.`,
   })
     .option(
       '--replicas <n>',
-      'replicas per range (default: 3, or the number of nodes if that is lower)',
+      'replicas per range (default: 3, which a smaller cluster reaches as nodes join)',
       integer({ min: 1, max: REPLICAS_MAX }),
     )
     .option(

@@ -18,5 +18,6 @@ export function parseSize(text: string): number {
 
 /** Formats bytes for people, rounded up to whole KiB or MiB. */
 export function formatSize(bytes: number): string {
+  if (bytes >= 10 * 2 ** 30) return `${Math.ceil(bytes / 2 ** 30)} GiB`
   return bytes < 10 * 2 ** 20 ? `${Math.ceil(bytes / 2 ** 10)} KiB` : `${Math.ceil(bytes / 2 ** 20)} MiB`
 }

@@ -1,6 +1,7 @@
 import type { ClusterStatus, PlacementReport } from '../../src/client/index.js'
-import { describePlacement } from '../../src/common/base/placement.js'
+import { describePlacement, pluralize } from '../../src/common/base/placement.js'
 import { showKey } from '../input/keys.js'
+import { formatSize } from '../input/size.js'
 import { oneLine, table } from './tables.js'
 
 const SECURITY_NOTES = { loopback: '', tls: ', TLS', insecure: ', INSECURE' }
@@ -13,7 +14,7 @@ export function nodesTable(status: ClusterStatus, placement: PlacementReport | n
     return intent === 'active' ? '' : `, ${intent}`
   }
   return table(
-    ['NODE', 'ADDRESS', 'PEER ADDRESS', 'PID', 'STATE', 'REPLICAS', 'LEADERS'],
+    ['NODE', 'ADDRESS', 'PEER ADDRESS', 'PID', 'STATE', 'REPLICAS', 'LEADERS', 'VERSION', 'DISK FREE'],
     status.nodes.map((node) => [
       node.id,
       node.address,
@@ -22,6 +23,8 @@ export function nodesTable(status: ClusterStatus, placement: PlacementReport | n
       (node.up ? 'up' : 'unreachable') + SECURITY_NOTES[node.security ?? 'loopback'] + intentOf(node.id),
       node.replicas,
       node.leaders,
+      node.softwareVersion ?? '-',
+      node.diskFreeBytes === undefined ? '-' : formatSize(node.diskFreeBytes),
     ]),
   )
 }
@@ -79,6 +82,13 @@ function placementNote(report: PlacementReport | null): string {
   return isNotable ? `\nSee \`holdfast placement status\`: ${describePlacement(report)}` : ''
 }
 
+function replicationNote({ replication, nodes }: ClusterStatus): string {
+  if (replication === undefined || replication.underReplicated.length === 0) return ''
+  const { factor, underReplicated } = replication
+  const advice = nodes.length < factor ? ` Add ${pluralize(factor - nodes.length, 'node')}.` : ''
+  return `\nUnder-replicated: ${pluralize(underReplicated.length, 'range')} with fewer than ${pluralize(factor, 'live replica')}.${advice}`
+}
+
 /** The first lines of `holdfast status`: how much of the cluster is up, and advice if anything needs attention. */
 export function statusSummary(status: ClusterStatus, placement: PlacementReport | null): string {
   const up = status.nodes.filter((node) => node.up).length
@@ -86,5 +96,5 @@ export function statusSummary(status: ClusterStatus, placement: PlacementReport 
   const warning = status.nodes.some(({ security }) => security === 'insecure') ? INSECURE : ''
   const unlisted = lacksRanges(status) ? UNLISTED : ''
   const advice = unlisted || status.ranges.some(lacksMajority) ? unlisted + NO_MAJORITY : placementNote(placement)
-  return `cluster ${status.cluster}: ${up} of ${status.nodes.length} nodes are up, ${led} of ${status.ranges.length} ranges have a leader${advice}${warning}`
+  return `cluster ${status.cluster}: ${up} of ${status.nodes.length} nodes are up, ${led} of ${status.ranges.length} ranges have a leader${advice}${replicationNote(status)}${warning}`
 }

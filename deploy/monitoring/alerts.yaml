@@ -26,6 +26,34 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The node runs but is not ready; /readyz says why.
+      - alert: HoldfastRangesUnderReplicated
+        expr: max by (job) (holdfast_ranges_under_replicated) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: Ranges have fewer live replicas than the replication factor. See `holdfast placement status`.
+      - alert: HoldfastScrubFailing
+        expr: holdfast_scrub_failing == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The node's data may not survive a restart. See `cannot be verified` in its log.
+      - alert: HoldfastBackupTooOld
+        expr: >-
+          time() - (kube_cronjob_status_last_successful_time{cronjob="holdfast-backup"}
+          or node_textfile_mtime_seconds{file=~".*holdfast-backup.prom"}) > 30 * 3600
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: The daily backup job has not succeeded for 30 hours.
+      - alert: HoldfastBackupMissing
+        expr: >-
+          absent(kube_cronjob_status_last_successful_time{cronjob="holdfast-backup"}
+          or node_textfile_mtime_seconds{file=~".*holdfast-backup.prom"})
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: No backup job has ever succeeded, or its metric is not scraped.
       - alert: HoldfastRangeWithoutLeader
         expr: holdfast_ranges_without_leader > 0
         for: 1m

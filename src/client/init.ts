@@ -17,7 +17,7 @@ export interface InitOptions extends CredentialOptions {
   /**
    * The number of replicas of each range.
    *
-   * @defaultValue 3, or the number of nodes if there are fewer
+   * @defaultValue 3, which a smaller cluster reaches as nodes join
    */
   readonly replicas?: number
   /**

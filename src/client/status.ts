@@ -1,5 +1,5 @@
 import type { Descriptor, NodeInfo, ReplicaRole } from '../common/base/descriptor.js'
-import type { NodeId, RangeId } from '../common/base/ids.js'
+import { META_RANGE, type NodeId, type RangeId } from '../common/base/ids.js'
 import type { Route } from '../common/protocol/routes.js'
 import type { NodeSecurity, NodeStatus, ReplicaStatus } from '../common/protocol/status.js'
 import { boundToJson, type JsonKey } from './data/key-json.js'
@@ -18,6 +18,10 @@ export interface NodeReport {
   readonly up: boolean
   /** How the node's listeners are secured. Undefined if it did not answer. */
   readonly security?: NodeSecurity | undefined
+  /** The version of Holdfast that the node runs. Undefined if it did not answer. */
+  readonly softwareVersion?: string | undefined
+  /** The free bytes on the file system of the node's data directory. Undefined if it did not answer. */
+  readonly diskFreeBytes?: number | undefined
   /** Number of ranges with a replica on the node. */
   readonly replicas: number
   /** Number of ranges led by the node. */
@@ -99,6 +103,15 @@ export interface ClusterStatus {
   readonly nodes: readonly NodeReport[]
   /** In key order. */
   readonly ranges: readonly RangeReport[]
+  /** Whether the ranges have enough replicas. Undefined if no node that answered knows the replication factor yet. */
+  readonly replication?:
+    | {
+        /** How many voting replicas each range should have. */
+        readonly factor: number
+        /** The ids of the ranges with fewer voters that are up and have their data. */
+        readonly underReplicated: readonly number[]
+      }
+    | undefined
 }
 
 /** The result of polling one node. `status` is null if the node did not answer. */
@@ -151,7 +164,28 @@ export function mergeStatus(cluster: string, answers: readonly StatusAnswer[]): 
       states: states.sort((a, b) => a.node - b.node),
     }))
   const nodes = answers.map((answer) => nodeReport(answer, ranges)).sort((a, b) => a.id - b.id)
-  return { cluster, nodes, ranges }
+  return { cluster, nodes, ranges, replication: replicationOf(answers, ranges) }
+}
+
+function replicationOf(answers: readonly StatusAnswer[], ranges: readonly RangeReport[]): ClusterStatus['replication'] {
+  // The factor is stored in the meta range, so the node that has applied the most of that range knows best.
+  const applied = ({ replicas }: NodeStatus) =>
+    replicas.find(({ descriptor }) => descriptor.range === META_RANGE)?.applied ?? 0
+  const [factor] = answers
+    .flatMap(({ status }) => status ?? [])
+    .sort((a, b) => applied(b) - applied(a))
+    .flatMap(({ replicationFactor }) => replicationFactor ?? [])
+  if (factor === undefined) return undefined
+  return { factor, underReplicated: ranges.filter((range) => countHealthyVoters(range) < factor).map(({ id }) => id) }
+}
+
+function countHealthyVoters({ members, states }: RangeReport): number {
+  // A node that has lost its replica is listed twice: with that voter, and with the learner that replaces it.
+  const isVoter = (id: number) => {
+    const own = members.filter(({ node }) => node === id)
+    return own.length > 0 && own.every(({ role }) => role !== 'learner')
+  }
+  return states.filter(({ node, hasState }) => hasState && isVoter(node)).length
 }
 
 export function rangeInfo({ descriptor, leader }: Route): RangeInfo {
@@ -209,6 +243,8 @@ function nodeReport({ info, status }: StatusAnswer, ranges: readonly RangeInfo[]
     pid,
     up: status !== null,
     security: status?.security,
+    softwareVersion: status?.softwareVersion ?? undefined,
+    diskFreeBytes: status?.diskFreeBytes ?? undefined,
     replicas: ranges.filter((range) => range.replicas.includes(node)).length,
     leaders: ranges.filter((range) => range.leader === node).length,
     uptimeMs: status?.uptimeMs ?? null,

@@ -117,11 +117,11 @@ async function createDataDirectories(path: string, count: number, ports: readonl
     clientAddress: `127.0.0.1:${ports[2 * index]}`,
     peerAddress: `127.0.0.1:${ports[2 * index + 1]}`,
   }))
-  const { cluster, nodes, ranges, tokens } = createBootstrapConfig(newClusterId(), members, {
+  const { cluster, nodes, ranges, tokens, replicationFactor } = createBootstrapConfig(newClusterId(), members, {
     replicas: null,
     splitAt: [],
   })
-  const bootstrap = { nodes: [...nodes], ranges: [...ranges], tokens: [...tokens] }
+  const bootstrap = { nodes: [...nodes], ranges: [...ranges], tokens: [...tokens], replicationFactor }
   return Promise.all(
     nodes.map(async ({ node, clientAddress, peerAddress }, index) => {
       const dataDir = join(path, `node-${node}`)

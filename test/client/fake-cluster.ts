@@ -81,7 +81,18 @@ export function replicaStatus(of: Descriptor, role: ReplicaStatus['role'] = 'lea
 
 export function nodeStatus(node: number, replicas: readonly ReplicaStatus[]): NodeStatus {
   const nodes = [1, 2, 3].map(nodeInfo)
-  return { cluster: CLUSTER, node: nodeInfo(node), nodes, replicas, uptimeMs: 5, writeBufferBytes: 0, walBytes: 0 }
+  return {
+    cluster: CLUSTER,
+    node: nodeInfo(node),
+    nodes,
+    replicas,
+    softwareVersion: '1.2.3',
+    diskFreeBytes: 9,
+    replicationFactor: 3,
+    uptimeMs: 5,
+    writeBufferBytes: 0,
+    walBytes: 0,
+  }
 }
 
 /** A request that has arrived at a node, with methods to answer it. */

@@ -51,6 +51,8 @@ describe('the combined status', () => {
           replicas: 2,
           leaders: 2,
           uptimeMs: 5,
+          softwareVersion: '1.2.3',
+          diskFreeBytes: 9,
         },
         { id: 2, up: true, replicas: 2, leaders: 0 },
         { id: 3, up: false, replicas: 2, leaders: 0, uptimeMs: null },

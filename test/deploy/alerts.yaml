@@ -36,6 +36,37 @@ tests:
         exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
   - interval: 1m
     input_series:
+      - { series: 'holdfast_ranges_under_replicated{job="bad"}', values: 2x30 }
+      - { series: 'holdfast_ranges_under_replicated{job="good"}', values: 2x15 0x15 }
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="HoldfastRangesUnderReplicated",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{job="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'holdfast_scrub_failing{instance="bad"}', values: 1x30 }
+      - { series: 'holdfast_scrub_failing{instance="good"}', values: 0x30 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="HoldfastScrubFailing",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'kube_cronjob_status_last_successful_time{cronjob="holdfast-backup",instance="bad"}', values: -108000+0x30 }
+      - { series: 'kube_cronjob_status_last_successful_time{cronjob="holdfast-backup",instance="good"}', values: -86400+0x30 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="HoldfastBackupTooOld",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'node_textfile_mtime_seconds{file="other.prom"}', values: 1x30 }
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="HoldfastBackupMissing",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{}', value: 1 }]
+  - interval: 1m
+    input_series:
       - { series: 'holdfast_ranges_without_leader{instance="bad"}', values: 2x30 }
       - { series: 'holdfast_ranges_without_leader{instance="good"}', values: 0x14 2 0x14 }
     promql_expr_test:

@@ -128,7 +128,7 @@ class World {
 
   #createConfig(members: readonly Node[]): BootstrapConfig {
     const tokens = members.map(({ token }, at) => ({ node: (at + 1) as NodeId, token }))
-    return { cluster: `cluster ${++this.#clusters}` as ClusterId, nodes: [], ranges: [], tokens }
+    return { cluster: `cluster ${++this.#clusters}` as ClusterId, nodes: [], ranges: [], replicationFactor: 3, tokens }
   }
 
   async #call<Answer>(incarnation: Incarnation, address: string, action: (to: ModelNode) => Answer): Promise<Answer> {

@@ -1,5 +1,6 @@
 import { readdir, rm } from 'node:fs/promises'
 import { afterEach, describe, expect, test } from 'vitest'
+import { nodesTable, statusSummary } from '../../cli/output/status-tables.js'
 import { initCluster } from '../../src/client/index.js'
 import { rejoinNode } from '../../src/server/index.js'
 import { callIdentify, callJoin } from '../../src/server/peers/peer-calls.js'
@@ -8,6 +9,35 @@ import { eventually, ignoreUnavailable, rejectionOf, ServerFixture, waitUntilSer
 
 const fixture = new ServerFixture()
 afterEach(() => fixture.clear())
+
+describe('a cluster that starts with one node', () => {
+  test('is reported as under-replicated until two more have joined', async () => {
+    const first = await (await fixture.node()).start({ http: '127.0.0.1:0' })
+    await fixture.init(first)
+    const db = await fixture.connect([first])
+    const untilUnderReplicated = (count: number) =>
+      eventually(async () => {
+        const metrics = await (await fetch(`http://${first.http}/metrics`)).text()
+        const status = await db.cluster.status()
+        const isReached = status.replication?.underReplicated.length === count
+        return isReached && metrics.includes(`\nholdfast_ranges_under_replicated ${count}\n`) ? status : null
+      })
+    const alone = await untilUnderReplicated(2)
+    expect(statusSummary(alone, null)).toContain(
+      'Under-replicated: 2 ranges with fewer than 3 live replicas. Add 2 nodes',
+    )
+    expect(nodesTable(alone)).toMatch(/VERSION +DISK FREE\n.* \d+\.\d+\.\d+\S* +[\d.]+ ?[KMGT]iB/)
+    for (let count = 0; count < 2; count++) await (await fixture.node([first.peer])).start()
+    const { ranges } = await untilUnderReplicated(0)
+    expect(ranges.map(({ replicas }) => replicas.length)).toEqual([3, 3])
+  })
+
+  test('keeps a replication factor of 1 that was asked for', async () => {
+    const first = await (await fixture.node()).start()
+    await initCluster(first.client, { replicas: 1 })
+    expect((await (await fixture.connect([first])).cluster.placement()).settings.replicas).toBe(1)
+  })
+})
 
 describe('a node that joins after init', () => {
   test('gets an id, is listed, and serves as a router without replicas', async () => {

@@ -9,6 +9,8 @@ export interface BootstrapConfig {
   readonly cluster: ClusterId
   readonly nodes: readonly NodeInfo[]
   readonly ranges: readonly Descriptor[]
+  /** How many voters each range should have. The initial ranges have fewer if there are not enough nodes yet. */
+  readonly replicationFactor: number
   /** Assigns a node id to each data directory, which is identified by its random token. */
   readonly tokens: readonly { readonly node: NodeId; readonly token: string }[]
 }

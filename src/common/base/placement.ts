@@ -59,6 +59,7 @@ export interface PlacementProgress {
 }
 
 export const SNAPSHOT_RATE = { min: 2 ** 20, max: limits.snapshotBytesPerSecondMax } as const
+export const DEFAULT_REPLICAS = 3
 export const REPLICAS_MAX = 7
 /** The maximum number of problems in a placement report. */
 export const PROBLEMS_MAX = 1_000

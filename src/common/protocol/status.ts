@@ -51,6 +51,12 @@ export interface NodeStatus {
   readonly uptimeMs: number
   readonly writeBufferBytes: number
   readonly walBytes: number
+  /** The version of Holdfast that the node runs. Null for simulated nodes. */
+  readonly softwareVersion: string | null
+  /** The free space on the file system of the data directory, or null if it is unknown. */
+  readonly diskFreeBytes: number | null
+  /** How many voters each range should have, or null if the node has not learned it yet. */
+  readonly replicationFactor: number | null
 }
 
 export const status: Operation<StatusBody, StatusReplyBody> = {

@@ -46,7 +46,13 @@ export function expiryOf({ validTo }: X509Certificate): number {
   return Date.parse(validTo)
 }
 
-function chainOf(socket: TLSSocket): Buffer[] {
+/** Whether a certificate is self-signed. A handshake trusts a chain only if it ends in such a CA. */
+export function isRoot(ca: X509Certificate): boolean {
+  return ca.checkIssued(ca)
+}
+
+/** The peer's certificate, followed by its issuers. */
+export function chainOf(socket: TLSSocket): Buffer[] {
   const chain = new Set<DetailedPeerCertificate>()
   for (let link = socket.getPeerCertificate(true); link?.raw && !chain.has(link); link = link.issuerCertificate)
     chain.add(link)
@@ -57,10 +63,10 @@ function chainOf(socket: TLSSocket): Buffer[] {
  * Returns the wall time until which the chain is valid, or 0. Every signature is verified, because Node links a chain
  * by names alone and the peer can add arbitrary certificates to it.
  */
-function validUntilMs(chain: readonly Buffer[], cas: CaList): number {
+export function validUntilMs(chain: readonly Buffer[], cas: CaList): number {
   // Walk from the peer's certificate towards its issuers. A link signed by a trusted root completes a path, which is
   // valid until its first certificate expires. The result is the expiry of the longest-lived path.
-  const roots = cas.filter((ca) => ca.checkIssued(ca))
+  const roots = cas.filter(isRoot)
   let [untilMs, linksEndMs] = [0, Number.POSITIVE_INFINITY]
   let below: X509Certificate | null = null
   try {

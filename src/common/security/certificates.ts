@@ -6,7 +6,8 @@ import { createSecureContext, type PeerCertificate, type SecureContext, type Sec
 import { isOneOf } from '../access/permissions.js'
 import { HoldfastError } from '../base/errors.js'
 import { type Logger, silentLogger } from '../base/ports.js'
-import { expiryOf, PeerCertificateMonitor } from './certificate-monitor.js'
+import { expiryOf, isRoot, PeerCertificateMonitor, validUntilMs } from './certificate-monitor.js'
+import { trialHandshake } from './trial-handshake.js'
 
 /** The file names in a certificate directory. They match a Kubernetes TLS secret. */
 export const CERTIFICATE_FILES = { ca: 'ca.crt', cert: 'tls.crt', key: 'tls.key' } as const
@@ -25,6 +26,7 @@ export interface LoadedCertificates {
   readonly options: SecureContextOptions
   readonly context: SecureContext
   readonly cas: readonly X509Certificate[]
+  readonly expiresMs: number
   /** This process's certificate. Null if the directory has only the CA, as for a client that uses a password. */
   readonly own: (CertificateSubject & { readonly certificate: X509Certificate }) | null
 }
@@ -72,10 +74,9 @@ export class Certificates {
     return this.#loaded
   }
 
-  /** Wall time at which this process's certificate or the longest-lived CA expires, whichever is first. */
+  /** Wall time at which the first certificate in this process's chain expires; without a chain, the last root CA. */
   get expiresMs(): number {
-    const { own, cas } = this.current
-    return Math.min(Math.max(...cas.map(expiryOf)), own === null ? Number.POSITIVE_INFINITY : expiryOf(own.certificate))
+    return this.current.expiresMs
   }
 
   /** Checks the subject of a peer's correctly signed certificate. Returns the reason to reject it, or null. */
@@ -140,13 +141,21 @@ async function load(
         `${CERTIFICATE_FILES.ca} is missing or empty; expected one of the folders that \`holdfast cert create\` makes, such as user-root`,
       )
     }
+    if (!cas.some(isRoot))
+      throw new Error(
+        `${CERTIFICATE_FILES.ca} has only intermediate CAs; add the root CA, ${oneLine(cas.at(-1)!.issuer)}`,
+      )
     // A client may have only the CA. A listener needs its own certificate, and so does a process that had one before.
     const hasOwn = cert !== undefined || key !== undefined || requirements !== undefined || before?.own != null
     if (hasOwn && !(cert && key))
       throw new Error(`${cert ? CERTIFICATE_FILES.key : CERTIFICATE_FILES.cert} is missing or empty`)
-    const own = hasOwn ? validateOwnCertificate(parseAll(cert), cas, requirements) : null
+    const own = hasOwn ? validateOwnCertificate(parseAll(cert), requirements) : null
     const options = { ca, cert, key, minVersion: 'TLSv1.3' } as const
-    return { options, context: createSecureContext(options), cas, own }
+    const context = createSecureContext(options)
+    const expiresMs =
+      own === null ? Math.max(...cas.filter(isRoot).map(expiryOf)) : await validateChain(options, cas, requirements)
+    if (expiresMs <= Date.now()) throw new Error(`${CERTIFICATE_FILES.ca} has no root CA that is still valid`)
+    return { options, context, cas, own, expiresMs }
   } catch (cause) {
     const reason = (cause as Error).message.replace(
       /.*key values mismatch/,
@@ -159,7 +168,6 @@ async function load(
 /** Validates this process's own certificate. Peers make the same checks, but disconnect without giving a reason. */
 function validateOwnCertificate(
   chain: X509Certificate[],
-  cas: X509Certificate[],
   requirements?: ListenerRequirements,
 ): LoadedCertificates['own'] {
   const [certificate] = chain
@@ -169,14 +177,42 @@ function validateOwnCertificate(
   const problem = [
     expiryOf(certificate) <= Date.now() && `expired on ${validTo}; see \`holdfast cert renew\``,
     Date.parse(validFrom) > Date.now() && `is not valid before ${validFrom}`,
-    !cas.some(({ publicKey }) => chain.at(-1)!.verify(publicKey)) &&
-      `is not signed by any CA in ${CERTIFICATE_FILES.ca}`,
     requirements?.kinds.includes(subject.kind) === false &&
       `is a ${subject.kind} certificate; expected one from \`holdfast cert create --${requirements.kinds[0]}\``,
     ...(requirements?.hosts ?? []).map((host) => hostMismatch(certificate, host)),
   ].find(Boolean)
   if (problem) throw new Error(`${CERTIFICATE_FILES.cert} ${problem}`)
   return { ...subject, certificate }
+}
+
+/** Validates this process's chain of certificates as a peer will. Returns the wall time until which it is valid. */
+async function validateChain(
+  options: SecureContextOptions,
+  cas: X509Certificate[],
+  requirements?: ListenerRequirements,
+): Promise<number> {
+  const { asClient, asServer, chain } = await trialHandshake(options)
+  const code = asClient ?? (requirements === undefined ? null : asServer)
+  if (code === null) return validUntilMs(chain, cas)
+  const links = chain.map((raw) => new X509Certificate(raw))
+  throw new Error(`${CERTIFICATE_FILES.cert} ${explainRejection(code, links)} (${code})`)
+}
+
+function explainRejection(code: string, chain: readonly X509Certificate[]): string {
+  for (const link of chain) {
+    const dependency = `depends on the CA ${oneLine(link.subject)}, which`
+    if (expiryOf(link) <= Date.now()) return `${dependency} expired on ${link.validTo}`
+    if (Date.parse(link.validFrom) > Date.now()) return `${dependency} is not valid before ${link.validFrom}`
+  }
+  if (/ISSUER|SIGNATURE|SELF_SIGNED/.test(code))
+    return `is not signed by any CA in ${CERTIFICATE_FILES.ca}, or lacks an intermediate: its chain needs ${oneLine(chain.at(-1)!.issuer)}`
+  if (code === 'INVALID_PURPOSE')
+    return 'or one of its CAs has the wrong key usage; expected clientAuth, and for a listener also serverAuth'
+  return 'would be rejected in a TLS handshake'
+}
+
+function oneLine(distinguishedName: string): string {
+  return distinguishedName.replaceAll('\n', ', ')
 }
 
 function parseAll(pem = ''): X509Certificate[] {

@@ -11,11 +11,10 @@ import { META_RANGE } from '../../common/base/ids.js'
 import { splitPoint } from '../../common/base/key-group.js'
 import { DATA_SPAN, META_SPAN } from '../../common/base/keyspace.js'
 import { limits } from '../../common/base/limits.js'
-import { REPLICAS_MAX } from '../../common/base/placement.js'
+import { DEFAULT_REPLICAS, REPLICAS_MAX } from '../../common/base/placement.js'
 import { contains } from '../../common/base/span.js'
 import type { IdentifyResponse } from '../peers/peer-types.js'
 
-export const DEFAULT_REPLICAS = 3
 /**
  * Size limit of the initial range descriptors. They are written to the meta range (the cluster's index of ranges and
  * nodes) in one Raft entry, which must also have room for the list of nodes.
@@ -23,7 +22,7 @@ export const DEFAULT_REPLICAS = 3
 export const BOOTSTRAP_BYTES_MAX = limits.entryBytesMax / 2
 
 export interface BootstrapOptions {
-  /** Replicas per range. Null means 3, or the number of nodes if that is lower. */
+  /** Replicas per range. Null means 3, which a smaller cluster reaches as nodes join. */
   readonly replicas: number | null
   /** The boundaries between the initial data ranges. */
   readonly splitAt: readonly Key[]
@@ -45,7 +44,13 @@ export function createBootstrapConfig(
     pid,
   }))
   const tokens = members.map(({ token }, index) => ({ node: (index + 1) as NodeId, token }))
-  return { cluster, nodes, tokens, ranges: initialRanges(tokens, options) }
+  return {
+    cluster,
+    nodes,
+    tokens,
+    ranges: initialRanges(tokens, options),
+    replicationFactor: options.replicas ?? DEFAULT_REPLICAS,
+  }
 }
 
 /** Creates the descriptors of the meta range and the data ranges, with all replicas on the first nodes of the list. */

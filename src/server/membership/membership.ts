@@ -8,6 +8,7 @@ import {
 import type { NodeInfo } from '../../common/base/descriptor.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { ClusterId, IncarnationId, NodeId } from '../../common/base/ids.js'
+import { DEFAULT_REPLICAS } from '../../common/base/placement.js'
 import type { Fatal, Logger } from '../../common/base/ports.js'
 import type { Dialer } from '../../common/grpc/dialer.js'
 import type { NodeIdentity } from '../../store/storage/identity.js'
@@ -284,12 +285,12 @@ export class Membership {
       if (own === undefined) {
         throw new HoldfastError('WRONG_CLUSTER', `this node is not an initial member of cluster ${config.cluster}`)
       }
-      const { nodes, ranges, tokens } = config
+      const { nodes, ranges, tokens, replicationFactor } = config
       const identity = {
         ...this.#identity,
         cluster: config.cluster,
         node: own.node,
-        bootstrap: { nodes: [...nodes], ranges: [...ranges], tokens: [...tokens] },
+        bootstrap: { nodes: [...nodes], ranges: [...ranges], tokens: [...tokens], replicationFactor },
         address: this.#deps.self().peerAddress,
         acceptor: INITIAL_ACCEPTOR_STATE,
       }
@@ -345,7 +346,7 @@ export class Membership {
     const { cluster, bootstrap } = this.#identity
     // A node that lost its replicas no longer has the initial configuration.
     if (cluster === null || bootstrap === null || bootstrap.ranges.length === 0) return true
-    const config: BootstrapConfig = { cluster, ...bootstrap }
+    const config: BootstrapConfig = { cluster, replicationFactor: DEFAULT_REPLICAS, ...bootstrap }
     try {
       const peer = await callIdentify(peerAddress, this.#callOptions)
       if (peer.cluster === config.cluster) return true

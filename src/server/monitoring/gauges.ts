@@ -48,7 +48,7 @@ export function nodeGauges(sources: GaugeSources): Readonly<Record<string, Sampl
   })
   return {
     certificate_expiry_seconds: {
-      help: 'Time until the certificate of this node or its CA expires; +Inf without TLS',
+      help: 'Time until the certificate of this node, or one in its chain, expires; +Inf without TLS',
       sample: () => Math.floor(((sources.certificates?.expiresMs ?? Number.POSITIVE_INFINITY) - Date.now()) / 1_000),
     },
     anonymous_memory_bytes: {
@@ -63,6 +63,18 @@ export function nodeGauges(sources: GaugeSources): Readonly<Record<string, Sampl
     ),
     leaders: store('Ranges that this node leads', ({ leaders }) => leaders),
     ranges_without_leader: store('Ranges on this node without a known leader', ({ leaderless }) => leaderless.length),
+    ranges_under_replicated: {
+      help: 'Ranges of the cluster with fewer live voters than the replication factor; 0 except on the leader of the meta range',
+      sample: () => sources.open?.store.underReplicatedRanges ?? 0,
+    },
+    scrub_failing: store(
+      '1 if the background checksum verification cannot read the MANIFEST or a table, else 0',
+      ({ scrub }) => Number(scrub.isFailing),
+    ),
+    scrub_unchecked_tables: store(
+      'LevelDB tables that have not been verified yet',
+      ({ scrub }) => scrub.uncheckedTables,
+    ),
     pending_proposals: store('Writes that are queued or being replicated', ({ proposals }) => proposals),
     pending_proposal_bytes: store(
       'Size of the writes that are queued or being replicated',
@@ -74,6 +86,10 @@ export function nodeGauges(sources: GaugeSources): Readonly<Record<string, Sampl
     ),
     pending_disk_reads: store('Reads waiting for the disk', ({ coldReads }) => coldReads),
     pending_peer_frames: store('Frames from other nodes waiting to be processed', ({ frames }) => frames),
+    disk_available_bytes: {
+      help: 'Free space on the file system of the data directory; +Inf while unknown',
+      sample: () => fromStats(({ diskFreeBytes }) => diskFreeBytes, null) ?? Number.POSITIVE_INFINITY,
+    },
     disk_full: store('1 if the disk has no free space for writes, else 0', ({ diskFull }) => (diskFull ? 1 : 0)),
     write_buffer_bytes: store(
       'Size of the applied writes not yet flushed to the state database',

@@ -7,6 +7,7 @@ import { OverloadDetector } from '../../common/base/overload.js'
 import type { Clock, Fatal, Logger, Metrics } from '../../common/base/ports.js'
 import { RANGE_VERSION } from '../../common/base/range-version.js'
 import type { Dialer } from '../../common/grpc/dialer.js'
+import { packageVersion } from '../../common/process/package.js'
 import type { NodeSecurity } from '../../common/protocol/status.js'
 import type { PeerRegistry } from '../../store/replicas/ports.js'
 import { knownState } from '../../store/replicas/state/known-state.js'
@@ -144,6 +145,7 @@ export async function openNode(options: OpenNodeOptions): Promise<OpenNode> {
     site,
     disk: new DiskMonitor({ directory: options.dataDir, reserveBytes, wal }),
     security: options.security,
+    softwareVersion: packageVersion(),
     incarnation,
     bootstrap,
     wal,

@@ -43,7 +43,7 @@ export interface RestoreOptions {
   /**
    * Replicas per range.
    *
-   * @defaultValue 3, or the number of nodes if that is lower
+   * @defaultValue 3, which a smaller cluster reaches as nodes join
    */
   readonly replicas?: number | undefined
   /**

@@ -1,7 +1,7 @@
 import type { NodeInfo } from '../../common/base/descriptor.js'
 import type { ClusterId, RangeId } from '../../common/base/ids.js'
 import type { NodeStatus } from '../../common/protocol/status.js'
-import type { StateStore, Wal } from '../storage/types.js'
+import type { ScrubStatus, StateStore, Wal } from '../storage/types.js'
 import type { DiskSpace } from './maintenance/disk-space.js'
 import type { Lag, ReplicaCounters } from './quiescence/replica-counters.js'
 import type { Replica } from './replica.js'
@@ -30,6 +30,8 @@ export interface StoreStats {
   readonly diskExhausted: boolean
   readonly writeBufferBytes: number
   readonly walBytes: number
+  readonly scrub: ScrubStatus
+  readonly diskFreeBytes: number | null
   /** Log entries that are not known to be committed. */
   readonly uncommitted: Lag
   /** Committed entries that are not yet applied. Quiescent replicas are not counted. */
@@ -52,8 +54,9 @@ export function storeStats(deps: {
   readonly frames: number
   readonly clockAheadMs: number
   readonly snapshots: StoreStats['snapshots']
-  readonly state: Pick<StateStore, 'writeBufferBytes'>
+  readonly state: Pick<StateStore, 'writeBufferBytes' | 'scrub'>
   readonly wal: Pick<Wal, 'diskBytes'>
+  readonly diskFreeBytes: number | null
   readonly diskSpace: Pick<DiskSpace, 'isLocalDiskFull' | 'isReserveExhausted'>
 }): StoreStats {
   return {
@@ -66,6 +69,8 @@ export function storeStats(deps: {
     diskExhausted: deps.diskSpace.isReserveExhausted,
     writeBufferBytes: deps.state.writeBufferBytes,
     walBytes: deps.wal.diskBytes,
+    diskFreeBytes: deps.diskFreeBytes,
+    scrub: deps.state.scrub,
     clockAheadMs: deps.clockAheadMs,
   }
 }
@@ -78,6 +83,9 @@ export function nodeStatus(deps: {
   readonly nodes: NodeInfo[]
   readonly replicas: Iterable<Replica>
   readonly uptimeMs: number
+  readonly softwareVersion?: string
+  readonly diskFreeBytes: number | null
+  readonly replicationFactor: number | null
   readonly state: Pick<StateStore, 'writeBufferBytes'>
   readonly wal: Pick<Wal, 'diskBytes'>
 }): NodeStatus {
@@ -89,6 +97,9 @@ export function nodeStatus(deps: {
     nodes,
     replicas: [...replicas].map((replica) => replica.status()),
     uptimeMs,
+    softwareVersion: deps.softwareVersion ?? null,
+    diskFreeBytes: deps.diskFreeBytes,
+    replicationFactor: deps.replicationFactor,
     writeBufferBytes: state.writeBufferBytes,
     walBytes: wal.diskBytes,
   }

@@ -346,6 +346,14 @@ export class StoreComponents {
 
   status(): NodeStatus {
     const uptimeMs = Math.round(this.#options.clock.monotonicMs() - this.#startedMs)
-    return nodeStatus({ ...this.#options, nodes: this.nodes.all, replicas: this.replicas.values(), uptimeMs })
+    const replicationFactor = this.index.settings?.replicas ?? this.#options.bootstrap.replicationFactor ?? null
+    return nodeStatus({
+      ...this.#options,
+      nodes: this.nodes.all,
+      replicas: this.replicas.values(),
+      uptimeMs,
+      replicationFactor,
+      diskFreeBytes: this.#options.disk.freeBytes,
+    })
   }
 }

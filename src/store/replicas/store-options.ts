@@ -27,6 +27,7 @@ export interface StoreOptions {
   readonly site: NodeSite
   /** Used only for status reports. */
   readonly security?: NodeSecurity
+  readonly softwareVersion?: string
   readonly incarnation: IncarnationId
   /** The nodes and ranges that the cluster started with. Ranges without a replica on this node are ignored. */
   readonly bootstrap: BootstrapConfig

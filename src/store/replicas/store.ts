@@ -429,6 +429,7 @@ export class Store {
     const { state, wal } = this.#options
     return storeStats({
       diskSpace: this.#components.diskSpace,
+      diskFreeBytes: this.#options.disk.freeBytes,
       replicas,
       coldReads: requests.coldReads,
       frames: this.#frames.length,
@@ -437,6 +438,11 @@ export class Store {
       state,
       wal,
     })
+  }
+
+  /** Counts the cluster's under-replicated ranges if this node runs the allocator, and is otherwise 0. */
+  get underReplicatedRanges(): number {
+    return this.#components.placement.underReplicatedRanges
   }
 
   /** The size and limit of every queue in the store. */

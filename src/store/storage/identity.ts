@@ -19,6 +19,8 @@ export interface IncarnationRecord {
 
 /** The initial nodes and ranges of the cluster, or the part of them that concerns this node. */
 export interface StoredBootstrapConfig {
+  /** Unknown to a node that joined later. */
+  readonly replicationFactor?: number
   readonly nodes: readonly NodeInfo[]
   readonly ranges: readonly Descriptor[]
   /** Maps the token of each data directory to the node id that it was assigned. */

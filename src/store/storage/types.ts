@@ -119,6 +119,8 @@ export interface ScrubStatus {
   readonly uncheckedTables: number
   /** Number of corrupt tables found since the database was opened. */
   readonly corruptTables: number
+  /** Whether the MANIFEST is corrupt, or a table cannot be opened. */
+  readonly isFailing: boolean
 }
 
 /**

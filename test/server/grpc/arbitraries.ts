@@ -228,6 +228,9 @@ const status = record<NodeStatus>({
     }),
   ),
   uptimeMs: count,
+  softwareVersion: nullable(fc.constant('1.2.3')),
+  diskFreeBytes: nullable(count),
+  replicationFactor: nullable(count),
   writeBufferBytes: count,
   walBytes: count,
 })

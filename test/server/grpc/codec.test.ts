@@ -157,7 +157,13 @@ describe('our codecs agree with protobufjs', () => {
         ]) {
           expectRoundTrip(Peer.join, 'response', answer)
         }
-        const config = { cluster: id, nodes: [info], ranges: [range], tokens: [{ node: info.node, token: 'a' }] }
+        const config = {
+          cluster: id,
+          nodes: [info],
+          replicationFactor: 3,
+          ranges: [range],
+          tokens: [{ node: info.node, token: 'a' }],
+        }
         expectRoundTrip(Peer.bootstrap, 'request', config)
         const found = {
           ...join,

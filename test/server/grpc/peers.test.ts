@@ -504,7 +504,13 @@ describe('calls between nodes without a session', () => {
       replicas: [],
       nextReplica: 1 as never,
     }
-    const document = { cluster: CLUSTER, nodes: [info], ranges: [range], tokens: [{ node: info.node, token: 't' }] }
+    const document = {
+      cluster: CLUSTER,
+      nodes: [info],
+      replicationFactor: 3,
+      ranges: [range],
+      tokens: [{ node: info.node, token: 't' }],
+    }
     await callBootstrap(address, document)
     expect(bootstrapConfigs).toEqual([document])
     await expect(callBootstrap(address, { ...document, ranges: [] })).rejects.toMatchObject({

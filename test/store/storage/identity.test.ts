@@ -40,6 +40,7 @@ const member: NodeIdentity = {
   bootstrap: {
     nodes,
     ranges: [range, { ...range, span: { ...range.span, end: null } }],
+    replicationFactor: 3,
     tokens: [{ node: 1 as NodeId, token: 'token-1' }],
   },
 }
@@ -51,7 +52,10 @@ describe('the identity of a node', () => {
 
   const { bootstrap, cluster } = member
   const ballot = { round: 2, token: 'token-1' }
-  const acceptor = { promised: ballot, accepted: { ballot, document: { cluster: cluster!, ...bootstrap! } } }
+  const acceptor = {
+    promised: ballot,
+    accepted: { ballot, document: { cluster: cluster!, ...bootstrap!, replicationFactor: 3 } },
+  }
 
   it.each([fresh, member, { ...fresh, acceptor }])('round-trips through node.json', async (identity) => {
     const files = memoryFiles()

@@ -14,7 +14,7 @@ import { openLevel } from '../../../src/store/storage/leveldb/database.js'
 import { ManifestTail, readManifest } from '../../../src/store/storage/leveldb/manifest.js'
 import { openStateDb } from '../../../src/store/storage/leveldb/open.js'
 import { markerKey } from '../../../src/store/storage/leveldb/reserved-keys.js'
-import { Scrub } from '../../../src/store/storage/leveldb/scrub.js'
+import { parseTableListing, Scrub } from '../../../src/store/storage/leveldb/scrub.js'
 import { realSyncer } from '../../../src/store/storage/leveldb/sync-files.js'
 import { SMALL_CACHE_BYTES, SMALL_LEVEL_SIZES, storageSizes } from '../../../src/store/storage/sizing.js'
 import { singleKeyBounds } from '../../../src/store/storage/state/bounds.js'
@@ -493,10 +493,36 @@ describe('the scrub of a table of 4 MiB', () => {
       sleep: async (ms) => void pauses.push(ms),
     })
     await scrub.tick()
-    expect(scrub.status).toEqual({ tables: 1, uncheckedTables: 0, corruptTables: 0 })
+    expect(scrub.status).toEqual({ tables: 1, uncheckedTables: 0, corruptTables: 0, isFailing: false })
     expect(pauses.reduce((a, b) => a + b, 0)).toBeCloseTo(530, -2)
     expect(Math.max(...pauses)).toBeLessThan(50)
   })
+
+  test.each(['before', 'after'])(
+    'continues, and says so once, if the MANIFEST is damaged %s it was first read',
+    async (when) => {
+      const level = await openLevel(directory, SMALL_LEVEL_SIZES)
+      const log = vi.fn()
+      const scrub = new Scrub({
+        directory,
+        manifest: new ManifestTail(directory),
+        tablesInMemory: () => parseTableListing(level.getProperty('leveldb.sstables')),
+        logger: { log },
+        verifiedTables: [],
+        onCorruptTable: () => {},
+        sleep: async () => {},
+      })
+      if (when === 'after') await scrub.tick()
+      const path = join(directory, (await readManifest(directory))!.name)
+      await writeFile(path, (await readFile(path)).fill(7, 10, 20))
+      vi.spyOn(performance, 'now').mockReturnValue(performance.now() + 7 * 60 * 60 * 1_000)
+      for (let i = 0; i < 5; i++) await scrub.tick()
+      vi.restoreAllMocks()
+      await level.close()
+      expect(scrub.status).toEqual({ tables: 1, uncheckedTables: 0, corruptTables: 0, isFailing: true })
+      expect(log.mock.calls).toEqual([['error', expect.stringContaining('MANIFEST')]])
+    },
+  )
 
   test('pauses for longer on an overloaded node', async () => {
     const sleep = vi.fn(async () => {})

@@ -1,7 +1,7 @@
 import { type Descriptor, isJoint, voterNodes } from '../../../common/base/descriptor.js'
 import { META_RANGE, NO_VERSION, type NodeId, type RangeId, type Term } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
-import { DEAD_AFTER_MS, type PlacementProgress } from '../../../common/base/placement.js'
+import { DEAD_AFTER_MS, DEFAULT_REPLICAS, type PlacementProgress } from '../../../common/base/placement.js'
 import type { Logger } from '../../../common/base/ports.js'
 import { type ClusterSettings, encodeSettings, SETTINGS_KEY } from '../../kv/meta.js'
 import {
@@ -32,7 +32,6 @@ const COOLDOWN_SWEEP_CYCLES = 50
  * the new replica one poll later.
  */
 const DECOMMISSION_CYCLES_MIN = 25
-const REPLICAS_AFTER_RECOVERY = 3
 /** Throttles planning: after a pass, the allocator waits one cycle per this many ranges. */
 const RANGES_PER_CYCLE = 500
 
@@ -104,8 +103,11 @@ export class Allocator {
     // No settings are stored, so use defaults. Either the cluster is new, or the meta range was rebuilt after a loss of
     // quorum, which raises its generation above 1. A rebuilt range may have a single voter, and that must not become
     // the cluster's replication factor.
-    const minimum = descriptor.generation > 1 && others().length > 0 ? REPLICAS_AFTER_RECOVERY : 1
-    const replicas = Math.max(minimum, voterNodes(bootstrap.ranges[0] ?? descriptor).length)
+    const minimum = descriptor.generation > 1 && others().length > 0 ? DEFAULT_REPLICAS : 1
+    const replicas = Math.max(
+      minimum,
+      bootstrap.replicationFactor ?? voterNodes(bootstrap.ranges[0] ?? descriptor).length,
+    )
     return { replicas, deadAfterMs: DEAD_AFTER_MS.default, paused: false, memberships: {} }
   }
 
@@ -122,6 +124,14 @@ export class Allocator {
     const isMoving = [...view.running, ...planned].some(({ kind }) => kind === 'move')
     if (!isMoving && !this.#descriptors.some(isReplacingReplica)) this.#estimator.update([])
     else if (this.#estimator.isSampleDue) this.progress(view)
+  }
+
+  /** The number of ranges with fewer live voters than the replication factor. */
+  get underReplicatedRanges(): number {
+    const { replicas } = this.settings
+    const live = new Set(this.#nodes.filter(isLive).map(({ node }) => node))
+    return this.#descriptors.filter((each) => voterNodes(each).filter((node) => live.has(node)).length < replicas)
+      .length
   }
 
   /** Call this only while `isReady`. With a single writer and one write at a time, no update is lost. */

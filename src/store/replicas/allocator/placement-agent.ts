@@ -31,6 +31,10 @@ export class PlacementAgent {
     this.stats = new StatsReporter(deps)
   }
 
+  get underReplicatedRanges(): number {
+    return this.#allocator?.isCurrent ? this.#allocator.underReplicatedRanges : 0
+  }
+
   isDue(tick: number): boolean {
     return (
       tick % ALLOCATOR_CYCLE_TICKS === 0 &&

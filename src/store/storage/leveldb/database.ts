@@ -2,7 +2,7 @@ import { statfs } from 'node:fs/promises'
 import { setTimeout } from 'node:timers/promises'
 import { ClassicLevel } from 'classic-level'
 import type { Backoff } from '../../../common/base/overload.js'
-import type { Metrics } from '../../../common/base/ports.js'
+import type { Logger, Metrics } from '../../../common/base/ports.js'
 import { CorruptionError } from '../../../common/protocol/log/errors.js'
 import { isDiskFull } from '../disk-full.js'
 import type { LevelSizes } from '../sizing.js'
@@ -26,7 +26,7 @@ import { inspectDatabase } from './inspect.js'
 import { ManifestTail, userKey } from './manifest.js'
 import { hasCorruptRecord } from './repair-tables.js'
 import { isReservedKey, MARKERS_END, markerKey, markerOf } from './reserved-keys.js'
-import { Scrub } from './scrub.js'
+import { parseTableListing, Scrub } from './scrub.js'
 import { type LevelSyncer, syncLogFiles } from './sync-files.js'
 import { TableFile } from './table-file.js'
 import { verifyTable } from './verify-table.js'
@@ -97,6 +97,7 @@ export interface LevelDbDeps {
   /** See `OpenStateDbOptions`. */
   readonly isBulk: boolean
   readonly backoff: Backoff
+  readonly logger: Logger | undefined
 }
 
 /**
@@ -145,6 +146,8 @@ export class LevelDb implements StateDb {
       directory: deps.directory,
       manifest: this.#manifest,
       verifiedTables: deps.verifiedTables,
+      tablesInMemory: () => parseTableListing(this.#level.getProperty('leveldb.sstables')),
+      logger: deps.logger,
       backoff: deps.backoff,
       onCorruptTable: (table, problem) => {
         this.#knownProblems.set(table, problem)

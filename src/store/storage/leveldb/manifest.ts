@@ -69,6 +69,16 @@ export class ManifestTail {
     this.#directory = directory
   }
 
+  /** Why the end of the file was ignored when it was last read, or null. If that lasts, the file is corrupt. */
+  get tailProblem(): string | null {
+    return this.#edits?.tailProblem ?? null
+  }
+
+  /** Makes the next call of `tables` read, and so verify, the whole file again. */
+  rewind(): void {
+    this.#edits = null
+  }
+
   /**
    * Returns the live tables by number. Rejects if the files cannot be read right now; the next call resumes after the
    * last valid edit.
@@ -80,7 +90,7 @@ export class ManifestTail {
     const file = known && (await stat(join(this.#directory, known.name)).catch(() => null))
     if (known !== null && file?.size === known.end) return known.tables
     const name = await currentName(this.#directory)
-    if (name === null) return new Map()
+    if (name === null) throw new CorruptionError('CURRENT is missing')
     if (this.#edits?.name !== name) this.#edits = new ManifestReplay(name)
     // Use a local variable, because a concurrent call may replace `#edits` during the await.
     const edits = this.#edits
@@ -151,6 +161,7 @@ class ManifestReplay {
   #offset = 0
   /** The file offset after the last applied edit. */
   end = 0
+  tailProblem: string | null = null
 
   constructor(name: string) {
     this.name = name
@@ -189,6 +200,7 @@ class ManifestReplay {
         this.end = start + item.end
       }
     }
+    this.tailProblem = bad && `${this.name}, from byte ${start}: ${bad}`
   }
 
   #applyEdit(bytes: Uint8Array): void {

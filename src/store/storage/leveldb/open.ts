@@ -136,6 +136,7 @@ class StateDbOpener {
       syncer: this.#syncer,
       corruptionFile,
       verifiedTables: inspection.verifiedTables,
+      logger: this.#options.logger,
       highestStorage: extent.highestStorage,
       isBulk: this.#options.isBulk ?? false,
       backoff: this.#options.backoff ?? noBackoff,

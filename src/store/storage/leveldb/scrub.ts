@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type Backoff, noBackoff } from '../../../common/base/overload.js'
+import { type Logger, silentLogger } from '../../../common/base/ports.js'
 import type { ScrubStatus } from '../types.js'
 import type { LiveTable, ManifestTail } from './manifest.js'
 import { TableFile } from './table-file.js'
@@ -9,6 +10,16 @@ const TICK_MS = 1_000
 const TABLES_PER_TICK = 4
 const BYTES_PER_SECOND = 8 * 1024 * 1024
 const RECHECK_AFTER_MS = 6 * 60 * 60 * 1_000
+/** A single failure is normal while the MANIFEST is being written. */
+const FAILURES_REPORTED_AT = 3
+
+type Tables = ReadonlyMap<number, Pick<LiveTable, 'number' | 'bytes'>>
+
+/** Parses LevelDB's property `leveldb.sstables`, which lists the live tables from memory. */
+export function parseTableListing(listing: string): Tables {
+  const lines = [...listing.matchAll(/^ (\d+):(\d+)\[/gm)]
+  return new Map(lines.map(([, number, bytes]) => [Number(number), { number: Number(number), bytes: Number(bytes) }]))
+}
 
 /**
  * Verifies the checksums of LevelDB's tables in the background: each table soon after it appears, and then every six
@@ -26,7 +37,12 @@ export class Scrub {
    */
   readonly #verifiedAt = new Map<number, number>()
   readonly #manifest: ManifestTail
-  #tables: ReadonlyMap<number, LiveTable> = new Map()
+  #manifestReadAt = performance.now()
+  readonly #tablesInMemory: () => Tables
+  readonly #logger: Logger
+  /** The number of consecutive ticks that have failed. */
+  #failures = 0
+  #tables: Tables = new Map()
   readonly #corruptTables = new Set<number>()
   #timer: NodeJS.Timeout | null = null
   #running: Promise<void> = Promise.resolve()
@@ -38,11 +54,16 @@ export class Scrub {
     verifiedTables: readonly number[]
     onCorruptTable: (table: number, problem: string) => void
     backoff?: Backoff
+    /** Lists the live tables without the MANIFEST. Default: those that it listed last. */
+    tablesInMemory?: () => Tables
+    logger?: Logger | undefined
     /** For tests. */
     sleep?: (ms: number) => Promise<void>
   }) {
     this.#directory = deps.directory
     this.#manifest = deps.manifest
+    this.#tablesInMemory = deps.tablesInMemory ?? (() => this.#tables)
+    this.#logger = deps.logger ?? silentLogger
     this.#onCorruptTable = deps.onCorruptTable
     this.#backoff = deps.backoff ?? noBackoff
     this.#sleep = deps.sleep ?? sleep
@@ -52,7 +73,12 @@ export class Scrub {
   get status(): ScrubStatus {
     const tables = [...this.#tables.values()]
     const uncheckedTables = tables.filter(({ number }) => !this.#verifiedAt.has(number)).length
-    return { tables: tables.length, uncheckedTables, corruptTables: this.#corruptTables.size }
+    return {
+      tables: tables.length,
+      uncheckedTables,
+      corruptTables: this.#corruptTables.size,
+      isFailing: this.#failures >= FAILURES_REPORTED_AT,
+    }
   }
 
   start(delayMs = TICK_MS): void {
@@ -71,22 +97,34 @@ export class Scrub {
     await this.#running
   }
 
-  /**
-   * Verifies the next few tables that are due. If the files cannot be read now, for example because the MANIFEST is
-   * being replaced, the next tick tries again.
-   */
+  /** Verifies the next few tables that are due. A file that cannot be read is retried, and does not stop the others. */
   async tick(): Promise<void> {
-    try {
-      await this.#refreshTables()
-      for (const number of this.#due()) await this.#verify(number)
-    } catch {
-      this.#tables = new Map()
-    }
+    const errors: Error[] = []
+    const onError = (error: Error) => void errors.push(error)
+    await this.#refreshTables(onError).catch(onError)
+    for (const number of this.#due()) await this.#verify(number).catch(onError)
+    this.#failures = errors.length === 0 ? 0 : this.#failures + 1
+    if (this.#failures !== FAILURES_REPORTED_AT) return
+    const advice = 'Its data may not survive a restart, so take a backup first unless other nodes have replicas'
+    this.#logger.log('error', `the state database cannot be verified: ${errors[0]!.message}. ${advice}`)
   }
 
-  async #refreshTables(): Promise<void> {
-    this.#tables = await this.#manifest.tables()
+  async #refreshTables(onError: (error: Error) => void): Promise<void> {
+    this.#tables = await this.#readManifest().catch((error: Error) => {
+      onError(error)
+      return this.#tablesInMemory()
+    })
     for (const number of this.#verifiedAt.keys()) if (!this.#tables.has(number)) this.#verifiedAt.delete(number)
+  }
+
+  async #readManifest(): Promise<Tables> {
+    if (performance.now() - this.#manifestReadAt > RECHECK_AFTER_MS) {
+      this.#manifestReadAt = performance.now()
+      this.#manifest.rewind()
+    }
+    const tables = await this.#manifest.tables()
+    if (this.#manifest.tailProblem !== null) throw new Error(this.#manifest.tailProblem)
+    return tables
   }
 
   /** Picks the tables for this tick: unverified ones first (newest first), then those verified longest ago. */
@@ -104,10 +142,10 @@ export class Scrub {
   async #verify(number: number): Promise<void> {
     const table = this.#tables.get(number)
     if (table === undefined || this.#closed) return
-    this.#verifiedAt.set(number, performance.now())
     const file = await TableFile.open(this.#directory, table, (bytes) => this.#pause(bytes))
     // A missing file was compacted away in the meantime.
     const problem = file === null ? null : await verifyTable(table, file).finally(() => file.close())
+    this.#verifiedAt.set(number, performance.now())
     if (problem === null || this.#closed) return
     this.#corruptTables.add(number)
     this.#onCorruptTable(number, problem)

@@ -24,7 +24,11 @@ export class TableFile {
   #length = 0
 
   /** Resolves to null if the file does not exist. */
-  static async open(directory: string, { number }: LiveTable, pause?: Pause): Promise<TableFile | null> {
+  static async open(
+    directory: string,
+    { number }: Pick<LiveTable, 'number'>,
+    pause?: Pause,
+  ): Promise<TableFile | null> {
     let handle: FileHandle
     try {
       handle = await open(join(directory, tableName(number)))

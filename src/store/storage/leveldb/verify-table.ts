@@ -9,7 +9,7 @@ import { readUint32 } from './varint.js'
  * Verifies the checksum of every block of a table, including the index blocks. Returns a description of the first
  * problem, or null. With a corrupt block, LevelDB could return wrong values, hide keys, or fail every compaction.
  */
-export async function verifyTable(table: LiveTable, file: TableFile): Promise<string | null> {
+export async function verifyTable(table: Pick<LiveTable, 'bytes'>, file: TableFile): Promise<string | null> {
   if (file.bytes !== table.bytes) return `the file has ${file.bytes} bytes instead of ${table.bytes}`
   try {
     if (file.bytes < FOOTER_BYTES) return 'the file is too short'

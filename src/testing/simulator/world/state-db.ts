@@ -136,7 +136,7 @@ export class MemoryStateDb implements StateDb {
   }
 
   get scrub(): ScrubStatus {
-    return { tables: 0, uncheckedTables: 0, corruptTables: 0 }
+    return { tables: 0, uncheckedTables: 0, corruptTables: 0, isFailing: false }
   }
 
   /**
