@@ -27,7 +27,7 @@ interface Settings {
 
 interface Result extends Measurement {
   readonly name: string
-  /** CPU time per operation of the process that has the database open, warm-up included. */
+  /** CPU time per operation of the process that has the database open. */
   readonly cpuUs: number
 }
 
@@ -119,13 +119,16 @@ class LargeBenchmark {
   /** Measures a closed loop in which each call of `run` counts as `per` operations. */
   async #measure(name: string, run: () => Promise<unknown>, { pid = this.#node.pid, per = 1 } = {}): Promise<Result> {
     const { concurrency, seconds } = this.#settings
+    const workers = Math.ceil(concurrency / per)
+    // V8 takes tens of thousands of operations to optimize a path, and the caches are empty after a restart.
+    await measureLoad({ concurrency: workers, call: run }, seconds)
     const cpuBefore = cpuSeconds(pid)
     let operations = 0
     const call = (): Promise<unknown> => {
       operations += per
       return run()
     }
-    const measured = await measureLoad({ concurrency: Math.ceil(concurrency / per), call }, seconds)
+    const measured = await measureLoad({ concurrency: workers, call }, seconds)
     const cpuUs = Math.round((1e6 * (cpuSeconds(pid) - cpuBefore)) / operations)
     const result = { ...measured, perSecond: measured.perSecond * per, name, cpuUs }
     this.results.push(result)
@@ -148,10 +151,10 @@ await runCommand(
     settings: {
       mib: { value: 1_280, min: 160, max: 40_960, about: 'size of the data in MiB' },
       cache: { value: 0, min: 0, max: 4_096, about: 'cache size in MiB, or 0 for a tenth of the data' },
-      seconds: { value: 5, min: 1, max: 120, about: 'duration of each measurement' },
+      seconds: { value: 5, min: 1, max: 120, about: 'duration of each measurement, and of its warm-up' },
       concurrency: { value: 128, min: 1, max: 1_024, about: 'number of concurrent requests' },
     },
-    secondsMax: ({ mib, seconds }) => 600 + mib + 10 * seconds,
+    secondsMax: ({ mib, seconds }) => 600 + mib + 20 * seconds,
   },
   async (settings, scope) => {
     if (process.platform !== 'linux') throw new SkipError('this benchmark reads /proc, which this system does not have')

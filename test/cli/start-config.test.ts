@@ -33,9 +33,10 @@ describe('settings of start', () => {
   })
 
   it('take sizes with units, and reject a size that is too small to be meant as bytes', async () => {
-    const [file, env] = [configFile('range-max-size: 1.5GiB\n'), { HOLDFAST_DISK_RESERVE: '8MB' }]
+    const [file, env] = [configFile('range-max-size: 1.5GiB\ncache-size: 1GiB\n'), { HOLDFAST_DISK_RESERVE: '8MB' }]
     expect(await readStartSettings({ file, env, flags: {} })).toEqual({
       'range-max-size': 1.5 * 2 ** 30,
+      'cache-size': 2 ** 30,
       'disk-reserve': 8e6,
     })
     await expect(readStartSettings({ file: configFile('range-max-size: 64\n'), env, flags: {} })).rejects.toThrow(

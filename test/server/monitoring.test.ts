@@ -180,7 +180,7 @@ describe('the metrics of a node', () => {
 
   test('compute the store stats once per scrape', async () => {
     const stats = vi.fn(() => storeStats({ replicas: new ReplicaMap(), state: {}, wal: {}, snapshots: {} } as never))
-    const open = { store: { stats }, peers: { stats: () => ({}) } } as never
+    const open = { store: { stats }, db: {}, peers: { stats: () => ({}) } } as never
     const gauges = nodeGauges({
       open,
       clients: null,
@@ -222,7 +222,7 @@ describe('the metrics of a node', () => {
     const metrics = new NodeMetrics()
     new NodeMonitor({ metrics, isMember: () => false })
     const text = readFileSync(join(root, 'docs/guides/monitoring.md'), 'utf8')
-    const documented = [...text.matchAll(/^\| `(holdfast_[a-z_]+)`/gm)].map(([, name]) => name)
+    const documented = [...text.matchAll(/^\| `(holdfast_[a-z0-9_]+)`/gm)].map(([, name]) => name)
     expect(documented.toSorted()).toEqual([...metrics.names].sort())
   })
 })

@@ -106,7 +106,7 @@ export class ReadExecutor {
     const cached = records.map((record) => this.#deps.state.peek(record))
     const lookups = records
       .filter((_, index) => cached[index] === undefined)
-      .map((record) => ({ ...record, upTo: version }))
+      .map(({ storage, key }) => ({ storage, key, upTo: version }))
     const answer = (found: readonly (StoredValue | null)[]): void => {
       const rows = this.#rows(request.keys, cached, found)
       this.#deps.outbox.reply(sink, { kind: 'rows', id: request.id, version, rows })
