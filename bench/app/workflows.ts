@@ -16,16 +16,18 @@ const PHASES = 5
 await runCommand(
   {
     name: 'bench -- workflows',
-    about: 'Measures workflow throughput and latency, the cost of many waiting runs, and fairness between tenants.',
+    about:
+      'Measures workflow throughput and latency, a large map, the cost of many waiting runs, and fairness between tenants.',
     settings: {
       rounds: { value: 3, min: 0, max: 20, about: 'number of rounds; 0 skips the throughput measurements' },
       seconds: { value: 3, min: 1, max: 60, about: 'duration of each measurement' },
+      items: { value: 10_000, min: 0, max: 10_000, about: 'items of the map; 0 skips this' },
       waiting: { value: 1_000_000, min: 0, max: 5_000_000, about: 'runs that wait for a signal; 0 skips this' },
       queued: { value: 100_000, min: 0, max: 400_000, about: 'tasks queued by the large tenant; 0 skips this' },
     },
     secondsMax: ({ rounds, seconds, waiting }) => 600 + rounds * 10 * (seconds + 2) + waiting / 400,
   },
-  async ({ rounds, seconds, waiting, queued }, scope) => {
+  async ({ rounds, seconds, items, waiting, queued }, scope) => {
     const cluster = await ProcessCluster.start()
     scope.defer('the cluster', () => cluster.stop())
     const db = await cluster.connect()
@@ -37,6 +39,7 @@ await runCommand(
     }
     for (const sampler of Object.values(memory)) scope.defer('a memory sampler', () => sampler.stop())
     if (rounds > 0) await measureThroughput(db, app, scope, { rounds, seconds })
+    if (items > 0) await measureMap(app, items, memory.host)
     const violations = waiting > 0 ? await measureWaitingRuns(app, waiting, memory) : []
     if (queued > 0) await measureFairness(app, queued)
     return violations
@@ -84,6 +87,37 @@ async function measureThroughput(
   })
   printTable(['workload (concurrency 512 unless sequential)', 'runs per second', 'p50 ms', 'p99 ms'], rows)
   console.log(`one step takes ${(medianRound('ten steps, sequential').p50Ms / 10).toFixed(1)} ms`)
+}
+
+/** Compares a map with as many independent runs of the same workflow, at the same concurrency. */
+async function measureMap(app: App, items: number, hostMemory: MemorySampler): Promise<void> {
+  const independent = (count: number) =>
+    forEachConcurrently(count, () => expectResult(app.start(workflows.chain, 3), 3))
+  const map = async (count: number) => {
+    const results = await app.invoke(workflows.fanOut, count, { timeout: '5m' })
+    const correct = results.filter((result) => result === 3).length
+    if (correct !== count) throw new Error(`expected ${count} correct results from the map, got ${correct}`)
+  }
+  const measure = async (run: (count: number) => Promise<unknown>) => {
+    // Warm up, and discard the peak so far.
+    await run(Math.ceil(items / 10))
+    hostMemory.takePeak()
+    const startMs = performance.now()
+    await run(items)
+    return [
+      Math.round((1_000 * items) / (performance.now() - startMs)),
+      Math.round(hostMemory.takePeak() / 1e6),
+    ] as const
+  }
+  const [alone, mapped] = [await measure(independent), await measure(map)]
+  printTable(
+    [`${items} three-step runs`, 'runs per second', 'peak host MB'],
+    [
+      ['independent', ...alone],
+      ['as one map', ...mapped],
+    ],
+  )
+  console.log(`the map runs at ${(mapped[0] / alone[0]).toFixed(2)} of the rate of independent runs`)
 }
 
 /**

@@ -33,6 +33,8 @@ import { pointInTime } from '../input/arguments.js'
 import { oneLine, printable, table } from '../output/tables.js'
 import { writeJson, writeLine, writeResult } from '../output/terminal.js'
 
+const CHILDREN_SHOWN = 5
+
 interface ChangeOptions extends AppCommandOptions {
   readonly wait?: true
   readonly at?: number
@@ -138,10 +140,13 @@ export function changeRunCommands(context: Context): Command[] {
   ]
   for (const command of commands)
     command.option('--wait', "then wait up to --timeout for the run's result, and print only that")
-  const terminate = runCommand('terminate', 'end a run permanently and abort its tasks').action(
+  const terminate = runCommand('terminate', 'end a run and its children at once, without compensating').action(
     (name: EntityName, options: AppCommandOptions) => showRun(context, name, options, (run) => run.terminate()),
   )
-  return [...commands, terminate]
+  const cancel = runCommand('cancel', 'stop a run and its children, and run their compensations').action(
+    (name: EntityName, options: AppCommandOptions) => showRun(context, name, options, (run) => run.cancel()),
+  )
+  return [...commands, cancel, terminate]
 }
 
 /** Applies `change` to a run, if given. Then prints the run's result (with --wait), or its status and advice on any problem. */
@@ -166,11 +171,25 @@ function showRun(
   })
 }
 
-function formatRun({ workflow, id, status, updatedAt, input, result, nodes }: RunGraph): string {
+function formatRun({
+  workflow,
+  id,
+  status,
+  updatedAt,
+  input,
+  result,
+  nodes,
+  parent,
+  error,
+  endingAs,
+}: RunGraph): string {
   const rows = nodes.map((node) => {
     const details = [
       'value' in node && jsonOf(node.value),
       node.error,
+      node.compensates && `compensates ${node.compensates}`,
+      node.progress && `progress ${jsonOf(node.progress.value)}`,
+      node.type === 'map' && node.children && `${node.children.completed} of ${node.children.total} completed`,
       node.dueAt && `${dueText(node)} ${timeOf(node.dueAt)}`,
     ]
     return [
@@ -182,19 +201,34 @@ function formatRun({ workflow, id, status, updatedAt, input, result, nodes }: Ru
       oneLine(details.filter(Boolean).join('; ')),
     ]
   })
-  const values = Object.entries({ input, result }).flatMap(([name, value]) =>
+  const values = Object.entries({ input, result, error }).flatMap(([name, value]) =>
     value === undefined ? [] : `${name}: ${jsonOf(value)}`,
   )
+  if (parent) values.push(`parent: ${parent.type}/${parent.id}`)
+  if (endingAs) values.push(`stopping, and will end as ${endingAs}`)
   const header = [`${workflow}/${id} is ${status} since ${timeOf(updatedAt)}`, ...values].map(oneLine).join('\n')
   const traces = nodes.map(({ name, failure }) =>
     failure ? `\n${failureLines(failure, `${name} threw `).map(printable).join('\n')}\n` : '',
   )
-  return `${header}\n\n${table(['STEP', 'TYPE', 'STATUS', 'REPLAY', 'FAILURES', 'VALUE OR ERROR'], rows)}${traces.join('')}`
+  return `${header}\n\n${table(['STEP', 'TYPE', 'STATUS', 'REPLAY', 'FAILURES', 'VALUE OR ERROR'], rows)}${formatChildren(nodes)}${traces.join('')}`
+}
+
+/** Lists the child runs that matter most for each step. The history has all of them. */
+function formatChildren(nodes: RunGraph['nodes']): string {
+  const rows = nodes.flatMap(({ name, children }) => {
+    if (children === undefined) return []
+    const { workflow, failed, open, lastCompleted } = children
+    return Object.entries({ failed, open, completed: lastCompleted ? [lastCompleted] : [] }).flatMap(([status, ids]) =>
+      // The quotes keep a shell from expanding the $ in the id.
+      ids.slice(0, CHILDREN_SHOWN).map((id) => [name, status, `'${workflow}/${id}'`]),
+    )
+  })
+  return rows.length === 0 ? '' : `\n${table(['STEP', 'STATUS', 'CHILD RUN'], rows)}`
 }
 
 function formatEvent(event: HistoryEvent): string {
-  const { revision, timestamp, type, node = '', error = '', failure } = event
-  const details = [describeAttempt(event), error, 'value' in event ? jsonOf(event.value) : '', changesOf(event)]
+  const { revision, timestamp, type, node = '', error = '', child = '', failure } = event
+  const details = [child, describeAttempt(event), error, 'value' in event ? jsonOf(event.value) : '', changesOf(event)]
   return [`${revision} ${timeOf(timestamp)} ${type} ${node}`.trim(), ...details.filter(Boolean)]
     .map(oneLine)
     .concat(failure ? failureLines(failure).map(printable) : [])

@@ -139,7 +139,7 @@ async function readCounts(db: Holdfast, options: AppCommandOptions, name: string
 }
 
 function bulkCommands(context: Context): Command[] {
-  const applyToRuns = (verb: 'retry' | 'terminate', workflow: string, options: FilterOptions) => {
+  const applyToRuns = (verb: 'retry' | 'cancel' | 'terminate', workflow: string, options: FilterOptions) => {
     const { status, since, until, limit } = options
     const filter = { workflow, status, since, until, limit: limit || undefined }
     return withAppOf(context, options, ['workflow', workflow], (app) => app.listRuns(filter)[verb]())
@@ -153,18 +153,21 @@ function bulkCommands(context: Context): Command[] {
     await writeResult(context.terminal, options, { retried }, `${retried} retried`)
   })
 
-  const terminateAll = clusterCommand('terminate-all', {
-    summary: 'terminate all matching runs; requires --status',
-    examples: ['holdfast workflow terminate-all verify-seller --status stuck --until 7d'],
-  }).action(async (workflow: string, options: FilterOptions) => {
-    if (options.status === undefined)
-      throw new HoldfastError(
-        'INVALID_ARGUMENT',
-        'terminating cannot be undone: pass --status running or --status stuck',
-      )
-    const terminated = await applyToRuns('terminate', workflow, options)
-    await writeResult(context.terminal, options, { terminated }, `${terminated} terminated`)
-  })
+  const endAll = (verb: 'cancel' | 'terminate', done: string) =>
+    clusterCommand(`${verb}-all`, {
+      summary: `${verb} all matching runs; requires --status`,
+      examples: [`holdfast workflow ${verb}-all verify-seller --status stuck --until 7d`],
+    }).action(async (workflow: string, options: FilterOptions) => {
+      if (options.status === undefined)
+        throw new HoldfastError(
+          'INVALID_ARGUMENT',
+          `${verb}-all cannot be undone: pass --status running or --status stuck`,
+        )
+      const count = await applyToRuns(verb, workflow, options)
+      await writeResult(context.terminal, options, { [done]: count }, `${count} ${done}`)
+    })
 
-  return [retryAll, terminateAll].map((command) => withFilters(command, 0).argument('<workflow>', 'the workflow'))
+  return [retryAll, endAll('cancel', 'cancelled'), endAll('terminate', 'terminated')].map((command) =>
+    withFilters(command, 0).argument('<workflow>', 'the workflow'),
+  )
 }

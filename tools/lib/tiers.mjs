@@ -57,6 +57,8 @@ export const SLOW = [
   'test/app/host/directory.test.ts',
   'test/app/host/messages.test.ts',
   'test/app/workflow/bulk.test.ts',
+  'test/app/workflow/children.test.ts',
+  'test/cli/workflows.test.ts',
   'test/app/workflow/flux/flux.test.ts',
   'test/app/workflow/isolation.test.ts',
   'test/examples/cards-faults.test.ts',

@@ -10,6 +10,14 @@ export const chain = workflow('chain', (w, steps: number) => {
   return last
 })
 
+/** The same as that of `forEachConcurrently`, with which the map is compared. */
+const MAP_CONCURRENCY = 256
+export const repeat = task('repeat', (_, count: number, steps: number) => Array<number>(count).fill(steps))
+/** Runs a three-step chain for each of `count` items. */
+export const fanOut = workflow('fan-out', (w, count: number) =>
+  w.map(chain, w.run(repeat, count, 3), { concurrency: MAP_CONCURRENCY }),
+)
+
 /** Runs ten tasks: one, then four parallel chains of two, then one that joins them. Returns 13. */
 export const diamond = workflow('diamond', (w) => {
   const first = w.run(step)

@@ -147,8 +147,8 @@ export interface WorkflowBuilder<Signals = AnySignals> extends StepBuilder<Signa
    *
    * @example
    * ```ts
-   * const added = w.call(Counter, 'visits').add(1)
-   * w.compensate(added).call(Counter, 'visits').add(-1)
+   * const sold = w.call(Counter, 'sales').add(1)
+   * w.compensate(sold).call(Counter, 'refunds').add(1)
    * ```
    */
   compensate<T, Item = unknown>(step: Ref<T> & Partial<MapRef<Item, T>>): CompensationBuilder<T, Item>

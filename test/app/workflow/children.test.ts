@@ -1,6 +1,6 @@
 import { describe, expect, expectTypeOf, it } from 'vitest'
 import { keys } from '../../../src/app/entity/rows.js'
-import { fn, type Workflow, workflow } from '../../../src/app/index.js'
+import { check, fn, type Workflow, workflow } from '../../../src/app/index.js'
 import { isFullVolume } from '../../support/volume.js'
 import { errorOf, scenario, take, upTo } from '../host/fixtures.js'
 import { Account, balanceOf } from './fixtures.js'
@@ -61,6 +61,21 @@ describe('a child run', () => {
       expect(await run.result()).toEqual([2_000])
     })
   })
+
+  it.each([
+    ['nap', /^naps\/p: it waits for nap\/\$.*never report/],
+    ['naps', /^nap\/\$.*its parent naps\/p does not wait/],
+  ])('is reported by check() if the rows of %s are lost', (type, problem) =>
+    scenario({ modules: [naps, nap] }, async ({ app, cluster: { db, clock }, hosts }) => {
+      await app.start(naps, [60_000], { id: 'p' })
+      await clock.sleep(200)
+      await hosts[0]!.close()
+      const rows = await take(99, db.scan({ prefix: keys.shardRecord(['test', type, 0]) }))
+      await db.batch(rows.map(({ key }) => ({ delete: key })))
+      expect((await check(db, 'test')).problems).toEqual([expect.stringMatching(problem)])
+      await db.batch(rows.map(({ key, value }) => ({ put: key, value })))
+    }),
+  )
 
   it('cannot recurse without end', () => {
     const again: Workflow<void> = workflow('again', { shards, onFailure: 'fail' }, (w) => w.child(again, undefined))

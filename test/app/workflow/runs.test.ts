@@ -158,7 +158,7 @@ describe('a run', () => {
     const flow = workflow('flow', { retention: '5s', shards: 1 }, (w, n: number) => w.run(double, n))
     return scenario({ modules: [flow, double], limits: { timerIndexPeriodMs: 1_000 } }, async ({ app, cluster }) => {
       const [short, long] = [await app.start(flow, 1, { id: 'short' }), await app.start(flow, 1, { id: 'long' })]
-      await Promise.all([...upTo(1_000).map(() => long.retry()), errorOf(app.getRun(flow, 'absent').terminate())])
+      await Promise.all([...upTo(1_000).map(() => long.retry()), errorOf(app.getRun(flow, 'absent').retry())])
       await cluster.clock.sleep(3_000)
       expect(await short.result()).toBe(2)
       await cluster.clock.sleep(6_000)

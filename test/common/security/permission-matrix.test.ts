@@ -151,6 +151,8 @@ function hostRows(): Row[] {
       ['a command', 'call', calls('add', null)],
       ['a message of an entity', 'host', calls('add', 'box/y')],
       ['signal a run', 'call', calls('signal', '/', 'waiting')],
+      ['the outcome of a child run', 'host', calls('childEnded', 'waiting/$c.0', 'waiting')],
+      ['cancel a run', 'repair', calls('cancel', '/', 'waiting')],
       ['terminate a run', 'repair', calls('terminate', '/', 'waiting')],
     ],
     query: [['a view', 'view', { view: 'n', args, isStale: false }]],

@@ -17,6 +17,8 @@ await runSuite({
     'entities deleted',
     ...['faults of nodes', 'splits', 'joins', 'leaves', 'deploys', 'erased', 'consumed', 'dead-lettered'],
     ...['task: crash', 'task: block', 'task: restart'],
+    ...['saga completed', 'saga failed', 'saga cancelled', 'compensated: completed', 'compensated: unknown'],
+    ...['sent', 'childCompleted', 'childFailed', 'childrenStopped', 'aborted', 'timedOut', 'progressed'],
     ...HISTORY_EVENT_TYPES.split(' '),
   ],
 })

@@ -1,3 +1,4 @@
+import type { App } from '../../../src/app/index.js'
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import type { Fleet } from '../entities/fleet.js'
 import { type EntityPlan, randomEntityPlan, type WorkLimitName } from '../entities/plan.js'
@@ -9,6 +10,7 @@ import { CarelessWorkload } from './careless.js'
 import { ConsumerWorkload } from './consumers.js'
 import { GraphWorkload, ignoreExpectedError } from './graphs.js'
 import { LifecycleWorkload } from './lifecycle.js'
+import { SagaWorkload } from './sagas.js'
 
 export const smallLimits: Readonly<Record<WorkLimitName, readonly number[]>> = {
   bufferedIndexEntriesMax: [0, 2],
@@ -40,7 +42,31 @@ export function randomWorkflowPlan(seed: number): EntityPlan {
   return { ...plan, hosts: Math.min(2, plan.hosts), limits: { ...shared, ...Object.fromEntries(own) } }
 }
 
+/** Every third seed runs sagas instead of the other workloads, which keeps each seed short. */
 export function simulateWorkflows(job: EntityJob): Promise<EntityOutcome> {
+  return job.seed % 3 === 0 ? simulateSagas(job) : simulateGraphs(job)
+}
+
+function simulateSagas(job: EntityJob): Promise<EntityOutcome> {
+  return simulateApp(job, randomWorkflowPlan(job.seed), (world) => {
+    const sagas = new SagaWorkload(world)
+    return {
+      definitions: () => sagas.definitions,
+      randomEntity: (random) => ({ type: random.pick(['saga', 'parcel', 'stock']), id: 'a' }),
+      async run(fleet) {
+        const db = world.cluster.client()
+        const app = await fleet.start()
+        await Promise.all([fleet.run(db), sagas.drive(app)])
+        await fleet.stopSomeHosts()
+        if (!(await settles(world, app, [sagas]))) return
+        await sagas.verify(app)
+        await fleet.finish(db, EXPECTED_LINES)
+      },
+    }
+  })
+}
+
+function simulateGraphs(job: EntityJob): Promise<EntityOutcome> {
   return simulateApp(job, randomWorkflowPlan(job.seed), (world) => {
     const [graphs, streams] = [new GraphWorkload(world), new ConsumerWorkload(world)]
     const lifecycle = new LifecycleWorkload(world)
@@ -94,6 +120,16 @@ async function run(world: World, fleet: Fleet, workloads: Workloads): Promise<vo
     careless.drive(app),
   ])
   await fleet.stopSomeHosts()
+  if (!(await settles(world, app, [graphs, streams, badTasks, lifecycle, bursts]))) return
+  await graphs.verify(app)
+  await streams.verify(app)
+  await lifecycle.verify(app)
+  await careless.verify(app)
+  await fleet.finish(db, EXPECTED_LINES)
+}
+
+/** Waits until the workloads have finished. Reports a violation and returns false if they take too long. */
+async function settles(world: World, app: App, workloads: Pick<GraphWorkload, 'unfinishedWork'>[]): Promise<boolean> {
   const poll = (workload: Pick<GraphWorkload, 'unfinishedWork'>) =>
     workload.unfinishedWork(app).catch((error) => {
       ignoreExpectedError(error)
@@ -102,20 +138,11 @@ async function run(world: World, fleet: Fleet, workloads: Workloads): Promise<vo
   const untilMs = world.cluster.nowMs + SETTLE_TIMEOUT_MS
   for (let pauseMs = 1_000; ; pauseMs += 250) {
     await world.sleep(pauseMs)
-    const unfinishedWork = [
-      ...(await poll(graphs)),
-      ...(await poll(streams)),
-      ...(await poll(badTasks)),
-      ...(await poll(lifecycle)),
-      ...(await poll(bursts)),
-    ]
-    if (unfinishedWork.length === 0) break
-    if (world.cluster.nowMs > untilMs)
-      return world.report([`${SETTLE_TIMEOUT_MS} ms after the last fault ${unfinishedWork.join('; ')}`])
+    const unfinishedWork: string[] = []
+    for (const workload of workloads) unfinishedWork.push(...(await poll(workload)))
+    if (unfinishedWork.length === 0) return true
+    if (world.cluster.nowMs <= untilMs) continue
+    world.report([`${SETTLE_TIMEOUT_MS} ms after the last fault ${unfinishedWork.join('; ')}`])
+    return false
   }
-  await graphs.verify(app)
-  await streams.verify(app)
-  await lifecycle.verify(app)
-  await careless.verify(app)
-  await fleet.finish(db, EXPECTED_LINES)
 }

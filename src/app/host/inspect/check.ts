@@ -24,11 +24,13 @@ import {
   shardOfRow,
 } from '../../entity/rows.js'
 import type { Message } from '../../entity/types.js'
+import type { RunEntityState } from '../../workflow/run.js'
 import { genericWorkflow } from '../../workflow/workflow.js'
 import { readAppRegistry } from '../routing/directory.js'
 import type { AppDefinitions } from '../types.js'
 import { LogCheck } from './check-log.js'
 import { RunIndexCheck } from './check-run-index.js'
+import { RunLinkCheck } from './check-run-links.js'
 
 /**
  * The options of {@link check}. For each listed definition, snapshots are also compared with a replay of the events.
@@ -82,7 +84,8 @@ const STUCK_MS = 20_000
  * - logs have no gaps, no call ran twice, and no timer fired early or twice;
  * - snapshots match their logs;
  * - the timer index covers all pending timers and messages;
- * - the run indexes and counts match the runs.
+ * - the run indexes and counts match the runs;
+ * - each step that waits for a child run or an entity will get an answer, and no child outlives its parent.
  *
  * @throws HoldfastError `INVALID_ARGUMENT` if there is no such app.
  * @example
@@ -98,6 +101,7 @@ export async function check(db: Holdfast, app: string, options: CheckOptions = {
   const nowMs = Math.max(0, ...[...hosts.values()].map(({ writtenMs }) => writtenMs))
   if (entityTypes.size === 0) throw invalidArgument('app', app, 'the name of an app that a host has opened')
   const result: CheckResult = { entities: 0, commits: 0, problems: [], warnings: [] }
+  const links = new RunLinkCheck(db, app, entityTypes)
   let shard = null as ShardCheck | null
   // A shard lies in one range, so the scan reads it at a single version. The end key has a number in the position of
   // the type name, because numbers sort after all strings.
@@ -113,11 +117,21 @@ export async function check(db: Holdfast, app: string, options: CheckOptions = {
     if (shard?.key[1] !== type || shard.key[2] !== number) {
       shard?.finish()
       const definition = stored.category === 'workflow' ? genericWorkflow(type) : definitions.get(type)
-      shard = new ShardCheck(key, { shards: stored.shards, definition, onEntity: options.onEntity, result, nowMs })
+      shard = new ShardCheck(key, {
+        shards: stored.shards,
+        definition,
+        onEntity: options.onEntity,
+        result,
+        nowMs,
+        links,
+      })
     }
     shard.addRow(row)
   }
   shard?.finish()
+  // The links are checked by loading runs, which needs intact logs.
+  if (result.problems.length > 0) return result
+  for await (const problem of links.finish()) if (result.problems.push(problem) === LINES_MAX) break
   return result
 }
 
@@ -127,6 +141,7 @@ interface CheckContext extends Pick<CheckOptions, 'onEntity'> {
   readonly nowMs: number
   readonly definition: EntityDefinition | undefined
   readonly result: CheckResult
+  readonly links: RunLinkCheck
 }
 
 /**
@@ -213,7 +228,7 @@ class ShardCheck {
     const log = this.#log
     if (log === null) return
     this.#log = null
-    const { shards, onEntity, result } = this.#context
+    const { shards, onEntity, result, links } = this.#context
     const { id } = log.key
     log.addOverflow(this.#overflowRows.get(id)?.flat() ?? [])
     this.#overflowRows.delete(id)
@@ -234,7 +249,10 @@ class ShardCheck {
     else if (pending !== null && wakeAt !== pending.wakeAt)
       report(`its timer index entry is at ${wakeAt}, but its log says ${pending.wakeAt}`)
     this.#checkTimers(id, pending?.timers ?? [])
-    const [oldest] = pending?.messages.values() ?? []
+    const messages = [...(pending?.messages.values() ?? [])]
+    const run = listing && (state as RunEntityState).run
+    if (run) for (const problem of links.add(entityName(log.key), run, messages)) report(problem)
+    const [oldest] = messages
     if (oldest !== undefined && this.#context.nowMs - oldest.issuedAt > STUCK_MS) {
       this.#report('warnings', id, `${describe(oldest)} is not delivered yet; the log of its host says why`)
     }
@@ -247,7 +265,7 @@ class ShardCheck {
       state,
       calls,
       rejected,
-      messages: [...(pending?.messages.values() ?? [])],
+      messages,
     })
   }
 

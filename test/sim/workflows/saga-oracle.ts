@@ -1,0 +1,76 @@
+import { hash } from '../../../src/app/entity/rows.js'
+import type { HistoryEvent, RunGraph } from '../../../src/app/index.js'
+import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
+
+export const MAP_CONCURRENCY = 2
+export const ROUNDS = 2
+
+/** A unit of money or stock that a step takes, and that its compensation returns. */
+export interface Item {
+  readonly key: string
+  /** 'once' needs a retry by an operator. */
+  readonly declines: 'never' | 'once' | 'always'
+}
+
+export interface SagaStep {
+  readonly type: 'task' | 'command' | 'child' | 'map' | 'loop'
+  /** The earlier steps that this one waits for. Tasks, commands and maps also receive their values. */
+  readonly inputs: readonly number[]
+  readonly items: readonly Item[]
+  readonly isCaught: boolean
+}
+
+export const digest = (key: string, args: readonly unknown[]) => hash(JSON.stringify([key, args]))
+
+/** Generates a saga. Unless `mayFail` is set, every failure is either caught or ends with a retry. */
+export function randomSaga(random: SeededRandom, id: string, mayFail: boolean): SagaStep[] {
+  return Array.from({ length: 2 + random.below(2) }, (_, at) => {
+    const type = random.pick(['task', 'task', 'command', 'child', 'map', 'loop'] as const)
+    const isCaught = type !== 'map' && random.chance(0.25)
+    const decline = mayFail || isCaught ? 'always' : 'once'
+    const items = Array.from({ length: type === 'map' ? 3 : Number(type !== 'loop') }, (_, item): Item => {
+      return { key: `${id}/${at}.${item}`, declines: random.chance(isCaught ? 0.5 : 0.15) ? decline : 'never' }
+    })
+    const inputs = Array.from({ length: at }, (_, from) => from).filter(() => random.chance(0.5))
+    return { type, inputs, items, isCaught }
+  })
+}
+
+/** The reference model of a saga that nobody stops. `values` has null for a skipped step, and 'DECLINED' for a failed one. */
+export function sagaOracle(saga: readonly SagaStep[]): { values: unknown[]; taken: string[]; fails: boolean } {
+  const values: unknown[] = []
+  const taken: string[] = []
+  for (const { type, inputs, items } of saga) {
+    const args = inputs.map((from) => values[from])
+    if (args.includes(null) || args.includes('DECLINED')) values.push(null)
+    else if (items.some(({ declines }) => declines === 'always')) values.push('DECLINED')
+    else {
+      const results = items.map(({ key }) => digest(key, type === 'child' ? [] : args))
+      values.push(type === 'map' ? results : (results[0] ?? ROUNDS))
+      taken.push(...items.map(({ key }) => key))
+    }
+  }
+  return { values, taken, fails: saga.some(({ isCaught }, at) => !isCaught && values[at] === 'DECLINED') }
+}
+
+/** Checks the concurrency of maps, and that compensations start in reverse order and only when nothing else runs. */
+export function* orderViolations({ nodes }: RunGraph, history: readonly HistoryEvent[]): Generator<string> {
+  /** The tasks and commands in progress, and the open children, each with the name of its step. */
+  const inProgress = new Map<string, string>()
+  let lastCompensated = nodes.length
+  for (const { type, node = '', child, changes } of history) {
+    if (type === 'childStarted' || type === 'sent') inProgress.set(child ?? node, node)
+    else if (child || ['completed', 'failed', 'aborted'].includes(type)) inProgress.delete(child ?? node)
+    if ([...inProgress.values()].filter((step) => step === node).length > MAP_CONCURRENCY)
+      yield `${node} had too many open children`
+    for (const { name, task, compensates } of nodes.filter((each) => changes[each.name] === 'running')) {
+      if (compensates !== undefined) {
+        const index = nodes.findIndex((each) => each.name === compensates)
+        if (inProgress.size > 0) yield `${name} started while ${[...inProgress.values()]} was running`
+        if (index > lastCompensated) yield `${name} started out of order`
+        lastCompensated = index
+      }
+      if (task !== undefined) inProgress.set(name, name)
+    }
+  }
+}

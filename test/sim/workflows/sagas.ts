@@ -1,0 +1,230 @@
+import { isDeepStrictEqual as isEqual } from 'node:util'
+import {
+  type App,
+  entity,
+  NonRetryableError,
+  type Ref,
+  RejectedError,
+  type RunGraph,
+  type StepError,
+  type StepOutcome,
+  type TaskContext,
+  task,
+  type WorkflowBuilder,
+  workflow,
+} from '../../../src/app/index.js'
+import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
+import { ON_PURPOSE } from '../entities/model.js'
+import type { World } from '../entities/world.js'
+import { ignoreExpectedError } from './graphs.js'
+import {
+  digest,
+  type Item,
+  MAP_CONCURRENCY,
+  orderViolations,
+  ROUNDS,
+  randomSaga,
+  type SagaStep,
+  sagaOracle,
+} from './saga-oracle.js'
+
+const RUNS = 10
+const RETRIES = {
+  timeout: '800ms',
+  heartbeatTimeout: '500ms',
+  maxAttempts: 100,
+  backoff: { initial: 100, max: 400 },
+} as const
+
+/** The input of a child run: an item to take or to return, or the round of a loop. */
+type Parcel = { readonly item: Item; readonly args: readonly unknown[] } | number
+
+/**
+ * A workload of random sagas, which are cancelled, terminated and timed out at random. Their steps take items from an
+ * entity and from a model of an external bank. A completed run must hold each item once, and a stopped one none.
+ */
+export class SagaWorkload {
+  readonly definitions
+  readonly #world: World
+  readonly #random: SeededRandom
+  readonly #mayFail: boolean
+  readonly #declined = new Set<string>()
+  /** The external bank, by idempotency key: the key of the charged item, or null once the charge has been voided. */
+  readonly #charges = new Map<string, string | null>()
+  readonly #stops = new Map<string, 'cancelled' | 'terminated'>()
+
+  readonly #stock = entity(
+    'stock',
+    {
+      shards: 1,
+      retention: '1s',
+      initialState: () => ({ taken: {} as Record<string, number> }),
+      events: {
+        added({ taken }, [key, count]: [string, number]) {
+          taken[key] = (taken[key] ?? 0) + count
+        },
+      },
+    },
+    {
+      commands: {
+        take: (ctx, item: Item, ...args: unknown[]): number => {
+          if (this.#declines(item)) throw new RejectedError('DECLINED')
+          ctx.emit('added', [item.key, 1])
+          return digest(item.key, args)
+        },
+        give: (ctx, key: string) => ctx.emit('added', [key, -1]),
+      },
+      views: { taken: ({ taken }) => taken },
+    },
+  )
+
+  readonly #tasks = {
+    charge: task('charge', RETRIES, (ctx, item: Item, ...args: unknown[]) => this.#charge(ctx, item, args)),
+    refund: task('refund', RETRIES, ({ compensates }, { status }: StepOutcome<number>) => {
+      this.#world.count(`compensated: ${status}`)
+      if (status !== 'failed') this.#charges.set(compensates!, null)
+    }),
+    pack: task('pack', RETRIES, (_, items: readonly Item[], ...args: unknown[]): Parcel[] =>
+      items.map((item) => ({ item, args })),
+    ),
+  }
+
+  readonly #parcel = workflow('parcel', { shards: 1, retention: '1s', onFailure: 'fail' }, (w, parcel: Parcel) => {
+    if (typeof parcel === 'number') return parcel === ROUNDS ? { done: parcel } : { next: parcel + 1 }
+    w.sleep(this.#random.below(300))
+    return this.#take(w, parcel.item, parcel.args) as never
+  })
+
+  readonly #unpack = workflow('unpack', { shards: 1 }, (w, parcel: Parcel) => {
+    if (typeof parcel !== 'number') w.call(this.#stock, 'all').give(parcel.item.key)
+  })
+
+  constructor(world: World) {
+    this.#world = world
+    this.#random = world.cluster.random.fork('sagas')
+    this.#mayFail = this.#random.chance(0.5)
+    const options = {
+      shards: 1,
+      onFailure: this.#mayFail ? 'fail' : 'wait',
+      runTimeout: this.#random.pick(['1s', '1h', '1h'] as const),
+    } as const
+    const saga = workflow('saga', options, (w, steps: readonly SagaStep[]) => {
+      const refs: Ref<unknown>[] = []
+      for (const step of steps) {
+        refs.push(
+          this.#addStep(
+            w,
+            step,
+            step.inputs.map((from) => refs[from]!),
+          ),
+        )
+        if (step.isCaught) w.catch(refs.at(-1)!)
+      }
+    })
+    this.definitions = [saga, this.#parcel, this.#unpack, this.#stock, this.#tasks]
+  }
+
+  async drive(app: App): Promise<void> {
+    const random = this.#random
+    const driveRun = async (id: string) => {
+      await this.#world.sleep(random.between(0, random.pick([0.1, 0.8]) * this.#world.plan.store.healedMs))
+      const run = await app.start('saga', randomSaga(random, id, this.#mayFail), { id })
+      await this.#world.sleep(random.between(0, random.pick([100, 1_000])))
+      const action = random.chance(0.05) ? 'terminate' : random.pick(['cancel', 'retry'] as const)
+      if (action !== 'retry') this.#stops.set(id, action === 'cancel' ? 'cancelled' : 'terminated')
+      await run[action]()
+    }
+    await Promise.all(Array.from({ length: RUNS }, (_, at) => driveRun(`s${at}`).catch(ignoreExpectedError)))
+  }
+
+  async unfinishedWork(app: App): Promise<string[]> {
+    const open: string[] = []
+    for (const name of ['saga', 'parcel', 'unpack']) {
+      const runs = app.listRuns({ workflow: name })
+      const { running, stuck } = await runs.counts()
+      if (stuck > 0 && name === 'saga') await runs.retry()
+      if (running + stuck > 0) open.push(`${running} runs of ${name} are running, and ${stuck} are stuck`)
+    }
+    return open
+  }
+
+  async verify(app: App): Promise<void> {
+    const stock = Object.entries(await app.entity(this.#stock, 'all').query('taken'))
+    const held = stock.flatMap(([key, count]) => (count === 0 ? [] : count === 1 ? key : `${key} ${count} times`))
+    held.push(...[...this.#charges.values()].filter((key) => key !== null))
+    for await (const { id, status } of app.listRuns({ workflow: 'saga' })) {
+      const run = app.getRun('saga', id)
+      const [graph, history] = await Promise.all([run.graph(), run.history()])
+      for (const { type } of history) this.#world.count(type)
+      this.#world.count(`saga ${status}`)
+      const own = held.filter((key) => key.startsWith(`${id}/`)).sort()
+      const problems = [...this.#compare(graph, own), ...orderViolations(graph, history)]
+      this.#world.report(problems.map((problem) => `in the ${status} saga ${id}, ${problem}`))
+    }
+  }
+
+  *#compare({ id, status, input, nodes, error, deadline, updatedAt }: RunGraph, held: string[]): Generator<string> {
+    const { values, taken, fails } = sagaOracle(input as SagaStep[])
+    const isJustified =
+      status === 'completed'
+        ? !fails
+        : status !== 'failed'
+          ? this.#stops.get(id) === status
+          : error!.step === ''
+            ? updatedAt >= deadline!
+            : fails && error!.code === 'DECLINED'
+    if (!isJustified) yield `the status is wrong (${error?.message})`
+    if (status !== 'terminated' && !isEqual(held, status === 'completed' ? taken : []))
+      yield `the bank does not balance: [${held}]`
+    const steps = nodes.filter((node) => !node.compensates && node.type !== 'catch' && node.task !== 'pack@1')
+    for (const [at, { name, value }] of steps.entries()) {
+      const handler = nodes.find(({ type, inputs }) => type === 'catch' && inputs[0]!.from === name)
+      const found = value ?? (handler?.value as StepError | undefined)?.code ?? null
+      if ((status === 'completed' || found !== null) && !isEqual(found, values[at]))
+        yield `${name} is ${found}, not ${values[at]}`
+    }
+  }
+
+  #addStep(w: WorkflowBuilder, { type, items }: SagaStep, inputs: readonly Ref<unknown>[]): Ref<unknown> {
+    const item = items[0]!
+    if (type === 'command') return this.#take(w, item, inputs)
+    if (type === 'loop') return w.after(...inputs).loop(this.#parcel, 1, { delay: 100 })
+    if (type === 'task') {
+      const charged = w.run(this.#tasks.charge, item, ...inputs)
+      w.compensate(charged).run(this.#tasks.refund)
+      return charged
+    }
+    if (type === 'child') {
+      const child = w.after(...inputs).child(this.#parcel, { item, args: [] })
+      w.compensate(child).child(this.#unpack, { item, args: [] })
+      return child
+    }
+    const map = w.map(this.#parcel, w.run(this.#tasks.pack, items, ...inputs), { concurrency: MAP_CONCURRENCY })
+    w.compensate(map).each(this.#unpack)
+    return map
+  }
+
+  #take(w: WorkflowBuilder, item: Item, inputs: readonly unknown[]): Ref<number> {
+    const taken = w.call(this.#stock, 'all').take(item, ...inputs)
+    w.compensate(taken).call(this.#stock, 'all').give(item.key)
+    return taken
+  }
+
+  async #charge(ctx: TaskContext, item: Item, args: unknown[]): Promise<number> {
+    const random = this.#random
+    if (this.#declines(item)) throw Object.assign(new NonRetryableError(ON_PURPOSE), { code: 'DECLINED' })
+    if (!this.#charges.has(ctx.idempotencyKey)) this.#charges.set(ctx.idempotencyKey, item.key)
+    if (!this.#world.isHealed) {
+      ctx.progress(ctx.attempt)
+      await this.#world.sleep(random.between(0, random.pick([100, 1_000])))
+      if (random.chance(0.2)) throw new Error(ON_PURPOSE)
+    }
+    return digest(item.key, args)
+  }
+
+  #declines({ key, declines }: Item): boolean {
+    const isFirst = !this.#declined.has(key)
+    this.#declined.add(key)
+    return declines === 'always' || (declines === 'once' && isFirst)
+  }
+}
