@@ -226,6 +226,7 @@ const SERVER_PORTS: readonly string[] = [
   'src/common/protocol/client-frames.ts',
   'src/common/protocol/server-frames.ts',
   'src/store/storage/shutdown-marker.ts',
+  'src/store/storage/sizing.ts',
   'src/store/storage/data-directory.ts',
   'src/store/storage/disk-monitor.ts',
   'src/store/storage/files-node.ts',

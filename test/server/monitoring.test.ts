@@ -179,7 +179,9 @@ describe('the metrics of a node', () => {
   })
 
   test('compute the store stats once per scrape', async () => {
-    const stats = vi.fn(() => storeStats({ replicas: new ReplicaMap(), state: {}, wal: {}, snapshots: {} } as never))
+    const stats = vi.fn(() =>
+      storeStats({ replicas: new ReplicaMap(), state: {}, diskSpace: {}, wal: {}, snapshots: {} } as never),
+    )
     const open = { store: { stats }, db: {}, peers: { stats: () => ({}) } } as never
     const gauges = nodeGauges({
       open,
