@@ -4,7 +4,7 @@
 import { runCommand, UsageError } from '../jepsen-like-tests/runner/command.js'
 import { fill, type Measurement, measureColdStart, measureOperation } from './lib/load.js'
 import { medianBy, printTable } from './lib/report.js'
-import { type System, systems } from './lib/systems.js'
+import { isInstalled, type System, systems } from './lib/systems.js'
 
 interface Row extends Measurement {
   system: string
@@ -21,7 +21,8 @@ await runCommand(
     name: 'bench',
     about: 'Measures the throughput and latency of puts and gets, with 1, 64 and 512 concurrent requests.',
     settings: {
-      compare: 'also measure Holdfast with TLS, etcd, and a minimal replicated log (the baseline)',
+      compare:
+        'also measure Holdfast with TLS, a minimal replicated log (the baseline), and etcd and Valkey if installed',
       systems: { value: '', about: `systems to measure, from ${systems.map(({ name }) => name).join(',')}` },
       rounds: { value: 3, min: 1, max: 20, about: 'number of rounds; the median is reported' },
       seconds: { value: 3, min: 1, max: 60, about: 'duration of each measurement' },
@@ -30,7 +31,7 @@ await runCommand(
     secondsMax: ({ rounds, seconds }) => 120 + rounds * (systems.length + 1) * (60 + 10 * seconds),
   },
   async ({ compare, systems: systemNames, rounds, seconds, json }) => {
-    const chosen = parseSystems(systemNames || (compare ? systems.map(({ name }) => name).join(',') : 'holdfast'))
+    const chosen = compare && !systemNames ? installedSystems() : parseSystems(systemNames || 'holdfast')
     const measured: Row[] = []
     for (let round = 1; round <= rounds; round++) {
       for (const system of chosen) {
@@ -109,9 +110,17 @@ function printRows(rows: readonly Row[]): void {
   )
 }
 
+function installedSystems(): System[] {
+  const missing = systems.filter((system) => !isInstalled(system))
+  for (const { name, program } of missing) process.stderr.write(`skipping ${name}: ${program} is not on the PATH\n`)
+  return systems.filter((system) => !missing.includes(system))
+}
+
 function parseSystems(names: string): System[] {
   return names.split(',').map((name) => {
     const system = systems.find((each) => each.name === name)
+    if (system !== undefined && !isInstalled(system))
+      throw new UsageError(`${system.program} is not on the PATH: install it, or leave ${name} out of --systems`)
     if (system !== undefined) return system
     throw new UsageError(`--systems: expected some of ${systems.map((each) => each.name).join(', ')}, got ${name}`)
   })

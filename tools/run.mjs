@@ -61,6 +61,7 @@ const tasks = {
       },
       failover: { about: 'how long writes pause when nodes fail', program: 'bench/cluster/failover.js' },
       ranges: { about: 'the cost of splits and of many ranges', program: 'bench/cluster/ranges.js' },
+      scale: { about: 'CPU time per operation at 3, 6 and 9 nodes', program: 'bench/cluster/scale.js' },
       rebalance: { about: 'latency while all nodes are replaced', program: 'bench/cluster/rebalance.js' },
       'snapshot-latency': { about: 'latency while snapshots are sent', program: 'bench/cluster/snapshot-latency.js' },
       'snapshot-memory': {

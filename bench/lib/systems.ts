@@ -4,10 +4,11 @@ import { once } from 'node:events'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { setImmediate as nextTick } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { Etcd3 } from 'etcd3'
+import { Valkey } from 'iovalkey'
 import { eventually, ProcessCluster } from '../../jepsen-like-tests/cluster/processes.js'
-import { UsageError } from '../../jepsen-like-tests/runner/command.js'
 import type { Holdfast } from '../../src/client/index.js'
 import { freePorts } from '../../src/common/process/free-ports.js'
 import { connectBaseline } from './baseline/client.js'
@@ -20,10 +21,12 @@ export interface RunningSystem {
 
 /** A replicated store that bench/main.ts can measure. */
 export interface System {
-  readonly name: 'holdfast' | 'holdfast-tls' | 'etcd' | 'baseline'
+  readonly name: 'holdfast' | 'holdfast-tls' | 'etcd' | 'valkey' | 'baseline'
   /** The concurrency levels to measure. */
   readonly concurrencyLevels: readonly number[]
   readonly hasRanges?: true
+  /** The program that must be on the PATH, if the system is not part of this repository. */
+  readonly program?: string
   /** Starts three new nodes. A system that has ranges splits the keys into `ranges` of them (default 1). */
   start(ranges?: number): Promise<RunningSystem>
 }
@@ -68,11 +71,9 @@ function toRunningSystem(cluster: ProcessCluster, db: Holdfast): RunningSystem {
 
 const etcd: System = {
   name: 'etcd',
+  program: 'etcd',
   concurrencyLevels: [1, 64, 256, 512],
   async start() {
-    if (spawnSync('etcd', ['--version']).error !== undefined) {
-      throw new UsageError('etcd is not on the PATH: install it, or pass --systems holdfast,baseline')
-    }
     const directory = await mkdtemp(join(tmpdir(), 'etcd-'))
     const ports = await freePorts(6)
     const cluster = [0, 1, 2].map((index) => `n${index}=http://127.0.0.1:${ports[3 + index]}`).join(',')
@@ -98,6 +99,57 @@ const etcd: System = {
       },
     }
   },
+}
+
+/**
+ * A primary and two replicas that sync every write. A put ends when `WAIT` reports that one replica has it, which makes a
+ * majority. Gets are served from the primary's memory, without confirming that it is still the primary.
+ */
+const valkey: System = {
+  name: 'valkey',
+  program: 'valkey-server',
+  concurrencyLevels: CONCURRENCY_LEVELS,
+  async start() {
+    const directory = await mkdtemp(join(tmpdir(), 'valkey-'))
+    const ports = await freePorts(3)
+    const processes = ports.map((port, index) => {
+      const files = ['--dir', directory, '--appenddirname', `n${index}`, '--dbfilename', `n${index}.rdb`, '--save', '']
+      const durability = ['--appendonly', 'yes', '--appendfsync', 'always']
+      const role = index === 0 ? ['--repl-diskless-sync-delay', '0'] : ['--replicaof', '127.0.0.1', String(ports[0])]
+      const args = ['--bind', '127.0.0.1', '--port', String(port), ...files, ...durability, ...role]
+      return spawn('valkey-server', args, { stdio: 'ignore' })
+    })
+    // Connections are refused until the server is up. Failed commands reject by themselves.
+    const client = new Valkey({ host: '127.0.0.1', port: ports[0]!, enableAutoPipelining: true }).on('error', () => {})
+    const stop = async (): Promise<void> => {
+      client.disconnect()
+      await killAll(processes)
+      await rm(directory, { recursive: true, force: true })
+    }
+    try {
+      await client.set('ready', '1')
+      if ((await client.wait(2, 30_000)) < 2) throw new Error('the replicas of Valkey did not connect within 30 s')
+    } catch (error) {
+      await stop()
+      throw error
+    }
+    return { client: { put: replicatedSet(client), get: (key) => client.getBuffer(key) }, stop }
+  },
+}
+
+/** `WAIT` blocks its connection and covers all earlier writes, so the puts of one tick share a pipeline and one `WAIT`. */
+function replicatedSet(client: Valkey): KeyValueClient['put'] {
+  let batch: { pipeline: ReturnType<Valkey['pipeline']>; replicated: Promise<void> } | null = null
+  const flush = async (): Promise<void> => {
+    const { pipeline } = batch!
+    batch = null
+    for (const [error] of (await pipeline.wait(1, 0).exec()) ?? []) if (error !== null) throw error
+  }
+  return (key, value) => {
+    batch ??= { pipeline: client.pipeline(), replicated: nextTick().then(flush) }
+    batch.pipeline.set(key, Buffer.from(value))
+    return batch.replicated
+  }
 }
 
 const baseline: System = {
@@ -136,4 +188,8 @@ async function killAll(processes: readonly ChildProcess[]): Promise<void> {
   )
 }
 
-export const systems: readonly System[] = [holdfast, holdfastTls, etcd, baseline]
+export const systems: readonly System[] = [holdfast, holdfastTls, etcd, valkey, baseline]
+
+export function isInstalled({ program }: System): boolean {
+  return program === undefined || spawnSync(program, ['--version']).error === undefined
+}

@@ -208,6 +208,8 @@ export interface ClusterOptions {
   readonly advertise?: (listen: string) => Promise<string>
   /** Additional flags of `holdfast start`. */
   readonly flags?: readonly string[]
+  /** Gives each node a locality of its own, as if it ran on a separate machine. */
+  readonly hasSeparateHosts?: boolean
   /** Enables TLS. Clients authenticate as the root user. */
   readonly hasTls?: boolean
   /** The build that the nodes run. Default: this checkout. */
@@ -321,7 +323,10 @@ async function createNodes(directory: string, options: ClusterOptions): Promise<
         logFile: `${folder}.log`,
         join: peers,
         ...(advertise === undefined ? {} : { advertise }),
-        ...(options.flags === undefined ? {} : { flags: options.flags }),
+        flags: [
+          ...(options.flags ?? []),
+          ...(options.hasSeparateHosts ? ['--locality', `host=node-${index + 1}`] : []),
+        ],
       }),
     )
   }

@@ -354,7 +354,12 @@ export class ClientCore {
     return new Promise((resolve, reject) => {
       const completion: Completion = {
         resolve: (answer) => resolve({ info, status: answer.kind === 'status' ? answer.status : null }),
-        reject: (error) => (CALLER_ERRORS.includes(error.code) ? reject(error) : resolve({ info, status: null })),
+        reject: (error) => {
+          if (CALLER_ERRORS.includes(error.code)) return reject(error)
+          // The address turned out to lead to another node, so this one may well be up.
+          const isElsewhere = link.state !== 'closed' && this.#dispatcher.links.forNode(info.node) !== link
+          resolve(isElsewhere ? this.#statusOf(info, call) : { info, status: null })
+        },
       }
       this.#dispatcher.start({ kind: 'status', link }, { ...call, timeout }, completion)
     })

@@ -50,7 +50,8 @@ export interface ConnectOptions extends CredentialOptions {
 /** Options that every data and cluster call accepts. */
 export interface CallOptions {
   /**
-   * How long the call may take, including retries. At most ten minutes.
+   * How long the call may take, including retries. At most ten minutes. If the event loop is blocked when the time is
+   * up, a call that was already sent waits up to 200 ms longer for its reply.
    *
    * @defaultValue the `timeout` passed to {@link connect}, or `'5s'`
    */

@@ -36,6 +36,7 @@ export class UnaryService implements UnaryHandler {
   readonly #status: () => NodeStatus | 'starting' | null
   readonly #dialer: Dialer
   #core: ClientCore | null = null
+  #systemCore: ClientCore | null = null
   #isClosed = false
 
   constructor(options: { endpoint: () => string; status: () => NodeStatus | 'starting' | null; dialer: Dialer }) {
@@ -153,6 +154,7 @@ export class UnaryService implements UnaryHandler {
 
   close(): void {
     this.#core?.close()
+    this.#systemCore?.close()
     this.#isClosed = true
   }
 
@@ -174,17 +176,27 @@ export class UnaryService implements UnaryHandler {
     throw new HoldfastError('UNAVAILABLE', 'this node belongs to no cluster yet: run `holdfast init`')
   }
 
-  /**
-   * The client that forwards calls. It is created on first use, because most nodes have neither users nor unary
-   * callers.
-   */
+  /** The client that forwards calls. It is created on first use, because most nodes have no unary callers. */
   get client(): ClientCore {
+    this.#core = this.#ensureClient(this.#core)
+    return this.#core
+  }
+
+  /** The client for users and roles. It has its own connections, so that authentication never waits behind callers. */
+  get systemClient(): ClientCore {
+    this.#systemCore = this.#ensureClient(this.#systemCore)
+    return this.#systemCore
+  }
+
+  #ensureClient(existing: ClientCore | null): ClientCore {
     if (this.#isClosed) throw new HoldfastError('UNAVAILABLE', 'the node is stopping')
-    if (this.#core !== null) return this.#core
+    if (existing !== null) return existing
     // Throws unless the node is ready to serve.
     this.#statusOfMember()
-    this.#core = new ClientCore({
-      connector: new GrpcConnector({ dialer: this.#dialer }),
+    const connector = new GrpcConnector({ dialer: this.#dialer })
+    return new ClientCore({
+      // Without `forward`, because a node gains nothing by using itself as a gateway.
+      connector: { connect: (address, events) => connector.connect(address, events) },
       endpoints: [this.#endpoint()],
       limits,
       clock: realClock,
@@ -193,7 +205,6 @@ export class UnaryService implements UnaryHandler {
       isShared: true,
       newSessionId: (): SessionId => newSessionId(),
     })
-    return this.#core
   }
 }
 

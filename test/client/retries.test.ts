@@ -86,6 +86,9 @@ describe('retries', () => {
     })
     await flushMicrotasks()
     expect(calls.map(({ value }) => value?.version)).toEqual([2_000_000, 2_000_001, undefined])
+    // The unanswered write has a grace period.
+    cluster.clock.advance(210)
+    await flushMicrotasks()
     expect(calls[2]!.error).toMatchObject({ code: 'OUTCOME_UNKNOWN' })
     expect(late.error).toMatchObject({ code: 'DEADLINE_EXCEEDED', mayHaveBeenApplied: false })
   })
@@ -176,6 +179,22 @@ describe('retries', () => {
     cluster.node(1).takeOne('write').replyWritten(2_000_000)
     await flushMicrotasks()
     expect(written.value).toBeDefined()
+  })
+
+  it('a write whose deadline passed while the process was blocked gets one grace period for its reply', async () => {
+    const cluster = new FakeCluster()
+    const answered = cluster.write()
+    cluster.runDeferred()
+    const first = cluster.node(1).takeOne('write')
+    const unanswered = cluster.write()
+    cluster.runDeferred()
+    cluster.clock.nowMs += 5_100
+    cluster.clock.advance(50)
+    first.replyWritten(2_000_000)
+    cluster.clock.advance(160)
+    await flushMicrotasks()
+    expect(answered.value).toBeDefined()
+    expect(unanswered.error).toMatchObject({ code: 'OUTCOME_UNKNOWN' })
   })
 
   it('OVERLOADED is not retried earlier than the node requested', () => {

@@ -14,7 +14,7 @@ import {
 } from '../../src/common/grpc/methods.js'
 import { encodeRequests } from '../../src/common/protocol/client-frames.js'
 import { REPLY_BYTES_MAX } from '../../src/server/api/client-session.js'
-import { get, key, rawStream, unaryCall } from './grpc/support.js'
+import { get, key, nonReadingStream, unaryCall } from './grpc/support.js'
 import { rejectionOf, ServerFixture, type TestNode } from './support.js'
 
 const fixture = new ServerFixture()
@@ -195,7 +195,7 @@ describe('a client that never reads', () => {
     await other.put('small', new Uint8Array(900), { codec: 'bytes' })
     const before = process.memoryUsage().arrayBuffers
     let peakBytes = 0
-    const stalledClient = rawStream(node!.client)
+    const stalledClient = nonReadingStream(node!.client)
     isolated.onCleanup(async () => stalledClient.close())
     let id = 0
     let isDisconnected = false
@@ -207,8 +207,7 @@ describe('a client that never reads', () => {
     sample()
     const getFrames = (name: string, count: number): Buffer[] =>
       encodeRequests(Array.from({ length: count }, () => get(++id, key(name))))
-    for (const frame of getFrames('big', 600)) stalledClient.call.write(frame)
-    // This read is queued behind all requests of the first client.
+    for (const frame of getFrames('big', 600)) await stalledClient.send(frame)
     expect(await other.get<Uint8Array>('big')).toHaveLength(limits.valueBytesMax)
     isOver = true
     // Unread responses and disk reads in flight are both limited. The factors allow for garbage that has not been
@@ -218,7 +217,8 @@ describe('a client that never reads', () => {
 
     const keepSending = (): void => {
       if (!isDisconnected)
-        for (const frame of getFrames('small', 200)) stalledClient.call.write(frame, () => setImmediate(keepSending))
+        for (const frame of getFrames('small', 2_000))
+          void stalledClient.send(frame).then(() => setImmediate(keepSending))
     }
     keepSending()
     const line = await node!.lines.find(/the client does not read/)

@@ -14,6 +14,8 @@ type Method = (
   done: (error: grpc.ServiceError | null, reply?: Record<string, unknown>) => void,
 ) => void
 
+const OWN_CONNECTION = { 'grpc.use_local_subchannel_pool': 1 }
+
 /** A client that uses only the .proto files, like clients in other languages. */
 export function protoClient(address: string, fixture: ServerFixture) {
   const v1 = services()
@@ -22,7 +24,7 @@ export function protoClient(address: string, fixture: ServerFixture) {
     for (const client of clients.values()) client.close()
   })
   return (service: 'KeyValue' | 'Admin', method: string, request: object): Promise<CallResult> => {
-    const client = clients.get(service) ?? new v1[service]!(address, grpc.credentials.createInsecure())
+    const client = clients.get(service) ?? new v1[service]!(address, grpc.credentials.createInsecure(), OWN_CONNECTION)
     clients.set(service, client)
     const call = (client as unknown as Record<string, Method>)[method]!
     return new Promise((resolve) => {

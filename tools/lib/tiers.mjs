@@ -43,6 +43,8 @@ export const SLOW = [
   'test/server/backup/unsupported.test.ts',
   'test/server/copies.test.ts',
   'test/server/drain.test.ts',
+  'test/server/forwarding.test.ts',
+  'test/server/large-reads.test.ts',
   'test/server/hostile.test.ts',
   'test/server/init.test.ts',
   'test/server/joining.test.ts',

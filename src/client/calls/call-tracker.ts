@@ -16,6 +16,12 @@ import { CallOrder } from './call-order.js'
 import type { SendContext } from './requests.js'
 import { SequenceAllocator } from './sequences.js'
 
+/**
+ * A call that still waits for admission fails when only this part of its timeout remains. Otherwise an overloaded client
+ * would send every call just before its deadline, and none would succeed.
+ */
+const RESERVED_TIMEOUT_FRACTION = 0.1
+
 export interface CallTrackerDeps extends CallOwner {
   readonly limits: Limits
   readonly clock: Clock
@@ -85,7 +91,7 @@ export class CallTracker {
     if (!this.#deps.isShared) this.order.enter(call)
     const entered = this.#admission.enter(call)
     if (entered === null) this.fail(call, new HoldfastError('OVERLOADED', 'too many calls are waiting already'))
-    else if (!entered) this.#deps.wheel.arm(call, call.deadlineAtMs)
+    else if (!entered) this.#deps.wheel.arm(call, call.deadlineAtMs - timeoutMs * RESERVED_TIMEOUT_FRACTION)
   }
 
   /** Creates an additional call for a part of `call`. */
@@ -156,8 +162,8 @@ export class CallTracker {
     this.failAll(new HoldfastError('CANCELLED', 'the client was closed'))
   }
 
-  failAll(error: HoldfastError): void {
-    for (const call of [...this.#open]) this.fail(call, error)
+  failAll(error: HoldfastError, matches: (call: Call) => boolean = () => true): void {
+    for (const call of [...this.#open]) if (matches(call)) this.fail(call, error)
   }
 
   #checkStart(timeoutMs: number, signal: AbortSignal | undefined): HoldfastError | null {

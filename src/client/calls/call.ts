@@ -176,6 +176,8 @@ export class Call extends WheelTimer {
   lastError: HoldfastError | null = null
   /** Whether the call counts towards the client's in-flight limits (see `Admission`). */
   admitted = false
+  /** Whether the call was given extra time for its reply, because the process was blocked at its deadline. */
+  hasGracePeriod = false
   /** Removes the listener from the caller's AbortSignal. */
   unlisten: (() => void) | null = null
   /** A write's place in the list of writes to each of its keys. This and the next four fields belong to `CallOrder`. */

@@ -8,10 +8,7 @@ import type { Call } from './call.js'
 export function deadlineError(call: Call, nodes: string): HoldfastError {
   const { lastError, state } = call
   if (state === 'waiting') {
-    return new HoldfastError(
-      'OVERLOADED',
-      'the deadline passed while the call waited to be sent: too many are in flight',
-    )
+    return new HoldfastError('OVERLOADED', 'the call waited too long to be sent: too many are in flight')
   }
   if (lastError?.code === 'OVERLOADED') {
     const { retryAfterMs } = lastError

@@ -1,8 +1,9 @@
 import type grpc from '@grpc/grpc-js'
 import { HoldfastError } from '../../common/base/errors.js'
+import type { NodeId } from '../../common/base/ids.js'
 import type { Clock } from '../../common/base/ports.js'
 import type { ClientConnection, ConnectionEvents, Connector } from '../../common/grpc/connector-port.js'
-import { type Dialer, plainDialer } from '../../common/grpc/dialer.js'
+import { type Dialer, FORWARD_KEY, plainDialer } from '../../common/grpc/dialer.js'
 import { FrameWriter } from '../../common/grpc/frame-writer.js'
 import { Keepalive } from '../../common/grpc/keepalive.js'
 import { streamMethods } from '../../common/grpc/methods.js'
@@ -24,6 +25,11 @@ const OPENING_INTERVALS_MAX = 10
 
 type Timers = Pick<Clock, 'setTimer'>
 
+interface PausableConnection extends ClientConnection {
+  /** Stops or resumes reading replies. While they are not read, the node holds back further reads. */
+  setPaused(isPaused: boolean): void
+}
+
 /** Connects the SDK to nodes over gRPC: each call of `connect` opens an HTTP/2 connection with one stream. */
 export class GrpcConnector implements Connector {
   readonly #timers: Timers
@@ -40,13 +46,17 @@ export class GrpcConnector implements Connector {
    * connection was refused or lost, was silent for 1.5 s, or brought no hello within 2.5 s; else the node's error.
    * After `close()` there are no events.
    */
-  connect(address: string, events: ConnectionEvents): ClientConnection {
-    return new GrpcConnection(address, events, this.#timers, this.#dialer)
+  connect(address: string, events: ConnectionEvents): PausableConnection {
+    return new GrpcConnection({ address, forwardTo: null }, events, this.#timers, this.#dialer)
+  }
+
+  forward(gateway: string, node: NodeId, events: ConnectionEvents): ClientConnection {
+    return new GrpcConnection({ address: gateway, forwardTo: node }, events, this.#timers, this.#dialer)
   }
 }
 
 /** One bidirectional stream to a node. It counts as open once the hello arrives, and never reconnects. */
-class GrpcConnection implements ClientConnection {
+class GrpcConnection implements PausableConnection {
   readonly #address: string
   readonly #events: ConnectionEvents
   readonly #timers: Timers
@@ -59,13 +69,18 @@ class GrpcConnection implements ClientConnection {
   readonly #keepalive = new Keepalive()
   #pings = 0
 
-  constructor(address: string, events: ConnectionEvents, timers: Timers, dialer: Dialer) {
+  constructor(
+    { address, forwardTo }: { address: string; forwardTo: NodeId | null },
+    events: ConnectionEvents,
+    timers: Timers,
+    dialer: Dialer,
+  ) {
     this.#address = address
     this.#events = events
     this.#timers = timers
     this.#cancelKeepalive = timers.setTimer(PING_EVERY_MS, () => this.#onKeepaliveTimer())
     try {
-      this.#dial(dialer)
+      this.#dial(dialer, forwardTo)
     } catch (error) {
       const message = `${address}: ${error instanceof Error ? error.message : String(error)}, expected host:port`
       queueMicrotask(() => this.#fail(new HoldfastError('INVALID_ARGUMENT', message, { cause: error })))
@@ -89,10 +104,17 @@ class GrpcConnection implements ClientConnection {
     this.#client?.close()
   }
 
-  #dial(dialer: Dialer): void {
+  setPaused(isPaused: boolean): void {
+    if (isPaused) this.#call?.pause()
+    else this.#call?.resume()
+  }
+
+  #dial(dialer: Dialer, forwardTo: NodeId | null): void {
+    const metadata = dialer.metadata()
+    if (forwardTo !== null) metadata.set(FORWARD_KEY, String(forwardTo))
     this.#client = dialer.client(this.#address)
     const { path, requestSerialize, responseDeserialize } = streamMethods.connect
-    const call = this.#client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize, dialer.metadata())
+    const call = this.#client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize, metadata)
     this.#call = call
     this.#writer = new FrameWriter(call, () => this.#keepalive.onSent())
     call.on('data', (frame: Buffer) => this.#onFrame(frame))
@@ -119,6 +141,8 @@ class GrpcConnection implements ClientConnection {
   }
 
   #onKeepaliveTimer(): void {
+    // The node is not to blame for the silence of a connection that is not being read.
+    if (this.#call?.isPaused()) this.#keepalive.onReceived()
     const silentIntervals = this.#keepalive.endInterval()
     if (silentIntervals >= (this.#isOpen ? SILENT_INTERVALS_MAX : OPENING_INTERVALS_MAX)) {
       const waited = `within ${silentIntervals * PING_EVERY_MS} ms`

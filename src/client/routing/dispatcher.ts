@@ -46,6 +46,9 @@ const BACKOFFS_PER_LOOKUP = 4
  * and a lookup for each of them would slow their elections.
  */
 const LEADERLESS_LOOKUP_MS = 500
+/** A deadline that is noticed this late means that the process was blocked. */
+const BLOCKED_MS = 20
+const GRACE_PERIOD_MS = 200
 
 /**
  * Routes and retries the calls of a client, like CockroachDB's DistSender. It finds a call's range, chooses a node,
@@ -269,8 +272,14 @@ export class Dispatcher implements CallOwner, LinkOwner {
   }
 
   onHello(link: NodeLink, hello: ServerHello): HoldfastError | null {
+    const previous = link.node
     const rejection = this.#links.register(link, hello)
     if (rejection !== null) return rejection
+    if (previous !== null && previous !== hello.node) {
+      // A load balancer has chosen another node, which must not get the calls that were meant for the previous one.
+      const error = new HoldfastError('UNAVAILABLE', `${link.address} no longer leads to node ${previous}`)
+      this.#calls.failAll(error, ({ body }) => 'link' in body && body.link === link)
+    }
     this.#calls.see(hello.version)
     this.#lastHello = hello
     this.#discovery.scheduleRefresh()
@@ -329,17 +338,35 @@ export class Dispatcher implements CallOwner, LinkOwner {
   }
 
   onSilent(link: NodeLink, ended: { inFlight: readonly Attempt[]; unsent: readonly Call[] }): void {
-    for (const attempt of ended.inFlight) if (attempt.call.current === attempt) this.#failOver(attempt.call, link)
+    const nowMs = this.#clock.monotonicMs()
+    for (const attempt of ended.inFlight) {
+      // After its deadline a call cannot be sent again, but may still get its reply.
+      if (attempt.call.current === attempt && nowMs < attempt.call.deadlineAtMs) this.#failOver(attempt.call, link)
+    }
     for (const call of ended.unsent) this.#failOver(call, link)
   }
 
   // ---- retries ----
 
   onCallDue(call: Call, nowMs: number): void {
-    if (nowMs >= call.deadlineAtMs) this.#calls.fail(call, deadlineError(call, this.#links.describe()))
+    if (this.#maybeGrantGracePeriod(call, nowMs)) return
+    if (nowMs >= call.deadlineAtMs || call.state === 'waiting')
+      this.#calls.fail(call, deadlineError(call, this.#links.describe()))
     else if (call.state === 'backoff') this.#dispatch(call)
     else if (call.state === 'sent' || call.state === 'queued') this.#failOver(call, call.current!.link)
     else this.wheel.arm(call, call.deadlineAtMs)
+  }
+
+  /**
+   * Waits a little longer, once, for the reply to a call whose deadline passed while the process was blocked. Reading
+   * the sockets is not enough: the request may have spent that time in gRPC's buffers, and be leaving only now. Nothing
+   * is retried in the grace period.
+   */
+  #maybeGrantGracePeriod(call: Call, nowMs: number): boolean {
+    if (call.state !== 'sent' || call.hasGracePeriod || nowMs < call.deadlineAtMs + BLOCKED_MS) return false
+    call.hasGracePeriod = true
+    this.wheel.arm(call, nowMs + GRACE_PERIOD_MS)
+    return true
   }
 
   /** Retries on another node, because this one does not answer or its connection was lost. */
@@ -347,7 +374,9 @@ export class Dispatcher implements CallOwner, LinkOwner {
     if (call.isDone || call.state === 'backoff' || call.state === 'blocked') return
     call.lastError = unreachable(link)
     if (call.body.kind === 'status') {
-      this.#calls.fail(call, call.lastError)
+      // No other node can answer, and connecting through a gateway takes longer.
+      if (link.state === 'connecting') this.#queue(call, link)
+      else this.#calls.fail(call, call.lastError)
       return
     }
     call.avoidedLink = link

@@ -3,6 +3,7 @@ import { HoldfastError } from '../../common/base/errors.js'
 import type { ClusterId, NodeId } from '../../common/base/ids.js'
 import { randomBelow } from '../../common/base/ports.js'
 import type { ServerHello } from '../../common/protocol/requests.js'
+import { ForwardingConnector } from './forwarding-connector.js'
 import { type LinkOwner, NodeLink, type NodeLinkDeps } from './link.js'
 
 /**
@@ -13,6 +14,7 @@ import { type LinkOwner, NodeLink, type NodeLinkDeps } from './link.js'
 export class LinkPool {
   readonly #deps: NodeLinkDeps
   readonly #owner: LinkOwner
+  readonly #connector: ForwardingConnector
   readonly #endpoints: readonly string[]
   readonly #byAddress = new Map<string, NodeLink>()
   /** The link on which a node last accepted a connection. */
@@ -25,7 +27,16 @@ export class LinkPool {
   readonly preference: number
 
   constructor(endpoints: readonly string[], deps: NodeLinkDeps, owner: LinkOwner) {
-    this.#deps = deps
+    this.#connector = new ForwardingConnector({
+      ...deps,
+      targetAt: (address) => this.#forwardingTarget(address),
+      gateways: () => {
+        // The node may turn out to be at one of the endpoints, which is better than forwarding.
+        this.#connectUnidentified()
+        return this.addresses
+      },
+    })
+    this.#deps = { ...deps, connector: this.#connector }
     this.#owner = owner
     this.#endpoints = [...new Set(endpoints)]
     this.#firstLink = Math.floor(deps.random.next() * Math.max(1, this.#endpoints.length))
@@ -51,7 +62,9 @@ export class LinkPool {
     }
     this.#cluster = hello.cluster
     link.node = hello.node
-    this.#byNode.set(hello.node, link)
+    const known = this.#byNode.get(hello.node)
+    const isDetour = this.#isForwarded(link) && known?.node === hello.node && known.state === 'open'
+    if (!isDetour) this.#byNode.set(hello.node, link)
     this.learn(hello.nodes)
     return null
   }
@@ -72,10 +85,11 @@ export class LinkPool {
     this.#maybeDrop(clientAddress)
   }
 
-  /** The addresses of all endpoints and known nodes, responsive ones first. */
+  /** The addresses of all endpoints and known nodes, responsive ones first. Omits those that need forwarding. */
   get addresses(): readonly string[] {
     const rank = ({ state, isSilent }: NodeLink) => (state === 'open' && !isSilent ? 0 : 1)
     return this.#known()
+      .filter((link) => !this.#isForwarded(link))
       .sort((a, b) => rank(a) - rank(b))
       .map(({ address }) => address)
   }
@@ -104,6 +118,18 @@ export class LinkPool {
     // The node may be at an endpoint that has not answered yet.
     if (advertised?.state === 'closed') this.#connectUnidentified()
     return advertised ?? connected
+  }
+
+  #isForwarded({ address }: NodeLink): boolean {
+    return this.#connector.pathTo(address) === 'forwarded'
+  }
+
+  #forwardingTarget(address: string): Pick<ServerHello, 'cluster' | 'node'> | null {
+    const node = this.nodes.findLast(({ clientAddress }) => clientAddress === address)?.node
+    if (node === undefined || this.#cluster === null) return null
+    const known = this.#byNode.get(node)
+    const isAtEndpoint = known?.node === node && known.address !== address && this.#endpoints.includes(known.address)
+    return isAtEndpoint ? null : { cluster: this.#cluster, node }
   }
 
   #connectUnidentified(): void {
@@ -160,7 +186,9 @@ export class LinkPool {
   #maybeDrop(address: string): void {
     const link = this.#byAddress.get(address)
     if (link === undefined || link.state === 'open' || link.state === 'connecting') return
-    if (!this.#endpoints.includes(address)) this.#byAddress.delete(address)
+    if (this.#endpoints.includes(address)) return
+    this.#byAddress.delete(address)
+    this.#connector.forget(address)
   }
 
   #linkAt(address: string): NodeLink {

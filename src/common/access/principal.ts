@@ -1,6 +1,7 @@
 import { appOfSpecKey } from '../base/app-keys.js'
 import type { Span } from '../base/descriptor.js'
 import { HoldfastError } from '../base/errors.js'
+import type { ClientId } from '../base/fair-pool.js'
 import type { Key } from '../base/ids.js'
 import type { WriteBody } from '../protocol/write.js'
 import type { Actor, AuditFields, AuditLog } from './audit.js'
@@ -48,6 +49,11 @@ export class Principal implements Actor {
     this.from = from
     this.wantsAudit = wantsAudit
     this.#audit = audit
+  }
+
+  /** Whom this caller's load is charged to. Without a user, every connection counts as a user of its own. */
+  get client(): ClientId {
+    return { user: this.identity.kind === 'user' ? this.user : this.from, connection: this.from }
   }
 
   /** Whether this caller's data writes are audited. An admin's always are, whichever client they use. */

@@ -32,6 +32,11 @@ const defaults = {
   nodeBytesInFlightMax: 128 * MiB,
   /** Unread replies buffered for all clients. Above this size, the client with the largest backlog is disconnected. */
   nodeReplyBytesMax: 128 * MiB,
+  /**
+   * Client writes that a node replicates concurrently: their size, plus 1 KiB each. Further writes wait, except those of
+   * clients below their fair share.
+   */
+  nodeWriteBytesTarget: 4 * MiB,
   /** Proposals of one range that are queued or in the log and not yet applied. */
   rangeProposalBytesMax: 16 * MiB,
   /** Reads of one range that wait for confirmation or apply: their keys, plus 64 bytes each. */
@@ -80,7 +85,7 @@ const defaults = {
    * watchers keep advancing.
    */
   changesIdleMs: 2_000,
-  /** Writes that are applied but not yet in LevelDB. Above this size, proposals are rejected with OVERLOADED. */
+  /** Writes that are applied but not yet in LevelDB. Above this size, client writes wait. */
   writeBufferBytesMax: 64 * MiB,
   /** Batches queued for LevelDB are combined up to about this size. */
   stateBatchBytesTarget: 1 * MiB,

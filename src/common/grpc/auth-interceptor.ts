@@ -3,12 +3,13 @@ import type grpc from '@grpc/grpc-js'
 import type { Principal } from '../access/principal.js'
 import { assert } from '../base/assert.js'
 import { HoldfastError } from '../base/errors.js'
+import { FairPool } from '../base/fair-pool.js'
 import { subjectOf } from '../security/certificates.js'
 import type { Credentials } from '../security/credentials.js'
 import { AUDIT_KEY } from './dialer.js'
 import { holdfastErrorOf, statusOf } from './statuses.js'
 
-/** While this many calls await authentication, further calls without a client certificate are rejected. */
+/** Calls that await authentication. Hosts share them fairly, and a call with a client certificate is never rejected. */
 const WAITING_MAX = 4_096
 
 /** Authenticates the caller of the gRPC method at `path`. Rejects if the call must not proceed. */
@@ -23,13 +24,16 @@ const principals = new WeakMap<grpc.Metadata, Principal>()
  * would slow down every message.
  */
 export function authInterceptor(admit: Admit): grpc.ServerInterceptor {
-  let waiting = 0
+  const waiting = new FairPool(WAITING_MAX)
   const admitBounded: Admit = async (credentials, path) => {
+    const client = { user: credentials.from.replace(/:\d+$/, ''), connection: credentials.from }
+    const fits = waiting.fits(client, 1)
+    waiting.add(client, 1)
     try {
-      if (++waiting <= WAITING_MAX || credentials.subject !== null) return await admit(credentials, path)
+      if (fits || credentials.subject !== null) return await admit(credentials, path)
       throw new HoldfastError('OVERLOADED', 'too many calls are waiting for authentication; retry later')
     } finally {
-      waiting--
+      waiting.remove(client, 1)
     }
   }
   return ({ path }, call) => {

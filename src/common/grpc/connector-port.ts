@@ -1,3 +1,4 @@
+import type { NodeId } from '../base/ids.js'
 import type { AuthMethod, AuthRequest, AuthResponse } from '../protocol/auth.js'
 import type { Reply, Request, ServerHello } from '../protocol/requests.js'
 
@@ -28,6 +29,8 @@ export interface ConnectionEvents {
 export interface Connector {
   /** Starts connecting immediately. `address` is host:port. */
   connect(address: string, events: ConnectionEvents): ClientConnection
+  /** Connects to `node` through whichever node answers at the address `gateway`. */
+  forward?(gateway: string, node: NodeId, events: ConnectionEvents): ClientConnection
 }
 
 /** The port through which the SDK calls the Auth service of any node. */

@@ -8,6 +8,8 @@ import { targetOf } from './name-resolver.js'
 
 /** The metadata key with which a client asks for its writes to be recorded in the audit log. */
 export const AUDIT_KEY = 'holdfast-audit'
+/** The metadata key with which a client asks a node to forward its stream. The value is the id of the target node. */
+export const FORWARD_KEY = 'holdfast-forward-to'
 const PLAIN_ADDRESSES_MAX = 1_024
 
 export interface DialerOptions {

@@ -64,13 +64,11 @@ export async function listen(options: {
     const name = addressOf(socket)
     if (sockets.size >= connectionsMax) {
       const silent = firstSilent(sockets.values())
-      const source = silent === undefined ? name : 'one that has never sent data'
+      const evicted = silent ?? newestOfBusiestHost(sockets.values(), socket)
+      const source = silent === undefined ? addressOf(evicted) : 'one that has never sent data'
       logger.log('warn', `${connectionsMax} connections are open, the maximum: ${source} is disconnected`)
-      if (silent === undefined) {
-        socket.destroy()
-        return
-      }
-      silent.destroy()
+      evicted.destroy()
+      if (evicted === socket) return
     }
     sockets.set(name, socket)
     socket.on('close', () => sockets.delete(name))
@@ -113,6 +111,19 @@ export async function listen(options: {
       server.forceShutdown()
     },
   }
+}
+
+/** Chooses the connection to close so that one host cannot lock out the others. In a tie, that is the new one. */
+function newestOfBusiestHost(open: Iterable<net.Socket>, arrived: net.Socket): net.Socket {
+  const counts = new Map<string | undefined, number>()
+  let busiest = { socket: arrived, count: 0 }
+  for (const socket of [...open, arrived]) {
+    if (socket.destroyed) continue
+    const count = (counts.get(socket.remoteAddress) ?? 0) + 1
+    counts.set(socket.remoteAddress, count)
+    if (count >= busiest.count) busiest = { socket, count }
+  }
+  return busiest.socket
 }
 
 /**

@@ -44,6 +44,19 @@ export function operationOf({ kind }: { readonly kind: OperationKind }): Operati
   return operations[kind] as Operation<RequestBody, ReplyBody>
 }
 
+const byReplyKind = new Map<string, unknown>(Object.values(operations).map((each) => [each.replyKind, each]))
+
+/** Returns the approximate size of a read's result, and 0 for any other reply. */
+export function resultBytes(reply: ReplyBody | { readonly kind: 'error' }): number {
+  if (reply.kind === 'error') return 0
+  const operation = operationOfReply(reply)
+  return operation.type === 'read' ? operation.bytesOfReply(reply) : 0
+}
+
+export function operationOfReply({ kind }: ReplyBody): Operation<RequestBody, ReplyBody> {
+  return byReplyKind.get(kind) as Operation<RequestBody, ReplyBody>
+}
+
 /** The bytes that bounded queues charge for a request in addition to its keys and values. */
 const OVERHEAD_BYTES = 64
 

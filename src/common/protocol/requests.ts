@@ -1,5 +1,6 @@
 import type { NodeInfo } from '../base/descriptor.js'
 import type { ErrorCode } from '../base/errors.js'
+import type { ClientId } from '../base/fair-pool.js'
 import type { ClusterId, Generation, NodeId, RangeId, Version } from '../base/ids.js'
 import type { ChangesBody } from './changes.js'
 import type { CompactBody } from './compact.js'
@@ -110,6 +111,16 @@ export interface ReplySink {
   replies(replies: readonly Reply[]): void
   /** Returns false if the client has cancelled the request, in which case a read can be dropped. */
   isAwaited(id: number): boolean
+  /** Whom the requests are charged to. The node's own requests have no client. */
+  readonly client?: ClientId
+  /** How many more bytes of results the connection can take now. Reads wait while it is 0 or less. Default: any. */
+  readonly replyCapacity?: number
+}
+
+const THIS_NODE: ClientId = { user: '', connection: '' }
+
+export function clientOf(sink: ReplySink): ClientId {
+  return sink.client ?? THIS_NODE
 }
 
 /** First message of a node on a client connection. */

@@ -2,7 +2,7 @@ import type { Version } from '../base/ids.js'
 import { limits } from '../base/limits.js'
 import * as proto from './generated/holdfast.js'
 import type { Operation } from './operation.js'
-import { operations, type ReplyBody, type RequestBody } from './operations.js'
+import { operationOfReply, operations, type ReplyBody, type RequestBody, resultBytes } from './operations.js'
 import type { ErrorBody, Reply, ReplyError, ServerHello } from './requests.js'
 import { encode, encodeFrames } from './wire/frames.js'
 import { Reader, WireError } from './wire/reader.js'
@@ -17,7 +17,6 @@ const REPLY_BYTES_MAX = limits.messageBytesMax - 64 * 1024
 
 const all = Object.values(operations) as unknown as readonly Operation<RequestBody, ReplyBody>[]
 const byTag = new Map(all.map((each) => [each.tags.reply, each]))
-const byReplyKind = new Map(all.map((each) => [each.replyKind, each]))
 
 export function encodeHello(hello: ServerHello): Buffer {
   return encode((writer) => writer.message(SERVER_FRAME.hello, proto.ServerHello, hello))
@@ -28,7 +27,7 @@ export function encodePong(pong: number): Buffer {
 }
 
 /**
- * Encodes replies into frames. `rejectRead` is called with the encoded size of each read's result, and may return an
+ * Encodes replies into frames. `rejectRead` is called with the approximate size of each read's result, and may return an
  * error to send in its place. A reply that is too large for any message becomes TOO_LARGE.
  */
 export function encodeReplies(
@@ -37,21 +36,16 @@ export function encodeReplies(
 ): Buffer[] {
   return encodeFrames(replies, (writer, reply) => {
     const before = writer.length
-    writeReply(writer, reply)
-    const size = writer.length - before
-    const error = size > REPLY_BYTES_MAX ? tooLarge(size) : isRead(reply) ? rejectRead(size) : null
-    if (error === null) return
-    writer.rewind(before)
+    const bytes = resultBytes(reply)
+    let error = bytes > 0 ? rejectRead(bytes) : null
+    if (error === null) {
+      writeReply(writer, reply)
+      if (writer.length - before <= REPLY_BYTES_MAX) return
+      error = tooLarge(writer.length - before)
+      writer.rewind(before)
+    }
     writeReply(writer, { id: reply.id, version: reply.version, kind: 'error', error })
   })
-}
-
-function isRead(reply: Reply): boolean {
-  return reply.kind !== 'error' && operationOfReply(reply).type === 'read'
-}
-
-function operationOfReply({ kind }: ReplyBody): Operation<RequestBody, ReplyBody> {
-  return byReplyKind.get(kind)!
 }
 
 function tooLarge(size: number): ReplyError {

@@ -1,8 +1,9 @@
 import type grpc from '@grpc/grpc-js'
+import { GrpcConnector } from '../../client/grpc/connector.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { type Logger, type Metrics, silentMetrics } from '../../common/base/ports.js'
-import { ClientLoad } from '../../common/grpc/client-load.js'
 import { requiredVerbs } from '../../common/grpc/declared-permissions.js'
+import { type Dialer, plainDialer } from '../../common/grpc/dialer.js'
 import { listen } from '../../common/grpc/listener.js'
 import { streamMethods } from '../../common/grpc/methods.js'
 import { statusOf } from '../../common/grpc/statuses.js'
@@ -10,7 +11,9 @@ import type { InitRequest, InitResponse } from '../../common/protocol/generated/
 import type { ReplySink, Request, ServerHello } from '../../common/protocol/requests.js'
 import type { ListenerTls } from '../../common/security/acceptor.js'
 import type { Authenticate } from '../../common/security/credentials.js'
-import { ClientSession } from './client-session.js'
+import { ClientLoad } from './client-load.js'
+import { ClientSession, type SessionHandler } from './client-session.js'
+import { StreamForwarder } from './forwarding.js'
 import { HealthService } from './health.js'
 import { LazyReflectionService } from './reflection.js'
 import { UnaryDispatcher } from './unary/dispatcher.js'
@@ -66,11 +69,14 @@ export async function startClientServer(options: {
   logger: Logger
   metrics?: Metrics
   tls?: ListenerTls | null
+  /** Connects to other nodes, in order to forward streams. */
+  dialer?: Dialer
 }): Promise<ClientServer> {
-  const { handler, logger, metrics = silentMetrics } = options
+  const { handler, logger, metrics = silentMetrics, dialer = plainDialer } = options
   const sessions = new Set<ClientSession>()
   const load = new ClientLoad()
   const unary = new UnaryDispatcher(logger)
+  const forwarder = new StreamForwarder(new GrpcConnector({ dialer }))
   const health = new HealthService()
   let isStopping = false
 
@@ -87,8 +93,13 @@ export async function startClientServer(options: {
     // When unread replies exceed the node's memory limit, disconnect the client that holds the most.
     const onReplyLimit = (): void => largestBacklog(sessions)?.evict()
     const disconnect = (peer: string): void => listener.disconnect(peer)
-    const deps = { call, hello, handler, logger, metrics, load }
-    sessions.add(new ClientSession({ ...deps, disconnect, onReleased, onReplyLimit }))
+    const deps = { call, logger, metrics, load, disconnect, onReleased, onReplyLimit }
+    const openSession = (greeting: ServerHello, target: SessionHandler): ClientSession => {
+      const session = new ClientSession({ ...deps, hello: greeting, handler: target })
+      sessions.add(session)
+      return session
+    }
+    if (!forwarder.maybeForward(call, hello, openSession)) openSession(hello, handler)
   }
 
   const listener = await listen({

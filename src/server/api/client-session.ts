@@ -1,10 +1,10 @@
 import type grpc from '@grpc/grpc-js'
 import { type ErrorCode, HoldfastError } from '../../common/base/errors.js'
+import type { ClientId } from '../../common/base/fair-pool.js'
 import { NO_VERSION } from '../../common/base/ids.js'
 import { limits } from '../../common/base/limits.js'
 import type { Logger, Metrics } from '../../common/base/ports.js'
 import { principalOf } from '../../common/grpc/auth-interceptor.js'
-import type { ClientLoad } from '../../common/grpc/client-load.js'
 import { FrameWriter } from '../../common/grpc/frame-writer.js'
 import { trySetReceiveWindow } from '../../common/grpc/receive-window.js'
 import { statusOf } from '../../common/grpc/statuses.js'
@@ -13,11 +13,12 @@ import { operationOf } from '../../common/protocol/operations.js'
 import type { Reply, ReplyError, ReplySink, Request, ServerHello } from '../../common/protocol/requests.js'
 import { encodeHello, encodePong, encodeReplies } from '../../common/protocol/server-frames.js'
 import { WireError } from '../../common/protocol/wire/reader.js'
+import type { ClientLoad, OpenRequest } from './client-load.js'
 import { StreamGuard } from './stream-guard.js'
 
 /**
  * When a slow client has this many unsent reply bytes, the results of its reads are replaced by OVERLOADED. Reads are
- * safe to retry.
+ * safe to retry. Admission normally holds reads back earlier, so this takes results far larger than expected.
  */
 export const REPLY_BYTES_SOFT = 16 * 1024 * 1024
 /** When a client has this many unsent reply bytes, it is assumed to have stopped reading and is disconnected. */
@@ -31,6 +32,10 @@ const RECEIVE_WINDOW_BYTES = limits.frameBytesMax
 export interface SessionHandler {
   submit(requests: readonly Request[], sink: ReplySink): void
   closed(sink: ReplySink): void
+  /** The client has cancelled these reads, and the session has answered them. */
+  cancelled?(ids: readonly number[]): void
+  /** The client has read replies, so `replyCapacity` has grown. */
+  drained?(): void
 }
 
 /**
@@ -39,6 +44,7 @@ export interface SessionHandler {
  */
 export class ClientSession implements ReplySink {
   readonly peer: string
+  readonly client: ClientId
   readonly #call: grpc.ServerDuplexStream<Buffer, Buffer>
   readonly #writer: FrameWriter
   readonly #guard: StreamGuard
@@ -50,7 +56,7 @@ export class ClientSession implements ReplySink {
   readonly #onReplyLimit: () => void
   readonly #metrics: Metrics
   /** Requests without a reply yet, by id. */
-  readonly #inFlight = new Map<number, { readonly bytes: number; readonly kind: Request['kind'] }>()
+  readonly #inFlight = new Map<number, OpenRequest>()
   /** The number of in-flight `changes` requests. These are the long polls of watches, so they have a separate limit. */
   #inFlightPolls = 0
   #inFlightBytes = 0
@@ -82,6 +88,7 @@ export class ClientSession implements ReplySink {
     this.#writer = new FrameWriter(this.#call, (bytes) => this.#releaseBytes(bytes))
     this.peer = options.call.getPeer()
     this.#guard = new StreamGuard(principalOf(options.call))
+    this.client = this.#guard.principal.client
     this.#handler = options.handler
     this.#logger = options.logger
     this.#disconnect = options.disconnect
@@ -105,6 +112,10 @@ export class ClientSession implements ReplySink {
   /** Size of the replies that this client has not read yet. */
   get unsentBytes(): number {
     return this.#unsentBytes
+  }
+
+  get replyCapacity(): number {
+    return this.#load.replyWindowBytes - this.#unsentBytes
   }
 
   replies(replies: readonly Reply[]): void {
@@ -138,6 +149,12 @@ export class ClientSession implements ReplySink {
   stop(reason = 'the node is stopping'): void {
     this.#stopError ??= new HoldfastError('UNAVAILABLE', reason)
     if (this.#inFlight.size === 0) this.#endStream()
+  }
+
+  /** Ends the stream now. The client treats its unanswered requests like those of a lost connection. */
+  abort(error: HoldfastError): void {
+    this.#stopError = error
+    this.#endStream()
   }
 
   #endStream(): void {
@@ -190,6 +207,7 @@ export class ClientSession implements ReplySink {
     })
     for (const id of reads) this.#cancelledId = Math.max(this.#cancelledId, id)
     this.replies(reads.map((id) => errorReply(id, 'CANCELLED', 'the client cancelled the read')))
+    if (reads.length > 0) this.#handler.cancelled?.(reads)
   }
 
   /** Returns the request to submit, now counted as in flight, or the error to reject it with. */
@@ -198,19 +216,21 @@ export class ClientSession implements ReplySink {
     if (this.#stopError !== null) return this.#stopError
     const validationError = validateRequest(request)
     if (validationError !== null) return validationError
-    const overload = this.#overload(request, bytes)
+    const open = { kind: request.kind, bytes }
+    const overload = this.#overload(open)
     if (overload !== null) return { code: 'OVERLOADED', message: overload }
     const admitted = this.#guard.admit(request)
     if (admitted instanceof HoldfastError) return admitted
-    this.#inFlight.set(request.id, { bytes, kind: request.kind })
+    this.#inFlight.set(request.id, open)
     if (request.kind === 'changes') this.#inFlightPolls++
     this.#inFlightBytes += bytes
-    this.#load.addRequest(bytes)
+    this.#load.add(this.client, open)
     return admitted
   }
 
   /** Returns which in-flight limit the request would exceed, as a message, or null if it fits. */
-  #overload({ kind }: Request, bytes: number): string | null {
+  #overload(request: OpenRequest): string | null {
+    const { kind, bytes } = request
     const open = kind === 'changes' ? this.#inFlightPolls : this.#inFlight.size - this.#inFlightPolls
     if (open >= limits.clientRequestsInFlightMax) {
       return `${open} requests are open, expected at most ${limits.clientRequestsInFlightMax}`
@@ -218,7 +238,7 @@ export class ClientSession implements ReplySink {
     if (this.#inFlightBytes + bytes > limits.clientBytesInFlightMax) {
       return `${this.#inFlightBytes + bytes} bytes are open, expected at most ${limits.clientBytesInFlightMax}`
     }
-    return this.#load.rejectionReason(bytes)
+    return this.#load.rejectionReason(this.client, request)
   }
 
   /** Marks a request as answered. Returns false if it already was, as when the store replies to a cancelled read. */
@@ -228,7 +248,7 @@ export class ClientSession implements ReplySink {
     this.#inFlight.delete(reply.id)
     if (open.kind === 'changes') this.#inFlightPolls--
     this.#inFlightBytes -= open.bytes
-    this.#load.removeRequests(1, open.bytes)
+    this.#load.remove(this.client, open)
     const outcome = reply.kind === 'error' ? reply.error.code : 'OK'
     this.#guard.onReply(reply.id, outcome)
     this.#metrics.count('requests_total', 1, `${open.kind} ${outcome}`)
@@ -264,6 +284,7 @@ export class ClientSession implements ReplySink {
     const counted = Math.min(bytes, this.#unsentBytes)
     this.#unsentBytes -= counted
     this.#load.replyBytes -= counted
+    this.#handler.drained?.()
     if (this.#isClosed && this.#unsentBytes === 0) this.#onReleased(this)
   }
 
@@ -284,7 +305,7 @@ export class ClientSession implements ReplySink {
     this.#isClosed = true
     this.#writer.flush()
     this.#guard.closed()
-    this.#load.removeRequests(this.#inFlight.size, this.#inFlightBytes)
+    for (const open of this.#inFlight.values()) this.#load.remove(this.client, open)
     this.#inFlight.clear()
     this.#inFlightPolls = 0
     this.#inFlightBytes = 0

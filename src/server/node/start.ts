@@ -285,7 +285,7 @@ async function startComponents(
     hosts: [configured.advertise ?? configured.listen, configured.peerAdvertise ?? configured.peerListen].map(
       ({ host }) => host,
     ),
-    core: () => unary.client,
+    core: () => unary.systemClient,
     isOwnAddress: (address) => address === localClientAddress,
   })
   const { dialer, tls } = security
@@ -413,6 +413,7 @@ async function startComponents(
   })
   const clientServer = await startClientServer({
     ...configured.listen,
+    dialer,
     tls,
     logger,
     metrics,

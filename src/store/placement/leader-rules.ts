@@ -10,16 +10,18 @@ import {
 
 // The allocator's rules for placing leaders. Each looks at one range and proposes an operation, or returns null.
 // `planPlacement` runs them in priority order. `projection` is the cluster as it will be after the operations planned
-// so far. A host is a machine, which may run several nodes.
+// so far.
+//
+// Leaderships are balanced between nodes, because each has one main thread. A host is a machine, which may run several.
 
 /**
  * A node sheds leaderships for load only if it is busier than this. Below that, keeping leaders together is cheaper,
  * because their writes share fsyncs.
  */
 export const BUSY_PERCENT = 50
-/** Hosts' leadership counts may differ by this number or by this fraction of the mean, whichever is larger. */
+/** Nodes' leadership counts may differ by this number or by this fraction of the mean, whichever is larger. */
 const COUNT_TOLERANCE = { absolute: 8, fraction: 0.4 }
-/** A range with less than this fraction of its host's load is not worth splitting. */
+/** A range with less than this fraction of its leader's load is not worth splitting. */
 const HOT_RANGE_FRACTION = 1 / 5
 
 /** The voters that could take over the leadership. */
@@ -37,52 +39,48 @@ export function drain(range: RangeView, projection: ProjectedCluster): ProposedO
   if (range.leader === null) return null
   const from = projection.node(range.leader)
   if (from.membership === 'active' || !isLive(from)) return null
-  // Avoid nodes that were recently unresponsive ('joining'), and then pick the least used host. Among its nodes, prefer
-  // the one with the most leaderships, so that they share fsyncs.
-  const to = minByScores(transferTargets(range, projection), ({ health, host, leaderships }) => [
+  // Avoid nodes that were recently unresponsive ('joining'), and then pick the least used one.
+  const to = minByScores(transferTargets(range, projection), ({ health, load, leaderships }) => [
     Number(health === 'joining'),
-    range.load > 0 ? host.load : host.leaderships,
-    -leaderships,
+    range.load > 0 ? load : leaderships,
   ])
   return to === undefined
     ? null
     : transfer({ from, to }, { rule: 'drain', reason: () => `node ${from.node} is ${from.membership}` })
 }
 
-/** Transfers the leadership from a busy node to a less loaded host, if that clearly narrows the gap between them. */
+/** Transfers the leadership from a busy node to a less loaded one, if that clearly narrows the gap between them. */
 export function balanceLoad(range: RangeView, projection: ProjectedCluster): ProposedOperation | null {
   const pair = findLoadTransfer(range, projection)
   // A transfer narrows the gap only if the gap exceeds the range's load. The margin on top, half of that load plus a
   // tenth of the mean, keeps fluctuations from moving the leadership back and forth.
-  if (pair === null || pair.from.host.load - pair.to.host.load <= 1.5 * range.load + projection.mean.load / 10)
-    return null
+  if (pair === null || pair.from.load - pair.to.load <= 1.5 * range.load + projection.mean.load / 10) return null
   return transfer(pair, { rule: 'load', reason: () => describeLoads(pair) })
 }
 
-/** Evens out the number of leaderships per host. It never worsens the load balance, so it cannot undo `balanceLoad`. */
+/** Evens out the number of leaderships per node. It never worsens the load balance, so it cannot undo `balanceLoad`. */
 export function balanceLeaderCount(range: RangeView, projection: ProjectedCluster): ProposedOperation | null {
   const tolerance = Math.max(COUNT_TOLERANCE.absolute, COUNT_TOLERANCE.fraction * projection.mean.leaderships)
-  const leaderships = range.leader === null ? 0 : projection.node(range.leader).host.leaderships
-  if (range.voters.every((node) => leaderships - projection.node(node).host.leaderships <= tolerance)) return null
+  const leaderships = range.leader === null ? 0 : projection.node(range.leader).leaderships
+  if (range.voters.every((node) => leaderships - projection.node(node).leaderships <= tolerance)) return null
   const pair = findTransfer(range, projection, 'leaderships')
   if (pair === null) return null
-  const [from, to] = [pair.from.host, pair.to.host]
+  const { from, to } = pair
   if (from.leaderships - to.leaderships <= tolerance) return null
   if (range.load > 0 && from.load - to.load < range.load) return null
-  const reason = () =>
-    `the host of node ${pair.from.node} leads ${from.leaderships} ranges and the host of node ${pair.to.node} leads ${to.leaderships}`
+  const reason = () => `node ${from.node} leads ${from.leaderships} ranges and node ${to.node} leads ${to.leaderships}`
   return transfer(pair, { rule: 'count', reason })
 }
 
 /**
- * Splits a hot range whose host has more than twice the load of the best target. `balanceLoad` runs first, so this rule
+ * Splits a hot range whose leader has more than twice the load of the best target. `balanceLoad` runs first, so this rule
  * sees only ranges whose transfer would not clearly help, typically because it would just move the hot spot.
  */
 export function splitHotRange(range: RangeView, projection: ProjectedCluster): ProposedOperation | null {
   const pair = findLoadTransfer(range, projection)
   if (pair === null) return null
   const { from, to } = pair
-  if (from.host.load <= 2 * to.host.load || range.load < HOT_RANGE_FRACTION * from.host.load) return null
+  if (from.load <= 2 * to.load || range.load < HOT_RANGE_FRACTION * from.load) return null
   const reason = () =>
     `${describeLoads(pair)}; this range's load of ${range.load}/s is too high to move without a split`
   return { kind: 'split', from: from.node, to: null, rule: 'load', reason }
@@ -94,21 +92,22 @@ function findLoadTransfer(range: RangeView, projection: ProjectedCluster): NodeP
 }
 
 /**
- * Returns the leader and the best transfer target on another host. The meta range is exempt, because the allocator runs
- * on its leader and would lose its in-memory state.
+ * Returns the leader and the best transfer target on another host. Where replicas share a host, as in a development
+ * cluster, they also share its disk, and leaders that stay together share fsyncs. The meta range is exempt, because the
+ * allocator runs on its leader and would lose its in-memory state.
  */
 function findTransfer(range: RangeView, projection: ProjectedCluster, by: 'load' | 'leaderships'): NodePair | null {
   if (range.leader === null || range.isLeaderPinned || range.range === META_RANGE) return null
   if (projection.countLive(range.voters) < range.voters.length) return null
   const from = projection.node(range.leader)
   const others = transferTargets(range, projection).filter(({ host, health }) => host !== from.host && health === 'up')
-  const to = minByScores(others, ({ host, leaderships }) => [host[by], -leaderships])
+  const to = minByScores(others, (node) => [node[by], -node.leaderships])
   return to === undefined ? null : { from, to }
 }
 
 function describeLoads({ from, to }: NodePair): string {
   const busy = `node ${from.node} is ${from.busyPercent}% busy`
-  return `${busy}; its host has a load of ${from.host.load}/s and the host of node ${to.node} has ${to.host.load}/s`
+  return `${busy} with a load of ${from.load}/s, and node ${to.node} has ${to.load}/s`
 }
 
 function transfer({ from, to }: NodePair, reason: Pick<ProposedOperation, 'rule' | 'reason'>): ProposedOperation {

@@ -32,7 +32,7 @@ const RULES = [
  * 4. bytes above the disks' limits
  * 5. the sum of squared node weights (a node's weight is roughly the size of its replicas)
  * 6. leaderships on draining nodes
- * 7. the sum of squared host loads, then of squared leadership counts
+ * 7. the sum of squared node loads, then of squared leadership counts
  */
 export function planPlacement(
   view: ClusterView,

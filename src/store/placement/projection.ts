@@ -27,14 +27,9 @@ export interface ConcurrencyLimits {
   readonly leaderOperations: number
 }
 
-/** Totals for one machine. Its nodes share its cores, so leaderships are balanced between hosts, not nodes. */
-export interface ProjectedHost {
-  load: number
-  leaderships: number
-}
-
 export interface ProjectedNode extends NodeView {
-  readonly host: ProjectedHost
+  /** Identifies the node's machine. */
+  readonly host: string
   /** A score for the failure domains shared with each other node, indexed by node id. */
   readonly localityOverlap: readonly number[]
   /** The total weight of the node's voters (see `weightOf`). */
@@ -44,6 +39,8 @@ export interface ProjectedNode extends NodeView {
    * keeps a node from attracting replicas just because their sizes are not known yet.
    */
   unmeasuredWeight: number
+  /** The total load of the ranges that the node leads. */
+  load: number
   leaderships: number
   movesIn: number
   movesOut: number
@@ -100,7 +97,7 @@ function localityOverlapOf(a: readonly string[], b: readonly string[], levels: n
 }
 
 /**
- * The working state of one planning pass: the weight, load and leaderships of each node and host, as they will be once
+ * The working state of one planning pass: the weight, load and leaderships of each node, as they will be once
  * all running and newly planned operations have completed. Counting those keeps the rules from overshooting.
  */
 export class ProjectedCluster {
@@ -111,7 +108,7 @@ export class ProjectedCluster {
   /** The nodes that can receive replicas and leaderships. */
   readonly eligibleNodes: readonly ProjectedNode[]
   readonly operations: AllocatorOperation[] = []
-  /** The ideal share: weight per eligible node, and load and leaderships per eligible host. */
+  /** The ideal share of each eligible node. */
   readonly mean: { readonly weight: number; readonly load: number; readonly leaderships: number }
   readonly #byId: ProjectedNode[] = []
   readonly #limits: ConcurrencyLimits
@@ -123,12 +120,11 @@ export class ProjectedCluster {
     this.replicas = replicas
     this.#limits = limits
     this.#largestBytes = ranges.reduce((most, { bytes }) => Math.max(most, bytes ?? 0), 0)
-    const hosts = new Map(nodes.map(({ locality }) => [locality.join(), { load: 0, leaderships: 0 }]))
     const levels = Math.max(...nodes.map(({ locality }) => locality.length))
     // The fields are listed explicitly. Objects built by spreading are slower to read, and every rule reads these for
     // every range.
     for (const { node, locality, health, membership, capacityBytes, isFull, busyPercent } of nodes) {
-      const host = hosts.get(locality.join())!
+      const host = locality.join()
       const localityOverlap: number[] = []
       for (const other of nodes)
         localityOverlap[other.node] = other.node === node ? 0 : localityOverlapOf(locality, other.locality, levels)
@@ -144,6 +140,7 @@ export class ProjectedCluster {
         localityOverlap,
         weight: 0,
         unmeasuredWeight: 0,
+        load: 0,
         leaderships: 0,
         movesIn: 0,
         movesOut: 0,
@@ -158,11 +155,10 @@ export class ProjectedCluster {
       const operation = operations.get(range.range)
       if (operation !== undefined) this.#project(range, operation)
     }
-    const eligibleHosts = new Set(this.eligibleNodes.map(({ host }) => host)).size
     this.mean = {
       weight: this.nodes.reduce((sum, { weight }) => sum + weight, 0) / this.eligibleNodes.length,
-      load: ranges.reduce((sum, { load }) => sum + load, 0) / eligibleHosts,
-      leaderships: ranges.length / eligibleHosts,
+      load: ranges.reduce((sum, { load }) => sum + load, 0) / this.eligibleNodes.length,
+      leaderships: ranges.length / this.eligibleNodes.length,
     }
   }
 
@@ -257,7 +253,6 @@ export class ProjectedCluster {
     if (range.leader === null) return
     const leader = this.node(range.leader)
     leader.leaderships += sign
-    leader.host.leaderships += sign
-    leader.host.load += sign * range.load
+    leader.load += sign * range.load
   }
 }

@@ -9,6 +9,12 @@ import type { PeerMessage, PeerTransport } from './ports.js'
 export class StoreOutbox {
   #messages = new Map<NodeId, PeerMessage[]>()
   #replies = new Map<ReplySink, Reply[]>()
+  #replyFlushes = 0
+
+  /** How often replies have been sent. */
+  get replyFlushes(): number {
+    return this.#replyFlushes
+  }
 
   message(to: NodeId, message: PeerMessage): void {
     const list = this.#messages.get(to)
@@ -36,5 +42,6 @@ export class StoreOutbox {
     if (this.#replies.size === 0) return
     for (const [sink, replies] of this.#replies) sink.replies(replies)
     this.#replies = new Map()
+    this.#replyFlushes++
   }
 }

@@ -27,6 +27,8 @@ import type {
 import type { WeakRead } from '../../common/protocol/weak-read.js'
 import { writeKind } from '../../common/protocol/writes.js'
 import type { StateStore } from '../storage/types.js'
+import { ReadAdmission } from './admission/read-admission.js'
+import { type PendingWrite, WriteAdmission } from './admission/write-admission.js'
 import type { Watches } from './changes/watches.js'
 import type { Routes } from './index/routes.js'
 import { compactReply } from './maintenance/compact-request.js'
@@ -83,15 +85,30 @@ export interface RequestHandlerDeps {
 export class RequestHandler {
   readonly #deps: RequestHandlerDeps
   readonly #readExecutor: ReadExecutor
+  readonly #reads: ReadAdmission
+  readonly #writes: WriteAdmission
 
   constructor(deps: RequestHandlerDeps) {
     this.#deps = deps
-    this.#readExecutor = new ReadExecutor(deps)
+    this.#reads = new ReadAdmission({ ...deps, execute: (replica, read) => this.#readExecutor.serve(replica, read) })
+    this.#writes = new WriteAdmission({ ...deps, execute: (write) => this.#proposeWrite(write) })
+    this.#readExecutor = new ReadExecutor({ ...deps, outbox: this.#reads })
+  }
+
+  /** Whether requests wait for admission, and if so, whether `admitWaiting` would start one. */
+  get backlog(): 'none' | 'ready' | 'blocked' {
+    if (this.#reads.queue.isEmpty && this.#writes.queue.isEmpty) return 'none'
+    return this.#reads.queue.isReady || this.#writes.queue.isReady ? 'ready' : 'blocked'
+  }
+
+  admitWaiting(): void {
+    this.#reads.queue.drain()
+    this.#writes.queue.drain()
   }
 
   /** Reads that wait for the disk. */
   get coldReads(): number {
-    return this.#readExecutor.waiting
+    return this.#readExecutor.waiting + this.#reads.queue.length
   }
 
   get coldQueues(): readonly QueueUsage[] {
@@ -154,6 +171,8 @@ export class RequestHandler {
     const { transfers, followerReads, watches } = this.#deps
     const others = [
       ...replica.reads.takeAll(),
+      ...this.#reads.queue.take((each) => each.replica === replica).map(({ read }) => read),
+      ...this.#writes.queue.take((each) => each.replica === replica),
       ...followerReads.takeAll(replica),
       ...transfers.takeAll(replica),
       ...watches.takeAll(replica),
@@ -275,14 +294,26 @@ export class RequestHandler {
     const replica = this.#admitWrite(request, sink)
     if (replica === null) return
     if (this.#rejectIfDiskFull(replica, request, sink)) return
-    const { origin, order, generation, conditions, writes, returnCurrent } = request
     const bytes = requestBytes(request)
     replica.load.add(request, bytes)
-    this.#enqueueProposal(replica, request, sink, {
+    this.#writes.queue.enter({ replica, request, sink, bytes, expiresAt: this.#deps.monotonicMs() + request.timeoutMs })
+  }
+
+  #proposeWrite(write: PendingWrite): void {
+    const { replica, request, sink, bytes, expiresAt } = write
+    // The disk may have filled up while the write waited.
+    if (replica.isLeader && this.#rejectIfDiskFull(replica, request, sink)) return this.#writes.release(write)
+    const { origin, order, generation, conditions, writes, returnCurrent, seen } = request
+    this.#propose(replica, {
       make: (version) => ({ kind: 'write', version, origin, order, generation, conditions, writes, returnCurrent }),
       bytes,
-      expiresAt: this.#deps.monotonicMs() + request.timeoutMs,
+      seen,
+      expiresAt,
       endsEntry: false,
+      settle: (result) => {
+        this.#writes.release(write)
+        this.#settle(request, sink, result)
+      },
     })
   }
 
@@ -327,11 +358,13 @@ export class RequestHandler {
     const accepted = this.#deps.ids.take({
       expiresAt,
       use: (child) =>
-        this.#enqueueProposal(replica, request, sink, {
+        this.#propose(replica, {
           make: (version) => ({ kind: 'split', version, origin, generation, at, child }),
           bytes: requestBytes(request),
+          seen: request.seen,
           expiresAt,
           endsEntry: true,
+          settle: (result) => this.#settle(request, sink, result),
         }),
       reject: (error) => this.reject(request, sink, error),
     })
@@ -364,37 +397,14 @@ export class RequestHandler {
     return this.#rejectIfTooFarAhead(request, request.origin.firstSent, sink) ? null : replica
   }
 
-  #enqueueProposal(
-    replica: Replica,
-    request: WriteRequest | SplitRequest,
-    sink: ReplySink,
-    proposal: Pick<Proposal, 'make' | 'bytes' | 'expiresAt' | 'endsEntry'>,
-  ): void {
+  #propose(replica: Replica, proposal: Proposal): void {
     if (!replica.isLeader) {
-      this.#settle(
-        request,
-        sink,
-        failed(failure('NOT_LEADER', 'the leader has changed', { routes: this.#deps.routes.of(replica) })),
-      )
-      return
+      const routes = this.#deps.routes.of(replica)
+      return proposal.settle(failed(failure('NOT_LEADER', 'the leader has changed', { routes })))
     }
-    const isWriteBufferFull = this.#deps.limits.exceeds('writeBufferBytesMax', this.#deps.state.writeBufferBytes)
-    const accepted =
-      !isWriteBufferFull &&
-      !this.#deps.buggify('proposals full') &&
-      replica.proposals.offer({
-        make: proposal.make,
-        bytes: proposal.bytes,
-        endsEntry: proposal.endsEntry,
-        seen: request.seen,
-        expiresAt: proposal.expiresAt,
-        settle: (result) => this.#settle(request, sink, result),
-      })
-    if (accepted) return this.#deps.markActive(replica)
-    const message = isWriteBufferFull
-      ? 'the write buffer is full because the disk cannot keep up with the writes'
-      : `too many proposals are waiting for range ${replica.range}`
-    this.#rejectOverloaded(request, sink, message)
+    if (!this.#deps.buggify('proposals full') && replica.proposals.offer(proposal))
+      return this.#deps.markActive(replica)
+    proposal.settle(failed(overloaded(`too many proposals are waiting for range ${replica.range}`)))
   }
 
   #settle(request: WriteRequest | SplitRequest, sink: ReplySink, result: ProposalResult): void {
@@ -404,9 +414,9 @@ export class RequestHandler {
     )
   }
 
-  /** Answers a read whose index is applied. */
+  /** Answers a read whose index is applied, as soon as it is admitted. */
   serve(replica: Replica, read: PendingRead): void {
-    this.#readExecutor.serve(replica, read)
+    this.#reads.queue.enter({ replica, read })
   }
 
   rejectReads(reads: readonly PendingRead[], replica: Replica): void {

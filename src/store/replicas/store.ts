@@ -267,7 +267,10 @@ export class Store {
     if (this.#stopped) this.#rejectIncomingRequests()
     outbox.flushReplies()
     this.#options.state.onWalDurable(writer.durable)
-    if (outbox.hasMessages) this.#wake()
+    const { backlog } = this.#components.requests
+    if (outbox.hasMessages || backlog === 'ready') this.#wake()
+    // No event tells the store that a client has read its replies.
+    else if (backlog === 'blocked') this.#wakeSoon()
   }
 
   /** Returns the replicas with something to do in this loop iteration. */
@@ -275,6 +278,7 @@ export class Store {
     this.#components.nodeHeartbeats.expireLeases()
     this.#components.dispatcher.deliverEarlyVotes()
     this.#handleFrames()
+    this.#components.requests.admitWaiting()
     this.#handleRequests()
     if (this.#components.ticker.take()) this.#tick(this.#components.ticker.now)
     this.#components.nodeHeartbeats.onIteration()

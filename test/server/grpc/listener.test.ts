@@ -36,6 +36,18 @@ async function connectHttp2(port: number): Promise<'served' | 'rejected'> {
 }
 
 describe('a listener at its limit of connections', () => {
+  // Only Linux answers at all loopback addresses.
+  test.runIf(process.platform === 'linux')('takes a connection from the host that has the most', async () => {
+    const { port } = await start(2)
+    for (let count = 0; count < 2; count++) {
+      const createConnection = () => net.connect({ port, host: '127.0.0.1', localAddress: '127.0.0.2' })
+      const session = http2.connect(`http://127.0.0.1:${port}`, { createConnection }).on('error', () => {})
+      cleanups.push(() => session.destroy())
+      await once(session, 'localSettings')
+    }
+    expect(await connectHttp2(port)).toBe('served')
+  })
+
   test('closes one that never sent data in favour of a new one', async () => {
     const { port, lines } = await start(2)
     const first = await silent(port)

@@ -40,30 +40,28 @@ function client(address: string) {
 const wait = () => new Promise<void>((resolve) => setImmediate(resolve))
 
 describe('node-wide limits on client load', () => {
-  test('a request above the in-flight limit gets OVERLOADED with a retry hint, and is accepted once others are answered', async () => {
-    const { address, sinks, batches, stats } = await start({ answer: () => null })
+  test('greedy clients get OVERLOADED with a retry hint before the limit is reached, and a modest one is served', async () => {
+    const { address, stats } = await start({ answer: (request) => (request.id === 9_999 ? written(request) : null) })
     const each = limits.clientRequestsInFlightMax
-    const clients = Array.from({ length: limits.nodeRequestsInFlightMax / each }, () => client(address))
+    const clients = Array.from({ length: limits.nodeRequestsInFlightMax / each + 1 }, () => client(address))
     const ids = Array.from({ length: each }, (_, at) => at + 1)
     for (const { open, connection } of clients) {
       await open()
       connection.send(ids.map((id) => get(id)))
     }
-    while (stats().requests < limits.nodeRequestsInFlightMax) await wait()
-    const late = client(address)
-    await late.open()
-    late.connection.send([get(1)])
-    const [rejection] = await late.replies.count(1)
-    expect(rejection).toMatchObject({
+    const rejections = () => clients.flatMap(({ replies }) => replies.items)
+    while (stats().requests + rejections().length < clients.length * each) await wait()
+    expect(rejections()[0]).toMatchObject({
       kind: 'error',
       error: { code: 'OVERLOADED', retryAfterMs: expect.any(Number), message: expect.stringMatching(/of all clients/) },
     })
-    expect(stats()).toMatchObject({ connections: clients.length + 1, requests: limits.nodeRequestsInFlightMax })
+    expect(stats().requests).toBeLessThan(limits.nodeRequestsInFlightMax)
 
-    const first = sinks.items[0]!
-    first.replies(ids.map((id) => written(get(id))))
-    late.connection.send([get(2)])
-    while (!batches.some((batch) => batch.length === 1)) await wait()
+    const late = client(address)
+    await late.open()
+    late.connection.send([get(9_999)])
+    expect(await late.replies.count(1)).toMatchObject([{ kind: 'written' }])
+    expect(stats().connections).toBe(clients.length + 1)
     for (const { connection } of [...clients, late]) connection.close()
     while (stats().requests > 0) await wait()
     expect(stats()).toMatchObject({ requestBytes: 0, replyBytes: 0 })
@@ -81,7 +79,7 @@ describe('node-wide limits on client load', () => {
       .then(() => {
         isDisconnected = true
       })
-    // Each client may have 16 MiB of waiting results before they iteration into OVERLOADED; ten of them exceed the common
+    // Each client may have 16 MiB of waiting results before they turn into OVERLOADED; ten of them exceed the common
     // limit.
     for (let each = 1; !isDisconnected; each++) {
       const stream = nonReadingStream(address)

@@ -197,6 +197,44 @@ describe('planPlacement', () => {
     expect(planned(viewOf(nodes, [{}]))).toEqual(['spread: move the replica from node 2 to node 5'])
   })
 
+  describe('with four nodes on each of three machines', () => {
+    const machineOf = (node: number) => Math.ceil(node / 4)
+    const nodes = Array.from({ length: 12 }, (_, at) => ({ locality: [`host=${machineOf(at + 1)}`], busyPercent: 60 }))
+    // All replicas start on the first machine, as they do after `init`.
+    const balanced = () => settle(settle(viewOf(nodes, many(240, { load: 100 }))))
+    /** A range whose leader was moved elects another before the plan continues. */
+    const settle = (view: ClusterView) =>
+      planUntilBalanced({
+        ...view,
+        ranges: view.ranges.map((each) => ({ ...each, leader: each.leader ?? each.voters[0]! })),
+      }).end
+    const machineCounts = ({ ranges }: ClusterView) =>
+      new Set(ranges.map(({ voters }) => new Set(voters.map(machineOf)).size))
+
+    it('gives each machine one replica of every range, and each node its share of replicas and leaderships', () => {
+      const view = balanced()
+      expect(machineCounts(view)).toEqual(new Set([3]))
+      expect(view.ranges.filter(({ leader }) => leader === null)).toEqual([])
+      for (const { node } of view.nodes) {
+        expect(view.ranges.filter(({ voters }) => voters.includes(node)).length).toBeLessThan(1.15 * 60)
+        expect(view.ranges.filter(({ leader }) => leader === node).length).toBeLessThan(1.25 * 20)
+      }
+    })
+
+    it('puts two replicas on a machine only while a whole machine is dead', () => {
+      const withDead = (view: ClusterView, ...dead: number[]) => {
+        const changed = view.nodes.map(
+          (each): NodeView => ({ ...each, health: dead.includes(each.node) ? 'dead' : 'up' }),
+        )
+        return planUntilBalanced({ ...view, nodes: changed }).end
+      }
+      expect(machineCounts(withDead(balanced(), 1, 2))).toEqual(new Set([3]))
+      const degraded = withDead(balanced(), 1, 2, 3, 4)
+      expect(machineCounts(degraded)).toEqual(new Set([2]))
+      expect(machineCounts(withDead(degraded))).toEqual(new Set([3]))
+    })
+  })
+
   it('relieves a disk above 85 %, and fills none above 75 %', () => {
     const disks = (...sizes: number[]) =>
       viewOf(

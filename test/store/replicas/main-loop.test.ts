@@ -187,7 +187,8 @@ describe('a leader that is deposed', () => {
   })
 
   it("rejects proposals over the range's limit as OVERLOADED, and accepts them again once the queue drains", async () => {
-    const { harness, followers, client } = await startLeader()
+    // Otherwise admission would hold the writes back before they reach the range.
+    const { harness, followers, client } = await startLeader({ nodeWriteBytesTarget: 2 * limits.rangeProposalBytesMax })
     followers.ignoredTypes.add('append')
     const big = 'x'.repeat(1_000_000)
     const requests = Array.from({ length: 20 }, (_, at) => put(`a ${at}`, big))

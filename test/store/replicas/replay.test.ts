@@ -199,6 +199,8 @@ describe('apply', () => {
     }
     const outcome = requests.map((request) => client.outcome(request))
     expect(outcome.filter((word) => word === 'written').length).toBeGreaterThan(60)
+    // The others wait for half of their timeout.
+    await harness.runFor(2_500)
     const rejected = requests.find((request) => client.outcome(request) === 'OVERLOADED')
     expect(client.reply(rejected!)).toMatchObject({ error: { retryAfterMs: 20 } })
     harness.stateGate.open()

@@ -1,5 +1,4 @@
 import type grpc from '@grpc/grpc-js'
-import { limits } from '../../../common/base/limits.js'
 import type { Logger } from '../../../common/base/ports.js'
 import { principalOf } from '../../../common/grpc/auth-interceptor.js'
 import { requiredVerbs } from '../../../common/grpc/declared-permissions.js'
@@ -9,7 +8,7 @@ import * as proto from '../../../common/protocol/generated/holdfast.js'
 import { decodeMessage, encodeMessage } from '../../../common/protocol/wire/frames.js'
 import type { MethodCodecs } from '../../../common/protocol/wire/runtime.js'
 import { type AuthHandler, audited, type CallContext, type Handlers, type UnaryHandler } from './handlers.js'
-import { checkResultSize, UnaryLoad } from './load.js'
+import { checkResultSize, remainingMs, UnaryLoad } from './load.js'
 import { requestChecks } from './request-checks.js'
 import { WatchStreams } from './watch-streams.js'
 
@@ -106,10 +105,5 @@ function contextOf(call: grpc.ServerUnaryCall<Buffer, Buffer>, hold: CallContext
   const abort = new AbortController()
   if (call.cancelled) abort.abort()
   else call.on('cancelled', () => abort.abort())
-  const deadline = call.getDeadline()
-  const remainingMs = Number(deadline) - Date.now()
-  const timeout = Number.isFinite(remainingMs)
-    ? Math.min(Math.max(remainingMs, 0), limits.timeoutMsMax)
-    : limits.defaultTimeoutMs
-  return { timeout, signal: abort.signal, hold, principal: principalOf(call) }
+  return { timeout: remainingMs(call), signal: abort.signal, hold, principal: principalOf(call) }
 }

@@ -1,7 +1,23 @@
 import type { Http2Stream } from 'node:http2'
 import type grpc from '@grpc/grpc-js'
 import { HoldfastError } from '../../../common/base/errors.js'
+import { type ClientId, FairPool } from '../../../common/base/fair-pool.js'
 import { limits } from '../../../common/base/limits.js'
+import { principalOf } from '../../../common/grpc/auth-interceptor.js'
+import { keyValueMethods } from '../../../common/grpc/methods.js'
+import { realClock } from '../../node/real-ports.js'
+import { shareExceeded } from '../client-load.js'
+import { ResultSizes, UnaryAdmission } from './admission.js'
+
+type Call = grpc.ServerUnaryCall<Buffer, Buffer>
+
+const READS = new Set((['get', 'getMany', 'scan'] as const).map((name) => keyValueMethods[name].path))
+const WRITES = new Set((['put', 'delete', 'increment', 'batch'] as const).map((name) => keyValueMethods[name].path))
+/** The expected size of the results of all reads in progress, above which reads wait. */
+const READ_BYTES_TARGET = 16 * 1024 * 1024
+/** A read counts at least this much, which limits the waste when small results are followed by large ones. */
+const READ_BYTES_MIN = 128 * 1024
+const WRITE_OVERHEAD_BYTES = 4 * 1024
 
 /**
  * A result up to this size is sent even if the byte limit has been reached. An error would save no memory. Also, the
@@ -19,15 +35,18 @@ interface GrpcInternals {
 
 /** Limits the open unary calls of a node, and the memory of their requests and results until the callers have read them. */
 export class UnaryLoad {
-  #calls = 0
-  #bytes = 0
+  readonly #calls = new FairPool(limits.clientRequestsInFlightMax)
+  readonly #bytes = new FairPool(limits.clientBytesInFlightMax)
+  readonly #reads = new UnaryAdmission(realClock, READ_BYTES_TARGET)
+  readonly #writes = new UnaryAdmission(realClock, limits.nodeWriteBytesTarget)
+  readonly #resultSizes = new ResultSizes()
 
   get calls(): number {
-    return this.#calls
+    return this.#calls.used
   }
 
   get bytes(): number {
-    return this.#bytes
+    return this.#bytes.used
   }
 
   /**
@@ -37,46 +56,61 @@ export class UnaryLoad {
    * @throws HoldfastError OVERLOADED if a limit is reached, either before `serve` is called or by the large result of a
    * read.
    */
-  async run(
-    call: grpc.ServerUnaryCall<Buffer, Buffer>,
-    serve: (hold: (bytes: number) => void) => Promise<Buffer>,
-  ): Promise<Buffer> {
-    if (this.#calls >= limits.clientRequestsInFlightMax) {
-      throw overloaded(`${this.#calls} unary calls are open, expected at most ${limits.clientRequestsInFlightMax}`)
-    }
+  async run(call: Call, serve: (hold: (bytes: number) => void) => Promise<Buffer>): Promise<Buffer> {
+    const { client } = principalOf(call)
+    if (!this.#calls.fits(client, 1)) throw overloaded(shareExceeded(this.#calls, 'unary calls'))
     const requestBytes = call.request.length
-    this.#checkCapacity(requestBytes)
-    this.#calls++
-    this.#bytes += requestBytes
+    this.#checkCapacity(client, requestBytes)
+    this.#calls.add(client, 1)
+    this.#bytes.add(client, requestBytes)
     let partialBytes = 0
     const hold = (bytes: number): void => {
       checkResultSize(partialBytes + bytes)
-      this.#checkCapacity(bytes)
+      this.#checkCapacity(client, bytes)
       partialBytes += bytes
-      this.#bytes += bytes
+      this.#bytes.add(client, bytes)
     }
     let resultBytes = 0
+    const release = await this.#admit(call, client)
     try {
+      if (release === null) throw overloaded('the call waited too long behind other calls of this client')
       const result = await serve(hold)
-      this.#bytes -= partialBytes
+      if (READS.has(call.getPath())) this.#resultSizes.observe(client, result.length)
+      this.#bytes.remove(client, partialBytes)
       partialBytes = 0
-      if (result.length > SMALL_RESULT_BYTES) this.#checkCapacity(result.length)
+      if (result.length > SMALL_RESULT_BYTES) this.#checkCapacity(client, result.length)
       resultBytes = result.length
       return result
     } finally {
-      this.#bytes += resultBytes - partialBytes
+      this.#bytes.add(client, resultBytes - partialBytes)
       whenStreamCloses(call, () => {
-        this.#calls--
-        this.#bytes -= requestBytes + resultBytes
+        this.#calls.remove(client, 1)
+        this.#bytes.remove(client, requestBytes + resultBytes)
+        release?.()
       })
     }
   }
 
-  #checkCapacity(bytes: number): void {
-    const wanted = this.#bytes + bytes
-    if (wanted <= limits.clientBytesInFlightMax) return
-    throw overloaded(`${wanted} bytes of unary calls are open, expected at most ${limits.clientBytesInFlightMax}`)
+  /** Waits for the turn of a read or write. Administrative calls never wait. */
+  async #admit(call: Call, client: ClientId): ReturnType<UnaryAdmission['admit']> {
+    const isRead = READS.has(call.getPath())
+    if (!isRead && !WRITES.has(call.getPath())) return () => {}
+    const bytes = () =>
+      call.request.length +
+      (isRead ? Math.max(READ_BYTES_MIN, this.#resultSizes.expected(client)) : WRITE_OVERHEAD_BYTES)
+    const admission = isRead ? this.#reads : this.#writes
+    return admission.admit({ client, bytes, timeoutMs: remainingMs(call), isCancelled: () => call.cancelled })
   }
+
+  #checkCapacity(client: ClientId, bytes: number): void {
+    if (!this.#bytes.fits(client, bytes)) throw overloaded(shareExceeded(this.#bytes, 'bytes of unary calls'))
+  }
+}
+
+/** Returns the time until the caller's deadline, or the default timeout if it has set none. */
+export function remainingMs(call: Call): number {
+  const ms = Number(call.getDeadline()) - Date.now()
+  return Number.isFinite(ms) ? Math.min(Math.max(ms, 0), limits.timeoutMsMax) : limits.defaultTimeoutMs
 }
 
 /** @throws HoldfastError TOO_LARGE if a result of this size exceeds the message size limit. */

@@ -1,11 +1,13 @@
 import type grpc from '@grpc/grpc-js'
 import { HoldfastError } from '../../../common/base/errors.js'
+import { FairPool } from '../../../common/base/fair-pool.js'
 import { limits } from '../../../common/base/limits.js'
 import type { Logger } from '../../../common/base/ports.js'
 import { principalOf } from '../../../common/grpc/auth-interceptor.js'
 import { holdfastErrorOf, statusOf } from '../../../common/grpc/statuses.js'
 import { WatchRequest, WatchResponse } from '../../../common/protocol/generated/holdfast.js'
 import { decodeMessage, encodeMessage } from '../../../common/protocol/wire/frames.js'
+import { shareExceeded } from '../client-load.js'
 import type { WatchHandler } from './handlers.js'
 import { overloaded } from './load.js'
 import { requestChecks } from './request-checks.js'
@@ -28,7 +30,8 @@ const SMALL_MESSAGE_BYTES = 4 * 1024
 export class WatchStreams {
   readonly #logger: Logger
   readonly #open = new Set<AbortController>()
-  #unsentBytes = 0
+  readonly #calls = new FairPool(STREAMS_MAX)
+  readonly #unsentBytes = new FairPool(limits.clientBytesInFlightMax)
 
   constructor(logger: Logger) {
     this.#logger = logger
@@ -38,8 +41,11 @@ export class WatchStreams {
     const abort = new AbortController()
     for (const event of ['cancelled', 'close']) call.on(event, () => abort.abort())
     this.#open.add(abort)
+    const { client } = principalOf(call)
+    const rejection = this.#calls.fits(client, 1) ? null : shareExceeded(this.#calls, 'Watch calls')
+    this.#calls.add(client, 1)
     try {
-      if (this.#open.size > STREAMS_MAX) throw overloaded(`${STREAMS_MAX} Watch calls are open, which is the maximum`)
+      if (rejection !== null) throw overloaded(rejection)
       let request = decodeMessage(WatchRequest, call.request)
       requestChecks.watch(request)
       while (!call.cancelled) {
@@ -57,6 +63,7 @@ export class WatchStreams {
       if (!call.cancelled) call.emit('error', statusOf(failure))
     } finally {
       this.#open.delete(abort)
+      this.#calls.remove(client, 1)
     }
   }
 
@@ -80,11 +87,11 @@ export class WatchStreams {
   }
 
   async #send(call: Call, message: Buffer, signal: AbortSignal): Promise<void> {
-    const wanted = this.#unsentBytes + message.length
-    if (message.length > SMALL_MESSAGE_BYTES && wanted > limits.clientBytesInFlightMax) {
-      throw overloaded(`${wanted} bytes of changes wait to be read, expected at most ${limits.clientBytesInFlightMax}`)
+    const { client } = principalOf(call)
+    if (message.length > SMALL_MESSAGE_BYTES && !this.#unsentBytes.fits(client, message.length)) {
+      throw overloaded(shareExceeded(this.#unsentBytes, 'bytes of unread changes'))
     }
-    this.#unsentBytes = wanted
+    this.#unsentBytes.add(client, message.length)
     await new Promise<void>((resolve) => {
       const end = (): void => {
         signal.removeEventListener('abort', end)
@@ -94,7 +101,7 @@ export class WatchStreams {
       signal.addEventListener('abort', end)
       call.write(message, end)
     })
-    this.#unsentBytes -= message.length
+    this.#unsentBytes.remove(client, message.length)
   }
 }
 

@@ -1,7 +1,8 @@
+import { AdmissionQueue } from '../../../common/base/admission-queue.js'
 import { NO_VERSION, type Version } from '../../../common/base/ids.js'
 import { LAST_VERSION, maxVersion, nextVersion } from '../../../common/base/version.js'
 import type { HistoryDigest, StoredChange } from '../../../common/protocol/changes.js'
-import type { ChangesRequest, ReplyError, ReplySink } from '../../../common/protocol/requests.js'
+import { type ChangesRequest, clientOf, type ReplyError, type ReplySink } from '../../../common/protocol/requests.js'
 import type { AppliedEntry } from '../../kv/state-machine.js'
 import { isSoleVoter } from '../configuration.js'
 import type { Routes } from '../index/routes.js'
@@ -85,7 +86,7 @@ export class Watches {
    * Polls that are waiting for a disk read. They have their own queue, so that lagging watchers do not delay gets and
    * scans.
    */
-  #queued: Poll[] = []
+  readonly #queued: AdmissionQueue<Poll>
   #reading = 0
   #isStartingReads = false
   /** Sum of `waiting` over all ranges. */
@@ -94,6 +95,17 @@ export class Watches {
 
   constructor(deps: WatchesDeps) {
     this.#deps = deps
+    this.#queued = new AdmissionQueue({
+      monotonicMs: deps.monotonicMs,
+      clientOf: ({ sink }) => clientOf(sink),
+      shedAtMs: (poll) => (isAwaited(poll) ? Number.POSITIVE_INFINITY : 0),
+      shed: () => {},
+      mayStart: ({ sink: { replyCapacity = 1 } }) =>
+        replyCapacity > 0 && !deps.limits.exceeds('changesReadsInFlightMax', this.#reading + 1),
+      start: (poll) => {
+        if (this.#mayServe(poll)) this.#read(poll)
+      },
+    })
   }
 
   get queues(): readonly QueueUsage[] {
@@ -142,14 +154,14 @@ export class Watches {
   }
 
   isDue(tick: number): boolean {
-    return this.#watched.size > 0 && tick >= this.#dueTick
+    return (this.#watched.size > 0 || !this.#queued.isEmpty) && tick >= this.#dueTick
   }
 
   tick(tick: number): void {
     const { heartbeatTicks, changesIdleMs, changesWaitMs } = this.#deps.limits
     const nowMs = this.#deps.monotonicMs()
     this.#dueTick = tick + heartbeatTicks
-    this.#queued = this.#queued.filter(isAwaited)
+    this.#startReads()
     for (const [replica, watched] of [...this.#watched]) {
       for (const poll of this.#take(watched, (each) => each.untilMs <= nowMs || !isAwaited(each))) this.#serve(poll)
       if (this.#revalidate(replica) !== watched) continue
@@ -160,8 +172,7 @@ export class Watches {
 
   /** Removes and returns the requests that wait at a replica. */
   takeAll(replica: Replica): readonly Pick<Poll, 'request' | 'sink'>[] {
-    const queued = this.#queued.filter((poll) => poll.replica === replica)
-    this.#queued = this.#queued.filter((poll) => poll.replica !== replica)
+    const queued = this.#queued.take((poll) => poll.replica === replica)
     return [...queued, ...this.#unwatch(replica)]
   }
 
@@ -311,18 +322,14 @@ export class Watches {
       if (idle === undefined) return
       this.#waiting--
     }
-    this.#queued.push(poll)
-    this.#startReads()
+    this.#queued.enter(poll)
   }
 
   #startReads(): void {
     // Avoid recursion: a read of data that is known to be corrupt fails synchronously, and thousands may be queued.
     if (this.#isStartingReads) return
     this.#isStartingReads = true
-    while (this.#queued.length > 0 && !this.#deps.limits.exceeds('changesReadsInFlightMax', this.#reading + 1)) {
-      const poll = this.#queued.shift()!
-      if (this.#mayServe(poll)) this.#read(poll)
-    }
+    this.#queued.drain()
     this.#isStartingReads = false
   }
 

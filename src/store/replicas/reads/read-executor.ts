@@ -25,7 +25,7 @@ const COLD_FULL = 'too many reads are waiting for the disk'
 export interface ReadExecutorDeps {
   readonly limits: Limits
   readonly state: StateStore
-  readonly outbox: StoreOutbox
+  readonly outbox: Pick<StoreOutbox, 'reply'>
   readonly routes: Routes
   readonly buggify: Buggify
   monotonicMs(): number
@@ -80,7 +80,7 @@ export class ReadExecutor {
    */
   serve(replica: Replica, read: PendingRead): void {
     const { request, sink, expiresAt } = read
-    if (!sink.isAwaited(request.id)) return
+    if (!sink.isAwaited(request.id)) return this.#reject(request, sink, failure('CANCELLED', 'the read was cancelled'))
     if (expiresAt <= this.#deps.monotonicMs()) {
       return this.#reject(request, sink, failure('DEADLINE_EXCEEDED', 'the deadline passed while the read waited'))
     }

@@ -1,3 +1,4 @@
+import type { ClientId } from '../../../common/base/fair-pool.js'
 import { NO_VERSION } from '../../../common/base/ids.js'
 import type { ClientConnection, ConnectionEvents, Connector } from '../../../common/grpc/connector-port.js'
 import type {
@@ -81,6 +82,7 @@ export class SimConnector implements Connector {
  * One client connection. The object represents both ends: the client's `ClientConnection` and the node's `ReplySink`.
  */
 class SimConnection implements ClientConnection, ReplySink {
+  readonly client: ClientId
   readonly #options: ConnectorOptions
   readonly #events: ConnectionEvents
   readonly #onClosed: () => void
@@ -97,6 +99,7 @@ class SimConnection implements ClientConnection, ReplySink {
   constructor(options: ConnectorOptions, address: string, events: ConnectionEvents, onClosed: () => void) {
     this.#options = options
     this.#events = events
+    this.client = { user: options.endpoint, connection: options.endpoint }
     this.#onClosed = onClosed
     options.scheduler.schedule(
       options.network.randomDelayMs(options.endpoint, address),
