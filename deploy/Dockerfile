@@ -23,7 +23,7 @@ RUN apt-get update \
  && apt-get install -y --no-install-recommends tini \
  && rm -rf /var/lib/apt/lists/* \
  && useradd --uid 10001 --user-group --home-dir /var/lib/holdfast --shell /usr/sbin/nologin holdfast \
- && install -d -o holdfast -g holdfast -m 0700 /var/lib/holdfast /etc/holdfast/certs \
+ && install -d -o holdfast -g holdfast -m 0700 /var/lib/holdfast /etc/holdfast/certs /etc/holdfast/runner \
  && ln -s /opt/holdfast/cli/holdfast.mjs /usr/local/bin/holdfast
 COPY --from=build /build/package /opt/holdfast
 ENV UV_THREADPOOL_SIZE=8

@@ -1,4 +1,4 @@
-# Three nodes with TLS on one machine: docker compose -f deploy/compose.yaml up -d --build. See docs/guides/deploy.md.
+# Three nodes and a runner with TLS on one machine: docker compose -f deploy/compose.yaml up -d --build. See docs/guides/deploy.md.
 name: holdfast
 
 x-container: &container
@@ -15,6 +15,10 @@ x-settings: &settings
   HOLDFAST_HTTP: 0.0.0.0:7600
   HOLDFAST_JOIN: holdfast-0:7500,holdfast-1:7500,holdfast-2:7500
   HOLDFAST_ENDPOINTS: &endpoints holdfast-0:7400,holdfast-1:7400,holdfast-2:7400
+
+# The apps that may be deployed, separated by spaces. Each gets a certificate and a user.
+x-apps: &apps
+  APPS: shop
 
 x-node: &node
   <<: *container
@@ -41,13 +45,19 @@ services:
     <<: *container
     build: { context: .., dockerfile: deploy/Dockerfile }
     network_mode: none
+    environment: *apps
     entrypoint: [sh, -ec]
     command:
       - |
         holdfast cert create certs --node all=holdfast-0,holdfast-1,holdfast-2
+        for name in runner $$APPS; do holdfast cert create certs --host $$name=runner; done
         holdfast cert renew certs
         cp certs/node-all/* /etc/holdfast/certs/
-    volumes: ["authority:/var/lib/holdfast", "node-certs:/etc/holdfast/certs"]
+        to=/etc/holdfast/runner
+        cp certs/host-runner/* $$to/
+        for app in $$APPS; do mkdir -p $$to/apps/$$app; cp certs/host-$$app/* $$to/apps/$$app/; done
+        [ -e $$to/secrets.key ] || holdfast env create-key $$to/secrets.key
+    volumes: ["authority:/var/lib/holdfast", "node-certs:/etc/holdfast/certs", "runner-keys:/etc/holdfast/runner"]
 
   holdfast-0:
     <<: *node
@@ -76,9 +86,46 @@ services:
       HOLDFAST_ENDPOINTS: *endpoints
     volumes: ["authority:/var/lib/holdfast"]
 
+  # Creates the users of the runner and its apps. An app's tasks may use the keys that begin with its name and a slash.
+  users:
+    <<: *container
+    entrypoint: [sh, -ec]
+    command:
+      - |
+        holdfast role put runner 'runner:*'
+        for app in $$APPS; do holdfast role put $$app host:$$app "read:$$app/*" "write:$$app/*"; done
+        for name in runner $$APPS; do holdfast user put $$name --role $$name; done
+    restart: on-failure:20
+    depends_on: [admin]
+    environment: { <<: *apps, HOLDFAST_CERTS: /var/lib/holdfast/certs/user-root, HOLDFAST_ENDPOINTS: *endpoints }
+    volumes: ["authority:/var/lib/holdfast"]
+
+  # Runs deployed apps. It is restarted until the cluster and its user exist.
+  runner:
+    <<: *container
+    command:
+      - runner
+      - --listen=runner
+      - --certs=/etc/holdfast/runner
+      - --secrets-key=/etc/holdfast/runner/secrets.key
+      - --app-certs=/etc/holdfast/runner/apps
+      - --metrics=0.0.0.0:7900
+      - --http=shop=7800
+    restart: unless-stopped
+    # Running tasks get one minute to finish.
+    stop_grace_period: 90s
+    mem_limit: 4g
+    depends_on: [users, holdfast-0, holdfast-1, holdfast-2]
+    logging:
+      driver: local
+    environment: { HOLDFAST_ENDPOINTS: *endpoints }
+    tmpfs: [/tmp]
+    volumes: ["runner-keys:/etc/holdfast/runner:ro"]
+
 volumes:
   authority:
   node-certs:
+  runner-keys:
   data-0:
   data-1:
   data-2:

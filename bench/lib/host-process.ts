@@ -11,7 +11,7 @@ import type { Holdfast } from '../../src/client/index.js'
 export async function startHost(
   db: Holdfast,
   scope: Scope,
-  { name, module }: { name: string; module: 'betting' | 'workflows' | 'flux' },
+  { name, module }: { name: string; module: 'betting' | 'workflows' | 'flux' | 'serverless' },
 ): Promise<{ app: App; pid: number }> {
   const endpoints = (await db.cluster.status()).nodes.map(({ address }) => address).join()
   const child = fork(new URL('./apps/host-main.js', import.meta.url), [endpoints, name, module], { execArgv: [] })

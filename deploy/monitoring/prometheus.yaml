@@ -28,3 +28,16 @@ scrape_configs:
     # List the `metrics` address of every host, such as shop-0.shop.svc:7901, with a name that is in its certificate.
     static_configs:
       - targets: []
+  - job_name: app-runners
+    scrape_interval: 15s
+    scheme: https
+    tls_config:
+      ca_file: user-prometheus/ca.crt
+      cert_file: user-prometheus/tls.crt
+      key_file: user-prometheus/tls.key
+    dns_sd_configs:
+      - names: [_metrics._tcp.holdfast-runner.holdfast.svc.cluster.local]
+    # An autoscaler finds a pod's metrics by these two labels.
+    relabel_configs:
+      - { source_labels: [__address__], regex: '([^.]+)\..*', target_label: pod }
+      - { target_label: namespace, replacement: holdfast }

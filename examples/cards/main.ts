@@ -4,13 +4,11 @@ import { readFile } from 'node:fs/promises'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { connect } from 'holdfast'
-import { createApp, expose } from 'holdfast/app'
+import { createApp } from 'holdfast/app'
 import { startLocalCluster } from 'holdfast/testing'
 import { audit } from './audit.js'
 import { play } from './bot.js'
-import { Lobby } from './lobby.js'
-import { Table } from './table.js'
-import { Wallet } from './wallet.js'
+import { httpApi } from './http.js'
 
 const RESTART_MS = 4_000
 const BOTS = {
@@ -60,13 +58,7 @@ async function serveAndPlay(): Promise<void> {
     name: 'cards',
     timeout: '1m',
     http: `127.0.0.1:${process.env.PORT ?? 7800}`,
-    expose: [
-      expose(Lobby, { views: ['tables'] }),
-      expose(Table, { commands: ['bet', 'fold', 'show', 'leave'], views: ['seat'] }),
-      expose(Wallet, { commands: ['buyIn'], views: ['chips'] }),
-    ],
-    // Everybody is who they claim to be. A real game looks up a session cookie here.
-    authenticate: (request) => new URL(request.url).searchParams.get('player') || null,
+    ...httpApi,
     fallback,
   })
   const think = () => sleep(800 + 1_200 * Math.random())

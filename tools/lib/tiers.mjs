@@ -39,6 +39,7 @@ export const SLOW = [
   'test/conventions/module-systems.test.ts',
   'test/examples/cards-start.test.ts',
   'test/examples/examples.test.ts',
+  'test/examples/serverless.test.ts',
   'test/server/arguments.test.ts',
   'test/server/backup/unsupported.test.ts',
   'test/server/copies.test.ts',

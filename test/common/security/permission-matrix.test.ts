@@ -50,6 +50,7 @@ const VERBS: Readonly<Record<string, { required: string[]; narrow?: string[]; im
     impliedBy: ['call', 'view', 'inspect', 'repair', 'host', 'backup'],
   },
   host: { required: ['host:app'], narrow: ['host:apps'] },
+  'host-runner': { required: ['runner:app'], narrow: ['host:apps', 'runner:apps', 'deploy:app'], impliedBy: ['host'] },
   monitor: { required: ['monitor'], impliedBy: ['operate', 'backup'] },
   operate: { required: ['operate'] },
   backup: { required: ['backup'] },

@@ -1,0 +1,31 @@
+import { expect, it } from 'vitest'
+import { parse, parseAllDocuments } from 'yaml'
+import { runnerCommand } from '../../cli/commands/runner.js'
+import type { Context } from '../../cli/context.js'
+import { renderRunnerMetrics } from '../../src/app/runner/node/metrics.js'
+import type { Runner } from '../../src/app/runner/types.js'
+import { readDeployFile } from './manifests.js'
+
+const pod = parseAllDocuments(readDeployFile('kubernetes/runner.yaml')).at(-1)!.toJS().spec.template.spec
+const service = parse(readDeployFile('compose.yaml'), { merge: true }).services.runner
+const unit = readDeployFile('systemd/holdfast-runner.service').replaceAll('\\\n', '')
+
+it.each([
+  ['Kubernetes', pod.containers[0].args.join(' '), pod.terminationGracePeriodSeconds],
+  ['compose', service.command.join(' '), service.stop_grace_period],
+  ['systemd', /^ExecStart=.*/m.exec(unit)![0], /^TimeoutStopSec=(.*)/m.exec(unit)![1]],
+])('%s starts a runner with known flags and TLS, and gives it time to stop', (_, line, graceSeconds) => {
+  const command = runnerCommand({} as Context)
+  const flags = line.match(/--[\w-]+/g)
+  expect(command.options.map(({ long }) => long)).toEqual(expect.arrayContaining(flags))
+  expect(flags).toEqual(expect.arrayContaining(['--certs', '--app-certs', '--secrets-key', '--listen']))
+  expect(Number.parseInt(graceSeconds, 10) * 1_000).toBeGreaterThan(command.opts().shutdownTimeout + 10_000)
+})
+
+it('a runner without apps reports the metric of the autoscaler, and the guide lists every metric', async () => {
+  const page = await renderRunnerMetrics({ reservedMemoryMb: 0, demand: () => [] } as unknown as Runner, 1, [])
+  const [{ pods }] = parse(readDeployFile('kubernetes/runner-autoscaler.yaml')).spec.metrics
+  expect(page).toContain(`\n${pods.metric.name} 0\n`)
+  const namesIn = (text: string) => new Set(text.match(/holdfast_runner_\w+/g))
+  expect(namesIn(readDeployFile('../docs/guides/serverless.md'))).toEqual(namesIn(page))
+})

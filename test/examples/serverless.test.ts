@@ -1,0 +1,63 @@
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { afterAll, describe, expect, it } from 'vitest'
+import { connect } from '../../src/client/index.js'
+import { CliProcess } from '../cli/cli-process.js'
+import { CliHarness } from '../cli/harness.js'
+import { root } from '../conventions/project.js'
+import { descendantsOf, haveEnded } from '../support/process-table.js'
+import { ProjectFolder } from '../support/project-folder.js'
+
+const SOURCE = readFileSync(join(root, 'examples/serverless/app.ts'), 'utf8')
+const project = new ProjectFolder()
+let dev: CliProcess
+
+afterAll(async () => {
+  await dev.stop('SIGINT')
+  project.remove()
+})
+
+async function cli(line: string) {
+  const [, endpoint] = await dev.until(/-e (127\.0\.0\.1:\d+)/)
+  return new CliHarness(connect).run([...line.split(' '), '-e', endpoint!, '--timeout', '1m'])
+}
+
+describe.sequential('holdfast dev with a file', () => {
+  it("deploys the tutorial's app, and prints its logs", async () => {
+    project.write('maths/app.ts', SOURCE)
+    project.write('maths/.env', 'VERB=found')
+    const line = 'dev app.ts --env-file .env --nodes 1 --port 0 --http cards=0'
+    dev = new CliProcess(line.split(' '), { cwd: join(project.path, 'maths') })
+    await dev.until(/release 1 of maths is active: .*primes/)
+    expect(await cli('invoke primes 1000000 --id first')).toMatchObject({ json: [78_498] })
+    await dev.until(/INFO \[primes\/first primes@1\] there are 78498 primes up to 1000000/)
+  })
+
+  it('keeps serving after a failed build, and deploys again once the missing file is saved', async () => {
+    project.write('maths/app.ts', `import { verb } from './verb.js'\n${SOURCE.replace('`there are', 'verb + `')}`)
+    await dev.until(/cannot be bundled.*waiting for changes/s)
+    expect(await cli('invoke primes 10')).toMatchObject({ json: [4] })
+    project.write('maths/verb.ts', 'export const verb = process.env.VERB')
+    await dev.until(/release 2 of maths is active/)
+    await cli('invoke primes 100')
+    await dev.until(/found 25 primes up to 100/)
+  })
+
+  it('has a runner, to which the card game deploys with one command', async () => {
+    expect(await cli(`deploy ${root}/examples/cards/app.ts --app cards`)).toMatchObject({ exit: 0, err: '' })
+    const [, url] = await dev.until(/cards serves HTTP at (\S+)/)
+    expect(await (await fetch(url!)).text()).toContain('id="kill" hidden')
+    expect(await (await fetch(`${url}/page.js`)).text()).toContain('EventSource')
+    const buyIn = await fetch(`${url}/wallet/Sam/buyIn?player=Sam`, { method: 'POST', body: '["Jade",100]' })
+    expect(buyIn.status, await buyIn.text()).toBe(200)
+    expect((await cli('app status cards')).out).toMatch(/State: +awake.*host-1 .* ready /s)
+    expect(await cli('app stop cards')).toMatchObject({ exit: 0 })
+    expect((await cli('app status cards')).out).toContain('holdfast app start cards')
+  })
+
+  it('ends all its processes on Ctrl-C', async () => {
+    const pids = descendantsOf(dev.pid)
+    expect(await dev.stop('SIGINT')).toBe(0)
+    expect(haveEnded(pids)).toBe(true)
+  })
+})
