@@ -27,7 +27,7 @@ afterAll(() => project.remove())
 function setUp(timeouts = {}) {
   const lines: LogLine[] = []
   const logs = { append: async (_: string, batch: readonly LogLine[]) => void lines.push(...batch) }
-  const options = { listen: '127.0.0.1', insecure: false, spares: 0, memoryMb: 512, modules: join(project.path, 'lib') }
+  const options = { listen: '127.0.0.1', insecure: false, spares: 0, memoryMb: 192, modules: join(project.path, 'lib') }
   const processes = new NodeProcesses(
     { ...options, db, clock: realClock, logger: silentLogger, logs },
     { loadMs: 60_000, heartbeatMs: 60_000, ...timeouts },
@@ -60,6 +60,17 @@ it.each([
 ])('kills code that hangs, with the timeout %j', async (timeouts, message) => {
   const result = await setUp(timeouts).processes.inspect(await sourceOf('for (;;);'))
   expect(result).toEqual({ error: expect.stringContaining(message) })
+})
+
+it('kills a process whose memory outside the heap exceeds the limit', async () => {
+  const source = await sourceOf('export const leak = Buffer.alloc(200 << 20, 1)\nawait new Promise(() => {})')
+  const result = await setUp({ loadMs: 20_000 }).processes.inspect(source)
+  expect(result).toEqual({ error: expect.stringContaining('above its limit of 192 MiB') })
+})
+
+it("does not pass on the runner's environment", async () => {
+  const result = await setUp().processes.inspect(await sourceOf('throw process.env.VITEST ?? "not inherited"'))
+  expect([process.env.VITEST, result]).toEqual(['true', { error: "the app failed: 'not inherited'" }])
 })
 
 it.each([
