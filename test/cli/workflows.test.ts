@@ -1,6 +1,8 @@
 import { expect, it, onTestFinished } from 'vitest'
 import { createApp, fn, workflow } from '../../src/app/index.js'
 import { connect } from '../../src/client/index.js'
+import { toLeveledLogger } from '../../src/common/base/logger.js'
+import { silentLogger } from '../../src/common/base/ports.js'
 import { startLocalCluster } from '../../src/testing/index.js'
 import { CliHarness } from './harness.js'
 
@@ -12,7 +14,13 @@ it('invokes functions, shows child runs, and cancels runs', async () => {
   const cluster = await startLocalCluster({ nodes: 1 })
   const { endpoints } = cluster
   const db = await connect({ endpoints })
-  const app = await createApp(db, { name: 'shop', functions: [greet], workflows: [waits, parent], watchdogTimeout: 0 })
+  const app = await createApp(db, {
+    name: 'shop',
+    functions: [greet],
+    workflows: [waits, parent],
+    watchdogTimeout: 0,
+    logger: toLeveledLogger(silentLogger),
+  })
   onTestFinished(async () => {
     await app.close()
     await db.close()

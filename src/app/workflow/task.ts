@@ -26,7 +26,9 @@ brandClass(SkipBranch, 'SkipBranch')
  *
  * @example
  * ```ts
- * throw new RetryAfter('30s', 'rate limited')
+ * const ping = task('ping', async (ctx, url: string) => {
+ *   if ((await fetch(url)).status === 429) throw new RetryAfter('30s', 'rate limited')
+ * })
  * ```
  */
 export class RetryAfter extends Error {

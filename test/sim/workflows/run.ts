@@ -15,6 +15,7 @@ await runSuite({
     ...HOST_FAULTS.map((type) => `fault: ${type}`),
     'replicas on nodes that joined',
     'entities deleted',
+    'parent outages',
     ...['faults of nodes', 'splits', 'joins', 'leaves', 'deploys', 'erased', 'consumed', 'dead-lettered'],
     ...['task: crash', 'task: block', 'task: restart'],
     ...['saga completed', 'saga failed', 'saga cancelled', 'compensated: completed', 'compensated: unknown'],

@@ -14,7 +14,7 @@ import {
   workflow,
 } from '../../../src/app/index.js'
 import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
-import { ON_PURPOSE } from '../entities/model.js'
+import { APP, ON_PURPOSE } from '../entities/model.js'
 import type { World } from '../entities/world.js'
 import { ignoreExpectedError } from './graphs.js'
 import {
@@ -29,6 +29,9 @@ import {
 } from './saga-oracle.js'
 
 const RUNS = 10
+/** Longer than it takes to enforce a retention of one second, in plans with a short timer index period. */
+const OUTAGE_MS = 5_000
+const OUTAGE_KEYS = ['outage/child', 'outage/command'] as const
 const RETRIES = {
   timeout: '800ms',
   heartbeatTimeout: '500ms',
@@ -52,6 +55,7 @@ export class SagaWorkload {
   /** The external bank, by idempotency key: the key of the charged item, or null once the charge has been voided. */
   readonly #charges = new Map<string, string | null>()
   readonly #stops = new Map<string, 'cancelled' | 'terminated'>()
+  #onChildStart = () => {}
 
   readonly #stock = entity(
     'stock',
@@ -91,6 +95,7 @@ export class SagaWorkload {
 
   readonly #parcel = workflow('parcel', { shards: 1, retention: '1s', onFailure: 'fail' }, (w, parcel: Parcel) => {
     if (typeof parcel === 'number') return parcel === ROUNDS ? { done: parcel } : { next: parcel + 1 }
+    this.#onChildStart()
     w.sleep(this.#random.below(300))
     return this.#take(w, parcel.item, parcel.args) as never
   })
@@ -135,6 +140,28 @@ export class SagaWorkload {
       await run[action]()
     }
     await Promise.all(Array.from({ length: RUNS }, (_, at) => driveRun(`s${at}`).catch(ignoreExpectedError)))
+  }
+
+  /** Crashes a parent before it has any reply, and keeps it down for longer than its receivers' retention. */
+  async verifyOutage(app: App): Promise<void> {
+    const world = this.#world
+    if (world.plan.limits.timerIndexPeriodMs === undefined || this.#random.chance(0.5)) return
+    const absentee = workflow('absentee', { shards: 1 }, (w) => {
+      w.child(this.#parcel, { item: { key: OUTAGE_KEYS[0], declines: 'never' }, args: [] })
+      this.#take(w, { key: OUTAGE_KEYS[1], declines: 'never' }, [])
+    })
+    const host = await world.hosts.add('host', { name: APP, workflows: [absentee] })
+    await new Promise<void>((resolve) => {
+      this.#onChildStart = resolve
+      world.spawn(host.start(absentee, undefined, { id: 'a' }).catch(ignoreExpectedError))
+    })
+    host.crash()
+    await world.sleep(OUTAGE_MS)
+    await host.restart()
+    await host.getRun(absentee, 'a').result({ timeout: '40s' })
+    const taken = await app.entity(this.#stock, 'all').query('taken')
+    world.count('parent outages')
+    world.report(OUTAGE_KEYS.filter((key) => taken[key] !== 1).map((key) => `${key} was taken ${taken[key]} times`))
   }
 
   async unfinishedWork(app: App): Promise<string[]> {

@@ -60,6 +60,7 @@ function simulateSagas(job: EntityJob): Promise<EntityOutcome> {
         await fleet.stopSomeHosts()
         if (!(await settles(world, app, [sagas]))) return
         await sagas.verify(app)
+        await sagas.verifyOutage(app)
         await fleet.finish(db, EXPECTED_LINES)
       },
     }
