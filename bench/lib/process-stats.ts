@@ -23,9 +23,13 @@ export function cpuSeconds(pid: number): number {
   return (Number(fields[11]) + Number(fields[12])) / 100
 }
 
-/** Returns the bytes that a process has written to storage since it started. Linux only. */
-export function writtenBytes(pid: number): number {
-  return Number(/^write_bytes: (\d+)$/m.exec(readFileSync(`/proc/${pid}/io`, 'utf8'))![1])
+/**
+ * Returns the bytes that a process has passed to write calls (sockets included), and the bytes of page cache that it
+ * has dirtied. The kernel counts a large page whole each time, so the latter can far exceed the former. Linux only.
+ */
+export function writtenBytes(pid: number): { written: number; dirtied: number } {
+  const text = readFileSync(`/proc/${pid}/io`, 'utf8')
+  return { written: Number(/^wchar: (\d+)$/m.exec(text)![1]), dirtied: Number(/^write_bytes: (\d+)$/m.exec(text)![1]) }
 }
 
 /** Samples the anonymous memory of processes periodically, to find its peak. */

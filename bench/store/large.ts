@@ -56,7 +56,9 @@ class LargeBenchmark {
     console.log(`compacted after ${secondsSince(startMs)} s, with ${cpuSeconds(pid)} s of CPU, ${stalled} s of stalls`)
     const mib = metrics.value('holdfast_state_size_bytes') / MiB
     console.log(`state: ${mib} MiB in ${metrics.value('holdfast_state_tables')} tables`)
-    console.log(`write amplification: ${((writtenBytes(pid) - writtenBefore) / this.#data.bytes).toFixed(1)}`)
+    const factor = (kind: 'written' | 'dirtied'): string =>
+      ((writtenBytes(pid)[kind] - writtenBefore[kind]) / this.#data.bytes).toFixed(1)
+    console.log(`write amplification: ${factor('written')} by bytes written, ${factor('dirtied')} by pages dirtied`)
   }
 
   /** Compares uniformly random reads with bare LevelDB on the same files. */
