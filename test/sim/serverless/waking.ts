@@ -113,5 +113,7 @@ export async function callDuringShutdown(platform: Platform, model: Model): Prom
       hasOutage && platform.sleep(7_000).then(() => platform.addMachine()),
     ])
     platform.check(count === round, `call ${round} was counted as call ${count}`)
+    const { lastHostId } = platform.plans.get(APP)!
+    platform.check(lastHostId <= 1 + round, `${lastHostId} hosts were planned for a deploy and ${round} calls`)
   }
 }
