@@ -98,6 +98,7 @@ async function elapsedMs(action: () => unknown): Promise<number> {
 /** A cold start lasts from the call of a function in a sleeping app until the caller has its result. */
 async function measureColdStarts(bench: Bench, spares: number, starts: number): Promise<string[]> {
   const { db } = bench
+  console.log(`measuring cold starts with --spares ${spares}`)
   const name = `cold-${spares}`
   const cold: number[] = []
   const node: number[] = []
@@ -118,6 +119,7 @@ async function measureColdStarts(bench: Bench, spares: number, starts: number): 
 
 async function measureThroughput(bench: Bench, rounds: number): Promise<string[]> {
   const { db, scope } = bench
+  console.log('measuring throughput')
   const { app: selfManaged } = await startHost(db, scope, { name: 'self-managed', module: 'serverless' })
   const rates = { deployed: 0, selfManaged: 0 }
   await withRunner(bench, '--apps warm --spares 0', async () => {
@@ -126,6 +128,8 @@ async function measureThroughput(bench: Bench, rounds: number): Promise<string[]
     await withCaller(db, 'warm', async (deployed) => {
       const apps = { deployed, selfManaged }
       const order: (keyof typeof apps)[] = ['deployed', 'selfManaged']
+      // Warm up the nodes and this process, or the first app to be measured would pay for that.
+      await measureLoad({ concurrency: 256, call: (n) => Promise.all([call(deployed, n), call(selfManaged, n)]) }, 2)
       for (let round = 0; round < rounds; round++, order.reverse()) {
         for (const name of order) {
           rates[name] +=
@@ -143,7 +147,9 @@ async function measureSleepingApps(bench: Bench, count: number, seconds: number)
   const nodes = cluster.nodes.map(({ pid }) => pid)
   const idle = await cpuMsPerSecond(nodes, Math.min(seconds, 8))
   const names = Array.from({ length: count }, (_, n) => `sleeping-${n}`)
+  console.log(`deploying ${count} apps`)
   await deployInProcess(db, names)
+  console.log(`observing them for ${seconds} s`)
   return withRunner(bench, '--spares 0', async (pid) => {
     const sleeping = await cpuMsPerSecond([...nodes, pid], seconds)
     const children = readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').match(/\d+/g) ?? []
@@ -167,6 +173,8 @@ async function cpuMsPerSecond(pids: readonly number[], seconds: number): Promise
 
 /** Deploys and calls each app, with its first host in this process. That stores the same rows, minutes sooner. */
 async function deployInProcess(db: Holdfast, names: readonly string[]): Promise<void> {
+  // Each host listens for the exit of the process.
+  process.setMaxListeners(0)
   const processes: Processes = {
     inspect: async () => ({ manifest: manifestOf([double], parseConfig(config).settings) }),
     start({ app: name }, events) {
