@@ -2,7 +2,7 @@
 // The benchmark offers a fixed load instead, and measures CPU time. The allocator alone places replicas and leaders.
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type NodeProcess, ProcessCluster } from '../../jepsen-like-tests/cluster/processes.js'
-import { runCommand } from '../../jepsen-like-tests/runner/command.js'
+import { runCommand, Scope } from '../../jepsen-like-tests/runner/command.js'
 import type { Holdfast } from '../../src/client/index.js'
 import { ElasticCluster } from '../lib/elastic-cluster.js'
 import { FixedRateLoad } from '../lib/fixed-rate-load.js'
@@ -12,40 +12,31 @@ import { cpuSeconds } from '../lib/process-stats.js'
 import { printTable } from '../lib/report.js'
 
 const CLUSTER_SIZES = [3, 6, 9]
+/** A move takes seconds and a split milliseconds. So a few ranges are spread first, and each is then split into this many. */
+const SPLIT_FACTOR = 6
 /** A machine that cannot keep up shows as latency instead of errors. */
 const timeout = 60_000
 
 await runCommand(
   {
     name: 'bench -- scale',
-    about: "Grows a cluster from 3 to 6 and 9 nodes, and reports the busiest node's CPU time under the same load.",
+    about: "Reports the busiest node's CPU time per operation with 3, 6 and 9 nodes under the same load.",
     settings: {
       rate: { value: 2_000, min: 10, max: 200_000, about: 'operations per second, half puts and half gets' },
       ranges: { value: 90, min: 9, max: 512, about: 'number of ranges' },
-      seconds: { value: 8, min: 1, max: 600, about: 'duration of each measurement, and of its warm-up' },
+      seconds: { value: 5, min: 1, max: 600, about: 'duration of each measurement, and of its warm-up' },
     },
     secondsMax: ({ ranges, seconds }) => 300 + 4 * ranges + 6 * seconds,
   },
   async ({ rate, ranges, seconds }, scope) => {
-    const initial = await ProcessCluster.start({
-      splitAt: Array.from({ length: ranges - 1 }, (_, at) => keyAt(Math.floor(((at + 1) * KEY_COUNT) / ranges))),
-      hasSeparateHosts: true,
-      onCreated: (created) => scope.defer('cluster', () => created.stop()),
-    })
-    const db = await initial.connect()
-    scope.defer('client', () => db.close())
-    const cluster = new ElasticCluster({ cluster: initial, db, scope })
-    await fill(clientOf(db))
-
     const results: Result[] = []
-    for (const size of CLUSTER_SIZES) {
-      while (cluster.running.length < size)
-        await cluster.addNode(['--locality', `host=node-${cluster.running.length + 1}`])
-      // A node gets no leaderships while it counts as joining.
-      while ((await db.cluster.placement({ timeout })).nodes.some(({ health }) => health !== 'up')) await sleep(500)
-      await cluster.waitUntilBalanced()
-      results.push(await measure(db, cluster.running, { rate, seconds }))
-      process.stderr.write(`${size} nodes measured after ${Math.round(process.uptime())} s\n`)
+    for (const nodes of CLUSTER_SIZES) {
+      const clusterScope = new Scope()
+      scope.defer(`cluster of ${nodes}`, () => clusterScope.close())
+      const { cluster, db } = await startBalancedCluster(clusterScope, { nodes, ranges })
+      results.push(await measure(db, cluster.nodes, { rate, seconds }))
+      await clusterScope.close()
+      process.stderr.write(`${nodes} nodes measured after ${Math.round(process.uptime())} s\n`)
     }
     print(results)
     return results.flatMap(({ failures }) => failures)
@@ -53,6 +44,27 @@ await runCommand(
 )
 
 type Result = Awaited<ReturnType<typeof measure>>
+
+/** Each size gets a new cluster, because the allocator leaves a moved replica where it is for ten minutes. */
+async function startBalancedCluster(scope: Scope, { nodes, ranges }: { nodes: number; ranges: number }) {
+  const boundaries = Array.from({ length: ranges - 1 }, (_, at) => keyAt(Math.floor(((at + 1) * KEY_COUNT) / ranges)))
+  const splitAt = boundaries.filter((_, at) => (at + 1) % SPLIT_FACTOR === 0)
+  const cluster = await ProcessCluster.start({
+    nodes,
+    splitAt,
+    replicas: 3,
+    hasSeparateHosts: true,
+    onCreated: (created) => scope.defer('cluster', () => created.stop()),
+  })
+  const db = await cluster.connect()
+  scope.defer('client', () => db.close())
+  const placement = new ElasticCluster({ cluster, db, scope })
+  await placement.waitUntilBalanced()
+  for (const key of boundaries) if (!splitAt.includes(key)) await db.cluster.split(key, { timeout })
+  await fill(clientOf(db))
+  await placement.waitUntilBalanced()
+  return { cluster, db }
+}
 
 function clientOf(db: Holdfast) {
   return {

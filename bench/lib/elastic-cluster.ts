@@ -29,15 +29,14 @@ export class ElasticCluster {
   }
 
   get endpoints(): string[] {
-    return this.running.map(({ clientAddress }) => clientAddress)
+    return this.#running.map(({ clientAddress }) => clientAddress)
   }
 
-  /** The nodes whose processes are running. */
-  get running(): NodeProcess[] {
+  get #running(): NodeProcess[] {
     return [...this.#receivedBytes.keys()].filter(({ isUp }) => isUp)
   }
 
-  async addNode(flags: readonly string[] = []): Promise<number> {
+  async addNode(): Promise<number> {
     const { cluster, scope } = this.#deps
     const id = this.#receivedBytes.size + 1
     const [listen, peerListen, http] = (await freePorts(3)).map((port) => `127.0.0.1:${port}`)
@@ -46,8 +45,7 @@ export class ElasticCluster {
       addresses: { listen: listen!, peerListen: peerListen!, http: http! },
       directory,
       logFile: `${directory}.log`,
-      join: this.running.map(({ peerAddress }) => peerAddress),
-      flags,
+      join: this.#running.map(({ peerAddress }) => peerAddress),
     })
     scope.defer(`node ${id}`, () => node.close())
     node.start()
@@ -94,7 +92,7 @@ export class ElasticCluster {
     return this.#waitUntil(
       'the cluster is balanced',
       ({ balanced, problems, nodes }) =>
-        balanced && problems.length === 0 && nodes.filter(isLive).length === this.running.length,
+        balanced && problems.length === 0 && nodes.filter(isLive).length === this.#running.length,
     )
   }
 
@@ -110,13 +108,13 @@ export class ElasticCluster {
 
   /** Must also run before a node stops, because its counters are lost with the process. */
   async #refreshCounters(): Promise<void> {
-    for (const node of this.running)
+    for (const node of this.#running)
       this.#receivedBytes.set(node, (await NodeMetrics.scrape(node.httpAddress)).snapshotsReceived.bytes)
   }
 
   async #processOf(id: number): Promise<NodeProcess> {
     const { nodes } = await this.#deps.db.cluster.status()
-    return this.running.find(({ clientAddress }) => clientAddress === nodes.find((each) => each.id === id)?.address)!
+    return this.#running.find(({ clientAddress }) => clientAddress === nodes.find((each) => each.id === id)?.address)!
   }
 
   /**

@@ -210,6 +210,8 @@ export interface ClusterOptions {
   readonly flags?: readonly string[]
   /** Gives each node a locality of its own, as if it ran on a separate machine. */
   readonly hasSeparateHosts?: boolean
+  /** Replicas per range. Default: one on each node. */
+  readonly replicas?: number
   /** Enables TLS. Clients authenticate as the root user. */
   readonly hasTls?: boolean
   /** The build that the nodes run. Default: this checkout. */
@@ -239,7 +241,7 @@ export class ProcessCluster {
     for (const node of cluster.nodes) node.build = options.build ?? THIS_BUILD
     options.onCreated?.(cluster)
     try {
-      await cluster.bootstrap(options.splitAt ?? [])
+      await cluster.bootstrap(options.splitAt ?? [], options.replicas)
     } catch (error) {
       await cluster.stop()
       throw error
@@ -247,11 +249,11 @@ export class ProcessCluster {
     return cluster
   }
 
-  /** Starts all nodes, creates a cluster with a replica of every range on each node, and waits until it has accepted a write. */
-  async bootstrap(splitAt: readonly string[]): Promise<void> {
+  /** Starts all nodes, creates a cluster, and waits until it has accepted a write. */
+  async bootstrap(splitAt: readonly string[], replicaCount = this.nodes.length): Promise<void> {
     for (const node of this.nodes) node.start()
     const splits = splitAt.flatMap((key) => ['--split-at', key])
-    const replicas = ['--replicas', String(this.nodes.length)]
+    const replicas = ['--replicas', String(replicaCount)]
     const init = [
       'init',
       '--endpoint',
