@@ -43,6 +43,7 @@ const COMMANDS: Readonly<Record<string, Record<string, CommandLoader>>> = {
     entity: async () => (await import('./commands/entity.js')).entityCommand,
     workflow: async () => (await import('./commands/workflow.js')).workflowCommand,
     invoke: async () => (await import('./commands/invoke.js')).invokeCommand,
+    schedule: async () => (await import('./commands/schedule.js')).scheduleCommand,
     consumer: async () => (await import('./commands/consumer.js')).consumerCommand,
     'dead-letter': async () => (await import('./commands/dead-letter.js')).deadLetterCommand,
   },

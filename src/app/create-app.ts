@@ -26,6 +26,7 @@ import { HttpService } from './http/service.js'
 import { openTracer } from './monitoring/opentelemetry.js'
 import { openSecurity } from './security.js'
 import { closeOnSigterm } from './sigterm.js'
+import { openSubprocessPool } from './subprocess/open.js'
 import { ProcessUserCodeRunner } from './user-code.js'
 import type { WatchdogOptions } from './watchdog.js'
 
@@ -73,6 +74,13 @@ export interface CreateAppOptions extends AppOptions, HttpOptions {
    */
   readonly watchdogTimeout?: Duration | undefined
   /**
+   * The path or file URL of a module that exports this host's `isolated` tasks, such as
+   * `import.meta.resolve('./tasks.js')`. Their subprocesses import it, so it must not start a host itself.
+   *
+   * @defaultValue none, which is an error if a task is isolated
+   */
+  readonly isolatedModule?: string | undefined
+  /**
    * Receives the app's log, including failed commands and the audit log. Pass `console`, or a pino or winston logger.
    * The logger given to `connect` is not inherited.
    *
@@ -105,6 +113,7 @@ const OPTION_TYPES = {
   ...APP_OPTION_TYPES,
   listen: 'a string or undefined',
   advertise: 'a string or undefined',
+  isolatedModule: 'a string or undefined',
   metrics: 'a string or undefined',
   insecure: 'true or false or undefined',
   watchdogTimeout: 'a duration or undefined',
@@ -158,6 +167,7 @@ export async function startApp(
   db: Holdfast,
   options: CreateAppOptions,
   limits: AppLimits,
+  deployment?: { readonly generation: number; readonly memoryMb: number },
 ): Promise<{ app: RunningApp; httpServer: Server | undefined }> {
   const hasTls = connectionOf(db).credentials.certs !== undefined
   expectOptions(options, OPTION_TYPES)
@@ -183,7 +193,9 @@ export async function startApp(
     monitoring &&
     new monitoring.MetricsServer(new monitoring.PrometheusHostMetrics(options.name, realClock), { ...security, logger })
   const network = new GrpcHostNetwork({ ...listening, ...security, logger: throttledLogger })
-  const userCode = new ProcessUserCodeRunner(watchdogOptions(db, options), logger)
+  const watchdog = watchdogOptions(db, options)
+  const isolation = await openSubprocessPool(db, { ...options, modules, hostMemoryMb: deployment?.memoryMb })
+  const userCode = new ProcessUserCodeRunner(watchdog, logger)
   const ports = {
     db,
     versions: connectionOf(db).core,
@@ -196,6 +208,8 @@ export async function startApp(
     metrics: metricsServer?.metrics,
     tracer,
     limits,
+    isolation,
+    generation: deployment?.generation,
   }
   const app = await openApp(ports, {
     name: options.name,
@@ -205,6 +219,7 @@ export async function startApp(
     shutdownGracePeriod,
     memory: options.memory,
   }).catch(async (error) => {
+    await isolation?.close()
     await userCode.close()
     throw error
   })
@@ -230,6 +245,7 @@ export async function startApp(
   const close = async () => {
     await Promise.all(httpServices.map((each) => each.close()))
     await closeApp()
+    await isolation?.close()
     metricsServer?.close()
     await userCode.close()
     removeSigtermHandler?.()

@@ -67,6 +67,15 @@ export {
 } from './http/expose.js'
 export type { HttpHandler } from './http/handler.js'
 export type { Authentication, CorsOptions, HttpHandlerOptions, HttpOptions } from './http/options.js'
+export { schedule } from './schedule/schedule.js'
+export type {
+  Occurrence,
+  Schedule,
+  ScheduledRun,
+  ScheduleHandle,
+  ScheduleOptions,
+  ScheduleStatus,
+} from './schedule/types.js'
 export type {
   CompensationBuilder,
   LoopOptions,

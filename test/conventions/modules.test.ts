@@ -35,8 +35,9 @@ const RULES: Readonly<Record<string, ImportRule>> = {
   'src/app/entity': { imports: ['src/client/data/values.ts', 'src/client/data/encodable.ts'] },
   'src/app/workflow': { imports: ['src/app/entity'], types: ['src/client/types.ts', 'src/app/host/types.ts'] },
   'src/app/consumer': { imports: ['src/app/entity'] },
+  'src/app/schedule': { imports: ['src/app/entity', 'src/app/workflow'] },
   'src/app/host': {
-    imports: ['src/app/entity', 'src/app/workflow', 'src/app/consumer'],
+    imports: ['src/app/entity', 'src/app/workflow', 'src/app/consumer', 'src/app/schedule'],
     types: ['src/client', 'src/common/access'],
   },
 }
@@ -117,6 +118,7 @@ const restrictedPackages: readonly {
       'src/app/watchdog-worker.ts',
       'src/app/deploy/bundle.ts',
       'src/app/runner/node/',
+      'src/app/subprocess/main.ts',
       'src/server/backup/stores/open.ts',
       'src/common/security/certificates.ts',
       'src/common/grpc/declared-permissions.ts',

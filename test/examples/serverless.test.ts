@@ -33,6 +33,17 @@ describe.sequential('holdfast dev with a file', () => {
     await dev.until(/INFO \[primes\/first primes@1\] there are 78498 primes up to 1000000/)
   })
 
+  it('operates its schedule', async () => {
+    expect((await cli('schedule list --app maths')).out).toMatch(/nightly .*Europe.Berlin .*T0[01]:30:00/)
+    await cli('schedule pause nightly')
+    const run = (await cli('schedule trigger nightly')).out.trim()
+    expect(await cli(`workflow result ${run}`)).toMatchObject({ json: [78_498] })
+    expect((await cli('schedule show nightly')).out).toMatch(/Next: +paused.*-manual-/s)
+    expect((await cli('schedule resume nightly')).out).toBe('resumed\n')
+    await cli('schedule delete nightly')
+    expect((await cli('schedule show nightly')).err).toContain('holdfast schedule list')
+  })
+
   it('keeps serving after a failed build, and deploys again once the missing file is saved', async () => {
     project.write('maths/app.ts', `import { verb } from './verb.js'\n${SOURCE.replace('`there are', 'verb + `')}`)
     await dev.until(/cannot be bundled.*waiting for changes/s)

@@ -4,7 +4,7 @@ import type { SuiteName } from '../sim/entities/seeds.js'
 
 /** Maps the files that a patch changes to the app simulation that runs them. The first match wins. */
 const APP_SIMULATIONS = [
-  ['serverless', /^\+{3} b\/src\/app\/(deploy|runner|host\/routing\/waker)\b/m],
+  ['serverless', /^\+{3} b\/src\/app\/(deploy|runner|schedule|host\/routing\/waker)\b/m],
   ['workflows', /^\+{3} b\/src\/app\/(workflow|consumer|host\/runs|host\/consumers|entity\/shard-summary)\b/m],
   ['entities', /^\+{3} b\/src\/app\//m],
 ] as const

@@ -27,6 +27,7 @@ export const SLOW = [
   'test/server/python.test.ts',
 
   // These start processes or real clusters, and so wait for real elections and timeouts.
+  'test/app/isolated-tasks.test.ts',
   'test/app/processes.test.ts',
   'test/app/runner/processes.test.ts',
   'test/cli/backup-process.test.ts',

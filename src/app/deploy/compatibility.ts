@@ -1,4 +1,5 @@
 import type { EntityTypeRow } from '../entity/rows.js'
+import { SCHEDULER } from '../schedule/scheduler.js'
 import type { Manifest, ManifestType } from './manifest.js'
 import type { AppSpec } from './rows.js'
 import type { ActivateOptions } from './types.js'
@@ -18,6 +19,7 @@ export function incompatibilities(manifest: Manifest, baseline: Baseline, option
   const { registered, active } = baseline
   const { drop = [] } = options
   const omitted = (active?.types.map(({ type }) => type) ?? [...registered.keys()])
+    .filter((name) => name !== SCHEDULER.type)
     .filter((name) => !manifest.types.some(({ type }) => type === name) && drop !== 'any' && !drop.includes(name))
     .map(
       (name) =>

@@ -3,7 +3,9 @@ import { definitionsIn, type EntityDefinition } from '../entity/definition.js'
 import { commitLifetimeMs } from '../entity/retention.js'
 import type { EntityTypeRow } from '../entity/rows.js'
 import { entityTypeRow } from '../host/register.js'
-import { tasksIn } from '../workflow/task.js'
+import { schedulesIn } from '../schedule/schedule.js'
+import { scheduler } from '../schedule/scheduler.js'
+import { concurrencyOf, tasksIn } from '../workflow/task.js'
 
 /** The scaling options of an app, validated and with defaults applied. */
 export interface ScalingSettings {
@@ -34,6 +36,7 @@ export function manifestOf(
   modules: readonly object[],
   settings: ScalingSettings,
   warnings: readonly string[] = [],
+  cores?: number,
 ): Manifest {
   const definitions = definitionsIn(modules)
   const missingSources = [...definitions.values()]
@@ -41,8 +44,12 @@ export function manifestOf(
     .filter(({ source }) => !definitions.has(source.type))
     .map(({ type, source }) => `the consumer ${type} reads ${source.type}, which is not exported`)
   return {
-    types: [...definitions.values()].map(describeType),
-    tasks: [...tasksIn(modules).values()].map(({ id, concurrency, timeoutMs }) => ({ id, concurrency, timeoutMs })),
+    types: [...definitions.values(), ...(schedulesIn(modules).length > 0 ? [scheduler] : [])].map(describeType),
+    tasks: [...tasksIn(modules).values()].map((task) => ({
+      id: task.id,
+      concurrency: concurrencyOf(task, cores),
+      timeoutMs: task.timeoutMs,
+    })),
     settings,
     warnings: [...warnings, ...missingSources],
   }

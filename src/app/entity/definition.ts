@@ -8,8 +8,8 @@ import type { Commands, Context, Entity, EntityBehavior, EntityModel, Reducers, 
 /** A user-supplied function (command, reducer, view, timer handler or migration) with its types erased. */
 export type Handler = (...args: unknown[]) => unknown
 
-/** Who implements an entity type. Workflow runs and consumer partitions are entities whose code is built in. */
-export type EntityCategory = 'entity' | 'workflow' | 'consumer'
+/** Who implements an entity type. The code of workflow runs, consumer partitions and the scheduler is built in. */
+export type EntityCategory = 'entity' | 'workflow' | 'consumer' | 'scheduler'
 
 /** The properties by which a shard indexes and counts an entity. Only workflow runs have a listing. */
 export interface Listing {
@@ -46,6 +46,8 @@ export interface EntityDefinition {
   readonly onSettled?: (ctx: never, message: never, outcome: Outcome) => void
   /** Returns the trace that all the entity's messages belong to, whichever call causes them. Only runs have one. */
   readonly traceparentOf?: (state: unknown) => string | undefined
+  /** For built-in types: returns the warning to log once an event is committed, if there is one. */
+  readonly warningOf?: (event: string, data: unknown) => string | undefined
   /** Computes the listing. Set only for types that are indexed by status, whose initial state must be `{}`. */
   readonly listing?: (state: unknown, createdMs: number) => Listing
 }
@@ -68,6 +70,7 @@ export const RESERVED_NAMES: readonly string[] = [
 export const INTERNAL_CALLER = '/'
 
 export const TASK_BRAND = Symbol.for('holdfast.task')
+export const SCHEDULE_BRAND = Symbol.for('holdfast.schedule')
 const BRAND = Symbol.for('holdfast.entity')
 const SHARDS_DEFAULT = 64
 const SHARDS_MAX = 65_536
@@ -186,6 +189,7 @@ const DEFINITION_LISTS = {
   tasks: 'task',
   functions: 'fn',
   consumers: 'consumer',
+  schedules: 'schedule',
 } as const
 
 /** The expected types of all options that list definitions, for `expectOptions`. */
@@ -195,6 +199,7 @@ export const DEFINITION_OPTION_TYPES = {
   tasks: 'an array or undefined',
   functions: 'an array or undefined',
   consumers: 'an array or undefined',
+  schedules: 'an array or undefined',
   modules: 'an array or undefined',
 } as const
 
@@ -217,6 +222,7 @@ export function listedDefinitions(
 }
 
 function isCreatedBy(factory: string, item: object): boolean {
+  if (factory === 'schedule') return SCHEDULE_BRAND in Object(item)
   if (factory === 'fn') return isCreatedBy('task', item) && isCreatedBy('workflow', item)
   return factory === 'task' ? TASK_BRAND in Object(item) : isDefinition(item) && item.category === factory
 }
@@ -227,7 +233,7 @@ export function definitionsIn(modules: readonly object[]): ReadonlyMap<string, E
 }
 
 export function isRunnable(value: unknown): boolean {
-  return isDefinition(value) || TASK_BRAND in Object(value)
+  return isDefinition(value) || TASK_BRAND in Object(value) || SCHEDULE_BRAND in Object(value)
 }
 
 /** Collects the definitions that match a predicate from a list of definitions and modules, keyed by name. */

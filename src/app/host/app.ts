@@ -13,6 +13,9 @@ import {
 } from '../entity/definition.js'
 import { messageOf } from '../entity/outcome.js'
 import { keys } from '../entity/rows.js'
+import { schedulesIn } from '../schedule/schedule.js'
+import { SCHEDULER } from '../schedule/scheduler.js'
+import type { Schedule, ScheduleHandle, ScheduleStatus } from '../schedule/types.js'
 import { type TaskDefinition, tasksIn } from '../workflow/task.js'
 import type { AppContext } from './caller/built-in.js'
 import { ConsumerClient } from './caller/consumer.js'
@@ -22,6 +25,8 @@ import { callTimeoutMs, EntityHandle, type HandleSettings } from './caller/handl
 import { RequestTracker } from './caller/requests.js'
 import { invokeRun, RunHandle, startRun } from './caller/run.js'
 import { RunQuery } from './caller/runs.js'
+import { registerSchedules, scheduleHandle } from './caller/schedule.js'
+import { readSchedules } from './inspect/schedules.js'
 import type { HostLoad } from './load.js'
 import type { EntityAddress } from './messages.js'
 import { HostGauges } from './owner/gauges.js'
@@ -29,7 +34,7 @@ import { LoadSampler } from './owner/load-sampler.js'
 import { withMemoryOptions } from './owner/memory.js'
 import { ShardOwner } from './owner/owner.js'
 import type { AppPorts, HostListener } from './ports.js'
-import { registerEntityType, rejectIfRestored } from './register.js'
+import { registerEntityType, rejectIfRestored, withScheduler } from './register.js'
 import { HEARTBEAT_MS } from './routing/failure-detector.js'
 import { InboundConnections } from './routing/inbound.js'
 import { TICK_MS } from './routing/link.js'
@@ -82,6 +87,7 @@ export async function openApp(ports: AppPorts, options: AppOptions): Promise<App
   const modules = listedDefinitions(options)
   const definitions = definitionsIn(modules)
   const tasks = tasksIn(modules)
+  const schedules = schedulesIn(modules)
   const app = new AppImpl(
     { ...ports, limits: withMemoryOptions(ports.limits, options.memory) },
     name,
@@ -89,7 +95,7 @@ export async function openApp(ports: AppPorts, options: AppOptions): Promise<App
     workerTimeouts(options),
   )
   try {
-    await app.open(definitions, tasks)
+    await app.open(await withScheduler(ports, name, definitions, schedules.length > 0), tasks, schedules)
   } catch (error) {
     await app.close()
     throw error
@@ -150,6 +156,7 @@ class AppImpl implements App {
   async open(
     definitions: ReadonlyMap<string, EntityDefinition>,
     tasks: ReadonlyMap<string, TaskDefinition>,
+    schedules: readonly Schedule[],
   ): Promise<void> {
     const ports = this.#ports
     const router = this.#router
@@ -186,6 +193,8 @@ class AppImpl implements App {
         this.#hosting?.owner.dispatcher.tick()
       }),
     )
+    if (definitions.has(SCHEDULER.type))
+      await registerSchedules(this.#context, ports.logger, ports.generation ?? 0, schedules)
   }
 
   entity(definition: unknown, id: string): never {
@@ -210,6 +219,14 @@ class AppImpl implements App {
 
   consumer(of: unknown): ConsumerHandle {
     return new ConsumerClient(this.#context, of)
+  }
+
+  schedule(of: Schedule | string): ScheduleHandle {
+    return scheduleHandle(this.#context, of)
+  }
+
+  listSchedules(): Promise<ScheduleStatus[]> {
+    return readSchedules(this.#ports.db, this.#router.directory.app)
   }
 
   listEntities(definition: unknown, options: ListEntitiesOptions = {}): AsyncIterable<string> {

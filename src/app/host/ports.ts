@@ -4,6 +4,7 @@ import type { Principal } from '../../common/access/principal.js'
 import type { Clock, Logger, Random } from '../../common/base/ports.js'
 import type { AppLimits } from '../entity/limits.js'
 import type { BlockedJob, EntityKey } from '../entity/rows.js'
+import type { TaskIsolation } from './isolation.js'
 import type { HostMetrics } from './metrics.js'
 import type { Tracer } from './tracing.js'
 
@@ -86,5 +87,9 @@ export interface AppPorts {
   readonly metrics?: HostMetrics | undefined
   /** Undefined unless tracing is on. */
   readonly tracer?: Tracer | undefined
+  /** Without it, as in the simulator, isolated tasks run in this process. */
+  readonly isolation?: TaskIsolation | undefined
+  /** The generation of the deploy that a runner started this host for. Undefined on a self-managed host. */
+  readonly generation?: number | undefined
   readonly limits: AppLimits
 }

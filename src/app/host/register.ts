@@ -4,6 +4,7 @@ import { isConsumer } from '../consumer/consumer.js'
 import type { EntityDefinition } from '../entity/definition.js'
 import { recordInitialState } from '../entity/isolation/draft.js'
 import { type EntityTypeRow, keys } from '../entity/rows.js'
+import { scheduler } from '../schedule/scheduler.js'
 import { writeOrigins } from './consumers/source.js'
 import type { AppPorts } from './ports.js'
 import { registryChange } from './routing/registry.js'
@@ -53,6 +54,23 @@ export async function registerEntityType(
     if (!(error instanceof HoldfastError) || error.code !== 'CONDITION_FAILED') throw error
     await registerEntityType(ports, app, definition)
   }
+}
+
+/**
+ * Adds the scheduler to a host's types if the app has ever had a schedule. After the last one is removed from the code,
+ * some host must still delete it, and receive the outcomes of its runs.
+ */
+export async function withScheduler(
+  { db }: Pick<AppPorts, 'db'>,
+  app: string,
+  definitions: ReadonlyMap<string, EntityDefinition>,
+  hasSchedules: boolean,
+): Promise<ReadonlyMap<string, EntityDefinition>> {
+  if (definitions.has(scheduler.type))
+    throw new HoldfastError('INVALID_ARGUMENT', `the name ${scheduler.type} is reserved; choose another`)
+  const isNeeded =
+    hasSchedules || (definitions.size > 0 && (await db.get(keys.entityTypes(app, scheduler.type))) !== undefined)
+  return isNeeded ? new Map(definitions).set(scheduler.type, scheduler) : definitions
 }
 
 /** Returns the row that registers a definition. */

@@ -2,6 +2,7 @@ import type { Duration } from '../../common/base/duration.js'
 import type { Consumer, ConsumerHandle } from '../consumer/types.js'
 import type { Patch } from '../entity/patch.js'
 import type { Arguments, Entity, EventOf, Message, Result } from '../entity/types.js'
+import type { Schedule, ScheduleHandle, ScheduleStatus } from '../schedule/types.js'
 import type { AnyTask, Workflow } from '../workflow/types.js'
 import type { WorkflowClient } from './run-types.js'
 
@@ -17,8 +18,10 @@ export interface AppDefinitions {
   readonly functions?: readonly (AnyTask & Workflow)[] | undefined
   /** Consumers, as returned by `consumer()`. */
   readonly consumers?: readonly Consumer[] | undefined
+  /** Schedules, as returned by `schedule()`. Their workflows must be listed too. */
+  readonly schedules?: readonly Schedule[] | undefined
   /**
-   * Imported modules, as in `import * as shop from './shop.js'`. Every entity type, workflow, task and consumer that
+   * Imported modules, as in `import * as shop from './shop.js'`. Every definition that
    * they export is included. The list may also contain single definitions.
    */
   readonly modules?: readonly object[] | undefined
@@ -252,6 +255,10 @@ export interface App extends WorkflowClient {
   entity(type: string, id: string): Handle<unknown, Untyped, Untyped, Untyped>
   /** Returns a handle to a consumer, given its definition or its name. This does no I/O. */
   consumer(definition: Consumer | string): ConsumerHandle
+  /** Returns a handle to a schedule, given its definition or its name. This does no I/O. */
+  schedule(definition: Schedule | string): ScheduleHandle
+  /** Lists the app's schedules, ordered by name. It needs no running host. */
+  listSchedules(): Promise<ScheduleStatus[]>
   /**
    * Iterates over the ids of the existing entities of a type, in an arbitrary but stable order. It needs no running
    * host. Entities that are created or deleted meanwhile may or may not be included.

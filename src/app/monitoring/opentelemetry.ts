@@ -36,6 +36,13 @@ export async function openTracer(app: string): Promise<Tracer> {
   }
 }
 
+/** Runs `action` with a span of another process as the active one. */
+export async function runInTrace<T>(traceparent: string, action: () => Promise<T>): Promise<T> {
+  const { context, trace, ROOT_CONTEXT } = await import('@opentelemetry/api')
+  const remote = parse(traceparent)
+  return context.with(remote ? trace.setSpanContext(ROOT_CONTEXT, remote) : ROOT_CONTEXT, action)
+}
+
 function parse(traceparent = ''): SpanContext | null {
   const match = TRACEPARENT.exec(traceparent)
   return match && { traceId: match[1]!, spanId: match[2]!, traceFlags: Number.parseInt(match[3]!, 16), isRemote: true }

@@ -86,7 +86,12 @@ export class DueReader {
     ])
     const due = earliest(
       isBusy ? { atMs: 0, reason: `the tasks of the workflow ${type}` } : NOTHING_DUE,
-      timer ? { atMs: timer[0] as number, reason: `a timer or message of ${type}/${timer[1]}` } : NOTHING_DUE,
+      timer
+        ? {
+            atMs: timer[0] as number,
+            reason: category === 'scheduler' ? 'a schedule' : `a timer or message of ${type}/${timer[1]}`,
+          }
+        : NOTHING_DUE,
     )
     const work = { stamp, due, oldestMs: Math.min(...oldest.flatMap((entry) => (entry ? [entry[0] as number] : []))) }
     this.#shards.set(shard.join(), work)

@@ -69,9 +69,20 @@ export interface TaskOptions {
   readonly heartbeatTimeout?: Duration
   /**
    * How many attempts of this task each host runs concurrently.
-   * @defaultValue 100
+   * @defaultValue 100, or the number of cores if the task is isolated
    */
   readonly concurrency?: number
+  /**
+   * Runs each attempt in a reusable subprocess, which is killed at `timeout` or `memoryMb`. Use it for code that is
+   * CPU-bound or may crash. A self-managed host needs `isolatedModule`; `simulate()` runs the task in process.
+   * @defaultValue false
+   */
+  readonly isolated?: boolean
+  /**
+   * The limit on the resident memory of each subprocess of an isolated task, in MiB. At least 128.
+   * @defaultValue 512
+   */
+  readonly memoryMb?: number
 }
 
 /** A task definition, as returned by {@link task}. */

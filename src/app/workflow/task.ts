@@ -52,6 +52,10 @@ interface Backoff {
 
 export const BACKOFF_DEFAULT: Backoff = { initialMs: 1_000, factor: 2, maxMs: 60_000 }
 const JITTER = 0.2
+const CONCURRENCY_DEFAULT = 100
+/** A simulation must not depend on the machine that runs it. */
+const SIMULATED_CORES = 4
+const MEMORY_MB = { min: 128, default: 512 }
 
 /** Returns the delay after the given attempt, which counts from 1. `random` is in [0, 1). */
 export function retryDelayMs({ initialMs, factor, maxMs }: Backoff, attempt: number, random: number): number {
@@ -66,6 +70,8 @@ export const TASK_OPTION_TYPES = {
   concurrency: 'a positive integer or undefined',
   backoff: 'an object or undefined',
   heartbeatTimeout: 'a duration or undefined',
+  isolated: 'true or false or undefined',
+  memoryMb: 'a positive integer or undefined',
 } as const
 
 let onTaskDefined: ((id: string) => void) | undefined
@@ -81,7 +87,9 @@ export interface TaskDefinition {
   readonly id: string
   readonly timeoutMs: number
   readonly maxAttempts: number
-  readonly concurrency: number
+  /** See `concurrencyOf` for the default. */
+  readonly concurrency: number | undefined
+  readonly isolation: { readonly memoryMb: number } | null
   readonly backoff: Backoff
   readonly heartbeatTimeoutMs: number | null
   readonly handler: Handler
@@ -114,18 +122,31 @@ export function task(name: string, ...rest: unknown[]): Task {
   expectName('the name of the task', name)
   expectOptions(options, TASK_OPTION_TYPES)
   expectArgument(`the handler of ${name}`, handler, 'a function')
-  const { version = 1, timeout = '10m', maxAttempts = 5, concurrency = 100, heartbeatTimeout } = options
+  const { version = 1, timeout = '10m', maxAttempts = 5, concurrency, heartbeatTimeout } = options
   const definition: TaskDefinition = {
     id: `${name}@${version}`,
     timeoutMs: timeoutMs('timeout', timeout),
     maxAttempts,
     concurrency,
+    isolation: isolationOf(options),
     backoff: backoffOf(options.backoff),
     heartbeatTimeoutMs: heartbeatTimeout === undefined ? null : timeoutMs('heartbeatTimeout', heartbeatTimeout),
     handler,
   }
   onTaskDefined?.(definition.id)
   return Object.assign(definition, { name, version, [TASK_BRAND]: true })
+}
+
+/** Returns how many attempts of a task a host runs concurrently. */
+export function concurrencyOf({ concurrency, isolation }: TaskDefinition, cores = SIMULATED_CORES): number {
+  return concurrency ?? (isolation === null ? CONCURRENCY_DEFAULT : cores)
+}
+
+function isolationOf({ isolated, memoryMb }: TaskOptions): TaskDefinition['isolation'] {
+  if (memoryMb === undefined) return isolated ? { memoryMb: MEMORY_MB.default } : null
+  if (!isolated) throw invalidArgument('memoryMb', memoryMb, 'undefined, unless the task has isolated: true')
+  if (memoryMb < MEMORY_MB.min) throw invalidArgument('memoryMb', memoryMb, `at least ${MEMORY_MB.min}`)
+  return { memoryMb }
 }
 
 function backoffOf(options: TaskOptions['backoff'] = {}): Backoff {

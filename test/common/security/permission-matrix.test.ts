@@ -8,6 +8,7 @@ import { deadLetterKey, parseMessageId } from '../../../src/app/entity/message.j
 import { shardNumber } from '../../../src/app/entity/rows.js'
 import { encode } from '../../../src/app/entity/values.js'
 import type { HostRequest } from '../../../src/app/host/messages.js'
+import { schedule } from '../../../src/app/schedule/schedule.js'
 import { encodeKey } from '../../../src/client/data/keys.js'
 import { declaredPermissions } from '../../../src/common/grpc/declared-permissions.js'
 import { operations } from '../../../src/common/protocol/operations.js'
@@ -18,7 +19,7 @@ import { Box, fails, TlsFixture, waiting } from './fixture.js'
 import { DISCONNECTED, frameFor, methods, STREAM, send, sendToHost } from './wire.js'
 
 const DOCUMENT = new URL('../../../../docs/reference/permissions.md', import.meta.url)
-const KINDS = ['box', 'waiting', 'sums']
+const KINDS = ['box', 'waiting', 'sums', 'holdfast.scheduler']
 const overKinds = (verb: string, more = '') => KINDS.map((kind) => `${verb}:app/${kind}${more}`)
 /**
  * For each verb: sufficient permissions, permissions whose scope is slightly too narrow, and the verbs that imply it.
@@ -84,7 +85,8 @@ let consoleUrl: string
 beforeAll(async () => {
   await fixture.start(1, USERS)
   hostAddress = await freeAddress()
-  const modules = [Box, fails, waiting, consumer('sums', { source: Box }, () => {})]
+  const yearly = schedule('yearly', { cron: '@yearly', input: false }, waiting)
+  const modules = [Box, fails, waiting, yearly, consumer('sums', { source: Box }, () => {})]
   host = await fixture.open(await fixture.as('host-app'), { modules, listen: hostAddress, http: '127.0.0.1:0' })
   await host.entity(Box, 'x').add()
   await (await host.start(waiting, false, { id: 'x' })).signal('go', 1)
@@ -153,6 +155,8 @@ function hostRows(): Row[] {
       ['a message of an entity', 'host', calls('add', 'box/y')],
       ['signal a run', 'call', calls('signal', '/', 'waiting')],
       ['the outcome of a child run', 'host', calls('childEnded', 'waiting/$c.0', 'waiting')],
+      ['define schedules', 'host', calls('register', '/', 'holdfast.scheduler')],
+      ['pause a schedule', 'repair', calls('pause', '/', 'holdfast.scheduler')],
       ['cancel a run', 'repair', calls('cancel', '/', 'waiting')],
       ['terminate a run', 'repair', calls('terminate', '/', 'waiting')],
     ],

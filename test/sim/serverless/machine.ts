@@ -149,11 +149,17 @@ export class Child implements HostProcess {
 
   async #run(): Promise<void> {
     const { world } = this.#machine
-    const { app, tasks, graceMs, id } = this.launch
+    const { app, tasks, graceMs, id, generation } = this.launch
     const all = (await world.programOf(this.launch)).load({ ...this.launch, sleep: (ms) => this.#sleep(ms) })
     if (this.#hasExited) return
     const modules = tasks?.map((task) => tasksIn(all).get(task)!) ?? all
-    const opened = world.hosts.add('host', { name: app, modules, shutdownGracePeriod: graceMs, limits: HOST_LIMITS })
+    const opened = world.hosts.add('host', {
+      name: app,
+      modules,
+      generation,
+      shutdownGracePeriod: graceMs,
+      limits: HOST_LIMITS,
+    })
     this.host = world.hosts.all.at(-1)!
     await opened
     this.#emit(() => this.#events.onReady(tasks === null ? `${app}:${id}` : null))

@@ -3,13 +3,18 @@ import type { EntityJob, EntityOutcome } from '../entities/simulation.js'
 import { deployUnderLoad, killedDeploys, racingDeploys } from './deploying.js'
 import { Model } from './model.js'
 import { Platform } from './platform.js'
+import { scheduledRuns } from './scheduling.js'
 import { callDuringShutdown, lateCommit, pendingWork } from './waking.js'
 
 /** Seeds take these in turn. Every other one checks the main promise: that no pending work is forgotten. */
-const SCENARIOS = [deployUnderLoad, callDuringShutdown, lateCommit, killedDeploys, racingDeploys].flatMap((other) => [
-  pendingWork,
-  other,
-])
+const SCENARIOS = [
+  deployUnderLoad,
+  callDuringShutdown,
+  lateCommit,
+  killedDeploys,
+  racingDeploys,
+  scheduledRuns,
+].flatMap((other) => [pendingWork, other])
 
 /** Runs one scenario with up to three runners, and then checks that all apps go to sleep with consistent rows. */
 export async function simulateServerless({ seed, keepEvents = 0 }: EntityJob): Promise<EntityOutcome> {

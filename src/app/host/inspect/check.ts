@@ -24,6 +24,7 @@ import {
   shardOfRow,
 } from '../../entity/rows.js'
 import type { Message } from '../../entity/types.js'
+import { scheduler } from '../../schedule/scheduler.js'
 import type { RunEntityState } from '../../workflow/run.js'
 import { genericWorkflow } from '../../workflow/workflow.js'
 import { readAppRegistry } from '../routing/directory.js'
@@ -96,7 +97,7 @@ const STUCK_MS = 20_000
 export async function check(db: Holdfast, app: string, options: CheckOptions = {}): Promise<CheckResult> {
   expectName('app', app)
   expectOptions(options, { ...DEFINITION_OPTION_TYPES, onEntity: 'a function or undefined' })
-  const definitions = definitionsIn(listedDefinitions(options))
+  const definitions = new Map(definitionsIn(listedDefinitions(options))).set(scheduler.type, scheduler)
   const { entityTypes, hosts } = await readAppRegistry(db, app)
   const nowMs = Math.max(0, ...[...hosts.values()].map(({ writtenMs }) => writtenMs))
   if (entityTypes.size === 0) throw invalidArgument('app', app, 'the name of an app that a host has opened')

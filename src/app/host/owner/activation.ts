@@ -706,9 +706,17 @@ export class Activation implements ActiveEntity {
       this.committed = revision
       shard.justCommitted.add(this)
       if (deadLetter !== undefined) this.#logDeadLetter(deadLetter)
+      if (shard.definition.warningOf !== undefined) this.#logWarnings(step)
     })
     this.#watchers?.record(machine, step)
     if (!machine.isStale) shard.driver?.onChange(this, step)
+  }
+
+  #logWarnings({ commit }: Step): void {
+    for (const [event, data] of commit.events ?? []) {
+      const warning = this.shard.definition.warningOf?.(event, data)
+      if (warning !== undefined) this.shard.host.ports.logger.log('warn', warning)
+    }
   }
 
   #logDeadLetter({ message: { id, name, type, to }, reason }: DeadLetterMessage): void {

@@ -137,7 +137,7 @@ export class ShardOwner implements LocalHost, ShardHost {
 
   createDriver(shard: Shard): ShardDriver | null {
     const { category } = shard.definition
-    if (category === 'entity') return null
+    if (category === 'entity' || category === 'scheduler') return null
     return category === 'workflow' ? new RunsDriver(shard, this.dispatcher) : new PartitionDriver(shard)
   }
 

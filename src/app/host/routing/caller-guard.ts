@@ -8,6 +8,7 @@ import type { Call } from '../../entity/machine.js'
 import { messageOf, type Outcome } from '../../entity/outcome.js'
 import { hash } from '../../entity/rows.js'
 import { decode, decodeArguments, encode } from '../../entity/values.js'
+import { OPERATOR_COMMANDS } from '../../schedule/scheduler.js'
 import {
   type Envelope,
   failureOf,
@@ -151,7 +152,7 @@ function verbsOf(request: HostRequest, category: EntityCategory): readonly AppVe
 
 function verbOf({ name, caller }: Call, category: EntityCategory): AppVerb {
   const isMessage = caller?.includes('/') && (category === 'entity' || caller !== INTERNAL_CALLER)
-  if (isMessage) return 'host'
+  if (isMessage || (category === 'scheduler' && !OPERATOR_COMMANDS.includes(name))) return 'host'
   return category === 'entity' || (category === 'workflow' && (name === 'start' || name === 'signal'))
     ? 'call'
     : 'repair'

@@ -10,6 +10,7 @@ import type { JobOutcome } from '../../workflow/jobs.js'
 import type { Progress } from '../../workflow/run.js'
 import { NonRetryableError, RetryAfter, retryDelayMs, SkipBranch, type TaskDefinition } from '../../workflow/task.js'
 import type { TaskContext } from '../../workflow/task-types.js'
+import { type TaskIsolation, UnstorableResultError } from '../isolation.js'
 import type { Job, Respond } from '../messages.js'
 import type { AppPorts, HandlerScope } from '../ports.js'
 import type { Span } from '../tracing.js'
@@ -42,7 +43,9 @@ export class JobExecution {
   readonly #scope: HandlerScope
   #phase: 'waiting' | 'running' | 'timed out' | 'rejected' | 'aborted' | 'ended' = 'waiting'
   #controller: AbortController | null = null
-  #startedMs = 0
+  /** Null until the handler is called. The start of a subprocess does not count toward the timeouts. */
+  #startedMs: number | null = null
+  #killSubprocess: (() => void) | undefined
   #heartbeats: Heartbeats | null = null
   #span: Span | undefined
   #isCancelled = false
@@ -85,18 +88,16 @@ export class JobExecution {
 
   async run(): Promise<void> {
     if (this.#phase !== 'waiting') return
-    const { clock, userCode } = this.#host.ports
-    const { handler, timeoutMs } = this.#task
+    const { userCode } = this.#host.ports
     this.#phase = 'running'
-    this.#startedMs = clock.monotonicMs()
-    this.#cancelTimer = clock.setTimer(timeoutMs, () => this.#timeOut())
-    if (this.#task.heartbeatTimeoutMs !== null) this.#startHeartbeats()
+    const isolation = this.#isolation()
+    if (isolation === undefined) this.#startTimers()
     const span = this.#startSpan()
     let value: unknown
     try {
       const context = new Context(this.#host, this)
       // Resolve inside the scope, because a lazy thenable such as a query builder starts its work in `then`.
-      const call = () => Promise.resolve(handler(context, ...decodeArguments(this.job.args)))
+      const call = () => Promise.resolve(this.#callHandler(context, isolation))
       value = await userCode.runHandler(this.#scope, span ? () => span.run(call) : call)
     } catch (error) {
       return this.#end(() => this.#outcomeOfError(error))
@@ -137,6 +138,35 @@ export class JobExecution {
     if (this.isStopped) return
     this.isStopped = true
     this.#host.onStopped(this)
+  }
+
+  #isolation(): TaskIsolation | undefined {
+    const { isolation } = this.#host.ports
+    return this.#task.isolation !== null || (this.job.isSuspect && isolation?.isolatesSuspects) ? isolation : undefined
+  }
+
+  #callHandler(context: TaskContext, isolation: TaskIsolation | undefined): unknown {
+    const { handler } = this.#task
+    const { args } = this.job
+    if (isolation === undefined) return handler(context, ...decodeArguments(args))
+    const onStart = (kill: () => void) => {
+      this.#killSubprocess = kill
+      this.#startTimers()
+    }
+    return isolation
+      .run({ task: this.#task, context, args, traceparent: this.#span?.traceparent, onStart })
+      .finally(() => {
+        // The subprocess may serve another attempt from now on.
+        this.#killSubprocess = undefined
+      })
+  }
+
+  #startTimers(): void {
+    const { clock } = this.#host.ports
+    const { timeoutMs } = this.#task
+    this.#startedMs = clock.monotonicMs()
+    this.#cancelTimer = clock.setTimer(timeoutMs, () => this.#timeOut())
+    if (this.#task.heartbeatTimeoutMs !== null) this.#startHeartbeats()
   }
 
   #startSpan(): Span | undefined {
@@ -198,6 +228,7 @@ export class JobExecution {
 
   #timeOut(message = `the task timed out after ${this.#task.timeoutMs} ms`): void {
     const error = new HoldfastError('DEADLINE_EXCEEDED', message)
+    this.#killSubprocess?.()
     this.#host.report(this, this.#outcomeOfError(error), this.#elapsedMs())
     this.#signal('timed out', error)
   }
@@ -217,7 +248,7 @@ export class JobExecution {
     const { type, id, task, attempt } = this.job
     const isDefinite = error instanceof NonRetryableError
     if (this.#isCancelled && !isDefinite) return { type: 'aborted' }
-    const maxAttempts = isDefinite ? 1 : this.#task.maxAttempts
+    const maxAttempts = isDefinite || error instanceof UnstorableResultError ? 1 : this.#task.maxAttempts
     if (this.#phase === 'running') {
       const message = `${task} of ${type}/${id} failed, attempt ${attempt}${attempt < maxAttempts ? '' : ', the last'}: ${messageOf(error)}`
       this.#host.ports.logger.log(attempt < maxAttempts ? 'info' : 'warn', message, isDefinite ? {} : { error })
@@ -237,7 +268,7 @@ export class JobExecution {
   }
 
   #elapsedMs(): number {
-    return Math.floor(this.#host.ports.clock.monotonicMs() - this.#startedMs)
+    return this.#startedMs === null ? 0 : Math.floor(this.#host.ports.clock.monotonicMs() - this.#startedMs)
   }
 }
 

@@ -34,13 +34,7 @@ export class Heartbeats {
   beat(value: unknown, nowMs: number): void {
     this.#lastBeatMs = this.#clock.monotonicMs()
     if (value === undefined) return
-    const encoded = encodeStrictly(value)
-    if (encoded.length > PROGRESS_BYTES_MAX)
-      throw new HoldfastError(
-        'TOO_LARGE',
-        `the progress takes ${encoded.length} bytes; expected at most ${PROGRESS_BYTES_MAX}`,
-      )
-    this.progress = { value: decode(encoded), bytes: sizeOf('the progress', value), at: nowMs }
+    this.progress = { value: decode(encodeProgress(value)), bytes: sizeOf('the progress', value), at: nowMs }
     const delayMs = Math.max(0, this.#lastCheckpointMs + CHECKPOINT_INTERVAL_MS - this.#lastBeatMs)
     this.#cancelCheckpoint ??= this.#clock.setTimer(delayMs, () => {
       this.#cancelCheckpoint = null
@@ -59,4 +53,15 @@ export class Heartbeats {
     if (remainingMs <= 0) this.#events.onMissed()
     else this.#cancelTimeout = this.#clock.setTimer(Math.ceil(remainingMs), () => this.#watch(timeoutMs))
   }
+}
+
+/** @throws HoldfastError `TOO_LARGE` or `INVALID_ARGUMENT` if the value cannot be a checkpoint. */
+export function encodeProgress(value: unknown): Uint8Array {
+  const encoded = encodeStrictly(value)
+  if (encoded.length > PROGRESS_BYTES_MAX)
+    throw new HoldfastError(
+      'TOO_LARGE',
+      `the progress takes ${encoded.length} bytes; expected at most ${PROGRESS_BYTES_MAX}`,
+    )
+  return encoded
 }

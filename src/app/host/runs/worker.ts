@@ -2,7 +2,7 @@ import { assertNever } from '../../../common/base/assert.js'
 import type { HeartbeatRow } from '../../entity/rows.js'
 import { encode } from '../../entity/values.js'
 import type { JobOutcome, JobReport } from '../../workflow/jobs.js'
-import type { TaskDefinition } from '../../workflow/task.js'
+import { concurrencyOf, type TaskDefinition } from '../../workflow/task.js'
 import {
   DONE,
   type Job,
@@ -75,8 +75,11 @@ export class Worker implements ExecutionHost {
     this.#router = router
     this.#tasks = tasks
     this.#slice = new TimeSlice(ports.clock)
-    for (const [id, { concurrency }] of tasks)
-      this.#slots.set(id, new TaskSlots(ports.clock, () => (this.#isFull() ? 0 : concurrency)))
+    for (const [id, task] of tasks)
+      this.#slots.set(
+        id,
+        new TaskSlots(ports.clock, () => (this.#isFull() ? 0 : concurrencyOf(task, ports.isolation?.cores))),
+      )
   }
 
   get isIdle(): boolean {
@@ -84,9 +87,9 @@ export class Worker implements ExecutionHost {
   }
 
   get taskStats(): HeartbeatRow['tasks'] {
-    const taskStats = [...this.#tasks].map(([id, { concurrency }]) => [
+    const taskStats = [...this.#tasks].map(([id, task]) => [
       id,
-      { concurrency, running: this.#slots.get(id)!.used },
+      { concurrency: concurrencyOf(task, this.ports.isolation?.cores), running: this.#slots.get(id)!.used },
     ])
     return Object.fromEntries(taskStats)
   }

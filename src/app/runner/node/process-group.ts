@@ -11,13 +11,17 @@ const GUARDED = `(trap '' TERM INT HUP; read _ <&4; kill -9 0) >/dev/null 2>&1 3
 
 /**
  * Starts Node.js in a new process group, with an IPC channel and only the given environment. The whole group is killed when
- * either the child or this process ends.
+ * either the child or this process ends. `extraStdio` starts at file descriptor 5.
  */
-export function spawnNodeGroup(args: readonly string[], env: NodeJS.ProcessEnv): ChildProcess {
+export function spawnNodeGroup(
+  args: readonly string[],
+  env: NodeJS.ProcessEnv,
+  extraStdio: readonly 'pipe'[] = [],
+): ChildProcess {
   const child = spawn('/bin/sh', ['-c', GUARDED, 'holdfast-guard', process.execPath, ...args], {
     env,
     detached: true,
-    stdio: ['ignore', 'pipe', 'pipe', 'ipc', 'pipe'],
+    stdio: ['ignore', 'pipe', 'pipe', 'ipc', 'pipe', ...extraStdio],
   })
   return child.once('exit', () => child.stdio[4]?.destroy())
 }

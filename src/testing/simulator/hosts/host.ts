@@ -70,6 +70,8 @@ export class SimHost implements SimulatedHost {
   readonly getRun: App['getRun'] = (of: unknown, id: string) => this.#app.getRun(of as string, id) as never
   readonly listRuns: App['listRuns'] = (filter) => this.#app.listRuns(filter)
   readonly consumer: App['consumer'] = (of) => this.#app.consumer(of)
+  readonly schedule: App['schedule'] = (of) => this.#app.schedule(of)
+  readonly listSchedules: App['listSchedules'] = () => this.#app.listSchedules()
   readonly listEntities: App['listEntities'] = (of, options) => this.#app.listEntities(of, options)
   readonly deleteEntity: App['deleteEntity'] = (of, id) => this.#app.deleteEntity(of, id)
   readonly listDeadLetters: App['listDeadLetters'] = (of, options) => this.#app.listDeadLetters(of, options)
@@ -113,10 +115,11 @@ export class SimHost implements SimulatedHost {
     expectOptions(changed, DEFINITION_OPTION_TYPES)
     this.crash()
     if (Object.values(changed).some((list) => list !== undefined)) {
-      this.options = { ...this.options, entities: [], workflows: [], tasks: [], consumers: [], modules: [], ...changed }
+      const emptied = Object.fromEntries(Object.keys(DEFINITION_OPTION_TYPES).map((list) => [list, []]))
+      this.options = { ...this.options, ...emptied, ...changed }
     }
-    const { limits: _, ...options } = this.options
-    const ports = this.#spawn()
+    const { limits: _, generation, ...options } = this.options
+    const ports = { ...this.#spawn(), generation }
     const { process } = this
     const open = async () => {
       const isAlive = () => process.isAlive

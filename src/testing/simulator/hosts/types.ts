@@ -10,6 +10,11 @@ export interface SimulatedAppOptions extends AppOptions {
    * @internal
    */
   readonly limits?: Partial<AppLimits> | undefined
+  /**
+   * The generation of a host that a simulated runner has started.
+   * @internal
+   */
+  readonly generation?: number | undefined
 }
 
 /** What {@link SimulatedHost.partition} separates a host from. `'apps'` means both the other hosts and all callers. */

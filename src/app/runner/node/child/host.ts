@@ -36,12 +36,14 @@ export async function runHost(request: HostRequest, send: Send, stopped: Promise
       ...(tasks === null ? { modules: [module] } : { modules: onlyTasks([module], tasks) }),
       ...(servesHttp && { ...http, http: address }),
       listen: address,
+      isolatedModule: request.file,
       insecure,
       tracing,
       shutdownGracePeriod: request.graceMs,
       logger: toLeveledLogger(hostLogger(send)),
     },
     limitsFor(settings.memoryMb),
+    { generation: request.generation, memoryMb: settings.memoryMb },
   )
   const traffic = httpServer && new HttpTraffic(httpServer)
   send({ kind: 'ready', httpAddress: app.url && new URL(app.url).host })

@@ -1,3 +1,4 @@
+import { availableParallelism } from 'node:os'
 import { pathToFileURL } from 'node:url'
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { isAppConfig, parseConfig } from '../../../deploy/define-app.js'
@@ -28,5 +29,5 @@ export async function inspectRelease(file: string): Promise<Manifest> {
   const warnings = [...defined]
     .filter((id) => !exported.has(id))
     .map((id) => `the task ${id} is defined but not exported, so this release will not run it`)
-  return manifestOf([module], settings, warnings)
+  return manifestOf([module], settings, warnings, availableParallelism())
 }

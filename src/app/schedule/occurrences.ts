@@ -1,0 +1,86 @@
+/** Applies the catch-up and overlap policies. Every due occurrence is skipped, or queued and started from the queue. */
+import { HandlerContext } from '../entity/context.js'
+import { CHILD_ID_PREFIX, startChildMessage } from '../workflow/child-protocol.js'
+import { nextTimeOf } from './cron.js'
+import { QUEUED_MAX, RUNNING_MAX, requireSchedule, type SchedulerContext } from './state.js'
+import type { Occurrence, ScheduledRun } from './types.js'
+
+const LATE_AFTER_MS = 60_000
+/** A long outage is counted in several commits, so that it does not block the host. */
+const BATCH = { size: 3 * QUEUED_MAX, delayMs: 10 }
+const MISSED = 'no host was running in time'
+
+/** Handles a schedule's timer. One commit records the due occurrences, starts their runs and sets the next timer. */
+export function onDue(ctx: SchedulerContext, name: string): void {
+  const schedule = requireSchedule(ctx.state, name)
+  const nextAfter = nextTimeOf(schedule)
+  const due: number[] = []
+  let { nextAtMs } = schedule
+  for (; nextAtMs !== null && nextAtMs <= ctx.nowMs; nextAtMs = nextAfter(nextAtMs)) {
+    if (due.push(nextAtMs) < BATCH.size) continue
+    skip(ctx, name, due.length - QUEUED_MAX, MISSED)
+    return plan(ctx, name, due.at(-QUEUED_MAX)!)
+  }
+  if (due.length > 0) enqueue(ctx, name, due)
+  startQueued(ctx, name)
+  plan(ctx, name, nextAtMs)
+}
+
+export function planFromNow(ctx: SchedulerContext, name: string): void {
+  plan(ctx, name, nextTimeOf(requireSchedule(ctx.state, name))(ctx.nowMs))
+}
+
+export function skip(ctx: SchedulerContext, name: string, count: number, reason: string): void {
+  if (count > 0) ctx.emit('skipped', { name, count, reason, atMs: ctx.nowMs })
+}
+
+/** Returns why a schedule may not start another run now, or null if it may. */
+export function overlapProblem({ state }: SchedulerContext, name: string): string | null {
+  const { overlap, running } = requireSchedule(state, name)
+  const [oldest] = running
+  if (oldest === undefined) return null
+  if (overlap !== 'allow') return `the run ${oldest.workflow}/${oldest.id} is still open`
+  const total = [...state.schedules.values()].reduce((sum, each) => sum + each.running.length, 0)
+  return running.length < RUNNING_MAX.schedule && total < RUNNING_MAX.app ? null : 'too many scheduled runs are open'
+}
+
+export function startQueued(ctx: SchedulerContext, name: string): void {
+  for (const scheduledAtMs of requireSchedule(ctx.state, name).queued) {
+    if (overlapProblem(ctx, name) !== null) return
+    startRun(ctx, { schedule: name, scheduledAtMs }, { isTriggered: false })
+  }
+}
+
+export function startRun(
+  ctx: SchedulerContext,
+  occurrence: Occurrence,
+  { isTriggered }: { isTriggered: boolean },
+): ScheduledRun {
+  const { name, workflow, started, input = occurrence } = requireSchedule(ctx.state, occurrence.schedule)
+  const time = new Date(occurrence.scheduledAtMs).toISOString().replace('.000', '')
+  const run = { workflow, id: `${CHILD_ID_PREFIX}${name}-${time}${isTriggered ? `-manual-${started + 1}` : ''}` }
+  ctx.emit('started', { name, run, isTriggered })
+  HandlerContext.senderOf(ctx).send(startChildMessage({ ...run, input, fairnessKey: '', depth: 1, tag: null }))
+  return run
+}
+
+function enqueue(ctx: SchedulerContext, name: string, due: readonly number[]): void {
+  const { catchUp, overlap, queued } = requireSchedule(ctx.state, name)
+  const latest = due.at(-1)!
+  const hasCurrent = catchUp === 'latest' || ctx.nowMs - latest <= LATE_AFTER_MS
+  const missed = hasCurrent ? due.slice(0, -1) : [...due]
+  const times = catchUp === 'all' ? missed : []
+  skip(ctx, name, missed.length - times.length, MISSED)
+  if (hasCurrent) {
+    const problem = overlapProblem(ctx, name)
+    if (problem === null || (overlap === 'queue' && queued.length === 0)) times.push(latest)
+    else skip(ctx, name, 1, problem)
+  }
+  skip(ctx, name, queued.length + times.length - QUEUED_MAX, `only the last ${QUEUED_MAX} are caught up`)
+  if (times.length > 0) ctx.emit('queued', { name, times })
+}
+
+function plan(ctx: SchedulerContext, name: string, nextAtMs: number | null): void {
+  ctx.emit('planned', { name, nextAtMs })
+  if (nextAtMs !== null) ctx.setTimer(`due:${name}`, nextAtMs > ctx.nowMs ? nextAtMs - ctx.nowMs : BATCH.delayMs)
+}

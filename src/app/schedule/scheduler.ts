@@ -1,0 +1,120 @@
+/** The built-in entity that holds all schedules of an app, and is the parent of their runs (decision 0066). */
+import { HandlerContext } from '../entity/context.js'
+import { builtInEntity, type EntityDefinition } from '../entity/definition.js'
+import { messageOf, type Outcome, RejectedError, unwrapOutcome } from '../entity/outcome.js'
+import type { PendingMessage } from '../entity/rows.js'
+import type { ChildOutcome } from '../workflow/child-protocol.js'
+import type { RunStatus } from '../workflow/types.js'
+import { onDue, overlapProblem, planFromNow, skip, startQueued, startRun } from './occurrences.js'
+import {
+  ERROR_LENGTH_MAX,
+  expectScheduleCount,
+  reducers,
+  requireSchedule,
+  type SchedulerContext,
+  type SchedulerState,
+  type Skip,
+} from './state.js'
+import type { Schedule, ScheduledRun } from './types.js'
+
+export const SCHEDULER = { category: 'scheduler', type: 'holdfast.scheduler', id: 'main' } as const
+/** Only hosts may call the other commands, with which a user could start any workflow. */
+export const OPERATOR_COMMANDS: readonly string[] = ['pause', 'resume', 'trigger', 'delete']
+
+/** Whether a host's schedules are stored: once for each deploy, and until the first deploy for every self-managed host. */
+export function acceptsGeneration(state: { readonly generation: number }, generation: number): boolean {
+  return generation > state.generation || state.generation === 0
+}
+
+const commands = {
+  register(ctx: SchedulerContext, generation: number, definitions: Schedule[]): void {
+    if (!acceptsGeneration(ctx.state, generation)) return
+    // A self-managed host deletes nothing, because it may run only a part of the app.
+    if (generation > 0) {
+      ctx.emit('deployed', generation)
+      for (const name of ctx.state.schedules.keys())
+        if (!definitions.some((each) => each.name === name)) commands.delete(ctx, name)
+    }
+    for (const definition of definitions) {
+      const { name, cron, timeZone } = definition
+      const old = ctx.state.schedules.get(name)
+      ctx.emit('defined', definition)
+      if (!old?.isPaused && (old?.cron !== cron || old.timeZone !== timeZone)) planFromNow(ctx, name)
+    }
+    expectScheduleCount(ctx.state.schedules.size)
+  },
+
+  pause(ctx: SchedulerContext, name: string): void {
+    skip(ctx, name, requireSchedule(ctx.state, name).queued.length, 'it was paused')
+    ctx.emit('paused', { name })
+    ctx.cancelTimer(`due:${name}`)
+  },
+
+  resume(ctx: SchedulerContext, name: string): void {
+    if (requireSchedule(ctx.state, name).isPaused) planFromNow(ctx, name)
+  },
+
+  trigger(ctx: SchedulerContext, name: string): ScheduledRun {
+    const problem = overlapProblem(ctx, name)
+    if (problem !== null) throw new RejectedError('ALREADY_RUNNING', `${problem}; wait, or cancel a run of ${name}`)
+    return startRun(ctx, { schedule: name, scheduledAtMs: ctx.nowMs }, { isTriggered: true })
+  },
+
+  delete(ctx: SchedulerContext, name: string): void {
+    ctx.emit('deleted', requireSchedule(ctx.state, name).name)
+    ctx.cancelTimer(`due:${name}`)
+  },
+
+  childEnded(ctx: SchedulerContext, outcome: ChildOutcome): void {
+    endRun(ctx, ctx.caller!, outcome.status, outcome.status === 'completed' ? undefined : outcome.error.message)
+  },
+}
+
+export const scheduler: EntityDefinition = {
+  ...builtInEntity(
+    SCHEDULER.category,
+    SCHEDULER.type,
+    {
+      shards: 1,
+      retention: '1d',
+      initialState: (): SchedulerState => ({ generation: 0, schedules: new Map() }),
+      events: reducers,
+    },
+    { commands, timers: { due: onDue } },
+  ),
+  onSettled,
+  warningOf(event, data) {
+    if (event !== 'skipped') return undefined
+    const { name, count, reason } = data as Skip
+    return `the schedule ${name} skipped ${count === 1 ? 'an occurrence' : `${count} occurrences`}: ${reason}`
+  },
+}
+
+function onSettled(ctx: SchedulerContext, { type, to, name, args }: PendingMessage, outcome: Outcome): void {
+  if ('failed' in outcome && outcome.failed === 'OUTCOME_UNKNOWN') {
+    // A run that has not reported its end cannot have been deleted, so this cannot start it twice.
+    if (findOpenRun(ctx, `${type}/${to}`)) HandlerContext.senderOf(ctx).send({ type, to, name, args })
+    return
+  }
+  try {
+    unwrapOutcome(outcome)
+  } catch (error) {
+    endRun(ctx, `${type}/${to}`, 'failed', `it could not be started: ${messageOf(error)}`)
+  }
+}
+
+function endRun(ctx: SchedulerContext, runName: string, status: RunStatus, error?: string): void {
+  const open = findOpenRun(ctx, runName)
+  if (open === null) return
+  const run = { ...open.run, status, ...(error && { error: error.slice(0, ERROR_LENGTH_MAX).toWellFormed() }) }
+  ctx.emit('ended', { name: open.name, run })
+  startQueued(ctx, open.name)
+}
+
+function findOpenRun({ state }: SchedulerContext, runName: string): { name: string; run: ScheduledRun } | null {
+  for (const { name, running } of state.schedules.values()) {
+    const run = running.find(({ workflow, id }) => `${workflow}/${id}` === runName)
+    if (run !== undefined) return { name, run }
+  }
+  return null
+}

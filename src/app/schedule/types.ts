@@ -1,0 +1,94 @@
+import type { RunStatus } from '../workflow/types.js'
+
+/** The options of {@link schedule}. */
+export interface ScheduleOptions {
+  /** A cron pattern such as `'30 2 * * MON-FRI'` or `'@daily'`. With six fields, the first is the second. */
+  readonly cron: string
+  /**
+   * The IANA time zone of the pattern. A fixed time that daylight saving time skips occurs right after the gap, and one
+   * that it repeats occurs once.
+   * @defaultValue `'UTC'`
+   */
+  readonly timeZone?: string
+  /**
+   * What happens to an occurrence while an earlier run is open. `'queue'` lets one occurrence wait and skips the others.
+   * `'allow'` runs up to 100 concurrently.
+   * @defaultValue `'skip'`
+   */
+  readonly overlap?: 'skip' | 'queue' | 'allow'
+  /**
+   * Which occurrences run after an outage. `'all'` runs the last 100, one at a time unless `overlap` is `'allow'`.
+   * `'none'` is like `'latest'`, but also skips the latest if it is more than a minute late.
+   * @defaultValue `'latest'`
+   */
+  readonly catchUp?: 'latest' | 'all' | 'none'
+}
+
+/** The input of a scheduled run, unless its schedule has an `input`. */
+export interface Occurrence {
+  /** The name of the schedule. */
+  readonly schedule: string
+  /** The planned time in milliseconds since the epoch, however late the run starts. */
+  readonly scheduledAtMs: number
+}
+
+/** A schedule definition, as returned by {@link schedule}. */
+export interface Schedule extends Required<ScheduleOptions> {
+  /** The name, which is unique among the app's schedules. */
+  readonly name: string
+  /** The name of the workflow or function that it starts. */
+  readonly workflow: string
+  /** The input of every run. Without it, each run gets its {@link Occurrence}. */
+  readonly input?: unknown
+}
+
+/** A run that a schedule has started. */
+export interface ScheduledRun {
+  /** The name of the workflow. */
+  readonly workflow: string
+  /** The id of the run. */
+  readonly id: string
+}
+
+/** A schedule as it is stored. Times are milliseconds since the epoch. */
+export interface ScheduleStatus extends Schedule {
+  /** Whether an operator has paused it. */
+  readonly isPaused: boolean
+  /** The time of the next occurrence, or null while it is paused. */
+  readonly nextAtMs: number | null
+  /** How many runs it has started, including triggered ones. */
+  readonly started: number
+  /** How many occurrences it has skipped. */
+  readonly skipped: number
+  /** How many of its runs have ended without completing, or were refused by their workflow. */
+  readonly failed: number
+  /** Its open runs, oldest first. */
+  readonly running: readonly ScheduledRun[]
+  /** The times of the occurrences that wait for an open run to end. */
+  readonly queued: readonly number[]
+  /** The run that ended last. */
+  readonly lastRun: (ScheduledRun & { readonly status: RunStatus; readonly error?: string }) | null
+  /** When it last skipped an occurrence, and why. */
+  readonly lastSkip: { readonly atMs: number; readonly reason: string } | null
+}
+
+/**
+ * Operates one schedule. `status` needs the permission `inspect`, and the other methods `repair`. All of them throw
+ * RejectedError `NOT_FOUND` if the schedule does not exist.
+ */
+export interface ScheduleHandle {
+  /** Reads the schedule from the store, without waking the app. */
+  status(): Promise<ScheduleStatus>
+  /** Stops the schedule, also across deploys. Queued occurrences are skipped, and open runs continue. */
+  pause(): Promise<void>
+  /** Continues with the next occurrence from now. */
+  resume(): Promise<void>
+  /**
+   * Starts an extra run now, even if the schedule is paused.
+   *
+   * @throws RejectedError `ALREADY_RUNNING` if `overlap` allows no further run.
+   */
+  trigger(): Promise<ScheduledRun>
+  /** Deletes the schedule. If it is still in the code, the next deploy or self-managed host creates it again. */
+  delete(): Promise<void>
+}

@@ -1,0 +1,119 @@
+/** The entry point of a subprocess, which runs attempts of an isolated task, one at a time. */
+import { writeFileSync } from 'node:fs'
+import { format, inspect } from 'node:util'
+import { connect } from '../../client/index.js'
+import { HoldfastError } from '../../common/base/errors.js'
+import { toLeveledLogger } from '../../common/base/logger.js'
+import { createApp } from '../create-app.js'
+import { messageOf } from '../entity/outcome.js'
+import { decodeArguments, encode } from '../entity/values.js'
+import { UnstorableResultError } from '../host/isolation.js'
+import { encodeProgress } from '../host/runs/heartbeats.js'
+import { runInTrace } from '../monitoring/opentelemetry.js'
+import { sizeOfResult } from '../workflow/commands.js'
+import { isTask } from '../workflow/task.js'
+import type { TaskContext } from '../workflow/task-types.js'
+import {
+  decodeMessage,
+  encodeMessage,
+  type FromSubprocess,
+  IS_SUBPROCESS,
+  type LoadRequest,
+  MESSAGES_FD,
+  packError,
+  type RunRequest,
+  type ToSubprocess,
+} from './protocol.js'
+
+const TEXT_LENGTH_MAX = 16_384
+/** A handler may call `ctx.progress` in its inner loop, so calls are combined for this long. */
+const PROGRESS_INTERVAL_MS = 10
+
+const send = (message: FromSubprocess) => writeFileSync(MESSAGES_FD, `${encodeMessage(message)}\n`)
+const log = toLeveledLogger({
+  log(level, message, fields = {}) {
+    const text = String(message).slice(0, TEXT_LENGTH_MAX)
+    try {
+      send({ kind: 'log', level, text, fields })
+    } catch {
+      // A field, such as a function, cannot be cloned.
+      send({ kind: 'log', level, text, fields: { fields: inspect(fields) } })
+    }
+  },
+})
+let loaded: Awaited<ReturnType<typeof load>>
+let controller = new AbortController()
+
+Reflect.set(globalThis, IS_SUBPROCESS, true)
+process.setSourceMapsEnabled(true)
+for (const method of ['debug', 'log', 'info', 'warn', 'error'] as const)
+  console[method] = (...args) => log[method === 'log' ? 'info' : method](format(...args))
+// A service manager may signal all processes at once, but the host decides how long its tasks get to finish.
+process.on('SIGTERM', () => {})
+process.on('uncaughtException', (error) => {
+  send({ kind: 'crashed', error: packError(error) })
+  process.exit(1)
+})
+process.on('message', (line: string) => {
+  serve(decodeMessage(line)).catch((error: unknown) => send({ kind: 'threw', error: packError(error) }))
+})
+
+async function serve(request: ToSubprocess): Promise<void> {
+  if (request.kind === 'abort') return controller.abort(new HoldfastError('CANCELLED', request.reason))
+  if (request.kind === 'run') return send({ kind: 'returned', value: encodeResult(await run(request)) })
+  loaded = await load(request)
+  send({ kind: 'returned' })
+}
+
+async function load(request: LoadRequest) {
+  const exported = Object.values(await import(request.module)).filter(isTask)
+  const tasks = new Map(exported.map((task) => [task.id, task]))
+  const missing = request.tasks.filter((id) => !tasks.has(id))
+  if (missing.length > 0) throw new Error(`it must export ${missing.join(', ')}`)
+  const db = await connect(request.cluster)
+  return { tasks, db, app: await createApp(db, { ...request.app, logger: log }) }
+}
+
+async function run({ task, args, fields, traceparent }: RunRequest): Promise<unknown> {
+  const { tasks, db, app } = loaded
+  const { progress, close } = progressSender()
+  controller = new AbortController()
+  const context: TaskContext = { ...fields, db, app, log, progress, signal: controller.signal }
+  const { handler } = tasks.get(task)!
+  const call = async () => handler(context, ...decodeArguments(args))
+  return (traceparent === undefined ? call() : runInTrace(traceparent, call)).finally(close)
+}
+
+function progressSender() {
+  let value: Uint8Array | undefined
+  let timer: NodeJS.Timeout | undefined
+  let sentMs = Number.NEGATIVE_INFINITY
+  let isClosed = false
+  const flush = () => {
+    clearTimeout(timer)
+    send({ kind: 'progress', value })
+    value = timer = undefined
+    sentMs = performance.now()
+  }
+  return {
+    progress(checkpoint?: unknown) {
+      if (isClosed) return
+      if (checkpoint !== undefined) value = encodeProgress(checkpoint).slice()
+      if (performance.now() - sentMs >= PROGRESS_INTERVAL_MS) flush()
+      else timer ??= setTimeout(flush, PROGRESS_INTERVAL_MS)
+    },
+    close() {
+      isClosed = true
+      if (timer !== undefined) flush()
+    },
+  }
+}
+
+function encodeResult(value: unknown): Uint8Array {
+  try {
+    sizeOfResult(value)
+    return encode([value])
+  } catch (error) {
+    throw new UnstorableResultError(messageOf(error))
+  }
+}
