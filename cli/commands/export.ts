@@ -1,5 +1,7 @@
+import { isDeepStrictEqual } from 'node:util'
 import type { Command } from 'commander'
 import type { Holdfast } from '../../src/client/index.js'
+import { deployKeys } from '../../src/common/base/app-keys.js'
 import { clusterCommand } from '../command.js'
 import { type Context, withCluster } from '../context.js'
 import { formatRow } from '../data/rows.js'
@@ -9,6 +11,7 @@ import { OutputFile } from '../output/output-file.js'
 const EXPORT_TIMEOUT_MS = 30_000
 /** Output is written in parts of about this size. */
 const FLUSH_CHARACTERS = 64 * 1024
+const [RUNNERS_KEY_GROUP] = deployKeys.runner()
 
 interface ExportOptions extends ClusterOptions {
   readonly output?: string
@@ -52,6 +55,8 @@ async function writeRows(db: Holdfast, keyType: ExportOptions['keyType'], sink: 
   let rows = 0
   let buffer = ''
   for await (const entry of db.scan<Uint8Array>({ includeInternal: true, keyType, raw: true })) {
+    // An import of these rows would register runners that the other cluster does not have.
+    if (Array.isArray(entry.key) && isDeepStrictEqual(entry.key[0], RUNNERS_KEY_GROUP)) continue
     buffer += `${formatRow(entry)}\n`
     rows += 1
     if (buffer.length >= FLUSH_CHARACTERS) {
