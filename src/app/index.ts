@@ -78,6 +78,7 @@ export type {
 } from './schedule/types.js'
 export type {
   CompensationBuilder,
+  CompensationOptions,
   LoopOptions,
   MapOptions,
   MapRef,

@@ -9,6 +9,7 @@ import type { Exchange } from './exchange.js'
 import type { ExposeOptions, HttpAccess } from './expose.js'
 import type { GatewayGuard } from './guard.js'
 import type { HttpHandlerOptions } from './options.js'
+import { hasOwner, isOwnedBy } from './run-ids.js'
 
 interface AccessPolicy extends ExposeOptions, Pick<HttpHandlerOptions, 'authenticate'> {
   /** Only a gateway with TLS has one. */
@@ -17,7 +18,7 @@ interface AccessPolicy extends ExposeOptions, Pick<HttpHandlerOptions, 'authenti
   readonly permission: AppVerb
 }
 
-export type Action = Omit<HttpAccess, 'caller'>
+export type Action = Omit<HttpAccess, 'caller' | 'isOwner'>
 
 /** Authenticates and authorizes one request, with the cluster's permissions and then with the app's own hooks. */
 export class Access {
@@ -53,9 +54,7 @@ export class Access {
   }
 
   async authorize(action: Action): Promise<void> {
-    const { authorize } = this.#policy
-    if (authorize === undefined) return
-    if ((await this.#callHook(() => authorize({ ...action, caller: this.caller }))) === true) return
+    if (await this.#isAuthorized(action)) return
     const who = this.caller ?? 'an anonymous caller'
     throw new HoldfastError('PERMISSION_DENIED', `${who} is not authorized for ${action.name ?? action.operation}`)
   }
@@ -74,6 +73,19 @@ export class Access {
     await this.authorize(action)
     const name = action.operation === 'command' ? action.name! : action.operation
     return guard?.audited(this.#principal!, { type, id: action.id, name, permission }, call) ?? call()
+  }
+
+  async #isAuthorized(action: Action): Promise<boolean> {
+    const { authenticate, authorize } = this.#policy
+    const { id, operation } = action
+    const isOwnedRun = operation !== 'command' && operation !== 'view' && hasOwner(id)
+    const isOwner = isOwnedRun && isOwnedBy(id, this.caller)
+    const isForeign = isOwnedRun && !isOwner
+    // Starting the run would use up another caller's idempotency key.
+    if (isForeign && operation === 'start') return false
+    // Without `authenticate`, callers are users of the cluster, whose permissions cover all runs of a workflow.
+    if (authorize === undefined) return !isForeign || authenticate === undefined
+    return (await this.#callHook(() => authorize({ ...action, caller: this.caller, isOwner }))) === true
   }
 
   async #authenticate(): Promise<string | null> {

@@ -38,6 +38,8 @@ export interface HttpAccess {
   readonly caller: string | null
   /** The id of the entity or run. It is empty for `list`. */
   readonly id: string
+  /** Whether `id` is that of a run which this caller starts, or has started, with `POST`. False if it is anonymous. */
+  readonly isOwner: boolean
   /** The kind of request. */
   readonly operation: 'command' | 'view' | 'signal' | RunOperation
   /** The name of the command, view or signal. */
@@ -50,7 +52,8 @@ export interface HttpAccess {
 export interface ExposeOptions {
   /**
    * Decides whether a request may proceed. Any result but `true` responds with 403.
-   * @defaultValue every client that `authenticate` accepts may use every id
+   * @defaultValue every client that `authenticate` accepts may use every id, except those of runs that another caller
+   * has started with `POST`
    */
   readonly authorize?: ((access: HttpAccess) => boolean | Promise<boolean>) | undefined
 }

@@ -12,6 +12,7 @@ import { toErrorResponse } from './errors.js'
 import { type Exposure, RUN_PERMISSIONS, type RunOperation } from './expose.js'
 import { idempotencyKeyOf, parseValue } from './request.js'
 import type { Route, RouteContext, RouteDescription } from './route.js'
+import { generatedRunId } from './run-ids.js'
 
 const WAIT_MS_MAX = 60_000
 const PAGE_RUNS = 100
@@ -88,6 +89,8 @@ function repairRoute(operation: Exclude<RunOperation, 'start' | 'result' | 'list
     statuses: [200],
     async serve({ app, exchange, access, workflow, id }) {
       const input = parseValue('the body', await access.admit()) ?? {}
+      // Destructuring a long string or array would create a property for each element.
+      if (Object.getPrototypeOf(input) !== Object.prototype) throw invalidArgument('the body', input, 'a JSON object')
       const { value, ...named } = input as { step: string; value?: unknown }
       expectOptions(named, { step: endsRun || operation === 'retry' ? 'a string or undefined' : 'a string' })
       const run = app.getRun(workflow.type, id)
@@ -119,7 +122,9 @@ async function serveStart(context: RunContext): Promise<void> {
   const { app, exchange, access, workflow } = context
   const body = parseValue('the body', await access.admit())
   const input = validate('the input', workflow.runSchemas.input, body)
-  const id = context.id || (idempotencyKeyOf(exchange.request, access.caller) ?? exchange.shared.newRunId())
+  const id =
+    context.id ||
+    generatedRunId(access.caller, idempotencyKeyOf(exchange.request, access.caller) ?? exchange.shared.newRunId())
   const waitMs = waitMsOf(context)
   if (waitMs > 0) {
     if (!context.operations.includes('result'))

@@ -5,9 +5,10 @@
  * running, so that a refund cannot overtake its charge. It then runs its compensations, one at a time.
  */
 import { advanceChildren, prepareChildren } from './children.js'
-import { compensationsOf, isNeeded } from './compensation.js'
+import { compensationsOf, decide } from './compensation.js'
 import { type Edge, hasChildren, isAction, isEdge, type NodeInput } from './graph.js'
 import {
+  awaitDecision,
   hasValue,
   isCaught,
   isRunningTask,
@@ -58,6 +59,7 @@ export function startAction(run: RunState, node: NodeState, at: number): void {
   node.jobNumber++
   node.crashes = 0
   delete node.isSent
+  delete node.awaitsDecision
   if (hasChildren(node.spec)) prepareChildren(run, node)
 }
 
@@ -92,8 +94,7 @@ function advanceStop(run: RunState, reason: Stop, at: number): void {
   if (!steps.every(isSettled)) return setRunStatus(run, steps.some(needsRepair) ? 'stuck' : 'running', at)
   const compensations = compensationsOf(run)
   for (const node of compensations) {
-    if (node.status === 'pending' && !isNeeded(run, node)) setStatus(node, 'skipped', at)
-    if (node.status === 'pending') startAction(run, node, at)
+    if (node.status === 'pending') startCompensation(run, node, at)
     if (node.status === 'running' && node.children) advanceChildren(run, node, at)
     if (!isSettled(node)) return setRunStatus(run, needsRepair(node) ? 'stuck' : 'running', at)
   }
@@ -102,6 +103,13 @@ function advanceStop(run: RunState, reason: Stop, at: number): void {
   if (run.parent === undefined || !hasDoneAll) return setRunStatus(run, reason.status, at)
   delete run.stop
   setRunStatus(run, 'completed', at)
+}
+
+function startCompensation(run: RunState, node: NodeState, at: number): void {
+  const decision = decide(run, node)
+  if (decision === 'run') startAction(run, node, at)
+  else if (decision === 'skip') setStatus(node, 'skipped', at)
+  else awaitDecision(run, node, at)
 }
 
 /** Ends a node, unless it has work in progress elsewhere. */

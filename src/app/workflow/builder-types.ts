@@ -41,6 +41,16 @@ export interface MapRef<Item, Value> extends Ref<Value> {
   readonly '~item': Item
 }
 
+/** The options of `w.compensate`. */
+export interface CompensationOptions {
+  /**
+   * What `call`, `child` and `each` do if the step may or may not have taken effect. With `'wait'` the run is stuck
+   * until an operator decides. Use `'run'` if the compensation is harmless when there is nothing to undo.
+   * @defaultValue 'wait'
+   */
+  readonly onUnknown?: 'wait' | 'run' | 'skip'
+}
+
 /** Says how to undo a step whose value has the type `T`. An input that has no value by then is passed as undefined. */
 export interface CompensationBuilder<T, Item = unknown> {
   /** Runs a task if the step has started. The task's last argument is the step's {@link StepOutcome}. */
@@ -50,7 +60,7 @@ export interface CompensationBuilder<T, Item = unknown> {
     >,
     ...inputs: Inputs
   ): void
-  /** Calls an entity exactly once if the step has completed, or is a task whose outcome is unknown. */
+  /** Calls an entity exactly once if the step has completed. For an unknown outcome, see {@link CompensationOptions}. */
   call<C>(
     entity: Entity<unknown, unknown, C>,
     id: string | Ref<string>,
@@ -151,5 +161,8 @@ export interface WorkflowBuilder<Signals = AnySignals> extends StepBuilder<Signa
    * w.compensate(sold).call(Counter, 'refunds').add(1)
    * ```
    */
-  compensate<T, Item = unknown>(step: Ref<T> & Partial<MapRef<Item, T>>): CompensationBuilder<T, Item>
+  compensate<T, Item = unknown>(
+    step: Ref<T> & Partial<MapRef<Item, T>>,
+    options?: CompensationOptions,
+  ): CompensationBuilder<T, Item>
 }

@@ -3,7 +3,7 @@
 import { expectOptions, invalidArgument } from '../../common/base/arguments.js'
 import { type Duration, durationMs } from '../../common/base/duration.js'
 import { definitionOf, type EntityDefinition, expectId, type Handler } from '../entity/definition.js'
-import type { LoopOptions, MapOptions } from './builder-types.js'
+import type { CompensationOptions, LoopOptions, MapOptions } from './builder-types.js'
 import {
   CHILDREN_MAX,
   type Edge,
@@ -71,12 +71,16 @@ export function buildGraph(build: Handler, settings: RunSettings, input: unknown
       const awaited = refs.map((ref) => new Ref(nodes, { ...edgeOf(ref), after: true }))
       return stepBuilder((spec, ...inputs) => add(spec, ...inputs, ...awaited))
     },
-    compensate(ref: unknown, ...others: unknown[]) {
-      if (others.length > 0)
-        throw invalid('w.compensate takes only the step; write w.compensate(step).run(task, ...inputs)')
+    compensate(ref: unknown, options: CompensationOptions = {}) {
+      if (isTask(options as unknown))
+        throw invalid('w.compensate takes no task; write w.compensate(step).run(task, ...inputs)')
+      expectOptions(options, { onUnknown: 'a string or undefined' })
+      const { onUnknown } = options
+      if (![undefined, 'wait', 'run', 'skip'].includes(onUnknown))
+        throw invalidArgument('onUnknown', onUnknown, "'wait', 'run' or 'skip'")
       const compensates = edgeOf(ref).node
       return compensationBuilder(
-        (spec, ...inputs) => void add({ ...spec, compensates }, ...inputs),
+        (spec, ...inputs) => void add({ ...spec, compensates, ...(onUnknown && { onUnknown }) }, ...inputs),
         nodes[compensates]!,
       )
     },

@@ -30,8 +30,16 @@ export type ChildOutcome =
   | { readonly status: 'completed'; readonly value: unknown; readonly isSkipped?: true }
   /** The child has completed, but its result is too large for a message. */
   | { readonly status: 'completed'; readonly error: StepError }
-  /** `isUndone` says that each of the child's steps has definitely failed, or was compensated. */
-  | { readonly status: 'failed' | 'cancelled' | 'terminated'; readonly error: StepError; readonly isUndone: boolean }
+  /**
+   * `isUndone` says that each of the child's steps has definitely failed, or was compensated. `needsUndo` says that
+   * this is not so, and that the child has no compensations, so that undoing its work is up to the parent.
+   */
+  | {
+      readonly status: 'failed' | 'cancelled' | 'terminated'
+      readonly error: StepError
+      readonly isUndone: boolean
+      readonly needsUndo?: true
+    }
 
 export interface ChildStart extends Pick<ParentLink, 'depth' | 'tag'> {
   readonly workflow: string

@@ -2,6 +2,7 @@
 import { childIdFrom } from './child-protocol.js'
 import { CHILDREN_MAX } from './graph.js'
 import {
+  awaitDecision,
   type Child,
   type Children,
   inputValue,
@@ -35,6 +36,7 @@ export function prepareChildren(run: RunState, node: NodeState): void {
   const items = itemsOf(run, node)
   if (Array.isArray(items) && items.length <= CHILDREN_MAX) {
     children.total = compensates === undefined ? items.length : run.nodes[compensates]!.children!.next
+    if (compensates !== undefined) children.deferred ??= [...uncertainItemsToUndo(run, node)]
     return skipUncompletedItems(run, node)
   }
   const problem = Array.isArray(items) ? `${items.length} items` : `a value of type ${typeof items}`
@@ -88,7 +90,7 @@ export function storeResult(node: NodeState, item: number, result: ChildResult, 
 
 /** Ends a running node once it has no open child, and will start no more. */
 export function advanceChildren(run: RunState, node: NodeState, at: number): void {
-  const { open, failed, next, total, results, bytes } = node.children!
+  const { open, failed, next, total, results, bytes, deferred } = node.children!
   if (open.length > 0) return
   const isExhausted = next >= total && failed.length === 0
   if (isExhausted && node.spec.type === 'loop' && node.error === null)
@@ -96,6 +98,9 @@ export function advanceChildren(run: RunState, node: NodeState, at: number): voi
   if (node.error !== null) {
     node.count++
     setStatus(node, 'sidelined', at)
+  } else if (isExhausted && deferred?.length) {
+    if (node.spec.onUnknown !== 'run') awaitDecision(run, node, at, deferred)
+    for (const item of deferred.splice(0)) failed.push([item, node.jobNumber])
   } else if (isExhausted)
     finishChildren(node, { value: collectsResults(node) ? results : undefined, bytes: bytes || 1 }, at)
   else if (isStopping(run, node)) setStatus(node, 'cancelled', at)
@@ -105,6 +110,11 @@ export function advanceChildren(run: RunState, node: NodeState, at: number): voi
 export function completedItems({ next, failed }: Children): number[] {
   const failedItems = new Set(failed.map(([item]) => item))
   return Array.from({ length: next }, (_, item) => item).filter((item) => !failedItems.has(item))
+}
+
+/** Lists the items that a compensating map has to deal with although they have not completed. */
+export function uncertainItemsToUndo({ nodes }: RunState, { spec }: NodeState): readonly number[] {
+  return spec.onUnknown === 'skip' ? [] : (nodes[spec.compensates!]!.children!.uncertain ?? [])
 }
 
 /** Sets the value of a node, which replaces its intermediate results. */
@@ -124,7 +134,7 @@ function itemsOf(run: RunState, { spec }: NodeState): unknown {
   return inputValue(run, inputs[0]!)
 }
 
-/** A compensating map leaves out the items that did not complete, because their runs have compensated themselves. */
+/** A compensating map passes over the items that did not complete: they have undone themselves, or are deferred. */
 function skipUncompletedItems(run: RunState, { spec, children }: NodeState): void {
   if (spec.type !== 'map' || spec.compensates === undefined) return
   const { failed } = run.nodes[spec.compensates]!.children!

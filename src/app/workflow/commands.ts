@@ -15,6 +15,7 @@ import { diff } from '../entity/patch.js'
 import type { Context } from '../entity/types.js'
 import { encode, encodeChecked } from '../entity/values.js'
 import { CHILD_ID_PREFIX, type ParentLink } from './child-protocol.js'
+import { compensationChangedBy } from './compensation.js'
 import { checkGraph, type Edge, type Graph } from './graph.js'
 import type { reducers } from './reducers.js'
 import {
@@ -22,6 +23,7 @@ import {
   downstreamOf,
   hasFailed,
   isFinished,
+  isSafeToRetry,
   type NodeState,
   type RunEntityState,
   type RunState,
@@ -136,6 +138,11 @@ export const commands = {
         'INVALID_STATE',
         `${map.name} has started on the items of ${name}; give a list of the same length`,
       )
+    const compensation = compensationChangedBy(run, baseEvent.node, value)
+    if (compensation !== undefined) {
+      const problem = `${compensation.name} would undo something other than what has been done with ${name}`
+      throw rejection('INVALID_STATE', `${problem}; keep the values that were used, or cancel the run`)
+    }
     ctx.emit('overridden', { ...baseEvent, ...checkedValue(run, node, value) })
   },
 
@@ -159,10 +166,7 @@ export const commands = {
   /** Retries the named task, or all failed tasks. Returns how many were retried. */
   retry(ctx: RunContext, name?: string): number {
     const { nodes } = requireRun(ctx)
-    const failed =
-      name === undefined
-        ? nodes.filter((node) => hasFailed(node) && !node.isResultLost)
-        : [findNode(ctx, name, ACTION_TYPES).node]
+    const failed = name === undefined ? nodes.filter(isSafeToRetry) : [findNode(ctx, name, ACTION_TYPES).node]
     for (const node of failed) {
       if (!hasFailed(node))
         throw rejection('INVALID_STATE', `${name} is ${node.status}; only a retrying or sidelined task can be retried`)
@@ -233,6 +237,8 @@ const UNBOUNDED = { ...appLimits, rowBytesMax: Number.POSITIVE_INFINITY }
  * The value replaces all that the node holds.
  */
 export function sizeLimitError(run: RunState, node: NodeState, bytes: number): HoldfastError | null {
+  // The run does not keep the results of compensations, and only one of them has a checkpoint at a time.
+  if (node.spec.compensates !== undefined) return null
   const availableBytes = run.nodes.reduce(
     (sum, each) => sum - bytesOf(each),
     VALUES_BYTES_MAX - run.bytes + bytesOf(node),

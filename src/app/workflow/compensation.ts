@@ -1,12 +1,15 @@
 /** Decides what a stopped run knows about the effects of its steps, and which compensations they need. */
+import { diff } from '../entity/patch.js'
 import { completedItems } from './children.js'
-import { isAction } from './graph.js'
-import { type NodeState, type RunState, stepErrorOf } from './run.js'
+import { isAction, isEdge } from './graph.js'
+import { hasFailed, isSettled, type NodeState, type RunState, stepErrorOf } from './run.js'
 import type { StepOutcome } from './types.js'
 
 /** Describes the effect of a step that has started and ended. */
 export function outcomeOf(node: NodeState): StepOutcome<unknown> {
   const { status, spec, children, value } = node
+  // An operator who completes a rejected command may have applied it by hand, or waived it.
+  if (spec.type === 'command' && status === 'completed' && node.count > 0) return { status: 'unknown' }
   // The work of a step can succeed without leaving a value in the run.
   const hasSucceeded = spec.type === 'child' ? children!.completed > 0 : spec.type === 'command' && node.isResultLost
   if (status === 'completed' || hasSucceeded) return { status: 'completed', value }
@@ -22,14 +25,33 @@ export function compensationsOf({ nodes }: RunState): NodeState[] {
 }
 
 /** A task is told the outcome and decides for itself. Other compensations cannot, so the run decides for them. */
-export function isNeeded({ nodes }: RunState, { spec }: NodeState): boolean {
+export function decide({ nodes }: RunState, { spec, jobNumber, awaitsDecision }: NodeState): 'run' | 'skip' | 'wait' {
   const step = nodes[spec.compensates!]!
-  if (step.startedAt === undefined) return false
-  if (spec.type === 'task') return true
-  if (spec.type === 'map') return step.children!.completed > 0
+  if (step.startedAt === undefined) return 'skip'
+  if (spec.type === 'task') return 'run'
+  // An operator has retried the compensation.
+  if (awaitsDecision || jobNumber > 0) return 'run'
+  // The unfinished children have run their own compensations, so undoing them here would undo them twice.
+  const isUndoneByChildren = step.children?.completed === 0 && !step.children.uncertain?.length
+  if (spec.type === 'map') return isUndoneByChildren ? 'skip' : 'run'
   const { status } = outcomeOf(step)
-  // An unfinished child has run its own compensations, so undoing it here would undo it twice.
-  return status === 'completed' || (status === 'unknown' && step.spec.type === 'task')
+  if (status === 'completed') return 'run'
+  return status === 'failed' || isUndoneByChildren ? 'skip' : (spec.onUnknown ?? 'wait')
+}
+
+/** Returns a compensation that would no longer mirror what its step has done, if node `source` had this value. */
+export function compensationChangedBy(run: RunState, source: number, value: unknown): NodeState | undefined {
+  const before = run.nodes[source]!.value
+  const takesValue = ({ spec }: NodeState) => spec.inputs.some((it) => isEdge(it) && it.node === source && !it.after)
+  const changesItem = (item: number) => diff(Object(before)[item], Object(value)[item]).length > 0
+  return compensationsOf(run).find((node) => {
+    const step = run.nodes[node.spec.compensates!]!
+    // Overriding the input of a compensation that has failed is a deliberate repair.
+    if (isSettled(node) || hasFailed(node) || step.startedAt === undefined || !takesValue(step)) return false
+    if (step.spec.type === 'map')
+      return (node.spec.type === 'map' || takesValue(node)) && completedItems(step.children!).some(changesItem)
+    return takesValue(node) && outcomeOf(step).status === 'completed' && diff(before, value).length > 0
+  })
 }
 
 /** Whether each step of a finished run has had no effect, or has been compensated. */

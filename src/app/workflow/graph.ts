@@ -43,6 +43,8 @@ export interface NodeSpec {
   readonly maxRounds?: number
   /** The index of the node that this one undoes. It then starts only if the run fails or is cancelled. */
   readonly compensates?: number
+  /** See `CompensationOptions`. */
+  readonly onUnknown?: 'wait' | 'run' | 'skip'
 }
 
 /** The options of a workflow that each run stores. */
@@ -71,7 +73,7 @@ export function checkGraph({ nodes, result }: Graph): void {
     if (Number.isInteger(node) && nodes[node] !== undefined) return nodes[node]
     throw invalid(`${name} has an input that is not in the graph`)
   }
-  for (const [index, { type, target, inputs, compensates }] of nodes.entries()) {
+  for (const [index, { type, target, inputs, compensates, onUnknown }] of nodes.entries()) {
     const name = names[index]!
     if (type === 'signal' || type === 'replay') expectName('the name of a signal or replay input', target)
     if (name !== target && (type === 'signal' || type === 'replay')) {
@@ -80,6 +82,8 @@ export function checkGraph({ nodes, result }: Graph): void {
     if (inputs.length > REPEATS_MAX) checkRepeats(name, inputs, names)
     if (compensates !== undefined && !isAction(sourceOf(name, { node: compensates })))
       throw invalid(`${name} compensates ${names[compensates]}, which has no effect; expected ${ACTIONS}`)
+    if (type === 'task' && onUnknown !== undefined)
+      throw invalid(`onUnknown does not apply to the task ${name}; check its last argument, the step's outcome`)
     let ownReplayInput: number | undefined
     for (const edge of inputs.filter(isEdge)) {
       const source = sourceOf(name, edge)

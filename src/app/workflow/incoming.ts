@@ -48,13 +48,19 @@ export function childEnded(ctx: RunContext, outcome: ChildOutcome, index: number
     return ctx.emit('childFailed', {
       ...failed,
       ...(outcome.isUndone && { isDefinite: true }),
+      ...(outcome.needsUndo && { needsUndo: true }),
       ...(isExpected && { isExpected }),
     })
   }
   const result = checked(() => childResultOf(run, node, outcome))
   if (result instanceof HoldfastError) ctx.emit('resultLost', { ...event, ...definiteFailure(result) })
   else if (result !== null) ctx.emit('childCompleted', Object.assign(event, result))
-  else ctx.emit('childFailed', { ...event, error: `a round of ${node.name} must return either { next } or { done }` })
+  else
+    ctx.emit('childFailed', {
+      ...event,
+      needsUndo: true,
+      error: `a round of ${node.name} must return either { next } or { done }`,
+    })
 }
 
 function onCommandSettled(ctx: RunContext, run: RunState, message: PendingMessage, outcome: Outcome): void {

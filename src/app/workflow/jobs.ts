@@ -136,8 +136,8 @@ export function reassign(ctx: RunContext, node: number, reason: string, wasLost:
 }
 
 /** Ends a task of a stopping run that no worker has. */
-export function abortJob(ctx: RunContext, node: number): void {
-  withEffects(ctx, () => ctx.emit('aborted', { at: ctx.nowMs, node }))
+export function abortJob(ctx: RunContext, node: number, mayHaveStarted: boolean): void {
+  withEffects(ctx, () => ctx.emit('aborted', { at: ctx.nowMs, node, ...(!mayHaveStarted && { isDefinite: true }) }))
 }
 
 export function markNoWorker(ctx: RunContext, node: number, reason?: string): void {

@@ -8,7 +8,7 @@ import { expectId } from '../entity/definition.js'
 import { type ChildOutcome, type ParentLink, startChildMessage } from './child-protocol.js'
 import { childId, childInput, nextItem } from './children.js'
 import { type RunContext, sizeOf, tooLarge } from './commands.js'
-import { isUndone } from './compensation.js'
+import { compensationsOf, isUndone } from './compensation.js'
 import { inputValue, inputValues, missingResultOf, type NodeState, type RunState } from './run.js'
 import type { TaskFailure } from './types.js'
 
@@ -119,7 +119,9 @@ function childOutcomeOf(name: string, run: RunState): ChildOutcome {
     const status = run.status === 'terminated' ? run.status : run.stop!.status
     const ended = { step: '', name: 'RejectedError', code: status.toUpperCase(), message: `${name} was ${status}` }
     const error = status === 'failed' && run.stop?.status === status ? run.stop.error : ended
-    return { status, error, isUndone: isUndone(run) }
+    if (isUndone(run)) return { status, error, isUndone: true }
+    const needsUndo = status !== 'terminated' && compensationsOf(run).length === 0
+    return { status, error, isUndone: false, ...(needsUndo && { needsUndo }) }
   }
   if (missingResultOf(run) !== null) return { status: 'completed', value: undefined, isSkipped: true }
   const value = inputValue(run, run.result)

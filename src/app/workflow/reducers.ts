@@ -7,7 +7,7 @@ import {
   type AttemptFailure,
   dependentsOf,
   downstreamOf,
-  hasFailed,
+  isSafeToRetry,
   isSettled,
   LOSSES_UNTIL_SUSPECT,
   type NodeState,
@@ -91,10 +91,10 @@ export const reducers = {
       node.progress = { value, bytes, at: reportedAt }
     },
   ),
-  /** A task of a stopping run has ended without an outcome. */
-  aborted: reducer((node, { at }: NodeEvent & AttemptInfo) => {
+  /** A task of a stopping run has ended without an outcome. `isDefinite` says that no worker ever had the attempt. */
+  aborted: reducer((node, { at, isDefinite }: NodeEvent & AttemptInfo & { isDefinite?: true }) => {
     setStatus(node, 'cancelled', at)
-    node.isUncertain = true
+    if (!isDefinite) node.isUncertain = true
   }),
   /** The message of a command was added to the outbox. */
   sent({ run }: RunEntityState, { node }: NodeEvent): void {
@@ -119,8 +119,10 @@ export const reducers = {
     storeResult(node, e.item, e, e.at)
   }),
   /** `isExpected` is set if this run has cancelled the child. The step reports its first other failure. */
-  childFailed: reducer((node, e: ChildEvent & AttemptFailure & { isExpected?: true }, run) => {
-    node.children!.failed.push(closeChild(node.children!, e.item))
+  childFailed: reducer((node, e: ChildEvent & AttemptFailure & { isExpected?: true; needsUndo?: true }, run) => {
+    const children = node.children!
+    children.failed.push(closeChild(children, e.item))
+    if (e.needsUndo) children.uncertain = [...new Set(children.uncertain).add(e.item)]
     if (!e.isDefinite) node.isUncertain = true
     if (node.error === null && !e.isExpected) recordError(run, node, e)
   }),
@@ -158,7 +160,7 @@ export const reducers = {
     node.value = e.value
     node.bytes = e.bytes
     for (const each of dependentsOf(run, e.node)) {
-      if (!hasFailed(each) || each.isResultLost) continue
+      if (!isSafeToRetry(each)) continue
       reset(each, e.at)
       delete each.progress
     }
@@ -201,6 +203,7 @@ function reducer<E extends NodeEvent>(change: (node: NodeState, event: E, run: R
 function countCompleted({ children }: NodeState, item: number): void {
   children!.lastCompleted = closeChild(children!, item)
   children!.completed++
+  if (children!.uncertain) children!.uncertain = children!.uncertain.filter((each) => each !== item)
 }
 
 function newNode(spec: NodeSpec, name: string, updatedAt: number): NodeState {

@@ -2,7 +2,7 @@
 import type { Handler } from '../entity/definition.js'
 import { type Outcome, rejectionOutcome } from '../entity/outcome.js'
 import type { Commit } from '../entity/rows.js'
-import { childId } from './children.js'
+import { childId, uncertainItemsToUndo } from './children.js'
 import { rejection, runNotFound } from './commands.js'
 import { isEdge } from './graph.js'
 import { noWorkerMessage } from './jobs.js'
@@ -90,7 +90,9 @@ function childRunsOf(runName: string, run: RunState, index: number): ChildRuns {
   const undoesMap = spec.type === 'map' && spec.compensates !== undefined
   return {
     workflow: spec.target,
-    total: undoesMap ? run.nodes[spec.compensates]!.children!.completed : total,
+    total: undoesMap
+      ? run.nodes[spec.compensates]!.children!.completed + uncertainItemsToUndo(run, run.nodes[index]!).length
+      : total,
     completed,
     open: run.status === 'terminated' ? [] : open.map(idOf),
     failed: (run.status === 'terminated' ? [...failed, ...open] : failed).map(idOf),

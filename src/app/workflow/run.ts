@@ -60,6 +60,8 @@ export interface NodeState {
   isUncertain?: true
   /** The work has succeeded, but its result did not fit into the run. A retry would repeat the effect. */
   isResultLost?: true
+  /** A compensation is sidelined because only an operator can find out whether there is anything to undo. */
+  awaitsDecision?: true
   /** The message of a command is in the outbox. */
   isSent?: true
   progress?: Progress
@@ -84,6 +86,10 @@ export interface Children {
   readonly open: Child[]
   /** The children that have ended without a result. A retry starts their items again. */
   readonly failed: Child[]
+  /** The items whose child may have had an effect before it failed, and had no compensations of its own. */
+  uncertain?: number[]
+  /** For a map that compensates another, that map's uncertain items. They are handled after all others. */
+  deferred?: number[]
   /** The open children that have yet to be sent a cancel or terminate message. */
   toStop: Child[]
   lastCompleted?: Child
@@ -149,8 +155,11 @@ export function setStatus(
 ): void {
   node.status = status
   node.updatedAt = at
-  node.value = value
-  node.bytes = bytes
+  // No step can use the result of a compensation, so only the history has it. A run that is full can thus be undone.
+  if (node.spec.compensates === undefined) {
+    node.value = value
+    node.bytes = bytes
+  }
   node.dueAt = null
   node.hasNoWorker = false
   delete node.notice
@@ -170,6 +179,15 @@ export function recordError(run: RunState, node: NodeState, { error, failure, is
   if (encode(failures).length <= FAILURES_BYTES_MAX) node.failure = failure
   // The steps after a catch may branch on the name or the code.
   else if (isCaught(run, node)) node.failure = { ...nameAndCode(failure), message: node.error }
+}
+
+/** Sidelines a compensation, because a guess would either refund what was never charged, or keep what was. */
+export function awaitDecision(run: RunState, node: NodeState, at: number, items?: readonly number[]): void {
+  const advice = `retry ${node.name} by name to undo it, or complete ${node.name} if there is nothing to undo`
+  const error = `${run.nodes[node.spec.compensates!]!.name} may have taken effect; ${advice}`
+  setStatus(node, 'sidelined', at)
+  recordError(run, node, { error: items ? `${error} (item indexes: ${items.join(', ')})` : error, isDefinite: true })
+  node.awaitsDecision = true
 }
 
 export function stepErrorOf({ name, error, failure }: NodeState): StepError {
@@ -206,6 +224,11 @@ export function isRunningTask({ status, spec }: NodeState): boolean {
 /** Whether a node has failed and can be repaired. */
 export function hasFailed({ status }: NodeState): boolean {
   return status === 'retrying' || status === 'sidelined'
+}
+
+/** Whether a node is restarted by a repair that does not name it. */
+export function isSafeToRetry(node: NodeState): boolean {
+  return hasFailed(node) && !node.isResultLost && !node.awaitsDecision
 }
 
 export function isFinished(status: string): boolean {

@@ -155,7 +155,29 @@ describe('access', () => {
       expose: [expose(Cart, { commands: ['add'], authorize: (each) => seen.push(each) > 0 })],
     })
     expect((await request('/cart/a%20b/add', post([{}], { from: 'ann' }))).json).toBe(1)
-    expect(seen).toEqual([{ caller: 'ann', id: 'a b', operation: 'command', name: 'add', input: [{ quantity: 1 }] }])
+    expect(seen).toEqual([
+      { caller: 'ann', id: 'a b', isOwner: false, operation: 'command', name: 'add', input: [{ quantity: 1 }] },
+    ])
+  })
+
+  it('keeps a run with a generated id private to the caller who started it', async () => {
+    const options = { operations: ['start', 'result', 'cancel'], signals: ['verdict'] } as const
+    const request = clientOf({ expose: [expose(review, options)] })
+    const { json } = await request('/-/runs/review', post(undefined, { from: 'ann', 'idempotency-key': 'order-1' }))
+    const run = `/-/runs/review/${json.id}`
+    for (const headers of [{ from: 'eve' }, {}]) {
+      expect((await request(`${run}/result`, { headers })).status).toBe(403)
+      expect((await request(`${run}/cancel`, post(undefined, headers))).status).toBe(403)
+      expect((await request(`${run}/signals/verdict`, post({ ok: true }, headers))).status).toBe(403)
+    }
+    expect((await request(`${run}/result`, { headers: { from: 'ann' } })).status).toBe(202)
+
+    const shared = clientOf({
+      expose: [expose(review, { authorize: ({ isOwner, caller }) => isOwner || caller === 'admin' })],
+    })
+    for (const [from, status] of Object.entries({ ann: 202, admin: 202, eve: 403 }))
+      expect((await shared(`${run}/result`, { headers: { from } })).status).toBe(status)
+    expect((await shared(run, { method: 'PUT', headers: { from: 'admin' } })).status).toBe(403)
   })
 
   it('does not reveal a result through wait', async () => {
@@ -292,6 +314,7 @@ describe('runs', () => {
     expect((await request(path)).json.status).toBe('stuck')
     expect((await request(`${path}/history`)).json[0].type).toBe('started')
     expect((await request(`${path}/complete`, post({ value: 7 }))).status).toBe(400)
+    expect((await request(`${path}/complete`, post('fail'))).json.message).toContain('a JSON object')
     expect((await request(`${path}/complete`, post({ step: 'fail', value: 7 }))).status).toBe(200)
     expect(await run.result()).toBe(7)
     expect((await request('/-/runs/broken?status=completed')).json).toMatchObject({

@@ -88,6 +88,50 @@ describe('a compensation', () => {
     })
   })
 
+  it('keeps the amount that its step has used from being overridden', () => {
+    const flow = workflow('flow', { shards: 1 }, (w) => {
+      const amount = w.waitForSignal<number>('amount')
+      const paid = w.call(Account, 'charged').add(amount)
+      w.compensate(paid).call(Account, 'refunded').add(amount)
+      w.after(paid).call(Account, 'empty').add(-1)
+    })
+    return scenario({ modules: [flow, Account] }, async ({ app }) => {
+      const run = await app.start(flow)
+      await run.signal('amount', -5)
+      expect(await errorOf(run.result())).toMatch(/^STUCK.*add of/)
+      await run.override('amount', 5)
+      expect(await errorOf(run.result())).toMatch(/^STUCK.*add#3 of/)
+      expect(await errorOf(run.override('amount', 500))).toMatch(/^INVALID_STATE.*would undo/)
+    })
+  })
+
+  it('keeps the completed items of its map from being overridden', () => {
+    const add = workflow('add', { shards: 1, onFailure: 'fail' }, (w, n: number) => w.call(Account, 'a').add(n))
+    const flow = workflow('flow', { shards: 1 }, (w) =>
+      w.compensate(w.map(add, w.waitForSignal<number[]>('list'))).each(add),
+    )
+    return scenario({ modules: [flow, add, Account] }, async ({ app }) => {
+      const run = await app.start(flow)
+      await run.signal('list', [1, -9])
+      expect(await errorOf(run.result())).toMatch(/^STUCK/)
+      expect(await errorOf(run.override('list', [9, 1]))).toMatch(/^INVALID_STATE.*would undo/)
+      await run.override('list', [1, 9])
+      await run.result()
+      expect(await balanceOf(app, 'a')).toBe(10)
+    })
+  })
+
+  it('needs no room in the run for its result', () => {
+    const flow = workflow('flow', { shards: 1, onFailure: 'fail' }, (w) => {
+      const large = w.call(Account, 'a').statement(520_000)
+      w.compensate(large).call(Account, 'a').statement(5_000)
+      w.after(large).call(Account, 'a').statement(5_000)
+    })
+    return scenario({ modules: [flow, Account] }, async ({ app }) => {
+      expect(await errorOf(app.invoke(flow))).toMatch(/^FAILED.*available in this run/)
+    })
+  })
+
   it('keeps its step from being replayed', () => {
     const step = task('step', (_, _input: unknown) => {})
     const flow = workflow('flow', { shards: 1 }, (w) => w.compensate(w.run(step, w.replay('again'))).run(step))

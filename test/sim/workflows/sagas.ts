@@ -97,6 +97,9 @@ export class SagaWorkload {
     if (typeof parcel === 'number') return parcel === ROUNDS ? { done: parcel } : { next: parcel + 1 }
     this.#onChildStart()
     w.sleep(this.#random.below(300))
+    // Some children have no compensation, so their parent must undo them if they are cancelled halfway.
+    if (digest(parcel.item.key, []) % 3 === 0)
+      return w.call(this.#stock, 'all').take(parcel.item, ...parcel.args) as never
     return this.#take(w, parcel.item, parcel.args) as never
   })
 
@@ -223,11 +226,11 @@ export class SagaWorkload {
     }
     if (type === 'child') {
       const child = w.after(...inputs).child(this.#parcel, { item, args: [] })
-      w.compensate(child).child(this.#unpack, { item, args: [] })
+      w.compensate(child, { onUnknown: 'run' }).child(this.#unpack, { item, args: [] })
       return child
     }
     const map = w.map(this.#parcel, w.run(this.#tasks.pack, items, ...inputs), { concurrency: MAP_CONCURRENCY })
-    w.compensate(map).each(this.#unpack)
+    w.compensate(map, { onUnknown: 'run' }).each(this.#unpack)
     return map
   }
 

@@ -199,7 +199,8 @@ export class RunsDriver implements ShardDriver, TaskSource {
 
   endCancelled(queued: QueuedTask): void {
     this.#withRun(queued, (activation) => {
-      if (isWaiting(queued)) activation.step((ctx: RunContext) => abortJob(ctx, queued.jobId.node))
+      if (isWaiting(queued))
+        activation.step((ctx: RunContext) => abortJob(ctx, queued.jobId.node, queued.mayHaveStarted))
     })
   }
 
@@ -293,6 +294,7 @@ export class RunsDriver implements ShardDriver, TaskSource {
         hasNoWorker,
         reassignReason,
         wasLost: reassignReason !== null,
+        mayHaveStarted: reassignReason !== null,
         holds: 0,
         workers: NONE,
       })

@@ -33,6 +33,8 @@ export interface QueuedTask {
   reassignReason: string | null
   /** Whether the reassignment may be due to a crash. */
   wasLost: boolean
+  /** Whether this host has sent the attempt to a worker, or an earlier owner may have. */
+  mayHaveStarted: boolean
   /** The workers that currently have the job. */
   workers: readonly WorkerLink[]
 }

@@ -73,6 +73,7 @@ export class TaskQueue {
    */
   assign(worker: WorkerLink, queued: QueuedTask, request: WorkerRequest): void {
     queued.workers = [...queued.workers, worker]
+    queued.mayHaveStarted = true
     this.#assigned.set(worker, this.#jobsAt(worker) + 1)
     worker.send(request, (reply) => {
       this.#assigned.set(worker, this.#jobsAt(worker) - 1)

@@ -1,0 +1,109 @@
+import { describe, expect, it } from 'vitest'
+import { type CompensationOptions, fn, task, workflow } from '../../../src/app/index.js'
+import { errorOf, scenario } from '../host/fixtures.js'
+import { Account, balanceOf } from './fixtures.js'
+
+const shards = 1
+const UNDECIDED = /^STUCK.*may have taken effect/
+const charge = task('charge', { maxAttempts: 1 }, () => Promise.reject(new Error('connection reset')))
+
+describe('a command that compensates', () => {
+  const flow = workflow('flow', { shards, onFailure: 'fail' }, (w, options: CompensationOptions | null) =>
+    (options ? w.compensate(w.run(charge), options) : w.compensate(w.run(charge))).call(Account, 'a').add(5),
+  )
+
+  it('is skipped if its task never left the queue', () =>
+    scenario({ modules: [flow, Account] }, async ({ app }) => {
+      const run = await app.start(flow, null)
+      await run.cancel()
+      expect(await errorOf(run.result())).toMatch(/^CANCELLED/)
+      expect(await balanceOf(app, 'a')).toBe(0)
+    }))
+
+  it('counts a queued task as unknown after a change of owner', () =>
+    scenario({ modules: [flow, Account] }, async ({ app, hosts }) => {
+      const run = await app.start(flow, null)
+      await hosts[0]!.restart()
+      await run.cancel()
+      expect(await errorOf(run.result())).toMatch(UNDECIDED)
+    }))
+
+  it('waits for a decision about an unknown outcome, which a bulk retry does not make', () =>
+    scenario({ modules: [flow, charge, Account] }, async ({ app }) => {
+      for (const [decision, balance] of [
+        ['complete', 0],
+        ['retry', 5],
+      ] as const) {
+        const run = await app.start(flow, null)
+        expect(await errorOf(run.result())).toMatch(UNDECIDED)
+        expect(await run.retry()).toBe(0)
+        await run[decision]('account.add')
+        expect(await errorOf(run.result())).toMatch(/^FAILED/)
+        expect(await balanceOf(app, 'a')).toBe(balance)
+      }
+    }))
+
+  it('follows onUnknown', () =>
+    scenario({ modules: [flow, charge, Account] }, async ({ app }) => {
+      for (const [onUnknown, balance] of [
+        ['skip', 0],
+        ['run', 5],
+      ] as const) {
+        expect(await errorOf(app.invoke(flow, { onUnknown }))).toMatch(/^FAILED/)
+        expect(await balanceOf(app, 'a')).toBe(balance)
+      }
+      expect(await errorOf(app.start(flow, { onUnknown: 'guess' as never }))).toMatch(/^INVALID_ARGUMENT.*guess/)
+    }))
+
+  it('does not refund a rejected command that was completed manually', () => {
+    const pay = workflow('pay', { shards }, (w) => {
+      w.compensate(w.call(Account, 'a').add(-5)).call(Account, 'a').add(5)
+      return w.waitForSignal('never')
+    })
+    return scenario({ modules: [pay, Account] }, async ({ app }) => {
+      const run = await app.start(pay)
+      expect(await errorOf(run.result())).toMatch(/NO_FUNDS/)
+      await run.complete('account.add')
+      await run.cancel()
+      expect(await errorOf(run.result())).toMatch(UNDECIDED)
+    })
+  })
+})
+
+describe('unfinished work of children that have no compensations', () => {
+  const credit = fn('credit', { shards }, async ({ app }, id: string) => {
+    await app.entity(Account, id).add(1)
+    if (id === 'b') throw new Error('connection reset')
+  })
+  const undo = workflow('undo', { shards }, (w, id: string) => w.call(Account, id).add(-1))
+
+  it('is not forgotten by the parent', () => {
+    const flow = workflow('flow', { shards, onFailure: 'fail' }, (w) =>
+      w.compensate(w.child(credit, 'b')).child(undo, 'b'),
+    )
+    return scenario({ modules: [flow, credit, undo, Account] }, async ({ app }) => {
+      const run = await app.start(flow)
+      expect(await errorOf(run.result())).toMatch(UNDECIDED)
+      await run.retry('undo')
+      expect(await errorOf(run.result())).toMatch(/^FAILED/)
+      expect(await balanceOf(app, 'b')).toBe(0)
+    })
+  })
+
+  it.each(['wait', 'run', 'skip'] as const)('is handled after the completed items of a map (%s)', (onUnknown) => {
+    const flow = workflow('flow', { shards, onFailure: 'fail' }, (w) =>
+      w.compensate(w.map(credit, [...'abc'], { concurrency: 1 }), { onUnknown }).each(undo),
+    )
+    return scenario({ modules: [flow, credit, undo, Account] }, async ({ app }) => {
+      const balances = () => Promise.all([...'abc'].map((id) => balanceOf(app, id)))
+      const run = await app.start(flow)
+      if (onUnknown === 'wait') {
+        expect(await errorOf(run.result())).toMatch(UNDECIDED)
+        expect(await balances()).toEqual([0, 1, 0])
+        await run.retry('undo')
+      }
+      expect(await errorOf(run.result())).toMatch(/^FAILED/)
+      expect(await balances()).toEqual([0, onUnknown === 'skip' ? 1 : 0, 0])
+    })
+  })
+})
