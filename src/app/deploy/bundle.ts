@@ -44,8 +44,12 @@ export async function bundleApp(file: string, { external = [], onFile }: BundleO
     input: resolve(file),
     write: false,
     platform: 'node',
-    // Runners may have an older Node.js than the machine that deploys.
-    transform: { target: 'node20.19' },
+    transform: {
+      // Runners may have an older Node.js than the machine that deploys.
+      target: 'node20.19',
+      // Many CommonJS packages compute a path when they load, even if they never read the file.
+      define: { __dirname: 'import.meta.dirname', __filename: 'import.meta.filename' },
+    },
     external: (id) => ['holdfast', ...external].some((name) => id === name || id.startsWith(`${name}/`)),
     plugins: [sourceFiles(onFile), rejectAddons(problems)],
     onLog(level, { code, exporter, id = file, message }) {

@@ -1,7 +1,7 @@
 import type { EntityTypeRow } from '../entity/rows.js'
 import { SCHEDULER } from '../schedule/scheduler.js'
 import type { Manifest, ManifestType } from './manifest.js'
-import type { AppSpec } from './rows.js'
+import type { AppSpec, RunnerRow } from './rows.js'
 import type { ActivateOptions } from './types.js'
 
 /** What a release must be compatible with. */
@@ -10,6 +10,7 @@ export interface Baseline {
   readonly registered: ReadonlyMap<string, EntityTypeRow>
   readonly active: Manifest | undefined
   readonly schemaVersions: AppSpec['schemaVersions']
+  readonly runners: readonly RunnerRow[]
 }
 
 /** Lists the reasons why a release must not be activated. Each says what to do. */
@@ -32,7 +33,14 @@ export function incompatibilities(manifest: Manifest, baseline: Baseline, option
     const activatedVersion = new Map(baseline.schemaVersions).get(next.type) ?? 0
     return layoutProblem(next, known[0] ?? next) ?? versionProblem(next, known, activatedVersion, options) ?? []
   })
-  return [...omitted, ...changed]
+  return [...omitted, ...changed, ...memoryProblems(manifest, baseline)]
+}
+
+function memoryProblems({ settings: { memoryMb } }: Manifest, { runners }: Baseline): string[] {
+  const largestMb = Math.max(...runners.map((runner) => runner.memoryMb))
+  if (runners.length === 0 || memoryMb <= largestMb) return []
+  const advice = "lower memoryMb in defineApp, or raise a runner's --memory-mb"
+  return [`each of its hosts needs ${memoryMb} MiB, but the largest runner has ${largestMb}; ${advice}`]
 }
 
 /** Returns the highest activated versions after a compatible release has been activated. */

@@ -17,7 +17,7 @@ import { codeRows, collectGarbage, eraseRelease, noSuchRelease, readManifests, r
 import type { AppSpec, EnvValue, ManifestRow, ReleaseRow } from './rows.js'
 import { readSpec, updateSpec } from './spec.js'
 import type { Activated, ActivateOptions, Bundle, DeployContext } from './types.js'
-import { expectRunner, poll, waitForRollout } from './waiting.js'
+import { expectRunner, poll, readAppRunners, waitForRollout } from './waiting.js'
 
 const MiB = 1024 * 1024
 const BUNDLE_BYTES_MAX = 32 * MiB
@@ -56,15 +56,16 @@ export async function deploy(
 }
 
 /**
- * Activates an earlier release, by default the newest one below the active release. The environment does not change.
+ * Activates an earlier release, by default the older one that was active most recently, which skips those that were
+ * rolled back before. The environment does not change.
  *
  * @throws HoldfastError `INVALID_ARGUMENT` if there is no such release, or it is incompatible with the stored data.
  */
 export async function rollback(context: DeployContext, to?: number, options: ActivateOptions = {}): Promise<Activated> {
   const { app } = context
   const { history, release: active } = await readSpec(context)
-  const release = to ?? Math.max(...history.filter((each) => each < active!))
-  if (!Number.isFinite(release))
+  const release = to ?? history.find((each) => each < active!)
+  if (release === undefined)
     throw new HoldfastError('INVALID_ARGUMENT', `the app ${app} has no earlier release; deploy a fix instead`)
   const manifest = (await readManifests(context, [release])).get(release)
   if (manifest === undefined) throw noSuchRelease(app, release)
@@ -164,12 +165,13 @@ function activate(
   const { db, app } = context
   const change = async (spec: AppSpec): Promise<Partial<AppSpec>> => {
     precondition(spec)
-    const [manifests, { entityTypes }] = await Promise.all([
+    const [manifests, { entityTypes }, runners] = await Promise.all([
       readManifests(context, spec.history),
       readRegistry(db, app),
+      readAppRunners(context),
     ])
     const active = manifests.get(spec.release ?? 0)
-    const baseline = { registered: entityTypes, active, schemaVersions: spec.schemaVersions }
+    const baseline = { registered: entityTypes, active, schemaVersions: spec.schemaVersions, runners }
     const problems = incompatibilities(manifest, baseline, options)
     if (problems.length > 0)
       throw new HoldfastError(

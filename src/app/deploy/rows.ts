@@ -86,9 +86,15 @@ export interface Plan {
     readonly count: number
     readonly error: string
     readonly retryAt: number
+    /** Where they exited, the most recent last. */
+    readonly runners: readonly string[]
   }[]
   /** The number of wanted hosts for which no runner has memory. */
   readonly unplaced: number
+  /** The memory of an unplaced host that would be the first of its release, or 0. Other apps make room for it. */
+  readonly starvedMb: number
+  /** While any app is starved, the ids of the hosts that this one can spare. */
+  readonly preemptible: readonly number[]
   /** Why the app is awake, or what it will wake for at `wakeAt`. */
   readonly reason: string
   /** For a sleeping app, the cluster time of its next work, if it has any. */
@@ -134,6 +140,8 @@ export const EMPTY_PLAN: Plan = {
   lastHostId: 0,
   crashes: [],
   unplaced: 0,
+  starvedMb: 0,
+  preemptible: [],
   reason: '',
   wakeAt: null,
   lostAt: null,

@@ -88,7 +88,10 @@ function plannedState(app: string, spec: AppSpec, plan: Plan, nowMs: number): Ex
   if (crash !== undefined) {
     const times = crash.count === 1 ? 'once' : `${crash.count} times in a row`
     const advice = `see \`holdfast logs ${app}\`, then deploy a fix or run \`holdfast rollback ${app}\``
-    return ['crashing', `a host of release ${crash.release} exited ${times}: ${crash.error}; ${advice}`]
+    return [
+      'crashing',
+      `on ${crash.runners.join(', ')}, a host of release ${crash.release} exited ${times}: ${crash.error}; ${advice}`,
+    ]
   }
   if (plan.unplaced > 0) {
     const advice = "add a runner, raise a runner's --memory-mb, or lower the app's memoryMb"

@@ -3,7 +3,7 @@ import { deployKeys } from '../../common/base/app-keys.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Version } from '../../common/base/ids.js'
 import { versionMs } from '../../common/base/version.js'
-import { type AppSpec, EMPTY_PLAN, type Plan, runsApp } from './rows.js'
+import { type AppSpec, EMPTY_PLAN, type Plan, type RunnerRow, runsApp } from './rows.js'
 import { noRunnerMessage, readAppStatus, readRunners } from './status.js'
 import type { DeployContext } from './types.js'
 
@@ -25,11 +25,15 @@ export async function poll<T>(
   }
 }
 
+/** Lists the live runners of the app. */
+export async function readAppRunners(context: DeployContext): Promise<RunnerRow[]> {
+  const runners = await readRunners(context.db, await readClusterTime(context))
+  return runners.filter((runner) => runsApp(runner, context.app))
+}
+
 /** Throws `UNAVAILABLE` unless a live runner runs the app. */
 export async function expectRunner(context: DeployContext): Promise<void> {
-  const runners = await readRunners(context.db, await readClusterTime(context))
-  if (!runners.some((runner) => runsApp(runner, context.app)))
-    throw new HoldfastError('UNAVAILABLE', noRunnerMessage(context.app))
+  if ((await readAppRunners(context)).length === 0) throw new HoldfastError('UNAVAILABLE', noRunnerMessage(context.app))
 }
 
 /**

@@ -199,6 +199,12 @@ export class HttpService {
   }
 }
 
+/** Throws `INVALID_ARGUMENT` if a service would refuse these options. */
+export function checkHttpOptions(options: HttpHandlerOptions): void {
+  // A service uses its dependencies only to serve requests.
+  void new HttpService({} as HttpDeps, options)
+}
+
 function routesOf(exposure: Exposure, at: number): Route[] {
   if (exposure?.definition === undefined) throw invalidArgument(`expose[${at}]`, exposure, 'the result of expose()')
   const definition = definitionOf(exposure.definition)

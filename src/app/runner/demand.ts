@@ -10,6 +10,10 @@ const WAKE_VALID_MS = 5_000
 export const START_EARLY_MS = 5_000
 /** The last host stays if work is due within this time. */
 const STAY_AWAKE_MS = 120_000
+/** When memory is short, this takes the place of the idle timeout. */
+const UNUSED_MS = 2_000
+/** The longest that a stopping host waits for its tasks. */
+export const GRACE_MS_MAX = 15 * 60_000
 const UTILIZATION_TARGET = 0.7
 const OVERLOAD_MS = 10_000
 const SCALE_OUT_INTERVAL_MS = 5_000
@@ -67,6 +71,21 @@ export function isIdle({ loads, manifest }: Situation, hostId: number): boolean 
   return (loads.get(hostId)?.idleMs ?? -1) >= manifest.settings.idleTimeoutMs
 }
 
+export function isUnused({ loads }: Situation, hostId: number): boolean {
+  return (loads.get(hostId)?.idleMs ?? -1) >= UNUSED_MS
+}
+
+/** Whether no request or task keeps the app awake, but at most its idle timeout. */
+export function isLingering(situation: Situation): boolean {
+  const { nowMs, wokenAt, plan } = situation
+  return nowMs - wokenAt >= WAKE_VALID_MS && plan.hosts.filter(isActive).every(({ id }) => isUnused(situation, id))
+}
+
+/** Whether stopping a host could interrupt a task, which would then have to start again. */
+export function hasLongTask({ loads, manifest }: Situation, hostId: number): boolean {
+  return manifest.tasks.some(({ id, timeoutMs }) => timeoutMs > GRACE_MS_MAX && loads.get(hostId)?.running[id])
+}
+
 /** Returns the number of attempts of a task that are running or waiting for a slot. */
 export function backlogOf({ loads }: Situation, taskId: string): number {
   return [...loads.values()].reduce(
@@ -93,7 +112,10 @@ export class Autoscaler {
     const isOverloaded = nowMs - (this.#overloadSince ?? nowMs) >= OVERLOAD_MS
     let target = clamp(this.#target ?? hosts.length)
     const forTasks = manifest.tasks.map(({ id, concurrency }) => Math.ceil(backlogOf(situation, id) / concurrency))
-    const needed = clamp(Math.max(...forTasks, isOverloaded ? hosts.length + 1 : Math.min(forUtilization, target)))
+    const pinned = hosts.filter(({ id }) => hasLongTask(situation, id)).length
+    const needed = clamp(
+      Math.max(...forTasks, pinned, isOverloaded ? hosts.length + 1 : Math.min(forUtilization, target)),
+    )
     this.#surplusSince = needed < target ? (this.#surplusSince ?? nowMs) : null
     if (needed > target && nowMs - this.#scaledOutAt >= SCALE_OUT_INTERVAL_MS) {
       target = Math.min(needed, 2 * target)

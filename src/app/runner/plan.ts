@@ -1,10 +1,11 @@
 /** Computes an app's next plan: first from what has happened to its hosts, then from what it needs. Pure. */
 import { isActive, type Plan, type PlannedHost, type ProcessReport } from '../deploy/rows.js'
-import { backlogOf, isIdle, type Situation } from './demand.js'
+import { backlogOf, hasLongTask, isIdle, isUnused, type Situation } from './demand.js'
 
 /** An exit after this long is not part of a crash loop. */
 const HEALTHY_MS = 60_000
 const CRASH_BACKOFF = { initialMs: 1_000, maxMs: 30_000 }
+const CRASH_RUNNERS_MAX = 16
 
 /** A live runner of the app. */
 export interface RunnerView {
@@ -43,7 +44,7 @@ export function observeHosts(
       host.generation === generation &&
       !isHealthy(host)
     )
-      crashes = withCrash(crashes, host.release, report, nowMs)
+      crashes = withCrash(crashes, host, report, nowMs)
   }
   const current = hosts.filter((host) => host.generation === generation)
   const hasRecovered = ({ release, retryAt }: Plan['crashes'][number]) =>
@@ -57,11 +58,17 @@ function advance(host: PlannedHost, { httpAddress, load }: ProcessReport): Plann
   return host.phase === 'stopping' && load?.isDraining ? { ...host, phase: 'draining' } : host
 }
 
-function withCrash(crashes: Plan['crashes'], release: number, { exitReason }: ProcessReport, nowMs: number) {
-  const earlier = crashes.find((crash) => crash.release === release)?.count ?? 0
+function withCrash(
+  crashes: Plan['crashes'],
+  { release, runner }: PlannedHost,
+  { exitReason }: ProcessReport,
+  nowMs: number,
+) {
+  const { count: earlier = 0, runners: tried = [] } = crashes.find((crash) => crash.release === release) ?? {}
+  const runners = [...tried.filter((name) => name !== runner), runner].slice(-CRASH_RUNNERS_MAX)
   const retryAt = nowMs + Math.min(CRASH_BACKOFF.maxMs, CRASH_BACKOFF.initialMs * 2 ** earlier)
   const others = crashes.filter((crash) => crash.release !== release)
-  return [...others, { release, count: earlier + 1, error: exitReason ?? '', retryAt }]
+  return [...others, { release, count: earlier + 1, error: exitReason ?? '', retryAt, runners }]
 }
 
 /** Tells the given hosts to stop. They stay in the plan until they have exited. */
@@ -70,9 +77,12 @@ export function stopHosts(plan: Plan, stopped: readonly PlannedHost[]): Plan {
   return { ...plan, hosts: plan.hosts.map((host) => (stopped.includes(host) ? stop(host) : host)) }
 }
 
-/** Starts and stops hosts of an app that is awake, to approach `count` hosts of the active release. */
-export function planHosts(situation: Situation, runners: RunnerViews, count: number): Plan {
-  const planner = new Planner(situation, runners)
+/**
+ * Starts and stops hosts of an app that is awake, to approach `count` hosts of the active release. It does not scale out
+ * on the `reserved` runner.
+ */
+export function planHosts(situation: Situation, runners: RunnerViews, count: number, reserved?: string): Plan {
+  const planner = new Planner(situation, runners, reserved)
   // Scaling out must not take the memory that open runs need for their earlier tasks.
   planner.planTaskProviders()
   planner.planActiveRelease(count)
@@ -84,9 +94,11 @@ class Planner {
   readonly #situation: Situation
   readonly #runners: RunnerViews
   readonly #freeMb: Map<string, number>
+  readonly #reserved: string | undefined
 
-  constructor(situation: Situation, runners: RunnerViews) {
-    this.plan = { ...situation.plan, unplaced: 0 }
+  constructor(situation: Situation, runners: RunnerViews, reserved: string | undefined) {
+    this.plan = { ...situation.plan, unplaced: 0, starvedMb: 0 }
+    this.#reserved = reserved
     this.#situation = situation
     this.#runners = runners
     this.#freeMb = new Map([...runners].map(([name, { freeMb, isDraining }]) => [name, isDraining ? 0 : freeMb]))
@@ -95,7 +107,10 @@ class Planner {
   /** Replaces outdated hosts one at a time, and stops each only when its replacement is ready. */
   planActiveRelease(count: number): void {
     const { release, manifest } = this.#situation
-    const active = this.plan.hosts.filter((host) => isActive(host) && host.tasks === null)
+    const rank = ({ id }: PlannedHost) => (hasLongTask(this.#situation, id) ? 0 : 1)
+    const active = this.plan.hosts
+      .filter((host) => isActive(host) && host.tasks === null)
+      .sort((a, b) => rank(a) - rank(b))
     const current = active.filter((host) => this.#isCurrent(host)).slice(0, count)
     const ready = current.filter(({ phase }) => phase === 'ready').length
     const outdated = active.filter((host) => !this.#isCurrent(host) && host.phase === 'ready').slice(0, count - ready)
@@ -105,7 +120,9 @@ class Planner {
       this.#maybeStart({ release, memoryMb: manifest.settings.memoryMb, tasks: null })
     // Without spare memory, an outdated host has to make room, unless that would interrupt the service.
     const isBlocked = this.plan.unplaced > 0 && this.plan.hosts.every(({ phase }) => phase === 'ready')
-    const dispensable = outdated.filter(({ id }) => ready + outdated.length > 1 || isIdle(this.#situation, id))
+    const isReplaceable = ({ id, runner, memoryMb }: PlannedHost) =>
+      isUnused(this.#situation, id) && this.#freeMb.get(runner)! + memoryMb >= manifest.settings.memoryMb
+    const dispensable = outdated.filter((host) => ready + outdated.length > 1 || isReplaceable(host))
     if (isBlocked) this.#stop(dispensable.slice(0, 1))
   }
 
@@ -133,18 +150,28 @@ class Planner {
     this.plan = stopHosts(this.plan, hosts)
   }
 
-  /** Places a host on the runner with the most free memory. A crashing release gets one attempt at a time. */
+  /**
+   * Places a host on the runner with the most free memory. A crashing release gets one attempt at a time, on each runner
+   * in turn, because a runner may lack its certificate, secrets key or packages.
+   */
   #maybeStart(wanted: Pick<PlannedHost, 'release' | 'memoryMb' | 'tasks'>): void {
     const { plan } = this
     const { nowMs } = this.#situation
     const crash = plan.crashes.find(({ release }) => release === wanted.release)
     const isStarting = plan.hosts.some(({ release, phase }) => release === wanted.release && phase === 'starting')
     if (crash !== undefined && (nowMs < crash.retryAt || isStarting)) return
-    const [runner, freeMb] = [...this.#freeMb].reduce((best, each) => (each[1] > best[1] ? each : best), ['', 0])
-    if (freeMb < wanted.memoryMb) {
-      this.plan = { ...plan, unplaced: plan.unplaced + 1 }
+    const isFirst = !plan.hosts.some(
+      (host) => host.release === wanted.release && isActive(host) && this.#isCurrent(host),
+    )
+    const lastCrash = (name: string) => crash?.runners.indexOf(name) ?? -1
+    const [best] = [...this.#freeMb]
+      .filter(([name, mb]) => mb >= wanted.memoryMb && (isFirst || name !== this.#reserved))
+      .sort(([a, aMb], [b, bMb]) => lastCrash(a) - lastCrash(b) || bMb - aMb)
+    if (best === undefined) {
+      this.plan = { ...plan, unplaced: plan.unplaced + 1, starvedMb: isFirst ? wanted.memoryMb : plan.starvedMb }
       return
     }
+    const [runner, freeMb] = best
     this.#freeMb.set(runner, freeMb - wanted.memoryMb)
     const id = plan.lastHostId + 1
     const { generation } = plan

@@ -1,5 +1,6 @@
 import { onAbort } from '../../common/base/abort.js'
 import { deployKeys } from '../../common/base/app-keys.js'
+import type { Plan } from '../deploy/rows.js'
 import { expectName } from '../entity/definition.js'
 import { messageOf } from '../entity/outcome.js'
 import type { RowKey } from '../entity/rows.js'
@@ -96,6 +97,10 @@ class RunnerImpl implements Runner, ScalerServices {
   close(timeoutMs: number): Promise<void> {
     this.#closed ??= this.#close(timeoutMs)
     return this.#closed
+  }
+
+  plans(): Map<string, Plan> {
+    return new Map([...this.#apps].map(([app, { plan }]) => [app, plan]))
   }
 
   runnerViews(app: string): RunnerViews {

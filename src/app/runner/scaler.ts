@@ -7,11 +7,20 @@ import { tryBatch } from '../deploy/spec.js'
 import { keys } from '../entity/rows.js'
 import { coalesced } from '../host/timing.js'
 import type { AppState } from './app-state.js'
-import { Autoscaler, reasonInUse, type Situation, START_EARLY_MS, type Verdict, verdictOnWork } from './demand.js'
+import {
+  Autoscaler,
+  isLingering,
+  reasonInUse,
+  type Situation,
+  START_EARLY_MS,
+  type Verdict,
+  verdictOnWork,
+} from './demand.js'
 import { DueTracker } from './due-tracker.js'
 import type { Membership } from './membership.js'
 import { observeHosts, planHosts, type RunnerViews, reportOn, stopHosts } from './plan.js'
 import type { RunnerPorts } from './ports.js'
+import { choosePreemption, preemptibleHosts } from './preemption.js'
 import type { AppDemand } from './types.js'
 
 const RESTORED_POLL_MS = 5_000
@@ -21,6 +30,8 @@ const LOAD_ERROR_LENGTH_MAX = 8_000
 export interface ScalerServices {
   readonly ports: RunnerPorts
   readonly membership: Membership
+  /** Returns the plans of all apps that the runner follows. */
+  plans(): Map<string, Plan>
   runnerViews(app: string): RunnerViews
   onError(error: unknown): void
 }
@@ -106,8 +117,10 @@ export class Scaler {
     }
     const situation = this.#describe({ nowMs, plan, release: spec.release }, manifests, runners)
     this.#situation = situation
-    const { isAwake, ...why } = this.#judge(situation)
-    const next = isAwake ? planHosts(situation, runners, this.#autoscaler.update(situation)) : this.#sleep(plan)
+    const isMemoryShort =
+      plan.hosts.length > 0 && [...this.#services.plans().values()].some(({ starvedMb }) => starvedMb > 0)
+    const { isAwake, ...why } = this.#judge(situation, isMemoryShort)
+    const next = isAwake ? this.#scale(situation, runners, isMemoryShort) : this.#sleep(plan)
     const { due, nextReadMs } = this.#dueTracker
     const quietUntilMs = isAwake || due === null ? 0 : Math.min(nextReadMs, due.atMs - START_EARLY_MS)
     return { next: { ...next, ...why }, quietUntilMs }
@@ -131,9 +144,22 @@ export class Scaler {
     return { ...known, manifest, providers: new Map(providers), loads: new Map(loads), wokenAt }
   }
 
-  #judge(situation: Situation): Verdict {
+  #scale(situation: Situation, runners: RunnerViews, isMemoryShort: boolean): Plan {
+    const count = this.#autoscaler.update(situation)
+    if (!isMemoryShort) return { ...planHosts(situation, runners, count), preemptible: [] }
+    const { app } = this.#state
+    const maySleep = (this.#dueTracker.due?.atMs ?? 0) > situation.nowMs + START_EARLY_MS
+    const plan = { ...situation.plan, preemptible: preemptibleHosts(situation, maySleep) }
+    const { runner, victims = [] } =
+      choosePreemption(this.#services.plans().set(app, plan), (name) => this.#services.runnerViews(name)) ?? {}
+    const stopped = plan.hosts.filter(({ id }) => victims.some((victim) => victim.app === app && victim.id === id))
+    return stopped.length > 0 ? stopHosts(plan, stopped) : planHosts({ ...situation, plan }, runners, count, runner)
+  }
+
+  #judge(situation: Situation, isMemoryShort: boolean): Verdict {
     const reason = reasonInUse(situation)
-    if (reason !== null) {
+    // A lingering app can spare its last host only if it has no work, so that must be read.
+    if (reason !== null && !(isMemoryShort && isLingering(situation))) {
       this.#dueTracker.invalidate()
       return { isAwake: true, reason, wakeAt: null }
     }
@@ -141,12 +167,12 @@ export class Scaler {
     this.#dueTracker
       .maybeRead(situation.manifest, situation.plan, situation.nowMs)
       .then((hasRead) => (hasRead ? this.step() : undefined), this.#services.onError)
-    return verdictOnWork(situation, this.#dueTracker.due)
+    return reason === null ? verdictOnWork(situation, this.#dueTracker.due) : { isAwake: true, reason, wakeAt: null }
   }
 
   #sleep(plan: Plan): Plan {
     this.#autoscaler = new Autoscaler()
-    return { ...stopHosts(plan, plan.hosts), unplaced: 0 }
+    return { ...stopHosts(plan, plan.hosts), unplaced: 0, starvedMb: 0, preemptible: [] }
   }
 
   async #write(plan: Plan, basis: AppState['versions']): Promise<void> {
@@ -179,7 +205,9 @@ export class Scaler {
     if ((await db.get(key)) !== undefined) return
     const { source, version } = await this.#state.source(spec, release)
     const row = await this.#services.ports.processes.inspect(source)
-    const value = 'error' in row ? { error: row.error.slice(0, LOAD_ERROR_LENGTH_MAX).toWellFormed() } : row
+    const { membership } = this.#services
+    const where = membership.runnersOf(app).length > 1 ? `on the runner ${membership.name}, ` : ''
+    const value = 'error' in row ? { error: where + row.error.slice(0, LOAD_ERROR_LENGTH_MAX).toWellFormed() } : row
     // The check keeps a manifest from outliving a release that has been erased meanwhile.
     await tryBatch(db, [
       { check: deployKeys.release(app, release), ifVersion: version },

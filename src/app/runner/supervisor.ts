@@ -3,13 +3,13 @@ import { type AppSpec, isActive, type PlannedHost, type ProcessReport } from '..
 import { messageOf } from '../entity/outcome.js'
 import { retryTransient } from '../host/timing.js'
 import type { AppState } from './app-state.js'
+import { GRACE_MS_MAX } from './demand.js'
 import type { HostLaunch, HostProcess, RunnerPorts } from './ports.js'
 import type { RunnerOptions } from './types.js'
 
 const START_TIMEOUT_MS = 30_000
 /** How long a host may take to exit once its tasks have had their grace period. */
 const EXIT_TIMEOUT_MS = 30_000
-const GRACE_MS_MAX = 15 * 60_000
 const EXIT_REASON_LENGTH_MAX = 1_000
 
 export function isRunning({ phase }: ProcessReport): boolean {

@@ -1,3 +1,4 @@
+import { execFileSync } from 'node:child_process'
 import { afterAll, describe, expect, it } from 'vitest'
 import { bundleApp } from '../../../src/app/deploy/bundle.js'
 import { defineApp } from '../../../src/app/index.js'
@@ -27,6 +28,12 @@ describe('bundling', () => {
       code: 'INVALID_ARGUMENT',
       message: expect.stringMatching(message),
     })
+  })
+
+  it('supports CommonJS packages that use __dirname and __filename', async () => {
+    project.write('node_modules/paths/index.js', "module.exports = require('path').relative(__dirname, __filename)")
+    const file = project.write('out.mjs', await bundle("import name from 'paths'\nconsole.log(name)"))
+    expect(execFileSync(process.execPath, [file], { encoding: 'utf8' })).toBe('out.mjs\n')
   })
 
   it('leaves out holdfast and external packages', async () => {

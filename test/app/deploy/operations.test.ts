@@ -79,6 +79,15 @@ describe('releases', () => {
       await expect(updateEnv(context, { A: { value: 'x'.repeat(70_000) } })).rejects.toThrow('at most 65536')
     }))
 
+  it('that were rolled back are skipped by the next rollback', () =>
+    withRunner(async (platform) => {
+      await platform.deploy(exporting(cart()))
+      for (const release of [2, 3]) {
+        expect(await platform.deploy(exporting(cart()))).toMatchObject({ release })
+        expect(await rollback(platform.context())).toMatchObject({ release: 1 })
+      }
+    }))
+
   it('provide their tasks to open runs, and cannot be deleted until those have finished', () =>
     withRunner(async (platform) => {
       const [context, model] = [platform.context(), new Model(platform.cluster)]

@@ -1,3 +1,4 @@
+import { format } from 'node:util'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { type LogLine, sizeOfLine } from '../../../src/app/deploy/logs.js'
 import { LogCollector } from '../../../src/app/runner/node/log-collector.js'
@@ -40,6 +41,15 @@ it('separates records from plain output however it is chunked, and masks secrets
     { level: 'error', text: `${'x'.repeat(TEXT_LENGTH_MAX)}…` },
     { text: 'ended' },
   ])
+})
+
+it('masks a secret that was escaped for printing', () => {
+  const { logs } = setUp()
+  const key = 'pa"ss\\w/rd'
+  logs.setSecrets([key])
+  expect(logs.mask(format('%j ?key=%s', key, encodeURIComponent(key), { key }))).toBe(
+    `"[secret]" ?key=[secret] { key: '[secret]' }`,
+  )
 })
 
 it('keeps 64 KiB per second of a flood, counts the rest, and still keeps a crash report', async () => {

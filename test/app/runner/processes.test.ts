@@ -24,10 +24,10 @@ beforeAll(async () => {
 }, 120_000)
 afterAll(() => project.remove())
 
-function setUp(timeouts = {}) {
+function setUp(timeouts = {}, memoryMb = 192) {
   const lines: LogLine[] = []
   const logs = { append: async (_: string, batch: readonly LogLine[]) => void lines.push(...batch) }
-  const options = { listen: '127.0.0.1', insecure: false, spares: 0, memoryMb: 192, modules: join(project.path, 'lib') }
+  const options = { listen: '127.0.0.1', insecure: false, spares: 0, memoryMb, modules: join(project.path, 'lib') }
   const processes = new NodeProcesses(
     { ...options, db, clock: realClock, logger: silentLogger, logs },
     { loadMs: 60_000, heartbeatMs: 60_000, ...timeouts },
@@ -66,6 +66,16 @@ it('kills a process whose memory outside the heap exceeds the limit', async () =
   const source = await sourceOf('export const leak = Buffer.alloc(200 << 20, 1)\nawait new Promise(() => {})')
   const result = await setUp({ loadMs: 20_000 }).processes.inspect(source)
   expect(result).toEqual({ error: expect.stringContaining('above its limit of 192 MiB') })
+})
+
+it.each([
+  ["{ basePath: 'api' }", "a path such as '/api'"],
+  ['{ memoryMb: 128 }', 'above its limit of 128 MiB; raise memoryMb'],
+])('refuses a release with %s, which loads but whose hosts could not run', async (config, message) => {
+  const source = await sourceOf(`${APP}import { defineApp } from 'holdfast/app'
+    export const table = Buffer.alloc(100 << 20, 1)
+    export default defineApp(${config})`)
+  expect(await setUp({}, 512).processes.inspect(source)).toEqual({ error: expect.stringContaining(message) })
 })
 
 it("does not pass on the runner's environment", async () => {

@@ -1,3 +1,4 @@
+import { inspect } from 'node:util'
 import type { Clock, LogLevel } from '../../../common/base/ports.js'
 import { type LogLine, sizeOfLine } from '../../deploy/logs.js'
 import { coalesced } from '../../host/timing.js'
@@ -45,7 +46,10 @@ export class LogCollector {
   /** Sets the values that `mask` hides. Each line of a value counts separately, as it may be printed that way. */
   setSecrets(values: readonly string[]): void {
     const lines = values.flatMap((value) => value.split(/\r?\n/))
-    this.#secrets = lines.filter(({ length }) => length >= MASKED_LENGTH_MIN).sort((a, b) => b.length - a.length)
+    this.#secrets = lines
+      .filter(({ length }) => length >= MASKED_LENGTH_MIN)
+      .flatMap(spellingsOf)
+      .sort((a, b) => b.length - a.length)
   }
 
   mask(text: string): string {
@@ -123,6 +127,12 @@ export class LogCollector {
       this.#dropped += count
     })
   })
+}
+
+/** Returns a text as it appears by itself, in JSON, in an object passed to `console.log`, and in a URL. */
+function spellingsOf(text: string): string[] {
+  const quoted = [JSON.stringify(text), inspect(text, { maxStringLength: null })].map((each) => each.slice(1, -1))
+  return [...new Set([text, ...quoted, encodeURIComponent(text)])]
 }
 
 /** Returns null for anything but a record, because an app can print the separator too. */

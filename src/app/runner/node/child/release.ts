@@ -4,6 +4,8 @@ import { HoldfastError } from '../../../../common/base/errors.js'
 import { isAppConfig, parseConfig } from '../../../deploy/define-app.js'
 import { type Manifest, manifestOf } from '../../../deploy/manifest.js'
 import { isRunnable } from '../../../entity/definition.js'
+import { checkHttpOptions } from '../../../http/service.js'
+import { openTracer } from '../../../monitoring/opentelemetry.js'
 import { observeTaskDefinitions, tasksIn } from '../../../workflow/task.js'
 
 /** Runs the top-level code of a bundle, and returns its exports and configuration. */
@@ -24,10 +26,21 @@ export async function loadRelease(file: string) {
 export async function inspectRelease(file: string): Promise<Manifest> {
   const defined = new Set<string>()
   observeTaskDefinitions((id) => defined.add(id))
-  const { module, settings } = await loadRelease(file)
+  const { module, settings, http, tracing } = await loadRelease(file)
+  // Whatever would keep every host from starting must fail here, because a sleeping app has no earlier host to keep.
+  checkHttpOptions(http)
+  if (tracing) await openTracer('')
+  checkMemory(settings.memoryMb)
   const exported = tasksIn([module])
   const warnings = [...defined]
     .filter((id) => !exported.has(id))
     .map((id) => `the task ${id} is defined but not exported, so this release will not run it`)
   return manifestOf([module], settings, warnings, availableParallelism())
+}
+
+function checkMemory(limitMb: number): void {
+  const usedMb = Math.ceil(process.memoryUsage.rss() / 2 ** 20)
+  if (usedMb <= limitMb) return
+  const problem = `loading it takes ${usedMb} MiB of memory, above its limit of ${limitMb} MiB`
+  throw new HoldfastError('INVALID_ARGUMENT', `${problem}; raise memoryMb in defineApp`)
 }

@@ -1,0 +1,96 @@
+import { describe, expect, it } from 'vitest'
+import { fn } from '../../../src/app/index.js'
+import type { Runtime } from '../../sim/serverless/machine.js'
+import { CAUSES, Model, SETTINGS } from '../../sim/serverless/model.js'
+import { APP, withRunner } from '../../sim/serverless/platform.js'
+
+const greeter = (settings = {}) => ({
+  settings: { ...SETTINGS, idleTimeoutMs: 300_000, ...settings },
+  load: () => [fn('greet', { shards: 1 }, () => 'hi')],
+})
+
+it('places hosts away from runners on which they fail, although those have more memory', () =>
+  withRunner(async (platform) => {
+    await platform.deploy(greeter({ idleTimeoutMs: 1_000 }))
+    await platform.untilAsleep()
+    for (const memoryMb of [2_000, 3_000]) {
+      const broken = await platform.addMachine({ memoryMb })
+      broken.start = (_, { onExit }) => {
+        broken.process.clock.defer(() => onExit('no certificate'))
+        return { stop() {}, kill() {} }
+      }
+    }
+    await platform.sleep(6_000)
+    expect(await (await platform.addCaller()).invoke('greet', null, { timeout: '10s' })).toBe('hi')
+  }))
+
+it('scales in without stopping a host whose task may outlast the grace period', () =>
+  withRunner(async (platform) => {
+    const options = { shards: 1, concurrency: 2, timeout: '2h' } as const
+    const load = ({ sleep }: Runtime) => [fn('render', options, (_, ms: number) => sleep(ms))]
+    await platform.deploy({ settings: SETTINGS, load })
+    const app = await platform.addCaller()
+    for (const ms of [15_000, 15_000, 15_000, 3_600_000, 3_600_000]) await app.start('render', ms)
+    await platform.sleep(140_000)
+    const { hosts } = await platform.status()
+    expect(hosts.map(({ id, phase }) => `${id} ${phase}`)).toEqual(['2 ready', '3 ready'])
+  }))
+
+describe('when memory is short', () => {
+  it('an app that has scaled out makes room for one that has work and no host', () =>
+    withRunner(
+      async (platform) => {
+        const model = new Model(platform.cluster)
+        await platform.deploy(greeter({ idleTimeoutMs: 1_000 }), { app: 'small' })
+        await platform.deploy(model.program())
+        const app = await platform.addCaller()
+        model.taskMs = 3_000
+        await Promise.all(Array.from({ length: 40 }, (_, at) => CAUSES.task(app, `${at}`)))
+        await platform.until('it has all memory', () => platform.children(APP).length === 2)
+        expect(await (await platform.addCaller('small')).invoke('greet', null, { timeout: '10s' })).toBe('hi')
+        await platform.until('it has the memory back', () => platform.children(APP).length === 2)
+      },
+      { memoryMb: 200 },
+    ))
+
+  it('idle apps take turns, and their timers fire', () =>
+    withRunner(
+      async (platform, machine) => {
+        const model = new Model(platform.cluster)
+        await platform.deploy(model.program({ idleTimeoutMs: 300_000 }))
+        await CAUSES.timer(await platform.addCaller(), 'a', 30_000)
+        await platform.deploy(greeter(), { app: 'other' })
+        expect(model.executions).toEqual([])
+        await platform.until('the timer fires', () => model.executions.length > 0)
+        expect(machine.starts).toHaveLength(3)
+      },
+      { memoryMb: 100 },
+    ))
+
+  it('a deploy replaces an unused host without waiting for its idle timeout', () =>
+    withRunner(
+      async (platform) => {
+        await platform.deploy(greeter())
+        expect(await platform.deploy(greeter())).toMatchObject({ release: 2 })
+      },
+      { memoryMb: 150 },
+    ))
+
+  it('a release that fits on no runner is refused', () =>
+    withRunner(async (platform) => {
+      await platform.deploy(greeter({ idleTimeoutMs: 1_000 }))
+      await expect(platform.deploy(greeter({ memoryMb: 4_096 }))).rejects.toThrow('largest runner has 1000')
+      expect(await (await platform.addCaller()).invoke('greet', null)).toBe('hi')
+    }))
+
+  it('the last host keeps serving if stopping it would not make enough room', () =>
+    withRunner(
+      async (platform) => {
+        await platform.deploy(greeter({ minHosts: 1 }), { app: 'other' })
+        await platform.deploy(greeter({ idleTimeoutMs: 1_000, minHosts: 1 }))
+        await expect(platform.deploy(greeter({ idleTimeoutMs: 1_000, memoryMb: 200 }))).rejects.toThrow('has memory')
+        expect(await (await platform.addCaller()).invoke('greet', null)).toBe('hi')
+      },
+      { memoryMb: 200 },
+    ))
+})
