@@ -45,6 +45,10 @@ const tasks = {
         program: 'examples/workflows/demo.js',
       },
       sessions: { about: 'an example: sessions of a web server', program: 'examples/run.js', args: ['sessions'] },
+      shop: {
+        about: 'an example: a Fastify shop with a live cart and a checkout saga',
+        program: 'examples/shop/main.js',
+      },
     },
   },
   bench: {

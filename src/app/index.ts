@@ -85,6 +85,7 @@ export type {
   Ref,
   StepBuilder,
   TaskInputs,
+  WaitForSignalOptions,
   WorkflowBuilder,
 } from './workflow/builder-types.js'
 export { type Fn, type FnOptions, fn } from './workflow/fn.js'

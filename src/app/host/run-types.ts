@@ -94,7 +94,10 @@ export interface Run<Result = unknown, Signals = AnySignals> {
   complete(task: string, result?: unknown): Promise<void>
   /**
    * Stops the run's steps and cancels its children, waits for them, and runs the compensations. Resolves once the
-   * request is stored; `result()` rejects with `CANCELLED` once all that is done.
+   * request is stored; `result()` rejects with `CANCELLED` once all that is done, or with `FAILED` if the run was
+   * already failing.
+   *
+   * @throws RejectedError `FINISHED` if the run has completed, failed or been terminated.
    */
   cancel(): Promise<void>
   /** Ends the run and its children at once, without compensating. Running tasks are aborted, and their results discarded. */

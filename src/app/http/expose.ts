@@ -1,7 +1,7 @@
 import { expectOptions, invalidArgument } from '../../common/base/arguments.js'
 import { definitionOf, expectName, handlerOf } from '../entity/definition.js'
 import type { Entity } from '../entity/types.js'
-import type { Workflow } from '../workflow/types.js'
+import type { AnySignals, Workflow } from '../workflow/types.js'
 
 /** What an HTTP client can be allowed to do with runs. Most are named after the method of `Run` that they call. */
 export type RunOperation =
@@ -67,7 +67,7 @@ export interface ExposeEntityOptions<C, V> extends ExposeOptions {
 }
 
 /** The parts of a workflow or function to serve, under `/-/runs/name`. */
-export interface ExposeWorkflowOptions extends ExposeOptions {
+export interface ExposeWorkflowOptions<Signals = AnySignals> extends ExposeOptions {
   /**
    * What clients may do with runs.
    * @defaultValue `['start', 'result']`
@@ -77,7 +77,7 @@ export interface ExposeWorkflowOptions extends ExposeOptions {
    * The signals that clients may send.
    * @defaultValue none
    */
-  readonly signals?: readonly string[] | undefined
+  readonly signals?: readonly (keyof Signals & string)[] | undefined
 }
 
 /** An item of the `expose` option, as returned by {@link expose}. */
@@ -97,7 +97,10 @@ export interface Exposure extends ExposeEntityOptions<never, never>, ExposeWorkf
  */
 export function expose<S, E, C, V>(entity: Entity<S, E, C, V>, options: NoInfer<ExposeEntityOptions<C, V>>): Exposure
 /** Serves a workflow or function over HTTP. By default, clients can only start runs and read their results. */
-export function expose(workflow: Workflow, options?: ExposeWorkflowOptions): Exposure
+export function expose<Signals>(
+  workflow: Workflow<never, unknown, Signals>,
+  options?: NoInfer<ExposeWorkflowOptions<Signals>>,
+): Exposure
 export function expose(target: Entity, options: Omit<Exposure, 'definition'> = {}): Exposure {
   const definition = definitionOf(target, 'the first argument of expose')
   const [names, authorize] = ['an array of strings or undefined', 'a function or undefined'] as const

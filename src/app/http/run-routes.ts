@@ -158,10 +158,16 @@ async function sendResult({ exchange, access }: RunContext, run: Run, timeout?: 
   const error = outcome.reason as HoldfastError | RejectedError
   if (exchange.signal.aborted || error.code === 'DEADLINE_EXCEEDED') return exchange.sendJson(202, { id })
   if (!(error instanceof RejectedError) || error.code === 'NOT_FOUND') throw error
-  // The other details quote a task's exception, which could reveal private data.
-  const { step } = Object(error.details)
-  const { body } = toErrorResponse(new RejectedError(error.code, step && { step }))
+  const { body } = toErrorResponse(new RejectedError(error.code, publicDetailsOf(error)))
   return exchange.sendJson(409, { ...body, mayHaveBeenApplied: exchange.request.method !== 'GET' })
+}
+
+/** Omits the message, which could reveal private data, and the code of an unexpected exception. */
+function publicDetailsOf({ details }: RejectedError): object | undefined {
+  const { step, name, code } = Object(details)
+  if (step === undefined) return undefined
+  const isExpected = ['RejectedError', 'NonRetryableError', 'TimeoutError'].includes(name)
+  return isExpected && code !== undefined ? { step, code } : { step }
 }
 
 async function serveRead({ app, exchange, access, workflow, id }: RunContext, operation: 'graph' | 'history') {

@@ -35,7 +35,7 @@ export function advance(run: RunState, at: number): void {
     if (node.status === 'running' && node.children) advanceChildren(run, node, at)
     if (node.status === 'sidelined' && isCaught(run, node)) setStatus(node, 'failed', at)
     if (failsRun(run, node)) return stop(run, { status: 'failed', error: stepErrorOf(node) }, at)
-    isOpen ||= type !== 'signal' && !isSettled(node)
+    isOpen ||= (type !== 'signal' || node.spec.onTimeout === 'fail') && !isSettled(node)
     isStuck ||= needsRepair(node)
   }
   isOpen ||= readiness(run, [run.result]) === 'missing'

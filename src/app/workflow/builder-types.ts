@@ -35,6 +35,21 @@ export interface LoopOptions {
   readonly maxRounds?: number
 }
 
+/** The options of `w.waitForSignal`. */
+export interface WaitForSignalOptions {
+  /**
+   * How long to wait, counted from the end of the steps given to `w.after`, or else from the start of the run.
+   * @defaultValue no limit
+   */
+  readonly timeout?: Duration
+  /**
+   * With `'skip'`, a timeout skips this step and those that require it, and the run completes without undoing anything.
+   * With `'fail'`, the run fails and runs its compensations, whatever `onFailure` says.
+   * @defaultValue `'skip'`, but a workflow that has compensations must choose
+   */
+  readonly onTimeout?: 'skip' | 'fail'
+}
+
 /** The result of `w.map`. */
 export interface MapRef<Item, Value> extends Ref<Value> {
   /** Carries the type for the compiler. It does not exist at run time. */
@@ -53,7 +68,7 @@ export interface CompensationOptions {
 
 /** Says how to undo a step whose value has the type `T`. An input that has no value by then is passed as undefined. */
 export interface CompensationBuilder<T, Item = unknown> {
-  /** Runs a task if the step has started. The task's last argument is the step's {@link StepOutcome}. */
+  /** Runs a task if the step has started, even if it failed. The task gets `inputs`, and then the {@link StepOutcome}. */
   run<Inputs extends readonly unknown[]>(
     task: NoInfer<
       Task<[...{ [At in keyof Inputs]: Inputs[At] extends Ref<infer Value> ? Value : Inputs[At] }, StepOutcome<T>]>
@@ -67,7 +82,10 @@ export interface CompensationBuilder<T, Item = unknown> {
   ): { readonly [Name in keyof C]: (...inputs: TaskInputs<Arguments<C[Name]>>) => void }
   /** Starts a child run, under the same condition as `call`. */
   child<Input>(workflow: Workflow<Input>, input: NoInfer<Input | Ref<Input>>): void
-  /** Undoes a map: starts a child run for each item that has completed, with that item as its input. */
+  /**
+   * Undoes a map: starts a child run for each item that has completed. Its input is the item, not the item's result.
+   * Give `workflow` the option `onFailure: 'fail'`, so that a failure makes this run stuck and `run.retry` repeats it.
+   */
   each(workflow: Workflow<Item>): void
 }
 
@@ -120,14 +138,10 @@ export interface StepBuilder<Signals = AnySignals> {
     first: NoInfer<Input | Ref<Input>>,
     options?: LoopOptions,
   ): Ref<Round extends { readonly done: infer Value } ? Value : never>
-  /**
-   * Adds a step whose value is sent with `run.signal(name, data)`. The step is skipped if no signal arrives within
-   * `timeout`, which counts from the end of the steps given to `w.after`, or else from the start of the run. By
-   * default it waits forever. A signal that arrives early is kept.
-   */
+  /** Adds a step whose value is sent with `run.signal(name, data)`. A signal that arrives early is kept. */
   readonly waitForSignal: string extends keyof Signals
-    ? <T>(name: string, options?: { readonly timeout?: Duration }) => Ref<T>
-    : <Name extends keyof Signals>(name: Name, options?: { readonly timeout?: Duration }) => Ref<Signals[Name]>
+    ? <T>(name: string, options?: WaitForSignalOptions) => Ref<T>
+    : <Name extends keyof Signals>(name: Name, options?: WaitForSignalOptions) => Ref<Signals[Name]>
   /** Adds a durable timer. Use it with `w.after` to delay other steps. */
   sleep(duration: Duration): Ref<void>
 }

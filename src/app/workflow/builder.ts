@@ -3,7 +3,7 @@
 import { expectOptions, invalidArgument } from '../../common/base/arguments.js'
 import { type Duration, durationMs } from '../../common/base/duration.js'
 import { definitionOf, type EntityDefinition, expectId, type Handler } from '../entity/definition.js'
-import type { CompensationOptions, LoopOptions, MapOptions } from './builder-types.js'
+import type { CompensationOptions, LoopOptions, MapOptions, WaitForSignalOptions } from './builder-types.js'
 import {
   CHILDREN_MAX,
   type Edge,
@@ -92,7 +92,16 @@ export function buildGraph(build: Handler, settings: RunSettings, input: unknown
       'the workflow function returned a promise; it must build the graph synchronously, so await inside tasks',
     )
   }
+  expectTimeoutPolicies(nodes)
   return { nodes, result: inputOf(returned), ...settings }
+}
+
+/** Skipping is no safe default for a saga: an order that is never confirmed would complete, and keep the payment. */
+function expectTimeoutPolicies(nodes: readonly NodeSpec[]): void {
+  const signal = nodes.find(({ type, ms, onTimeout }) => type === 'signal' && ms !== undefined && !onTimeout)
+  if (signal === undefined || nodes.every(({ compensates }) => compensates === undefined)) return
+  const advice = "add onTimeout: 'fail' to undo the run, or onTimeout: 'skip' to go on without undoing anything"
+  throw invalid(`the signal ${signal.target} can time out in a workflow that has compensations; ${advice}`)
 }
 
 function stepBuilder(add: AddNode) {
@@ -126,10 +135,14 @@ function stepBuilder(add: AddNode) {
       return add({ type: 'loop', target: workflowName(workflow), ms: durationMs('delay', delay), maxRounds }, first)
     },
     sleep: (time: Duration) => add({ type: 'timer', target: 'sleep', ms: durationMs('the duration of w.sleep', time) }),
-    waitForSignal(target: string, options: { timeout?: Duration } = {}) {
-      expectOptions(options, { timeout: 'a duration or undefined' })
-      const { timeout } = options
-      return add({ type: 'signal', target, ...(timeout !== undefined && { ms: durationMs('timeout', timeout) }) })
+    waitForSignal(target: string, options: WaitForSignalOptions = {}) {
+      expectOptions(options, { timeout: 'a duration or undefined', onTimeout: 'a string or undefined' })
+      const { timeout, onTimeout } = options
+      if (onTimeout !== undefined && onTimeout !== 'skip' && onTimeout !== 'fail')
+        throw invalidArgument('onTimeout', onTimeout, "'skip' or 'fail'")
+      if (timeout === undefined && onTimeout) throw invalid(`the signal ${target} has onTimeout; give it a timeout too`)
+      if (timeout === undefined) return add({ type: 'signal', target })
+      return add({ type: 'signal', target, ms: durationMs('timeout', timeout), ...(onTimeout && { onTimeout }) })
     },
   }
 }

@@ -37,6 +37,7 @@ export interface NodeSpec {
   readonly inputs: readonly NodeInput[]
   /** The duration of a timer, the timeout of a signal, or the delay between the rounds of a loop. */
   readonly ms?: number
+  readonly onTimeout?: 'skip' | 'fail'
   readonly command?: string
   readonly concurrency?: number
   readonly collect?: false

@@ -72,7 +72,11 @@ export const reducers = {
     if (node.status === 'retrying') startAction(run, node, at)
     else if (node.spec.type === 'timer') setStatus(node, 'triggered', at)
     // A signal that has a value was sent with a delay. One without a value has timed out.
-    else if (node.spec.type === 'signal' && node.bytes === 0) setStatus(node, 'skipped', at)
+    else if (node.spec.type === 'signal' && node.bytes === 0) {
+      if (node.spec.onTimeout === 'fail')
+        failOnTimeout(run, node.name, `the signal ${node.name} did not arrive in time`, at)
+      else setStatus(node, 'skipped', at)
+    }
   }),
   completed: reducer((node, e: NodeEvent & SizedValue & AttemptInfo) =>
     node.children ? finishChildren(node, e, e.at) : setStatus(node, 'completed', e.at, e),
@@ -181,8 +185,7 @@ export const reducers = {
     stop(run!, { status: 'cancelled' }, at)
   },
   timedOut({ run }: RunEntityState, { at }: { at: number }): void {
-    const error = { step: '', name: 'TimeoutError', code: 'DEADLINE_EXCEEDED', message: 'the run exceeded its timeout' }
-    stop(run!, { status: 'failed', error }, at)
+    failOnTimeout(run!, '', 'the run exceeded its timeout', at)
   },
   terminated({ run }: RunEntityState, { at }: { at: number }): void {
     for (const node of run!.nodes) {
@@ -198,6 +201,10 @@ function reducer<E extends NodeEvent>(change: (node: NodeState, event: E, run: R
     change(run!.nodes[event.node]!, event, run!)
     advance(run!, event.at)
   }
+}
+
+function failOnTimeout(run: RunState, step: string, message: string, at: number): void {
+  stop(run, { status: 'failed', error: { step, name: 'TimeoutError', code: 'DEADLINE_EXCEEDED', message } }, at)
 }
 
 function countCompleted({ children }: NodeState, item: number): void {

@@ -11,6 +11,13 @@ import type { Task, TaskOptions } from './task-types.js'
 export class NonRetryableError extends Error {
   /** The name of the error class. */
   override readonly name = 'NonRetryableError'
+  /** An application-defined code, such as `'CARD_DECLINED'`. Unlike the message, it is shown to HTTP clients. */
+  readonly code: string | undefined
+
+  constructor(message?: string, options?: { readonly code?: string; readonly cause?: unknown }) {
+    super(message, options)
+    this.code = options?.code
+  }
 }
 brandClass(NonRetryableError, 'NonRetryableError')
 

@@ -141,7 +141,7 @@ export type TaskStatus =
   | 'sidelined'
   | 'failed'
   | 'cancelled'
-/** The status of a signal, timer, catch or replay input. A signal that times out is `skipped`. */
+/** The status of a signal, timer, catch or replay input. A signal that times out is `skipped` by default. */
 export type SignalStatus = 'pending' | 'triggered' | 'skipped' | 'cancelled'
 
 /** The error that a task threw. */

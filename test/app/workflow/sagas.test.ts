@@ -29,6 +29,36 @@ function checkoutFixture() {
   return { world, checkout, tasks: [charge, refund] }
 }
 
+describe('a signal that times out after a step with a compensation', () => {
+  const flow = workflow('flow', { shards: 1 }, (w, options: object) => {
+    const paid = w.call(Account, 'a').add(5)
+    w.compensate(paid).call(Account, 'a').add(-5)
+    w.after(paid).waitForSignal('confirm', options)
+    return paid
+  })
+
+  it("undoes the run with onTimeout: 'fail', even if no step needs the signal", () => {
+    return scenario({ modules: [flow, Account] }, async ({ app }) => {
+      await expect(app.invoke(flow, { timeout: '1s', onTimeout: 'fail' })).rejects.toMatchObject({
+        code: 'FAILED',
+        details: { step: 'confirm', code: 'DEADLINE_EXCEEDED' },
+      })
+      const confirmed = await app.start(flow, { timeout: '1s', onTimeout: 'fail' })
+      await confirmed.signal('confirm')
+      expect(await confirmed.result()).toBe(5)
+    })
+  })
+
+  it('needs a valid onTimeout', () => {
+    return scenario({ modules: [flow, Account] }, async ({ app }) => {
+      expect(await errorOf(app.start(flow, { timeout: '1s' }))).toContain("add onTimeout: 'fail'")
+      expect(await errorOf(app.start(flow, { timeout: '1s', onTimeout: 'undo' }))).toContain("'skip' or 'fail'")
+      expect(await errorOf(app.start(flow, { onTimeout: 'fail' }))).toContain('give it a timeout')
+      expect(await app.invoke(flow, { timeout: '1s', onTimeout: 'skip' })).toBe(5)
+    })
+  })
+})
+
 describe('a compensation', () => {
   it.each([
     ['declines', 'result', 'FAILED: declined', 'refund failed'],

@@ -242,7 +242,7 @@ export class SagaWorkload {
 
   async #charge(ctx: TaskContext, item: Item, args: unknown[]): Promise<number> {
     const random = this.#random
-    if (this.#declines(item)) throw Object.assign(new NonRetryableError(ON_PURPOSE), { code: 'DECLINED' })
+    if (this.#declines(item)) throw new NonRetryableError(ON_PURPOSE, { code: 'DECLINED' })
     if (!this.#charges.has(ctx.idempotencyKey)) this.#charges.set(ctx.idempotencyKey, item.key)
     if (!this.#world.isHealed) {
       ctx.progress(ctx.attempt)

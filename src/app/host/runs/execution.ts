@@ -250,7 +250,7 @@ export class JobExecution {
     if (this.#isCancelled && !isDefinite) return { type: 'aborted' }
     const maxAttempts = isDefinite || error instanceof UnstorableResultError ? 1 : this.#task.maxAttempts
     if (this.#phase === 'running') {
-      const message = `${task} of ${type}/${id} failed, attempt ${attempt}${attempt < maxAttempts ? '' : ', the last'}: ${messageOf(error)}`
+      const message = `${task} of ${type}/${id} failed, attempt ${attempt}${attempt < maxAttempts ? '' : ', giving up'}: ${messageOf(error)}`
       this.#host.ports.logger.log(attempt < maxAttempts ? 'info' : 'warn', message, isDefinite ? {} : { error })
     }
     const delayMs =

@@ -1,0 +1,48 @@
+import { entity, RejectedError } from 'holdfast/app'
+import { z } from 'zod'
+import { Address, type Line, MAX_QUANTITY, Sku, totalCents } from './catalog.js'
+import { checkout } from './checkout.js'
+
+/** A shopping cart. The id is the customer's name. */
+export const Cart = entity(
+  'cart',
+  {
+    initialState: () => ({ quantities: new Map<Sku, number>(), checkouts: 0 }),
+    events: {
+      changed(state, { sku, quantity }: Line) {
+        if (quantity === 0) state.quantities.delete(sku)
+        else state.quantities.set(sku, quantity)
+      },
+      checkedOut(state) {
+        state.quantities.clear()
+        state.checkouts++
+      },
+    },
+    shards: 4,
+  },
+  {
+    schemas: { setQuantity: [Sku, z.int().min(0).max(MAX_QUANTITY)], checkOut: [Address] },
+    commands: {
+      setQuantity: (ctx, sku: Sku, quantity: number) => ctx.emit('changed', { sku, quantity }),
+      checkOut(ctx, address: string) {
+        const lines = linesOf(ctx.state.quantities)
+        if (lines.length === 0) throw new RejectedError('EMPTY_CART')
+        // One commit empties the cart and starts the run, so a double click cannot order twice.
+        ctx.emit('checkedOut')
+        const runId = `${ctx.id}/cart-${ctx.state.checkouts}`
+        ctx.send(checkout, runId).start({ customer: ctx.id, address, lines })
+        return runId
+      },
+    },
+    views: {
+      contents(state) {
+        const lines = linesOf(state.quantities)
+        return { lines, cents: totalCents(lines) }
+      },
+    },
+  },
+)
+
+function linesOf(quantities: ReadonlyMap<Sku, number>): Line[] {
+  return [...quantities].map(([sku, quantity]) => ({ sku, quantity }))
+}
