@@ -1,6 +1,6 @@
 import { once } from 'node:events'
 import net from 'node:net'
-import { afterAll, beforeAll, expect, it } from 'vitest'
+import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
 import { ClientCore } from '../../src/client/core.js'
 import { AuthConnection } from '../../src/client/grpc/auth-connection.js'
 import { GrpcConnector } from '../../src/client/grpc/connector.js'
@@ -9,6 +9,7 @@ import { newSessionId, realClock, realRandom } from '../../src/client/real-ports
 import type { NodeId } from '../../src/common/base/ids.js'
 import { limits } from '../../src/common/base/limits.js'
 import type { Connector } from '../../src/common/grpc/connector-port.js'
+import { ClientLoad } from '../../src/server/api/client-load.js'
 import { TlsFixture } from '../common/security/fixture.js'
 import { eventually, freeAddress, rejectionOf, waitUntilServing } from './support.js'
 
@@ -72,6 +73,15 @@ it('a tunnel to a follower serves reads, writes and watches, with the permission
   expect(await db.auth.whoAmI()).toMatchObject({ user: 'cart' })
   for (const call of [() => db.put('other', 1), () => db.get('other'), () => db.cluster.split('cart 5')])
     expect(await rejectionOf(call())).toMatchObject({ code: 'PERMISSION_DENIED' })
+})
+
+it('both the gateway and the target charge a forwarded request to its user', async () => {
+  const db = await confinedTo(await tunnelToFollower(), 'user-cart')
+  const charged = vi.spyOn(ClientLoad.prototype, 'add')
+  onTestFinished(() => charged.mockRestore())
+  await db.put('cart charged', 'x'.repeat(10_000))
+  const users = charged.mock.calls.filter(([, { bytes }]) => bytes > 10_000).map(([{ user }]) => user)
+  expect(users.slice(-2)).toEqual(['cart', 'cart'])
 })
 
 it('a gateway relays more results than it may buffer', async () => {

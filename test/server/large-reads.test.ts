@@ -4,6 +4,8 @@ import { ServerFixture, type TestNode } from './support.js'
 
 /** The results are together larger than every limit on the replies to one client. */
 const READS = 120
+/** A read is shed after half of its timeout, which a busy machine must not reach. */
+const timeout = 300_000
 const fixture = new ServerFixture()
 let node: TestNode
 
@@ -22,10 +24,10 @@ async function executedGets(): Promise<number> {
 const readers = {
   async 'the SDK'() {
     const db = await fixture.connect([node])
-    return async () => expect((await db.get<Uint8Array>('large'))?.length).toBe(1_000_000)
+    return async () => expect((await db.get<Uint8Array>('large', { timeout }))?.length).toBe(1_000_000)
   },
   async 'plain gRPC'() {
-    const call = protoClient(node.client, fixture)
+    const call = protoClient(node.client, fixture, timeout)
     return async () => expect(codeOf(await call('KeyValue', 'Get', { key: Buffer.from('large') }))).toBeUndefined()
   },
 }
@@ -42,7 +44,6 @@ it.each(Object.entries(readers))(
     await modest()
     expect(finished).toBeLessThan(READS / 2)
     await Promise.all(reads)
-    // On a slow machine, the SDK repeats a few attempts that take too long.
-    expect(((await executedGets()) - before) / READS).toSatisfy((ratio: number) => ratio > 1 && ratio < 1.25)
+    expect((await executedGets()) - before).toBe(READS + 1)
   },
 )

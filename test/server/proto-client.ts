@@ -17,7 +17,7 @@ type Method = (
 const OWN_CONNECTION = { 'grpc.use_local_subchannel_pool': 1 }
 
 /** A client that uses only the .proto files, like clients in other languages. */
-export function protoClient(address: string, fixture: ServerFixture) {
+export function protoClient(address: string, fixture: ServerFixture, timeoutMs = 30_000) {
   const v1 = services()
   const clients = new Map<string, grpc.Client>()
   fixture.onCleanup(async () => {
@@ -28,7 +28,7 @@ export function protoClient(address: string, fixture: ServerFixture) {
     clients.set(service, client)
     const call = (client as unknown as Record<string, Method>)[method]!
     return new Promise((resolve) => {
-      const options = { deadline: Date.now() + 30_000 }
+      const options = { deadline: Date.now() + timeoutMs }
       call.call(client, request, options, (error, reply) => resolve({ error, reply: reply ?? {} }))
     })
   }

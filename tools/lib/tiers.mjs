@@ -43,6 +43,7 @@ export const SLOW = [
   'test/examples/serverless.test.ts',
   'test/examples/shop-start.test.ts',
   'test/server/arguments.test.ts',
+  'test/server/backup/old-clients.test.ts',
   'test/server/backup/unsupported.test.ts',
   'test/server/copies.test.ts',
   'test/server/drain.test.ts',

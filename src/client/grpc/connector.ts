@@ -3,7 +3,7 @@ import { HoldfastError } from '../../common/base/errors.js'
 import type { NodeId } from '../../common/base/ids.js'
 import type { Clock } from '../../common/base/ports.js'
 import type { ClientConnection, ConnectionEvents, Connector } from '../../common/grpc/connector-port.js'
-import { type Dialer, FORWARD_KEY, plainDialer } from '../../common/grpc/dialer.js'
+import { CHARGE_TO_KEY, type Dialer, FORWARD_KEY, plainDialer } from '../../common/grpc/dialer.js'
 import { FrameWriter } from '../../common/grpc/frame-writer.js'
 import { Keepalive } from '../../common/grpc/keepalive.js'
 import { streamMethods } from '../../common/grpc/methods.js'
@@ -46,12 +46,18 @@ export class GrpcConnector implements Connector {
    * connection was refused or lost, was silent for 1.5 s, or brought no hello within 2.5 s; else the node's error.
    * After `close()` there are no events.
    */
-  connect(address: string, events: ConnectionEvents): PausableConnection {
-    return new GrpcConnection({ address, forwardTo: null }, events, this.#timers, this.#dialer)
+  connect(address: string, events: ConnectionEvents): ClientConnection {
+    return new GrpcConnection({ address, headers: {} }, events, this.#timers, this.#dialer)
+  }
+
+  /** Opens a gateway's connection to the target of a stream that it forwards for `user`. */
+  relay(address: string, user: string, events: ConnectionEvents): PausableConnection {
+    return new GrpcConnection({ address, headers: { [CHARGE_TO_KEY]: user } }, events, this.#timers, this.#dialer)
   }
 
   forward(gateway: string, node: NodeId, events: ConnectionEvents): ClientConnection {
-    return new GrpcConnection({ address: gateway, forwardTo: node }, events, this.#timers, this.#dialer)
+    const headers = { [FORWARD_KEY]: String(node) }
+    return new GrpcConnection({ address: gateway, headers }, events, this.#timers, this.#dialer)
   }
 }
 
@@ -70,7 +76,7 @@ class GrpcConnection implements PausableConnection {
   #pings = 0
 
   constructor(
-    { address, forwardTo }: { address: string; forwardTo: NodeId | null },
+    { address, headers }: { address: string; headers: Record<string, string> },
     events: ConnectionEvents,
     timers: Timers,
     dialer: Dialer,
@@ -80,7 +86,7 @@ class GrpcConnection implements PausableConnection {
     this.#timers = timers
     this.#cancelKeepalive = timers.setTimer(PING_EVERY_MS, () => this.#onKeepaliveTimer())
     try {
-      this.#dial(dialer, forwardTo)
+      this.#dial(dialer, headers)
     } catch (error) {
       const message = `${address}: ${error instanceof Error ? error.message : String(error)}, expected host:port`
       queueMicrotask(() => this.#fail(new HoldfastError('INVALID_ARGUMENT', message, { cause: error })))
@@ -109,9 +115,9 @@ class GrpcConnection implements PausableConnection {
     else this.#call?.resume()
   }
 
-  #dial(dialer: Dialer, forwardTo: NodeId | null): void {
+  #dial(dialer: Dialer, headers: Record<string, string>): void {
     const metadata = dialer.metadata()
-    if (forwardTo !== null) metadata.set(FORWARD_KEY, String(forwardTo))
+    for (const [key, value] of Object.entries(headers)) metadata.set(key, value)
     this.#client = dialer.client(this.#address)
     const { path, requestSerialize, responseDeserialize } = streamMethods.connect
     const call = this.#client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize, metadata)

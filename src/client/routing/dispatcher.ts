@@ -29,7 +29,7 @@ import { LinkPool } from './link-pool.js'
 import { NodeDiscovery } from './node-discovery.js'
 import { pickLink, pickReplica } from './picker.js'
 import { planOf, type RoutingPlan } from './plan.js'
-import { type CachedRoute, RouteCache } from './route-cache.js'
+import { type CachedRoute, isSameRoute, RouteCache } from './route-cache.js'
 import { RouteFinder, type RouteFinderDeps } from './route-finder.js'
 
 const BACKOFF_MS_MIN = 8
@@ -214,7 +214,8 @@ export class Dispatcher implements CallOwner, LinkOwner {
 
   #sendTo(call: Call, route: CachedRoute): void {
     if (call.route !== route) {
-      call.cancelReadAttempts()
+      // A lookup often finds the same route again. A read that waits at a busy node must then keep its place.
+      if (call.route === null || !isSameRoute(call.route, route)) call.cancelReadAttempts()
       // After a split, the node that rejected the call for the old range may well lead the new one.
       call.avoidedLink = null
     }

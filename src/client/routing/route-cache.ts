@@ -74,6 +74,11 @@ export function keyBelow(end: Key | null): Key {
   return (last === 0 ? head : `${head}${String.fromCharCode(last - 1)}\xff\xff\xff\xff\xff\xff\xff\xff`) as Key
 }
 
+/** Whether a request is the same for both routes. */
+export function isSameRoute(a: CachedRoute, b: CachedRoute): boolean {
+  return isSame(a.descriptor, b.descriptor) && a.span.start === b.span.start && a.span.end === b.span.end
+}
+
 function isSame(a: Descriptor, b: Descriptor): boolean {
   return a.range === b.range && a.generation === b.generation && a.epoch === b.epoch
 }

@@ -10,6 +10,8 @@ import { targetOf } from './name-resolver.js'
 export const AUDIT_KEY = 'holdfast-audit'
 /** The metadata key with which a client asks a node to forward its stream. The value is the id of the target node. */
 export const FORWARD_KEY = 'holdfast-forward-to'
+/** The metadata key with which a node names the user of a stream that it forwards. It affects only load accounting. */
+export const CHARGE_TO_KEY = 'holdfast-charge-to'
 const PLAIN_ADDRESSES_MAX = 1_024
 
 export interface DialerOptions {

@@ -5,6 +5,7 @@ import { NO_VERSION } from '../../common/base/ids.js'
 import { limits } from '../../common/base/limits.js'
 import type { Logger, Metrics } from '../../common/base/ports.js'
 import { principalOf } from '../../common/grpc/auth-interceptor.js'
+import { CHARGE_TO_KEY } from '../../common/grpc/dialer.js'
 import { FrameWriter } from '../../common/grpc/frame-writer.js'
 import { trySetReceiveWindow } from '../../common/grpc/receive-window.js'
 import { statusOf } from '../../common/grpc/statuses.js'
@@ -88,7 +89,7 @@ export class ClientSession implements ReplySink {
     this.#writer = new FrameWriter(this.#call, (bytes) => this.#releaseBytes(bytes))
     this.peer = options.call.getPeer()
     this.#guard = new StreamGuard(principalOf(options.call))
-    this.client = this.#guard.principal.client
+    this.client = chargedClient(options.call)
     this.#handler = options.handler
     this.#logger = options.logger
     this.#disconnect = options.disconnect
@@ -313,6 +314,13 @@ export class ClientSession implements ReplySink {
     if (this.#unsentBytes === 0) this.#onReleased(this)
     this.#handler.closed(this)
   }
+}
+
+/** A forwarded stream is charged to its user, who would otherwise gain a full share of this node with each stream. */
+function chargedClient(call: { readonly metadata: grpc.Metadata }): ClientId {
+  const { client, identity } = principalOf(call)
+  const user = identity.kind === 'node' ? call.metadata.get(CHARGE_TO_KEY)[0]?.toString() : undefined
+  return user === undefined ? client : { ...client, user }
 }
 
 function replyError(code: ErrorCode, message: string): ReplyError {

@@ -61,7 +61,7 @@ function forwardStream(call: Call, target: string, { self, connector, openSessio
   if (info === undefined) return fail('it knows no such node')
 
   const applyBackpressure = (): void => upstream.setPaused(session !== null && session.replyCapacity <= 0)
-  const upstream = connector.connect(info.clientAddress, {
+  const upstream = connector.relay(info.clientAddress, principalOf(call).client.user, {
     onOpen(hello) {
       if (hello.cluster !== self.cluster || hello.node !== info.node) {
         upstream.close()

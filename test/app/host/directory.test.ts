@@ -8,7 +8,7 @@ import { PageScan } from '../../../src/store/storage/state/page-scan.js'
 import { type SimulatedCluster, simulate } from '../../../src/testing/index.js'
 import { MemoryStateDb } from '../../../src/testing/simulator/world/state-db.js'
 import { isFullVolume } from '../../support/volume.js'
-import { List, scenario, upTo } from './fixtures.js'
+import { errorOf, List, scenario, upTo } from './fixtures.js'
 
 afterEach(() => vi.restoreAllMocks())
 
@@ -110,3 +110,10 @@ describe('failure detection', () => {
       expect((await liveHosts(cluster)).length).toBeLessThan(10)
     }))
 })
+
+it('a caller that reaches the nodes but no host is told which address it needs', () =>
+  scenario({}, async ({ hosts, app }) => {
+    const heal = hosts[0]!.partition('callers')
+    expect(await errorOf(app.entity(List, 'a').add(1))).toMatch(/\(host .* at .*callers connect to hosts directly/)
+    heal()
+  }))

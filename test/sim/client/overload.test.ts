@@ -1,6 +1,7 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import type { Holdfast, HoldfastError } from '../../../src/client/index.js'
 import { limits } from '../../../src/common/base/limits.js'
+import { ReadExecutor } from '../../../src/store/replicas/reads/read-executor.js'
 import { SimCluster } from '../../../src/testing/simulator/cluster.js'
 
 // Computing takes no virtual time, so the bottleneck is a slow disk. The limits are scaled down with it, which keeps the
@@ -85,4 +86,19 @@ describe.each(['gets', 'puts'] as const)('at ten times the peak rate of %s', (na
     }
     expect(cluster.violations).toEqual([])
   })
+})
+
+it('reads that wait at a node for many attempt timeouts are executed once each', async () => {
+  const count = 300
+  const cluster = await slowCluster(count)
+  const [db, startMs] = [cluster.client(), cluster.nowMs]
+  const executed = vi.spyOn(ReadExecutor.prototype, 'serve')
+  onTestFinished(() => executed.mockRestore())
+  const keys = ['key 0', 'key 1', 'key 2', 'key 3', 'key 4', 'key 5']
+  await cluster.run(
+    () => Promise.all(Array.from({ length: count }, () => db.getMany(keys, { timeout: 200_000 }))),
+    200_000,
+  )
+  expect(cluster.nowMs - startMs).toBeGreaterThan(5_000)
+  expect(executed.mock.calls.length).toBe(count)
 })

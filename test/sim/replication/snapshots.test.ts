@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import type { NodeId, RangeId } from '../../../src/common/base/ids.js'
 import type { LimitValues } from '../../../src/common/base/limits.js'
-import { storageOf } from '../../../src/store/storage/state/keys.js'
+import { CHANGE_LOG_STORAGE, storageOf } from '../../../src/store/storage/state/keys.js'
 import { SimCluster } from '../../../src/testing/simulator/cluster.js'
 import { Client, get, k, origin, put, v } from '../../store/replicas/requests.js'
 import { expectValues, fill } from '../helpers.js'
@@ -66,6 +66,33 @@ describe('a replica that was down for some time', () => {
     expect([replicaOn(cluster, lagging)!.stateEpoch > 0, storageOn(cluster, lagging)]).toEqual([true, storage])
     cluster.crash(other)
     await expectValues(cluster, written)
+    expect(cluster.violations).toEqual([])
+  })
+
+  it.each([-5, -1])('misses nothing if change log record %i has vanished on the sender', async (lost) => {
+    const cluster = await startCluster('vanished', { logRetainedForFollowersBytes: 0, stateSyncEveryBytes: 1 })
+    await fill(cluster, 'a', 10, 500)
+    const [lagging] = followersOf(cluster)
+    await cluster.runFor(1_000)
+    cluster.crash(lagging)
+    await fill(cluster, 'b', 40, 1_000)
+    await cluster.runFor(1_000)
+    const keysOn = (id: number, storage?: number) =>
+      cluster
+        .node(id)
+        .disk.db.keys()
+        .filter((key) => storageOf(key) === storage)
+    const logKeysOn = (id: number) => keysOn(id, CHANGE_LOG_STORAGE).filter((key) => key[10] === DATA)
+    const leader = cluster.leaderOf(DATA)!
+    const logKeys = logKeysOn(leader)
+    const { db } = cluster.node(leader).disk
+    db.onRemove = () => {}
+    await cluster.run(() => new Promise((resolve) => db.remove([logKeys.at(lost)!], resolve)))
+    cluster.restart(lagging)
+    expect(await cluster.runWhile(() => !cluster.isCaughtUp, 30_000)).toBe(true)
+    await cluster.runFor(1_000)
+    expect(keysOn(lagging, storageOn(cluster, lagging)).length).toBe(50)
+    expect([lagging, leader].map((id) => logKeysOn(id).length)).toEqual([logKeys.length, logKeys.length])
     expect(cluster.violations).toEqual([])
   })
 })

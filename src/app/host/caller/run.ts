@@ -113,7 +113,8 @@ export class RunHandle implements Run {
         throw error
       const name = `${this.workflow}/${this.id}`
       const advice = `the run continues: call result() again, or inspect it with holdfast workflow describe ${name}`
-      throw new HoldfastError('DEADLINE_EXCEEDED', `${name} has no result after ${waitMs} ms; ${advice}`, {
+      const reason = error.code === 'UNAVAILABLE' ? ` (${error.message})` : ''
+      throw new HoldfastError('DEADLINE_EXCEEDED', `${name} has no result after ${waitMs} ms${reason}; ${advice}`, {
         cause: error,
       })
     } finally {

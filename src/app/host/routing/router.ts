@@ -9,6 +9,8 @@ import { Directory } from './directory.js'
 import { HostLink } from './link.js'
 import { HostWaiters, Waker } from './waker.js'
 
+const NOT_FORWARDED = 'callers connect to hosts directly, so a tunnel or load balancer to the nodes is not enough'
+
 /** The host in this process. */
 export interface LocalHost {
   readonly name: string
@@ -217,7 +219,7 @@ export class Router {
     const [explained, isDeployed] = await Promise.all([this.#explainNoHost(type, shard), mayWake && this.#waker.wake()])
     if (!isDeployed) return explained
     if (this.hostOf(type, shard) === null && !this.#isClosed) await this.#hostWaiters.wait()
-    return unavailable(`no host that can be reached runs ${type}; to see why, run \`holdfast app status ${app}\``)
+    return this.#noHostReached(type, shard, `to see why, run \`holdfast app status ${app}\``)
   }
 
   /** Refreshes the directory, and builds an error that explains why no host can serve the shard. */
@@ -234,9 +236,16 @@ export class Router {
       const message = `no host of the app ${app} has ever run ${formatArgument(type)}, ${known}; ${advice}`
       return failure({ code: 'INVALID_ARGUMENT', message })
     }
+    return this.#noHostReached(type, shard, advice)
+  }
+
+  #noHostReached(type: string, shard: number, advice: string): Failure {
     const schemaVersion = this.minVersionOf(type, shard)
-    const problems = this.ranking(type, shard).map((host) => (host instanceof HostLink ? ` (${host.downReason})` : ''))
+    const problems = this.ranking(type, shard).flatMap((host) =>
+      host instanceof HostLink && host.state === 'down' ? ` (${host.downReason})` : [],
+    )
+    const hint = problems.length === 0 ? '' : `${NOT_FORWARDED}. If the hosts are down: `
     const what = schemaVersion > 1 ? `${type} with version ${schemaVersion} or higher` : type
-    return unavailable(`no host that can be reached runs ${what}${problems.slice(0, 3).join('')}; ${advice}`)
+    return unavailable(`no host that can be reached runs ${what}${problems.slice(0, 3).join('')}; ${hint}${advice}`)
   }
 }

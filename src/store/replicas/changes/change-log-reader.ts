@@ -1,9 +1,9 @@
 import type { Version } from '../../../common/base/ids.js'
-import { changeLogHead } from '../../kv/state-machine.js'
 import type { ChangeLogRecord } from '../../kv/types.js'
 import type { StateStore } from '../../storage/types.js'
 import type { Replica } from '../replica.js'
 import { changeLogAbove } from '../snapshots/plan.js'
+import { findMissingRecord, reportMissingRecord } from './change-log-links.js'
 
 /** All change log records after a requested version, up to `upTo`. */
 interface ChangeLogSection {
@@ -43,22 +43,18 @@ export function readChangeLogSection(
   const slices = changeLogAbove(bookkeeping, after)
   const isRetained = () => replica.stateEpoch === stateEpoch && hasChangeLogAbove(replica, after)
 
-  const reportMissing = (timestamp: Version): void => {
-    const { range } = slices.find(({ to }) => timestamp <= to)!
-    const page = { range, from: (timestamp - 1) as Version, to: timestamp, bytesMax, mustExist: isRetained }
-    state.readChangeLog(page, () => done('corrupt'))
-  }
+  const reportMissing = (timestamp: Version): void =>
+    reportMissingRecord(state, { slices, timestamp, isRetained }, () => done(isRetained() ? 'corrupt' : 'outdated'))
   const readSlice = (index: number): void =>
     state.readChangeLog({ ...slices[index]!, bytesMax }, (records, isFull) => {
       if (!isRetained()) return done('outdated')
       if (records === null) return done('corrupt')
       const isEnd = !isFull && index === slices.length - 1
       if (records.length === 0 && !isEnd) return readSlice(index + 1)
-      const links = [...records.map(({ previous }) => previous), ...(isEnd ? [changeLogHead(bookkeeping)] : [])]
-      const broken = links.find(({ version }, at) => version > (records[at - 1]?.timestamp ?? after))
-      if (broken !== undefined) return reportMissing(broken.version)
+      const missing = findMissingRecord(records, { after, lastLogged: isEnd ? bookkeeping.lastLogged : null })
+      if (missing !== undefined) return reportMissing(missing)
       const upTo = isEnd ? bookkeeping.clock : records.at(-1)!.timestamp
-      done({ records, upTo, digestBefore: links[0]!.digest, isFull })
+      done({ records, upTo, digestBefore: (records[0]?.previous ?? bookkeeping).digest, isFull })
     })
   if (slices.length === 0) done('outdated')
   else readSlice(0)

@@ -1,7 +1,9 @@
 import { type Key, NO_VERSION, type Version } from '../../../common/base/ids.js'
 import { contains, isBefore } from '../../../common/base/span.js'
+import { maxVersion } from '../../../common/base/version.js'
 import type { ChangeLogRecord, RangeMetadata } from '../../kv/types.js'
 import type { Checkpoint, RecordId, SnapshotPosition, StateChunk, StateSlice, StateStore } from '../../storage/types.js'
+import { findMissingRecord, reportMissingRecord } from '../changes/change-log-links.js'
 import type { SnapshotProgress } from '../ports.js'
 import { type ChangeLogSlice, includesKeys, snapshotSlices } from './plan.js'
 
@@ -11,6 +13,8 @@ export interface SnapshotCursor {
   /** The last key and version read, or null if all records were read. */
   readonly after: SnapshotPosition | null
   readonly afterChangeLog: Version | null
+  /** No change log record is missing up to this version. Unlike `afterChangeLog`, it carries over to the next slice. */
+  readonly verifiedUpTo: Version
   /** How many of the MVCC records that the next change log record refers to have been read already. */
   readonly recordsRead: number
 }
@@ -49,6 +53,8 @@ export class SnapshotReader {
   readonly #storages: Checkpoint['storages']
   readonly #slices: readonly StateSlice[]
   readonly #upTo: Version
+  readonly #lastLogged: Version
+  readonly #isRetained: () => boolean
   readonly #bytesMax: () => number
   readonly #isIncremental: boolean
   /** What the receiver had when the transfer began. */
@@ -62,6 +68,8 @@ export class SnapshotReader {
       storages: Checkpoint['storages']
       progress: SnapshotProgress
       bytesMax(): number
+      /** Whether the snapshot's data is still protected from deletion. */
+      isRetained(): boolean
     },
   ) {
     const { bookkeeping, storages, progress } = source
@@ -69,13 +77,16 @@ export class SnapshotReader {
     this.#storages = storages
     this.#slices = snapshotSlices(bookkeeping, storages, progress)
     this.#upTo = bookkeeping.clock
+    this.#lastLogged = bookkeeping.lastLogged
+    this.#isRetained = source.isRetained
     this.#bytesMax = source.bytesMax
     // The snapshot is incremental if the receiver has some of this range's keys or of its own change log. History from
     // before the range was split off does not count, because even a new replica may share that with a related range on
     // its node (see `localAncestorLogEnd`).
     this.#isIncremental = includesKeys(progress) || progress.upTo > (bookkeeping.lineage?.to ?? NO_VERSION)
     this.since = progress
-    this.start = { slice: 0, after: progress.after, afterChangeLog: null, recordsRead: 0 }
+    const verifiedUpTo = maxVersion(progress.upTo, bookkeeping.gcThreshold)
+    this.start = { slice: 0, after: progress.after, afterChangeLog: null, verifiedUpTo, recordsRead: 0 }
   }
 
   /** Reads the chunk at `cursor`, skipping empty slices. `done` gets null if the data is corrupt. */
@@ -124,6 +135,12 @@ export class SnapshotReader {
     const page = { range, from: cursor.afterChangeLog ?? from, to, bytesMax }
     this.#state.readChangeLog(page, (found, more) => {
       if (found === null) return done(null)
+      const isLastLog = to === this.#upTo
+      const lastLogged = isLastLog && !more ? this.#lastLogged : null
+      const missing = findMissingRecord(found, { after: cursor.verifiedUpTo, lastLogged })
+      if (missing !== undefined) return this.#reportMissing(missing, done)
+      // Only the next slice reveals that an ancestor's last record is missing, so the progress must not get there first.
+      const staysInSlice = more || (!isLastLog && found.length > 0)
       const recordIds = found.map((record) => this.#referencedRecords(record, cursor.after))
       const wanted = recordIds.flat().slice(cursor.recordsRead)
       const take = (records: StateChunk['records'] | null): void => {
@@ -134,12 +151,22 @@ export class SnapshotReader {
           recordsRead -= recordIds[completeCount++]!.length
         const changeLogs = found.slice(0, completeCount).map((record) => ({ range, record }))
         const afterChangeLog = changeLogs.at(-1)?.record.timestamp ?? cursor.afterChangeLog
-        const position = { ...cursor, afterChangeLog, recordsRead }
-        this.#finishStep({ chunk: { records, changeLogs }, more: more || completeCount < found.length, position }, done)
+        const verifiedUpTo = maxVersion(cursor.verifiedUpTo, afterChangeLog ?? NO_VERSION)
+        const position = { ...cursor, afterChangeLog, verifiedUpTo, recordsRead }
+        this.#finishStep(
+          { chunk: { records, changeLogs }, more: staysInSlice || completeCount < found.length, position },
+          done,
+        )
       }
       if (wanted.length === 0) take([])
       else this.#state.readRecordsById(wanted, { bytesMax: this.#bytesMax() }, take)
     })
+  }
+
+  /** Fails the read. The receiver would inherit the gap, and in an incremental snapshot also miss the record's writes. */
+  #reportMissing(timestamp: Version, done: Done): void {
+    const slices = this.#slices.filter((slice) => slice.kind === 'changeLog')
+    reportMissingRecord(this.#state, { slices, timestamp, isRetained: this.#isRetained }, () => done(null))
   }
 
   /**

@@ -297,7 +297,8 @@ export class SnapshotSender {
       return false
     }
     const bytesMax = () => this.#deps.throttle.chunkBytes(this.#chunkUrgency(outgoing))
-    outgoing.reader ??= new SnapshotReader(this.#deps.state, { bookkeeping, storages, progress, bytesMax })
+    const isRetained = () => this.#outgoing.has(offer.id)
+    outgoing.reader ??= new SnapshotReader(this.#deps.state, { bookkeeping, storages, progress, bytesMax, isRetained })
     return true
   }
 
