@@ -228,7 +228,7 @@ it('the placement report estimates when a decommission will finish', () =>
     },
   ))
 
-it('the endless snapshot of a range that grows faster than the rate blocks no other snapshot', () => {
+it('the long snapshot of a large, growing range blocks no other snapshot', () => {
   const slots = { snapshotsInMax: 1, snapshotsOutMax: 1, snapshotSlotMs: 5_000 }
   const limits = { ...slots, snapshotBytesPerSecond: 20_000, snapshotMsMax: 2_000 }
   return withPlacementFixture({ ranges: 2, limits }, async ({ db, join, move, replica, sleep }) => {
@@ -236,6 +236,7 @@ it('the endless snapshot of a range that grows faster than the rate blocks no ot
     await join()
     for (const range of [2, 3]) await db.cluster.transferLeader({ range, to: 1 })
     await db.batch(rowsOf('k10'))
+    await db.batch(rowsOf('k10 more'))
     await db.batch(rowsOf('k11').slice(0, 10))
     for (let second = 0; second < 20; second++) {
       if (second === 0 || second === 3) void move(second === 0 ? 2 : 3, [1, 2, 4]).catch(() => {})
@@ -243,5 +244,24 @@ it('the endless snapshot of a range that grows faster than the rate blocks no ot
       await sleep(1_000)
     }
     expect([2, 3].map((range) => replica(4, range)?.hasState)).toEqual([false, true])
+  })
+})
+
+it('four ranges that grow faster than the rate finish their snapshots, and so does one that waits for a slot', () => {
+  const limits = { snapshotBytesPerSecond: 40_000, snapshotMsMax: 2_000, snapshotSlotMs: 1_000 }
+  return withPlacementFixture({ ranges: 5, limits }, async ({ db, join, move, replica, sleep }) => {
+    const ranges = [2, 3, 4, 5, 6]
+    const missing = () => ranges.filter((range) => !replica(4, range)?.hasState)
+    await db.cluster.configure({ paused: true })
+    await join()
+    for (const range of ranges) await db.cluster.transferLeader({ range, to: 1 })
+    for (const key of rangeKeys(5)) await db.batch(rowsOf(key).slice(0, 30))
+    for (const range of ranges.slice(0, 4)) void move(range, [1, 2, 4]).catch(() => {})
+    for (let second = 0; second < 40 && missing().length > 0; second++) {
+      if (second === 6) void move(6, [1, 2, 4]).catch(() => {})
+      for (const key of rangeKeys(4)) await db.batch(rowsOf(`${key} z${100 + second}`).slice(0, 12))
+      await sleep(1_000)
+    }
+    expect(missing()).toEqual([])
   })
 })

@@ -333,6 +333,14 @@ describe('the state store', () => {
     expect(text(store.peek({ storage, key: 'b' }))).toBe('old')
   })
 
+  test.each([false, true])('scans many often-written keys without reading their history (reverse: %s)', (reverse) => {
+    for (let i = 1; i <= 6_000; i++) store.write(batchOf(`hot ${i % 20}`, i, `${i}`), 0)
+    steps.runAll()
+    db.rowsRead = 0
+    expect(scanned({ at: 6_000, limit: 20, reverse }).rows).toHaveLength(20)
+    expect(db.rowsRead).toBeLessThan(500)
+  })
+
   test('scans past a key with thousands of versions without reading them all', () => {
     for (let i = 1; i <= 5000; i++) store.write(batchOf('hot', i, `${i}`), 0)
     store.write(batchOf('z', 5001, 'last'), 0)

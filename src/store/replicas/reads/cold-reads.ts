@@ -45,8 +45,8 @@ interface KeyBatch {
 
 /** The progress of a fetch. */
 interface FetchProgress extends Omit<Fetch, 'lookups'> {
-  readonly found: readonly (StoredValue | null)[]
-  readonly bytes: number
+  readonly found: (StoredValue | null)[]
+  bytes: number
 }
 
 /**
@@ -139,8 +139,11 @@ export class ColdReads {
           for (const { fetch } of rest) fetch.cancel()
           progress.done(lost.length > 0 ? 'lost' : 'corrupt')
         } else {
-          const bytes = more.reduce((sum, each) => sum + (each?.value?.length ?? 0), progress.bytes)
-          this.#fetchNext({ ...progress, found: [...progress.found, ...more], bytes }, rest)
+          for (const each of more) {
+            progress.found.push(each)
+            progress.bytes += each?.value?.length ?? 0
+          }
+          this.#fetchNext(progress, rest)
         }
         this.#onReadDone(batch.weight)
       })

@@ -1,4 +1,4 @@
-import type { IncarnationId, LogIndex, NodeId, RangeId, ReplicaId } from '../../../common/base/ids.js'
+import type { IncarnationId, LogIndex, NodeId, RangeId, ReplicaId, Version } from '../../../common/base/ids.js'
 import { NO_INDEX } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
 import type { Logger, Metrics } from '../../../common/base/ports.js'
@@ -70,6 +70,10 @@ interface OutgoingSnapshot {
   readonly startedMs: number
   /** When the snapshot got its slot. Unlike `startedMs`, this survives renewals. */
   readonly admittedMs: number
+  /** The range's clock at that time. Newer records are growth (see `isMostlyGrowth`). */
+  readonly admittedClock: Version
+  /** Whether the last chunk was mostly growth, so that the next one need not wait for the throttle. */
+  isSendingGrowth: boolean
   lastActivityMs: number
   offeredMs: number
   /**
@@ -91,6 +95,9 @@ interface OutgoingSnapshot {
    */
   isStalled: boolean
 }
+
+/** What a renewed snapshot inherits. */
+type Admission = Pick<OutgoingSnapshot, 'replica' | 'to' | 'node' | 'admittedMs' | 'admittedClock'>
 
 /** A replica that has installed a snapshot and is fetching the log after it. */
 interface CatchingUpReplica {
@@ -188,7 +195,7 @@ export class SnapshotSender {
     const slots = { limits, limit: 'snapshotsOutMax', nowMs } as const
     const isFull = !hasSlot(urgencyOf(replica, to, limits), this.#outgoing.values(), slots)
     if (node === null || !replica.hasState || isFull) replica.raft.reportSnapshot(to, null)
-    else this.#offer({ replica, to, node, admittedMs: nowMs })
+    else this.#offer({ replica, to, node, admittedMs: nowMs, admittedClock: replica.clock })
   }
 
   /**
@@ -196,18 +203,18 @@ export class SnapshotSender {
    * so it inherits the slot on both nodes. If it had to queue again, the receiver's progress could become too old to
    * resume from.
    */
-  #renew({ replica, to, node, offer, admittedMs }: OutgoingSnapshot): void {
+  #renew({ replica, to, node, offer, admittedMs, admittedClock }: OutgoingSnapshot): void {
     const peer = progressOf(replica, to)
     const isWanted = peer?.state === 'snapshot' || peer?.needsSnapshot
     if (!isWanted || replica.raft.term !== offer.term || !replica.hasState) return this.#end(offer.id, 'failed')
     // The urgency has dropped, so the snapshot may hold an extra slot for which it no longer qualifies.
     if (urgencyOf(replica, to, this.#deps.limits) < offer.urgency) return this.#end(offer.id, 'failed')
     this.#supersede(replica, to)
-    this.#offer({ replica, to, node, admittedMs })
+    this.#offer({ replica, to, node, admittedMs, admittedClock })
     this.#deps.markActive(replica)
   }
 
-  #offer({ replica, to, node, admittedMs }: Pick<OutgoingSnapshot, 'replica' | 'to' | 'node' | 'admittedMs'>): void {
+  #offer({ replica, to, node, admittedMs, admittedClock }: Admission): void {
     const id = this.#nextId++
     const bookkeeping = withoutObsoleteAncestors(replica.machine.bookkeeping)
     const offer: SnapshotOfferMessage = {
@@ -234,6 +241,8 @@ export class SnapshotSender {
       reader: null,
       startedMs: nowMs,
       admittedMs,
+      admittedClock,
+      isSendingGrowth: false,
       lastActivityMs: nowMs,
       offeredMs: nowMs,
       chunk: null,
@@ -327,7 +336,7 @@ export class SnapshotSender {
     const { throttle, limits, monotonicMs } = this.#deps
     if (!this.#bucket.hasTokens(monotonicMs())) return limits.hit('snapshotBytesPerSecondMax')
     const urgency = this.#chunkUrgency(outgoing)
-    if (!throttle.admits('out', { urgency, previousMs: outgoing.servedMs })) return
+    if (!outgoing.isSendingGrowth && !throttle.admits('out', { urgency, previousMs: outgoing.servedMs })) return
     outgoing.servedMs = monotonicMs()
     outgoing.pendingPull = null
     if (chunk !== null && pendingPull === chunk.sequence) return this.#send(outgoing, chunk)
@@ -353,7 +362,9 @@ export class SnapshotSender {
         return this.#end(id, 'failed')
       }
       const bytes = this.#deps.encodeChunk(read.chunk)
-      if (urgency < URGENCY.outage) throttle.out.take(bytes.length)
+      outgoing.isSendingGrowth = isMostlyGrowth(read.chunk, outgoing.admittedClock)
+      const sentUrgency = outgoing.isSendingGrowth ? URGENCY.outage : urgency
+      if (sentUrgency < URGENCY.outage) throttle.out.take(bytes.length)
       outgoing.next = read.next
       if (!read.last) this.#deps.limits.hit('snapshotChunkBytes')
       const positions = { since: reader.since, progress: reader.progressAt(read.next) }
@@ -366,7 +377,7 @@ export class SnapshotSender {
         sequence: pendingPull,
         last: read.last,
         ...positions,
-        urgency,
+        urgency: sentUrgency,
         bytes,
       }
       this.#send(outgoing, outgoing.chunk)
@@ -456,6 +467,18 @@ export class SnapshotSender {
     }
     return oldest
   }
+}
+
+/**
+ * Whether most of a chunk was written after the snapshot got its slot. Such chunks are not throttled, like the Raft
+ * entries that they replace. Otherwise each renewal of a fast-growing range would add more than was sent, and its
+ * snapshot would hold the slot forever. The throttled chunks add up to at most twice the range's initial size.
+ */
+function isMostlyGrowth({ records }: StateChunk, admittedClock: Version): boolean {
+  let balance = 0
+  for (const { key, value, version } of records)
+    balance += (version > admittedClock ? 1 : -1) * (key.length + (value?.length ?? 0))
+  return balance > 0
 }
 
 /** Sequence of the last chunk read; 0 if none was. */

@@ -31,8 +31,8 @@ export function slotsMax(limit: number): number {
 }
 
 /**
- * Whether another snapshot may start beside the `open` ones. A snapshot can run for minutes, or forever if its range
- * grows fast enough, and must not hold up others. So the limit has two exceptions:
+ * Whether another snapshot may start beside the `open` ones. A snapshot of a large range can run for minutes,
+ * and must not hold up others. So the limit has two exceptions:
  *
  * - Snapshots that have run for `snapshotSlotMs` do not count, up to as many as the limit itself.
  * - A snapshot that is more urgent than all counted ones may exceed it: by one for a repair, and by two for an outage.

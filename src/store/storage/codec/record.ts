@@ -4,6 +4,7 @@ import { codecNumber, storedCodecOf } from '../../../common/protocol/codecs.js'
 import { ByteReader } from '../../../common/protocol/log/bytes.js'
 import { CorruptionError } from '../../../common/protocol/log/errors.js'
 import type { StateRecord } from '../../kv/types.js'
+import { crc32OfPrefix } from './crc32.js'
 import { FORMAT, readPayloadHeader } from './header.js'
 
 // Layout of an MVCC record's value: header (see header.ts; required flag 1 marks a tombstone), codec tag (1 byte), user
@@ -48,12 +49,11 @@ export interface RecordValue {
 export function decodeRecordValue(physicalKey: Uint8Array, stored: Uint8Array): RecordValue {
   const end = stored.length - CHECKSUM_BYTES
   if (end < 0) throw new CorruptionError(`a state record is too short: ${stored.length} bytes`)
-  const actual = crc32(stored.subarray(0, end), crc32(physicalKey))
+  const actual = crc32OfPrefix(stored, end, crc32OfPrefix(physicalKey, physicalKey.length, 0))
   const checksum = ((stored[end]! << 24) | (stored[end + 1]! << 16) | (stored[end + 2]! << 8) | stored[end + 3]!) >>> 0
   if (checksum !== actual) throw new CorruptionError('a state record has a wrong checksum')
   const reader = new ByteReader(stored, 0, end)
   const flags = readPayloadHeader(reader, 'a state record', TOMBSTONE)
   const codec = storedCodecOf(reader.uint8())
-  const value = reader.bytesView(reader.remaining)
-  return { codec, value: (flags & TOMBSTONE) !== 0 ? null : value }
+  return { codec, value: (flags & TOMBSTONE) !== 0 ? null : reader.bytesView(reader.remaining) }
 }

@@ -1,9 +1,12 @@
 // CRC-32C, the checksum in LevelDB's files. Besides verifying data, repairs use it to find the end of a block and to
 // correct a single flipped bit.
 
+import type { TimeSlice } from './time-slice.js'
+
 /** Castagnoli's polynomial, reflected. zlib uses another one. */
 const POLYNOMIAL = 0x82f6_3b78
 const MASK_DELTA = 0xa282_ead8
+const SEARCH_STEP_BYTES = 65_536
 
 /** Eight tables, to process eight bytes at once (Kounavis and Berry, "slicing by 8"). */
 const tables = new Int32Array(8 * 256)
@@ -60,9 +63,10 @@ export function crc32c(bytes: Uint8Array, from: number, end: number): number {
  * Finds the end of the table block that begins at `from`, including its compression byte: the first position that is
  * followed by the checksum of everything before it. Returns null if there is none.
  */
-export function findBlockEnd(bytes: Buffer, from: number): number | null {
+export async function findBlockEnd(bytes: Buffer, from: number, slice: TimeSlice): Promise<number | null> {
   let crc = -1
   for (let offset = from; offset + 4 < bytes.length; offset++) {
+    if (offset % SEARCH_STEP_BYTES === 0 && slice.isOver) await slice.next()
     const byte = bytes[offset]!
     crc = (crc >>> 8) ^ tables[(crc ^ byte) & 0xff]!
     // A block ends with its compression type, which is 0 or 1, so no other byte can be the end.

@@ -188,17 +188,22 @@ export class LevelDb implements StateDb {
     seeks: readonly { gte: Uint8Array; lt: Uint8Array }[],
     done: (error: Error | null, found: readonly (DbRow | null)[]) => void,
   ): void {
-    const reads = seeks.map(({ gte, lt }) => this.#read({ gte, lt, reverse: false, limit: 1, bytesMax: 1 }))
-    toCallbacks(
-      // Wait for all iterators even if one fails, because a delete may begin after `done` (see ReadBarrier).
-      Promise.allSettled(reads).then(() => Promise.all(reads)),
-      (rows) =>
-        done(
-          null,
-          rows.map(([row]) => row ?? null),
-        ),
-      (error) => done(readError(error), []),
-    )
+    const found: (DbRow | null)[] = seeks.map(() => null)
+    let open = seeks.length
+    let failure: Error | null = null
+    // Wait for all iterators even if one fails, because a delete may begin after `done` (see ReadBarrier).
+    const onClosed = (error?: Error): void => {
+      if (error !== undefined) failure ??= readError(error)
+      if (--open <= 0) done(failure, failure === null ? found : [])
+    }
+    if (open === 0) queueMicrotask(onClosed)
+    for (const [index, { gte, lt }] of seeks.entries()) {
+      const onRows = (rows: readonly DbRow[]): void => {
+        found[index] = rows[0] ?? null
+        onClosed()
+      }
+      toCallbacks(this.#read({ gte, lt, reverse: false, limit: 1, bytesMax: 1 }), onRows, onClosed)
+    }
   }
 
   range(

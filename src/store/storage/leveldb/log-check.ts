@@ -1,6 +1,7 @@
 import { CorruptionError } from '../../../common/protocol/log/errors.js'
 import { readLogFile } from './log-format.js'
 import { type LevelManifest, listNumberedFiles, readWholeFile } from './manifest.js'
+import { TimeSlice } from './time-slice.js'
 import { readBytes, readUint32 } from './varint.js'
 
 const SEQUENCE_BYTES = 8
@@ -47,8 +48,10 @@ export async function checkLogs(
   }
   let nextSequence: number | null = null
   let problemsBeforeSentinel: number | null = null
+  const slice = new TimeSlice()
   for (const { path, number } of logs) {
     for (const item of readLogFile(await readWholeFile(path))) {
+      if (slice.isOver) await slice.next()
       if (item.kind === 'bad') {
         problems.push(`log file ${number}: ${item.problem}`)
         continue

@@ -14,6 +14,7 @@ import {
   TRAILER_BYTES,
   writeFooter,
 } from './table-format.js'
+import { TimeSlice } from './time-slice.js'
 import { writeVarint } from './varint.js'
 
 // Salvages a corrupt LevelDB table file (see table-format.ts for the layout). Tables hold "internal keys": the user key
@@ -41,12 +42,18 @@ interface IntactBlock {
  * Modifies `file`, in which unreadable parts must be zero. `isIntact` verifies individual records, because a compaction
  * may have copied corrupt ones into a block with a valid checksum.
  */
-export function rebuildTable(table: LiveTable, file: Buffer, isIntact: (entry: BlockEntry) => boolean): RebuiltTable {
+export async function rebuildTable(
+  table: LiveTable,
+  file: Buffer,
+  isIntact: (entry: BlockEntry) => boolean,
+): Promise<RebuiltTable> {
+  const slice = new TimeSlice()
   const blocks: IntactBlock[] = []
   const gaps: Omit<StateGap, 'upTo'>[] = []
   const last = () => blocks.at(-1)?.last ?? table.smallest
   let isGap = false
-  for (const handle of handlesOf(file) ?? searchBlocks(file)) {
+  for await (const handle of handlesOf(file) ?? searchBlocks(file, slice)) {
+    if (slice.isOver) await slice.next()
     const block = intactBlock(file, handle, isIntact)
     if (block === null) {
       isGap = true
@@ -64,7 +71,7 @@ export function rebuildTable(table: LiveTable, file: Buffer, isIntact: (entry: B
   if (blocks.length === 0 || compare(last(), table.largest) !== 0)
     gaps.push({ from: userKey(last()), to: singleKeyBounds(userKey(table.largest)).lt })
   if (blocks.length === 0) return { replacement: null, gaps }
-  return { replacement: { file: buildTable(blocks), smallest: blocks[0]!.first, largest: last() }, gaps }
+  return { replacement: { file: await buildTable(blocks, slice), smallest: blocks[0]!.first, largest: last() }, gaps }
 }
 
 function gapOf(from: Uint8Array, to: Uint8Array): Omit<StateGap, 'upTo'> {
@@ -88,12 +95,16 @@ function handlesOf(file: Buffer): readonly BlockHandle[] | null {
   const offset = file.length - FOOTER_BYTES
   if (offset < 0) return null
   const footer = file.subarray(offset)
+  const triedOffsets = new Set<number>()
   // The first iteration (-1) tries the footer unchanged.
   for (let bit = -1; bit < 8 * FOOTER_BYTES; bit++) {
     const candidate = Buffer.from(footer)
     if (bit >= 0) candidate[bit >> 3]! ^= 1 << (bit & 7)
     const blocks = nullIfCorrupt(() => {
       const { index } = readFooter(candidate, file.length)
+      // Many candidates differ only in the metaindex handle, and verifying a large index again would be slow.
+      if (triedOffsets.has(index.offset)) return null
+      triedOffsets.add(index.offset)
       const found = verifiedBlock(file, index)
       return found === null ? null : [...blocksOf(blockContents(found))]
     })
@@ -103,9 +114,9 @@ function handlesOf(file: Buffer): readonly BlockHandle[] | null {
 }
 
 /** Without an index, finds consecutive blocks by their checksums, up to the first corrupt one. */
-function* searchBlocks(file: Buffer): Generator<BlockHandle> {
+async function* searchBlocks(file: Buffer, slice: TimeSlice): AsyncGenerator<BlockHandle> {
   for (let offset = 0; ; ) {
-    const end = findBlockEnd(file, offset)
+    const end = await findBlockEnd(file, offset, slice)
     if (end === null) return
     yield { offset, size: end - offset - 1 }
     offset = end + TRAILER_BYTES - 1
@@ -145,17 +156,22 @@ function nullIfCorrupt<T>(read: () => T | null): T | null {
 }
 
 /** Builds a table with these keys, which must be ascending, and empty values. */
-export function tableOfKeys(keys: readonly Uint8Array[], sequence: number): NonNullable<RebuiltTable['replacement']> {
+export async function tableOfKeys(
+  keys: readonly Uint8Array[],
+  sequence: number,
+): Promise<NonNullable<RebuiltTable['replacement']>> {
+  const slice = new TimeSlice()
   const tag = Buffer.alloc(8)
   // The low byte is the type, and 1 means a put.
   tag.writeBigUInt64LE((BigInt(sequence) << 8n) | 1n)
   const entries = keys.map((key) => ({ key: Buffer.concat([key, tag]), value: new Uint8Array() }))
   const [first, last] = [entries[0]!.key, entries.at(-1)!.key]
-  return { file: buildTable([{ bytes: buildBlock(entries), first, last }]), smallest: first, largest: last }
+  const bytes = await buildBlock(entries, slice)
+  return { file: await buildTable([{ bytes, first, last }], slice), smallest: first, largest: last }
 }
 
 /** Assembles a table file from data blocks. It has no filter block, which is optional in LevelDB. */
-function buildTable(blocks: readonly IntactBlock[]): Uint8Array {
+async function buildTable(blocks: readonly IntactBlock[], slice: TimeSlice): Promise<Uint8Array> {
   const chunks: Uint8Array[] = []
   let length = 0
   const add = (chunk: Uint8Array): Uint8Array => {
@@ -164,17 +180,33 @@ function buildTable(blocks: readonly IntactBlock[]): Uint8Array {
     length += chunk.length
     return handle
   }
-  const index = blocks.map(({ bytes, last }) => ({ key: last, value: add(bytes) }))
-  const handles = [add(buildBlock([])), add(buildBlock(index))] as const
-  return Buffer.concat([...chunks, writeFooter(...handles)])
+  const index: BlockEntry[] = []
+  for (const { bytes, last } of blocks) {
+    if (slice.isOver) await slice.next()
+    index.push({ key: last, value: add(bytes) })
+  }
+  const handles = [add(await buildBlock([], slice)), add(await buildBlock(index, slice))] as const
+  return concat([...chunks, writeFooter(...handles)], slice)
+}
+
+async function concat(chunks: readonly Uint8Array[], slice: TimeSlice): Promise<Buffer> {
+  const joined = Buffer.allocUnsafe(chunks.reduce((sum, { length }) => sum + length, 0))
+  let offset = 0
+  for (const chunk of chunks) {
+    if (slice.isOver) await slice.next()
+    joined.set(chunk, offset)
+    offset += chunk.length
+  }
+  return joined
 }
 
 /** Builds an uncompressed block in which every entry is a restart point. */
-function buildBlock(entries: readonly BlockEntry[]): Buffer {
+async function buildBlock(entries: readonly BlockEntry[], slice: TimeSlice): Promise<Buffer> {
   const chunks: Uint8Array[] = []
   const restarts: number[] = entries.length === 0 ? [0] : []
   let length = 0
   for (const { key, value } of entries) {
+    if (slice.isOver) await slice.next()
     const head = [0, key.length, value.length].map(writeVarint)
     restarts.push(length)
     for (const chunk of [...head, key, value]) {
@@ -184,7 +216,7 @@ function buildBlock(entries: readonly BlockEntry[]): Buffer {
   }
   const tail = Buffer.alloc(4 * restarts.length + 4 + TRAILER_BYTES)
   for (const [index, restart] of [...restarts, restarts.length].entries()) tail.writeUInt32LE(restart, 4 * index)
-  const block = Buffer.concat([...chunks, tail])
+  const block = await concat([...chunks, tail], slice)
   const end = block.length - 4
   block.writeUInt32LE(maskedCrc32c(block, 0, end), end)
   return block

@@ -60,7 +60,7 @@ export async function repairTables(
   }
   for (const [table, problem] of corruptTables) {
     const file = await readBestEffort(join(directory, tableName(table.number)))
-    const { replacement, gaps } = rebuildTable(table, file ?? Buffer.alloc(0), isIntact)
+    const { replacement, gaps } = await rebuildTable(table, file ?? Buffer.alloc(0), isIntact)
     tables.delete(table.number)
     if (replacement !== null) await add(table.level, replacement)
     missing.push(...gaps)
@@ -76,7 +76,7 @@ export async function repairTables(
   }
   // Restore the sync markers that were in dropped blocks, in a new level-0 table.
   const lost = markers.filter((key) => missing.some((gap) => isWithin(key, gap)))
-  if (lost.length > 0) await add(0, tableOfKeys(lost, manifest.lastSequence))
+  if (lost.length > 0) await add(0, await tableOfKeys(lost, manifest.lastSequence))
   return {
     corruption: corruptions.length === 0 ? null : corruptions.reduce(mergeCorruption),
     commit: () => writeManifest(directory, manifest, { tables: [...tables.values()], nextFile }),
@@ -90,7 +90,7 @@ function isWithin(key: Uint8Array, { from, to }: Omit<StateGap, 'upTo'>): boolea
 /** Whether the table has a corrupt record. This also finds one inside a block whose checksum is valid. */
 export async function hasCorruptRecord(directory: string, table: LiveTable): Promise<boolean> {
   const file = await readBestEffort(join(directory, tableName(table.number)))
-  return file !== null && rebuildTable(table, file, isIntact).gaps.length > 0
+  return file !== null && (await rebuildTable(table, file, isIntact)).gaps.length > 0
 }
 
 async function quarantine(directory: string, name: string): Promise<void> {

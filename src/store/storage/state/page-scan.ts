@@ -11,7 +11,8 @@ import { readRecord } from './read-record.js'
 
 /** Minimum number of records read from LevelDB at once. */
 const CHUNK_ROWS_MIN = 16
-const CHUNK_ROWS_MAX = 256
+/** Each chunk costs an iterator and two trips to the thread pool, and takes up to about 5 ms of the event loop. */
+const CHUNK_ROWS_MAX = 1_024
 const CHUNK_BYTES = 256 * 1024
 /** The cost of reading a record, besides its size, expressed in bytes. */
 const RECORD_BYTES = 512
@@ -106,7 +107,8 @@ export class PageScan {
   /** Reads and processes the next chunk. Chunks double in size, so that a small page reads little. */
   start(): void {
     const { reverse } = this.#page
-    const limit = this.#chunkRows
+    const affordable = Math.ceil((this.#work.limits.scanReadBytesMax - this.#readBytes) / RECORD_BYTES)
+    const limit = Math.min(this.#chunkRows, Math.max(affordable, CHUNK_ROWS_MIN))
     this.#chunkRows = Math.min(2 * limit, CHUNK_ROWS_MAX)
     const { gte, lt } = this.#bounds
     this.#db.range({ gte, lt, reverse, limit, bytesMax: CHUNK_BYTES }, (error, rows) => {
@@ -116,6 +118,8 @@ export class PageScan {
       this.#readBytes += bytes + rows.length * RECORD_BYTES
       const records = this.#decode(rows)
       if (records === null) return
+      // If one key filled half of the chunk, seeking past old versions is cheaper than reading more of them.
+      if (records[records.length >> 1]?.key === records.at(-1)?.key) this.#chunkRows = CHUNK_ROWS_MIN
       if (reverse) this.#processReverse(records, hasMore)
       else this.#processForward(records, hasMore)
     })

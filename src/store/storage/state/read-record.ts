@@ -7,11 +7,13 @@ import { decodeRecordKey } from './keys.js'
 
 /** Decodes and verifies a record read from LevelDB. Throws CorruptionError, which names the record, or UnknownFormatError. */
 export function readRecord(row: DbRow): StateRecord {
-  return withKeyInError(row, () => {
+  try {
     const { key, version } = decodeRecordKey(row.key)
     const { codec, value } = decodeRecordValue(row.key, row.value)
     return { key, version, codec, value }
-  })
+  } catch (error) {
+    throw withKey(error, row)
+  }
 }
 
 /** Decodes the results of seeks. If a row is invalid, returns its `decodeError` instead of throwing. */
@@ -33,15 +35,14 @@ export function readStored(rows: readonly (DbRow | null)[]): {
 
 /** Like `readRecord`, for a change log record. */
 export function readChangeLogRecord(row: DbRow): ChangeLogRecord {
-  return withKeyInError(row, () => decodeChangeLogRecord(row.key, row.value))
+  try {
+    return decodeChangeLogRecord(row.key, row.value)
+  } catch (error) {
+    throw withKey(error, row)
+  }
 }
 
-/** Adds the row's key to any CorruptionError from `read`, so that the caller can locate the damage. */
-function withKeyInError<T>({ key }: DbRow, read: () => T): T {
-  try {
-    return read()
-  } catch (error) {
-    if (error instanceof CorruptionError) throw new CorruptionError(error.message, key)
-    throw error
-  }
+/** Adds the row's key to a CorruptionError, so that the caller can locate the damage. */
+function withKey(error: unknown, { key }: DbRow): unknown {
+  return error instanceof CorruptionError ? new CorruptionError(error.message, key) : error
 }

@@ -291,9 +291,10 @@ class LevelStateStore implements StateStore {
   }
 
   #scan(page: ScanPageRequest, done: (rows: readonly Row[] | null, next: Key | null) => void): void {
-    const tracked: TrackedScan = { ...page }
+    const { storage, at, reverse } = page
+    const tracked: TrackedScan = { storage, at, reverse, span: page.span }
     this.#emptySpans.begin(tracked)
-    const trim = (span: Span): Span | null => this.#emptySpans.trim({ ...page, span })
+    const trim = (span: Span): Span | null => this.#emptySpans.trim({ storage, at, reverse, span })
     let scan: PageScan
     this.#read<Row, Key | null>(
       `a scan of storage id ${page.storage}`,
