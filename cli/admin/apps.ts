@@ -1,4 +1,4 @@
-import { Argument, InvalidArgumentError, Option } from 'commander'
+import { Argument, type Command, InvalidArgumentError, Option } from 'commander'
 import type { ConsoleSecurity } from '../../src/app/console/console.js'
 import type { EntityCategory } from '../../src/app/entity/definition.js'
 import { decode } from '../../src/app/entity/values.js'
@@ -91,6 +91,12 @@ export function withAppOf<T>(
     const { app: appName } = (await findTypes(db, options, category, name))[0]!
     return withApp(db, appName, options, (app) => action(app, { db, appName }))
   })
+}
+
+/** How long to wait for a run's result. The default of --timeout suits a request, but would give up on most real work. */
+export function resultTimeout(command: Command): number {
+  const isDefault = command.getOptionValueSource('timeout') === 'default'
+  return isDefault ? Number.POSITIVE_INFINITY : command.opts<ClusterOptions>().timeout
 }
 
 /** Starts the web console on the address `listen`. */

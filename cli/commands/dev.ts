@@ -8,7 +8,7 @@ import { HoldfastError } from '../../src/common/base/errors.js'
 import { localCommand } from '../command.js'
 import { type Context, ignoreUnavailable } from '../context.js'
 import type { DevAppOptions } from '../dev/apps.js'
-import { DevDirectory, type DevNode, type DevState } from '../dev/directory.js'
+import { DEFAULT_DEV_FOLDER, DevDirectory, type DevNode, type DevState } from '../dev/directory.js'
 import { followEvents } from '../dev/events.js'
 import { greeting } from '../dev/greeting.js'
 import { lockFolder } from '../dev/lock.js'
@@ -76,7 +76,7 @@ defaults to ./node_modules.`,
       `client port of node 1, or 0 for any free ports (default: ${DEFAULT_PORT})`,
       integer({ min: 0, max: 65_000 }),
     )
-    .option('--data-dir <folder>', 'directory of the cluster', '.holdfast')
+    .option('--data-dir <folder>', 'directory of the cluster', DEFAULT_DEV_FOLDER)
     .option('--no-restart', 'do not restart a node that dies')
     .option('--reset', 'delete the existing data first')
     .argument('[file]', "the file that exports an app's definitions")

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Command } from 'commander'
 import type { Holdfast, InitResult } from '../../src/client/index.js'
-import { REPLICAS_MAX } from '../../src/common/base/placement.js'
+import { pluralize, REPLICAS_MAX } from '../../src/common/base/placement.js'
 import { clusterCommand } from '../command.js'
 import { type Context, ignoreUnavailable, withCluster } from '../context.js'
 import { isServing } from '../dev/status-changes.js'
@@ -54,7 +54,7 @@ setting.`,
           withCluster(context, shortTimeout, (db) => waitUntilServing(db, shortTimeout.timeout)),
         )
       if (options.json) await writeJson(context.terminal, result)
-      else await writeLine(context.terminal, `cluster ${result.cluster} with ${result.nodes.length} nodes`)
+      else await writeLine(context.terminal, `cluster ${result.cluster} with ${pluralize(result.nodes.length, 'node')}`)
       const note = warningFor(result, options)
       if (note !== null) context.terminal.note(`${note}\n`)
     })

@@ -215,6 +215,7 @@ async function runNode(settings: NodeSettings): Promise<number> {
     const node = await openNode(settings, logger)
     const { clientAddress, peerAddress, httpAddress } = node
     logger.log('info', 'ready', { clientAddress, peerAddress, httpAddress, node: node.node, data: settings.dataDir })
+    if (node.node === null) logger.log('info', 'waiting to join a cluster; to create a new one, run `holdfast init`')
     notifyParent({ kind: 'ready', clientAddress, peerAddress, node: node.node })
     const ended = await Promise.race([stopRequested, node.closed])
     await stop(node, logger)

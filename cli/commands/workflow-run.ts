@@ -25,6 +25,7 @@ import {
   type EntityName,
   entityArgument,
   parseValue,
+  resultTimeout,
   withAppOf,
 } from '../admin/apps.js'
 import { clusterCommand } from '../command.js'
@@ -63,8 +64,11 @@ export function inspectRunCommands(context: Context): Command[] {
         for (const event of events) await writeLine(terminal, options.json ? jsonOf(event) : formatEvent(event))
       },
     ),
-    runCommand('result', 'wait up to --timeout for the result of a run, and print it', '--timeout 5m').action(
-      (name: EntityName, options: AppCommandOptions) => showRun(context, name, { ...options, wait: true }),
+    runCommand('result', 'wait for the result of a run, up to --timeout if given, and print it', '--timeout 5m').action(
+      async (name: EntityName, options: AppCommandOptions, command: Command) => {
+        const result = await withRun(name, options, (run) => run.result({ timeout: resultTimeout(command) }))
+        await writeJson(terminal, valueToJson(result ?? null))
+      },
     ),
     runCommand('graph', 'draw the steps of a run', '--format svg > run.svg')
       .addOption(

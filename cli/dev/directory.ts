@@ -1,8 +1,9 @@
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import { HoldfastError } from '../../src/common/base/errors.js'
 
 const FORMAT = 1
+export const DEFAULT_DEV_FOLDER = '.holdfast'
 
 export interface DevNode {
   readonly number: number
@@ -85,6 +86,8 @@ export class DevDirectory {
 
   prepare(nodes: readonly DevNode[]): void {
     for (const { number } of nodes) mkdirSync(join(this.folder, `node-${number}`), { recursive: true, mode: 0o700 })
+    // The default folder lies in the user's project, and holds a private key. Any other may also hold the user's files.
+    if (basename(this.folder) === DEFAULT_DEV_FOLDER) writeFileSync(join(this.folder, '.gitignore'), '*\n')
   }
 
   /** Deletes only what `dev` has created here; returns the deleted paths. */

@@ -4,7 +4,7 @@ import type { Consistency, ConsistencyOptions, CredentialOptions } from '../../s
 import { formatDuration, parseDuration } from '../../src/common/base/duration.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
 import type { OutputOptions } from '../output/terminal.js'
-import { parseSize } from './size.js'
+import { parseSize, sizeArgument } from './size.js'
 
 export const DEFAULT_ENDPOINT = '127.0.0.1:7400'
 
@@ -57,8 +57,9 @@ export function size({ min, max }: { min: number; max?: number }): (text: string
   return (text) => {
     const bytes = parseSize(text)
     if (bytes >= min && bytes <= (max ?? bytes)) return bytes
-    const bounds = max === undefined ? `of at least ${min}` : `from ${min} to ${max}`
-    throw new InvalidArgumentError(`Expected a size ${bounds} bytes. Units are B, KiB, MiB and GiB.`)
+    const bounds =
+      max === undefined ? `of at least ${sizeArgument(min)}` : `from ${sizeArgument(min)} to ${sizeArgument(max)}`
+    throw new InvalidArgumentError(`Expected a size ${bounds}. Units are B, KiB, MiB and GiB.`)
   }
 }
 

@@ -16,6 +16,12 @@ export function parseSize(text: string): number {
   return Number.isSafeInteger(bytes) ? bytes : Number.NaN
 }
 
+/** The inverse of `parseSize`, with the largest binary unit that is exact. */
+export function sizeArgument(bytes: number): string {
+  const unit = ['GiB', 'MiB', 'KiB'].find((each) => bytes > 0 && bytes % UNIT_BYTES[each]! === 0) ?? 'B'
+  return `${bytes / UNIT_BYTES[unit]!}${unit}`
+}
+
 /** Formats bytes for people, rounded up to whole KiB or MiB. */
 export function formatSize(bytes: number): string {
   if (bytes >= 10 * 2 ** 30) return `${Math.ceil(bytes / 2 ** 30)} GiB`

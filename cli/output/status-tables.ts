@@ -1,5 +1,5 @@
 import type { ClusterStatus, PlacementReport } from '../../src/client/index.js'
-import { describePlacement, pluralize } from '../../src/common/base/placement.js'
+import { describePlacementState, pluralize } from '../../src/common/base/placement.js'
 import { showKey } from '../input/keys.js'
 import { formatSize } from '../input/size.js'
 import { oneLine, table } from './tables.js'
@@ -79,7 +79,7 @@ function lacksRanges({ ranges }: ClusterStatus): boolean {
 
 function placementNote(report: PlacementReport | null): string {
   const isNotable = report !== null && (report.settings.paused || report.running.length + report.problems.length > 0)
-  return isNotable ? `\nSee \`holdfast placement status\`: ${describePlacement(report)}` : ''
+  return isNotable ? `\nSee \`holdfast placement status\`: ${describePlacementState(report)}` : ''
 }
 
 function replicationNote({ replication, nodes }: ClusterStatus): string {

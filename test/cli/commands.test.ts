@@ -54,6 +54,8 @@ describe('a usage error exits with 2 and says what is wrong', () => {
     [['scan', '--prefix', 'a', '--start', 'b'], /cannot be used with option/],
     [['put', 'k', '-Xmx2g'], /unknown option '-Xmx2g'\n.* -- -Xmx2g/],
     [['put', 'k', '-Verbose'], / -- -Verbose/],
+    [['logs', '--app', 'shop'], /leave out --app/],
+    [['placement', 'configure', '--snapshot-rate', '1GiB'], /from 1MiB to 256MiB/],
     [['backup'], /Usage: holdfast backup.*prune/s],
     [['backup', 'prune', '/missing', '--retention', '7'], /Expected a duration from 1s/],
     [['placement', 'configure'], /nothing to change/],

@@ -62,6 +62,13 @@ describe('the saved settings of dev', () => {
     expect(() => layout.read()).toThrow(/has format 2, this version supports 1/)
   })
 
+  it('only the default folder is hidden from Git', () => {
+    layout.prepare(state.nodes)
+    new DevDirectory(join(layout.folder, '.holdfast')).prepare(state.nodes)
+    expect(readFileSync(join(layout.folder, '.holdfast', '.gitignore'), 'utf8')).toBe('*\n')
+    expect(() => readFileSync(join(layout.folder, '.gitignore'))).toThrow('ENOENT')
+  })
+
   it('a reset deletes only the files of dev', () => {
     layout.write(state)
     layout.prepare(state.nodes)

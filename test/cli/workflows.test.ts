@@ -1,4 +1,5 @@
-import { expect, it, onTestFinished } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
+import { RunHandle } from '../../src/app/host/caller/run.js'
 import { createApp, fn, workflow } from '../../src/app/index.js'
 import { connect } from '../../src/client/index.js'
 import { toLeveledLogger } from '../../src/common/base/logger.js'
@@ -29,7 +30,11 @@ it('invokes functions, shows child runs, and cancels runs', async () => {
   const cli = new CliHarness((options) => connect({ ...options, endpoints }))
   const holdfast = (line: string) => cli.run([...line.split(' '), '--timeout', '2m'])
 
-  expect((await holdfast('invoke greet "Ada"')).json).toEqual(['Hello, Ada'])
+  const result = vi.spyOn(RunHandle.prototype, 'result')
+  onTestFinished(() => result.mockRestore())
+  expect((await holdfast('invoke greet "Ada" --id a')).json).toEqual(['Hello, Ada'])
+  expect((await cli.run(['workflow', 'result', 'greet/a'])).json).toEqual(['Hello, Ada'])
+  expect(result.mock.calls).toEqual([[{ timeout: 120_000 }], [{ timeout: Number.POSITIVE_INFINITY }]])
   expect(await holdfast('invoke greet 7')).toMatchObject({ exit: 5, err: expect.stringMatching(/FAILED.*trim/) })
   expect((await holdfast('invoke parent --id p --async')).out).toBe('parent/p\n')
   const [, child] = /open +'(.*)'/.exec((await holdfast('workflow describe parent/p')).out)!

@@ -22,10 +22,6 @@ export function incompatibilities(manifest: Manifest, baseline: Baseline, option
   const omitted = (active?.types.map(({ type }) => type) ?? [...registered.keys()])
     .filter((name) => name !== SCHEDULER.type)
     .filter((name) => !manifest.types.some(({ type }) => type === name) && drop !== 'any' && !drop.includes(name))
-    .map(
-      (name) =>
-        `it does not export ${name}, whose calls and pending work would stop; export it, or pass --drop ${name}`,
-    )
   const changed = manifest.types.flatMap((next) => {
     const known = [registered.get(next.type), active?.types.find(({ type }) => type === next.type)].filter(
       (row) => row !== undefined,
@@ -33,7 +29,7 @@ export function incompatibilities(manifest: Manifest, baseline: Baseline, option
     const activatedVersion = new Map(baseline.schemaVersions).get(next.type) ?? 0
     return layoutProblem(next, known[0] ?? next) ?? versionProblem(next, known, activatedVersion, options) ?? []
   })
-  return [...omitted, ...changed, ...memoryProblems(manifest, baseline)]
+  return [...omissionProblems(omitted), ...changed, ...memoryProblems(manifest, baseline)]
 }
 
 function memoryProblems({ settings: { memoryMb } }: Manifest, { runners }: Baseline): string[] {
@@ -47,6 +43,13 @@ function memoryProblems({ settings: { memoryMb } }: Manifest, { runners }: Basel
 export function schemaVersionsAfter({ schemaVersions }: AppSpec, { types }: Manifest): AppSpec['schemaVersions'] {
   const entities = types.filter(({ category }) => category === 'entity')
   return [...new Map([...schemaVersions, ...entities.map((each) => [each.type, each.schemaVersion] as const)])]
+}
+
+function omissionProblems(names: readonly string[]): string[] {
+  if (names.length === 0) return []
+  return [
+    `it does not export ${names.join(', ')}, whose calls and pending work would stop; to confirm, pass --drop ${names.join()}`,
+  ]
 }
 
 function layoutProblem(next: ManifestType, stored: EntityTypeRow): string | null {

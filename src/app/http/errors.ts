@@ -14,7 +14,12 @@ export class HttpError extends HoldfastError {
 }
 
 export async function notFound(): Promise<never> {
-  throw new HttpError(404, 'INVALID_ARGUMENT', 'there is no such route; only what the expose option lists is served')
+  const routes = 'POST /TYPE/ID/COMMAND, GET /TYPE/ID/VIEW or POST /-/runs/NAME'
+  throw new HttpError(
+    404,
+    'INVALID_ARGUMENT',
+    `there is no such route; only what the expose option lists is served, at routes such as ${routes}`,
+  )
 }
 
 export interface ErrorResponse {

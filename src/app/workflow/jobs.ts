@@ -147,5 +147,5 @@ export function markNoWorker(ctx: RunContext, node: number, reason?: string): vo
 export function noWorkerMessage({ spec }: NodeState): string {
   if (spec.type !== 'task')
     return `no host accepts messages for ${spec.target}; the run continues once it is hosted, and not suspended`
-  return `no worker for task ${spec.target}; the run continues once a host lists it in createApp(db, { tasks })`
+  return `no worker for task ${spec.target}; the run continues once the deployed file exports it, or a host lists it in createApp(db, { tasks })`
 }

@@ -134,15 +134,17 @@ function describeProgress(progress: PlacementProgress): string {
   return `${pluralize(progress.remainingReplicas, 'replica')} (${size}) to copy, ${describeEstimate(progress)}`
 }
 
-/** The state of placement and its settings, in one line. */
-export function describePlacement(report: {
+interface PlacementSummary {
   settings: PlacementSettings
   balanced: boolean
   progress: PlacementProgress | null
   running: readonly unknown[]
   problems: readonly unknown[]
   nodes: readonly { id: number; health: NodeHealth; replicas: number }[]
-}): string {
+}
+
+/** What the allocator is doing or waiting for, in one line. */
+export function describePlacementState(report: PlacementSummary): string {
   const { settings, balanced, running, problems, nodes } = report
   const suspect = nodes.find(({ health, replicas }) => health === 'suspect' && replicas > 0)
   const stuck = suspect ? `waiting until node ${suspect.id} is back or counts as dead` : 'no move is possible now'
@@ -155,6 +157,12 @@ export function describePlacement(report: {
   const ranges = `${pluralize(problems.length, 'range')}${problems.length < PROBLEMS_MAX ? '' : ' or more'}`
   const problemSummary = problems.length > 0 ? `${ranges} with problems, ` : ''
   const progress = report.progress === null ? '' : `, ${describeProgress(report.progress)}`
+  return `${problemSummary}${state}${progress}`
+}
+
+/** The state of placement and its settings, in one line. */
+export function describePlacement(report: PlacementSummary): string {
+  const { settings } = report
   const rate = `snapshots at up to ${formatMebibytes(settings.snapshotBytesPerSecond)}/s`
-  return `${problemSummary}${state}${progress}; ${pluralize(settings.replicas, 'replica')} of each range, a node is dead after ${settings.deadAfterMs / 1_000} s, ${rate}`
+  return `${describePlacementState(report)}; settings: ${pluralize(settings.replicas, 'replica')} of each range, a node counts as dead after ${settings.deadAfterMs / 1_000} s, ${rate}`
 }
