@@ -681,7 +681,7 @@ export class Activation implements ActiveEntity {
         'error',
         `${entityName(this.key)} is suspended after ${failures} failures in a row`,
       )
-      this.#setSuspension({ reason: `${failures} failures in a row, giving up: ${error.message}`.toWellFormed() })
+      this.#setSuspension({ reason: `${failures} failures in a row, the last: ${error.message}`.toWellFormed() })
     }
   }
 
