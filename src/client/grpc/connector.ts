@@ -25,7 +25,7 @@ const OPENING_INTERVALS_MAX = 10
 
 type Timers = Pick<Clock, 'setTimer'>
 
-interface PausableConnection extends ClientConnection {
+export interface PausableConnection extends ClientConnection {
   /** Stops or resumes reading replies. While they are not read, the node holds back further reads. */
   setPaused(isPaused: boolean): void
 }
