@@ -6,6 +6,7 @@ WORKDIR /build
 # Copy only named paths, so that certificates or data in the checkout stay out of the image.
 COPY package.json package-lock.json tsconfig.json rolldown.config.js README.md LICENSE ./
 COPY tools tools
+COPY assets assets
 COPY proto proto
 COPY src src
 COPY cli cli

@@ -16,6 +16,7 @@ export type {
   PlacementRule,
   PlacementSettings,
 } from '../common/base/placement.js'
+export type { RequestTotals } from '../common/base/request-counter.js'
 export type { TupleElement } from '../common/base/tuple.js'
 export type { Codec } from '../common/protocol/codecs.js'
 export type { NodePlacement, PlacementOperation, PlacementReport } from '../common/protocol/placement.js'

@@ -1,5 +1,6 @@
 import type { Descriptor, NodeInfo, ReplicaRole } from '../common/base/descriptor.js'
 import { META_RANGE, type NodeId, type RangeId } from '../common/base/ids.js'
+import type { RequestTotals } from '../common/base/request-counter.js'
 import type { Route } from '../common/protocol/routes.js'
 import type { NodeSecurity, NodeStatus, ReplicaStatus } from '../common/protocol/status.js'
 import { boundToJson, type JsonKey } from './data/key-json.js'
@@ -22,6 +23,8 @@ export interface NodeReport {
   readonly softwareVersion?: string | undefined
   /** The free bytes on the file system of the node's data directory. Undefined if it did not answer. */
   readonly diskFreeBytes?: number | undefined
+  /** The node's request counters. Undefined if it did not answer. */
+  readonly requests?: RequestTotals | undefined
   /** Number of ranges with a replica on the node. */
   readonly replicas: number
   /** Number of ranges led by the node. */
@@ -245,6 +248,7 @@ function nodeReport({ info, status }: StatusAnswer, ranges: readonly RangeInfo[]
     security: status?.security,
     softwareVersion: status?.softwareVersion ?? undefined,
     diskFreeBytes: status?.diskFreeBytes ?? undefined,
+    requests: status?.requests,
     replicas: ranges.filter((range) => range.replicas.includes(node)).length,
     leaders: ranges.filter((range) => range.leader === node).length,
     uptimeMs: status?.uptimeMs ?? null,

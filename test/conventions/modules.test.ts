@@ -116,6 +116,7 @@ const restrictedPackages: readonly {
       'src/store/storage/',
       'cli/',
       'src/app/watchdog-worker.ts',
+      'src/app/console/assets.ts',
       'src/app/deploy/bundle.ts',
       'src/app/runner/node/',
       'src/app/subprocess/main.ts',

@@ -1,4 +1,4 @@
-/** The web console's server. Pages are rendered on the server and use plain forms, without scripts. */
+/** The web console's server. Pages are rendered on the server and use plain forms; scripts only refresh and chart. */
 
 import { randomUUID } from 'node:crypto'
 import type { HttpBindings } from '@hono/node-server'
@@ -14,51 +14,75 @@ import { HttpError, toErrorResponse } from '../http/errors.js'
 import { gatewayLimits } from '../http/limits.js'
 import { rejectCrossOrigin } from '../http/request.js'
 import { createHonoServer, listenOn } from '../http/server.js'
-import type { Html } from './html.js'
+import { readAssets } from './assets.js'
+import type { Content, Html } from './html.js'
 import { note, PATHS, type Page, renderDocument, type Section } from './layout.js'
-import { clusterPage, hostsPage } from './pages/cluster.js'
+import { appPage, appsPage, logsPage } from './pages/apps.js'
+import { clusterPage, hostsPage, nodePage } from './pages/cluster.js'
 import { consumersPage, repairConsumer } from './pages/consumers.js'
 import { dataPage } from './pages/data.js'
 import { deadLettersPage, repairDeadLetter } from './pages/dead-letters.js'
 import { entitiesPage, entityPage, entityTypesPage, repairEntity } from './pages/entities.js'
+import { callCommand, callPage, startPage, startRun } from './pages/forms.js'
+import { overviewPage } from './pages/overview.js'
 import { placementPage, rangePage } from './pages/placement.js'
 import { graphFile, repairRun, runPage } from './pages/run.js'
-import { retryRuns, runsPage, workflowsPage } from './pages/runs.js'
+import { allRunsPage, retryRuns, runsPage, workflowsPage } from './pages/runs.js'
+import { operateSchedule, schedulesPage } from './pages/schedules.js'
 import { type ConsolePorts, ConsoleRequest } from './request.js'
 import { ConsoleSessions } from './sessions.js'
 
 type ConsoleContext = Context<{ Bindings: HttpBindings }>
 
+type Form = Readonly<Record<string, string>>
+
 interface Route {
   readonly section: Section
-  /** The browser reloads the page every second, even after an error. */
+  /** The browser keeps refreshing the page, even after an error. */
   readonly isLive?: true
   get(request: ConsoleRequest): Promise<Page | { type: string; text: string }>
   /** Performs a form's action, and returns a confirmation message. */
-  post?(request: ConsoleRequest): Promise<string>
+  post?(request: ConsoleRequest): Promise<Content>
 }
 
 export const routes = new Map<string, Route>([
-  ['/', { section: 'cluster', get: clusterPage }],
-  ['/cluster', { section: 'cluster', get: clusterPage }],
+  ['/', { section: 'overview', get: overviewPage, isLive: true }],
+  ['/cluster', { section: 'cluster', get: clusterPage, isLive: true }],
+  [PATHS.node, { section: 'cluster', get: nodePage, isLive: true }],
   ['/placement', { section: 'placement', get: placementPage, isLive: true }],
   [PATHS.range, { section: 'placement', get: rangePage }],
-  ['/hosts', { section: 'hosts', get: hostsPage }],
-  ['/workflows', { section: 'workflows', get: workflowsPage }],
-  [PATHS.runs, { section: 'workflows', get: runsPage, post: retryRuns }],
-  [PATHS.run, { section: 'workflows', get: runPage, post: repairRun }],
+  ['/hosts', { section: 'hosts', get: hostsPage, isLive: true }],
+  ['/apps', { section: 'apps', get: appsPage, isLive: true }],
+  [PATHS.app, { section: 'apps', get: appPage, isLive: true }],
+  [PATHS.logs, { section: 'apps', get: logsPage, isLive: true }],
+  ['/schedules', { section: 'schedules', get: schedulesPage, post: operateSchedule, isLive: true }],
+  [PATHS.allRuns, { section: 'runs', get: allRunsPage, isLive: true }],
+  ['/workflows', { section: 'workflows', get: workflowsPage, isLive: true }],
+  [PATHS.runs, { section: 'workflows', get: runsPage, post: retryRuns, isLive: true }],
+  [PATHS.start, { section: 'workflows', get: startPage, post: startRun }],
+  [PATHS.run, { section: 'workflows', get: runPage, post: repairRun, isLive: true }],
   [PATHS.graph, { section: 'workflows', get: graphFile }],
   ['/entities', { section: 'entities', get: entityTypesPage }],
   [PATHS.entities, { section: 'entities', get: entitiesPage }],
   [PATHS.entity, { section: 'entities', get: entityPage, post: repairEntity }],
+  [PATHS.call, { section: 'entities', get: callPage, post: callCommand }],
   [PATHS.deadLetters, { section: 'entities', get: deadLettersPage, post: repairDeadLetter }],
-  ['/consumers', { section: 'consumers', get: consumersPage, post: repairConsumer }],
+  ['/consumers', { section: 'consumers', get: consumersPage, post: repairConsumer, isLive: true }],
   ['/data', { section: 'data', get: dataPage }],
 ])
 
 const HEADERS = {
-  'Content-Security-Policy':
-    "default-src 'none'; style-src 'unsafe-inline'; img-src data:; form-action 'self'; frame-ancestors 'none'",
+  'Content-Security-Policy': [
+    "default-src 'none'",
+    "script-src 'self'",
+    "connect-src 'self'",
+    "style-src 'self'",
+    "style-src-attr 'unsafe-inline'",
+    'img-src data:',
+    "base-uri 'none'",
+    "form-action 'self'",
+    "frame-ancestors 'none'",
+  ].join('; '),
   'X-Content-Type-Options': 'nosniff',
   'Cache-Control': 'no-store',
 }
@@ -98,6 +122,9 @@ export async function startConsole(
   }
   const sessions = security && new ConsoleSessions(security.connect)
   const { router } = new ConsoleHandler(ports, sessions)
+  // Assets are the same for everyone, so they need no login.
+  for (const { path, type, text } of await readAssets())
+    router.get(path, () => new Response(text, { headers: { ...HEADERS, 'Content-Type': `${type}; charset=utf-8` } }))
   const server = createHonoServer(router.fetch, { ...gatewayLimits, connectionsMax: CONNECTIONS_MAX })
   const tlsAcceptor = withTls(server, security?.tls)
   return {
@@ -116,7 +143,7 @@ class ConsoleHandler {
   readonly #ports: ConsolePorts
   readonly #sessions: ConsoleSessions | undefined
   /** The outcomes of recent actions, each shown once. URLs carry only a random key, so a link cannot forge a notice. */
-  readonly #notices = new Map<string, Html>()
+  readonly #notices = new Map<string, { readonly notice: Html; readonly form: Form }>()
   #activeRequests = 0
 
   constructor(ports: ConsolePorts, sessions: ConsoleSessions | undefined) {
@@ -129,12 +156,12 @@ class ConsoleHandler {
   async #handle(context: ConsoleContext, route?: Route): Promise<Response> {
     const { req, env } = context
     const noticeKey = req.query('notice') ?? ''
-    const notice = this.#notices.get(noticeKey)
+    const { notice, form } = this.#notices.get(noticeKey) ?? {}
     this.#notices.delete(noticeKey)
-    const headers = new Headers({ ...HEADERS, ...(route?.isLive && { Refresh: '1' }) })
+    const headers = new Headers(HEADERS)
     const respond = (status: number, content: Awaited<ReturnType<Route['get']>>) => {
       const { type, text } =
-        'text' in content ? content : { type: 'text/html', text: renderDocument(content, route?.section, notice) }
+        'text' in content ? content : { type: 'text/html', text: renderDocument(content, route, notice) }
       headers.set('Content-Type', `${type}; charset=utf-8`)
       return new Response(text, { status, headers })
     }
@@ -143,14 +170,15 @@ class ConsoleHandler {
         throw new HoldfastError('OVERLOADED', 'too many pages are loading; try again')
       rejectCrossOrigin(env.incoming)
       if (route === undefined) throw new HttpError(404, 'INVALID_ARGUMENT', 'there is no such page')
-      if (req.method === 'GET' || req.method === 'HEAD') return respond(200, await this.#asUser(req, route.get))
+      if (req.method === 'GET' || req.method === 'HEAD') return respond(200, await this.#asUser(req, route.get, form))
       if (req.method === 'POST' && route.post !== undefined) return await this.#submit(context, route.post)
       throw new HttpError(405, 'INVALID_ARGUMENT', 'expected GET')
     } catch (error) {
       const status =
         error instanceof RejectedError ? 404 : error instanceof HoldfastError ? toErrorResponse(error).status : 500
       if (status === 401) headers.set(...CHALLENGE)
-      return respond(status, { title: 'Cannot show this page', body: errorNote(error) })
+      const isStatic = [400, 401, 403].includes(status)
+      return respond(status, { title: 'Cannot show this page', isStatic, body: errorNote(error) })
     } finally {
       this.#activeRequests--
     }
@@ -158,28 +186,36 @@ class ConsoleHandler {
 
   /** Runs a form's action and redirects back to its page, so that reloading does not repeat the action. */
   async #submit(context: ConsoleContext, action: NonNullable<Route['post']>): Promise<Response> {
-    const notice = await this.#asUser(context.req, (request) =>
-      action(request).then((text) => note('good', text), errorNote),
-    )
+    const outcome = await this.#asUser(context.req, async (request, form) => ({
+      notice: await action(request).then((text) => note('good', text), errorNote),
+      form,
+    }))
     const key = randomUUID()
-    this.#notices.set(key, notice)
+    this.#notices.set(key, outcome)
     if (this.#notices.size > REQUESTS_MAX) this.#notices.delete(this.#notices.keys().next().value!)
     const url = new URL(context.req.url)
     url.searchParams.set('notice', key)
     return context.redirect(url.pathname + url.search, 303)
   }
 
-  /** Calls a handler with the logged-in user's client. The body is read only after the login has succeeded. */
-  #asUser<T>(req: HonoRequest, handler: (request: ConsoleRequest) => Promise<T>): Promise<T> {
+  /**
+   * Calls a handler with the logged-in user's client. The body is read only after the login has succeeded. `submitted`
+   * is the form that redirected to this page.
+   */
+  #asUser<T>(
+    req: HonoRequest,
+    handler: (request: ConsoleRequest, form: Form) => Promise<T>,
+    submitted: Form = {},
+  ): Promise<T> {
     const run = async (db: Holdfast) => {
-      const form = req.method === 'POST' ? await readForm(req) : {}
-      return handler(new ConsoleRequest({ ...this.#ports, db }, { ...form, ...req.query(), ...req.param() }))
+      const form = req.method === 'POST' ? await readForm(req) : submitted
+      return handler(new ConsoleRequest({ ...this.#ports, db }, { ...form, ...req.query(), ...req.param() }), form)
     }
     return this.#sessions?.withClient(req.header('authorization'), run) ?? run(this.#ports.db)
   }
 }
 
-async function readForm(req: HonoRequest): Promise<Record<string, string>> {
+async function readForm(req: HonoRequest): Promise<Form> {
   const { bodyBytesMax } = gatewayLimits
   if (Number(req.header('content-length')) <= bodyBytesMax)
     return Object.fromEntries(new URLSearchParams(await req.text()))

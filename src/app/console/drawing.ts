@@ -39,7 +39,7 @@ interface Layout {
 export function toMermaid(graph: RunGraph): string {
   const boxes = nodesOf(graph).map((node, at) => {
     const label = `"${node.name.replace(/[^\w.-]/g, (char) => `#${char.charCodeAt(0)};`)}<br>${statusOf(node)}"`
-    return `n${at}${node.type === 'task' ? `[${label}]` : `([${label}])`}:::${colorOf(node)}`
+    return `n${at}${doesWork(node) ? `[${label}]` : `([${label}])`}:::${colorOf(node)}`
   })
   const edges = edgesOf(graph).map(({ from, to, isOptional }) => `n${from} ${isOptional ? '-.->' : '-->'} n${to}`)
   const styles = [...new Set(graph.nodes.map(colorOf))].map((status) => {
@@ -77,7 +77,7 @@ function shapeOf(node: GraphNode, { x, y }: Point, width: number) {
   const [fill, line] = COLORS[colorOf(node)]
   const { height } = BOX
   return html`<g transform="translate(${Math.round(x)} ${Math.round(y)})" data-node="${node.name}">
-<rect x="${-Math.round(width / 2)}" y="${-height / 2}" width="${Math.round(width)}" height="${height}" rx="${node.type === 'task' ? 6 : height / 2}" fill="${fill}" stroke="${line}" stroke-width="1.5"/>
+<rect x="${-Math.round(width / 2)}" y="${-height / 2}" width="${Math.round(width)}" height="${height}" rx="${doesWork(node) ? 6 : height / 2}" fill="${fill}" stroke="${line}" stroke-width="1.5"/>
 <text y="-3" fill="#1f2328">${node.name}</text><text y="14" font-size="11" fill="#57606a">${statusOf(node)}</text></g>
 `
 }
@@ -124,13 +124,22 @@ function nodesOf(graph: RunGraph): readonly GraphNode[] {
 
 function edgesOf({ nodes }: RunGraph) {
   const positions = new Map(nodes.map(({ name }, at) => [name, at]))
-  return nodes.flatMap(({ inputs }, to) =>
-    inputs.map(({ from, isOptional }) => ({ from: positions.get(from)!, to, isOptional })),
-  )
+  return nodes.flatMap(({ inputs, compensates }, to) => {
+    // A compensation hangs off the step that it undoes, with a dashed edge because it may never run.
+    const undone = compensates === undefined ? [] : [{ from: compensates, isOptional: true }]
+    const sources = [...inputs.filter(({ from }) => from !== compensates), ...undone]
+    return sources.map(({ from, isOptional }) => ({ from: positions.get(from)!, to, isOptional }))
+  })
 }
 
-function statusOf({ status, execution, hasNoWorker }: GraphNode): string {
-  return (hasNoWorker ? 'no worker' : status) + (execution > 0 ? `, execution ${execution}` : '')
+/** Steps that do work are drawn as boxes, and those that wait as pills. */
+function doesWork({ type }: GraphNode): boolean {
+  return ['task', 'command', 'child', 'map', 'loop'].includes(type)
+}
+
+function statusOf({ status, execution, hasNoWorker, compensates }: GraphNode): string {
+  const text = (hasNoWorker ? 'no worker' : status) + (execution > 0 ? `, execution ${execution}` : '')
+  return compensates === undefined ? text : `undo: ${text}`
 }
 
 function colorOf({ status, hasNoWorker }: GraphNode): GraphNode['status'] {

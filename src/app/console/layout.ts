@@ -1,19 +1,37 @@
-/** The page frame, style sheet and HTML components shared by all console pages. */
+/** The page frame and HTML components shared by all console pages. */
 import { valueToJson } from '../../client/data/value-json.js'
-import { type Content, Html, html } from './html.js'
+import { type Content, type Html, html } from './html.js'
 
 export type Params = Readonly<Record<string, string | number | undefined>>
 
 export interface Page {
   readonly title: string
+  /** Shown as a badge next to the title. */
+  readonly status?: string
+  /** The breadcrumbs above the title. */
+  readonly trail?: readonly Content[]
+  /** The buttons to the right of the title. */
+  readonly tools?: Content
+  /** Turns off the refresh of a route that is normally live. */
+  readonly isStatic?: boolean
   readonly body: Content
 }
 
-export const SECTIONS = ['cluster', 'placement', 'hosts', 'workflows', 'entities', 'consumers', 'data'] as const
-export type Section = (typeof SECTIONS)[number]
+const NAVIGATION = {
+  '': ['overview'],
+  Applications: ['apps', 'runs', 'workflows', 'schedules', 'entities', 'consumers', 'hosts'],
+  Store: ['cluster', 'placement', 'data'],
+} as const
+export type Section = (typeof NAVIGATION)[keyof typeof NAVIGATION][number]
 
-/** Route patterns with parameters. Entity and run ids go in the query string, since an id such as `..` cannot be a path segment. */
+/** Route patterns. Entity and run ids go in the query string, since an id such as `..` cannot be a path segment. */
 export const PATHS = {
+  node: '/nodes/:id',
+  app: '/apps/:app',
+  logs: '/apps/:app/logs',
+  allRuns: '/runs',
+  start: '/workflows/:app/:type/start',
+  call: '/entities/:app/:type/call',
   range: '/ranges/:id',
   runs: '/workflows/:app/:type',
   run: '/workflows/:app/:type/run',
@@ -26,36 +44,20 @@ export const PATHS = {
 const INLINE_LENGTH_MAX = 90
 const VALUE_LENGTH_MAX = 20_000
 
-const STYLE = new Html(`
-:root { color-scheme: light dark; --line: #8884; --dim: light-dark(#59636e, #9198a1); --link: light-dark(#0969da, #4493f8) }
-body { margin: 0; font: 14px/1.5 system-ui, sans-serif }
-nav { display: flex; flex-wrap: wrap; gap: 0 22px; padding: 0 24px; background: #1f2328; color: #fff }
-nav a, nav strong { padding: 12px 0; color: inherit; text-transform: capitalize }
-nav [aria-current] { box-shadow: inset 0 -3px #fd8c73 }
-main { padding: 4px 24px 40px; max-width: 1280px }
-h1 { font-size: 22px; overflow-wrap: anywhere } h2 { font-size: 16px; margin: 28px 0 8px }
-a { color: var(--link); text-decoration: none } a:hover { text-decoration: underline }
-table { border-collapse: collapse; width: 100% }
-th, td { padding: 6px 16px 6px 0; border-bottom: 1px solid var(--line); text-align: left; vertical-align: baseline }
-th, .dim, time { color: var(--dim); font-weight: normal } th, time { white-space: nowrap }
-code, pre { font: 12.5px ui-monospace, monospace; white-space: pre-wrap; overflow-wrap: anywhere }
-form { display: flex; flex-wrap: wrap; gap: 8px; align-items: center; margin: 8px 0 }
-textarea { width: 28em; max-width: 90%; max-height: 12em; field-sizing: content }
-input, textarea, select, button { font: inherit; padding: 4px 10px; border: 1px solid #888a; border-radius: 6px }
-button, summary { cursor: pointer } button.bad { border-color: #cf222e }
-.scroll { overflow: auto } .graph { max-height: 70vh; margin: 14px 0; padding: 20px; border: 1px solid var(--line); border-radius: 8px; background: #8888880d }
-.graph svg { display: block; margin: auto }
-.badge { padding: 1px 9px; border-radius: 1em; background: #8883; white-space: nowrap }
-.good { background: #2da44e38 } .busy { background: #218bff38 } .warn { background: #d4a72c55 } .bad { background: #fa454938 }
-.note { padding: 10px 14px; border-radius: 6px; overflow-wrap: anywhere }
-`)
-
 const TONES = {
-  good: ['up', 'completed', 'triggered'],
-  busy: ['running', 'joining'],
+  good: ['up', 'completed', 'triggered', 'childCompleted', 'awake', 'ready', 'active', 'leader'],
+  busy: ['running', 'joining', 'starting'],
   warn: [
     'retrying',
-    'failed',
+    'warn',
+    'paused',
+    'stopped',
+    'stopping',
+    'restored',
+    'incomplete',
+    'no release',
+    'cancelRequested',
+    'terminated',
     'discarded',
     'rejected',
     'reassigned',
@@ -65,16 +67,48 @@ const TONES = {
     'draining',
     'decommissioning',
   ],
-  bad: ['stuck', 'sidelined', 'noWorker', 'down', 'unreachable', 'no leader', 'dead'],
+  bad: [
+    'stuck',
+    'sidelined',
+    'noWorker',
+    'down',
+    'unreachable',
+    'no leader',
+    'dead',
+    'failed',
+    'childFailed',
+    'timedOut',
+    'error',
+    'crashing',
+    'no runner',
+    'no memory',
+  ],
 }
 
-export function renderDocument({ title, body }: Page, section: Section | undefined, notice: Content): string {
-  const tab = (name: Section) => html`<a href="/${name}"${name === section && html` aria-current="page"`}>${name}</a>`
+/** Renders a whole page. On a live one, assets/console/live.js keeps `#header` and `#content` current. */
+export function renderDocument(
+  { title, status, trail, tools, isStatic, body }: Page,
+  route: { readonly section: Section; readonly isLive?: true } | undefined,
+  notice: Content,
+): string {
+  const tab = (name: Section) =>
+    html`<a href="/${name !== 'overview' && name}"${name === route?.section && html` aria-current="page"`}>${name}</a>`
+  const tabs = Object.entries(NAVIGATION).map(([group, names]) => [
+    group && html`<small>${group}</small>`,
+    names.map(tab),
+  ])
+  const isLive = route?.isLive && !isStatic
   return html`<!doctype html>
 <html lang="en"><meta charset="utf-8"><meta name="viewport" content="width=device-width, initial-scale=1">
-<title>${title} · Holdfast</title><link rel="icon" href="data:,"><style>${STYLE}</style>
-<nav><strong>Holdfast</strong>${SECTIONS.map(tab)}</nav>
-<main><h1>${title}</h1>${notice}${body}</main></html>`.text
+<title>${title} · Holdfast</title><link rel="icon" href="data:,">
+<link rel="stylesheet" href="/assets/uplot.css"><link rel="stylesheet" href="/assets/console.css">
+${isLive && html`<script type="module" src="/assets/live.js"></script>`}
+<aside><nav><strong>Holdfast</strong>${tabs}</nav></aside>
+<main><header id="header">${trail && html`<div class="trail">${trail.map((part, at) => [at > 0 && ' / ', part])}</div>`}
+<h1>${title}</h1>${status && html`<span id="status">${badge(status)}</span>`}
+<div class="tools">${tools}${isLive && html`<button id="live" class="good" title="Pause or resume refreshing">Live</button>`}</div></header>
+<p id="stale" class="note warn" aria-live="polite" hidden></p>${notice}<div id="content">${body}</div></main></html>`
+    .text
 }
 
 /** Fills in the `:name` parameters of a route pattern, and appends the other parameters as a query string. */
@@ -92,8 +126,31 @@ export function link(path: string, params: Params, text: Content): Html {
   return html`<a href="${urlOf(path, params)}">${text}</a>`
 }
 
+export function buttonLink(path: string, params: Params, text: string, style?: 'primary'): Html {
+  return html`<a class="button ${style}" href="${urlOf(path, params)}">${text}</a>`
+}
+
+export function section(title: string, content: Content): Html {
+  return html`<section id="section-${title.toLowerCase().replaceAll(' ', '-')}"><h2>${title}</h2>${content}</section>`
+}
+
+/** Renders labelled values in a row, and omits the empty ones. */
+export function facts(items: Readonly<Record<string, Content>>): Html {
+  const shown = Object.entries(items).filter(([, content]) => content || content === 0)
+  return html`<dl class="card facts">${shown.map(([label, content]) => html`<div><dt>${label}</dt><dd>${content}</dd></div>`)}</dl>`
+}
+
+/** Renders key figures, each as a link to its details. */
+export function tiles(items: readonly { label: string; value: string; url: string; tone?: string | false }[]): Html {
+  return html`<div class="tiles">${items.map((item) => html`<a class="card tile ${item.tone}" href="${item.url}">${item.label}<b>${item.value}</b></a>`)}</div>`
+}
+
+export function dim(text: Content): Html {
+  return html`<span class="dim">${text}</span>`
+}
+
 export function table(headings: readonly string[], rows: readonly (readonly Content[])[], ifEmpty = 'None.'): Html {
-  if (rows.length === 0) return html`<p class="dim">${ifEmpty}</p>`
+  if (rows.length === 0) return html`<p class="card empty">${ifEmpty}</p>`
   const lines = rows.map((cells) => html`<tr>${cells.map((cell) => html`<td>${cell}</td>`)}</tr>`)
   return html`<div class="scroll"><table><thead><tr>${headings.map((text) => html`<th>${text}</th>`)}</tr></thead><tbody>${lines}</tbody></table></div>`
 }
@@ -102,13 +159,39 @@ export function lines(items: readonly Content[]): Content {
   return items.map((item) => item && html`<div>${item}</div>`)
 }
 
-export function badge(status: string): Html {
-  const [tone] = Object.entries(TONES).find(([, statuses]) => statuses.includes(status)) ?? []
-  return html`<span class="badge ${tone}">${status}</span>`
+/** Returns the CSS class that colours a status, or an empty string for a neutral one. */
+export function toneOf(status: string): string {
+  return Object.entries(TONES).find(([, statuses]) => statuses.includes(status))?.[0] ?? ''
 }
 
-export function note(tone: 'good' | 'bad', text: Content): Html {
-  return html`<p class="note ${tone}" role="${tone === 'bad' ? 'alert' : 'status'}">${text}</p>`
+export function badge(status: string, text = status): Html {
+  return html`<span class="badge ${toneOf(status)}">${text}</span>`
+}
+
+export function note(tone: string, text: Content): Html {
+  return html`<div class="note ${tone}" role="${tone === 'bad' ? 'alert' : 'status'}">${text}</div>`
+}
+
+export function duration(ms: number): Html {
+  return html`<span class="nowrap">${durationText(Math.max(0, Math.round(ms)))}</span>`
+}
+
+function durationText(ms: number): string {
+  const whole = (unitMs: number) => Math.floor(ms / unitMs)
+  if (ms < 1_000) return `${ms} ms`
+  if (ms < 60_000) return `${whole(100) / 10} s`
+  if (ms < 3_600_000) return `${whole(60_000)} min ${whole(1_000) % 60} s`
+  if (ms < 86_400_000) return `${whole(3_600_000)} h ${whole(60_000) % 60} min`
+  return `${whole(86_400_000)} d ${whole(3_600_000) % 24} h`
+}
+
+export function size(bytes: number): string {
+  const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB']
+  const power = Math.max(
+    0,
+    units.findLastIndex((_, at) => bytes >= 1_024 ** at),
+  )
+  return `${Number((bytes / 1_024 ** power).toFixed(1))} ${units[power]}`
 }
 
 export function time(ms: number): Html {

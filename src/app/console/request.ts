@@ -1,9 +1,13 @@
+import { connectionOf } from '../../client/connections.js'
 import { parseJson } from '../../client/data/json-text.js'
+import { encodeKey } from '../../client/data/keys.js'
 import { valueFromJson } from '../../client/data/value-json.js'
 import type { Holdfast } from '../../client/types.js'
+import { Permissions } from '../../common/access/permissions.js'
 import { invalidArgument } from '../../common/base/arguments.js'
+import { HoldfastError } from '../../common/base/errors.js'
 import { type EntityCategory, expectId } from '../entity/definition.js'
-import { type EntityKey, type EntityTypeRow, shardNumber } from '../entity/rows.js'
+import { type EntityKey, type EntityTypeRow, keys, type RowKey, shardNumber } from '../entity/rows.js'
 import { readApps, readEntityTypes, type StoredEntityType } from '../host/inspect/lists.js'
 import type { App } from '../host/types.js'
 
@@ -23,6 +27,7 @@ export class ConsoleRequest {
   readonly db: Holdfast
   readonly #ports: ConsolePorts
   readonly #params: Readonly<Record<string, string>>
+  #permissions: Promise<Permissions> | undefined
 
   constructor(ports: ConsolePorts, params: Readonly<Record<string, string>>) {
     this.db = ports.db
@@ -58,8 +63,28 @@ export class ConsoleRequest {
     }
   }
 
-  async storedTypes(category: EntityCategory): Promise<(StoredEntityType & EntityTypeRow)[]> {
-    return (await readEntityTypes(this.db, await readApps(this.db))).filter((each) => each.category === category)
+  /**
+   * Whether the user may read a row. The nodes enforce this; asking first lets a page show the part that is allowed,
+   * without a denial in the audit log at every refresh.
+   */
+  async mayRead(key: RowKey): Promise<boolean> {
+    if (connectionOf(this.db).credentials.certs === undefined) return true
+    this.#permissions ??= this.db.auth.whoAmI().then(({ permissions }) => new Permissions(permissions))
+    return (await this.#permissions).allowsKey('read', encodeKey(key))
+  }
+
+  /** Lists the apps of which the user may read the row `keyOf(app)`, by default the registry. */
+  async readableApps(keyOf: (app: string) => RowKey = (app) => keys.entityTypes(app)): Promise<string[]> {
+    return this.#readable(await readApps(this.db), keyOf)
+  }
+
+  async storedTypes(...categories: EntityCategory[]): Promise<(StoredEntityType & EntityTypeRow)[]> {
+    const all = await readEntityTypes(this.db, await this.readableApps())
+    return all.filter(({ category }) => categories.includes(category))
+  }
+
+  async inspectableTypes(...categories: EntityCategory[]): Promise<(StoredEntityType & EntityTypeRow)[]> {
+    return this.#readable(await this.storedTypes(...categories), ({ app, type }) => keys.shardRecord([app, type, 0]))
   }
 
   /** Looks up the entity type, workflow or consumer named by the `app` and `type` parameters. */
@@ -84,6 +109,13 @@ export class ConsoleRequest {
     } finally {
       await app.close()
     }
+  }
+
+  /** Throws `PERMISSION_DENIED` if every item is hidden, since an empty list would claim that there are none. */
+  async #readable<T>(items: readonly T[], keyOf: (item: T) => RowKey): Promise<T[]> {
+    const allowed = await Promise.all(items.map((item) => this.mayRead(keyOf(item))))
+    if (items.length === 0 || allowed.includes(true)) return items.filter((_, at) => allowed[at])
+    throw new HoldfastError('PERMISSION_DENIED', 'this needs the permission inspect:APP/* for at least one app')
   }
 
   #parsed<T>(name: string, expected: string, parse: (text: string) => T | undefined): T | undefined {

@@ -1,3 +1,5 @@
+import type { RequestCounter } from './request-counter.js'
+
 /**
  * The source of time and timers. Like the other ports in this file, it is injected so that the simulator can replace
  * it.
@@ -53,6 +55,8 @@ export type CounterName =
 
 /** Receives a node's metrics. The node's behaviour never depends on them. */
 export interface Metrics {
+  /** The totals for the node's status. Simulated nodes have none. */
+  readonly requests?: RequestCounter
   observe(name: HistogramName, value: number): void
   /** `label`: the values of the counter's labels, separated by spaces. */
   count(name: CounterName, by: number, label?: string): void

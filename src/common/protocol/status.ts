@@ -1,5 +1,6 @@
 import type { Descriptor, NodeInfo } from '../base/descriptor.js'
 import type { ClusterId, LogIndex, NodeId, ReplicaId, Term } from '../base/ids.js'
+import type { RequestTotals } from '../base/request-counter.js'
 import * as proto from './generated/holdfast.js'
 import type { Operation } from './operation.js'
 
@@ -43,6 +44,8 @@ export type NodeSecurity = 'loopback' | 'tls' | 'insecure'
 export interface NodeStatus {
   /** Set by the server. It is undefined for simulated nodes. */
   readonly security?: NodeSecurity | undefined
+  /** Undefined for simulated nodes. */
+  readonly requests?: RequestTotals | undefined
   readonly cluster: ClusterId
   readonly node: NodeInfo
   readonly nodes: readonly NodeInfo[]
@@ -72,10 +75,13 @@ export const status: Operation<StatusBody, StatusReplyBody> = {
   writeReply: (writer, reply) => proto.NodeStatus.write(writer, toProtoStatus(reply.status)),
   readReply(reader) {
     const decoded = proto.NodeStatus.read(reader)
-    return { kind: 'status', status: { ...decoded, security: decoded.security ?? undefined } }
+    return {
+      kind: 'status',
+      status: { ...decoded, security: decoded.security ?? undefined, requests: decoded.requests ?? undefined },
+    }
   },
 }
 
 export function toProtoStatus(nodeStatus: NodeStatus): proto.NodeStatus {
-  return { ...nodeStatus, security: nodeStatus.security ?? null }
+  return { ...nodeStatus, security: nodeStatus.security ?? null, requests: nodeStatus.requests ?? null }
 }

@@ -57,7 +57,7 @@ export class ClientSession implements ReplySink {
   readonly #onReplyLimit: () => void
   readonly #metrics: Metrics
   /** Requests without a reply yet, by id. */
-  readonly #inFlight = new Map<number, OpenRequest>()
+  readonly #inFlight = new Map<number, OpenRequest & { readonly receivedMs: number }>()
   /** The number of in-flight `changes` requests. These are the long polls of watches, so they have a separate limit. */
   #inFlightPolls = 0
   #inFlightBytes = 0
@@ -121,7 +121,8 @@ export class ClientSession implements ReplySink {
 
   replies(replies: readonly Reply[]): void {
     if (this.#isClosed) return
-    const due = replies.map((reply) => this.#reauthorize(reply)).filter((reply) => this.#complete(reply))
+    const nowMs = performance.now()
+    const due = replies.map((reply) => this.#reauthorize(reply)).filter((reply) => this.#complete(reply, nowMs))
     this.#send(due)
     if (this.#stopError !== null && this.#inFlight.size === 0) this.#endStream()
   }
@@ -181,15 +182,16 @@ export class ClientSession implements ReplySink {
       this.#metrics.count('requests_total', 1, 'malformed INVALID_ARGUMENT')
     }
     const admitted: Request[] = []
+    const receivedMs = performance.now()
     for (const [i, request] of frame.requests.entries()) {
       if (this.#inFlight.has(request.id)) {
         return this.#fail('INVALID_ARGUMENT', `request id ${request.id} is in use, expected one that is not open`)
       }
-      const outcome = this.#admit(request, frame.sizes[i] ?? 0)
+      const outcome = this.#admit(request, frame.sizes[i] ?? 0, receivedMs)
       if ('kind' in outcome) admitted.push(outcome)
       else {
         rejections.push(errorReply(request.id, outcome.code, outcome.message))
-        this.#metrics.count('requests_total', 1, `${request.kind} ${outcome.code}`)
+        this.#count(request, outcome.code, null)
       }
     }
     this.#send(rejections)
@@ -212,12 +214,16 @@ export class ClientSession implements ReplySink {
   }
 
   /** Returns the request to submit, now counted as in flight, or the error to reject it with. */
-  #admit(request: Request, bytes: number): { readonly code: ErrorCode; readonly message: string } | Request {
+  #admit(
+    request: Request,
+    bytes: number,
+    receivedMs: number,
+  ): { readonly code: ErrorCode; readonly message: string } | Request {
     if (request.id <= this.#cancelledId) this.stop(`request id ${request.id} is not above that of a cancelled read`)
     if (this.#stopError !== null) return this.#stopError
     const validationError = validateRequest(request)
     if (validationError !== null) return validationError
-    const open = { kind: request.kind, bytes }
+    const open = { kind: request.kind, bytes, receivedMs }
     const overload = this.#overload(open)
     if (overload !== null) return { code: 'OVERLOADED', message: overload }
     const admitted = this.#guard.admit(request)
@@ -243,7 +249,7 @@ export class ClientSession implements ReplySink {
   }
 
   /** Marks a request as answered. Returns false if it already was, as when the store replies to a cancelled read. */
-  #complete(reply: Reply): boolean {
+  #complete(reply: Reply, nowMs: number): boolean {
     const open = this.#inFlight.get(reply.id)
     if (open === undefined) return false
     this.#inFlight.delete(reply.id)
@@ -252,8 +258,14 @@ export class ClientSession implements ReplySink {
     this.#load.remove(this.client, open)
     const outcome = reply.kind === 'error' ? reply.error.code : 'OK'
     this.#guard.onReply(reply.id, outcome)
-    this.#metrics.count('requests_total', 1, `${open.kind} ${outcome}`)
+    this.#count(open, outcome, nowMs - open.receivedMs)
     return true
+  }
+
+  #count(request: Pick<Request, 'kind'>, outcome: ErrorCode | 'OK', latencyMs: number | null): void {
+    this.#metrics.count('requests_total', 1, `${request.kind} ${outcome}`)
+    const { type } = operationOf(request)
+    if (type !== 'inquiry' && request.kind !== 'changes') this.#metrics.requests?.record(type, outcome, latencyMs)
   }
 
   #send(replies: readonly Reply[]): void {

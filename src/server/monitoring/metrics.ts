@@ -1,6 +1,7 @@
 import { Counter, exponentialBuckets, Gauge, Histogram, Registry } from 'prom-client'
 import { assert } from '../../common/base/assert.js'
 import type { CounterName, HistogramName, Metrics } from '../../common/base/ports.js'
+import { RequestCounter } from '../../common/base/request-counter.js'
 
 const PREFIX = 'holdfast_'
 
@@ -58,6 +59,7 @@ export interface SampledGauge {
 
 /** The metrics of one node, in a registry of its own, because a process can contain several nodes. */
 export class NodeMetrics implements Metrics {
+  readonly requests = new RequestCounter()
   readonly #registry = new Registry()
   readonly #buffers = new Map<HistogramName, { readonly values: number[]; readonly flush: () => void }>()
   /**

@@ -1,5 +1,6 @@
 import type { NodeInfo } from '../../common/base/descriptor.js'
 import type { ClusterId, RangeId } from '../../common/base/ids.js'
+import type { Metrics } from '../../common/base/ports.js'
 import type { NodeStatus } from '../../common/protocol/status.js'
 import type { ScrubStatus, StateStore, Wal } from '../storage/types.js'
 import type { DiskSpace } from './maintenance/disk-space.js'
@@ -79,6 +80,7 @@ export function storeStats(deps: {
 export function nodeStatus(deps: {
   readonly cluster: ClusterId
   readonly security?: NodeStatus['security']
+  readonly metrics?: Metrics
   readonly self: NodeInfo
   readonly nodes: NodeInfo[]
   readonly replicas: Iterable<Replica>
@@ -93,6 +95,7 @@ export function nodeStatus(deps: {
   return {
     cluster,
     security: deps.security,
+    requests: deps.metrics?.requests?.totals(),
     node,
     nodes,
     replicas: [...replicas].map((replica) => replica.status()),

@@ -1,21 +1,28 @@
 import { existsSync } from 'node:fs'
 import { delimiter, join } from 'node:path'
+import { fileURLToPath } from 'node:url'
 import { type Browser, chromium, type Page } from 'playwright-core'
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { Counter } from '../../../examples/entities/counter.js'
 import * as sellers from '../../../examples/workflows/sellers.js'
 import { totals } from '../../../examples/workflows/totals.js'
 import { type RunningConsole, startConsole } from '../../../src/app/console/console.js'
+import { bundleApp } from '../../../src/app/deploy/bundle.js'
+import { deploy } from '../../../src/app/deploy/operations.js'
 import { type App, consumer, createApp } from '../../../src/app/index.js'
+import { startRunnerService } from '../../../src/app/runner/node/service.js'
 import { connect } from '../../../src/client/index.js'
+import { realClock } from '../../../src/client/real-ports.js'
 import { toLeveledLogger } from '../../../src/common/base/logger.js'
 import { silentLogger } from '../../../src/common/base/ports.js'
 import { type LocalCluster, startLocalCluster } from '../../../src/testing/index.js'
 import { CliHarness } from '../../cli/harness.js'
 import { errorOf, List, take, upTo } from '../host/fixtures.js'
 import * as orders from './checkout.js'
+import * as trips from './trip.js'
 
 const LONG_WAIT = { timeout: 120_000 }
+const SCREENSHOTS = process.env.HOLDFAST_SCREENSHOTS
 const executablePath = process.env.PATH?.split(delimiter)
   .map((folder) => join(folder, 'chromium'))
   .find(existsSync)
@@ -35,7 +42,7 @@ beforeAll(async () => {
   const settings = { timeout: LONG_WAIT.timeout, watchdogTimeout: 0, logger: toLeveledLogger(silentLogger) }
   shop = await createApp(cluster.db, {
     name: 'shop',
-    modules: [sellers, orders, Counter, totals, picky, List],
+    modules: [sellers, orders, trips, Counter, totals, picky, List],
     ...settings,
   })
   running = await startConsole(ports(), '127.0.0.1:0')
@@ -57,12 +64,25 @@ const deadLetters = async () => (await shop.consumer(picky).status()).deadLetter
 describe.skipIf(executablePath === undefined)('the console in a browser (needs chromium)', () => {
   let browser: Browser
   let page: Page
+  /** Script errors, violations of the content security policy, and requests to other sites. */
+  const problems: string[] = []
   beforeAll(async () => {
-    browser = await chromium.launch({ executablePath: executablePath!, ...LONG_WAIT })
-    page = await browser.newPage({ viewport: { width: 1_100, height: 400 }, deviceScaleFactor: 2 })
+    browser = await chromium.launch({
+      executablePath: executablePath!,
+      args: ['--disable-gpu', '--disable-software-rasterizer'],
+      ...LONG_WAIT,
+    })
+    page = await browser.newPage({
+      viewport: { width: 1_360, height: 570 },
+      deviceScaleFactor: SCREENSHOTS ? 1.5 : 0.5,
+    })
     page.setDefaultTimeout(LONG_WAIT.timeout)
+    page.on('pageerror', (error) => problems.push(error.message))
+    page.on('console', (line) => line.text().includes('Content Security Policy') && problems.push(line.text()))
+    page.on('request', (request) => request.url().startsWith(running.url) || problems.push(request.url()))
     await page.goto(running.url)
   })
+  afterEach(() => expect(problems.splice(0)).toEqual([]))
   afterAll(() => browser.close())
 
   const text = (selector = 'main') => page.locator(selector).innerText()
@@ -77,12 +97,25 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
       .fill(value)
       .then(() => click('button', button))
   const screenshot = async (name: string, options: Parameters<Page['screenshot']>[0] = {}) => {
-    const folder = process.env.HOLDFAST_SCREENSHOTS
-    if (folder !== undefined) await page.screenshot({ path: join(folder, `${name}.png`), fullPage: true, ...options })
+    if (SCREENSHOTS) await page.screenshot({ path: join(SCREENSHOTS, `${name}.png`), fullPage: true, ...options })
+  }
+  const screenshotAbove = async (heading: string, name: string) => {
+    const { y } = (await page.getByRole('heading', { name: heading }).boundingBox())!
+    await screenshot(name, { clip: { x: 0, y: 0, width: page.viewportSize()!.width, height: y - 4 } })
+  }
+  /** Polls the text without reloading the page. */
+  const live = (selector?: string) => expect.poll(() => text(selector), { ...LONG_WAIT, interval: 500 })
+  const stop = async (how: 'Cancel' | 'Terminate') => {
+    await page.getByText(`${how}…`).click()
+    await page.getByRole('checkbox').check()
+    await click('button', `${how} run`)
   }
 
   it('shows nodes, ranges and hosts', async () => {
+    await follow('cluster')
     expect(await text()).toMatch(/nodes are up.*the meta range/s)
+    await follow('Node 1')
+    expect(await text()).toMatch(/Node 1\s+up.*Peer address.*Throughput.*the meta range\s+(leader|follower)/s)
     await follow('hosts')
     expect(await text()).toMatch(new RegExp(`${shop.host}.*verify-seller.*notify@1: 0 of 10`, 's'))
   })
@@ -91,8 +124,7 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
     await follow('placement')
     await screenshot('placement')
     await cluster.db.cluster.configure({ deadAfter: 777_000 }, { timeout: LONG_WAIT.timeout })
-    await page.getByText('dead after 777 s').waitFor()
-    // Navigate by URL, because a click could race with the automatic refresh.
+    await live().toContain('dead after 777 s')
     await expect
       .poll(() => page.goto(`${running.url}/ranges/2`).then(() => text()), LONG_WAIT)
       .toMatch(/range 2: .*voters/)
@@ -107,7 +139,6 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
     ])
     const run = shop.getRun(sellers.verifySeller, 's-3')
     await follow('workflows', 'verify-seller')
-    await screenshot('runs')
     await page.getByLabel('Status').selectOption('stuck')
     await click('button', 'Search')
     expect((await text()).match(/\bs-\d/g)).toEqual(['s-3'])
@@ -116,7 +147,7 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
     await errorOf(run.result())
     await page.reload()
     await follow('s-3')
-    await screenshot('run')
+    await screenshotAbove('Steps', 'run')
     expect(await page.locator('[data-node=notify] rect').getAttribute('stroke')).toBe('#cf222e')
     expect(await text('[role=alert]')).toMatch(/^notify: .*invalid email address/)
     expect(await page.locator('details', { hasText: 'Stack trace' }).first().textContent()).toMatch(
@@ -129,7 +160,7 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
     await submit('Data of clause', '"no fees"', 'Replay from make-contract')
     await run.result()
     await page.reload()
-    expect(await text()).toMatch(/^verify-seller\/s-3\s+completed.*Result: .*no fees.*overridden.*replayed/s)
+    expect(await text()).toMatch(/verify-seller\/s-3\s+completed.*Result\s.*no fees.*overridden.*replayed/s)
     expect((await run.history()).filter(({ type }) => type === 'replayed')).toHaveLength(1)
   })
 
@@ -141,11 +172,10 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
     )
     await run.signal('approval', { by: 'bob' })
     await follow('workflows', 'checkout', run.id)
-    await expect
-      .poll(() => page.reload().then(() => text('.graph')), LONG_WAIT)
-      .toMatch(/gift-wrap\s+skipped.*send-invoice\s+retrying\s+pack-parcel\s+running\s+ship\s+pending/s)
-    const { y } = (await page.getByRole('heading', { name: 'Actions' }).boundingBox())!
-    await screenshot('workflow-graph', { clip: { x: 0, y: 0, width: page.viewportSize()!.width, height: y - 4 } })
+    await live('.graph').toMatch(
+      /gift-wrap\s+skipped.*send-invoice\s+retrying\s+pack-parcel\s+running\s+ship\s+pending/s,
+    )
+    await screenshotAbove('Input', 'workflow-graph')
     await run.terminate()
   })
 
@@ -153,8 +183,7 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
     const id = '"><b id=x>&/?#'
     const run = await shop.start(sellers.verifySeller, id, { id })
     await follow('workflows', 'verify-seller', id)
-    await page.getByLabel("This can't be undone").check()
-    await click('button', 'Terminate run')
+    await stop('Terminate')
     await errorOf(run.signal('verdict', id))
     await page.reload()
     expect([await text('#status'), await page.locator('#x').count()]).toEqual(['terminated', 0])
@@ -190,6 +219,123 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
     await expect.poll(deadLetters, LONG_WAIT).toBe(0)
   })
 
+  it('starts a run from a form, and follows it through its children, failure and compensation', async () => {
+    await follow('workflows', 'trip', 'Start a run')
+    await page.getByLabel('Run ID').fill('trip-7')
+    await submit('Input', '</textarea>', 'Start run')
+    expect(await text('[role=alert]')).toContain('expected JSON')
+    expect(await page.getByLabel('Input').inputValue()).toBe('</textarea>')
+    await submit('Input', '["Rome", "Oslo"]', 'Start run')
+    await follow('trip/trip-7')
+    await shop.getRun(trips.trip, 'trip-7').signal('visa', false)
+    await live('#status').toBe('failed')
+    await page.getByText('Stack trace').first().click()
+    expect(await text('[role=alert]')).toMatch(/^issue-tickets: .*the visa was refused.*at .*trip\.[jt]s/s)
+    await page.getByText('Stack trace').first().click()
+    expect(await text('.timeline')).toMatch(/refund-flight undoes book-flight\s+completed/)
+    const attempt = async (step: string) => (await page.locator(`[data-step=${step}] .attempt`).last().boundingBox())!
+    expect((await attempt('refund-flight')).x).toBeGreaterThan((await attempt('book-flight')).x)
+    expect(await text('#section-steps')).toMatch(/map of hotel.*2 of 2 completed.*command to counter\/trips/s)
+    await screenshotAbove('History', 'saga')
+    await follow('$')
+    expect(await text()).toMatch(/hotel\/\$.*Input\s+"Rome"/s)
+    await follow('trip/trip-7')
+    expect(await text('h1')).toBe('trip/trip-7')
+  })
+
+  it.each([
+    ['Cancel', 'cancelled', 1],
+    ['Terminate', 'terminated', 0],
+  ] as const)('%s ends a run as %s, with %i compensations', async (how, status, compensations) => {
+    const { id } = await shop.start(trips.trip, ['Lima'], { id: `trip-${8 + compensations}` })
+    await follow('runs', id)
+    await live().toContain('1 of 1 completed')
+    await stop(how)
+    await live('#status').toBe(status)
+    expect(await page.locator('[data-step=refund-flight]').count()).toBe(compensations)
+  })
+
+  it('keeps input and focus during a refresh, and says when it cannot refresh', async () => {
+    const run = await shop.start(orders.checkout, { customer: 'bob', items: [] }, { id: 'order-1043' })
+    await follow('runs', run.id)
+    await page.getByLabel('Data of approval').fill('"half')
+    await page.context().setOffline(true)
+    await live().toMatch(/out of date.*Timeline/s)
+    await page.context().setOffline(false)
+    await errorOf(run.signal('unheard-of'))
+    await live('#section-history').toContain('unheard-of')
+    expect([await page.locator(':focus').inputValue(), await page.isVisible('#stale')]).toEqual(['"half', false])
+  })
+
+  it('lists the runs of all workflows with their start and duration, across pages', async () => {
+    await follow('runs')
+    expect(await text()).toMatch(/failed\s+trip-7\s+shop \/ trip\s+\d{4}-.*Z\s+[\d.]+ (ms|s|min).*visa was refused/)
+    await screenshot('runs', { fullPage: false })
+    await Promise.all(upTo(50).map((n) => shop.invoke(trips.hotel, 'Bern', { id: `stay-${n}` })))
+    await follow('runs')
+    const first = await text()
+    await follow('Older runs')
+    const ids = (first + (await text())).match(/\b(stay-\d+|trip-7|s-1)\t/g)!
+    expect([ids.length, new Set(ids).size]).toEqual([52, 52])
+  })
+
+  it('calls a command from a form, and shows its reply or rejection', async () => {
+    await follow('entities', 'counter', 'Call a command')
+    await page.getByLabel('Entity ID').fill('likes')
+    await page.getByLabel('Command').fill('add')
+    await submit('Arguments', '[-1]', 'Call command')
+    expect(await text('[role=alert]')).toContain('NOT_POSITIVE')
+    await submit('Arguments', '[4]', 'Call command')
+    expect(await text('[role=status]')).toBe('Called add on counter/likes. Reply: 4')
+    await page.reload()
+    expect(await shop.entity(Counter, 'likes').query('count')).toBe(4)
+  })
+
+  it('charts the load of the cluster and the backlog of its apps', async () => {
+    await follow('overview')
+    // Packing never ends, so the runs beyond the task's concurrency of 10 stay queued.
+    for (const n of upTo(14)) {
+      const run = await shop.start(orders.checkout, { customer: `c-${n}`, items: [] })
+      await Promise.all([run.signal('approval'), ...upTo(n).map((id) => shop.entity(Counter, `c-${id}`).add(1))])
+      if (SCREENSHOTS) await page.waitForTimeout(2_000)
+    }
+    await live('#charts').toMatch(
+      /writes:?\s*[1-9].*p99:?\s*\d.*errors:?\s*\d.*n1:?\s*\d.*under-replicated:?\s*0.*Backlog.*shop:?\s*4.*lag.*shop:?\s*\d/s,
+    )
+    expect(await page.locator('canvas').count()).toBe(8)
+    await screenshot('overview')
+    await shop.listRuns({ workflow: orders.checkout }).terminate()
+  })
+
+  it('shows the releases, hosts, schedules and logs of an app, and why it is awake, asleep or crashing', async () => {
+    const { db } = cluster
+    const settings = { apps: null, listen: '127.0.0.1', insecure: false, memoryMb: 2_048, spares: 0, maxGraceMs: 1_000 }
+    const runner = await startRunnerService(db, { ...settings, http: new Map(), logger: silentLogger })
+    onTestFinished(() => runner.close(0))
+    const bundle = await bundleApp(fileURLToPath(new URL('reports.js', import.meta.url)))
+    await deploy({ db, clock: realClock, app: 'reports', timeoutMs: LONG_WAIT.timeout }, { ...bundle, author: 'ann' })
+    await follow('apps', 'reports')
+    await live().toMatch(/asleep.*it will wake for a schedule.*No host.*1\s+active.*ann.*Europe\/Berlin/s)
+
+    const reports = await ports().open('reports')
+    onTestFinished(() => reports.close())
+    await reports.start('busy')
+    await click('button', 'Run now')
+    await click('button', 'Pause')
+    expect(await text('#content')).toMatch(/annual.*paused/s)
+    await follow('apps', 'reports')
+    await live().toMatch(/awake.*Why: \w.*host-\d+\s+ready\s+1.*completed.*sent to <sales@example.com>/s)
+    await screenshot('app')
+    await follow('completed')
+    expect(await text()).toMatch(/Parent\s+A schedule/)
+    await follow('Show logs')
+    expect(await page.locator('.logs tbody tr').count()).toBe(3)
+
+    await reports.start('crash')
+    await follow('apps')
+    await live().toMatch(/reports\s+crashing.*a host of release 1 exited.*holdfast rollback reports/)
+  })
+
   it('pages through data', async () => {
     await cluster.db.batch([
       ...upTo(52).map((n) => ({ put: ['user', n], value: `u${n}` })),
@@ -209,6 +355,9 @@ it('the console accepts only loopback addresses and its own origin, and rejects 
   expect(await status(`${run}&action=terminate`, { method: 'POST', headers: { origin: 'http://example.com' } })).toBe(
     403,
   )
+  const policy = (await fetch(running.url)).headers.get('content-security-policy')
+  expect(policy).toMatch(/^default-src 'none'; script-src 'self';/)
+  expect([await status('/assets/..%2f..%2fpackage.json'), await status('/nodes/99')]).toEqual([404, 404])
   const paths = [run, '/nowhere', '/workflows/shop/verify-seller/run', '/data?prefix=[', '/data?prefix=[]']
   expect(await Promise.all(paths.map((path) => status(path)))).toEqual([404, 404, 400, 400, 200])
 })

@@ -45,6 +45,7 @@ const VERBS: Readonly<Record<string, { required: string[]; narrow?: string[]; im
     narrow: [...overKinds('repair', 's'), 'inspect:app/*'],
     impliedBy: ['host'],
   },
+  'inspect-app': { required: ['inspect:app/*'], narrow: overKinds('inspect'), impliedBy: ['host', 'backup'] },
   'any-of-app': {
     required: ['view:app/box'],
     narrow: ['view:apps/box'],
@@ -238,6 +239,10 @@ function httpRows(): Row[] {
 
 function consoleRows(): Row[] {
   const verbs = {
+    overview: 'monitor',
+    apps: 'inspect-app',
+    schedules: 'inspect',
+    runs: 'inspect',
     cluster: 'monitor',
     placement: 'monitor',
     hosts: 'any-of-app',
@@ -258,17 +263,25 @@ function consoleRows(): Row[] {
   return [...routes].flatMap(([path, { section, post }]) => {
     // The action must be valid, or the console rejects it before any permission is checked.
     const action = path.startsWith('/dead-letters') ? 'id=box/x%231.0&action=discard' : 'id=x&action=terminate'
-    const query = section in kinds ? `?app=app&type=${kinds[section]}&format=svg&${action}` : ''
+    const query =
+      section in kinds
+        ? `?app=app&type=${kinds[section]}&format=svg&command=add&${action}`
+        : '?app=app&name=yearly&action=pause'
     const row = (method: string, verb: string): Row => ({
       call: `console: ${method} ${path}`,
       verb,
       attempt: async (certName) => {
         if (path.startsWith('/dead-letters')) await storeDeadLetter()
-        return visit(certName, method, path.replace(':app/:type', `app/${kinds[section]}`).replace(':id', '1') + query)
+        return visit(
+          certName,
+          method,
+          path.replace(':app/:type', `app/${kinds[section]}`).replace(':app', 'app').replace(':id', '1') + query,
+        )
       },
     })
     // The list of entity types reads only the app's registry, which every caller of the app needs for routing.
     if (path === '/entities') return [row('GET', 'any-of-app')]
+    if (/\/(start|call)$/.test(path)) return [row('GET', 'any-of-app'), row('POST', 'call')]
     return [row('GET', verbs[section]), ...(post === undefined ? [] : [row('POST', 'repair')])]
   })
 }

@@ -228,6 +228,7 @@ const status = record<NodeStatus>({
     }),
   ),
   uptimeMs: count,
+  requests: record({ reads: count, writes: count, errors: count, latencyBuckets: listOf(count) }),
   softwareVersion: nullable(fc.constant('1.2.3')),
   diskFreeBytes: nullable(count),
   replicationFactor: nullable(count),

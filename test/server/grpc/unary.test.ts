@@ -148,6 +148,7 @@ describe('a client generated from the .proto', () => {
       replicas: [],
       softwareVersion: null,
       diskFreeBytes: null,
+      requests: null,
       replicationFactor: 3,
       uptimeMs: 5,
       writeBufferBytes: 6,

@@ -1,46 +1,99 @@
-import { readApps, readHosts } from '../../host/inspect/lists.js'
-import { html } from '../html.js'
-import { badge, count, lines, link, type Page, table } from '../layout.js'
+import type { NodeReport, RangeReport } from '../../../client/status.js'
+import { RejectedError } from '../../entity/outcome.js'
+import { readHosts } from '../../host/inspect/lists.js'
+import { charts, nodeCharts } from '../charts.js'
+import { type Content, type Html, html } from '../html.js'
+import { badge, count, duration, facts, lines, link, PATHS, type Page, section, size, table } from '../layout.js'
 import { type ConsoleRequest, PAGE_ROWS } from '../request.js'
-import { rangeLink } from './placement.js'
+import { nodeLink, rangeLink } from './placement.js'
 
 /** Shows the nodes, and one page of ranges with their leaders and replication lag. */
 export async function clusterPage(request: ConsoleRequest): Promise<Page> {
   const { cluster, nodes, ranges } = await request.db.cluster.status()
   const from = request.number('from') ?? 0
   const to = from + PAGE_ROWS
-  const nodeRows = nodes.map(({ id, address, up, security, replicas, leaders, uptimeMs }) => {
-    const uptime = uptimeMs !== null && `${count(Math.floor(uptimeMs / 60_000))} min`
-    return [id, address, badge(up ? 'up' : 'unreachable'), count(replicas), count(leaders), uptime, security]
-  })
-  const bound = (key: unknown, open: string) => (key === null ? open : html`<code>${JSON.stringify(key)}</code>`)
-  const rangeRows = ranges.slice(from, to).map(({ id, start, end, leader, replicas, states }) => {
+  const rangeRows = ranges.slice(from, to).map((range) => {
+    const { id, leader, replicas, states } = range
     const commit = Math.max(0, ...states.map((state) => state.commit))
     const replica = (node: number) => {
       const state = states.find((each) => each.node === node)
       if (!state?.hasState) return `${node} (${state === undefined ? 'unreachable' : 'no state'})`
       return state.applied < commit ? `${node} (${count(commit - state.applied)} behind)` : node
     }
-    const span = start === null ? ['the meta range', ''] : [bound(start, '-∞'), bound(end, '∞')]
     return [
       rangeLink(id),
-      ...span,
-      leader === null ? badge('no leader') : `node ${leader}`,
+      ...boundsOf(range),
+      leader === null ? badge('no leader') : nodeLink(leader),
       replicas.map(replica).join(', '),
       count(commit),
     ]
   })
   const withLeader = ranges.filter(({ leader }) => leader !== null).length
   const body = html`<p>${nodes.filter(({ up }) => up).length} of ${nodes.length} nodes are up, ${count(withLeader)} of ${count(ranges.length)} ranges have a leader. <span class="dim">Cluster ${cluster}</span></p>
-<h2>Nodes</h2>${table(['Node', 'Address', 'State', 'Replicas', 'Leaders', 'Uptime', 'Security'], nodeRows)}
+<h2>Nodes</h2>${nodesTable(nodes)}
 <h2>Ranges</h2>${table(['Range', 'Start', 'End', 'Leader', 'Replicas on nodes', 'Commit index'], rangeRows)}
 <p>${to < ranges.length && link('/cluster', { from: to }, 'More ranges')}</p>`
   return { title: 'Cluster', body }
 }
 
+export function nodesTable(nodes: readonly NodeReport[]): Html {
+  const rows = nodes.map((node) => [
+    nodeLink(node.id),
+    badge(node.up ? 'up' : 'unreachable'),
+    node.address,
+    count(node.replicas),
+    count(node.leaders),
+    node.diskFreeBytes !== undefined && size(node.diskFreeBytes),
+    node.uptimeMs !== null && duration(node.uptimeMs),
+    node.softwareVersion,
+    node.security,
+  ])
+  return table(['Node', 'State', 'Address', 'Replicas', 'Leaders', 'Free disk', 'Uptime', 'Version', 'Security'], rows)
+}
+
+/** Shows one node: its addresses, its load, and one page of its replicas. */
+export async function nodePage(request: ConsoleRequest): Promise<Page> {
+  const id = request.number('id')
+  const { cluster, nodes, ranges } = await request.db.cluster.status()
+  const node = nodes.find((each) => each.id === id)
+  if (node === undefined) throw new RejectedError('NOT_FOUND', `the cluster has no node ${id}`)
+  const own = ranges.filter(({ replicas }) => replicas.includes(node.id))
+  const from = request.number('from') ?? 0
+  const to = from + PAGE_ROWS
+  const rows = own.slice(from, to).map((range) => {
+    const state = range.states.find((each) => each.node === id)
+    const commit = Math.max(...range.states.map((each) => each.commit))
+    const progress = state?.hasState
+      ? [badge(state.role), state.term, count(state.applied), count(commit - state.applied)]
+      : [badge(node.up ? 'no state' : 'unreachable'), '', '', '']
+    return [rangeLink(range.id), ...boundsOf(range), ...progress]
+  })
+  const body = [
+    facts({
+      'Client address': node.address,
+      'Peer address': node.peerAddress,
+      'Process ID': node.pid,
+      Version: node.softwareVersion,
+      Security: node.security,
+      Uptime: node.uptimeMs !== null && duration(node.uptimeMs),
+      Replicas: count(node.replicas),
+      Leaders: count(node.leaders),
+    }),
+    section('Load', charts(`${cluster}/${id}`, Date.now(), nodeCharts([node]))),
+    section('Replicas', table(['Range', 'Start', 'End', 'Role', 'Term', 'Applied index', 'Entries behind'], rows)),
+    to < own.length && html`<p>${link(PATHS.node, { id, from: to }, 'More replicas')}</p>`,
+  ]
+  return { title: `Node ${id}`, status: node.up ? 'up' : 'unreachable', trail: [link('/cluster', {}, 'Cluster')], body }
+}
+
+function boundsOf({ start, end }: RangeReport): Content[] {
+  const bound = (key: unknown) => (key === null ? '∞' : html`<code>${JSON.stringify(key)}</code>`)
+  return start === null ? ['the meta range', ''] : [bound(start), bound(end)]
+}
+
 /** Shows the hosts of all apps, with the shards and tasks that each one has. */
-export async function hostsPage({ db }: ConsoleRequest): Promise<Page> {
-  const hosts = await readHosts(db, await readApps(db), Date.now())
+export async function hostsPage(request: ConsoleRequest): Promise<Page> {
+  const hosts = await readHosts(request.db, await request.readableApps(), Date.now())
   const rows = hosts
     .sort((a, b) => Number(b.up) - Number(a.up))
     .map((host) =>
@@ -50,7 +103,7 @@ export async function hostsPage({ db }: ConsoleRequest): Promise<Page> {
         [badge(host.up ? 'up' : 'down'), !host.up && ` for ${count(Math.round(host.seenMs / 1_000))} s`],
         lines(
           host.entityTypes.map(({ type, schemaVersion }) =>
-            schemaVersion === 1 ? type : `${type}, version ${schemaVersion}`,
+            schemaVersion === 1 ? type : `${type}, schema ${schemaVersion}`,
           ),
         ),
         count(host.shards),

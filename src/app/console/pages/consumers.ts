@@ -6,7 +6,7 @@ import type { ConsoleRequest } from '../request.js'
 
 /** Shows the lag and dead letters of every consumer. */
 export async function consumersPage(request: ConsoleRequest): Promise<Page> {
-  const consumers = await request.storedTypes('consumer')
+  const consumers = await request.inspectableTypes('consumer')
   const all = await Promise.all(consumers.map(async (type) => ({ ...type, ...(await readConsumer(request.db, type)) })))
   const rows = all.map(({ app, type, source, partitions, lag, deadLetters, missed, retentionHoldMs }) => {
     const failed = deadLetters.reduce((sum, { commits }) => sum + commits, 0)

@@ -8,6 +8,7 @@ import { causeOf, effectsOf } from '../commit-text.js'
 import { type Content, html } from '../html.js'
 import {
   action,
+  buttonLink,
   count,
   field,
   lines,
@@ -22,6 +23,7 @@ import {
   value,
 } from '../layout.js'
 import { type ConsoleRequest, firstPage, PAGE_ROWS } from '../request.js'
+import { readDeployment, startsOnDemand } from './apps.js'
 
 const LINE_LENGTH_MAX = 300
 /** The number of effects shown per commit. A single commit can have a hundred thousand events. */
@@ -55,7 +57,12 @@ ${table(
   rows.map((id) => [link(PATHS.entity, { app, type, id }, id)]),
 )}
 <p>${last && link(PATHS.entities, { app, type, only, after: last }, 'More entities')}</p>`
-  return { title: `${only ? 'Suspended entities' : 'Entities'} of ${type}`, body }
+  return {
+    title: `${only ? 'Suspended entities' : 'Entities'} of ${type}`,
+    trail: [link('/entities', {}, 'Entities'), app],
+    tools: buttonLink(PATHS.call, { app, type }, 'Call a command', 'primary'),
+    body,
+  }
 }
 
 /** Shows an entity's state at a chosen revision, its pending work and its history. */
@@ -99,11 +106,16 @@ export async function entityPage(request: ConsoleRequest): Promise<Page> {
 ${deletion}
 <h2>State at revision ${count(revision)} of ${count(last)}</h2>
 ${search(PATHS.entity, params, [revision > 0 && revisionLink(revision - 1, '← Previous'), revision < last && revisionLink(revision + 1, 'Next →'), field('Revision', 'revision', revision, 'number')], 'Show')}
-<div id="state">${await stateAt(request, params, revision)}</div>
+<div class="card" id="state">${await stateAt(request, params, revision)}</div>
 <h2>Pending timers and messages</h2>${table(['Timer or message', 'Due'], pendingRows)}
 <h2>History</h2>${table(['Revision', 'Time', 'Cause', 'Effects'], logRows)}
 <p>${history.last && revisionLink(history.last.revision - 1, 'Older history')}</p>`
-  return { title: entityName(key), body }
+  return {
+    title: entityName(key),
+    trail: [params.app, link(PATHS.entities, { ...params, id: undefined }, params.type)],
+    tools: buttonLink(PATHS.call, params, 'Call a command', 'primary'),
+    body,
+  }
 }
 
 async function stateAt(
@@ -112,7 +124,8 @@ async function stateAt(
   revision: number,
 ) {
   const hosts = await readHosts(request.db, [app], Date.now())
-  if (!hosts.some(({ entityTypes }) => entityTypes.some((each) => each.type === type))) {
+  const isHosted = hosts.some(({ entityTypes }) => entityTypes.some((each) => each.type === type))
+  if (!isHosted && !startsOnDemand(await readDeployment(request, app))) {
     return note('bad', `Cannot compute the state: no running host has the code of ${type}.`)
   }
   return request

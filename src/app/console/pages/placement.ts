@@ -23,10 +23,10 @@ export async function placementPage({ db }: ConsoleRequest): Promise<Page> {
       return length > 0 && html` <span class="badge busy">${length} ${word}</span>`
     }
     return [
-      id,
+      membership === 'decommissioned' ? `Node ${id}` : nodeLink(id),
       [membership !== 'decommissioned' && badge(health), ' ', membership !== 'active' && badge(membership)],
       locality.join(', '),
-      html`<meter max="${max}" value="${replicas}"></meter> ${count(replicas)}${moves('to', 'incoming')}${moves('from', 'outgoing')}`,
+      html`<progress max="${max}" value="${replicas}"></progress> ${count(replicas)}${moves('to', 'incoming')}${moves('from', 'outgoing')}`,
       formatMebibytes(bytes),
       count(leaders),
       count(load),
@@ -44,7 +44,11 @@ ${problems.length > 0 && html`<h2>Problems</h2>${table(['Range', 'Problem'], pro
 
 export async function rangePage(request: ConsoleRequest): Promise<Page> {
   const id = request.number('id') ?? 1
-  return { title: `Range ${id}`, body: lines(await request.db.cluster.explain(id)) }
+  return { title: `Range ${id}`, body: html`<div class="card">${lines(await request.db.cluster.explain(id))}</div>` }
+}
+
+export function nodeLink(id: number) {
+  return link(PATHS.node, { id }, `Node ${id}`)
 }
 
 export function rangeLink(id: number) {

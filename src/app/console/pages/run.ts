@@ -1,32 +1,37 @@
 import { valueToJson } from '../../../client/data/value-json.js'
 import { invalidArgument } from '../../../common/base/arguments.js'
 import { entityName } from '../../entity/rows.js'
-import { readHosts } from '../../host/inspect/lists.js'
+import { readEntityTypes, readHosts } from '../../host/inspect/lists.js'
 import { readGraph, readHistory } from '../../host/inspect/runs.js'
 import type { Run } from '../../host/run-types.js'
-import { failureLines } from '../../workflow/failure.js'
 import { isFinished } from '../../workflow/run.js'
-import type { GraphNode, HistoryEvent, RunGraph } from '../../workflow/types.js'
-import { changesOf, describeAttempt, dueText, missingHostWarning } from '../commit-text.js'
+import type { GraphNode, RunGraph, TaskFailure } from '../../workflow/types.js'
+import { missingHostWarning } from '../commit-text.js'
 import { toMermaid, toSvg } from '../drawing.js'
 import { type Content, Html, html } from '../html.js'
 import {
   action,
-  badge,
-  lines,
+  buttonLink,
+  dim,
+  duration,
+  facts,
   link,
   note,
   PATHS,
   type Page,
   type Params,
-  table,
+  section,
   time,
   urlOf,
   value,
 } from '../layout.js'
 import type { ConsoleRequest } from '../request.js'
+import { runDurationMs, timeline } from '../timeline.js'
+import { readDeployment, startsOnDemand } from './apps.js'
+import { historyTable, stackTrace, stepsTable } from './run-tables.js'
 
 const HISTORY_ROWS = 500
+const PROBLEMS_SHOWN = 5
 
 const repairs: Readonly<Record<string, (run: Run, name: string, data: unknown) => Promise<string>>> = {
   signal: (run, name, data) => run.signal(name, data).then(() => `Sent signal ${name}.`),
@@ -34,46 +39,101 @@ const repairs: Readonly<Record<string, (run: Run, name: string, data: unknown) =
   replay: (run, name, data) => run.replay(name, data).then(() => `Replayed ${name}.`),
   retry: (run, name) => run.retry(name).then(() => `Retrying ${name}.`),
   complete: (run, name, data) => run.complete(name, data).then(() => `Completed ${name}.`),
+  cancel: (run) => run.cancel().then(() => 'Cancellation requested.'),
   terminate: (run) => run.terminate().then(() => 'Run terminated.'),
 }
 
-/** Shows one run: its graph, the actions that currently apply, its steps and its history. */
+/** Shows one run: its graph and timeline, the actions that currently apply, its steps and its history. */
 export async function runPage(request: ConsoleRequest): Promise<Page> {
   const key = await request.entityKey('workflow')
   const [app, type] = key.shard
   const params = { app, type, id: key.id }
-  const [graph, history] = await Promise.all([readGraph(request.db, key), readHistory(request.db, key)])
-  const absent = missingHostWarning(graph, await readHosts(request.db, [app], Date.now()))
-  const problems = graph.nodes.filter(({ status, hasNoWorker }) => status === 'sidelined' || hasNoWorker)
-  const nodes = graph.nodes.map((node) => [
-    node.name,
-    node.task ?? node.type,
-    badge(node.status),
-    lines([
-      value(node.value),
-      node.error,
-      stackTrace(node),
-      node.dueAt !== undefined && [`${dueText(node)} `, time(node.dueAt)],
-    ]),
+  const [graph, history, hosts, deployment] = await Promise.all([
+    readGraph(request.db, key),
+    readHistory(request.db, key),
+    readHosts(request.db, [app], Date.now()),
+    readDeployment(request, app),
   ])
-  const terminate = action(urlOf(PATHS.run, { ...params, action: 'terminate' }), 'Terminate run', {
-    isIrreversible: true,
-  })
-  const buttons = [
-    ...graph.nodes.flatMap((node) => [...buttonsOf(graph, node, params)]),
-    ...(isFinished(graph.status) ? [] : [terminate]),
-  ]
+  const isOpen = !isFinished(graph.status)
+  const absent = !startsOnDemand(deployment) && missingHostWarning(graph, hosts)
+  const buttons = graph.nodes.flatMap((node) => [...buttonsOf(graph, node, params)])
   const to = request.number('to') ?? history.length
   const from = Math.max(0, to - HISTORY_ROWS)
-  const body = html`<p><span id="status">${badge(graph.status)}</span> since ${time(graph.updatedAt)} · workflow version ${graph.version}${graph.fairnessKey && ` · fairness key ${graph.fairnessKey}`} · ${link(PATHS.run, params, 'Refresh')} · ${link(PATHS.runs, { app, type }, 'All runs')}${['JSON', 'Mermaid', 'SVG'].map((format) => [' · ', link(PATHS.graph, { ...params, format }, format)])}</p>
-${absent && note('bad', absent)}${problems.slice(0, 5).map(({ name, error }) => note('bad', `${name}: ${error}`))}
-<div class="scroll graph">${new Html(await toSvg(graph))}</div>
-${lines([graph.input !== undefined && ['Input: ', value(graph.input)], 'result' in graph && ['Result: ', value(graph.result)]])}
-${buttons.length > 0 && html`<h2>Actions</h2>${buttons}`}
-<h2>Steps</h2>${table(['Name', 'Type', 'Status', 'Value or error'], nodes)}
-<h2>History</h2>${from > 0 && link(PATHS.run, { ...params, to: from }, 'Older history')}
-${table(['Revision', 'Time', 'Event', 'Step', 'Details'], history.slice(from, to).map(historyRow))}`
-  return { title: entityName(key), body }
+  const payload = (title: string, data: unknown) =>
+    section(title, html`<div class="card">${value(data) ?? dim('None')}</div>`)
+  const body = [
+    absent && note('bad', absent),
+    problemsOf(graph)
+      .slice(0, PROBLEMS_SHOWN)
+      .map(({ text, failure }) => note('bad', [text, stackTrace(failure)])),
+    graph.endingAs && note('warn', `The run is stopping and compensating its steps. It will end as ${graph.endingAs}.`),
+    facts({
+      Started: time(graph.startedAt),
+      Ended: !isOpen && time(graph.updatedAt),
+      Duration: duration(runDurationMs(graph)),
+      'Times out': isOpen && graph.deadline && time(graph.deadline),
+      Parent: graph.parent && (await parentLink(request, app, graph.parent)),
+      'Workflow version': graph.version,
+      'Fairness key': graph.fairnessKey,
+      Export: ['JSON', 'Mermaid', 'SVG'].map((format, at) => [
+        at > 0 && ' · ',
+        link(PATHS.graph, { ...params, format }, format),
+      ]),
+    }),
+    section('Graph', html`<div class="scroll graph">${new Html(await toSvg(graph))}</div>`),
+    section('Timeline', timeline(graph, history)),
+    html`<div class="columns" id="payloads">${payload('Input', graph.input)}${payload('Result', graph.result)}</div>`,
+    buttons.length > 0 && section('Actions', html`<div class="card">${buttons}</div>`),
+    section('Steps', stepsTable(app, graph, history)),
+    section('History', [
+      from > 0 && html`<p>${link(PATHS.run, { ...params, to: from }, 'Older history')}</p>`,
+      historyTable(app, graph, history.slice(from, to)),
+    ]),
+  ]
+  return {
+    title: entityName(key),
+    status: graph.status,
+    trail: [link(PATHS.allRuns, { app }, app), link(PATHS.runs, { app, type }, type)],
+    tools: [
+      deployment && buttonLink(PATHS.logs, { app, run: entityName(key) }, 'Show logs'),
+      isOpen && stopMenus(graph, params),
+    ],
+    isStatic: !isOpen,
+    body,
+  }
+}
+
+/** Explains why a run is stuck or has failed. */
+export function problemsOf({ nodes, error }: RunGraph): { text: string; failure: TaskFailure | undefined }[] {
+  const problems = nodes
+    .filter(({ status, hasNoWorker }) => status === 'sidelined' || hasNoWorker)
+    .map((node) => ({ text: `${node.name}: ${node.error}`, failure: node.failure }))
+  if (error === undefined) return problems
+  const text = [error.step, error.name, error.message].filter(Boolean).join(': ')
+  return [...problems, { text, failure: nodes.find(({ name }) => name === error.step)?.failure }]
+}
+
+async function parentLink(
+  { db }: ConsoleRequest,
+  app: string,
+  { type, id }: { type: string; id: string },
+): Promise<Content> {
+  const category = (await readEntityTypes(db, [app])).find((each) => each.type === type)?.category
+  if (category === 'scheduler') return link('/schedules', {}, 'A schedule')
+  return link(category === 'workflow' ? PATHS.run : PATHS.entity, { app, type, id }, `${type}/${id}`)
+}
+
+function stopMenus({ endingAs }: RunGraph, params: Params): Content {
+  const menu = (label: string, effect: string) => {
+    const name = label.toLowerCase()
+    const form = action(urlOf(PATHS.run, { ...params, action: name }), `${label} run`, { isIrreversible: true })
+    return html`<details class="menu" name="stop" id="${name}"><summary class="button">${label}…</summary><div class="card">${effect}${form}</div></details>`
+  }
+  return [
+    endingAs === undefined &&
+      menu('Cancel', 'Stops the steps, cancels the child runs, and then runs the compensations.'),
+    menu('Terminate', 'Ends the run and its child runs at once. No compensation runs, so nothing is undone.'),
+  ]
 }
 
 function* buttonsOf(graph: RunGraph, node: GraphNode, params: Params): Generator<Html> {
@@ -85,11 +145,11 @@ function* buttonsOf(graph: RunGraph, node: GraphNode, params: Params): Generator
       data === undefined ? {} : { data: `${data} of ${name}`, initial: node.value },
     )
   const hasFailed = (each: GraphNode) => each.status === 'retrying' || each.status === 'sidelined'
-  const dependents = graph.nodes.filter((each) => each.type === 'task' && each.inputs.some(({ from }) => from === name))
+  const dependents = graph.nodes.filter((each) => each.inputs.some(({ from }) => from === name))
   const failed = dependents.filter(hasFailed).map((each) => each.name)
   if (
     type === 'replay' &&
-    graph.status !== 'terminated' &&
+    (graph.status === 'completed' || !(isFinished(graph.status) || graph.endingAs)) &&
     (failed.length > 0 || dependents[0]!.status === 'completed')
   ) {
     yield button('replay', `Replay from ${dependents[0]!.name}`, 'Data')
@@ -102,18 +162,6 @@ function* buttonsOf(graph: RunGraph, node: GraphNode, params: Params): Generator
   if (type !== 'replay' && 'value' in node && failed.length > 0) {
     yield button('override', `Override ${name} and retry ${failed.join(', ')}`, 'New value')
   }
-}
-
-function stackTrace({ failure }: GraphNode | HistoryEvent): Content {
-  return (
-    failure && html`<details><summary>Stack trace</summary><pre>${failureLines(failure).join('\n')}</pre></details>`
-  )
-}
-
-function historyRow(entry: HistoryEvent): Content[] {
-  const aside = [describeAttempt(entry), changesOf(entry)].filter(Boolean).join('; ')
-  const details = lines([entry.error, stackTrace(entry), value(entry.value), html`<span class="dim">${aside}</span>`])
-  return [entry.revision, time(entry.timestamp), badge(entry.type), entry.node, details]
 }
 
 /** Exports a run's graph as JSON, Mermaid or SVG. */

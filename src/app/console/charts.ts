@@ -1,0 +1,58 @@
+/**
+ * Embeds the current sample of each chart in a page. The browser keeps the history (assets/console/charts.js), so every
+ * sample is read with the viewer's own permissions, and a console that nobody looks at costs nothing.
+ */
+import type { NodeReport } from '../../client/status.js'
+import { LATENCY_BOUNDS_MS, type RequestTotals } from '../../common/base/request-counter.js'
+import { type Html, html } from './html.js'
+
+/** Ever-increasing counts, by node id. */
+type Counters = Readonly<Record<string, readonly number[]>>
+
+type Sample =
+  | { readonly kind: 'gauge'; readonly values: Readonly<Record<string, number>> }
+  | { readonly kind: 'rate'; readonly labels: readonly string[]; readonly counters: Counters }
+  | { readonly kind: 'latency'; readonly bounds: readonly number[]; readonly counters: Counters }
+
+export type Chart = Sample & { readonly title: string; readonly unit: string }
+
+/** Renders charts whose samples were taken at `time`. Each `scope` has its own history. */
+export function charts(scope: string, time: number, all: readonly Chart[]): Html {
+  const figures = all.map(({ title, unit, ...sample }) => {
+    const data = JSON.stringify({ key: `${scope} ${title}`, time, ...sample })
+    return html`<figure class="card"><figcaption>${title}<small class="dim">${unit}</small></figcaption><div class="plot" data-chart="${data}"></div></figure>`
+  })
+  return html`<div class="charts" id="charts">${figures}</div>`
+}
+
+/** A chart of current values. Values with the same label are added up. */
+export function gauge(title: string, unit: string, entries: readonly (readonly [string, number])[]): Chart {
+  const sums = new Map<string, number>()
+  for (const [label, value] of entries) sums.set(label, (sums.get(label) ?? 0) + value)
+  return { title, unit, kind: 'gauge', values: Object.fromEntries(sums) }
+}
+
+/** The throughput, latency and errors of the given nodes together, and the free disk space of each. */
+export function nodeCharts(nodes: readonly NodeReport[]): Chart[] {
+  const byNode = (select: (totals: RequestTotals) => readonly number[]): Counters =>
+    Object.fromEntries(nodes.flatMap(({ id, requests }) => (requests ? [[id, select(requests)]] : [])))
+  const rate = (...labels: ('reads' | 'writes' | 'errors')[]): Sample => ({
+    kind: 'rate',
+    labels,
+    counters: byNode((totals) => labels.map((label) => totals[label])),
+  })
+  const latency: Sample = {
+    kind: 'latency',
+    bounds: LATENCY_BOUNDS_MS,
+    counters: byNode((totals) => totals.latencyBuckets),
+  }
+  const freeSpace = nodes.flatMap(({ id, diskFreeBytes }) =>
+    diskFreeBytes === undefined ? [] : [[`n${id}`, diskFreeBytes / 2 ** 30] as const],
+  )
+  return [
+    { title: 'Throughput', unit: 'requests per second', ...rate('reads', 'writes') },
+    { title: 'Latency', unit: 'milliseconds per request', ...latency },
+    { title: 'Errors', unit: 'failed requests per second', ...rate('errors') },
+    gauge('Disk', 'GiB free, by node', freeSpace),
+  ]
+}

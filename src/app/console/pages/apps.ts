@@ -1,0 +1,182 @@
+/** The pages of deployed apps. They only read rows, so looking at a sleeping app does not wake it. */
+import { deployKeys } from '../../../common/base/app-keys.js'
+import { type LogLine, readLogs } from '../../deploy/logs.js'
+import { listReleases } from '../../deploy/releases.js'
+import { type RunnerInfo, readAppStatus, readRunners } from '../../deploy/status.js'
+import type { AppStatus, ReleaseInfo } from '../../deploy/types.js'
+import { readSchedules } from '../../host/inspect/schedules.js'
+import { type Content, type Html, html } from '../html.js'
+import {
+  badge,
+  buttonLink,
+  count,
+  dim,
+  duration,
+  field,
+  link,
+  note,
+  PATHS,
+  type Page,
+  search,
+  section,
+  size,
+  table,
+  time,
+  toneOf,
+} from '../layout.js'
+import { type ConsoleRequest, PAGE_ROWS } from '../request.js'
+import { schedulesTable } from './schedules.js'
+
+const LOG_LINES = { recent: 20, page: 500 }
+const HEALTHY_STATES: readonly AppStatus['state'][] = ['awake', 'starting', 'asleep']
+
+/** Lists the deployed apps with the reason for each one's state, and the runners. */
+export async function appsPage(request: ConsoleRequest): Promise<Page> {
+  const apps = await request.readableApps(deployKeys.spec)
+  const [statuses, runners] = await Promise.all([
+    Promise.all(apps.map((app) => readDeployment(request, app))),
+    readRunners(request.db, Date.now()),
+  ])
+  const rows = statuses
+    .filter((status) => status !== null)
+    .map((status) => [
+      link(PATHS.app, { app: status.app }, status.app),
+      badge(status.state),
+      status.release,
+      status.hosts.length,
+      reasonOf(status),
+    ])
+  const body = [
+    table(['App', 'State', 'Release', 'Hosts', 'Why'], rows, 'No app is deployed. Deploy one with "holdfast deploy".'),
+    section('Runners', runnersTable(runners)),
+  ]
+  return { title: 'Apps', body }
+}
+
+export async function appPage(request: ConsoleRequest): Promise<Page> {
+  const { db } = request
+  const app = request.text('app')
+  const status = await readAppStatus(db, app, Date.now())
+  const [releases, schedules, logs] = await Promise.all([
+    listReleases({ db, app }),
+    readSchedules(db, app),
+    readLogs(db, app, { limit: LOG_LINES.recent }),
+  ])
+  return {
+    title: app,
+    status: status.state,
+    trail: [link('/apps', {}, 'Apps')],
+    tools: [buttonLink(PATHS.allRuns, { app }, 'Show runs'), buttonLink(PATHS.logs, { app }, 'Show logs')],
+    body: [
+      note(toneOf(status.state), html`<b>Why:</b> ${reasonOf(status)}`),
+      section('Hosts', hostsTable(status)),
+      section('Releases', releasesTable(releases)),
+      schedules.length > 0 && section('Schedules', schedulesTable(app, schedules)),
+      section('Recent logs', logsTable(app, logs)),
+    ],
+  }
+}
+
+export async function logsPage(request: ConsoleRequest): Promise<Page> {
+  const [app, run] = [request.text('app'), request.optional('run')]
+  const logs = await readLogs(request.db, app, { run, sinceMs: request.time('since'), limit: LOG_LINES.page })
+  const fields = [
+    field('Run (workflow/ID)', 'run', run),
+    field('From (UTC)', 'since', request.optional('since'), 'datetime-local'),
+  ]
+  return {
+    title: `Logs of ${app}`,
+    trail: [link('/apps', {}, 'Apps'), link(PATHS.app, { app }, app)],
+    // Finding the lines of one run can take a scan of the whole log.
+    isStatic: run !== undefined,
+    body: [
+      search(PATHS.logs, { app }, fields, 'Search'),
+      logsTable(app, logs),
+      logs.length === LOG_LINES.page &&
+        html`<p class="dim">For older lines, run <code>holdfast logs ${app}</code>.</p>`,
+    ],
+  }
+}
+
+/** Returns null if the app is not deployed, or if the user may not see its deployment. */
+export async function readDeployment(request: ConsoleRequest, app: string): Promise<AppStatus | null> {
+  const key = deployKeys.spec(app)
+  const isDeployed = (await request.mayRead(key)) && (await request.db.get(key)) !== undefined
+  return isDeployed ? readAppStatus(request.db, app, Date.now()) : null
+}
+
+/** Whether a runner starts a host when one is needed, so that having none is no problem. */
+export function startsOnDemand(deployment: AppStatus | null): boolean {
+  return deployment !== null && HEALTHY_STATES.includes(deployment.state)
+}
+
+function reasonOf({ reason, wakeAt }: AppStatus): Content {
+  const parts = reason.split('`').map((part, at) => (at % 2 === 1 ? html`<code>${part}</code>` : part))
+  return [parts, wakeAt !== null && html` (wakes at ${time(wakeAt)})`]
+}
+
+function hostsTable({ hosts }: AppStatus): Html {
+  const total = (byTask: Readonly<Record<string, number>>) => count(Object.values(byTask).reduce((a, b) => a + b, 0))
+  const rows = hosts.map(({ id, phase, release, tasks, runner, createdAt, load }) => [
+    `host-${id}`,
+    badge(phase),
+    [release, tasks && dim(` only for ${tasks.join(', ')}`)],
+    runner,
+    duration(Date.now() - createdAt),
+    load && `${Math.round(100 * load.utilization)}%`,
+    load && total(load.running),
+    load && total(load.queued),
+  ])
+  return table(
+    ['Host', 'State', 'Release', 'Runner', 'Age', 'Busy', 'Tasks running', 'Tasks queued'],
+    rows,
+    'No host is running.',
+  )
+}
+
+function releasesTable(releases: readonly ReleaseInfo[]): Html {
+  const shown = releases
+    .toSorted((a, b) => b.release - a.release)
+    .filter(({ status }, at) => at < PAGE_ROWS || status === 'active')
+  const rows = shown.map(({ release, status, providedTasks, createdAt, author, bytes, sha256 }) => [
+    release,
+    [badge(status), status === 'inactive' && providedTasks.length > 0 && dim(` provides ${providedTasks.join(', ')}`)],
+    time(createdAt),
+    author,
+    size(bytes),
+    html`<code>${sha256.slice(0, 12)}</code>`,
+  ])
+  return table(['Release', 'Status', 'Deployed', 'By', 'Size', 'SHA-256'], rows)
+}
+
+function runnersTable(runners: readonly RunnerInfo[]): Html {
+  const rows = runners.map(({ name, isDraining, apps, processes, memoryMb }) => {
+    const hosts = processes.filter(({ phase }) => phase === 'starting' || phase === 'ready')
+    const reservedMb = hosts.reduce((sum, host) => sum + host.memoryMb, 0)
+    const memory = html`<progress max="${memoryMb}" value="${reservedMb}"></progress> ${count(reservedMb)} of ${count(memoryMb)} MiB`
+    return [name, badge(isDraining ? 'draining' : 'up'), apps?.join(', ') ?? 'all', hosts.length, memory]
+  })
+  return table(
+    ['Runner', 'State', 'Apps', 'Hosts', 'Reserved memory'],
+    rows,
+    'No runner is up. Start one with "holdfast runner".',
+  )
+}
+
+function logsTable(app: string, logs: readonly LogLine[]): Html {
+  const runLink = (run: string) => {
+    const [type, ...id] = run.split('/')
+    return link(PATHS.run, { app, type, id: id.join('/') }, type)
+  }
+  const rows = logs
+    .toReversed()
+    .map((line) => [
+      time(line.time),
+      badge(line.level),
+      line.host,
+      line.release,
+      line.run && runLink(line.run),
+      html`<code>${line.text}</code>`,
+    ])
+  return html`<div class="logs">${table(['Newest first', 'Level', 'Host', 'Release', 'Run', 'Message'], rows, 'No log lines.')}</div>`
+}
