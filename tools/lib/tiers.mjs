@@ -63,6 +63,7 @@ export const SLOW = [
   'test/app/host/directory.test.ts',
   'test/app/host/messages.test.ts',
   'test/app/runner/placement.test.ts',
+  'test/app/runner/uptime.test.ts',
   'test/app/workflow/bulk.test.ts',
   'test/app/workflow/children.test.ts',
   'test/cli/workflows.test.ts',

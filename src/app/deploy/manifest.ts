@@ -20,6 +20,8 @@ export interface ManifestType extends EntityTypeRow {
   readonly type: string
   /** The age at which commits or finished runs are deleted, or null if they never are. */
   readonly retentionMs: number | null
+  /** The idle time after which an entity is deleted, or null if it never is. */
+  readonly expireAfterMs: number | null
 }
 
 /** What a release defines. Runners and deployers read this, because they never load user code themselves. */
@@ -61,5 +63,6 @@ function describeType(definition: EntityDefinition): ManifestType {
     ...entityTypeRow(definition),
     type: definition.type,
     retentionMs: Number.isFinite(retentionMs) ? retentionMs : null,
+    expireAfterMs: Number.isFinite(definition.expireAfterMs) ? definition.expireAfterMs : null,
   }
 }

@@ -7,11 +7,14 @@ import type { Manifest, ManifestType } from '../deploy/manifest.js'
 import { keys, type RowKey, type ShardKey, type ShardRecord } from '../entity/rows.js'
 import { readConsumer } from '../host/inspect/consumers.js'
 import { shardsOf } from '../host/inspect/lists.js'
+import { needsExpiryBackfill } from '../host/owner/log-cleaner.js'
 import type { Registry } from '../host/routing/registry.js'
 import { isFinished } from '../workflow/run.js'
 
 /** Expired data waits this long, so that one start of a host deletes a good amount of it. */
 const RETENTION_SLACK_MS = 3_600_000
+/** A consumer commits its offset whenever it runs, so each start to trim its own small log causes another one. */
+const CONSUMER_SLACK_MS = 7 * 86_400_000
 const CONCURRENT_SHARDS = 64
 
 /** An app's earliest work. `atMs` is a cluster time, 0 for work that is ready, or Infinity if there is no work. */
@@ -46,7 +49,7 @@ export class DueReader {
     let due = NOTHING_DUE
     for (const type of manifest.types.filter((each) => entityTypes.has(each.type))) {
       if (type.category === 'consumer') due = earliest(due, await this.#readConsumer(type))
-      const keptMs = lifetimeMs(type, manifest, entityTypes) + RETENTION_SLACK_MS
+      const keptMs = lifetimeMs(type, manifest, entityTypes)
       const reason = `deleting expired data of ${type.type}`
       const shards = shardsOf({ app: this.#app, ...type })
       while (shards.length > 0 && due.atMs > 0) {
@@ -68,10 +71,10 @@ export class DueReader {
   }
 
   /** Reads the record before the indexes, because index entries move only from the record into rows. */
-  async #readShard({ type, category }: ManifestType, shard: ShardKey): Promise<ShardWork | null> {
+  async #readShard({ type, category, expireAfterMs }: ManifestType, shard: ShardKey): Promise<ShardWork | null> {
     const record = await this.#db.get<ShardRecord>(keys.shardRecord(shard))
     if (record === undefined) return null
-    const stamp = `${record.claimId} ${record.sequence}`
+    const stamp = `${record.claimId} ${record.sequence} ${expireAfterMs}`
     const known = this.#shards.get(shard.join())
     if (known?.stamp === stamp) return known
     const finished = Object.keys(record.counts ?? {}).filter((name) => !name.includes('@') && isFinished(name))
@@ -86,6 +89,9 @@ export class DueReader {
     ])
     const due = earliest(
       isBusy ? { atMs: 0, reason: `the tasks of the workflow ${type}` } : NOTHING_DUE,
+      lacksExpiryTimers(record, expireAfterMs)
+        ? { atMs: 0, reason: `applying the new expireAfter of ${type}` }
+        : NOTHING_DUE,
       timer
         ? {
             atMs: timer[0] as number,
@@ -111,12 +117,22 @@ export class DueReader {
   }
 }
 
-/** Returns the age at which a host can delete a type's data. A dropped consumer may hold it for its `retentionHold`. */
-function lifetimeMs({ type, retentionMs }: ManifestType, { types }: Manifest, registered: Registry['entityTypes']) {
+/** Whether a release has added or shortened `expireAfter`, and no host has set the timers of existing entities yet. */
+function lacksExpiryTimers(record: ShardRecord, expireAfterMs: number | null): boolean {
+  return expireAfterMs !== null && Boolean(record.lastCommitAt) && needsExpiryBackfill({ expireAfterMs }, record)
+}
+
+/** Returns the age at which a type's data wakes its app. A dropped consumer may hold it for its `retentionHold`. */
+function lifetimeMs(
+  { type, category, retentionMs }: ManifestType,
+  { types }: Manifest,
+  registered: Registry['entityTypes'],
+) {
   const holdsMs = [...registered]
     .filter(([name, { source }]) => source === type && !types.some((each) => each.type === name))
     .map(([, { retentionHoldMs }]) => retentionHoldMs ?? Number.POSITIVE_INFINITY)
-  return (retentionMs ?? Number.POSITIVE_INFINITY) + Math.max(0, ...holdsMs)
+  const slackMs = category === 'consumer' ? CONSUMER_SLACK_MS : RETENTION_SLACK_MS
+  return (retentionMs ?? Number.POSITIVE_INFINITY) + Math.max(0, ...holdsMs) + slackMs
 }
 
 function earliest(...candidates: Due[]): Due {

@@ -1,7 +1,9 @@
 import { describe, expect, it } from 'vitest'
 import { setStopped, updateEnv } from '../../../src/app/deploy/operations.js'
 import { keys } from '../../../src/app/entity/rows.js'
+import { readRegistry } from '../../../src/app/host/routing/registry.js'
 import { consumer, entity, fn, task } from '../../../src/app/index.js'
+import { DueReader } from '../../../src/app/runner/next-due.js'
 import type { Runtime } from '../../sim/serverless/machine.js'
 import { CAUSES, Model, SETTINGS } from '../../sim/serverless/model.js'
 import { APP, type Platform, withRunner } from '../../sim/serverless/platform.js'
@@ -96,6 +98,19 @@ describe('an app stays awake', () => {
       expect((await platform.status()).reason).toContain('dead letters of the consumer broken')
       await platform.deploy(exporting(source), { drop: ['broken'] })
       await platform.untilAsleep()
+    }))
+
+  it('until a new expireAfter applies to its existing entities', () =>
+    withRunner(async (platform) => {
+      await platform.deploy(exporting(note()))
+      await touch(platform)
+      await setStopped(platform.context(), true)
+      const { manifest } = await platform.deploy(exporting(note({ expireAfter: '30m' })))
+      const due = await new DueReader(platform.db, APP).nextDue(manifest, await readRegistry(platform.db, APP))
+      expect(due).toEqual({ atMs: 0, reason: 'applying the new expireAfter of note' })
+      await setStopped(platform.context(), false)
+      await platform.untilAsleep()
+      expect((await platform.status()).reason).toBe('it will wake for a timer or message of note/a')
     }))
 
   it('for a caller that waits for a result, and for a task that no release has', () =>

@@ -71,7 +71,7 @@ export async function hasExpiredCommits(
 
 /** Returns whether a deploy has added or shortened `expireAfter`, and the shard's idle entities do not know yet. */
 export function needsExpiryBackfill(
-  definition: EntityDefinition,
+  definition: Pick<EntityDefinition, 'expireAfterMs'>,
   summary: Pick<StoredShardSummary, 'expireAfterMs'>,
 ): boolean {
   return definition.expireAfterMs < (summary.expireAfterMs ?? Number.POSITIVE_INFINITY)
