@@ -51,6 +51,14 @@ describe('a deploy', () => {
       expect(outcomes.sort()).toEqual([2, 'CONDITION_FAILED'])
     }))
 
+  it('that drops a type makes calls to it say so', () =>
+    withRunner(async (platform) => {
+      await platform.deploy(exporting(cart()))
+      await platform.deploy(exporting(workflow('other', { shards: 1 }, () => {})), { drop: ['cart'] })
+      const dropped = (await platform.addCaller()).entity('cart', 'a').withOptions({ timeout: '3s' })
+      await expect(dropped.ping!()).rejects.toThrow('the running release of shop does not export it')
+    }))
+
   it('records a raised version even if no host has run it', () =>
     withRunner(async (platform) => {
       await platform.deploy(exporting(cart()))

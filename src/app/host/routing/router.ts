@@ -219,7 +219,13 @@ export class Router {
     const [explained, isDeployed] = await Promise.all([this.#explainNoHost(type, shard), mayWake && this.#waker.wake()])
     if (!isDeployed) return explained
     if (this.hostOf(type, shard) === null && !this.#isClosed) await this.#hostWaiters.wait()
-    return this.#noHostReached(type, shard, `to see why, run \`holdfast app status ${app}\``)
+    const hosted = [...this.directory.hosts.values()].flatMap((host) => host.entityTypes)
+    // This stays retryable, because a host of a newer release that has the type may be starting.
+    const advice =
+      hosted.length > 0 && !hosted.some((each) => each.type === type)
+        ? `the running release of ${app} does not export it; deploy one that does, or run \`holdfast rollback ${app}\``
+        : `to see why, run \`holdfast app status ${app}\``
+    return this.#noHostReached(type, shard, advice)
   }
 
   /** Refreshes the directory, and builds an error that explains why no host can serve the shard. */
@@ -233,7 +239,7 @@ export class Router {
     const advice = `start a process that lists it in createApp(db, { name: '${app}', … })`
     if (!entityTypes.has(type)) {
       const known = entityTypes.size === 0 ? 'nor any other type' : `only ${[...entityTypes.keys()].join(', ')}`
-      const message = `no host of the app ${app} has ever run ${formatArgument(type)}, ${known}; ${advice}`
+      const message = `no host of the app ${app} has ever run ${formatArgument(type)}, ${known}; ${advice}, or deploy a file that exports it`
       return failure({ code: 'INVALID_ARGUMENT', message })
     }
     return this.#noHostReached(type, shard, advice)
