@@ -27,13 +27,15 @@ export async function pendingWork(platform: Platform, model: Model): Promise<voi
   const works = (await Promise.all(callers.map((caller) => leaveWork(platform, caller)))).flat()
   isCalling = false
   await faults
-  // The backoff after the last crash is part of that fault.
+  const faultsEndedMs = cluster.nowMs
+  // The backoff after the last crash is part of that fault. A runner that was partitioned has yet to record it.
+  await platform.sleep(LATENESS_MS)
   const retriesMs = [...platform.plans.values()].flatMap(({ crashes }) =>
     crashes.map(({ retryAt }) => retryAt - EPOCH_MS),
   )
-  const healedMs = Math.max(cluster.nowMs, ...retriesMs)
+  const healedMs = Math.max(faultsEndedMs, ...retriesMs)
   const deadlineOf = ({ dueMs }: Work) => Math.max(healedMs, dueMs) + LATENESS_MS
-  await platform.sleep(Math.max(healedMs, ...works.map(deadlineOf)) - cluster.nowMs)
+  await platform.sleep(Math.max(cluster.nowMs, healedMs, ...works.map(deadlineOf)) - cluster.nowMs)
   // A call whose outcome is unknown may have left a timer.
   await platform.untilAsleep(LONG_DELAY_MS)
   // Work that ran but was never committed runs again now, and so misses its deadline.
