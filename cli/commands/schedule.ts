@@ -94,13 +94,13 @@ function describe(schedule: ScheduleStatus): string {
     `Counts:     ${started} started, ${failed} failed, ${skipped} skipped, ${queued.length} queued`,
     ...running.map((run) => `Open run:   ${runName(run)}`),
     lastRun && `Last run:   ${runName(lastRun)} ${lastRun.status}${lastRun.error ? `: ${lastRun.error}` : ''}`,
-    lastSkip && `Last skip:  ${new Date(lastSkip.atMs).toISOString()}, because ${lastSkip.reason}`,
+    lastSkip && `Last skip:  ${new Date(lastSkip.timestamp).toISOString()}, because ${lastSkip.reason}`,
   ]
   return lines.flatMap((line) => (line === null ? [] : oneLine(line))).join('\n')
 }
 
-function nextTime({ nextAtMs }: ScheduleStatus): string {
-  return nextAtMs === null ? 'paused' : new Date(nextAtMs).toISOString()
+function nextTime({ nextAt }: ScheduleStatus): string {
+  return nextAt === null ? 'paused' : new Date(nextAt).toISOString()
 }
 
 function runName({ workflow, id }: ScheduledRun): string {

@@ -15,15 +15,15 @@ export function onDue(ctx: SchedulerContext, name: string): void {
   const schedule = requireSchedule(ctx.state, name)
   const nextAfter = nextTimeOf(schedule)
   const due: number[] = []
-  let { nextAtMs } = schedule
-  for (; nextAtMs !== null && nextAtMs <= ctx.nowMs; nextAtMs = nextAfter(nextAtMs)) {
-    if (due.push(nextAtMs) < BATCH.size) continue
+  let { nextAt } = schedule
+  for (; nextAt !== null && nextAt <= ctx.nowMs; nextAt = nextAfter(nextAt)) {
+    if (due.push(nextAt) < BATCH.size) continue
     skip(ctx, name, due.length - QUEUED_MAX, MISSED)
     return plan(ctx, name, due.at(-QUEUED_MAX)!)
   }
   if (due.length > 0) enqueue(ctx, name, due)
   startQueued(ctx, name)
-  plan(ctx, name, nextAtMs)
+  plan(ctx, name, nextAt)
 }
 
 export function planFromNow(ctx: SchedulerContext, name: string): void {
@@ -31,7 +31,7 @@ export function planFromNow(ctx: SchedulerContext, name: string): void {
 }
 
 export function skip(ctx: SchedulerContext, name: string, count: number, reason: string): void {
-  if (count > 0) ctx.emit('skipped', { name, count, reason, atMs: ctx.nowMs })
+  if (count > 0) ctx.emit('skipped', { name, count, reason, timestamp: ctx.nowMs })
 }
 
 /** Returns why a schedule may not start another run now, or null if it may. */
@@ -45,9 +45,9 @@ export function overlapProblem({ state }: SchedulerContext, name: string): strin
 }
 
 export function startQueued(ctx: SchedulerContext, name: string): void {
-  for (const scheduledAtMs of requireSchedule(ctx.state, name).queued) {
+  for (const scheduledAt of requireSchedule(ctx.state, name).queued) {
     if (overlapProblem(ctx, name) !== null) return
-    startRun(ctx, { schedule: name, scheduledAtMs }, { isTriggered: false })
+    startRun(ctx, { schedule: name, scheduledAt }, { isTriggered: false })
   }
 }
 
@@ -57,7 +57,7 @@ export function startRun(
   { isTriggered }: { isTriggered: boolean },
 ): ScheduledRun {
   const { name, workflow, started, input = occurrence } = requireSchedule(ctx.state, occurrence.schedule)
-  const time = new Date(occurrence.scheduledAtMs).toISOString().replace('.000', '')
+  const time = new Date(occurrence.scheduledAt).toISOString().replace('.000', '')
   const run = { workflow, id: `${CHILD_ID_PREFIX}${name}-${time}${isTriggered ? `-manual-${started + 1}` : ''}` }
   ctx.emit('started', { name, run, isTriggered })
   HandlerContext.senderOf(ctx).send(startChildMessage({ ...run, input, fairnessKey: '', depth: 1, tag: null }))
@@ -80,7 +80,7 @@ function enqueue(ctx: SchedulerContext, name: string, due: readonly number[]): v
   if (times.length > 0) ctx.emit('queued', { name, times })
 }
 
-function plan(ctx: SchedulerContext, name: string, nextAtMs: number | null): void {
-  ctx.emit('planned', { name, nextAtMs })
-  if (nextAtMs !== null) ctx.setTimer(`due:${name}`, nextAtMs > ctx.nowMs ? nextAtMs - ctx.nowMs : BATCH.delayMs)
+function plan(ctx: SchedulerContext, name: string, nextAt: number | null): void {
+  ctx.emit('planned', { name, nextAt })
+  if (nextAt !== null) ctx.setTimer(`due:${name}`, nextAt > ctx.nowMs ? nextAt - ctx.nowMs : BATCH.delayMs)
 }

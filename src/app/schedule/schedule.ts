@@ -16,7 +16,7 @@ import type { Occurrence, Schedule, ScheduleOptions } from './types.js'
  *
  * @example
  * ```ts
- * const report = fn('report', (ctx, { scheduledAtMs }: Occurrence) => ctx.log.info(`report for ${scheduledAtMs}`))
+ * const report = fn('report', (ctx, { scheduledAt }: Occurrence) => ctx.log.info(`report for ${scheduledAt}`))
  * const nightly = schedule('nightly', { cron: '30 2 * * *', timeZone: 'Europe/Berlin' }, report)
  * ```
  * @throws HoldfastError `INVALID_ARGUMENT` if the name or an option is invalid, or the pattern never occurs.

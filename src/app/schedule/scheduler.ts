@@ -57,7 +57,7 @@ const commands = {
   trigger(ctx: SchedulerContext, name: string): ScheduledRun {
     const problem = overlapProblem(ctx, name)
     if (problem !== null) throw new RejectedError('ALREADY_RUNNING', `${problem}; wait, or cancel a run of ${name}`)
-    return startRun(ctx, { schedule: name, scheduledAtMs: ctx.nowMs }, { isTriggered: true })
+    return startRun(ctx, { schedule: name, scheduledAt: ctx.nowMs }, { isTriggered: true })
   },
 
   delete(ctx: SchedulerContext, name: string): void {

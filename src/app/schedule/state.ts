@@ -21,13 +21,13 @@ export type SchedulerContext = Context<SchedulerState, typeof reducers>
 export interface Skip {
   readonly name: string
   readonly count: number
-  readonly atMs: number
+  readonly timestamp: number
   readonly reason: string
 }
 
 const INITIAL = {
   isPaused: false,
-  nextAtMs: null,
+  nextAt: null,
   started: 0,
   skipped: 0,
   failed: 0,
@@ -46,14 +46,14 @@ export const reducers = {
     schedules.set(definition.name, { ...kept, ...definition })
   },
   deleted: ({ schedules }: SchedulerState, name: string) => void schedules.delete(name),
-  paused: updating(() => ({ isPaused: true, nextAtMs: null, queued: [] })),
-  planned: updating<{ nextAtMs: number | null }>((_, { nextAtMs }) => ({ isPaused: false, nextAtMs })),
+  paused: updating(() => ({ isPaused: true, nextAt: null, queued: [] })),
+  planned: updating<{ nextAt: number | null }>((_, { nextAt }) => ({ isPaused: false, nextAt })),
   queued: updating<{ times: number[] }>(({ queued }, { times }) => ({
     queued: [...queued, ...times].slice(-QUEUED_MAX),
   })),
-  skipped: updating<Skip>(({ skipped }, { count, atMs, reason }) => ({
+  skipped: updating<Skip>(({ skipped }, { count, timestamp, reason }) => ({
     skipped: skipped + count,
-    lastSkip: { atMs, reason },
+    lastSkip: { timestamp, reason },
   })),
   started: updating<{ run: ScheduledRun; isTriggered: boolean }>(
     ({ started, running, queued }, { run, isTriggered }) => ({

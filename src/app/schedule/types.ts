@@ -29,7 +29,7 @@ export interface Occurrence {
   /** The name of the schedule. */
   readonly schedule: string
   /** The planned time in milliseconds since the epoch, however late the run starts. */
-  readonly scheduledAtMs: number
+  readonly scheduledAt: number
 }
 
 /** A schedule definition, as returned by {@link schedule}. */
@@ -55,7 +55,7 @@ export interface ScheduleStatus extends Schedule {
   /** Whether an operator has paused it. */
   readonly isPaused: boolean
   /** The time of the next occurrence, or null while it is paused. */
-  readonly nextAtMs: number | null
+  readonly nextAt: number | null
   /** How many runs it has started, including triggered ones. */
   readonly started: number
   /** How many occurrences it has skipped. */
@@ -69,7 +69,7 @@ export interface ScheduleStatus extends Schedule {
   /** The run that ended last. */
   readonly lastRun: (ScheduledRun & { readonly status: RunStatus; readonly error?: string }) | null
   /** When it last skipped an occurrence, and why. */
-  readonly lastSkip: { readonly atMs: number; readonly reason: string } | null
+  readonly lastSkip: { readonly timestamp: number; readonly reason: string } | null
 }
 
 /**

@@ -8,7 +8,7 @@ it('self-managed hosts share a schedule, and miss no occurrence when they crash'
   const tick = fn(
     'tick',
     { shards: 1, isolated: true },
-    (_, { scheduledAtMs }: Occurrence) => void times.add(scheduledAtMs),
+    (_, { scheduledAt }: Occurrence) => void times.add(scheduledAt),
   )
   const often = schedule('often', { cron: '* * * * * *', overlap: 'allow', catchUp: 'all' }, tick)
   return scenario({ modules: [{ tick, often }], hosts: 2 }, async ({ cluster, hosts, app }) => {

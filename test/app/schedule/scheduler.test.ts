@@ -48,7 +48,7 @@ class Driver {
     const untilMs = this.nowMs + ms
     const dueMs = () => this.#machine.pending.timers.get('due:s')
     this.nowMs = untilMs
-    while (dueMs() !== undefined && this.status.nextAtMs! <= untilMs) {
+    while (dueMs() !== undefined && this.status.nextAt! <= untilMs) {
       this.nowMs = Math.max(this.nowMs, dueMs()!)
       this.#deliver(this.#machine.fireTimer('due:s', this.nowMs))
     }
@@ -61,7 +61,7 @@ class Driver {
 
   #deliver({ commit }: Step): void {
     for (const message of commit.sends ?? []) {
-      this.starts.push({ id: message.to, atMs: (message.args[0] as Occurrence).scheduledAtMs })
+      this.starts.push({ id: message.to, atMs: (message.args[0] as Occurrence).scheduledAt })
       this.#deliver(this.#machine.settleMessage(message, this.replies.shift() ?? {}, this.nowMs))
     }
   }
@@ -145,15 +145,15 @@ describe('the scheduler', () => {
     const driver = new Driver()
     driver.register(0, {}, 'other')
     driver.nowMs += 2 * DAY
-    expect(driver.status.nextAtMs).toBe(START + HOUR)
+    expect(driver.status.nextAt).toBe(START + HOUR)
     driver.register(2, { cron: '@daily' })
     for (const generation of [0, 1]) driver.register(generation)
-    expect(driver.status.nextAtMs).toBe(START + 3 * DAY)
+    expect(driver.status.nextAt).toBe(START + 3 * DAY)
     driver.call('pause')
     driver.register(3, { cron: '0 0 29 2 *' })
-    expect(driver.status).toMatchObject({ isPaused: true, nextAtMs: null })
+    expect(driver.status).toMatchObject({ isPaused: true, nextAt: null })
     driver.call('resume')
-    expect(driver.status.nextAtMs).toBe(Date.UTC(2028, 1, 29))
+    expect(driver.status.nextAt).toBe(Date.UTC(2028, 1, 29))
     expect(driver.call('pause', ['other'])).toMatchObject({ rejected: 'NOT_FOUND' })
   })
 

@@ -20,7 +20,7 @@ export async function scheduledRuns(platform: Platform): Promise<void> {
   const tick = fn(
     'tick',
     { shards: 2 },
-    (ctx, { scheduledAtMs }: Occurrence) => void runs.set(ctx.idempotencyKey, scheduledAtMs),
+    (ctx, { scheduledAt }: Occurrence) => void runs.set(ctx.idempotencyKey, scheduledAt),
   )
   const burst = schedule('burst', { cron: CRON, catchUp: 'all', overlap: 'allow' }, tick)
   const sleepUntil = (atMs: number) => platform.sleep(Math.max(0, atMs - EPOCH_MS - cluster.nowMs))

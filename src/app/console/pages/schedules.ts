@@ -20,7 +20,7 @@ export async function schedulesPage(request: ConsoleRequest): Promise<Page> {
 
 export function schedulesTable(app: string, schedules: readonly ScheduleStatus[]): Html {
   const rows = schedules.map((schedule) => {
-    const { name, workflow, nextAtMs, lastRun, lastSkip, running } = schedule
+    const { name, workflow, nextAt, lastRun, lastSkip, running } = schedule
     const button = (operation: string, label: string) =>
       action(urlOf('/schedules', { app, name, action: operation }), label)
     return [
@@ -29,7 +29,7 @@ export function schedulesTable(app: string, schedules: readonly ScheduleStatus[]
         html`<code>${schedule.cron}</code> ${schedule.timeZone}`,
         dim(`overlap ${schedule.overlap}, catch-up ${schedule.catchUp}`),
       ]),
-      nextAtMs === null ? badge('paused') : time(nextAtMs),
+      nextAt === null ? badge('paused') : time(nextAt),
       lines([
         ...running.slice(-1).map((run) => runLink(app, run, badge('running'))),
         lastRun && runLink(app, lastRun, badge(lastRun.status)),
