@@ -19,7 +19,12 @@ const banned: readonly { readonly pattern: RegExp; readonly permittedIn: string 
     instead: 'delete individual keys through the delete scheduler',
   },
   {
-    pattern: /\b(level|db)\.snapshot\(|compactRange\(/,
+    pattern: /compactRange\(/,
+    permittedIn: 'src/store/storage/leveldb/compactor.ts',
+    instead: 'use the compactor (decision 0056)',
+  },
+  {
+    pattern: /\b(level|db)\.snapshot\(/,
     permittedIn: null,
     instead: 'records are written once: read them by version',
   },

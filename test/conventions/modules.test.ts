@@ -224,6 +224,7 @@ const SERVER_PORTS: readonly string[] = [
   'src/client/index.ts',
   'src/client/init.ts',
   'src/client/real-ports.ts',
+  'src/common/base/request-counter.ts',
   'src/common/protocol/auth.ts',
   'src/common/protocol/wire/validators.ts',
   'src/common/protocol/client-frames.ts',

@@ -30,7 +30,9 @@ describe('source conventions', () => {
       const found: string[] = []
       visit(source.tree, (node) => {
         const line = lineOf(source.tree, node)
-        if (ts.isExportAssignment(node)) found.push(`${source.path}:${line} default export: name it`)
+        // A deployed app's configuration must be its default export.
+        if (ts.isExportAssignment(node) && !node.expression.getText(source.tree).startsWith('defineApp('))
+          found.push(`${source.path}:${line} default export: name it`)
         if (node.kind === ts.SyntaxKind.AnyKeyword) found.push(`${source.path}:${line} any: use unknown and check it`)
       })
       return found

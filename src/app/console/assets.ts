@@ -7,11 +7,11 @@ const OWN_FILES = ['console.css', 'live.js', 'charts.js', 'series.js']
 
 /** Reads the console's style sheets and scripts, uPlot included, so that a browser needs no other site. */
 export function readAssets(): Promise<{ path: string; type: string; text: string }[]> {
-  const { resolve } = createRequire(import.meta.url)
+  const require = createRequire(import.meta.url)
   const files = {
     ...Object.fromEntries(OWN_FILES.map((name) => [name, join(packageRoot(), 'assets', 'console', name)])),
-    'uplot.js': resolve('uplot/dist/uPlot.esm.js'),
-    'uplot.css': resolve('uplot/dist/uPlot.min.css'),
+    'uplot.js': require.resolve('uplot/dist/uPlot.esm.js'),
+    'uplot.css': require.resolve('uplot/dist/uPlot.min.css'),
   }
   const assets = Object.entries(files).map(async ([name, file]) => ({
     path: `/assets/${name}`,

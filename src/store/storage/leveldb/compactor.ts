@@ -43,6 +43,9 @@ interface Slice {
  *
  * Garbage is found by looking up a sample of each table's keys. That needs no record of what was deleted, so a restart
  * forgets nothing.
+ *
+ * A manual compaction cannot cause google/leveldb#320: it holds no LevelDB snapshot, and the lookups and deletes of this
+ * class go through the `ReadBarrier`.
  */
 export class Compactor {
   readonly #deps: CompactorDeps
