@@ -133,6 +133,36 @@ describe('retries', () => {
     expect(writesAt(cluster)).toHaveLength(1)
   })
 
+  function transferSlowly(cluster: FakeCluster, durationMs: number): void {
+    for (let elapsedMs = 0; elapsedMs < durationMs; elapsedMs += 100) {
+      cluster.clock.advance(100)
+      for (const { events } of cluster.node(1).connections) events.onProgress?.()
+    }
+  }
+
+  it('a request on a slow link is not sent to another node until the transfer stalls', () => {
+    const cluster = new FakeCluster()
+    cluster.write()
+    cluster.runDeferred()
+    cluster.node(1).takeOne('write')
+    transferSlowly(cluster, 3_000)
+    expect(writesAt(cluster)).toEqual([])
+    cluster.clock.advance(SILENCE_MS_MAX + 20)
+    expect(writesAt(cluster)).toHaveLength(1)
+  })
+
+  it('a slow link does not delay the failover of a request that a later one has overtaken', () => {
+    const cluster = new FakeCluster()
+    cluster.write()
+    cluster.runDeferred()
+    cluster.node(1).takeOne('write')
+    cluster.write(raw('b'))
+    cluster.runDeferred()
+    cluster.node(1).takeOne('write').replyWritten(2_000_000)
+    transferSlowly(cluster, 2_100)
+    expect(writesAt(cluster)).toHaveLength(1)
+  })
+
   it('a node that answers other requests does not count as silent', () => {
     const cluster = new FakeCluster()
     cluster.write()

@@ -104,6 +104,8 @@ export interface CallLink {
   readonly lastError: HoldfastError | null
   readonly hasCapacity: boolean
   connectNow(): boolean
+  /** Whether the request or its reply is probably still crossing a slow network. */
+  isInTransit(attempt: Attempt, nowMs: number): boolean
   enqueue(call: Call): void
   cancel(attempt: Attempt): void
 }

@@ -4,6 +4,7 @@ import type { NodeId } from '../../common/base/ids.js'
 import type { Clock } from '../../common/base/ports.js'
 import type { ClientConnection, ConnectionEvents, Connector } from '../../common/grpc/connector-port.js'
 import { CHARGE_TO_KEY, type Dialer, FORWARD_KEY, plainDialer } from '../../common/grpc/dialer.js'
+import { FrameProgress, observeChunks, PROGRESS_PONG } from '../../common/grpc/frame-progress.js'
 import { FrameWriter } from '../../common/grpc/frame-writer.js'
 import { Keepalive } from '../../common/grpc/keepalive.js'
 import { streamMethods } from '../../common/grpc/methods.js'
@@ -73,6 +74,7 @@ class GrpcConnection implements PausableConnection {
   #isOpen = false
   #isClosed = false
   readonly #keepalive = new Keepalive()
+  readonly #progress = new FrameProgress(() => this.#events.onProgress?.())
   #pings = 0
 
   constructor(
@@ -124,13 +126,21 @@ class GrpcConnection implements PausableConnection {
     this.#call = call
     this.#writer = new FrameWriter(call, () => this.#keepalive.onSent())
     call.on('data', (frame: Buffer) => this.#onFrame(frame))
+    call.once('data', () => observeChunks(call, () => this.#onChunk()))
     call.on('error', (error: grpc.ServiceError) => this.#fail(errorFromStatus(this.#address, error)))
     call.on('end', () => this.#fail(new HoldfastError('UNAVAILABLE', `${this.#address}: the node ended the stream`)))
+  }
+
+  #onChunk(): void {
+    if (this.#isClosed || !this.#isOpen) return
+    this.#keepalive.onReceived()
+    this.#progress.onChunk(realClock.monotonicMs())
   }
 
   #onFrame(bytes: Buffer): void {
     if (this.#isClosed) return
     this.#keepalive.onReceived()
+    this.#progress.onFrame()
     let frame: ServerFrame
     try {
       frame = decodeServerFrame(bytes)
@@ -143,6 +153,7 @@ class GrpcConnection implements PausableConnection {
       this.#isOpen = true
       this.#events.onOpen(frame.hello)
     } else if (this.#isOpen) this.#events.onAlive?.()
+    if (frame.pong === PROGRESS_PONG) this.#events.onProgress?.()
     if (frame.replies.length > 0 && !this.#isClosed) this.#events.onReplies(frame.replies)
   }
 

@@ -74,6 +74,9 @@ export class NodeLink extends WheelTimer implements CallLink {
   #silent = false
   /** Since when replies are outstanding without any data from the node. */
   #waitingSinceMs = 0
+  /** When a frame was last reported to be crossing a slow network. */
+  #progressAtMs = Number.NEGATIVE_INFINITY
+  #lastAnsweredId = 0
   #connectingSinceMs = 0
   #failures = 0
   #closedAtMs = 0
@@ -102,6 +105,11 @@ export class NodeLink extends WheelTimer implements CallLink {
    */
   get isSilent(): boolean {
     return this.#silent
+  }
+
+  isInTransit({ id }: Attempt, nowMs: number): boolean {
+    // Once a later request has been answered, the network no longer explains the delay.
+    return id > this.#lastAnsweredId && nowMs - this.#progressAtMs < this.#silenceMs
   }
 
   /** Whether an attempt to connect has just failed, or is overdue. */
@@ -156,6 +164,7 @@ export class NodeLink extends WheelTimer implements CallLink {
       onOpen: (hello) => isCurrent() && this.#onOpen(hello),
       onReplies: (replies) => isCurrent() && this.#onReplies(replies),
       onAlive: () => isCurrent() && this.#onAlive(),
+      onProgress: () => isCurrent() && this.#onProgress(),
       onClose: (error) => isCurrent() && this.#onClose(error),
     })
     // The connector may have reported a failure synchronously.
@@ -267,6 +276,7 @@ export class NodeLink extends WheelTimer implements CallLink {
       const attempt = this.#inFlight.get(reply.id)
       if (attempt === undefined) continue
       this.#inFlight.delete(reply.id)
+      this.#lastAnsweredId = reply.id
       if (attempt.call.isLongPoll) this.#inFlightPolls--
       this.#owner.onReply(attempt, reply)
     }
@@ -282,6 +292,13 @@ export class NodeLink extends WheelTimer implements CallLink {
     if (!this.#silent || this.state !== 'open') return
     this.#silent = false
     if (this.#expectedReplies > 0) this.#restartSilenceTimer(this.#deps.clock.monotonicMs())
+  }
+
+  /** A slow transfer is not silence. Failing over would send copies of the requests through the same bottleneck. */
+  #onProgress(): void {
+    this.#progressAtMs = this.#deps.clock.monotonicMs()
+    this.#waitingSinceMs = this.#progressAtMs
+    this.#onAlive()
   }
 
   #onClose(error: Error): void {

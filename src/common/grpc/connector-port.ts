@@ -18,6 +18,8 @@ export interface ConnectionEvents {
    * Called whenever anything arrives, even a pong. It shows that the node is alive although replies may be outstanding.
    */
   onAlive?(): void
+  /** Called periodically while a frame is crossing a slow network, in either direction. */
+  onProgress?(): void
   /** Called at most once, as the last event. Requests that were sent but not answered may have been executed. */
   onClose(error: Error): void
 }

@@ -82,6 +82,7 @@ function writeError(writer: Writer, error: ReplyError): void {
 
 export interface ServerFrame {
   readonly hello: ServerHello | null
+  readonly pong: number | null
   readonly replies: readonly Reply[]
 }
 
@@ -89,13 +90,15 @@ export interface ServerFrame {
 export function decodeServerFrame(frame: Uint8Array): ServerFrame {
   const reader = new Reader(frame)
   let hello: ServerHello | null = null
+  let pong: number | null = null
   const replies: Reply[] = []
   for (let tag = reader.next(); tag !== 0; tag = reader.next()) {
     if (tag === SERVER_FRAME.replies) replies.push(readReply(reader))
     else if (tag === SERVER_FRAME.hello) hello = reader.message(proto.ServerHello)
+    else if (tag === SERVER_FRAME.pong) pong = reader.uint()
     else reader.skip()
   }
-  return { hello, replies }
+  return { hello, pong, replies }
 }
 
 function readReply(reader: Reader): Reply {

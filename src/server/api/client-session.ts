@@ -6,6 +6,7 @@ import { limits } from '../../common/base/limits.js'
 import type { Logger, Metrics } from '../../common/base/ports.js'
 import { principalOf } from '../../common/grpc/auth-interceptor.js'
 import { CHARGE_TO_KEY } from '../../common/grpc/dialer.js'
+import { FrameProgress, observeChunks, PROGRESS_PONG } from '../../common/grpc/frame-progress.js'
 import { FrameWriter } from '../../common/grpc/frame-writer.js'
 import { trySetReceiveWindow } from '../../common/grpc/receive-window.js'
 import { statusOf } from '../../common/grpc/statuses.js'
@@ -68,6 +69,8 @@ export class ClientSession implements ReplySink {
    */
   #cancelledId = -1
   #silentTicks = 0
+  /** On a slow link, the client's pings wait behind its large frames, so it needs another sign of life. */
+  readonly #progress = new FrameProgress(() => this.#isClosed || this.#write(encodePong(PROGRESS_PONG)))
   #isClosed = false
   /** The error with which the stream will end once it has drained, or null if it is not stopping. */
   #stopError: HoldfastError | null = null
@@ -106,6 +109,7 @@ export class ClientSession implements ReplySink {
         this.#releaseBytes(this.#unsentBytes)
       })
     }
+    observeChunks(this.#call, () => this.#progress.onChunk(performance.now()))
     trySetReceiveWindow(this.#call, RECEIVE_WINDOW_BYTES)
     this.#write(encodeHello(options.hello))
   }
@@ -168,6 +172,7 @@ export class ClientSession implements ReplySink {
     if (!this.#guard.principal.isValid()) this.stop('the credentials of this connection are no longer valid')
     if (this.#isClosed) return
     this.#silentTicks = 0
+    this.#progress.onFrame()
     let frame: ClientFrame
     try {
       frame = decodeClientFrame(bytes)

@@ -95,6 +95,26 @@ describe('a replica that was down for some time', () => {
     expect([lagging, leader].map((id) => logKeysOn(id).length)).toEqual([logKeys.length, logKeys.length])
     expect(cluster.violations).toEqual([])
   })
+
+  it.each([-5, -1])('repairs a replica that restarts without change log record %i', async (lost) => {
+    const cluster = await startCluster('vanished', { stateSyncEveryBytes: 1 })
+    await fill(cluster, 'a', 10, 500)
+    await cluster.runFor(1_000)
+    const [follower] = followersOf(cluster)
+    const { disk } = cluster.node(follower)
+    const logKeys = () => disk.db.keys().filter((key) => storageOf(key) === CHANGE_LOG_STORAGE && key[10] === DATA)
+    const before = logKeys()
+    disk.db.onRemove = () => {}
+    await cluster.run(() => new Promise((resolve) => disk.db.remove([before.at(lost)!], resolve)))
+    await fill(cluster, 'b', 1, 500)
+    await cluster.runFor(1_000)
+    cluster.crash(follower)
+    expect(logKeys()).toHaveLength(before.length)
+    cluster.restart(follower)
+    expect(await cluster.runWhile(() => logKeys().length === before.length || !cluster.isCaughtUp, 30_000)).toBe(true)
+    expect(logKeys()).toContainEqual(before.at(lost))
+    expect(cluster.violations).toEqual([])
+  })
 })
 
 /** Returns live counters of the records that a node writes to its state store from now on. */

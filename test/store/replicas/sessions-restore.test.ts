@@ -6,9 +6,9 @@ import { RANGE_VERSION } from '../../../src/common/base/range-version.js'
 import { RangeStateMachine } from '../../../src/store/kv/state-machine.js'
 import type { ChangeLogRecord, Lineage } from '../../../src/store/kv/types.js'
 import { placeholderBookkeeping } from '../../../src/store/replicas/factory.js'
+import { sessionChangeLog } from '../../../src/store/replicas/snapshots/plan.js'
 import { restoreAllSessions } from '../../../src/store/replicas/state/sessions-restore.js'
 import type { StateStore } from '../../../src/store/storage/types.js'
-import { previous } from '../../support/change-log.js'
 
 const step = fc.record({
   range: fc.nat(),
@@ -17,11 +17,18 @@ const step = fc.record({
   back: fc.nat(8),
 })
 
-/** Builds a history of writes and splits. Each range is left at its checkpoint, and some records are corrupt. */
+/** Builds a history of writes and splits. Each range is left at its checkpoint, and some records are corrupt or missing. */
 function historyOf(steps: readonly (typeof step extends fc.Arbitrary<infer Step> ? Step : never)[]) {
-  const first = { range: 2 as RangeId, lineage: null as Lineage | null, clock: 0, threshold: 0, isFixed: false }
+  const first = {
+    range: 2 as RangeId,
+    lineage: null as Lineage | null,
+    clock: 0,
+    head: 0,
+    threshold: 0,
+    isFixed: false,
+  }
   const ranges = [first]
-  const records: (ChangeLogRecord & { range: RangeId; isCorrupt: boolean })[] = []
+  const records: (ChangeLogRecord & { range: RangeId; isCorrupt: boolean; isMissing: boolean })[] = []
   const lowest = { a: 0, b: 0 }
   for (const [at, { range: pick, act, session, back }] of steps.entries()) {
     const [own, version] = [ranges[pick % ranges.length]!, (at + 1) as Version]
@@ -33,10 +40,12 @@ function historyOf(steps: readonly (typeof step extends fc.Arbitrary<infer Step>
       range,
       timestamp: version,
       outcomes,
-      previous,
+      previous: { version: own.head as Version, digest: 0 },
       changes: [],
       isCorrupt: act === 'corrupt' && back < 2,
+      isMissing: act === 'corrupt' && back > 5,
     })
+    own.head = version
     if (!own.isFixed) own.clock = version
     if (!own.isFixed && act === 'threshold') own.threshold = Math.max(own.threshold, version - back)
     own.isFixed ||= act === 'checkpoint'
@@ -46,7 +55,7 @@ function historyOf(steps: readonly (typeof step extends fc.Arbitrary<infer Step>
   return { ranges, records }
 }
 
-it('restoring ranges together gives the same sessions as restoring each alone, with any corruption', () =>
+it('restoring ranges together gives the same sessions as restoring each alone, and detects corrupt and missing records', () =>
   fc.assert(
     fc.property(fc.array(step, { maxLength: 60, size: 'max' }), fc.infiniteStream(fc.nat()), (steps, draws) => {
       const { ranges, records } = historyOf(steps)
@@ -56,17 +65,33 @@ it('restoring ranges together gives the same sessions as restoring each alone, w
           for (const record of records) {
             if (record.range !== range || record.timestamp <= from || record.timestamp > to) continue
             if (record.isCorrupt) return done(false)
-            each(record)
+            if (!record.isMissing) each(record)
           }
           done(true)
         })
+      const readChangeLog: StateStore['readChangeLog'] = ({ range, to, mustExist }, done) => {
+        expect(records[to - 1]).toMatchObject({ range, isMissing: true })
+        expect(mustExist?.()).toBe(true)
+        reads.push(() => done(null, false))
+      }
+      const isDamaged = ({ bookkeeping }: RangeStateMachine) =>
+        sessionChangeLog(bookkeeping).some(({ range, from, to }) =>
+          records.slice(from, to).some((record) => record.range === range && (record.isCorrupt || record.isMissing)),
+        )
       const restore = (some: typeof ranges) => {
         const machines = some.map(({ range, lineage, clock, threshold }) => {
-          const bookkeeping = { ...placeholderBookkeeping(range), lineage, clock, expiryThreshold: threshold }
+          const bookkeeping = {
+            ...placeholderBookkeeping(range),
+            lineage,
+            clock,
+            lastLogged: clock,
+            expiryThreshold: threshold,
+          }
           return new RangeStateMachine(range, bookkeeping as never, { limits, rangeVersion: RANGE_VERSION } as never)
         })
         const results: unknown[] = []
-        restoreAllSessions({ forEachChangeLogRecord }, machines, (incomplete) => {
+        restoreAllSessions({ forEachChangeLogRecord, readChangeLog }, machines, (incomplete) => {
+          expect(machines.map((machine) => incomplete.has(machine))).toEqual(machines.map(isDamaged))
           results.push(...machines.map((machine) => [incomplete.has(machine), machine.sessions.dump()]))
         })
         while (reads.length > 0) reads.splice(draws.next().value % reads.length, 1)[0]!()

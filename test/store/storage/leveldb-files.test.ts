@@ -1,7 +1,18 @@
 import { execFileSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import fs, { constants, cpSync, existsSync, readdirSync, readFileSync } from 'node:fs'
-import promises, { cp, mkdir, mkdtemp, open, readdir, readFile, rm, truncate, writeFile } from 'node:fs/promises'
+import promises, {
+  cp,
+  mkdir,
+  mkdtemp,
+  open,
+  readdir,
+  readFile,
+  rm,
+  symlink,
+  truncate,
+  writeFile,
+} from 'node:fs/promises'
 import { syncBuiltinESMExports } from 'node:module'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -523,6 +534,30 @@ describe('the scrub of a table of 4 MiB', () => {
       expect(log.mock.calls).toEqual([['error', expect.stringContaining('MANIFEST')]])
     },
   )
+
+  test('is not starved by unreadable tables, and retries them', async () => {
+    const manifest = new ManifestTail(directory)
+    const tables = new Map(await manifest.tables())
+    const [readable] = tables.values()
+    const numbers = [900_001, 900_002, 900_003, 900_004, 900_005]
+    for (const number of numbers) {
+      tables.set(number, { ...readable!, number })
+      await symlink(`${number}.ldb`, join(directory, `${number}.ldb`))
+    }
+    manifest.tables = async () => tables
+    const scrub = new Scrub({
+      directory,
+      manifest,
+      verifiedTables: [],
+      onCorruptTable: () => {},
+      sleep: async () => {},
+    })
+    for (let i = 0; i < 3; i++) await scrub.tick()
+    expect(scrub.status).toMatchObject({ tables: 6, uncheckedTables: 5, isFailing: true })
+    for (const number of numbers) await rm(join(directory, `${number}.ldb`))
+    for (let i = 0; i < 5; i++) await scrub.tick()
+    expect(scrub.status).toMatchObject({ uncheckedTables: 0, isFailing: false })
+  })
 
   test('pauses for longer on an overloaded node', async () => {
     const sleep = vi.fn(async () => {})

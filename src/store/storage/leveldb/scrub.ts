@@ -44,6 +44,8 @@ export class Scrub {
   #failures = 0
   #tables: Tables = new Map()
   readonly #corruptTables = new Set<number>()
+  /** Tables whose last read failed, in the order in which they are retried. */
+  readonly #unreadableTables = new Set<number>()
   #timer: NodeJS.Timeout | null = null
   #running: Promise<void> = Promise.resolve()
   #closed = false
@@ -102,7 +104,13 @@ export class Scrub {
     const errors: Error[] = []
     const onError = (error: Error) => void errors.push(error)
     await this.#refreshTables(onError).catch(onError)
-    for (const number of this.#due()) await this.#verify(number).catch(onError)
+    for (const number of this.#due()) {
+      this.#unreadableTables.delete(number)
+      await this.#verify(number).catch((error: Error) => {
+        this.#unreadableTables.add(number)
+        onError(error)
+      })
+    }
     this.#failures = errors.length === 0 ? 0 : this.#failures + 1
     if (this.#failures !== FAILURES_REPORTED_AT) return
     const advice = 'Its data may not survive a restart, so take a backup first unless other nodes have replicas'
@@ -115,6 +123,7 @@ export class Scrub {
       return this.#tablesInMemory()
     })
     for (const number of this.#verifiedAt.keys()) if (!this.#tables.has(number)) this.#verifiedAt.delete(number)
+    for (const number of this.#unreadableTables) if (!this.#tables.has(number)) this.#unreadableTables.delete(number)
   }
 
   async #readManifest(): Promise<Tables> {
@@ -127,16 +136,20 @@ export class Scrub {
     return tables
   }
 
-  /** Picks the tables for this tick: unverified ones first (newest first), then those verified longest ago. */
+  /**
+   * Picks the tables for this tick: unverified ones first (newest first), then those verified longest ago. Unreadable
+   * tables take turns in a single slot, so that they cannot starve the others.
+   */
   #due(): number[] {
     const cutoffMs = performance.now() - RECHECK_AFTER_MS
     const due = [...this.#tables.values()]
       .map(({ number }) => ({ number, at: this.#verifiedAt.get(number) ?? Number.NEGATIVE_INFINITY }))
-      .filter(({ number, at }) => at < cutoffMs && !this.#corruptTables.has(number))
-    return due
+      .filter(
+        ({ number, at }) => at < cutoffMs && !this.#corruptTables.has(number) && !this.#unreadableTables.has(number),
+      )
       .sort((a, b) => a.at - b.at || b.number - a.number)
-      .slice(0, TABLES_PER_TICK)
       .map(({ number }) => number)
+    return [...this.#unreadableTables].slice(0, 1).concat(due).slice(0, TABLES_PER_TICK)
   }
 
   async #verify(number: number): Promise<void> {
