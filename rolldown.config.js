@@ -7,7 +7,8 @@ export default {
     'sync-worker': 'src/store/storage/sync-worker.ts',
     'reflection-worker': 'src/server/api/reflection-worker.ts',
   },
-  external: (id) => !id.startsWith('.') && !id.startsWith('/'),
+  // Packages stay external, except for the helpers that the bundler itself imports, which are not installed.
+  external: (id) => !/^([./]|@oxc-project\/runtime\/)/.test(id),
   platform: 'node',
   output: {
     dir: 'dist/holdfast',
