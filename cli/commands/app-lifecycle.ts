@@ -8,7 +8,8 @@ import { clusterCommand } from '../command.js'
 import type { Context } from '../context.js'
 import { appArgument } from '../input/apps.js'
 import type { ClusterOptions } from '../input/arguments.js'
-import { printable, table } from '../output/tables.js'
+import { printable } from '../output/printable.js'
+import { table } from '../output/tables.js'
 import { writeResult } from '../output/terminal.js'
 
 export function lifecycleCommands(context: Context): Command[] {

@@ -9,7 +9,7 @@ import { clusterCommand, commandGroup, JSON_LINES } from '../command.js'
 import { type Context, withCluster } from '../context.js'
 import { integer } from '../input/arguments.js'
 import { EXIT_NOT_FOUND } from '../output/failure.js'
-import { printable } from '../output/tables.js'
+import { printable } from '../output/printable.js'
 import { writeLine } from '../output/terminal.js'
 
 export function deadLetterCommand(context: Context): Command {

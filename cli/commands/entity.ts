@@ -22,7 +22,7 @@ import { clusterCommand, commandGroup, JSON_LINES } from '../command.js'
 import { type Context, withCluster } from '../context.js'
 import { integer } from '../input/arguments.js'
 import { EXIT_NOT_FOUND } from '../output/failure.js'
-import { printable } from '../output/tables.js'
+import { printable } from '../output/printable.js'
 import { type Terminal, writeJson, writeLine, writeResult } from '../output/terminal.js'
 
 interface RevisionOptions extends AppCommandOptions {

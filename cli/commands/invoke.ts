@@ -1,9 +1,11 @@
 import type { Command } from 'commander'
+import { RejectedError } from '../../src/app/entity/outcome.js'
+import type { RunGraph } from '../../src/app/workflow/types.js'
 import { valueToJson } from '../../src/client/data/value-json.js'
 import { type AppCommandOptions, appOption, parseValue, resultTimeout, withAppOf } from '../admin/apps.js'
 import { clusterCommand } from '../command.js'
 import type { Context } from '../context.js'
-import { printable } from '../output/tables.js'
+import { printable } from '../output/printable.js'
 import { writeJson, writeResult } from '../output/terminal.js'
 
 interface InvokeOptions extends AppCommandOptions {
@@ -31,8 +33,19 @@ with 3 after that time. Neither a timeout nor Ctrl-C stops the run.`,
       return withAppOf(context, options, ['workflow', workflow], async (app) => {
         const run = await app.start(workflow, input, { id: options.id })
         if (options.async)
-          await writeResult(terminal, options, { workflow, id: run.id }, `${workflow}/${printable(run.id)}`)
-        else await writeJson(terminal, valueToJson((await run.result({ timeout: resultTimeout(command) })) ?? null))
+          return writeResult(terminal, options, { workflow, id: run.id }, `${workflow}/${printable(run.id)}`)
+        const result = await run
+          .result({ timeout: resultTimeout(command) })
+          .catch((error) => throwWithStack(run, error))
+        await writeJson(terminal, valueToJson(result ?? null))
       })
     })
+}
+
+/** Adds the stack trace of the failed step to a run's error, if the user may read the run's graph. */
+async function throwWithStack(run: { graph(): Promise<RunGraph> }, error: unknown): Promise<never> {
+  if (!(error instanceof RejectedError) || error.code !== 'FAILED') throw error
+  const graph = await run.graph().catch(() => null)
+  const failure = graph?.nodes.find(({ name }) => name === graph.error?.step)?.failure
+  throw failure ? new RejectedError(error.code, { ...graph?.error, ...failure }) : error
 }

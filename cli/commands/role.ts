@@ -3,7 +3,8 @@ import { changeAuth, deleteUserOrRole } from '../admin/auth.js'
 import { clusterCommand, commandGroup } from '../command.js'
 import { type Context, withCluster } from '../context.js'
 import type { ClusterOptions } from '../input/arguments.js'
-import { printable, table } from '../output/tables.js'
+import { printable } from '../output/printable.js'
+import { table } from '../output/tables.js'
 import { writeResult } from '../output/terminal.js'
 
 const PERMISSIONS = `

@@ -31,7 +31,8 @@ import {
 import { clusterCommand } from '../command.js'
 import type { Context } from '../context.js'
 import { pointInTime } from '../input/arguments.js'
-import { oneLine, printable, table } from '../output/tables.js'
+import { printable } from '../output/printable.js'
+import { oneLine, table } from '../output/tables.js'
 import { writeJson, writeLine, writeResult } from '../output/terminal.js'
 
 const CHILDREN_SHOWN = 5

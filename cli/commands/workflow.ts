@@ -8,7 +8,8 @@ import { type AppCommandOptions, appOption, findTypes, withAppOf } from '../admi
 import { clusterCommand, commandGroup, JSON_LINES } from '../command.js'
 import { type Context, withCluster } from '../context.js'
 import { integer, pointInTime } from '../input/arguments.js'
-import { oneLine, printable, table } from '../output/tables.js'
+import { printable } from '../output/printable.js'
+import { oneLine, table } from '../output/tables.js'
 import { type Terminal, writeLine, writeResult } from '../output/terminal.js'
 import { changeRunCommands, inspectRunCommands } from './workflow-run.js'
 

@@ -1,5 +1,5 @@
 import type { LogLine } from '../../src/app/deploy/logs.js'
-import { printable } from './tables.js'
+import { printable } from './printable.js'
 
 /** Formats a line without its time. Further lines of the text are indented, so that they cannot pose as entries. */
 export function formatLogLine({ host, level, run, task, text }: LogLine): string {

@@ -1,7 +1,10 @@
 import { CommanderError } from 'commander'
 import { RejectedError } from '../../src/app/entity/outcome.js'
+import { failureLines } from '../../src/app/workflow/failure.js'
+import type { StepError } from '../../src/app/workflow/types.js'
 import { valueToJson } from '../../src/client/data/value-json.js'
 import { errorCatalogue, HoldfastError } from '../../src/common/base/errors.js'
+import { printable } from './printable.js'
 import type { Terminal } from './terminal.js'
 
 export const EXIT_SUCCESS = 0
@@ -34,10 +37,24 @@ export function reportFailure(terminal: Terminal, error: unknown, json: boolean)
 function reportRejection(terminal: Terminal, rejection: RejectedError, json: boolean): number {
   const { code } = rejection
   const details = rejection.details === undefined ? undefined : valueToJson(rejection.details)
-  const isSentence = typeof details === 'string' && !/\p{Cc}/u.test(details)
-  const text = isSentence ? rejection.message : `${code} ${JSON.stringify(details) ?? ''}`.trimEnd()
+  const text = rejectionText(rejection, details)
   terminal.note(`${json ? JSON.stringify({ rejected: { code, details } }) : `rejected: ${text}`}\n`)
   return code === 'NOT_FOUND' ? EXIT_NOT_FOUND : errorCatalogue.PERMISSION_DENIED.exit
+}
+
+function rejectionText({ code, message }: RejectedError, details: unknown): string {
+  if (code === 'FAILED' && isFailure(details) && typeof details.step === 'string')
+    return failureLines(details, `FAILED: ${details.step && `${details.step}: `}`)
+      .map(printable)
+      .join('\n')
+  const isSentence = typeof details === 'string' && !/\p{Cc}/u.test(details)
+  return isSentence ? message : `${code} ${JSON.stringify(details) ?? ''}`.trimEnd()
+}
+
+/** An entity's command can reject with the same code as a failed run, and with any details. */
+function isFailure(value: unknown): value is StepError {
+  const { name, message, stack = '', cause } = Object(value) as Record<string, unknown>
+  return [name, message, stack].every((field) => typeof field === 'string') && (cause === undefined || isFailure(cause))
 }
 
 function errorToJson(error: HoldfastError): Record<string, unknown> {

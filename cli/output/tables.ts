@@ -1,4 +1,5 @@
 import stringWidth from 'string-width'
+import { printable } from './printable.js'
 
 export type Cell = string | number
 
@@ -21,9 +22,4 @@ const CELL_WIDTH_MAX = 200
 export function oneLine(text: string): string {
   const flat = printable(text)
   return flat.length > CELL_WIDTH_MAX ? `${flat.slice(0, CELL_WIDTH_MAX)}…` : flat
-}
-
-/** Escapes control characters. */
-export function printable(text: string): string {
-  return text.replace(/\p{Cc}/gu, (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`)
 }

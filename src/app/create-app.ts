@@ -15,6 +15,7 @@ import { inCleanContext } from './async-context.js'
 import { definitionsIn, listedDefinitions } from './entity/definition.js'
 import { type AppLimits, appLimits } from './entity/limits.js'
 import { APP_OPTION_TYPES, openApp, workerTimeouts } from './host/app.js'
+import type { HostMetrics } from './host/metrics.js'
 import type { App, AppOptions } from './host/types.js'
 import { GrpcHostNetwork } from './host-network.js'
 import { gatewayAddress, HttpGateway } from './http/gateway.js'
@@ -27,6 +28,7 @@ import { openTracer } from './monitoring/opentelemetry.js'
 import { openSecurity } from './security.js'
 import { closeOnSigterm } from './sigterm.js'
 import { openSubprocessPool } from './subprocess/open.js'
+import type { SubprocessPool } from './subprocess/pool.js'
 import { ProcessUserCodeRunner } from './user-code.js'
 import type { WatchdogOptions } from './watchdog.js'
 
@@ -167,8 +169,8 @@ export async function startApp(
   db: Holdfast,
   options: CreateAppOptions,
   limits: AppLimits,
-  deployment?: { readonly generation: number; readonly memoryMb: number },
-): Promise<{ app: RunningApp; httpServer: Server | undefined }> {
+  deployment?: { readonly generation: number; readonly memoryMb: number; readonly metrics: HostMetrics | undefined },
+): Promise<{ app: RunningApp; httpServer: Server | undefined; isolation: SubprocessPool | undefined }> {
   const hasTls = connectionOf(db).credentials.certs !== undefined
   expectOptions(options, OPTION_TYPES)
   const modules = listedDefinitions(options)
@@ -205,7 +207,7 @@ export async function startApp(
     network,
     userCode,
     logger,
-    metrics: metricsServer?.metrics,
+    metrics: (metricsServer ?? deployment)?.metrics,
     tracer,
     limits,
     isolation,
@@ -256,7 +258,7 @@ export async function startApp(
     if (gateway !== null) httpServices.push(gateway)
     const url = (await gateway?.listen(httpAddress!)) ?? null
     const metricsUrl = (await metricsServer?.listen(metricsAddress!)) ?? null
-    return { app: Object.assign(app, { close, url, metricsUrl, httpHandler }), httpServer: gateway?.server }
+    return { app: Object.assign(app, { close, url, metricsUrl, httpHandler }), httpServer: gateway?.server, isolation }
   } catch (error) {
     await close()
     throw error

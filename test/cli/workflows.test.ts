@@ -35,7 +35,10 @@ it('invokes functions, shows child runs, and cancels runs', async () => {
   expect((await holdfast('invoke greet "Ada" --id a')).json).toEqual(['Hello, Ada'])
   expect((await cli.run(['workflow', 'result', 'greet/a'])).json).toEqual(['Hello, Ada'])
   expect(result.mock.calls).toEqual([[{ timeout: 120_000 }], [{ timeout: Number.POSITIVE_INFINITY }]])
-  expect(await holdfast('invoke greet 7')).toMatchObject({ exit: 5, err: expect.stringMatching(/FAILED.*trim/) })
+  expect(await holdfast('invoke greet 7')).toMatchObject({
+    exit: 5,
+    err: expect.stringMatching(/^rejected: FAILED: greet: TypeError: .*trim.*\n +at /),
+  })
   expect((await holdfast('invoke parent --id p --async')).out).toBe('parent/p\n')
   const [, child] = /open +'(.*)'/.exec((await holdfast('workflow describe parent/p')).out)!
   expect((await holdfast('workflow cancel parent/p')).exit).toBe(0)

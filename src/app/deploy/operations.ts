@@ -186,8 +186,8 @@ function activate(
       schemaVersions: schemaVersionsAfter(spec, manifest),
     }
   }
-  // The existence of the wake key tells callers that runners manage the app.
-  return updateSpec(context, change, () => [{ put: deployKeys.wake(app), value: null }])
+  const markers = [deployKeys.deployed(app), deployKeys.wake(app)].map((put) => ({ put, value: null }))
+  return updateSpec(context, change, () => markers)
 }
 
 /** Erases the release of a failed deploy. Rewriting the spec first settles an activation whose outcome is unknown. */

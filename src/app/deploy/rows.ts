@@ -5,9 +5,10 @@
  *
  * | key | value | writer |
  * |---|---|---|
- * | `[D, 'state', app, 'spec']` | `AppSpec` | deployer |
- * | `[D, 'state', app, 'plan']` | `Plan` | the app's scaler |
- * | `[D, 'state', app, 'wake']` | null: a recent version means that a request is waiting for a host | any caller |
+ * | `[D, 'state', 'spec', app]` | `AppSpec` | deployer |
+ * | `[D, 'state', 'plan', app]` | `Plan` | the app's scaler |
+ * | `[D, 'state', 'wake', app]` | null: a recent version means that a request is waiting for a host | any caller |
+ * | `[D, 'deployed', app]` | null: tells callers, who may not read the spec, that they can wake the app | deployer |
  * | `[D, 'releases', app, release]` | `ReleaseRow` | deployer |
  * | `[D, 'manifests', app, release]` | `ManifestRow` | the app's scaler; deleted by the deployer |
  * | `[['$app', '$code', app, release], part]` | a part of the bundle | deployer |
@@ -15,7 +16,8 @@
  * | `[R, 'membersChanged']` | null: rewritten with every change to `members` | runners |
  * | `[R, 'heartbeats', name]` | `RunnerHeartbeat` | runners |
  *
- * The `state` rows of all apps are adjacent, so that a runner follows any number of apps with one watch.
+ * The `state` rows of all apps are adjacent, so that a runner follows all apps with one watch. They are grouped by kind,
+ * so that a permission can cover all plans and no spec.
  */
 import type { HostLoad } from '../host/load.js'
 import type { Manifest } from './manifest.js'
@@ -154,4 +156,13 @@ export function isActive({ phase }: PlannedHost): boolean {
 
 export function runsApp({ apps }: RunnerRow, app: string): boolean {
   return apps === null || apps.includes(app)
+}
+
+export function isRunning({ phase }: ProcessReport): boolean {
+  return phase === 'starting' || phase === 'ready'
+}
+
+/** The memory that is not available to new hosts: the limit of each host, and what its subprocesses were last using. */
+export function reservedMb(processes: readonly ProcessReport[]): number {
+  return processes.filter(isRunning).reduce((sum, { memoryMb, load }) => sum + memoryMb + (load?.subprocessMb ?? 0), 0)
 }

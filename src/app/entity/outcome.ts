@@ -1,5 +1,6 @@
 import { brandClass } from '../../common/base/brand.js'
 import { type ErrorCode, HoldfastError } from '../../common/base/errors.js'
+import { maskSecrets } from './masking.js'
 
 /**
  * Thrown by a command or view to reject a call for a business reason. The entity is left unchanged, and the caller
@@ -50,7 +51,7 @@ export function rejectionOutcome({ code, details }: RejectedError): Outcome {
 /** Describes any thrown value as a well-formed string of bounded length, which is safe to store. */
 export function messageOf(error: unknown): string {
   try {
-    return textOf(error, CAUSES_MAX).slice(0, MESSAGE_LENGTH_MAX).toWellFormed()
+    return maskSecrets(textOf(error, CAUSES_MAX)).slice(0, MESSAGE_LENGTH_MAX).toWellFormed()
   } catch {
     return 'an object that cannot be converted to a string'
   }

@@ -9,6 +9,8 @@ export interface HostLoad {
   /** By task id, the attempts that run on this host, and those in its shards that wait for a slot. Zeros are omitted. */
   readonly running: Readonly<Record<string, number>>
   readonly queued: Readonly<Record<string, number>>
+  /** The measured memory of the subprocesses of its isolated tasks, in MiB. */
+  readonly subprocessMb?: number
   /** The host is closing, accepts no tasks, and has handed over all shards that another host can take. */
   readonly isDraining: boolean
 }

@@ -50,9 +50,9 @@ export class PrometheusHostMetrics implements HostMetrics {
   /** Infinity while a read is in progress, so that reads never pile up. */
   #nextReadMs = Number.NEGATIVE_INFINITY
 
-  constructor(app: string, clock: Clock) {
+  constructor(app: string, clock: Clock, labels: Readonly<Record<string, string>> = {}) {
     this.#clock = clock
-    this.#registry.setDefaultLabels({ app })
+    this.#registry.setDefaultLabels({ app, ...labels })
     for (const [name, [help, label]] of Object.entries(GAUGES))
       this.#gauges.set(name, new Gauge(this.#options(name, help, label === undefined ? [] : [label])))
   }

@@ -22,7 +22,7 @@ export class AppState {
   }
 
   apply({ key, value, version }: { key: RowKey | Entry['key']; value: unknown; version: number }): void {
-    const row = (key as RowKey).at(-1) as keyof AppState['versions']
+    const row = (key as RowKey).at(-2) as keyof AppState['versions']
     if (!(version > this.versions[row])) return
     this.versions[row] = version
     if (row === 'spec') this.spec = value as AppSpec

@@ -120,8 +120,10 @@ class Planner {
       this.#maybeStart({ release, memoryMb: manifest.settings.memoryMb, tasks: null })
     // Without spare memory, an outdated host has to make room, unless that would interrupt the service.
     const isBlocked = this.plan.unplaced > 0 && this.plan.hosts.every(({ phase }) => phase === 'ready')
+    const subprocessMb = (id: number) => this.#situation.loads.get(id)?.subprocessMb ?? 0
     const isReplaceable = ({ id, runner, memoryMb }: PlannedHost) =>
-      isUnused(this.#situation, id) && this.#freeMb.get(runner)! + memoryMb >= manifest.settings.memoryMb
+      isUnused(this.#situation, id) &&
+      this.#freeMb.get(runner)! + memoryMb + subprocessMb(id) >= manifest.settings.memoryMb
     const dispensable = outdated.filter((host) => ready + outdated.length > 1 || isReplaceable(host))
     if (isBlocked) this.#stop(dispensable.slice(0, 1))
   }

@@ -1,6 +1,6 @@
 import { onAbort } from '../../common/base/abort.js'
 import { deployKeys } from '../../common/base/app-keys.js'
-import type { Plan } from '../deploy/rows.js'
+import { isRunning, type Plan, reservedMb } from '../deploy/rows.js'
 import { expectName } from '../entity/definition.js'
 import { messageOf } from '../entity/outcome.js'
 import type { RowKey } from '../entity/rows.js'
@@ -11,7 +11,7 @@ import { Membership } from './membership.js'
 import type { RunnerViews } from './plan.js'
 import type { RunnerPorts } from './ports.js'
 import { Scaler, type ScalerServices } from './scaler.js'
-import { isRunning, reservedMb, Supervisor } from './supervisor.js'
+import { Supervisor } from './supervisor.js'
 import type { AppDemand, Runner, RunnerOptions } from './types.js'
 
 const TICK_MS = 1_000
@@ -29,8 +29,15 @@ const LEAVE_MS = 2_000
 export async function startRunner(ports: RunnerPorts, options: RunnerOptions): Promise<Runner> {
   for (const app of options.apps ?? []) expectName('an app of the runner', app)
   const runner = new RunnerImpl(ports, options)
-  await runner.start(options.apps?.map((app) => deployKeys.state(app)) ?? [deployKeys.state()])
+  await runner.start(options.apps?.flatMap(stateRangesOf) ?? [{ prefix: deployKeys.state() }])
   return runner
+}
+
+type StateRange = { readonly prefix: RowKey } | { readonly start: RowKey; readonly end: RowKey }
+
+function stateRangesOf(app: string): StateRange[] {
+  const rows = [deployKeys.plan(app), deployKeys.spec(app), deployKeys.wake(app)]
+  return rows.map((start) => ({ start, end: [...start, 0] }))
 }
 
 /** Follows the rows of all its apps, and passes their changes to the supervisor and to the scalers. */
@@ -66,12 +73,12 @@ class RunnerImpl implements Runner, ScalerServices {
     return reservedMb(this.#supervisor.reports)
   }
 
-  async start(prefixes: readonly RowKey[]): Promise<void> {
+  async start(ranges: readonly StateRange[]): Promise<void> {
     const { db, clock } = this.ports
     // A runner that may not read its apps must fail before it registers, or it would be chosen as their scaler.
-    for (const prefix of prefixes) for await (const _ of db.scan({ prefix, limit: 1, keysOnly: true })) break
+    for (const range of ranges) for await (const _ of db.scan({ ...range, limit: 1, keysOnly: true })) break
     await this.membership.refresh()
-    for (const prefix of prefixes) void this.#follow(prefix)
+    for (const range of ranges) void this.#follow(range)
     const tick = () => (this.membership.maySkipHeartbeat ? this.#tickScalers() : void this.#heartbeat())
     onAbort(this.#stop.signal, every(clock, TICK_MS, tick))
   }
@@ -126,13 +133,13 @@ class RunnerImpl implements Runner, ScalerServices {
     logger.log('warn', `the runner keeps its hosts, and retries after an error: ${messageOf(error)}`, { error })
   }
 
-  async #follow(prefix: RowKey): Promise<void> {
+  async #follow(range: StateRange): Promise<void> {
     const { signal } = this.#stop
     while (!signal.aborted) {
       try {
-        for await (const { changes } of this.ports.db.watch({ prefix, from: { snapshot: true }, signal }))
+        for await (const { changes } of this.ports.db.watch({ ...range, from: { snapshot: true }, signal }))
           for (const change of changes)
-            if (!change.deleted) this.#stateOf((change.key as RowKey)[2] as string).apply(change)
+            if (!change.deleted) this.#stateOf((change.key as RowKey)[3] as string).apply(change)
       } catch (error) {
         this.onError(error)
         await this.#waitUntil(() => signal.aborted, TICK_MS)

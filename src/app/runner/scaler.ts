@@ -67,12 +67,13 @@ export class Scaler {
     const { app, plan } = this.#state
     const loads = [...(this.#situation?.loads.values() ?? [])]
     const sum = (numbers: readonly number[]) => numbers.reduce((a, b) => a + b, 0)
+    const subprocessMb = sum(loads.map((load) => load.subprocessMb ?? 0))
     const unplacedMb = plan.unplaced * (this.#situation?.manifest.settings.memoryMb ?? 0)
     return {
       app,
       hosts: plan.hosts.length,
       unplacedHosts: plan.unplaced,
-      wantedMemoryMb: sum(plan.hosts.map(({ memoryMb }) => memoryMb)) + unplacedMb,
+      wantedMemoryMb: sum(plan.hosts.map(({ memoryMb }) => memoryMb)) + subprocessMb + unplacedMb,
       runningTasks: sum(loads.flatMap(({ running }) => Object.values(running))),
       queuedTasks: sum(loads.flatMap(({ queued }) => Object.values(queued))),
       crashes: sum(plan.crashes.map(({ count }) => count)),

@@ -1,5 +1,5 @@
 import { noSuchRelease } from '../deploy/releases.js'
-import { type AppSpec, isActive, type PlannedHost, type ProcessReport } from '../deploy/rows.js'
+import { type AppSpec, isActive, isRunning, type PlannedHost, type ProcessReport, reservedMb } from '../deploy/rows.js'
 import { messageOf } from '../entity/outcome.js'
 import { retryTransient } from '../host/timing.js'
 import type { AppState } from './app-state.js'
@@ -11,14 +11,6 @@ const START_TIMEOUT_MS = 30_000
 /** How long a host may take to exit once its tasks have had their grace period. */
 const EXIT_TIMEOUT_MS = 30_000
 const EXIT_REASON_LENGTH_MAX = 1_000
-
-export function isRunning({ phase }: ProcessReport): boolean {
-  return phase === 'starting' || phase === 'ready'
-}
-
-export function reservedMb(processes: readonly ProcessReport[]): number {
-  return processes.filter(isRunning).reduce((sum, { memoryMb }) => sum + memoryMb, 0)
-}
 
 /**
  * Makes a runner's processes match the plans. It starts each planned host once, and leaves restarts to the scaler. It

@@ -5,6 +5,7 @@ import { connect } from '../../client/index.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { toLeveledLogger } from '../../common/base/logger.js'
 import { createApp } from '../create-app.js'
+import { setMaskedTexts } from '../entity/masking.js'
 import { messageOf } from '../entity/outcome.js'
 import { decodeArguments, encode } from '../entity/values.js'
 import { UnstorableResultError } from '../host/isolation.js'
@@ -66,6 +67,7 @@ async function serve(request: ToSubprocess): Promise<void> {
 }
 
 async function load(request: LoadRequest) {
+  setMaskedTexts(request.maskedTexts)
   const exported = Object.values(await import(request.module)).filter(isTask)
   const tasks = new Map(exported.map((task) => [task.id, task]))
   const missing = request.tasks.filter((id) => !tasks.has(id))

@@ -2,6 +2,7 @@ import { pathToFileURL } from 'node:url'
 import { connectionOf } from '../../client/connections.js'
 import type { Holdfast } from '../../client/types.js'
 import { HoldfastError } from '../../common/base/errors.js'
+import { maskedTexts } from '../entity/masking.js'
 import { messageOf } from '../entity/outcome.js'
 import { tasksIn } from '../workflow/task.js'
 import { SubprocessPool } from './pool.js'
@@ -41,7 +42,7 @@ export async function openSubprocessPool(db: Holdfast, options: IsolationOptions
   const { credentials, addresses } = connectionOf(db)
   const app = { name, timeout, insecure, tracing }
   const pool = new SubprocessPool(
-    () => ({ module, tasks, app, cluster: { ...credentials, endpoints: addresses() } }),
+    () => ({ module, tasks, app, maskedTexts: maskedTexts(), cluster: { ...credentials, endpoints: addresses() } }),
     hostMemoryMb,
   )
   try {

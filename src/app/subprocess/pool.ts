@@ -30,6 +30,11 @@ export class SubprocessPool implements TaskIsolation {
     this.isolatesSuspects = suspectMemoryMb !== undefined
   }
 
+  /** The measured memory of all subprocesses, including idle ones. */
+  get usedMb(): number {
+    return [...this.#all].reduce((sum, { usedMb }) => sum + usedMb, 0)
+  }
+
   /** Starts a subprocess ahead of a task's first attempt. Rejects if it cannot load the module. */
   async prepare(task: IsolatedAttempt['task']): Promise<void> {
     const subprocess = this.#spawn(task)

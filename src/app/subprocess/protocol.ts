@@ -22,6 +22,8 @@ export interface LoadRequest {
   readonly module: string
   /** The ids of the tasks that it must export. */
   readonly tasks: readonly string[]
+  /** The secrets to hide in errors, in all their spellings. */
+  readonly maskedTexts: readonly string[]
   readonly cluster: CredentialOptions & { readonly endpoints: readonly string[] }
   readonly app: {
     name: string

@@ -25,6 +25,8 @@ export type Notice = Extract<FromSubprocess, { kind: 'log' | 'progress' }>
 /** The host's side of one subprocess. The subprocess and its descendants end when the host does, however that happens. */
 export class Subprocess {
   readonly exited: Promise<void>
+  /** Its resident memory at the last sample. */
+  usedMb = 0
   onNotice: (notice: Notice) => void = () => {}
   readonly #process: ChildProcess
   #pending: { resolve(value: Uint8Array | undefined): void; reject(error: Error): void } | null = null
@@ -109,6 +111,7 @@ export class Subprocess {
   async #checkMemory(limitMb: number): Promise<void> {
     const usage = await pidusage(this.#process.pid!).catch(() => null)
     const usedMb = Math.ceil((usage?.memory ?? 0) / 2 ** 20)
+    this.usedMb = usedMb
     if (usedMb > limitMb)
       this.kill(`used ${usedMb} MiB of memory, above its limit of ${limitMb} MiB; look for a leak, or raise memoryMb`)
   }

@@ -1,3 +1,4 @@
+import { maskSecrets } from '../entity/masking.js'
 import { messageOf } from '../entity/outcome.js'
 import type { TaskFailure } from './types.js'
 
@@ -37,5 +38,5 @@ function framesOf(stack: string): string {
 }
 
 function clip(text: string, length: number): string {
-  return text.slice(0, length).toWellFormed()
+  return maskSecrets(text).slice(0, length).toWellFormed()
 }

@@ -105,10 +105,11 @@ export class Permissions {
   #addRows(verb: AppVerb, app: string, type: string): void {
     this.#addKeys('read', tuplePrefix(encodeTuple([[APP_KEY_TAG]])), tuplePrefix(encodeTuple([[APP_KEY_TAG, app]])))
     for (const access of KEY_VERBS) this.#addKeys(access, tupleKeySpan(deployKeys.wake(app)))
+    this.#addKeys('read', tupleKeySpan(deployKeys.deployed(app)))
     if (verb === 'call' || verb === 'view') return
     if (type === '*') {
       const { state, releases, manifests, logs, runners } = deploymentSpans(app)
-      this.#addKeys('read', state, releases, manifests, logs, runners)
+      this.#addKeys('read', ...state, releases, manifests, logs, runners)
     }
     const rows = keyGroupPrefix(type === '*' ? [APP_KEY_TAG, app] : [APP_KEY_TAG, app, type])
     this.#addKeys('read', rows)
@@ -123,9 +124,10 @@ export class Permissions {
       this.#addKeys('read', keyGroupPrefix([APP_KEY_TAG]))
     } else if (!this.#add(`inspect:${app}/*`)) return false
     this.#appPermissions.add(`${verb}:${app}`)
-    const { index, spec, plan, releases, manifests, code, logs, runners } = deploymentSpans(app)
+    const { index, deployed, spec, plan, wake, releases, manifests, code, logs, runners } = deploymentSpans(app)
     this.#addKeys('read', code)
-    this.#addKeys('write', manifests, ...(verb === 'deploy' ? [index, spec, releases, code] : [plan, logs, runners]))
+    this.#addKeys('write', wake, manifests)
+    this.#addKeys('write', ...(verb === 'deploy' ? [index, deployed, spec, releases, code] : [plan, logs, runners]))
     return true
   }
 
@@ -144,16 +146,18 @@ export function formatAppPermission(verb: AppVerb, app: string, type: string): s
   return formatArgument(isOneOf(ENTITY_VERBS, verb) ? `${verb}:${app}/${type}` : `${verb}:${app}`)
 }
 
-/** The rows of one app's deployment, or of all for `*`. The specs and plans of all apps interleave, and share a span. */
+/** The rows of one app's deployment, or of all for `*`. */
 function deploymentSpans(app: string) {
   const scope: [string] | [] = app === '*' ? [] : [app]
   const prefix = (key: readonly TupleElement[]) => tuplePrefix(encodeTuple(app === '*' ? key.slice(0, -1) : key))
-  const state = prefix(deployKeys.state(app))
+  const row = app === '*' ? prefix : tupleKeySpan
   return {
-    state,
-    index: app === '*' ? prefix(appKeys.apps(app)) : tupleKeySpan(appKeys.apps(app)),
-    spec: app === '*' ? state : tupleKeySpan(deployKeys.spec(app)),
-    plan: app === '*' ? state : tupleKeySpan(deployKeys.plan(app)),
+    state: [deployKeys.spec, deployKeys.plan, deployKeys.wake].map((keyOf) => prefix(keyOf(app))),
+    index: row(appKeys.apps(app)),
+    deployed: row(deployKeys.deployed(app)),
+    spec: row(deployKeys.spec(app)),
+    plan: row(deployKeys.plan(app)),
+    wake: row(deployKeys.wake(app)),
     releases: prefix(deployKeys.release(app)),
     manifests: prefix(deployKeys.manifest(app)),
     code: keyGroupPrefix([APP_KEY_TAG, '$code', ...scope]),

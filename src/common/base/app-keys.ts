@@ -46,10 +46,11 @@ type Key = readonly TupleElement[]
  * function returns a prefix. No app name contains `$`, so these rows lie outside the spans that hosts may write.
  */
 export const deployKeys = {
-  state: (...app: [string] | []): Key => [DEPLOY, 'state', ...app],
-  spec: (app: string): Key => [DEPLOY, 'state', app, 'spec'],
-  plan: (app: string): Key => [DEPLOY, 'state', app, 'plan'],
-  wake: (app: string): Key => [DEPLOY, 'state', app, 'wake'],
+  state: (): Key => [DEPLOY, 'state'],
+  spec: (app: string): Key => [DEPLOY, 'state', 'spec', app],
+  plan: (app: string): Key => [DEPLOY, 'state', 'plan', app],
+  wake: (app: string): Key => [DEPLOY, 'state', 'wake', app],
+  deployed: (app: string): Key => [DEPLOY, 'deployed', app],
   release: (app: string, ...release: [number] | []): Key => [DEPLOY, 'releases', app, ...release],
   manifest: (app: string, ...release: [number] | []): Key => [DEPLOY, 'manifests', app, ...release],
   code: (app: string, release: number, ...part: [number] | []): Key => [[APP_KEY_TAG, '$code', app, release], ...part],
@@ -59,12 +60,11 @@ export const deployKeys = {
   runnerHeartbeat: (name: string): Key => [RUNNERS, 'heartbeats', name],
 }
 
-const STATE_PREFIX = storedKey(KEYSPACES.tuple, encodeTuple(deployKeys.state()))
-const SPEC_SUFFIX = encodeTuple(['spec'])
+const SPEC_PREFIX = storedKey(KEYSPACES.tuple, encodeTuple([...deployKeys.state(), 'spec']))
 
 /** Returns the app if this stored key is its `deployKeys.spec`, which every change to a deployment writes. */
 export function appOfSpecKey(key: string): string | null {
-  if (!key.endsWith(SPEC_SUFFIX) || !key.startsWith(STATE_PREFIX)) return null
+  if (!key.startsWith(SPEC_PREFIX)) return null
   // An app's name is ASCII, and is encoded between a type byte and a terminator.
-  return key.slice(STATE_PREFIX.length + 1, -SPEC_SUFFIX.length - 1)
+  return key.slice(SPEC_PREFIX.length + 1, -1)
 }

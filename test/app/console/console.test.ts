@@ -8,7 +8,7 @@ import * as sellers from '../../../examples/workflows/sellers.js'
 import { totals } from '../../../examples/workflows/totals.js'
 import { type RunningConsole, startConsole } from '../../../src/app/console/console.js'
 import { bundleApp } from '../../../src/app/deploy/bundle.js'
-import { deploy } from '../../../src/app/deploy/operations.js'
+import { deploy, updateEnv } from '../../../src/app/deploy/operations.js'
 import { type App, consumer, createApp } from '../../../src/app/index.js'
 import { startRunnerService } from '../../../src/app/runner/node/service.js'
 import { connect } from '../../../src/client/index.js'
@@ -313,9 +313,11 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
     const runner = await startRunnerService(db, { ...settings, http: new Map(), logger: silentLogger })
     onTestFinished(() => runner.close(0))
     const bundle = await bundleApp(fileURLToPath(new URL('reports.js', import.meta.url)))
-    await deploy({ db, clock: realClock, app: 'reports', timeoutMs: LONG_WAIT.timeout }, { ...bundle, author: 'ann' })
+    const context = { db, clock: realClock, app: 'reports', timeoutMs: LONG_WAIT.timeout }
+    await deploy(context, { ...bundle, author: 'ann' })
     await follow('apps', 'reports')
-    await live().toMatch(/asleep.*it will wake for a schedule.*No host.*1\s+active.*ann.*Europe\/Berlin/s)
+    // The date decides what is due first: the schedule, or the cleanup of the scheduler's history.
+    await live().toMatch(/asleep.*it will wake for [^\n]*schedule.*wakes at.*No host.*1\s+active.*ann.*Europe\/Berlin/s)
 
     const reports = await ports().open('reports')
     onTestFinished(() => reports.close())
@@ -331,7 +333,8 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
     await follow('Show logs')
     expect(await page.locator('.logs tbody tr').count()).toBe(3)
 
-    await reports.start('crash')
+    // A single crash is shown only until the host is replaced, which can happen between two refreshes of the page.
+    await expect(updateEnv({ ...context, timeoutMs: 0 }, { CRASH: { value: 'always' } })).rejects.toThrow('is stored')
     await follow('apps')
     await live().toMatch(/reports\s+crashing.*a host of release 1 exited.*holdfast rollback reports/)
   })

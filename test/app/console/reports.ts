@@ -8,6 +8,7 @@ export const sendReport = fn('send-report', (_, team: string) => {
 })
 export const annual = schedule('annual', { cron: '0 6 2 1 *', timeZone: 'Europe/Berlin', input: 'sales' }, sendReport)
 export const busy = fn('busy', { timeout: '10m' }, () => new Promise(() => {}))
-export const crash = fn('crash', () => process.exit(7))
+
+if (process.env.CRASH) process.exit(7)
 
 export default defineApp({ maxHosts: 1, idleTimeout: '1s' })

@@ -36,6 +36,21 @@ it('scales in without stopping a host whose task may outlast the grace period', 
     expect(hosts.map(({ id, phase }) => `${id} ${phase}`)).toEqual(['2 ready', '3 ready'])
   }))
 
+it('places no host in the memory that isolated tasks are using', () =>
+  withRunner(
+    async (platform, machine) => {
+      const start = machine.start.bind(machine)
+      machine.start = (launch, events) =>
+        start(launch, { ...events, onLoad: (load) => events.onLoad({ ...load, subprocessMb: 9_500 }) })
+      await platform.deploy(greeter({ memoryMb: 300 }))
+      const other = await platform.addMachine({ memoryMb: 300 })
+      await platform.sleep(6_000)
+      await platform.deploy(greeter({ memoryMb: 300 }), { app: 'second' })
+      expect([(await machine.started).reservedMemoryMb, (await other.started).reservedMemoryMb]).toEqual([9_800, 300])
+    },
+    { memoryMb: 10_000 },
+  ))
+
 describe('when memory is short', () => {
   it('an app that has scaled out makes room for one that has work and no host', () =>
     withRunner(

@@ -2,7 +2,10 @@ import { join } from 'node:path'
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
 import { bundleApp } from '../../../src/app/deploy/bundle.js'
 import type { LogLine } from '../../../src/app/deploy/logs.js'
+import { encryptSecret, generateSecretsKey, SecretsKey } from '../../../src/app/deploy/secrets.js'
 import { readHosts } from '../../../src/app/host/inspect/lists.js'
+import { createApp } from '../../../src/app/index.js'
+import { mergeMetrics } from '../../../src/app/runner/node/metrics.js'
 import { NodeProcesses } from '../../../src/app/runner/node/processes.js'
 import type { ReleaseSource } from '../../../src/app/runner/ports.js'
 import { connect, type Holdfast } from '../../../src/client/index.js'
@@ -24,12 +27,12 @@ beforeAll(async () => {
 }, 120_000)
 afterAll(() => project.remove())
 
-function setUp(timeouts = {}, memoryMb = 192) {
+function setUp(timeouts = {}, memoryMb = 192, extras = {}) {
   const lines: LogLine[] = []
   const logs = { append: async (_: string, batch: readonly LogLine[]) => void lines.push(...batch) }
   const options = { listen: '127.0.0.1', insecure: false, spares: 0, memoryMb, modules: join(project.path, 'lib') }
   const processes = new NodeProcesses(
-    { ...options, db, clock: realClock, logger: silentLogger, logs },
+    { ...options, ...extras, db, clock: realClock, logger: silentLogger, logs },
     { loadMs: 60_000, heartbeatMs: 60_000, ...timeouts },
   )
   onTestFinished(() => processes.close())
@@ -109,4 +112,42 @@ it('runs only the named tasks of an old release; after a crash, keeps its last l
   expect(await exited).toMatch(/Error: boom\n.*app\.ts:4:/)
   const subprocess = await loggedPid(/spawned (\d+)/)
   await eventually(() => haveEnded([pid, subprocess]))
+})
+
+it('masks secrets in errors, and reports the metrics of a host and the memory of its subprocesses', async () => {
+  const secretsKey = new SecretsKey(generateSecretsKey(), 'key')
+  const { processes } = setUp({}, 512, { secretsKey, hasMetrics: true })
+  const secret = await encryptSecret(secretsKey.publicKey, { app: 'vault', name: 'KEY' }, 'hunter2'.repeat(2_000))
+  const withSecret = async (text: string) => ({ ...(await sourceOf(text)), app: 'vault', env: { KEY: { secret } } })
+  // The secret is longer than a stored error, so it has to be masked before the error is truncated.
+  const fail = "throw new Error('bad ' + process.env.KEY, { cause: process.env.KEY })"
+  expect(await processes.inspect(await withSecret(fail))).toEqual({ error: expect.stringContaining('bad [secret]') })
+
+  const source = await withSecret(`import { fn, NonRetryableError as Error } from 'holdfast/app'
+    export const plain = fn('plain', { shards: 1 }, () => { ${fail} })
+    export const isolated = fn('isolated', { shards: 1, isolated: true }, () => { ${fail} })`)
+  let subprocessMb = 0
+  await new Promise((onReady, onExit) => {
+    const launch = { ...source, id: 1, generation: 1, memoryMb: 512, tasks: null, graceMs: 0 }
+    processes.start(launch, {
+      onReady,
+      onExit,
+      onLoad: (load) => {
+        subprocessMb = load.subprocessMb!
+      },
+    })
+  })
+  const app = await createApp(db, { name: 'vault', timeout: '1m' })
+  onTestFinished(() => app.close())
+  for (const name of ['plain', 'isolated']) {
+    const run = await app.start(name)
+    await expect(run.result()).rejects.toThrow('bad [secret]')
+    expect(JSON.stringify([await run.graph(), await run.history()])).not.toContain('hunter2')
+  }
+  await eventually(() => subprocessMb > 20)
+
+  const [text] = await processes.scrapeHosts()
+  const merged = mergeMetrics([text!, '', text!.replaceAll('host-1', 'host-2')])
+  expect(merged).toContain('task_attempts_total{task="plain@1",outcome="failed",app="vault",host="host-1"} 1\n')
+  expect(merged).toMatch(/TYPE holdfast_host_store_up gauge\n.*"host-1"} 1\n.*"host-2"} 1\n# HELP/)
 })

@@ -4,6 +4,7 @@ import { keys } from '../../../src/app/entity/rows.js'
 import { readRegistry } from '../../../src/app/host/routing/registry.js'
 import { consumer, entity, fn, task } from '../../../src/app/index.js'
 import { DueReader } from '../../../src/app/runner/next-due.js'
+import { deployKeys } from '../../../src/common/base/app-keys.js'
 import type { Runtime } from '../../sim/serverless/machine.js'
 import { CAUSES, Model, SETTINGS } from '../../sim/serverless/model.js'
 import { APP, type Platform, withRunner } from '../../sim/serverless/platform.js'
@@ -46,6 +47,14 @@ describe('a sleeping app', () => {
       expect(platform.cluster.nowMs - openedMs).toBeLessThan(30)
       await platform.untilAsleep()
       expect(await (await machine.started).httpAddresses(APP, new AbortController().signal)).toEqual(['shop:3'])
+    }))
+
+  it('wakes for a new caller after its wake key was deleted', () =>
+    withRunner(async (platform) => {
+      await platform.deploy(exporting(fn('greet', { shards: 1 }, () => 'hi')))
+      await platform.untilAsleep()
+      await platform.db.delete(deployKeys.wake(APP))
+      expect(await invoke(platform)).toBe('hi')
     }))
 
   it('costs one read a minute, and is woken if its work cannot be read', () =>

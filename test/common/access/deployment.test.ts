@@ -6,6 +6,7 @@ import { encodeTuple } from '../../../src/common/base/tuple.js'
 
 const ROWS = {
   wake: deployKeys.wake('shop'),
+  deployed: deployKeys.deployed('shop'),
   spec: deployKeys.spec('shop'),
   plan: deployKeys.plan('shop'),
   release: deployKeys.release('shop', 1),
@@ -15,17 +16,17 @@ const ROWS = {
   hosts: appKeys.hosts('shop', 'h'),
   code: deployKeys.code('shop', 1, 0),
 }
-const STATUS = 'wake spec plan release manifest logs runners hosts'
+const STATUS = 'wake deployed spec plan release manifest logs runners hosts'
 
 it.each([
-  ['call:shop/*', 'wake hosts', 'wake'],
-  ['inspect:shop/cart', 'wake hosts', 'wake'],
+  ['call:shop/*', 'wake deployed hosts', 'wake'],
+  ['inspect:shop/cart', 'wake deployed hosts', 'wake'],
   ['inspect:shop/*', STATUS, 'wake'],
   ['host:shop', STATUS, 'wake hosts'],
-  ['deploy:shop', `${STATUS} code`, 'wake spec release manifest code'],
+  ['deploy:shop', `${STATUS} code`, 'wake deployed spec release manifest code'],
   ['runner:shop', `${STATUS} code`, 'wake plan manifest logs runners'],
-  ['deploy:*', `${STATUS} code`, 'wake spec plan release manifest code'],
-  ['runner:*', `${STATUS} code`, 'wake spec plan manifest logs runners'],
+  ['deploy:*', `${STATUS} code`, 'wake deployed spec release manifest code'],
+  ['runner:*', `${STATUS} code`, 'wake plan manifest logs runners'],
   ['deploy:sho', 'runners', ''],
   ['runner:sho', 'runners', 'runners'],
 ])('%s reads "%s" and writes "%s" of the app shop', (text, reads, writes) => {

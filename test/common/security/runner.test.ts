@@ -57,7 +57,14 @@ it('with TLS, runner, deployer, app and caller each work with only their own per
   expect(await fixture.https('client', runner.urls.get('app')!)).toMatchObject({ body: 'page' })
   expect((await fixture.cli('user-ann', 'logs app')).err).toContain('lacks the permission "inspect:app/*"')
   expect(await fixture.https('user-ann', runner.metricsUrl!)).toMatchObject({ status: 403 })
-  expect((await fixture.https('user-scraper', runner.metricsUrl!)).body).toContain('holdfast_runner_hosts{app="app"}')
+  // On a slow machine, the app can fall asleep between a call and the scrape.
+  const body = await eventually(async () => {
+    await fixture.cli('user-ann', 'invoke who --app app')
+    const response = await fixture.https('user-scraper', runner.metricsUrl!)
+    return response.body.includes('holdfast_host_') && response.body
+  })
+  expect(body).toContain('holdfast_runner_hosts{app="app"}')
+  expect(body).toContain('holdfast_host_task_attempts_total{task="who@1"')
 
   const audit = fixture.logged('audit')
   expect(audit).toContainEqual(expect.objectContaining({ user: 'ci', action: 'deploy', app: 'app', outcome: 'OK' }))

@@ -128,7 +128,7 @@ export class Platform implements MachineWorld {
   async #checkPlans(): Promise<void> {
     for await (const { changes } of this.db.watch<Plan>({ prefix: deployKeys.state(), timeout: '2m' })) {
       for (const change of changes) {
-        const [, , app, row] = change.key as RowKey
+        const [, , row, app] = change.key as RowKey
         if (row === 'plan' && !change.deleted) this.#checkPlan(app as string, change.value)
       }
     }

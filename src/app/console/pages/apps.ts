@@ -1,7 +1,9 @@
 /** The pages of deployed apps. They only read rows, so looking at a sleeping app does not wake it. */
+
 import { deployKeys } from '../../../common/base/app-keys.js'
 import { type LogLine, readLogs } from '../../deploy/logs.js'
 import { listReleases } from '../../deploy/releases.js'
+import { isRunning, reservedMb } from '../../deploy/rows.js'
 import { type RunnerInfo, readAppStatus, readRunners } from '../../deploy/status.js'
 import type { AppStatus, ReleaseInfo } from '../../deploy/types.js'
 import { readSchedules } from '../../host/inspect/schedules.js'
@@ -151,9 +153,9 @@ function releasesTable(releases: readonly ReleaseInfo[]): Html {
 
 function runnersTable(runners: readonly RunnerInfo[]): Html {
   const rows = runners.map(({ name, isDraining, apps, processes, memoryMb }) => {
-    const hosts = processes.filter(({ phase }) => phase === 'starting' || phase === 'ready')
-    const reservedMb = hosts.reduce((sum, host) => sum + host.memoryMb, 0)
-    const memory = html`<progress max="${memoryMb}" value="${reservedMb}"></progress> ${count(reservedMb)} of ${count(memoryMb)} MiB`
+    const hosts = processes.filter(isRunning)
+    const usedMb = reservedMb(hosts)
+    const memory = html`<progress max="${memoryMb}" value="${usedMb}"></progress> ${count(usedMb)} of ${count(memoryMb)} MiB`
     return [name, badge(isDraining ? 'draining' : 'up'), apps?.join(', ') ?? 'all', hosts.length, memory]
   })
   return table(

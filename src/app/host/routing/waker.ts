@@ -37,9 +37,9 @@ export class Waker {
 
   async #write(): Promise<void> {
     const { db } = this.#ports
-    const key = deployKeys.wake(this.#app)
-    this.#isDeployed ||= (await db.getEntry(key)) !== undefined
-    if (this.#isDeployed) await db.put(key, null, { codec: 'msgpack' })
+    // The wake key itself proves nothing, because any caller may create or delete it.
+    this.#isDeployed ||= (await db.getEntry(deployKeys.deployed(this.#app))) !== undefined
+    if (this.#isDeployed) await db.put(deployKeys.wake(this.#app), null, { codec: 'msgpack' })
   }
 }
 

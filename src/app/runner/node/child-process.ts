@@ -9,6 +9,8 @@ import type { FromChild, ToChild } from './protocol.js'
 const SAMPLE_INTERVAL_MS = 250
 /** A subprocess that left the process group may keep the pipes open for ever. */
 const OUTPUT_TIMEOUT_MS = 1_000
+/** Longer than a host waits for the store, and shorter than Prometheus's timeout of 10 s. */
+const SCRAPE_TIMEOUT_MS = 7_000
 export const EXITED_NORMALLY = 'exited with code 0'
 
 interface Assignment {
@@ -25,6 +27,8 @@ export class Child {
   readonly exited: Promise<string>
   readonly #process: ChildProcess
   #killReason: string | undefined
+  #scrape: Promise<string> | undefined
+  #finishScrape: (text: string) => void = () => {}
 
   constructor(env: Readonly<Record<string, string>> = {}) {
     // V8 sizes its heap for the machine, and would let garbage grow to four times the live data before collecting it.
@@ -61,6 +65,7 @@ export class Child {
     this.#process.on('message', (message: FromChild | null) => {
       silentMs = 0
       if (message?.kind === 'failed') this.kill(`failed: ${message.error}`)
+      else if (message?.kind === 'metrics') this.#finishScrape(message.text)
       else if (message !== null) onMessage(message)
     })
     const timer = setInterval(() => {
@@ -69,8 +74,25 @@ export class Child {
       const advice = 'look for an endless loop, and make CPU-bound tasks isolated'
       this.kill(`did not respond for ${heartbeatTimeoutMs / 1_000} s and was killed; ${advice}`)
     }, SAMPLE_INTERVAL_MS)
-    void this.exited.then(() => clearInterval(timer))
+    void this.exited.then(() => {
+      clearInterval(timer)
+      this.#finishScrape('')
+    })
     this.send(request)
+  }
+
+  /** Returns the host's metrics, or an empty text if it ends or is blocked. Concurrent calls share one request. */
+  scrape(): Promise<string> {
+    this.#scrape ??= new Promise((resolve) => {
+      const timer = setTimeout(() => this.#finishScrape(''), SCRAPE_TIMEOUT_MS)
+      this.#finishScrape = (text) => {
+        clearTimeout(timer)
+        this.#scrape = undefined
+        resolve(text)
+      }
+      this.send({ kind: 'scrape' })
+    })
+    return this.#scrape
   }
 
   send(message: ToChild): void {

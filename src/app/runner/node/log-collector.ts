@@ -1,6 +1,7 @@
 import { inspect } from 'node:util'
 import type { Clock, LogLevel } from '../../../common/base/ports.js'
 import { type LogLine, sizeOfLine } from '../../deploy/logs.js'
+import { maskSecrets } from '../../entity/masking.js'
 import { coalesced } from '../../host/timing.js'
 import { DROPPED_PREFIX, type OutputRecord, RECORD_SEPARATOR, TEXT_LENGTH_MAX } from './protocol.js'
 
@@ -52,8 +53,12 @@ export class LogCollector {
       .sort((a, b) => b.length - a.length)
   }
 
+  get maskedTexts(): readonly string[] {
+    return this.#secrets
+  }
+
   mask(text: string): string {
-    return this.#secrets.reduce((masked, secret) => masked.replaceAll(secret, '[secret]'), text)
+    return maskSecrets(text, this.#secrets)
   }
 
   write(stream: StreamName, chunk: string): void {

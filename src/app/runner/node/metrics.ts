@@ -30,3 +30,13 @@ export function renderRunnerMetrics(runner: Runner, memoryMb: number, proxies: r
   for (const { app, waiting } of proxies) connections.set({ app }, waiting)
   return registry.metrics()
 }
+
+/** Joins the output of several registries. The text format allows each metric only one header and one group of lines. */
+export function mergeMetrics(texts: readonly string[]): string {
+  const families = new Map<string, string[]>()
+  for (const family of texts.flatMap((text) => text.split(/^(?=# HELP )/m))) {
+    const [help, type, ...samples] = family.trim().split('\n')
+    if (type !== undefined) families.set(type, (families.get(type) ?? [help!, type]).concat(samples))
+  }
+  return `${[...families.values()].flat().join('\n')}\n`
+}

@@ -33,6 +33,8 @@ interface ProcessesDeps extends ProcessOptions, EnvironmentDeps {
   readonly clock: Clock
   readonly logger: Logger
   readonly logs: Pick<LogStore, 'append'>
+  /** Whether hosts record metrics, which `scrapeHosts` requires. */
+  readonly hasMetrics?: boolean
 }
 
 interface Job {
@@ -53,6 +55,7 @@ export class NodeProcesses implements Processes {
   readonly #spares: SparePool
   /** For each job, a promise that resolves when its process has ended and its last lines are stored. */
   readonly #jobs = new Map<Job, Promise<void>>()
+  readonly #readyHosts = new Set<Child>()
   #isClosed = false
 
   constructor(deps: ProcessesDeps, timeouts = TIMEOUTS) {
@@ -95,20 +98,24 @@ export class NodeProcesses implements Processes {
 
   start(launch: HostLaunch, events: ProcessEvents): HostProcess {
     const { app, generation, tasks, graceMs, memoryMb } = launch
-    const { listen, insecure, logger } = this.#deps
+    const { listen, insecure, logger, hasMetrics } = this.#deps
+    const name = `host-${launch.id}`
+    const metricsLabel = hasMetrics ? name : null
     let readyChild: Child | undefined
     let isStopping = false
     const job: Job = {
       source: launch,
       controller: new AbortController(),
-      logs: this.#collectorFor(launch, `host-${launch.id}`),
+      logs: this.#collectorFor(launch, name),
       memoryMb,
-      request: (load) => ({ kind: 'host', ...load, app, generation, tasks, graceMs, listen, insecure }),
+      request: (load) => ({ kind: 'host', ...load, app, generation, tasks, graceMs, listen, insecure, metricsLabel }),
       onMessage: (message, child) => {
         if (message.kind === 'load') events.onLoad(message.load)
         else if (message.kind === 'audit') logger.log('info', AUDIT, { ...message.fields, app })
         else if (message.kind === 'ready' && readyChild === undefined) {
           readyChild = child
+          this.#readyHosts.add(child)
+          void child.exited.then(() => this.#readyHosts.delete(child))
           job.logs.note('info', `the host started release ${launch.release} as process ${child.pid}`)
           events.onReady(message.httpAddress)
         }
@@ -128,6 +135,11 @@ export class NodeProcesses implements Processes {
       },
       kill: (reason) => job.controller.abort(reason),
     }
+  }
+
+  /** Returns the metrics of each host, in the Prometheus text format. */
+  scrapeHosts(): Promise<string[]> {
+    return Promise.all([...this.#readyHosts].map((child) => child.scrape()))
   }
 
   /** Kills all remaining processes, and deletes the cached bundles. */
@@ -152,7 +164,7 @@ export class NodeProcesses implements Processes {
       throw error
     })
     child.assign({
-      request: request({ file, env }),
+      request: request({ file, env, maskedTexts: logs.maskedTexts }),
       memoryMb,
       heartbeatTimeoutMs: this.#timeouts.heartbeatMs,
       logs,

@@ -7,6 +7,8 @@ export interface LoadRequest {
   /** The path of the verified bundle. */
   readonly file: string
   readonly env: Readonly<Record<string, string>>
+  /** The secrets to hide in errors, in all their spellings. */
+  readonly maskedTexts: readonly string[]
 }
 
 export interface HostRequest extends LoadRequest {
@@ -17,6 +19,8 @@ export interface HostRequest extends LoadRequest {
   /** The host name or IP address to listen on. */
   readonly listen: string
   readonly insecure: boolean
+  /** The `host` label of its metrics, or null if the runner serves none. */
+  readonly metricsLabel: string | null
 }
 
 /** A child gets exactly one `inspect` or `host` message. */
@@ -24,6 +28,7 @@ export type ToChild =
   | ({ readonly kind: 'inspect' } & LoadRequest)
   | ({ readonly kind: 'host' } & HostRequest)
   | { readonly kind: 'stop' }
+  | { readonly kind: 'scrape' }
 
 export type FromChild =
   /** The child is about to run the bundle's top-level code. */
@@ -32,6 +37,8 @@ export type FromChild =
   | { readonly kind: 'ready'; readonly httpAddress: string | null }
   /** Also serves as the heartbeat. */
   | { readonly kind: 'load'; readonly load: HostLoad }
+  /** Answers `scrape`, in the Prometheus text format. */
+  | { readonly kind: 'metrics'; readonly text: string }
   | { readonly kind: 'audit'; readonly fields: Readonly<Record<string, unknown>> }
   | { readonly kind: 'failed'; readonly error: string }
 

@@ -15,7 +15,7 @@ import { openListenerSecurity, requirePermission } from '../../security.js'
 import { startRunner } from '../runner.js'
 import type { Runner, RunnerOptions } from '../types.js'
 import { LogStore } from './log-store.js'
-import { renderRunnerMetrics } from './metrics.js'
+import { mergeMetrics, renderRunnerMetrics } from './metrics.js'
 import { NodeProcesses, type ProcessOptions } from './processes.js'
 import { HttpProxy } from './proxy.js'
 
@@ -54,7 +54,7 @@ export async function startRunnerService(db: Holdfast, options: RunnerServiceOpt
   const name = `${hostname()}-${randomBytes(4).toString('hex')}`
   const publicKey = options.secretsKey?.publicKey ?? null
   const logs = new LogStore({ db, clock, logger })
-  const processes = new NodeProcesses({ ...options, db, clock, logs })
+  const processes = new NodeProcesses({ ...options, db, clock, logs, hasMetrics: options.metrics !== undefined })
   const closers: (() => unknown)[] = [() => processes.close()]
   let started: Runner | undefined
   const close = async (timeoutMs: number) => {
@@ -76,7 +76,9 @@ export async function startRunnerService(db: Holdfast, options: RunnerServiceOpt
       urls.set(proxy.app, `${hasTls ? 'https' : 'http'}://${address}`)
     }
     if (options.metrics === undefined) return { name, urls, metricsUrl: null, close }
-    const server = await metricsServer(db, options, () => renderRunnerMetrics(runner, memoryMb, proxies))
+    const server = await metricsServer(db, options, async () =>
+      mergeMetrics([await renderRunnerMetrics(runner, memoryMb, proxies), ...(await processes.scrapeHosts())]),
+    )
     closers.push(() => server.close())
     return { name, urls, metricsUrl: await server.listen(options.metrics), close }
   } catch (error) {

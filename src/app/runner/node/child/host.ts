@@ -9,6 +9,7 @@ import { formatAddress, isLoopback } from '../../../../common/process/addresses.
 import { startApp } from '../../../create-app.js'
 import { type AppLimits, appLimits } from '../../../entity/limits.js'
 import { hostLoadOf } from '../../../host/app.js'
+import type { HostMetrics } from '../../../host/metrics.js'
 import { onlyTasks } from '../../../workflow/task.js'
 import type { FromChild, HostRequest } from '../protocol.js'
 import { HttpTraffic } from './http-traffic.js'
@@ -24,12 +25,17 @@ const FULL_MEMORY_MB = 2_048
 type Send = (message: FromChild) => void
 
 /** Runs a release as an ordinary host, until `stopped` resolves and the host has drained. */
-export async function runHost(request: HostRequest, send: Send, stopped: Promise<void>): Promise<void> {
+export async function runHost(
+  request: HostRequest,
+  send: Send,
+  stopped: Promise<void>,
+  metrics?: HostMetrics,
+): Promise<void> {
   const { tasks, listen, insecure, env } = request
   const [db, { module, settings, http, tracing }] = await Promise.all([connect(), loadRelease(request.file)])
   const address = formatAddress({ host: listen, port: 0 })
   const servesHttp = tasks === null && (isLoopback(listen) || env.HOLDFAST_CERTS !== undefined)
-  const { app, httpServer } = await startApp(
+  const { app, httpServer, isolation } = await startApp(
     db,
     {
       name: request.app,
@@ -43,7 +49,7 @@ export async function runHost(request: HostRequest, send: Send, stopped: Promise
       logger: toLeveledLogger(hostLogger(send)),
     },
     limitsFor(settings.memoryMb),
-    { generation: request.generation, memoryMb: settings.memoryMb },
+    { generation: request.generation, memoryMb: settings.memoryMb, metrics },
   )
   const traffic = httpServer && new HttpTraffic(httpServer)
   send({ kind: 'ready', httpAddress: app.url && new URL(app.url).host })
@@ -54,7 +60,10 @@ export async function runHost(request: HostRequest, send: Send, stopped: Promise
     previous = performance.eventLoopUtilization()
     const load = hostLoadOf(app)
     const idleMs = Math.min(load.idleMs, traffic?.idleMs ?? load.idleMs)
-    send({ kind: 'load', load: { ...load, idleMs, utilization: utilization || 0 } })
+    send({
+      kind: 'load',
+      load: { ...load, idleMs, utilization: utilization || 0, subprocessMb: isolation?.usedMb ?? 0 },
+    })
   }
   report()
   setInterval(report, REPORT_INTERVAL_MS)

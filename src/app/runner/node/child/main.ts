@@ -6,12 +6,15 @@
 import '../../../index.js'
 import { inspect } from 'node:util'
 import { packageRoot } from '../../../../common/process/package.js'
+import { maskSecrets, setMaskedTexts } from '../../../entity/masking.js'
 import { type FromChild, TEXT_LENGTH_MAX, type ToChild } from '../protocol.js'
 import { runHost } from './host.js'
+import { LazyHostMetrics } from './lazy-metrics.js'
 import { captureConsole } from './output.js'
 import { inspectRelease } from './release.js'
 
 const send = (message: FromChild) => void process.send!(message)
+let metrics: LazyHostMetrics | undefined
 let stop = () => {}
 const stopped = new Promise<void>((resolve) => {
   stop = resolve
@@ -19,6 +22,7 @@ const stopped = new Promise<void>((resolve) => {
 
 process.on('message', (message: ToChild) => {
   if (message.kind === 'stop') return stop()
+  if (message.kind === 'scrape') return void metrics?.render().then((text) => send({ kind: 'metrics', text }))
   run(message).catch((error: unknown) => send({ kind: 'failed', error: describeError(error) }))
 })
 // Report a fatal error, so that the app's status shows more than an exit code.
@@ -26,21 +30,23 @@ process.on('uncaughtExceptionMonitor', (error) => {
   if (process.listenerCount('uncaughtException') === 0) send({ kind: 'failed', error: describeError(error) })
 })
 
-async function run(request: Exclude<ToChild, { kind: 'stop' }>): Promise<void> {
+async function run(request: Exclude<ToChild, { kind: 'stop' | 'scrape' }>): Promise<void> {
   Object.assign(process.env, request.env)
+  setMaskedTexts(request.maskedTexts)
   // Enabled this late, Node.js parses the source map of the bundle but not those of the library.
   process.setSourceMapsEnabled(true)
   captureConsole()
   send({ kind: 'loading' })
   if (request.kind === 'inspect') return send({ kind: 'manifest', manifest: await inspectRelease(request.file) })
-  await runHost(request, send, stopped)
+  if (request.metricsLabel !== null) metrics = new LazyHostMetrics(request.app, request.metricsLabel)
+  await runHost(request, send, stopped, metrics)
   // The app's own timers and connections would keep the process alive.
   process.stdout.write('', () => process.exit(0))
 }
 
 /** Formats an error with only the stack frames of the app. */
 function describeError(error: unknown): string {
-  if (!(error instanceof Error)) return inspect(error).slice(0, TEXT_LENGTH_MAX)
+  if (!(error instanceof Error)) return maskSecrets(inspect(error)).slice(0, TEXT_LENGTH_MAX)
   const [, missing] = /^Cannot find (?:package|module) '([^'./][^']*)'/.exec(error.message) ?? []
   if (missing !== undefined) {
     return `the package ${missing} is not in the bundle; install it in the folder that the runner's --modules names`
@@ -48,5 +54,5 @@ function describeError(error: unknown): string {
   const isInternal = (line: string) =>
     /^\s+at /.test(line) && (line.includes('node:') || line.includes(`${packageRoot()}/dist/src/`))
   const lines = (error.stack ?? error.message).split('\n').filter((line) => !isInternal(line))
-  return lines.join('\n').slice(0, TEXT_LENGTH_MAX)
+  return maskSecrets(lines.join('\n')).slice(0, TEXT_LENGTH_MAX)
 }
