@@ -10,6 +10,7 @@ const ISSUES_MAX = 10
 export interface Schema<T = unknown> {
   /** The part of the standard that Holdfast uses. */
   readonly '~standard': {
+    /** Returns the validated value, or the issues that were found. */
     readonly validate: (value: unknown) => unknown
     readonly types?: { readonly output: T } | undefined
   }
