@@ -198,7 +198,10 @@ class RunnerImpl implements Runner, ScalerServices {
     const haveExited = () => !supervisor.reports.some(isRunning)
     const handoverMs = Math.min(HANDOVER_MS, timeoutMs / 2)
     supervisor.isDraining = true
-    void this.#heartbeat()
+    // A successor may have joined since the last heartbeat, so look before stopping the hosts that have none.
+    const refreshed = new AbortController()
+    void this.#heartbeat().then(() => refreshed.abort())
+    await this.#waitUntil(haveExited, Math.min(LEAVE_MS, handoverMs), refreshed.signal)
     supervisor.stop((app) => this.membership.runnersOf(app).every(({ isDraining }) => isDraining))
     await this.#waitUntil(haveExited, handoverMs)
     supervisor.stop(() => true)

@@ -183,3 +183,16 @@ describe('a runner', () => {
       ])
     }))
 })
+
+describe('a closing runner', () => {
+  it('keeps its host until a runner that has only just joined has replaced it', () =>
+    withRunner(async (platform) => {
+      await platform.deploy({ ...exporting(note()), settings: { ...SETTINGS, minHosts: 1 } })
+      const [old] = platform.children()
+      await platform.addMachine()
+      const closed = platform.machines[0]!.close()
+      await platform.until('the old host stops', () => old!.isStopping)
+      expect(platform.plans.get(APP)!.hosts.at(-1)).toMatchObject({ id: 2, phase: 'ready' })
+      await closed
+    }))
+})

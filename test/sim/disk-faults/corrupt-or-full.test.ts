@@ -134,7 +134,9 @@ describe('corruption in the state store', () => {
     const client = new Client()
     const weak = { kind: 'stale', maxStaleMs: 60_000 } as const
     const reads = Array.from({ length: 20 }, () => ({ ...get([...written.keys()], { timeoutMs: 20_000 }), weak }))
-    store.submit(reads, client)
+    // Each read has its own user. Otherwise it would wait for admission, and not for the disk.
+    const sink = { replies: client.replies.bind(client), isAwaited: client.isAwaited.bind(client) }
+    for (const read of reads) store.submit([read], { ...sink, client: { user: `${read.id}`, connection: '' } })
     await cluster.runFor(5)
     store.reportCorruption({ reason: 'injected by a test', storages, changeLogs: [], gaps: [] })
     expect(await cluster.runWhile(() => reads.some((read) => client.outcome(read) === 'nothing'), 30_000)).toBe(true)

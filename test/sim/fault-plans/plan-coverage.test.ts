@@ -12,8 +12,8 @@ import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 
 const highChances: RareChances = {
   'short entry': 0.5,
-  'proposals full': 0.05,
-  'reads full': 0.05,
+  'proposals full': 0.15,
+  'reads full': 0.2,
   'late round': 0.2,
   'short page': 0.5,
   'early sync': 0.02,

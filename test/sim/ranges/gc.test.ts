@@ -14,7 +14,9 @@ async function startCluster(
   seed: string,
   historyRetentionMs: number,
 ): Promise<{ cluster: SimCluster; core: ClientCore }> {
-  const cluster = new SimCluster({ seed, limits: { stateSyncEveryBytes: 65_536, historyRetentionMs } })
+  // One page of a scan can read every version of all keys.
+  const limits = { stateSyncEveryBytes: 65_536, scanReadBytesMax: 65_536, historyRetentionMs }
+  const cluster = new SimCluster({ seed, limits })
   await cluster.start()
   return { cluster, core: cluster.clientCore().core }
 }

@@ -14,6 +14,8 @@ const LONG_DELAY_MS = 140_000
 interface Work {
   readonly id: string
   readonly dueMs: number
+  /** Set if a host that counted as lost may have committed the work: when the scaler must have found it. */
+  readonly foundByMs?: number
 }
 
 /** With no further calls, all acknowledged work gets done within ten seconds of its time, once the faults have ended. */
@@ -34,7 +36,7 @@ export async function pendingWork(platform: Platform, model: Model): Promise<voi
     crashes.map(({ retryAt }) => retryAt - EPOCH_MS),
   )
   const healedMs = Math.max(faultsEndedMs, ...retriesMs)
-  const deadlineOf = ({ dueMs }: Work) => Math.max(healedMs, dueMs) + LATENESS_MS
+  const deadlineOf = ({ dueMs, foundByMs = 0 }: Work) => Math.max(Math.max(healedMs, dueMs) + LATENESS_MS, foundByMs)
   await platform.sleep(Math.max(cluster.nowMs, healedMs, ...works.map(deadlineOf)) - cluster.nowMs)
   // A call whose outcome is unknown may have left a timer.
   await platform.untilAsleep(LONG_DELAY_MS)
@@ -64,7 +66,13 @@ async function leaveWork(platform: Platform, caller: Awaited<ReturnType<Platform
       if (error instanceof HoldfastError && /UNAVAILABLE|OUTCOME_UNKNOWN|DEADLINE/.test(error.code)) continue
       throw error
     }
-    works.push({ id, dueMs: cluster.nowMs + delayMs })
+    const { lostAt, hosts } = platform.plans.get(app)!
+    const hasLostHost = lostAt !== null && platform.children(app).length > hosts.length
+    works.push({
+      id,
+      dueMs: cluster.nowMs + delayMs,
+      ...(hasLostHost && { foundByMs: cluster.nowMs + LATE_COMMIT_MS }),
+    })
     platform.count(`work: ${name}`)
     if (random.chance(0.7)) for (const child of platform.children(app)) child.kill('on purpose')
   }
