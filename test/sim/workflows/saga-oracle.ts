@@ -4,6 +4,7 @@ import type { SeededRandom } from '../../../src/testing/simulator/world/random.j
 
 export const MAP_CONCURRENCY = 2
 export const ROUNDS = 2
+export const SIGNAL_TIMEOUT_MS = 200
 
 /** A unit of money or stock that a step takes, and that its compensation returns. */
 export interface Item {
@@ -13,7 +14,9 @@ export interface Item {
 }
 
 export interface SagaStep {
-  readonly type: 'task' | 'command' | 'child' | 'map' | 'loop'
+  readonly type: 'task' | 'command' | 'child' | 'map' | 'loop' | 'signal'
+  /** Set for a signal. Nobody sends it, so it times out. */
+  readonly onTimeout?: 'skip' | 'fail'
   /** The earlier steps that this one waits for. Tasks, commands and maps also receive their values. */
   readonly inputs: readonly number[]
   readonly items: readonly Item[]
@@ -24,7 +27,11 @@ export const digest = (key: string, args: readonly unknown[]) => hash(JSON.strin
 
 /** Generates a saga. Unless `mayFail` is set, every failure is either caught or ends with a retry. */
 export function randomSaga(random: SeededRandom, id: string, mayFail: boolean): SagaStep[] {
-  return Array.from({ length: 2 + random.below(2) }, (_, at) => {
+  return Array.from({ length: 2 + random.below(2) }, (_, at): SagaStep => {
+    if (at > 0 && random.chance(0.15)) {
+      const onTimeout = mayFail && random.chance(0.5) ? 'fail' : 'skip'
+      return { type: 'signal', onTimeout, inputs: [at - 1], items: [], isCaught: false }
+    }
     const type = random.pick(['task', 'task', 'command', 'child', 'map', 'loop'] as const)
     const isCaught = type !== 'map' && random.chance(0.25)
     const decline = mayFail || isCaught ? 'always' : 'once'
@@ -40,9 +47,10 @@ export function randomSaga(random: SeededRandom, id: string, mayFail: boolean): 
 export function sagaOracle(saga: readonly SagaStep[]): { values: unknown[]; taken: string[]; fails: boolean } {
   const values: unknown[] = []
   const taken: string[] = []
-  for (const { type, inputs, items } of saga) {
+  for (const { type, inputs, items, onTimeout } of saga) {
     const args = inputs.map((from) => values[from])
     if (args.includes(null) || args.includes('DECLINED')) values.push(null)
+    else if (type === 'signal') values.push(onTimeout === 'fail' ? 'DECLINED' : null)
     else if (items.some(({ declines }) => declines === 'always')) values.push('DECLINED')
     else {
       const results = items.map(({ key }) => digest(key, type === 'child' ? [] : args))
@@ -51,6 +59,22 @@ export function sagaOracle(saga: readonly SagaStep[]): { values: unknown[]; take
     }
   }
   return { values, taken, fails: saga.some(({ isCaught }, at) => !isCaught && values[at] === 'DECLINED') }
+}
+
+/** Returns the nodes that stand for the steps of the saga, in the same order. */
+export function stepNodes(nodes: RunGraph['nodes']): RunGraph['nodes'] {
+  return nodes.filter((node) => !node.compensates && node.type !== 'catch' && node.task !== 'pack@1')
+}
+
+/** Checks that the timeout of each signal counts from the end of the preceding step. */
+export function* earlyTimeouts({ nodes }: RunGraph, history: readonly HistoryEvent[]): Generator<string> {
+  const steps = stepNodes(nodes)
+  for (const [at, { type, name }] of steps.entries()) {
+    const timeout = history.find(({ node }) => type === 'signal' && node === name)
+    if (timeout === undefined) continue
+    const ready = history.find(({ changes }) => changes[steps[at - 1]!.name] === 'completed')
+    if (ready === undefined || timeout.timestamp < ready.timestamp + SIGNAL_TIMEOUT_MS) yield `${name} timed out early`
+  }
 }
 
 /** Checks the concurrency of maps, and that compensations start in reverse order and only when nothing else runs. */

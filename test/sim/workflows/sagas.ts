@@ -19,13 +19,16 @@ import type { World } from '../entities/world.js'
 import { ignoreExpectedError } from './graphs.js'
 import {
   digest,
+  earlyTimeouts,
   type Item,
   MAP_CONCURRENCY,
   orderViolations,
   ROUNDS,
   randomSaga,
   type SagaStep,
+  SIGNAL_TIMEOUT_MS,
   sagaOracle,
+  stepNodes,
 } from './saga-oracle.js'
 
 const RUNS = 10
@@ -188,7 +191,11 @@ export class SagaWorkload {
       for (const { type } of history) this.#world.count(type)
       this.#world.count(`saga ${status}`)
       const own = held.filter((key) => key.startsWith(`${id}/`)).sort()
-      const problems = [...this.#compare(graph, own), ...orderViolations(graph, history)]
+      const problems = [
+        ...this.#compare(graph, own),
+        ...orderViolations(graph, history),
+        ...earlyTimeouts(graph, history),
+      ]
       this.#world.report(problems.map((problem) => `in the ${status} saga ${id}, ${problem}`))
     }
   }
@@ -202,11 +209,11 @@ export class SagaWorkload {
           ? this.#stops.get(id) === status
           : error!.step === ''
             ? updatedAt >= deadline!
-            : fails && error!.code === 'DECLINED'
+            : fails && error!.code === (error!.step.startsWith('approval') ? 'DEADLINE_EXCEEDED' : 'DECLINED')
     if (!isJustified) yield `the status is wrong (${error?.message})`
     if (status !== 'terminated' && !isEqual(held, status === 'completed' ? taken : []))
       yield `the bank does not balance: [${held}]`
-    const steps = nodes.filter((node) => !node.compensates && node.type !== 'catch' && node.task !== 'pack@1')
+    const steps = stepNodes(nodes)
     for (const [at, { name, value }] of steps.entries()) {
       const handler = nodes.find(({ type, inputs }) => type === 'catch' && inputs[0]!.from === name)
       const found = value ?? (handler?.value as StepError | undefined)?.code ?? null
@@ -215,8 +222,14 @@ export class SagaWorkload {
     }
   }
 
-  #addStep(w: WorkflowBuilder, { type, items }: SagaStep, inputs: readonly Ref<unknown>[]): Ref<unknown> {
+  #addStep(
+    w: WorkflowBuilder,
+    { type, items, onTimeout, inputs: [previous] }: SagaStep,
+    inputs: readonly Ref<unknown>[],
+  ): Ref<unknown> {
     const item = items[0]!
+    if (onTimeout)
+      return w.after(...inputs).waitForSignal(`approval-${previous}`, { timeout: SIGNAL_TIMEOUT_MS, onTimeout })
     if (type === 'command') return this.#take(w, item, inputs)
     if (type === 'loop') return w.after(...inputs).loop(this.#parcel, 1, { delay: 100 })
     if (type === 'task') {
