@@ -187,7 +187,7 @@ describe.each(isFullVolume ? [1, 2, 3, 4, 5, 6] : [1])('the shop conserves money
 
   scenario(
     'when customers and operators retry a day later',
-    async ({ app, carrier, kill, reach, skip, expectSold }) => {
+    async ({ app, carrier, cluster, kill, reach, skip, expectSold }) => {
       const buy = async (id: string, lines: Line[]) => {
         const run = await app.start(checkout, { ...ORDER, lines }, { id })
         await run.signal('confirm', TERMS)
@@ -205,6 +205,10 @@ describe.each(isFullVolume ? [1, 2, 3, 4, 5, 6] : [1])('the shop conserves money
       await expect(cancelled.result(WAIT)).rejects.toMatchObject({ code: 'STUCK' })
 
       await skip('25h')
+      // The retries must not depend on the account's history, so wait until that has been trimmed.
+      await app.entity(Account, 'ann').query('balance')
+      await cluster.clock.sleep('70s')
+      await expect(app.entity(Account, 'ann').stateAt(1)).rejects.toMatchObject({ code: 'COMPACTED' })
       carrier.isCancelDown = false
       await cancelled.retry()
       await kill()
