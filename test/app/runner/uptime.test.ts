@@ -2,7 +2,6 @@ import { expect, it } from 'vitest'
 import { consumer, entity, fn, schedule } from '../../../src/app/index.js'
 import { SETTINGS } from '../../sim/serverless/model.js'
 import { withRunner } from '../../sim/serverless/platform.js'
-import { isFullVolume } from '../../support/volume.js'
 
 const Note = entity(
   'note',
@@ -33,7 +32,7 @@ it('an app wakes to delete its expired data, and then sleeps for days', () =>
     expect(machine.starts.length).toBe(2)
   }))
 
-it.runIf(isFullVolume)('deploys, wakes and crashes of runners leave no rows behind', () =>
+it('deploys, wakes and crashes of runners leave no rows behind', () =>
   withRunner(async (platform) => {
     const app = await platform.addCaller()
     const rowsAfter = async (rounds: number) => {
@@ -52,5 +51,4 @@ it.runIf(isFullVolume)('deploys, wakes and crashes of runners leave no rows behi
     const { length } = await rowsAfter(20)
     expect(length).toBeGreaterThan(60)
     expect((await rowsAfter(5)).length).toBeLessThanOrEqual(length + 2)
-  }),
-)
+  }))
