@@ -20,6 +20,7 @@ const afterRejections: Record<ErrorCode, ExpectedError> = {
   CONDITION_FAILED: definite('CONDITION_FAILED'),
   CROSSES_RANGES: definite('CROSSES_RANGES'),
   TOO_LARGE: definite('TOO_LARGE'),
+  CONFLICT: definite('CONFLICT'),
   INVALID_ARGUMENT: definite('INVALID_ARGUMENT'),
   OVERLOADED: definite('OVERLOADED'),
   DISK_FULL: definite('DISK_FULL'),

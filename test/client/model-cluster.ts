@@ -124,6 +124,9 @@ export class ModelCluster extends FakeCluster {
         return this.#page(request)
       case 'changes':
         throw new Error('the model keeps no history')
+      case 'push':
+      case 'release':
+        throw new Error('the model has no transactions')
       case 'write':
         return this.#write(request)
       case 'split':
@@ -183,6 +186,7 @@ export class ModelCluster extends FakeCluster {
     const row = this.rows.get(condition.key)
     if (condition.kind === 'absent') return row === undefined
     if (condition.kind === 'version') return row?.version === condition.version
+    if (condition.kind === 'span') throw new Error('the model has no transactions')
     return row?.codec === condition.codec && Buffer.compare(row.value, condition.value) === 0
   }
 
@@ -208,6 +212,10 @@ function keysOf(request: RangeRequest): readonly Key[] {
       return [...request.writes, ...request.conditions].map(({ key }) => key)
     case 'split':
       return [request.at]
+    case 'push':
+      return [request.anchor]
+    case 'release':
+      return [request.key]
     case 'placement':
     case 'configure':
     case 'transfer':

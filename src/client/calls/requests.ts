@@ -63,6 +63,8 @@ function requestBodyOf(call: Call, body: RangeBody, range: Span, context: SendCo
     case 'transfer':
       return { kind: 'transfer', to: body.to }
     case 'get':
+    case 'push':
+    case 'release':
     case 'placement':
     case 'configure':
       return body

@@ -32,6 +32,10 @@ export function planOf(call: Call, body: RangeBody, routes: RouteCache, limits: 
       return sendOrFind(routes.find(body.start), body.start)
     case 'write':
       return planWrite(call, body, routes)
+    case 'push':
+      return sendOrFind(routes.find(body.anchor), body.anchor)
+    case 'release':
+      return sendOrFind(routes.find(body.key), body.key)
     case 'split':
       return sendOrFind(routes.find(body.at), body.at)
     case 'transfer':

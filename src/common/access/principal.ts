@@ -3,6 +3,7 @@ import type { Span } from '../base/descriptor.js'
 import { HoldfastError } from '../base/errors.js'
 import type { ClientId } from '../base/fair-pool.js'
 import type { Key } from '../base/ids.js'
+import { spanOfCondition } from '../protocol/conditions.js'
 import type { WriteBody } from '../protocol/write.js'
 import type { Actor, AuditFields, AuditLog } from './audit.js'
 import { type AppVerb, formatAppPermission, type KeyVerb, Permissions, type Verb } from './permissions.js'
@@ -91,7 +92,17 @@ export class Principal implements Actor {
   requireBatch({ conditions, writes }: Pick<WriteBody, 'conditions' | 'writes'>): void {
     const keyOf = ({ key }: { key: Key }) => key
     this.requireKeys('write', writes.map(keyOf))
-    this.requireKeys('read', [...conditions, ...writes.filter(({ kind }) => kind === 'increment')].map(keyOf))
+    this.requireKeys('read', writes.filter(({ kind }) => kind === 'increment').map(keyOf))
+    for (const condition of conditions) {
+      if (condition.kind === 'span') this.requireSpan(spanOfCondition(condition))
+      else this.requireKeys('read', [condition.key])
+    }
+  }
+
+  /** Authorizes a transaction across ranges. Its locks delay other writers, so a read-only user may not take any. */
+  requireAnchor(anchor: Key): void {
+    this.requireAny(['write'])
+    if (!this.identity.permissions().allowsKey('write', anchor)) this.requireKeys('read', [anchor])
   }
 
   requireApp(verb: AppVerb, app: string, type = '*'): void {

@@ -46,6 +46,13 @@ export const errorCatalogue = {
     exit: 5,
     text: 'the keys of this batch lie in several ranges',
   },
+  CONFLICT: {
+    grpc: 'ABORTED',
+    mayHaveBeenApplied: 'no',
+    retry: 'caller',
+    exit: 3,
+    text: 'the transaction conflicted with other writes',
+  },
   TOO_LARGE: {
     grpc: 'INVALID_ARGUMENT',
     mayHaveBeenApplied: 'no',

@@ -7,6 +7,11 @@ export function contains(span: Span, key: Key): boolean {
   return span.start <= key && (span.end === null || key < span.end)
 }
 
+/** The span that holds only `key`. */
+export function keySpan(key: Key): Span {
+  return { start: key, end: `${key}\0` as Key }
+}
+
 /** Whether the span can contain a key: an empty or reversed span is not valid. */
 export function isValid(span: Span): boolean {
   return span.end === null || span.start < span.end

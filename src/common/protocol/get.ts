@@ -1,11 +1,12 @@
-import type { Key } from '../base/ids.js'
+import type { Key, Version } from '../base/ids.js'
 import { checkKey, invalid, tooLarge } from './checks.js'
 import * as proto from './generated/holdfast.js'
 import type { Operation } from './operation.js'
 import { bytesOfRows, type Row, readRow, writeRow } from './rows.js'
+import type { ReadVersions, TransactionRead } from './transactions.js'
 import { readWeak, type WeakRead, writeWeak } from './weak-read.js'
 
-/** Requests the current values of keys that all lie in one range. */
+/** Requests the values of keys that all lie in one range. */
 export interface GetBody {
   readonly kind: 'get'
   readonly keys: readonly Key[]
@@ -14,6 +15,9 @@ export interface GetBody {
    * linearizable.
    */
   readonly weak?: WeakRead | undefined
+  /** The version to read at, by default the current one. Only a follower read waits for the range to reach it. */
+  readonly at?: Version | undefined
+  readonly transaction?: TransactionRead | undefined
 }
 
 export interface GetReplyBody {
@@ -23,6 +27,8 @@ export interface GetReplyBody {
    * the rows of the first keys are returned (at least one).
    */
   readonly rows: readonly (Row | null)[]
+  /** Set if the request has `transaction`. */
+  readonly versions?: ReadVersions | undefined
 }
 
 const GET = proto.Request_GetTags
@@ -45,30 +51,39 @@ export const get: Operation<GetBody, GetReplyBody> = {
     }
     for (const key of keys) checkKey(key)
   },
-  writeRequest(writer, { keys, weak }) {
+  writeRequest(writer, { keys, weak, at, transaction }) {
     for (const key of keys) writer.latin1(GET.keys, key)
     writeWeak(writer, GET.weak, weak)
+    if (at !== undefined) writer.optionalFixed(GET.at, at)
+    if (transaction !== undefined) writer.message(GET.transaction, proto.TransactionRead, transaction)
   },
   readRequest(reader) {
     const keys: Key[] = []
     let weak: WeakRead | undefined
+    let at: Version | undefined
+    let transaction: TransactionRead | undefined
     for (let tag = reader.next(); tag !== 0; tag = reader.next()) {
       if (tag === GET.keys) keys.push(reader.latin1() as Key)
       else if (tag === GET.weak) weak = readWeak(reader)
+      else if (tag === GET.at) at = reader.fixed() as Version
+      else if (tag === GET.transaction) transaction = reader.message(proto.TransactionRead)
       else reader.skip()
     }
-    return { kind: 'get', keys, weak }
+    return { kind: 'get', keys, weak, at, transaction }
   },
   bytesOfReply: ({ rows }) => bytesOfRows(rows),
-  writeReply(writer, { rows }) {
+  writeReply(writer, { rows, versions }) {
     for (const row of rows) writeRow(writer, ROWS.rows, row)
+    if (versions !== undefined) writer.message(ROWS.versions, proto.ReadVersions, versions)
   },
   readReply(reader) {
     const rows: (Row | null)[] = []
+    let versions: ReadVersions | undefined
     for (let tag = reader.next(); tag !== 0; tag = reader.next()) {
       if (tag === ROWS.rows) rows.push(readRow(reader))
+      else if (tag === ROWS.versions) versions = reader.message(proto.ReadVersions)
       else reader.skip()
     }
-    return { kind: 'rows', rows }
+    return { kind: 'rows', rows, versions }
   },
 }

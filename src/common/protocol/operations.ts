@@ -5,7 +5,9 @@ import { configure } from './configure.js'
 import { get } from './get.js'
 import type { Operation } from './operation.js'
 import { placement } from './placement.js'
+import { push } from './push.js'
 import { recover } from './recover.js'
+import { release } from './release.js'
 import { routes } from './routes.js'
 import { scan } from './scan.js'
 import { split } from './split.js'
@@ -19,6 +21,8 @@ export const operations = {
   scan,
   changes,
   write,
+  push,
+  release,
   split,
   transfer,
   placement,

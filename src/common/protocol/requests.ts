@@ -9,7 +9,9 @@ import type { ConfigureBody } from './configure.js'
 import type { GetBody } from './get.js'
 import type { ReplyBody, RequestBody } from './operations.js'
 import type { PlacementBody } from './placement.js'
+import type { PushBody } from './push.js'
 import type { RecoverBody } from './recover.js'
+import type { ReleaseBody } from './release.js'
 import type { Route, RoutesBody } from './routes.js'
 import type { ScanBody } from './scan.js'
 import type { SplitBody } from './split.js'
@@ -49,6 +51,8 @@ export interface GetRequest extends RangeRequestHeader, GetBody {}
 export interface ScanRequest extends RangeRequestHeader, ScanBody {}
 export interface ChangesRequest extends RangeRequestHeader, ChangesBody {}
 export interface WriteRequest extends RangeRequestHeader, WriteBody {}
+export interface PushRequest extends RangeRequestHeader, PushBody {}
+export interface ReleaseRequest extends RangeRequestHeader, ReleaseBody {}
 export interface SplitRequest extends RangeRequestHeader, SplitBody {}
 export interface TransferRequest extends RangeRequestHeader, TransferBody {}
 export interface PlacementRequest extends RangeRequestHeader, PlacementBody {}
@@ -72,11 +76,25 @@ export type Request = RangeRequest | RoutesRequest | StatusRequest | RecoverRequ
 export function rangeRequest(header: RangeRequestHeader, body: RangeBody): RangeRequest {
   const { id, range, generation, timeoutMs, seen } = header
   if (body.kind === 'get') {
-    return { kind: 'get', id, range, generation, timeoutMs, seen, keys: body.keys, weak: body.weak }
+    const { keys, weak, at, transaction } = body
+    return { kind: 'get', id, range, generation, timeoutMs, seen, keys, weak, at, transaction }
   }
   if (body.kind === 'write') {
-    const { origin, order, conditions, writes, returnCurrent } = body
-    return { kind: 'write', id, range, generation, timeoutMs, seen, origin, order, conditions, writes, returnCurrent }
+    const { origin, order, conditions, writes, returnCurrent, transaction } = body
+    return {
+      kind: 'write',
+      id,
+      range,
+      generation,
+      timeoutMs,
+      seen,
+      origin,
+      order,
+      conditions,
+      writes,
+      returnCurrent,
+      transaction,
+    }
   }
   return { ...body, id, range, generation, timeoutMs, seen }
 }

@@ -3,6 +3,7 @@ import { checkCount, checkSpan } from './checks.js'
 import * as proto from './generated/holdfast.js'
 import type { Operation } from './operation.js'
 import { bytesOfRows, type Row, readRow, writeRow } from './rows.js'
+import type { ReadVersions, TransactionRead } from './transactions.js'
 import { readWeak, type WeakRead, writeWeak } from './weak-read.js'
 import { WireError } from './wire/reader.js'
 
@@ -26,6 +27,7 @@ export interface ScanBody {
    * linearizable.
    */
   readonly weak?: WeakRead | undefined
+  readonly transaction?: TransactionRead | undefined
 }
 
 export interface ScanReplyBody {
@@ -36,6 +38,8 @@ export interface ScanReplyBody {
    * be the last.
    */
   readonly next: Key | null
+  /** Set if the request has `transaction`. */
+  readonly versions?: ReadVersions | undefined
 }
 
 const SCAN = proto.Request_ScanTags
@@ -61,6 +65,7 @@ export const scan: Operation<ScanBody, ScanReplyBody> = {
     if (body.at !== null) writer.optionalFixed(SCAN.at, body.at)
     writer.flag(SCAN.keysOnly, body.keysOnly)
     writeWeak(writer, SCAN.weak, body.weak)
+    if (body.transaction !== undefined) writer.message(SCAN.transaction, proto.TransactionRead, body.transaction)
   },
   readRequest(reader) {
     const body = {
@@ -73,6 +78,7 @@ export const scan: Operation<ScanBody, ScanReplyBody> = {
       at: null as Version | null,
       keysOnly: false,
       weak: undefined as WeakRead | undefined,
+      transaction: undefined as TransactionRead | undefined,
     }
     for (let tag = reader.next(); tag !== 0; tag = reader.next()) {
       if (tag === SCAN.start) body.start = reader.latin1() as Key
@@ -83,26 +89,30 @@ export const scan: Operation<ScanBody, ScanReplyBody> = {
       else if (tag === SCAN.at) body.at = reader.fixed() as Version
       else if (tag === SCAN.keysOnly) body.keysOnly = reader.flag()
       else if (tag === SCAN.weak) body.weak = readWeak(reader)
+      else if (tag === SCAN.transaction) body.transaction = reader.message(proto.TransactionRead)
       else reader.skip()
     }
     return body
   },
   bytesOfReply: ({ rows }) => bytesOfRows(rows),
-  writeReply(writer, { rows, next }) {
+  writeReply(writer, { rows, next, versions }) {
     for (const row of rows) writeRow(writer, PAGE.rows, row)
     if (next !== null) writer.latin1(PAGE.next, next)
+    if (versions !== undefined) writer.message(PAGE.versions, proto.ReadVersions, versions)
   },
   readReply(reader) {
     const rows: Row[] = []
     let next: Key | null = null
+    let versions: ReadVersions | undefined
     for (let tag = reader.next(); tag !== 0; tag = reader.next()) {
       if (tag === PAGE.rows) {
         const row = readRow(reader)
         if (row === null) throw new WireError('a row of a page has no version')
         rows.push(row)
       } else if (tag === PAGE.next) next = reader.latin1() as Key
+      else if (tag === PAGE.versions) versions = reader.message(proto.ReadVersions)
       else reader.skip()
     }
-    return { kind: 'page', rows, next }
+    return { kind: 'page', rows, next, versions }
   },
 }

@@ -1,7 +1,7 @@
 import type { Key } from '../base/ids.js'
 import { POLICY_KEY } from '../base/keyspace.js'
 import { limits as defaultLimits } from '../base/limits.js'
-import { checkKey, checkWritable, invalid, tooLarge } from './checks.js'
+import { checkWritable, invalid, tooLarge } from './checks.js'
 import {
   bytesOfCondition,
   type Condition,
@@ -14,8 +14,16 @@ import {
 import * as proto from './generated/holdfast.js'
 import type { ByteReader, ByteWriter } from './log/bytes.js'
 import { UnknownFormatError } from './log/errors.js'
+import { decodeLogPart, encodeLogPart } from './log/transactions.js'
 import type { CheckContext, Operation } from './operation.js'
 import { checkOrigin, type RequestOrigin, readOrigin, writeOrigin } from './origin.js'
+import {
+  bytesOfPart,
+  checkParticipants,
+  checkTransactionId,
+  checkTransactionKey,
+  type TransactionPart,
+} from './transactions.js'
 import {
   decodeLogWrite,
   encodeLogWrite,
@@ -39,6 +47,7 @@ export interface WriteBody {
   readonly writes: readonly Write[]
   /** Whether a failed condition reports the current value as well as the version. */
   readonly returnCurrent: boolean
+  readonly transaction?: TransactionPart | undefined
 }
 
 /**
@@ -67,6 +76,11 @@ const WRITE = proto.Request_WriteTags
 /** Allows for all writes that one client may have in flight, and as many abandoned ones. */
 const SEQUENCES_MAX = 2 * defaultLimits.clientRequestsInFlightMax
 
+/** Every replica repeats a transaction's scans before it applies the next entry. */
+export const SCANNED_ROWS_MAX = 10_000
+/** How far a transaction's anchor and participants may take a request beyond the size of a batch. */
+const PART_BYTES_MAX = 16 * 1024
+
 export const write: Operation<WriteBody, WriteReplyBody> = {
   tags: { request: proto.RequestTags.write, reply: proto.ReplyTags.written },
   type: 'mutation',
@@ -78,22 +92,24 @@ export const write: Operation<WriteBody, WriteReplyBody> = {
     for (const { key } of conditions) keys.push(key)
     return keys
   },
-  bytesOf({ writes, conditions, order }) {
+  bytesOf({ writes, conditions, order, transaction }) {
     let sum = order === undefined ? 0 : 8 * (order.after.length + order.abandoned.length)
     for (const each of writes) sum += each.key.length + writeKind(each).bytesOf(each)
     for (const condition of conditions) sum += bytesOfCondition(condition)
-    return sum
+    return transaction === undefined ? sum : sum + bytesOfPart(transaction)
   },
   check(body, context) {
     checkOrigin(body.origin)
     checkOrder(body)
     checkOperations(body, context)
+    checkPart(body, context)
   },
-  writeRequest(writer, { origin, order, conditions, writes, returnCurrent }) {
+  writeRequest(writer, { origin, order, conditions, writes, returnCurrent, transaction }) {
     writeOrigin(writer, WRITE.origin, origin)
     for (const condition of conditions) writeCondition(writer, WRITE.conditions, condition)
     for (const each of writes) writeMutation(writer, WRITE.writes, each)
     writer.flag(WRITE.returnCurrent, returnCurrent)
+    if (transaction !== undefined) writer.message(WRITE.transaction, proto.TransactionPart, transaction)
     if (order === undefined) return
     for (const sequence of order.after) writer.optionalUint(WRITE.after, sequence)
     for (const sequence of order.abandoned) writer.optionalUint(WRITE.abandoned, sequence)
@@ -103,18 +119,20 @@ export const write: Operation<WriteBody, WriteReplyBody> = {
     const conditions: Condition[] = []
     const writes: Write[] = []
     let returnCurrent = false
+    let transaction: TransactionPart | undefined
     let order: { after: number[]; abandoned: number[] } | undefined
     for (let tag = reader.next(); tag !== 0; tag = reader.next()) {
       if (tag === WRITE.origin) origin = readOrigin(reader)
       else if (tag === WRITE.conditions) conditions.push(readCondition(reader))
       else if (tag === WRITE.writes) writes.push(readMutation(reader))
       else if (tag === WRITE.returnCurrent) returnCurrent = reader.flag()
+      else if (tag === WRITE.transaction) transaction = reader.message(proto.TransactionPart)
       else if (tag === WRITE.after || tag === WRITE.abandoned) {
         order ??= { after: [], abandoned: [] }
         order[tag === WRITE.after ? 'after' : 'abandoned'].push(reader.uint())
       } else reader.skip()
     }
-    return { kind: 'write', origin, order, conditions, writes, returnCurrent }
+    return { kind: 'write', origin, order, conditions, writes, returnCurrent, transaction }
   },
   bytesOfReply: () => 8,
   writeReply: (writer, results) => writeResults(writer, results),
@@ -124,14 +142,22 @@ export const write: Operation<WriteBody, WriteReplyBody> = {
 /** The flags in the first byte of a batch in the Raft log. */
 const RETURN_CURRENT = 1
 const HAS_ORDER = 2
+const HAS_TRANSACTION = 8
 
 /**
  * The fields of a batch command in the Raft log, besides those that every command has (origin, version and generation).
  */
 type LoggedBatch = Omit<WriteBody, 'kind' | 'origin'>
 
-export function encodeLogBatch(log: ByteWriter, { order, conditions, writes, returnCurrent }: LoggedBatch): void {
-  log.uint8((returnCurrent ? RETURN_CURRENT : 0) | (order === undefined ? 0 : HAS_ORDER))
+export function encodeLogBatch(
+  log: ByteWriter,
+  { order, conditions, writes, returnCurrent, transaction }: LoggedBatch,
+): void {
+  log.uint8(
+    (returnCurrent ? RETURN_CURRENT : 0) |
+      (order === undefined ? 0 : HAS_ORDER) |
+      (transaction === undefined ? 0 : HAS_TRANSACTION),
+  )
   if (order !== undefined) {
     encodeLogSequences(log, order.after)
     encodeLogSequences(log, order.abandoned)
@@ -140,11 +166,12 @@ export function encodeLogBatch(log: ByteWriter, { order, conditions, writes, ret
   for (const condition of conditions) encodeLogCondition(log, condition)
   log.varint(writes.length)
   for (const each of writes) encodeLogWrite(log, each)
+  if (transaction !== undefined) encodeLogPart(log, transaction)
 }
 
 export function decodeLogBatch(log: ByteReader): LoggedBatch {
   const bits = log.uint8()
-  if ((bits & ~(RETURN_CURRENT | HAS_ORDER)) !== 0)
+  if ((bits & ~(RETURN_CURRENT | HAS_ORDER | HAS_TRANSACTION)) !== 0)
     throw new UnknownFormatError(`a batch with bits 0x${bits.toString(16)}`)
   const order =
     (bits & HAS_ORDER) === 0 ? undefined : { after: decodeLogSequences(log), abandoned: decodeLogSequences(log) }
@@ -152,7 +179,8 @@ export function decodeLogBatch(log: ByteReader): LoggedBatch {
   for (let left = log.count(); left > 0; left--) conditions.push(decodeLogCondition(log))
   const writes: Write[] = []
   for (let left = log.count(); left > 0; left--) writes.push(decodeLogWrite(log))
-  return { order, conditions, writes, returnCurrent: (bits & RETURN_CURRENT) !== 0 }
+  const transaction = (bits & HAS_TRANSACTION) === 0 ? undefined : decodeLogPart(log)
+  return { order, conditions, writes, transaction, returnCurrent: (bits & RETURN_CURRENT) !== 0 }
 }
 
 function encodeLogSequences(log: ByteWriter, sequences: readonly number[]): void {
@@ -175,21 +203,42 @@ function checkOrder({ order, origin }: WriteBody): void {
   }
 }
 
+function checkPart(body: WriteBody, context: CheckContext): void {
+  if (body.transaction === undefined) return
+  const { prepare, participants } = body.transaction
+  if (prepare === null && participants.length === 0) return
+  if (body.origin === null) invalid('a part of a transaction across ranges has no origin')
+  if (prepare !== null && participants.length > 0) invalid('a prepare has participants, expected them only in a commit')
+  if (prepare !== null) checkTransactionId(prepare)
+  checkParticipants(participants, context)
+  for (const key of write.keysOf(body)) checkTransactionKey(key)
+  const size = write.bytesOf({ ...body, order: undefined })
+  const max = context.limits.batchBytesMax + PART_BYTES_MAX
+  if (size > max) tooLarge(`a commit has ${size} bytes with the bounds of its parts, expected at most ${max}`)
+}
+
 /**
  * Checks the operations of a batch. Separate from `check` because the SDK calls it before the request has an origin.
+ * In a transaction, writes and conditions are limited separately.
  */
-export function checkOperations(body: Pick<WriteBody, 'conditions' | 'writes'>, context: CheckContext): void {
+export function checkOperations(
+  body: Pick<WriteBody, 'conditions' | 'writes' | 'transaction'>,
+  context: CheckContext,
+): void {
   const { conditions, writes } = body
   const { limits, formatKey } = context
-  const count = conditions.length + writes.length
+  const count =
+    body.transaction === undefined ? conditions.length + writes.length : Math.max(conditions.length, writes.length)
   if (count === 0) invalid('a batch has no operations, expected 1 or more')
   if (limits.exceeds('batchOperationsMax', count)) {
     tooLarge(`a batch has ${count} operations, expected at most ${limits.batchOperationsMax}`)
   }
+  let rows = 0
   for (const condition of conditions) {
-    checkKey(condition.key)
     checkCondition(condition, context)
+    if (condition.kind === 'span') rows += condition.count
   }
+  if (rows > SCANNED_ROWS_MAX) tooLarge(`a transaction has scanned ${rows} rows, expected at most ${SCANNED_ROWS_MAX}`)
   for (const each of writes) {
     // The key of the users and roles is the one internal key that is written through this API. Permissions restrict it
     // to nodes and root.

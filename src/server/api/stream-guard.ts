@@ -4,7 +4,7 @@ import { assertNever } from '../../common/base/assert.js'
 import { type ErrorCode, errorCatalogue, HoldfastError } from '../../common/base/errors.js'
 import type { SessionId } from '../../common/base/ids.js'
 import { requiredVerbs } from '../../common/grpc/declared-permissions.js'
-import type { RequestOrigin } from '../../common/protocol/origin.js'
+import { operationOf } from '../../common/protocol/operations.js'
 import type { Reply, Request } from '../../common/protocol/requests.js'
 
 /** Authorizes the requests of one SDK stream against its user's permissions, and writes them to the audit log. */
@@ -27,18 +27,36 @@ export class StreamGuard {
       this.#check(request)
       const audit = this.#auditOf(request)
       if (audit !== null) this.#audited.set(request.id, audit)
+      if (this.principal.identity.kind !== 'user') return request
+      const restricted = this.#restrict(request)
+      if (operationOf(request).type === 'read') this.#pendingReads.set(request.id, request)
+      return restricted
     } catch (error) {
       return asRejection(error)
     }
-    if (request.kind === 'changes' || ('weak' in request && request.weak !== undefined))
-      this.#pendingReads.set(request.id, request)
-    if (this.principal.identity.kind !== 'user' || !('origin' in request) || request.origin === null) return request
-    return { ...request, origin: this.#scopeToUser(request.origin) }
+  }
+
+  /** Scopes the request's ids to the user, and drops the reservation of a user who may not write anything. */
+  #restrict(request: Request): Request {
+    if (request.kind === 'push') return { ...request, transactionId: this.#scopeToUser(request.transactionId) }
+    if (request.kind === 'get' || request.kind === 'scan') {
+      const isAllowed = !request.transaction?.reserve || this.principal.identity.permissions().has('write')
+      return isAllowed ? request : { ...request, transaction: { reserve: null } }
+    }
+    if (!('origin' in request) || request.origin === null) return request
+    const origin = this.#scopeToUser(request.origin)
+    if (request.kind !== 'write' || !request.transaction?.prepare) return { ...request, origin }
+    const { id, anchor } = request.transaction.prepare
+    return {
+      ...request,
+      origin,
+      transaction: { ...request.transaction, prepare: { id: this.#scopeToUser(id), anchor } },
+    }
   }
 
   /**
-   * Checks the permission again before replying to a watch poll (`changes`) or a lease, follower or stale read
-   * (`weak`). Such a read may have waited, and could return data written after the permission was revoked.
+   * Checks the permission again before replying to a read. It may have waited for a change, a version or a lock, and
+   * could return data written after the permission was revoked.
    */
   recheck({ id }: Reply): HoldfastError | null {
     const request = this.#pendingReads.get(id)
@@ -63,9 +81,14 @@ export class StreamGuard {
       case 'changes':
         return principal.requireSpan(request)
       case 'write':
+        if (request.transaction?.prepare) principal.requireAnchor(request.transaction.prepare.anchor)
+        else if (request.transaction?.participants.length) principal.requireAny(['write'])
         return principal.requireBatch(request)
+      case 'push':
+        return principal.requireAnchor(request.anchor)
       case 'configure':
         return principal.requireAny(request.finalizeUpgrade ? ['admin'] : [])
+      case 'release':
       case 'split':
       case 'transfer':
       case 'placement':
@@ -95,14 +118,15 @@ export class StreamGuard {
   /**
    * Replaces the session id in a write's origin (its deduplication id) by a hash of that id and the user name. Clients
    * choose their own session ids. Without this, one user could send another's id, and so read the outcomes of their
-   * writes or make their writes look like duplicates.
+   * writes, make their writes look like duplicates, or abort their transactions.
    */
-  #scopeToUser({ session: clientId, sequence, firstSent, lowestPending }: RequestOrigin): RequestOrigin {
+  #scopeToUser<Id extends { readonly session: SessionId }>(id: Id): Id {
+    const clientId = id.session
     if (clientId !== this.#session.clientId) {
       const digest = createHash('sha256').update(`${this.principal.user} ${clientId}`).digest()
       this.#session = { clientId, scopedId: digest.toString('base64url', 0, 16) as SessionId }
     }
-    return { session: this.#session.scopedId, sequence, firstSent, lowestPending }
+    return { ...id, session: this.#session.scopedId }
   }
 
   /** Returns a function that logs the request's outcome, or null if the request is not audited. */

@@ -87,6 +87,8 @@ function holds(condition: Condition, current: LiveRecord | null): boolean {
   switch (condition.kind) {
     case 'version':
       return (current?.version ?? NO_VERSION) === condition.version
+    case 'span':
+      return false
     case 'absent':
       return current === null
     case 'value':

@@ -132,6 +132,9 @@ export class RequestHandler {
         return this.#changes(request, sink)
       case 'write':
         return this.#write(request, sink)
+      case 'push':
+      case 'release':
+        return this.reject(request, sink, failure('INVALID_ARGUMENT', 'transactions are not supported'))
       case 'split':
         return this.#split(request, sink)
       case 'transfer':

@@ -172,6 +172,7 @@ export class ModelRange {
     const current = this.#values.get(condition.key)
     if (condition.kind === 'absent') return current === undefined
     if (condition.kind === 'version') return (current?.version ?? 0) === condition.version
+    if (condition.kind === 'span') throw new Error('the model has no transactions')
     return (
       current !== undefined && current.codec === condition.codec && Buffer.compare(current.value, condition.value) === 0
     )
