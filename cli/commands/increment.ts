@@ -1,7 +1,7 @@
 import type { Command } from 'commander'
 import { clusterCommand } from '../command.js'
 import { type Context, withCluster } from '../context.js'
-import { type ClusterOptions, integer, rawOption } from '../input/arguments.js'
+import { type ClusterOptions, duration, integer, rawOption } from '../input/arguments.js'
 import { parseKey } from '../input/keys.js'
 import { writeResult } from '../output/terminal.js'
 
@@ -9,13 +9,19 @@ export function incrementCommand(context: Context): Command {
   return clusterCommand('increment', {
     summary: 'atomically add to the integer stored under a key',
     details: 'Prints the new value. Each increment is applied exactly once, even with concurrent clients.',
-    examples: ['holdfast increment visits', `holdfast increment '["stock","apples"]' -3`],
+    examples: [
+      'holdfast increment visits',
+      `holdfast increment '["stock","apples"]' -3`,
+      'holdfast increment requests/ada --ttl 1m',
+    ],
   })
     .argument('<key>', 'the key; a missing key counts as 0')
     .argument('[by]', 'the amount to add, which may be negative', integer({ min: Number.MIN_SAFE_INTEGER }), 1)
+    .option('--ttl <duration>', 'if the key is new, delete it after this time', duration())
     .addOption(rawOption())
-    .action(async (text: string, by: number, options: ClusterOptions & { raw?: true }) => {
-      const value = await withCluster(context, options, (db) => db.increment(parseKey(text, options), by))
+    .action(async (text: string, by: number, options: ClusterOptions & { raw?: true; ttl?: number }) => {
+      const expiry = options.ttl === undefined ? {} : { ttl: options.ttl }
+      const value = await withCluster(context, options, (db) => db.increment(parseKey(text, options), by, expiry))
       await writeResult(context.terminal, options, { value }, String(value))
     })
 }

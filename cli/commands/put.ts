@@ -4,7 +4,7 @@ import { HoldfastError } from '../../src/common/base/errors.js'
 import { limits } from '../../src/common/base/limits.js'
 import { clusterCommand } from '../command.js'
 import { type Context, withCluster } from '../context.js'
-import { type ClusterOptions, integer, rawOption } from '../input/arguments.js'
+import { type ClusterOptions, duration, integer, rawOption } from '../input/arguments.js'
 import { checkValidUtf8, parseKey } from '../input/keys.js'
 import { bytesOfArgument, codecOption, textFromBytes } from '../input/values.js'
 import { inputOf, type Terminal, writeJson, writeLine } from '../output/terminal.js'
@@ -17,6 +17,7 @@ interface PutOptions extends ClusterOptions {
   readonly codec: Codec
   readonly ifVersion?: number
   readonly ifAbsent?: true
+  readonly ttl?: number
 }
 
 export function putCommand(context: Context): Command {
@@ -29,6 +30,7 @@ and the exit code is 1. Put -- before a key or value that begins with a dash.`,
       'holdfast put greeting hello',
       `holdfast put '["user",7]' '{"name":"Ada"}' --codec json`,
       'holdfast put greeting hi --if-absent',
+      'holdfast put login/3f9a ada --ttl 30m',
       'holdfast put java-options -- -Xmx2g',
       'gzip -c notes.txt | holdfast put notes - --codec bytes',
     ],
@@ -38,6 +40,7 @@ and the exit code is 1. Put -- before a key or value that begins with a dash.`,
     .addOption(codecOption('utf8'))
     .option('--if-version <n>', 'only if the key has this version; a missing key has version 0', integer({ min: 0 }))
     .addOption(new Option('--if-absent', 'only if the key does not exist').conflicts('ifVersion'))
+    .option('--ttl <duration>', 'delete the key after this time (default: never, even if it had a TTL)', duration())
     .addOption(rawOption())
     .action(async (keyText: string, valueText: string, options: PutOptions) => {
       const key = parseKey(keyText, options)
@@ -46,6 +49,7 @@ and the exit code is 1. Put -- before a key or value that begins with a dash.`,
         db.put(key, value, {
           codec: options.codec,
           raw: true,
+          ...(options.ttl === undefined ? {} : { ttl: options.ttl }),
           ...(options.ifVersion === undefined ? {} : { ifVersion: options.ifVersion }),
           ...(options.ifAbsent === undefined ? {} : { ifAbsent: options.ifAbsent }),
         }),

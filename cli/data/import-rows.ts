@@ -35,9 +35,11 @@ export async function importRows(
   let rows = 0
   let bytes = 0
   let failure: unknown = null
-  const put = async ({ codec, key, value }: StoredRow, stored: string, line: Line): Promise<void> => {
+  const put = async ({ codec, key, value, expiresAt }: StoredRow, stored: string, line: Line): Promise<void> => {
     try {
-      await db.put(key, value, { codec, raw: true })
+      // A row whose deadline has passed still replaces the stored one, and then expires at once.
+      const expiry = expiresAt === undefined ? {} : { ttl: Math.max(1, expiresAt - Date.now()) }
+      await db.put(key, value, { codec, raw: true, ...expiry })
       rows += 1
     } catch (error) {
       failure ??= atLine(error, line)

@@ -8,6 +8,7 @@ import {
   base64,
   bytesFromBase64,
   bytesOfJson,
+  expiryMember,
   isCodecError,
   isValueCodec,
   jsonOfBytes,
@@ -15,16 +16,16 @@ import {
 } from '../input/values.js'
 
 /** A row with its value as stored: one line of `export` and `import`. */
-export type StoredRow = Pick<Entry<Uint8Array>, 'key' | 'value' | 'codec'>
+export type StoredRow = Pick<Entry<Uint8Array>, 'key' | 'value' | 'codec' | 'expiresAt'>
 
 /** `version` is accepted because `scan --json` prints it, but ignored: it has no meaning in another cluster. */
-const MEMBERS = ['key', 'value', 'bytes', 'codec', 'version']
+const MEMBERS = ['key', 'value', 'bytes', 'codec', 'expiresAt', 'version']
 
 /** Formats the value as JSON if `parseRow` restores exactly the same bytes from it, else as base64. */
-export function formatRow({ codec, key, value }: StoredRow): string {
+export function formatRow({ codec, key, value, expiresAt }: StoredRow): string {
   const json = jsonOfBytes(value, codec)
   const valueField = json !== null && roundTrips(json, codec, value) ? `"value":${json}` : `"bytes":"${base64(value)}"`
-  return `{"key":${JSON.stringify(keyToJson(key))},${valueField},"codec":"${codec}"}`
+  return `{"key":${JSON.stringify(keyToJson(key))},${valueField},"codec":"${codec}"${expiryMember(expiresAt)}}`
 }
 
 function roundTrips(json: string, codec: Codec, value: Uint8Array): boolean {
@@ -56,7 +57,14 @@ function rowFromText(text: string, fallback: Codec): StoredRow {
   if (!isValueCodec(codec)) {
     throw invalidRow(`unknown codec ${JSON.stringify(codec)}: expected ${valueCodecs.join(', ')}`)
   }
-  return { key: keyOf(members), value: valueFrom(members, codec), codec }
+  return { key: keyOf(members), value: valueFrom(members, codec), codec, ...expiryOf(members) }
+}
+
+function expiryOf(members: ReadonlyMap<string, string>): { expiresAt?: number } {
+  const text = members.get('expiresAt')
+  if (text === undefined) return {}
+  if (Number.isSafeInteger(Number(text))) return { expiresAt: Number(text) }
+  throw invalidRow(`"expiresAt" is ${text}: expected milliseconds since the Unix epoch`)
 }
 
 function keyOf(members: ReadonlyMap<string, string>): KeyInput {

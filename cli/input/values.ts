@@ -89,10 +89,15 @@ export function showValue({ codec, value }: Entry<Uint8Array>): string {
 }
 
 /** An entry as one line of JSON. A value that does not match its codec is printed as base64. */
-export function entryToJson({ codec, key, value, version }: Entry<Uint8Array>): string {
+export function entryToJson({ codec, key, value, version, expiresAt }: Entry<Uint8Array>): string {
   const json = jsonOfBytes(value, codec)
   const valueField = json === null ? `"bytes":"${base64(value)}"` : `"value":${json}`
-  return `{"key":${JSON.stringify(keyToJson(key))},${valueField},"version":${version},"codec":"${codec}"}`
+  return `{"key":${JSON.stringify(keyToJson(key))},${valueField},"version":${version},"codec":"${codec}"${expiryMember(expiresAt)}}`
+}
+
+/** The last member of an entry in JSON, with its leading comma. Empty for a key without a TTL. */
+export function expiryMember(expiresAt: number | undefined): string {
+  return expiresAt === undefined ? '' : `,"expiresAt":${expiresAt}`
 }
 
 export function base64(bytes: Uint8Array): string {

@@ -15,6 +15,7 @@ import { conditionsOf, decodeConditionError } from './data/conditions.js'
 import { weakReadOf } from './data/consistency.js'
 import { entryOf, valueOfRow } from './data/entries.js'
 import { encodeKey, type KeyInput } from './data/keys.js'
+import { ttlMsOf } from './data/ttl.js'
 import { encodeValue, isCodec, unknownCodec } from './data/values.js'
 import { RawConditionError } from './errors.js'
 import { checkOptions } from './options.js'
@@ -168,7 +169,11 @@ export class HoldfastClient implements Holdfast {
       const codec = options.codec ?? this.#codec
       const bytes = encodeValue(value, options.raw === true ? 'bytes' : codec)
       const conditions = conditionsOf(stored, options, codec)
-      return this.#write(conditions, [{ kind: 'put', key: stored, codec, value: bytes }], options)
+      return this.#write(
+        conditions,
+        [{ kind: 'put', key: stored, codec, value: bytes, ttlMs: ttlMsOf(options) }],
+        options,
+      )
     }).then(versionOf, rethrow)
   }
 
@@ -236,6 +241,7 @@ export class HoldfastClient implements Holdfast {
           key,
           codec,
           value: encodeValue(operation.value, operation.raw === true ? 'bytes' : codec),
+          ttlMs: ttlMsOf(operation),
         })
         conditions.push(...conditionsOf(key, operation, codec))
       } else if ('delete' in operation) {
@@ -250,9 +256,11 @@ export class HoldfastClient implements Holdfast {
     return { version, results: results.filter((result) => typeof result === 'number') }
   }
 
-  #incrementWrite({ increment, by, codec = this.#codec }: Extract<BatchOperation, { increment: KeyInput }>): Write {
+  #incrementWrite(operation: Extract<BatchOperation, { increment: KeyInput }>): Write {
+    const { increment, by, codec = this.#codec } = operation
     if (!isCodec(codec)) throw unknownCodec(codec)
-    if (Number.isSafeInteger(by)) return { kind: 'increment', key: encodeKey(increment), by, codec }
+    if (Number.isSafeInteger(by))
+      return { kind: 'increment', key: encodeKey(increment), by, codec, ttlMs: ttlMsOf(operation) }
     throw invalidArgument('by', by, 'an integer from -(2^53 - 1) to 2^53 - 1')
   }
 

@@ -28,6 +28,7 @@ export { ConditionFailedError, type ConditionOptions, type FailedCheck } from '.
 export type { Consistency, ConsistencyOptions } from './data/consistency.js'
 export type { JsonKey } from './data/key-json.js'
 export type { DecodedKey, KeyInput, KeyType, StoredKey } from './data/keys.js'
+export type { TtlOptions } from './data/ttl.js'
 export { type InitOptions, type InitResult, initCluster } from './init.js'
 export type { MissingWrites, RecoveryPlan, RecoveryReport, RecoverySpan } from './recovery/types.js'
 export type { SpanOptions } from './scans/spans.js'

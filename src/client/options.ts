@@ -56,17 +56,24 @@ const known = {
     keysOnly: 'any',
     raw: 'any',
   } satisfies Names<WatchOptions>,
-  put: { ...writes, ...conditions, raw: 'any' } satisfies Names<PutOptions>,
+  put: { ...writes, ...conditions, raw: 'any', ttl: 'strict' } satisfies Names<PutOptions>,
   delete: { ...writes, ifVersion: 'strict', ifValue: 'strict' } satisfies Names<DeleteOptions>,
-  increment: { ...calls, codec: 'any' } satisfies Names<IncrementOptions>,
+  increment: { ...calls, codec: 'any', ttl: 'strict' } satisfies Names<IncrementOptions>,
   batch: writes satisfies Names<BatchOptions>,
-  'put in a batch': { put: 'any', value: 'any', codec: 'any', raw: 'any', ...conditions } satisfies Names<
-    Operation<'put'>
-  >,
+  'put in a batch': {
+    put: 'any',
+    value: 'any',
+    codec: 'any',
+    ttl: 'strict',
+    raw: 'any',
+    ...conditions,
+  } satisfies Names<Operation<'put'>>,
   'delete in a batch': { delete: 'any', codec: 'any', ifVersion: 'strict', ifValue: 'strict' } satisfies Names<
     Operation<'delete'>
   >,
-  'increment in a batch': { increment: 'any', by: 'any', codec: 'any' } satisfies Names<Operation<'increment'>>,
+  'increment in a batch': { increment: 'any', by: 'any', ttl: 'strict', codec: 'any' } satisfies Names<
+    Operation<'increment'>
+  >,
   'check in a batch': { check: 'any', codec: 'any', ...conditions } satisfies Names<Operation<'check'>>,
 } as const
 

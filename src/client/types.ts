@@ -11,6 +11,7 @@ import type { ConditionOptions } from './data/conditions.js'
 import type { ConsistencyOptions } from './data/consistency.js'
 import type { Entry, RawOptions } from './data/entries.js'
 import type { DecodedKey, KeyInput } from './data/keys.js'
+import type { TtlOptions } from './data/ttl.js'
 import type { RecoveryPlan, RecoveryReport } from './recovery/types.js'
 import type { SpanOptions } from './scans/spans.js'
 import type { ClusterStatus, RangeInfo } from './status.js'
@@ -85,13 +86,13 @@ export interface BatchOptions extends CallOptions {
 }
 
 /** Options of {@link Holdfast.put}. */
-export interface PutOptions extends BatchOptions, ConditionOptions, RawOptions {}
+export interface PutOptions extends BatchOptions, ConditionOptions, RawOptions, TtlOptions {}
 
 /** Options of {@link Holdfast.delete}. */
 export interface DeleteOptions extends BatchOptions, Omit<ConditionOptions, 'ifAbsent'> {}
 
 /** Options of {@link Holdfast.increment}. */
-export interface IncrementOptions extends CallOptions {
+export interface IncrementOptions extends CallOptions, TtlOptions {
   /**
    * The encoding of a new counter, which cannot be `'bytes'`. An existing value keeps its codec.
    *
@@ -105,9 +106,9 @@ export interface IncrementOptions extends CallOptions {
  * `delete` accept the same conditions as the calls of those names, and `check` tests conditions without writing.
  */
 export type BatchOperation = { readonly codec?: Codec | undefined } & (
-  | ({ readonly put: KeyInput; readonly value: unknown } & ConditionOptions & RawOptions)
+  | ({ readonly put: KeyInput; readonly value: unknown } & ConditionOptions & RawOptions & TtlOptions)
   | ({ readonly delete: KeyInput } & Omit<ConditionOptions, 'ifAbsent'>)
-  | { readonly increment: KeyInput; readonly by: number }
+  | ({ readonly increment: KeyInput; readonly by: number } & TtlOptions)
   | ({ readonly check: KeyInput } & ConditionOptions)
 )
 
@@ -190,7 +191,7 @@ export interface WatchOptions extends SpanOptions, RawOptions {
   readonly signal?: AbortSignal | undefined
 }
 
-/** A put or increment of a key, or its deletion. Deleting a key that does not exist produces no change. */
+/** A put or increment of a key, or its deletion or expiry. Deleting a key that does not exist produces no change. */
 export type Change<T = unknown> =
   | (Entry<T> & { readonly deleted: false })
   | { readonly key: DecodedKey; readonly version: number; readonly deleted: true }
@@ -219,6 +220,7 @@ export type StrictOptionName =
   | 'ifAbsent'
   | 'ifValue'
   | 'timeout'
+  | 'ttl'
   | 'consistency'
   | 'maxStaleness'
   | 'limit'
@@ -404,6 +406,7 @@ export interface Holdfast {
    * ```ts
    * const { version } = await db.put(['user', 7], { name: 'Ann' }, { ifAbsent: true })
    * await db.put(['user', 7], { name: 'Anna' }, { ifVersion: version })
+   * await db.put(['login', token], 7, { ttl: '30m' })
    * ```
    */
   put<Options extends PutOptions & StrictOptions<Options, PutOptions>>(

@@ -60,7 +60,8 @@ export class UnaryService implements UnaryHandler {
   async put(request: proto.PutRequest, call: CallContext): Promise<proto.PutResponse> {
     const key = toStoredKey(request.keyType, request.key)
     const { codec, value } = request
-    return this.#write(conditionsOf(key, request.condition), [{ kind: 'put', key, codec, value }], call)
+    const ttlMs = request.ttlMs ?? undefined
+    return this.#write(conditionsOf(key, request.condition), [{ kind: 'put', key, codec, value, ttlMs }], call)
   }
 
   async delete(request: proto.DeleteRequest, call: CallContext): Promise<proto.DeleteResponse> {
@@ -74,10 +75,12 @@ export class UnaryService implements UnaryHandler {
   }
 
   async increment(
-    { keyType, key, by, codec }: proto.IncrementRequest,
+    { keyType, key, by, codec, ttlMs }: proto.IncrementRequest,
     call: CallContext,
   ): Promise<proto.IncrementResponse> {
-    const writes: Write[] = [{ kind: 'increment', key: toStoredKey(keyType, key), by, codec }]
+    const writes: Write[] = [
+      { kind: 'increment', key: toStoredKey(keyType, key), by, codec, ttlMs: ttlMs ?? undefined },
+    ]
     const { version, results } = await this.#write([], writes, call)
     return { version, value: Number(results[0]) }
   }
@@ -88,7 +91,8 @@ export class UnaryService implements UnaryHandler {
     for (const operation of operations) {
       const key = toStoredKey(keyType, operation.key)
       if (operation.kind === 'check') conditions.push(...conditionsOf(key, operation.condition))
-      else writes.push({ ...operation, key })
+      else if (operation.kind === 'delete') writes.push({ ...operation, key })
+      else writes.push({ ...operation, key, ttlMs: operation.ttlMs ?? undefined })
     }
     const { version, results } = await this.#write(conditions, writes, call)
     return { version, results: results.filter((result) => typeof result === 'number') }
@@ -217,7 +221,13 @@ function userBytes(key: Key): Uint8Array {
 }
 
 function toEntry(row: Row): proto.Entry {
-  return { key: userBytes(row.key), value: row.value, codec: row.codec, version: row.version }
+  return {
+    key: userBytes(row.key),
+    value: row.value,
+    codec: row.codec,
+    version: row.version,
+    expiresAtMs: row.expiresAt ?? null,
+  }
 }
 
 function conditionsOf(key: Key, condition: proto.Condition | null): Condition[] {

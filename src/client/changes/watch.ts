@@ -4,7 +4,7 @@ import { limits } from '../../common/base/limits.js'
 import { contains } from '../../common/base/span.js'
 import type { StoredChange } from '../../common/protocol/changes.js'
 import type { ClientCore } from '../core.js'
-import { entryOf } from '../data/entries.js'
+import { entryOf, entryWithoutValue } from '../data/entries.js'
 import { decodeKey } from '../data/keys.js'
 import { checkOptions } from '../options.js'
 import { hiddenSpan, storedSpan } from '../scans/spans.js'
@@ -60,8 +60,8 @@ function lastOfEachKey(changes: readonly StoredChange[]): readonly StoredChange[
   return changes.filter((change) => last.get(change.key) === change)
 }
 
-function changeOf<T>({ key, version, codec, value }: StoredChange, options: WatchOptions): Change<T> {
+function changeOf<T>({ key, version, codec, value, expiresAt }: StoredChange, options: WatchOptions): Change<T> {
   if (value === null) return { key: decodeKey(key), version, deleted: true }
-  if (options.keysOnly) return { key: decodeKey(key), value: undefined as T, version, codec, deleted: false }
-  return { ...entryOf<T>({ key, version, codec, value }, options), deleted: false }
+  const row = { key, version, codec, value, expiresAt }
+  return { ...(options.keysOnly ? entryWithoutValue<T>(row) : entryOf<T>(row, options)), deleted: false }
 }

@@ -15,6 +15,8 @@ export interface Entry<T = unknown> {
   readonly version: number
   /** The encoding of the stored value. */
   readonly codec: Codec
+  /** When the key expires, in milliseconds since the Unix epoch by the cluster's clock. Absent if it has no TTL. */
+  readonly expiresAt?: number
 }
 
 /** The option to bypass value encoding. */
@@ -34,7 +36,17 @@ export interface RawOptions {
  */
 export function entryOf<T>(row: Row, { raw = false }: RawOptions): Entry<T> {
   const { codec, value } = raw ? { codec: row.codec, value: decodeValue(row.value, 'bytes') } : decodeOrBytes(row)
-  return { key: decodeKey(row.key), value: value as T, version: row.version, codec }
+  return entryWith(row, value as T, codec)
+}
+
+/** Decodes a row that was read with `keysOnly`. */
+export function entryWithoutValue<T>(row: Row): Entry<T> {
+  return entryWith(row, undefined as T, row.codec)
+}
+
+function entryWith<T>({ key, version, expiresAt }: Row, value: T, codec: Codec): Entry<T> {
+  const entry = { key: decodeKey(key), value, version, codec }
+  return expiresAt === undefined ? entry : { ...entry, expiresAt }
 }
 
 /**

@@ -1,9 +1,7 @@
 import { invalidArgument } from '../../common/base/arguments.js'
-import type { Row } from '../../common/protocol/rows.js'
 import type { ClientCore } from '../core.js'
 import { weakReadOf } from '../data/consistency.js'
-import { entryOf } from '../data/entries.js'
-import { decodeKey } from '../data/keys.js'
+import { entryOf, entryWithoutValue } from '../data/entries.js'
 import { checkOptions } from '../options.js'
 import type { Entry, ScanOptions } from '../types.js'
 import { hiddenSpan, storedSpan } from './spans.js'
@@ -32,13 +30,9 @@ export async function* scanEntries<T>(
       const page = await scanner.next(Math.min(remaining, core.pageRowsMax))
       if (page === null) return
       remaining -= page.rows.length
-      for (const row of page.rows) yield keysOnly ? keyOf(row) : entryOf<T>(row, options)
+      for (const row of page.rows) yield keysOnly ? entryWithoutValue(row) : entryOf<T>(row, options)
     }
   } finally {
     scanner.end()
   }
-}
-
-function keyOf<T>({ codec, key, version }: Row): Entry<T> {
-  return { key: decodeKey(key), value: undefined as T, version, codec }
 }

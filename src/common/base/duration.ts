@@ -5,7 +5,7 @@ export type Duration = number | `${number}${'ms' | 's' | 'm' | 'h' | 'd'}`
 
 const DAY_MS = 86_400_000
 const UNIT_MS: Readonly<Record<string, number>> = { d: DAY_MS, h: 3_600_000, m: 60_000, s: 1_000, ms: 1 }
-const DURATION_MS_MAX = 36_525 * DAY_MS
+export const DURATION_MS_MAX = 36_525 * DAY_MS
 /** Node's timers overflow at 2^31 ms, a little under 25 days, and then fire immediately. */
 const TIMEOUT_MS_MAX = 24 * DAY_MS
 

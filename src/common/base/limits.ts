@@ -110,6 +110,11 @@ const defaults = {
   emptySpansMax: 16,
   /** Spans of a storage id with deletes that are not synced yet; if there are more, they are combined into one. */
   unsyncedSpansMax: 64,
+  /**
+   * The earliest TTL deadlines that a node keeps in memory for the ranges that it leads: their keys, plus 128 bytes
+   * each. Later deadlines are found again by a scan.
+   */
+  deadlineBytesMax: 16 * MiB,
   /** Larger values are not cached. */
   latestCacheValueBytesMax: 2 * KiB,
   /** Even an empty node holds two segments: the current one and a spare. */

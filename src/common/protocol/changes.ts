@@ -42,6 +42,8 @@ export interface StoredChange {
   readonly codec: Codec
   /** The new value, or null if the key was deleted. */
   readonly value: Uint8Array | null
+  /** When the key expires, in milliseconds since the Unix epoch. Undefined if it has no TTL. */
+  readonly expiresAt?: number | undefined
 }
 
 /**
@@ -96,10 +98,10 @@ export const changes: Operation<ChangesBody, ChangesReplyBody> = {
 }
 
 /** Adds the explicit `deleted` flag that clients in other languages read. */
-export function toProtoChange({ key, version, codec, value }: StoredChange): proto.Change {
-  return { key, version, codec, value, deleted: value === null }
+export function toProtoChange({ key, version, codec, value, expiresAt }: StoredChange): proto.Change {
+  return { key, version, codec, value, deleted: value === null, expiresAtMs: expiresAt ?? null }
 }
 
-function fromProtoChange({ key, version, codec, value }: proto.Change): StoredChange {
-  return { key, version, codec, value }
+function fromProtoChange({ key, version, codec, value, expiresAtMs }: proto.Change): StoredChange {
+  return { key, version, codec, value, expiresAt: expiresAtMs ?? undefined }
 }

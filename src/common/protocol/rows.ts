@@ -12,6 +12,8 @@ export interface Row {
   readonly codec: Codec
   /** Empty if only keys were requested. */
   readonly value: Uint8Array
+  /** When the key expires, in milliseconds since the Unix epoch. Undefined if it has no TTL. */
+  readonly expiresAt?: number | undefined
 }
 
 const ROW = proto.RowTags
@@ -24,6 +26,7 @@ export function writeRow(writer: Writer, tag: number, row: Row | null): void {
     writer.fixed(ROW.version, row.version)
     writer.uint(ROW.codec, codecNumber(row.codec))
     writer.bytes(ROW.value, row.value)
+    if (row.expiresAt !== undefined) writer.optionalUint(ROW.expiresAtMs, row.expiresAt)
   }
   writer.close()
 }
@@ -34,15 +37,17 @@ export function readRow(reader: Reader): Row | null {
   let version = 0
   let codec = 0
   let value: Uint8Array = EMPTY_BYTES
+  let expiresAt: number | undefined
   for (let tag = reader.next(); tag !== 0; tag = reader.next()) {
     if (tag === ROW.key) key = reader.latin1() as Key
     else if (tag === ROW.version) version = reader.fixed()
     else if (tag === ROW.codec) codec = reader.uint()
     else if (tag === ROW.value) value = reader.copy()
+    else if (tag === ROW.expiresAtMs) expiresAt = reader.uint()
     else reader.skip()
   }
   reader.leave(outer)
-  return version === 0 ? null : { key, version: version as Version, codec: codecOf(codec), value }
+  return version === 0 ? null : { key, version: version as Version, codec: codecOf(codec), value, expiresAt }
 }
 
 /** Approximate encoded size, used to reserve bytes for the length prefix. */

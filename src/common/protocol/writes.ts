@@ -1,5 +1,6 @@
+import { DURATION_MS_MAX } from '../base/duration.js'
 import type { Key } from '../base/ids.js'
-import { checkValue } from './checks.js'
+import { checkCount, checkValue } from './checks.js'
 import { type Codec, codecNumber, codecOf, storedCodecOf } from './codecs.js'
 import * as proto from './generated/holdfast.js'
 import type { ByteReader, ByteWriter } from './log/bytes.js'
@@ -16,6 +17,8 @@ export interface Put {
   readonly key: Key
   readonly codec: Codec
   readonly value: Uint8Array
+  /** The key is deleted after this time. Without it the key never expires, even if it had a TTL. */
+  readonly ttlMs?: number | undefined
 }
 
 export interface Delete {
@@ -31,6 +34,8 @@ export interface Increment {
   readonly by: number
   /** The codec of the new value if the key does not exist. An existing value keeps its codec. */
   readonly codec: Codec
+  /** The TTL if the key does not exist. An existing key keeps its expiry. */
+  readonly ttlMs?: number | undefined
 }
 
 /** Describes how a kind of write is validated and encoded. store/kv/writes.ts executes it. */
@@ -59,7 +64,10 @@ const writeKinds: { readonly [Kind in Write['kind']]: WriteKind<Extract<Write, {
     readsCurrentValue: false,
     freesSpace: false,
     bytesOf: ({ value }) => value.length,
-    check: ({ key, value }, context) => checkValue('the value of', key, value, context),
+    check(put, context) {
+      checkValue('the value of', put.key, put.value, context)
+      checkTtl(put)
+    },
     encodeWire(writer, { codec, value }) {
       writer.uint(MUTATION.codec, codecNumber(codec))
       writer.bytes(MUTATION.value, value)
@@ -85,7 +93,7 @@ const writeKinds: { readonly [Kind in Write['kind']]: WriteKind<Extract<Write, {
     readsCurrentValue: true,
     freesSpace: false,
     bytesOf: () => 8,
-    check: () => {},
+    check: checkTtl,
     encodeWire(writer, { by, codec }) {
       writer.uint(MUTATION.codec, codecNumber(codec))
       writer.signed(MUTATION.increment, by)
@@ -103,6 +111,21 @@ const writeKinds: { readonly [Kind in Write['kind']]: WriteKind<Extract<Write, {
   },
 }
 
+function checkTtl({ ttlMs }: Put | Increment): void {
+  if (ttlMs !== undefined) checkCount('the TTL in milliseconds', ttlMs, DURATION_MS_MAX)
+}
+
+export function ttlOf(write: Write): number | undefined {
+  return write.kind === 'delete' ? undefined : write.ttlMs
+}
+
+function withTtl(write: Write, ttlMs: number | undefined): Write {
+  return ttlMs === undefined || write.kind === 'delete' ? write : { ...write, ttlMs }
+}
+
+/** Set in the tag of a logged write that ends with a TTL. */
+const HAS_TTL = 0x80
+
 const byLogTag = new Map(Object.values(writeKinds).map((kind) => [kind.logTag, kind as WriteKind<Write>]))
 
 /** Returns how to validate and encode a write. `writeKinds` is keyed by kind, so the cast is safe. */
@@ -115,6 +138,8 @@ export function writeMutation(writer: Writer, tag: number, write: Write): void {
   writer.open(tag, write.key.length + kind.bytesOf(write) + 8)
   writer.latin1(MUTATION.key, write.key)
   kind.encodeWire(writer, write)
+  const ttlMs = ttlOf(write)
+  if (ttlMs !== undefined) writer.optionalUint(MUTATION.ttlMs, ttlMs)
   writer.close()
 }
 
@@ -125,34 +150,39 @@ export function readMutation(reader: Reader): Write {
   let codec = 0
   let value: Uint8Array | null = null
   let by: number | null = null
+  let ttlMs: number | undefined
   for (let tag = reader.next(); tag !== 0; tag = reader.next()) {
     if (tag === MUTATION.key) key = reader.latin1() as Key
     else if (tag === MUTATION.delete) isDelete = reader.flag()
     else if (tag === MUTATION.codec) codec = reader.uint()
     else if (tag === MUTATION.value) value = reader.copy()
     else if (tag === MUTATION.increment) by = reader.signed()
+    else if (tag === MUTATION.ttlMs) ttlMs = reader.uint()
     else reader.skip()
   }
   reader.leave(outer)
   if (isDelete) return { kind: 'delete', key }
-  if (by !== null) return { kind: 'increment', key, codec: codecOf(codec), by }
+  if (by !== null) return withTtl({ kind: 'increment', key, codec: codecOf(codec), by }, ttlMs)
   // This may be a kind of write that only newer clients know. Treating it as a put would store an empty value.
   if (value === null) throw new WireError('the kind of a write is missing or not known')
-  return { kind: 'put', key, codec: codecOf(codec), value }
+  return withTtl({ kind: 'put', key, codec: codecOf(codec), value }, ttlMs)
 }
 
 export function encodeLogWrite(writer: ByteWriter, write: Write): void {
   const kind = writeKind(write)
-  writer.uint8(kind.logTag)
+  const ttlMs = ttlOf(write)
+  writer.uint8(ttlMs === undefined ? kind.logTag : kind.logTag | HAS_TTL)
   writer.binary(write.key)
   kind.encodeLog(writer, write)
+  if (ttlMs !== undefined) writer.varint(ttlMs)
 }
 
 export function decodeLogWrite(reader: ByteReader): Write {
   const tag = reader.uint8()
-  const kind = byLogTag.get(tag)
+  const kind = byLogTag.get(tag & ~HAS_TTL)
   if (kind === undefined) throw new UnknownFormatError(`a write of kind ${tag}`)
-  return kind.decodeLog(reader, reader.binary() as Key)
+  const write = kind.decodeLog(reader, reader.binary() as Key)
+  return (tag & HAS_TTL) === 0 ? write : withTtl(write, reader.varint())
 }
 
 /** For a delete, whether the key existed. For an increment, the new value. */

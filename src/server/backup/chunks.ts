@@ -1,6 +1,6 @@
 /**
- * The file format of backup chunks. A chunk is two Brotli-compressed files: one with the key, version, codec and size
- * of each record, and one with the values. This lets an incremental backup read only the keys of earlier backups.
+ * The file format of backup chunks. A chunk is two Brotli-compressed files: one with the key, version, codec, size and
+ * deadline of each record, and one with the values. This lets an incremental backup read only the keys of earlier ones.
  */
 import { brotliCompressSync, brotliDecompressSync, constants } from 'node:zlib'
 import type { Key, Version } from '../../common/base/ids.js'
@@ -11,6 +11,8 @@ import { recordDigest } from '../../store/storage/codec/digest.js'
 
 /** Takes the place of the codec number in the record of a deleted key. */
 const TOMBSTONE = 0xff
+/** Added to the codec number of a record with a deadline. */
+const EXPIRES = 0x80
 const BROTLI_OPTIONS = { params: { [constants.BROTLI_PARAM_QUALITY]: 1 }, chunkSize: 128 * 1024 }
 /** The digests of records are added modulo this number, which keeps the sum a safe integer. */
 const DIGEST_MODULUS = 2 ** 48
@@ -24,11 +26,12 @@ export interface RecordHeader extends Omit<StateRecord, 'value'> {
 
 export function encodeChunk(records: readonly StateRecord[]): Record<Column, Uint8Array> {
   const keys = new ByteWriter()
-  for (const { key, version, codec, value } of records) {
+  for (const { key, version, codec, value, expiresAt } of records) {
     keys.binary(key)
     keys.uint56(version)
-    keys.uint8(value === null ? TOMBSTONE : codecNumber(codec))
+    keys.uint8(value === null ? TOMBSTONE : codecNumber(codec) | (expiresAt === undefined ? 0 : EXPIRES))
     if (value !== null) keys.varint(value.length)
+    if (expiresAt !== undefined) keys.uint56(expiresAt)
   }
   const values = Buffer.concat(records.flatMap(({ value }) => (value === null ? [] : [value])))
   return { keys: brotliCompressSync(keys.view(), BROTLI_OPTIONS), values: brotliCompressSync(values, BROTLI_OPTIONS) }
@@ -40,18 +43,23 @@ export function decodeHeaders(keys: Uint8Array): RecordHeader[] {
   while (reader.remaining > 0) {
     const [key, version, tag] = [reader.binary() as Key, reader.uint56() as Version, reader.uint8()]
     if (tag === TOMBSTONE) headers.push({ key, version, codec: 'bytes', size: null })
-    else headers.push({ key, version, codec: storedCodecOf(tag), size: reader.varint() })
+    else {
+      const size = reader.varint()
+      const expiresAt = (tag & EXPIRES) === 0 ? undefined : reader.uint56()
+      headers.push({ key, version, codec: storedCodecOf(tag & ~EXPIRES), size, expiresAt })
+    }
   }
   return headers
 }
 
 export function decodeRecords(headers: readonly RecordHeader[], values: Uint8Array): StateRecord[] {
   const reader = new ByteReader(brotliDecompressSync(values, BROTLI_OPTIONS))
-  return headers.map(({ key, version, codec, size }) => ({
+  return headers.map(({ key, version, codec, size, expiresAt }) => ({
     key,
     version,
     codec,
     value: size === null ? null : reader.bytesView(size),
+    expiresAt,
   }))
 }
 

@@ -6,6 +6,7 @@ import type { Limits } from '../../common/base/limits.js'
 import { contains, overlaps } from '../../common/base/span.js'
 import { nextVersion, VERSION_TICKS_PER_MS, versionMs } from '../../common/base/version.js'
 import { RangeMap } from '../../common/range/range-map.js'
+import { extendExpiring } from '../../store/kv/ttl.js'
 import type { StateRecord } from '../../store/kv/types.js'
 import { initialBookkeeping, LOG_START } from '../../store/replicas/factory.js'
 import { encodeBatch } from '../../store/storage/state/encode-batch.js'
@@ -89,6 +90,8 @@ interface LocalRange {
   readonly storage: StorageId
   /** Summarizes the restored records that are newer than the snapshot. */
   readonly changes: RecordSummary
+  /** A span that contains the restored keys with a TTL. */
+  expiring: Span | null
 }
 
 /**
@@ -108,11 +111,14 @@ export async function restoreReplicas(
   const { node, wal, db, directoryToken } = target
   const localRanges = target.ranges
     .filter(({ replicas }) => replicas.some((replica) => replica.node === node))
-    .map((descriptor, index) => ({
-      descriptor,
-      storage: (wal.node.nextStorage + index) as StorageId,
-      changes: emptySummary(),
-    }))
+    .map(
+      (descriptor, index): LocalRange => ({
+        descriptor,
+        storage: (wal.node.nextStorage + index) as StorageId,
+        changes: emptySummary(),
+        expiring: null,
+      }),
+    )
   const byKey = new RangeMap<LocalRange>(({ descriptor }) => descriptor)
   for (const each of localRanges) byKey.insert(each)
   const store = (records: readonly StateRecord[]): Promise<void> => {
@@ -120,6 +126,7 @@ export async function restoreReplicas(
       const range = byKey.find(record.key)
       if (range === null) return []
       if (record.version > plan.snapshot.version) addToSummary(range.changes, summarizeRecord(record))
+      range.expiring = extendExpiring(range.expiring, [record])
       return [{ storage: range.storage, record }]
     })
     return fromCallback((done) => db.batch(encodeBatch({ records: placed, changeLogs: [] }, null).puts, done))
@@ -228,12 +235,12 @@ function hasUsers(policy: string): boolean {
 }
 
 /** Builds the WAL record from which a replica starts: an empty Raft log, and no readable history before `clock`. */
-function checkpointOf({ descriptor, storage }: LocalRange, node: NodeId, clock: Version): WalItem {
+function checkpointOf({ descriptor, storage, expiring }: LocalRange, node: NodeId, clock: Version): WalItem {
   const { range, span, replicas } = descriptor
   const empty = initialBookkeeping(descriptor)
   const checkpoint = {
     replica: replicas.find((each) => each.node === node)!.replica,
-    bookkeeping: { ...empty, clock, expiryThreshold: clock, gcThreshold: clock },
+    bookkeeping: { ...empty, clock, expiring, expiryThreshold: clock, gcThreshold: clock },
     storages: [{ span, storage }],
     applied: LOG_START,
     truncated: LOG_START,

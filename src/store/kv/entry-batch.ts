@@ -46,8 +46,8 @@ export class EntryBatch {
     return stored === null || stored.value === null ? null : (stored as LiveRecord)
   }
 
-  put(key: Key, version: Version, codec: Codec, value: Uint8Array): void {
-    this.records.push({ key, version, codec, value })
+  put(key: Key, version: Version, codec: Codec, value: Uint8Array, expiresAt?: number): void {
+    this.records.push({ key, version, codec, value, expiresAt })
   }
 
   /** Writes a tombstone if the key exists; returns whether it did. */

@@ -7,7 +7,7 @@ import type { Outcome } from './types.js'
 /** The outcomes that the session table stores, and returns when the same request is retried. */
 export type RecordedOutcome = Exclude<
   Outcome,
-  { kind: 'outOfOrder' | 'rangeMoved' | 'sessionExpired' | 'retryLater' | 'lost' | 'invalid' }
+  { kind: 'outOfOrder' | 'rangeMoved' | 'sessionExpired' | 'overdue' | 'retryLater' | 'lost' | 'invalid' }
 >
 
 /**
@@ -32,6 +32,7 @@ export function isRecordable(outcome: Outcome): outcome is RecordedOutcome {
     case 'outOfOrder':
     case 'rangeMoved':
     case 'sessionExpired':
+    case 'overdue':
     case 'retryLater':
     case 'lost':
     case 'invalid':

@@ -16,6 +16,7 @@ import { applyAllocate, applyPublish } from './publish.js'
 import { validateReplicaChange, withReplicas } from './replicas.js'
 import { SessionTable } from './sessions.js'
 import { splitDescriptor, validateSplit } from './split.js'
+import { clipExpiring, extendExpiring } from './ttl.js'
 import type {
   ApplyReader,
   ChangeLogRecord,
@@ -201,6 +202,7 @@ export class RangeStateMachine {
       descriptor,
       clock,
       lastLogged,
+      expiring: extendExpiring(this.#bookkeeping.expiring, records),
       expiryThreshold,
       gcThreshold,
       rangeVersion,
@@ -361,10 +363,10 @@ export class RangeStateMachine {
     const { lineage: parentLineage } = this.#bookkeeping
     const before = parentLineage === null || isObsoleteAncestor(parentLineage, this.#bookkeeping) ? null : parentLineage
     const lineage = { range: parent.range, to: timestamp, before }
-    const bookkeeping = { ...this.#bookkeeping, descriptor: child, lineage, splits: [] }
+    const bookkeeping = clipExpiring({ ...this.#bookkeeping, descriptor: child, lineage, splits: [] })
     const splits = [...this.#bookkeeping.splits, { index, term }]
     if (this.#ports.limits.exceeds('splitsRememberedMax', splits.length)) splits.shift()
-    this.#bookkeeping = { ...this.#bookkeeping, descriptor: parent, splits }
+    this.#bookkeeping = clipExpiring({ ...this.#bookkeeping, descriptor: parent, splits })
     return { bookkeeping, childSessions: this.#sessions.clone() }
   }
 }

@@ -1,4 +1,4 @@
-import type { Descriptor, NodeInfo, ReplicaDescriptor } from '../../common/base/descriptor.js'
+import type { Descriptor, NodeInfo, ReplicaDescriptor, Span } from '../../common/base/descriptor.js'
 import type { Generation, Key, LogIndex, RangeId, ReplicaId, Term, Version } from '../../common/base/ids.js'
 import type { HistoryDigest } from '../../common/protocol/changes.js'
 import type { Codec } from '../../common/protocol/codecs.js'
@@ -27,6 +27,11 @@ export interface WriteCommand {
   readonly writes: readonly Write[]
   /** Whether a failed condition returns the current value as well as its version. */
   readonly returnCurrent: boolean
+  /**
+   * The leader's log time, in milliseconds since the Unix epoch. TTLs count from it, and records are overdue by it. It
+   * is left out if neither matters. The version cannot serve instead, because clients can push versions ahead.
+   */
+  readonly logTimeMs?: number | undefined
 }
 
 /** Splits the range at `at`: the child gets [at, end). Every replica applies it at the same index; no data is moved. */
@@ -120,6 +125,8 @@ export interface StoredValue {
   readonly version: Version
   readonly value: Uint8Array | null
   readonly codec: Codec
+  /** When the key expires, in milliseconds since the Unix epoch. Undefined if it has no TTL. */
+  readonly expiresAt?: number | undefined
 }
 
 /** The result of a command. All outcomes except rejections are recorded in the session table. */
@@ -137,12 +144,17 @@ export type Outcome =
   | { readonly kind: 'rangeMoved' }
   /** Rejected: the request is so old that the range cannot tell whether it was already executed. */
   | { readonly kind: 'sessionExpired'; readonly version: Version }
+  /** Rejected: the command reads records whose TTL has passed. They must be deleted first. */
+  | { readonly kind: 'overdue'; readonly records: readonly KeyVersion[] }
   /** Rejected for a temporary reason. */
   | { readonly kind: 'retryLater'; readonly reason: string }
   /** Rejected: the command reads corrupt data that no other replica has. */
   | { readonly kind: 'lost' }
   /** Rejected: the command is malformed or not allowed in this range. */
   | { readonly kind: 'invalid'; readonly reason: string }
+
+/** Identifies a record. */
+export type KeyVersion = Pick<StateRecord, 'key' | 'version'>
 
 /** One MVCC version of a key. It is immutable: a (key, version) pair never has two different contents. */
 export interface StateRecord {
@@ -151,6 +163,8 @@ export interface StateRecord {
   readonly codec: Codec
   /** Null for a tombstone. */
   readonly value: Uint8Array | null
+  /** When the key expires, in milliseconds since the Unix epoch. Undefined if it has no TTL. */
+  readonly expiresAt?: number | undefined
 }
 
 /**
@@ -206,6 +220,8 @@ export interface RangeMetadata {
   readonly expiryThreshold: Version
   /** Reads at this version or later are allowed. Older overwritten versions may have been garbage-collected. */
   readonly gcThreshold: Version
+  /** A span that contains all keys with a TTL, or null if there never were any. Only splits shrink it. */
+  readonly expiring: Span | null
   /** Determines how commands are applied (see range-version.ts). */
   readonly rangeVersion: number
   /** The ranges that this one was split from, or null if it was not created by a split. */

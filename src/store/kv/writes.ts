@@ -11,6 +11,7 @@ import type { Condition, FailedCondition } from '../../common/protocol/condition
 import type { Increment, Write, WriteResult, WriteResults } from '../../common/protocol/writes.js'
 import type { EntryBatch, LiveRecord } from './entry-batch.js'
 import { isCounterKey, SETTINGS_KEY } from './meta.js'
+import { deadlineOf, overdueRecords } from './ttl.js'
 import type { Outcome, WriteCommand } from './types.js'
 
 /**
@@ -31,6 +32,8 @@ export function applyWrite(command: WriteCommand, descriptor: Descriptor, batch:
   }
   if (hasDuplicate(command.writes)) return { kind: 'invalid', reason: 'a batch writes a key twice' }
   if (batch.readsLostKey(command)) return { kind: 'lost' }
+  const overdue = overdueRecords(command, batch)
+  if (overdue.length > 0) return { kind: 'overdue', records: overdue }
   const failed = failedConditions(command, batch)
   if (failed.length > 0) return { kind: 'conditionFailed', version: command.version, failed }
   // Compute increments before writing anything, because one invalid increment rejects the whole command.
@@ -103,14 +106,16 @@ function write(command: WriteCommand, sums: ReadonlyMap<Write, Sum>, batch: Entr
   for (const write of command.writes) {
     switch (write.kind) {
       case 'put':
-        batch.put(write.key, command.version, write.codec, write.value)
+        batch.put(write.key, command.version, write.codec, write.value, deadlineOf(write, command))
         break
       case 'delete':
         results.push(batch.delete(write.key, command.version))
         break
       case 'increment': {
         const sum = sums.get(write)!
-        batch.put(write.key, command.version, sum.codec, encodeInteger(sum))
+        const current = batch.get(write.key)
+        const expiresAt = current === null ? deadlineOf(write, command) : current.expiresAt
+        batch.put(write.key, command.version, sum.codec, encodeInteger(sum), expiresAt)
         results.push(sum.sum)
         break
       }

@@ -261,6 +261,7 @@ export function initialBookkeeping(descriptor: Descriptor): RangeMetadata {
     rangeVersion: 1,
     lineage: null,
     splits: [],
+    expiring: null,
     lastLogged: NO_VERSION,
     digest: 0,
   }

@@ -48,6 +48,7 @@ export function replicaEventHandlers(deps: ReplicaEventDeps): ReplicaEvents {
       }
       if (applied.changeLog !== null) replica.retention.recordWrite(replica.clock)
       deps.onApplied(replica, applied)
+      maintenance().expirer.onApplied(replica, applied.records)
       // This comes last because the check may find that the replica has diverged and invalidate its state.
       if (applied.digest !== null) maintenance().consistency.applied(replica, applied.digest)
     },

@@ -31,6 +31,8 @@ export function overloaded(message: string): ReplyError {
   return failure('OVERLOADED', message, { retryAfterMs: RETRY_AFTER_MS })
 }
 
+export const EXPIRY_PENDING = failure('UNAVAILABLE', 'a key has expired, but could not be deleted yet')
+
 export function failed(error: ReplyError): ProposalResult {
   return { kind: 'failed', error }
 }
@@ -84,6 +86,8 @@ export function outcomeReply(id: number, result: ProposalResult, movedRoutes: ()
         ),
         result.version,
       )
+    case 'overdue':
+      return errorReply(id, EXPIRY_PENDING)
     case 'retryLater':
       return errorReply(id, failure('UNAVAILABLE', result.reason))
     case 'lost':

@@ -25,7 +25,8 @@ import type {
   WriteRequest,
 } from '../../common/protocol/requests.js'
 import type { WeakRead } from '../../common/protocol/weak-read.js'
-import { writeKind } from '../../common/protocol/writes.js'
+import { ttlOf, writeKind } from '../../common/protocol/writes.js'
+import { needsLogTime } from '../kv/ttl.js'
 import type { StateStore } from '../storage/types.js'
 import { ReadAdmission } from './admission/read-admission.js'
 import { type PendingWrite, WriteAdmission } from './admission/write-admission.js'
@@ -43,6 +44,7 @@ import type { Replica } from './replica.js'
 import { errorReply, failed, failure, outcomeReply, overloaded, type ProposalResult } from './replies.js'
 import type { SnapshotThrottle } from './snapshots/throttle.js'
 import { noStateError } from './state/lost-state.js'
+import { proposeExpiry } from './ttl/propose-expiry.js'
 import type { LeaderTransfers } from './writes/leader-transfers.js'
 import type { Proposal } from './writes/proposals.js'
 import type { RangeIdPool } from './writes/range-id-pool.js'
@@ -62,6 +64,8 @@ export interface RequestHandlerDeps {
   isTooFarAhead(version: Version): boolean
   /** The cluster's current time in milliseconds since the epoch; null if too few clocks are known. */
   clusterMs(): number | null
+  /** The node's log time in milliseconds since the epoch. It stands still while too few clocks are known. */
+  logTimeMs(): number
   /** Whether the peers' clocks have been observed for long enough to trust the cluster time. */
   isTimeReliable(): boolean
   readonly followerReads: Pick<FollowerReads, 'enqueue' | 'takeAll'>
@@ -297,23 +301,43 @@ export class RequestHandler {
     const replica = this.#admitWrite(request, sink)
     if (replica === null) return
     if (this.#rejectIfDiskFull(replica, request, sink)) return
+    if (this.#deps.clusterMs() === null && request.writes.some((write) => ttlOf(write) !== undefined)) {
+      const message = 'this node cannot start a TTL until it has observed the clocks of a majority; retry shortly'
+      return this.reject(request, sink, failure('UNAVAILABLE', message))
+    }
     const bytes = requestBytes(request)
     replica.load.add(request, bytes)
     this.#writes.queue.enter({ replica, request, sink, bytes, expiresAt: this.#deps.monotonicMs() + request.timeoutMs })
   }
 
-  #proposeWrite(write: PendingWrite): void {
+  #proposeWrite(write: PendingWrite, followsExpiry = false): void {
     const { replica, request, sink, bytes, expiresAt } = write
     // The disk may have filled up while the write waited.
     if (replica.isLeader && this.#rejectIfDiskFull(replica, request, sink)) return this.#writes.release(write)
     const { origin, order, generation, conditions, writes, returnCurrent, seen } = request
     this.#propose(replica, {
-      make: (version) => ({ kind: 'write', version, origin, order, generation, conditions, writes, returnCurrent }),
+      make: (version) => ({
+        kind: 'write',
+        version,
+        logTimeMs: needsLogTime(request) ? this.#deps.logTimeMs() : undefined,
+        origin,
+        order,
+        generation,
+        conditions,
+        writes,
+        returnCurrent,
+      }),
       bytes,
       seen,
       expiresAt,
       endsEntry: false,
       settle: (result) => {
+        if (result.kind === 'overdue' && !followsExpiry) {
+          // Repeat the write directly behind the deletes. If they fail, the client retries with backoff.
+          proposeExpiry(replica, result.records)
+          this.#deps.markActive(replica)
+          return this.#proposeWrite(write, true)
+        }
         this.#writes.release(write)
         this.#settle(request, sink, result)
       },

@@ -1,6 +1,7 @@
 import type { NodeId, Version } from '../../common/base/ids.js'
 import { NO_VERSION } from '../../common/base/ids.js'
 import { neverBuggify } from '../../common/base/ports.js'
+import { versionMs } from '../../common/base/version.js'
 import type { NodeStatus } from '../../common/protocol/status.js'
 import { PlacementAgent } from './allocator/placement-agent.js'
 import { Watches } from './changes/watches.js'
@@ -170,6 +171,7 @@ export class StoreComponents {
       monotonicMs,
       isTooFarAhead: (version) => this.#isTooFarAhead(version),
       clusterMs: () => time.clusterMs,
+      logTimeMs: () => versionMs(time.now),
       isTimeReliable: () => time.isReliable,
       followerReads: this.followerReads,
       watches: this.watches,

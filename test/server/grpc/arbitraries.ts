@@ -29,6 +29,8 @@ const record = <T>(fields: { [Field in keyof T]: fc.Arbitrary<T[Field]> }): fc.A
 /** Branded ids are plain numbers here. */
 const branded = <T>(arbitrary: fc.Arbitrary<number>): fc.Arbitrary<T> => arbitrary as unknown as fc.Arbitrary<T>
 
+const optionalMs = fc.option(fc.integer({ min: 1, max: 2 ** 41 }), { nil: undefined })
+
 export const cluster = fc
   .uint8Array({ minLength: 16, maxLength: 16 })
   .map((each) => Buffer.from(each).toString('hex') as ClusterId)
@@ -70,9 +72,9 @@ const condition: fc.Arbitrary<Condition> = fc.oneof(
   record({ kind: fc.constant('value' as const), key: binary, codec, value: bytes }),
 )
 const write: fc.Arbitrary<Write> = fc.oneof(
-  record({ kind: fc.constant('put' as const), key: binary, codec, value: bytes }),
+  record({ kind: fc.constant('put' as const), key: binary, codec, value: bytes, ttlMs: optionalMs }),
   record({ kind: fc.constant('delete' as const), key: binary }),
-  record({ kind: fc.constant('increment' as const), key: binary, by: fc.maxSafeInteger(), codec }),
+  record({ kind: fc.constant('increment' as const), key: binary, by: fc.maxSafeInteger(), codec, ttlMs: optionalMs }),
 )
 const membership = fc.constantFrom('active', 'draining', 'decommissioning', 'decommissioned')
 const operationFields = {
@@ -198,7 +200,7 @@ export const request: fc.Arbitrary<Request> = fc.oneof(
   record({ kind: fc.constant('status' as const), id: count, timeoutMs: count }),
 )
 
-const row = record<Row>({ key: binary, version: branded(id), codec, value: bytes })
+const row = record<Row>({ key: binary, version: branded(id), codec, value: bytes, expiresAt: optionalMs })
 const route = record<Route>({ descriptor, leader: nullable(branded(id)) })
 const failed = record<FailedCondition>({ key: binary, version, value: nullable(bytes), codec })
 const error = record<ReplyError>({
@@ -309,6 +311,7 @@ const bookkeeping = record<RangeMetadata>({
   lineage: listOf(record({ range: branded<never>(id), to: version })).map((pieces) =>
     pieces.reduce<Lineage | null>((before, piece) => ({ ...piece, before }), null),
   ),
+  expiring: fc.option(descriptor.map(({ span }) => span)),
   lastLogged: version,
   splits: listOf(record({ index: branded<never>(id), term: branded<never>(id) })),
   digest: count,

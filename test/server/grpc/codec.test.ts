@@ -330,6 +330,7 @@ describe('malformed input', () => {
       gcThreshold: 0,
       rangeVersion: 1,
       lineage: null,
+      expiring: null,
       lastLogged: 0 as Version,
       splits: [],
       digest: 0,

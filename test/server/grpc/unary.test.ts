@@ -50,6 +50,7 @@ const entry: Entry = {
   value: Buffer.from('{}'),
   codec: 'json',
   version: (2 ** 52) as Version,
+  expiresAtMs: 1_800_000_000_000,
 }
 
 describe('a client generated from the .proto', () => {
@@ -75,13 +76,19 @@ describe('a client generated from the .proto', () => {
     })
     const call = protoClient(address, 'KeyValue')
     const k = Buffer.from('k')
-    const wire = { key: k, value: Buffer.from('{}'), codec: 2, version: '4503599627370496' }
+    const wire = {
+      key: k,
+      value: Buffer.from('{}'),
+      codec: 2,
+      version: '4503599627370496',
+      expiresAtMs: '1800000000000',
+    }
     expect((await call('Get', { key: k })).reply).toMatchObject({ entry: wire })
     expect((await call('GetMany', { keyType: 'KEY_TYPE_TUPLE', keys: [k, k] })).reply.results).toMatchObject([
       { entry: wire },
       {},
     ])
-    const put = { key: k, value: k, codec: 'CODEC_UTF8', condition: { version: '9' } }
+    const put = { key: k, value: k, codec: 'CODEC_UTF8', condition: { version: '9' }, ttlMs: 500 }
     expect((await call('Put', put)).reply).toMatchObject({ version: '7' })
     expect((await call('Delete', { key: k, condition: { absent: true } })).reply).toMatchObject({
       version: '7',
@@ -91,7 +98,7 @@ describe('a client generated from the .proto', () => {
       { put: { key: k, value: k, codec: 3 } },
       { delete: { key: k } },
       { check: { key: k, condition: { value: { value: k, codec: 1 } } } },
-      { increment: { key: k, by: -3 } },
+      { increment: { key: k, by: -3, ttlMs: 60 } },
     ]
     expect((await call('Batch', { operations })).reply).toMatchObject({ version: '7', results: ['2'] })
     expect((await call('Increment', { key: k, by: 5 })).reply).toMatchObject({ version: '7', value: '-7' })
@@ -114,18 +121,18 @@ describe('a client generated from the .proto', () => {
     expect(requests).toEqual([
       { keyType: 'raw', key: k, weak: null },
       { keyType: 'tuple', keys: [k, k], weak: null },
-      { keyType: 'raw', key: k, ...value, condition: { kind: 'version', version: 9 } },
+      { keyType: 'raw', key: k, ...value, condition: { kind: 'version', version: 9 }, ttlMs: 500 },
       { keyType: 'raw', key: k, condition: { kind: 'absent', absent: true } },
       {
         keyType: 'raw',
         operations: [
-          { kind: 'put', key: k, value: k, codec: 'msgpack' },
+          { kind: 'put', key: k, value: k, codec: 'msgpack', ttlMs: null },
           { kind: 'delete', key: k },
           { kind: 'check', key: k, condition: { kind: 'value', ...value } },
-          { kind: 'increment', key: k, by: -3, codec: 'msgpack' },
+          { kind: 'increment', key: k, by: -3, codec: 'msgpack', ttlMs: 60 },
         ],
       },
-      { keyType: 'raw', key: k, by: 5, codec: 'msgpack' },
+      { keyType: 'raw', key: k, by: 5, codec: 'msgpack', ttlMs: null },
       {
         keyType: 'raw',
         start: k,

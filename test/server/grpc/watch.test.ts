@@ -13,6 +13,7 @@ test('a Watch caller that stops reading pauses the source, misses nothing later,
     codec: 'bytes',
     value: new Uint8Array(64 * 1024),
     deleted: false,
+    expiresAtMs: null,
   } as const
   let produced = 0
   let closed = 0

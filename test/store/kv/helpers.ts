@@ -60,6 +60,7 @@ export function bookkeeping(overrides: Partial<RangeMetadata> = {}): RangeMetada
     gcThreshold: v(0),
     rangeVersion: 1,
     lineage: null,
+    expiring: null,
     lastLogged: 0 as Version,
     splits: [],
     digest: 0,

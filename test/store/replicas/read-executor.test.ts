@@ -48,6 +48,7 @@ function createFixture(over: { state?: StateStore; replies?: Reply[]; limits?: L
     routes: { of: () => [], forKeys: () => [] } as unknown as Routes,
     buggify: neverBuggify,
     monotonicMs: () => 0,
+    logTimeMs: () => 0,
     markActive: () => {},
   })
   const serve = (request: GetRequest | ScanRequest) =>

@@ -88,6 +88,7 @@ const bookkeeping = {
   expiryThreshold: v(0),
   gcThreshold: v(3),
   lineage: null,
+  expiring: null,
   lastLogged: 0 as never,
   splits: [],
   digest: 6,

@@ -5,6 +5,7 @@ import { codecs } from '../../../src/common/protocol/codecs.js'
 import type { RequestOrigin } from '../../../src/common/protocol/origin.js'
 import type { ChangeLogRecord, Command, Outcome, StateRecord } from '../../../src/store/kv/types.js'
 
+const anyOptionalMs = fc.option(fc.integer({ min: 1, max: 2 ** 41 }), { nil: undefined })
 export const anyVersion = fc.maxSafeNat() as fc.Arbitrary<Version>
 /** Prefers bytes that must be escaped, and long keys. */
 export const anyKey = fc
@@ -45,9 +46,15 @@ const anyCondition = fc.oneof(
 )
 
 const anyWrite = fc.oneof(
-  fc.record({ kind: fc.constant('put'), key: anyKey, codec: anyCodec, value: anyValue }),
+  fc.record({ kind: fc.constant('put'), key: anyKey, codec: anyCodec, value: anyValue, ttlMs: anyOptionalMs }),
   fc.record({ kind: fc.constant('delete'), key: anyKey }),
-  fc.record({ kind: fc.constant('increment'), key: anyKey, by: fc.maxSafeInteger(), codec: anyCodec }),
+  fc.record({
+    kind: fc.constant('increment'),
+    key: anyKey,
+    by: fc.maxSafeInteger(),
+    codec: anyCodec,
+    ttlMs: anyOptionalMs,
+  }),
 )
 
 export const anyCommand = fc.oneof(
@@ -62,6 +69,7 @@ export const anyCommand = fc.oneof(
       conditions: fc.array(anyCondition, { maxLength: 4 }),
       writes: fc.array(anyWrite, { maxLength: 4 }),
       returnCurrent: fc.boolean(),
+      logTimeMs: anyOptionalMs,
     }),
   },
   fc.record({

@@ -20,6 +20,7 @@ import type { SnapshotThrottle } from '../snapshots/throttle.js'
 import { ReplicaLifecycle } from '../state/lifecycle.js'
 import { RepairFinalizer } from '../state/repair-finalizer.js'
 import type { StateSync } from '../state/state-sync.js'
+import { Expirer } from '../ttl/expirer.js'
 import type { RangeIdPool } from '../writes/range-id-pool.js'
 import { ConsistencyChecker } from './consistency-checker.js'
 import type { DiskSpace } from './disk-space.js'
@@ -90,11 +91,12 @@ const INTERVAL_TICKS = {
   sizes: 500,
   rangeVersions: 50,
   replay: 25,
+  expiringRanges: 50,
 } as const
 
 /**
- * Creates and schedules a node's background work: membership changes, snapshots, repairs, garbage collection, splits
- * and draining.
+ * Creates and schedules a node's background work: membership changes, snapshots, repairs, garbage collection, splits,
+ * the expiry of keys, and draining.
  */
 export class Maintenance {
   readonly lifecycle: ReplicaLifecycle
@@ -107,6 +109,7 @@ export class Maintenance {
   readonly stateRepair: StateRepair
   readonly consistency: ConsistencyChecker
   readonly splitter: Splitter
+  readonly expirer: Expirer
   readonly versions: RangeVersions
   readonly scheduler: JobScheduler
   readonly #deps: MaintenanceDeps
@@ -219,6 +222,7 @@ export class Maintenance {
     })
     this.consistency = new ConsistencyChecker({ limits, replicas, send, markActive, onDivergence })
     this.splitter = new Splitter(deps)
+    this.expirer = new Expirer({ ...deps, monotonicMs })
     const sync = (done: () => void) => stateSync.start(done)
     const snapshots = () => [...this.sender.pinnedStates, ...this.receiver.pinnedStates]
     this.scheduler = this.#jobs(
@@ -252,6 +256,8 @@ export class Maintenance {
       { everyTicks: INTERVAL_TICKS.diskSpace, isWaiting: () => diskSpace.isWaiting, run: () => diskSpace.poll() },
       { everyTicks: INTERVAL_TICKS.drain, isWaiting: () => this.#drain !== null, run: () => this.#pollDrain() },
       { everyTicks: INTERVAL_TICKS.floors, run: () => thresholds.poll() },
+      { everyTicks: INTERVAL_TICKS.expiringRanges, run: () => this.expirer.discover(recent.values()) },
+      { everyTicks: 1, isWaiting: (tick) => this.expirer.isDue(tick), run: () => this.expirer.poll() },
       fullScanJob(INTERVAL_TICKS.gc, () => this.#runGc(collector)),
       {
         everyTicks: PERIOD_TICKS,

@@ -5,6 +5,7 @@ import type { Buggify } from '../../../common/base/ports.js'
 import { requestKeys } from '../../../common/protocol/operations.js'
 import type { GetRequest, RangeRequest, ReplyError, ReplySink, ScanRequest } from '../../../common/protocol/requests.js'
 import type { Row } from '../../../common/protocol/rows.js'
+import { isOverdue } from '../../kv/ttl.js'
 import type { StoredValue } from '../../kv/types.js'
 import type { StateStore } from '../../storage/types.js'
 import { isSoleVoter } from '../configuration.js'
@@ -13,8 +14,9 @@ import { matchesDescriptor } from '../matches-descriptor.js'
 import type { StoreOutbox } from '../outbox.js'
 import type { QueueUsage } from '../queues.js'
 import type { Replica } from '../replica.js'
-import { errorReply, failure, overloaded } from '../replies.js'
+import { EXPIRY_PENDING, errorReply, failure, overloaded } from '../replies.js'
 import { noStateError } from '../state/lost-state.js'
+import { proposeExpiry } from '../ttl/propose-expiry.js'
 import { type ColdReadResult, ColdReads } from './cold-reads.js'
 import type { PendingRead } from './read-index-queue.js'
 
@@ -29,6 +31,7 @@ export interface ReadExecutorDeps {
   readonly routes: Routes
   readonly buggify: Buggify
   monotonicMs(): number
+  logTimeMs(): number
   /** Schedules the next loop iteration. */
   markActive(replica: Replica): void
 }
@@ -38,6 +41,11 @@ interface ReadContext<T> {
   readonly sink: ReplySink
   /** Returns true if the replica still has the state that was read. Otherwise restarts the read and returns false. */
   validateOrRetry(): boolean
+}
+
+interface GetContext extends ReadContext<GetRequest> {
+  /** Returns true if some rows are overdue. The read is then restarted or rejected. */
+  maybeExpire(rows: readonly (Row | null)[]): boolean
 }
 
 interface VersionedRead {
@@ -78,7 +86,7 @@ export class ReadExecutor {
    * the range. So the result is used only if none of that happened during the read (test: 'is repeated if the state
    * that it read has been replaced').
    */
-  serve(replica: Replica, read: PendingRead): void {
+  serve(replica: Replica, read: PendingRead, logTimeMs = this.#deps.logTimeMs()): void {
     const { request, sink, expiresAt } = read
     if (!sink.isAwaited(request.id)) return this.#reject(request, sink, failure('CANCELLED', 'the read was cancelled'))
     if (expiresAt <= this.#deps.monotonicMs()) {
@@ -96,11 +104,34 @@ export class ReadExecutor {
       this.#deps.markActive(replica)
       return false
     }
-    if (request.kind === 'get') this.#get(replica, { request, sink, validateOrRetry })
+    const maybeExpire = (rows: readonly (Row | null)[]) => this.#maybeExpire(replica, read, { rows, logTimeMs })
+    if (request.kind === 'get') this.#get(replica, { request, sink, validateOrRetry, maybeExpire })
     else this.#scan(replica, { request, sink, validateOrRetry })
   }
 
-  #get(replica: Replica, { request, sink, validateOrRetry }: ReadContext<GetRequest>): void {
+  /**
+   * Keeps a get of the latest values from returning overdue rows: deletes them, and then reads again. Merely hiding them
+   * would let the keys come back under a leader whose clock is behind. The second read judges by the same time, so that
+   * keys that expire one after another cannot starve it.
+   */
+  #maybeExpire(
+    replica: Replica,
+    read: PendingRead,
+    { rows, logTimeMs }: { rows: readonly (Row | null)[]; logTimeMs: number },
+  ): boolean {
+    const { request, sink } = read
+    if (replica.machine.bookkeeping.expiring === null || !readsLatest(request)) return false
+    const overdue = rows.filter((row): row is Row => row !== null && isOverdue(row, logTimeMs))
+    if (overdue.length === 0) return false
+    proposeExpiry(replica, overdue, (remaining) => {
+      if (remaining.length > 0) this.#reject(request, sink, EXPIRY_PENDING)
+      else this.serve(replica, read, logTimeMs)
+    })
+    this.#deps.markActive(replica)
+    return true
+  }
+
+  #get(replica: Replica, { request, sink, validateOrRetry, maybeExpire }: GetContext): void {
     const version = replica.clock
     const records = request.keys.map((key) => ({ key, storage: replica.storageOf(key) }))
     const cached = records.map((record) => this.#deps.state.peek(record))
@@ -109,6 +140,7 @@ export class ReadExecutor {
       .map(({ storage, key }) => ({ storage, key, upTo: version }))
     const answer = (found: readonly (StoredValue | null)[]): void => {
       const rows = this.#rows(request.keys, cached, found)
+      if (maybeExpire(rows)) return
       this.#deps.outbox.reply(sink, { kind: 'rows', id: request.id, version, rows })
     }
     if (lookups.length === 0) return answer([])
@@ -241,7 +273,11 @@ export class ReadExecutor {
   }
 }
 
+function readsLatest({ weak }: GetRequest | ScanRequest): boolean {
+  return weak === undefined || weak.kind === 'leaderLease'
+}
+
 function toRow(key: Key, stored: StoredValue | null): Row | null {
   if (stored === null || stored.value === null) return null
-  return { key, version: stored.version, codec: stored.codec, value: stored.value }
+  return { key, version: stored.version, codec: stored.codec, value: stored.value, expiresAt: stored.expiresAt }
 }

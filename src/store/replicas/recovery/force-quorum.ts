@@ -86,7 +86,17 @@ function bookkeepingOf(
   const threshold = nextVersion(maxVersion(now, source?.raft.lastTimestamp ?? NO_VERSION))
   const empty = initialBookkeeping(descriptor)
   const { rangeVersion, digest } = source?.machine.bookkeeping ?? empty
-  return { ...empty, rangeVersion, digest, clock: threshold, expiryThreshold: threshold, gcThreshold: threshold }
+  // The source's own span of expiring keys would miss the stored records that it had not applied.
+  const expiring = source === null || replacement.range === META_RANGE ? null : replacement.span
+  return {
+    ...empty,
+    expiring,
+    rangeVersion,
+    digest,
+    clock: threshold,
+    expiryThreshold: threshold,
+    gcThreshold: threshold,
+  }
 }
 
 /** The first entry of a recovered meta range. It raises the id counters past any allocations that were lost. */

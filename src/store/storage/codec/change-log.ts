@@ -1,5 +1,5 @@
 import { crc32 } from 'node:zlib'
-import { assertNever } from '../../../common/base/assert.js'
+import { assert, assertNever } from '../../../common/base/assert.js'
 import type { Key, RangeId, SessionId, Version } from '../../../common/base/ids.js'
 import { codecNumber, storedCodecOf } from '../../../common/protocol/codecs.js'
 import type { FailedCondition } from '../../../common/protocol/conditions.js'
@@ -92,6 +92,7 @@ export function decodeChangeLogRecord(physicalKey: Uint8Array, stored: Uint8Arra
 }
 
 function writeOutcome(outcome: Outcome): void {
+  assert(outcome.kind !== 'overdue', 'a rejection is never recorded')
   writer.uint8(Kind[outcome.kind])
   switch (outcome.kind) {
     case 'written':

@@ -1,17 +1,17 @@
 import { crc32 } from 'node:zlib'
-import type { Key, RangeId, Version } from '../../../common/base/ids.js'
-import { codecNumber, storedCodecOf } from '../../../common/protocol/codecs.js'
+import type { RangeId, Version } from '../../../common/base/ids.js'
 import { ByteReader, ByteWriter } from '../../../common/protocol/log/bytes.js'
 import { CorruptionError } from '../../../common/protocol/log/errors.js'
 import type { StateRecord } from '../../kv/types.js'
 import { changeLogKey } from '../state/keys.js'
 import type { StateChunk } from '../types.js'
 import { decodeChangeLogRecord, encodeChangeLogRecord } from './change-log.js'
+import { readStateRecord, writeStateRecord } from './fields.js'
 import { FORMAT, readFlags, readFormat, writeFlags } from './header.js'
 
 // Layout of a snapshot chunk:
 //   format (1 byte), CRC-32 of the rest (4 bytes), flags (see header.ts)
-//   record count, then for each: key, version, codec tag, tombstone flag, value
+//   record count, then the records (see fields.ts)
 //   change log record count, then for each: range id, timestamp, value as stored (see change-log.ts)
 
 const FORMAT_BYTES = 1
@@ -27,13 +27,7 @@ export function encodeChunk({ records, changeLogs }: StateChunk): Uint8Array {
   writer.uint32(0)
   writeFlags(writer, 0)
   writer.varint(records.length)
-  for (const { key, version, codec, value } of records) {
-    writer.binary(key)
-    writer.uint56(version)
-    writer.uint8(codecNumber(codec))
-    writer.uint8(value === null ? 1 : 0)
-    if (value !== null) writer.blob(value)
-  }
+  for (const record of records) writeStateRecord(writer, record)
   writer.varint(changeLogs.length)
   for (const { range, record } of changeLogs) {
     writer.uint56(range)
@@ -54,12 +48,7 @@ export function decodeChunk(bytes: Uint8Array): StateChunk {
   }
   readFlags(reader, 'a snapshot chunk', 0)
   const records: StateRecord[] = []
-  for (let remaining = reader.count(); remaining > 0; remaining--) {
-    const key = reader.binary() as Key
-    const version = reader.uint56() as Version
-    const codec = storedCodecOf(reader.uint8())
-    records.push({ key, version, codec, value: reader.uint8() === 1 ? null : reader.blobView() })
-  }
+  for (let remaining = reader.count(); remaining > 0; remaining--) records.push(readStateRecord(reader))
   const changeLogs: StateChunk['changeLogs'][number][] = []
   for (let remaining = reader.count(); remaining > 0; remaining--) {
     const range = reader.uint56() as RangeId

@@ -52,6 +52,8 @@ const counters: readonly AllocateCommand['counter'][] = ['range', 'node']
 
 /** A command flag: an origin follows, which is the client session and sequence number used to detect retries. */
 const HAS_ORIGIN = 1
+/** A flag of write commands: the leader's log time follows the batch. */
+const HAS_LOG_TIME = 0x80
 
 const writer = new ByteWriter()
 const sessions = new SessionIdEncoder()
@@ -91,8 +93,9 @@ export function decodeCommands(payload: Uint8Array): readonly Command[] {
 function writeCommand(command: Command): void {
   switch (command.kind) {
     case 'write':
-      writeClientCommandHeader(Kind.write, command)
+      writeClientCommandHeader(Kind.write, command, command.logTimeMs === undefined ? 0 : HAS_LOG_TIME)
       encodeLogBatch(writer, command)
+      if (command.logTimeMs !== undefined) writer.uint56(command.logTimeMs)
       return
     case 'split':
       writeClientCommandHeader(Kind.split, command)
@@ -145,8 +148,12 @@ function writeCommandHeader(kind: number, version: Version, flags: number): void
 }
 
 /** Writes the fields shared by all commands that can come from a client. */
-function writeClientCommandHeader(kind: number, { version, origin, generation }: WriteCommand | SplitCommand): void {
-  writeCommandHeader(kind, version, origin === null ? 0 : HAS_ORIGIN)
+function writeClientCommandHeader(
+  kind: number,
+  { version, origin, generation }: WriteCommand | SplitCommand,
+  flags = 0,
+): void {
+  writeCommandHeader(kind, version, origin === null ? flags : flags | HAS_ORIGIN)
   if (origin !== null) writeOrigin(writer, sessions, origin)
   writer.varint(generation)
 }
@@ -155,14 +162,14 @@ function readCommand(reader: ByteReader, sessionIds: SessionId[]): Command {
   const kind = reader.uint8()
   const flags = reader.uint8()
   const version = reader.uint56() as Version
-  const known = kind === Kind.write || kind === Kind.split ? HAS_ORIGIN : 0
+  const known = kind === Kind.write ? HAS_ORIGIN | HAS_LOG_TIME : kind === Kind.split ? HAS_ORIGIN : 0
   if ((flags & ~known) !== 0)
     throw new UnknownFormatError(`a command of kind ${kind} has unknown flags 0x${flags.toString(16)}`)
   switch (kind) {
     case Kind.write:
-      return readWrite(reader, sessionIds, { version, hasOrigin: flags !== 0 })
+      return readWrite(reader, sessionIds, { version, flags })
     case Kind.split:
-      return readSplit(reader, sessionIds, { version, hasOrigin: flags !== 0 })
+      return readSplit(reader, sessionIds, { version, flags })
     case Kind.expiryThreshold:
       return { kind: 'expiryThreshold', version, threshold: reader.uint56() as Version }
     case Kind.publish:
@@ -183,21 +190,32 @@ function readCommand(reader: ByteReader, sessionIds: SessionId[]): Command {
 }
 
 function readWrite(reader: ByteReader, sessionIds: SessionId[], start: CommandHeader): WriteCommand {
-  const origin = start.hasOrigin ? readOrigin(reader, sessionIds) : null
+  const origin = (start.flags & HAS_ORIGIN) !== 0 ? readOrigin(reader, sessionIds) : null
   const generation = reader.varint() as Generation
   const { order, conditions, writes, returnCurrent } = decodeLogBatch(reader)
-  return { kind: 'write', version: start.version, origin, order, generation, conditions, writes, returnCurrent }
+  const logTimeMs = (start.flags & HAS_LOG_TIME) === 0 ? undefined : reader.uint56()
+  return {
+    kind: 'write',
+    version: start.version,
+    logTimeMs,
+    origin,
+    order,
+    generation,
+    conditions,
+    writes,
+    returnCurrent,
+  }
 }
 
-function readSplit(reader: ByteReader, sessionIds: SessionId[], { version, hasOrigin }: CommandHeader): SplitCommand {
-  const origin = hasOrigin ? readOrigin(reader, sessionIds) : null
+function readSplit(reader: ByteReader, sessionIds: SessionId[], { version, flags }: CommandHeader): SplitCommand {
+  const origin = (flags & HAS_ORIGIN) !== 0 ? readOrigin(reader, sessionIds) : null
   const generation = reader.varint() as Generation
   return { kind: 'split', version, origin, generation, ...decodeLogSplit(reader) }
 }
 
 interface CommandHeader {
   readonly version: Version
-  readonly hasOrigin: boolean
+  readonly flags: number
 }
 
 function readPublish(reader: ByteReader, version: Version): PublishCommand {

@@ -1,9 +1,11 @@
 import { assert } from '../../../common/base/assert.js'
 import type { Descriptor, NodeInfo, ReplicaDescriptor, ReplicaRole } from '../../../common/base/descriptor.js'
 import type { Generation, Key, NodeId, RangeId, ReplicaId, SessionId, Version } from '../../../common/base/ids.js'
+import { codecNumber, storedCodecOf } from '../../../common/protocol/codecs.js'
 import type { ByteReader, ByteWriter } from '../../../common/protocol/log/bytes.js'
 import { CorruptionError, UnknownFormatError } from '../../../common/protocol/log/errors.js'
 import type { RequestOrigin } from '../../../common/protocol/origin.js'
+import type { StateRecord } from '../../kv/types.js'
 
 // Binary encodings of the structures inside Raft entries and change log records. A request's `origin` identifies it
 // across retries, by client session and sequence number.
@@ -128,4 +130,27 @@ export function readNode(reader: ByteReader): NodeInfo {
     peerAddress: reader.text(),
     pid: reader.varint(),
   }
+}
+
+/** What follows the key, version and codec of a record. These tags are stored on disk and must never change. */
+const Content = { value: 0, tombstone: 1, valueAndDeadline: 2 } as const
+
+export function writeStateRecord(writer: ByteWriter, { key, version, codec, value, expiresAt }: StateRecord): void {
+  writer.binary(key)
+  writer.uint56(version)
+  writer.uint8(codecNumber(codec))
+  if (value === null) return writer.uint8(Content.tombstone)
+  writer.uint8(expiresAt === undefined ? Content.value : Content.valueAndDeadline)
+  writer.blob(value)
+  if (expiresAt !== undefined) writer.uint56(expiresAt)
+}
+
+/** The record's value is a view of the reader's bytes. */
+export function readStateRecord(reader: ByteReader): StateRecord {
+  const key = reader.binary() as Key
+  const version = reader.uint56() as Version
+  const codec = storedCodecOf(reader.uint8())
+  const content = reader.uint8()
+  const value = content === Content.tombstone ? null : reader.blobView()
+  return { key, version, codec, value, expiresAt: content === Content.valueAndDeadline ? reader.uint56() : undefined }
 }

@@ -8,14 +8,18 @@ import { crc32OfPrefix } from './crc32.js'
 import { FORMAT, readPayloadHeader } from './header.js'
 
 // Layout of an MVCC record's value: header (see header.ts; required flag 1 marks a tombstone), codec tag (1 byte), user
-// value, and a CRC-32 (4 bytes) that covers the physical key and all of the above.
+// value, the deadline (6 bytes, only with required flag 2), and a CRC-32 (4 bytes) that covers the physical key and all
+// of the above.
 
 const TOMBSTONE = 1
+const EXPIRES = 2
+const DEADLINE_BYTES = 6
 const HEADER_BYTES = 4
 const CHECKSUM_BYTES = 4
 
 export function recordValueLength(record: StateRecord): number {
-  return HEADER_BYTES + (record.value === null ? 0 : record.value.length) + CHECKSUM_BYTES
+  const deadlineBytes = record.expiresAt === undefined ? 0 : DEADLINE_BYTES
+  return HEADER_BYTES + (record.value === null ? 0 : record.value.length) + deadlineBytes + CHECKSUM_BYTES
 }
 
 /**
@@ -28,7 +32,7 @@ export function writeRecordValue(
   record: StateRecord,
 ): number {
   bytes[valueAt] = FORMAT
-  bytes[valueAt + 1] = record.value === null ? TOMBSTONE : 0
+  bytes[valueAt + 1] = (record.value === null ? TOMBSTONE : 0) | (record.expiresAt === undefined ? 0 : EXPIRES)
   bytes[valueAt + 2] = 0
   bytes[valueAt + 3] = codecNumber(record.codec)
   let offset = valueAt + HEADER_BYTES
@@ -36,6 +40,7 @@ export function writeRecordValue(
     bytes.set(record.value, offset)
     offset += record.value.length
   }
+  if (record.expiresAt !== undefined) offset = bytes.writeUIntBE(record.expiresAt, offset, DEADLINE_BYTES)
   return bytes.writeUInt32BE(crc32(bytes.subarray(keyAt, offset)), offset)
 }
 
@@ -43,6 +48,7 @@ export interface RecordValue {
   readonly codec: Codec
   /** A view of the decoded bytes; null for a tombstone. */
   readonly value: Uint8Array | null
+  readonly expiresAt: number | undefined
 }
 
 /** Verifies the checksum and format of a stored value, then decodes it. Throws CorruptionError or UnknownFormatError. */
@@ -53,7 +59,10 @@ export function decodeRecordValue(physicalKey: Uint8Array, stored: Uint8Array): 
   const checksum = ((stored[end]! << 24) | (stored[end + 1]! << 16) | (stored[end + 2]! << 8) | stored[end + 3]!) >>> 0
   if (checksum !== actual) throw new CorruptionError('a state record has a wrong checksum')
   const reader = new ByteReader(stored, 0, end)
-  const flags = readPayloadHeader(reader, 'a state record', TOMBSTONE)
+  const flags = readPayloadHeader(reader, 'a state record', TOMBSTONE | EXPIRES)
   const codec = storedCodecOf(reader.uint8())
-  return { codec, value: (flags & TOMBSTONE) !== 0 ? null : reader.bytesView(reader.remaining) }
+  if ((flags & TOMBSTONE) !== 0) return { codec, value: null, expiresAt: undefined }
+  if ((flags & EXPIRES) === 0) return { codec, value: reader.bytesView(reader.remaining), expiresAt: undefined }
+  const value = reader.bytesView(Math.max(0, reader.remaining - DEADLINE_BYTES))
+  return { codec, value, expiresAt: reader.bytesView(DEADLINE_BYTES).reduce((sum, byte) => sum * 256 + byte, 0) }
 }

@@ -9,7 +9,7 @@ const TWO_32 = 0x1_0000_0000
 
 // Layout of a record in the ring: a header of 32-bit words at the offsets below, then the key and the value. LENGTH
 // counts words; a negative length marks unused space up to the end of the ring. FLAGS holds the codec and the bits
-// defined further down.
+// defined further down. A record with a deadline ends with two more words.
 const LENGTH = 0
 const HASH = 1
 const STORAGE = 2
@@ -26,6 +26,8 @@ const ABSENT = 0x100
 const TOMBSTONE = 0x200
 /** The record was removed from the index, and only occupies space until the ring's tail passes it. */
 const DEAD = 0x400
+const EXPIRES = 0x800
+const DEADLINE_WORDS = 2
 
 type CacheLimits = Pick<Limits, 'latestCacheBytes' | 'latestCacheValueBytesMax' | 'hit' | 'exceeds'>
 
@@ -94,7 +96,9 @@ export class LatestCache {
     const length = words[offset + VALUE_LENGTH]!
     const value = Buffer.allocUnsafe(length)
     value.set(this.#ring.subarray(from, from + length))
-    return { version, value, codec }
+    const end = offset + words[offset + LENGTH]!
+    const expiresAt = (flags & EXPIRES) === 0 ? undefined : words[end - 2]! * TWO_32 + (words[end - 1]! >>> 0)
+    return { version, value, codec, expiresAt }
   }
 
   /** Sets the newest record of a key. Null records that the key does not exist. */
@@ -106,7 +110,9 @@ export class LatestCache {
     const value = record === null ? null : record.value
     const valueLength = value === null ? 0 : value.length
     if (this.#limits.exceeds('latestCacheValueBytesMax', valueLength)) return
-    const length = HEADER_WORDS + Math.ceil((key.length + valueLength) / WORD)
+    const expiresAt = record?.expiresAt
+    const length =
+      HEADER_WORDS + Math.ceil((key.length + valueLength) / WORD) + (expiresAt === undefined ? 0 : DEADLINE_WORDS)
     if (!this.#reserve(length)) return
     const offset = this.#head
     this.#head += length
@@ -120,6 +126,11 @@ export class LatestCache {
     words[offset + VERSION_HIGH] = record === null ? 0 : Math.floor(record.version / TWO_32)
     words[offset + VERSION_LOW] = record === null ? 0 : record.version
     words[offset + FLAGS] = record === null ? ABSENT : codecNumber(record.codec) | (value === null ? TOMBSTONE : 0)
+    if (expiresAt !== undefined) {
+      words[offset + FLAGS]! |= EXPIRES
+      words[offset + length - 2] = Math.floor(expiresAt / TWO_32)
+      words[offset + length - 1] = expiresAt
+    }
     const ring = this.#ring
     let byte = (offset + HEADER_WORDS) * WORD
     for (let i = 0; i < key.length; i++) ring[byte++] = key.charCodeAt(i)

@@ -194,7 +194,7 @@ export class PageScan {
   #maybeEmit(record: StateRecord | null): boolean {
     if (record === null || record.value === null) return true
     const { keysOnly, bytesMax } = this.#page
-    const { key, version, codec } = record
+    const { key, version, codec, expiresAt } = record
     const value = keysOnly ? new Uint8Array() : record.value
     const bytes = key.length + value.length
     if (this.#isFull()) return false
@@ -202,7 +202,7 @@ export class PageScan {
       this.#work.limits.hit('scanBytesMax')
       return false
     }
-    this.#rows.push({ key, version, codec, value })
+    this.#rows.push({ key, version, codec, value, expiresAt })
     this.#bytes += bytes
     return true
   }

@@ -9,8 +9,8 @@ import { decodeRecordKey } from './keys.js'
 export function readRecord(row: DbRow): StateRecord {
   try {
     const { key, version } = decodeRecordKey(row.key)
-    const { codec, value } = decodeRecordValue(row.key, row.value)
-    return { key, version, codec, value }
+    const { codec, value, expiresAt } = decodeRecordValue(row.key, row.value)
+    return { key, version, codec, value, expiresAt }
   } catch (error) {
     throw withKey(error, row)
   }
@@ -24,8 +24,8 @@ export function readStored(rows: readonly (DbRow | null)[]): {
   try {
     const found = rows.map((row) => {
       if (row === null) return null
-      const { version, value, codec } = readRecord(row)
-      return { version, value, codec }
+      const { version, value, codec, expiresAt } = readRecord(row)
+      return { version, value, codec, expiresAt }
     })
     return { decodeError: null, found }
   } catch (decodeError) {

@@ -25,9 +25,9 @@ export class WriteBuffer {
       keys = new Map()
       this.#newest.set(storage, keys)
     }
-    const { key, version, codec } = record
+    const { key, version, codec, expiresAt } = record
     const older = keys.get(key) ?? null
-    const added: BufferedRecord = { storage, key, version, codec, value, older, newer: null }
+    const added: BufferedRecord = { storage, key, version, codec, value, expiresAt, older, newer: null }
     if (older !== null) older.newer = added
     keys.set(key, added)
     return added
@@ -64,5 +64,5 @@ export class WriteBuffer {
 
 /** Copies the record without its links, which would keep other records in memory. */
 function storedOf(record: BufferedRecord | undefined): StoredValue | undefined {
-  return record && { version: record.version, value: record.value, codec: record.codec }
+  return record && { version: record.version, value: record.value, codec: record.codec, expiresAt: record.expiresAt }
 }

@@ -108,7 +108,7 @@ export class RecordsModel {
 }
 
 export function isSameRecord(a: StateRecord, b: StateRecord): boolean {
-  return a.codec === b.codec && isSameValue(a.value, b.value)
+  return a.codec === b.codec && a.expiresAt === b.expiresAt && isSameValue(a.value, b.value)
 }
 
 function isSameValue(a: Uint8Array | null, b: Uint8Array | null): boolean {
@@ -117,17 +117,22 @@ function isSameValue(a: Uint8Array | null, b: Uint8Array | null): boolean {
 
 /**
  * An independent implementation of the record digest, written from the format's description: a CRC-32 over the version
- * (7 bytes), the codec (1 byte), the key length (LEB128), the key and the value.
+ * (7 bytes), the codec (1 byte), the key length (LEB128), the key, any deadline (7 bytes) and the value.
  */
-function digestOf({ key, version, codec, value }: StateRecord): number {
+function digestOf({ key, version, codec, value, expiresAt }: StateRecord): number {
   const head = [value === null ? TOMBSTONE : codecs.indexOf(codec)]
   for (let rest = key.length; ; rest >>= 7) {
     head.push(rest < 0x80 ? rest : (rest & 0x7f) | 0x80)
     if (rest < 0x80) break
   }
-  const stamp = Buffer.alloc(7)
-  stamp.writeUIntBE(Math.floor(version / 2 ** 32), 0, 3)
-  stamp.writeUInt32BE(version % 2 ** 32, 3)
-  const start = crc32(Buffer.from(key, 'latin1'), crc32(Buffer.from(head), crc32(stamp)))
+  const deadline = expiresAt === undefined ? [] : [uint56(expiresAt)]
+  const start = crc32(Buffer.concat([uint56(version), Buffer.from(head), Buffer.from(key, 'latin1'), ...deadline]))
   return value === null ? start : crc32(value, start)
+}
+
+function uint56(value: number): Buffer {
+  const bytes = Buffer.alloc(7)
+  bytes.writeUIntBE(Math.floor(value / 2 ** 32), 0, 3)
+  bytes.writeUInt32BE(value % 2 ** 32, 3)
+  return bytes
 }

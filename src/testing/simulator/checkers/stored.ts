@@ -23,11 +23,12 @@ export function checkStored(
     const expected = model.visible(descriptor.span, at)
     const where = `range ${range} on ${endpoint}`
     if (!violations.require(rows !== null, () => `${where} can't be read`)) return done()
-    for (const { key, version, codec, value } of rows!) {
+    for (const row of rows!) {
+      const { key, version } = row
       const record = expected.get(key)
       expected.delete(key)
       violations.require(
-        record !== undefined && record.version === version && isSameRecord(record, { key, version, codec, value }),
+        record !== undefined && record.version === version && isSameRecord(record, row),
         () =>
           `${where} holds ${JSON.stringify(key)} at version ${version}; expected ${record === undefined ? 'no row' : `version ${record.version}`}`,
       )

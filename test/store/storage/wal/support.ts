@@ -122,6 +122,7 @@ export function checkpoint(range: number, truncated: { index: number; term: numb
       gcThreshold: 0 as Version,
       rangeVersion: 1,
       lineage,
+      expiring: null,
       lastLogged: 0 as Version,
       splits: [position],
       digest: 2 ** 47 + 1,

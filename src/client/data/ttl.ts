@@ -1,0 +1,20 @@
+import { type Duration, durationMs } from '../../common/base/duration.js'
+
+/** The option that makes a key expire. */
+export interface TtlOptions {
+  /**
+   * Deletes the key after this time, from 1 ms to 100 years, measured by the cluster's clock. A put replaces the key's
+   * expiry, so a put without `ttl` removes it. An increment sets it only when it creates the key.
+   *
+   * Linearizable gets, conditions and increments never see an expired key. Scans, snapshots, follower reads and stale
+   * reads see it until it is deleted, usually within 100 ms. Watchers receive that delete.
+   *
+   * @defaultValue no expiry
+   */
+  readonly ttl?: Duration
+}
+
+/** Validates the `ttl` option, and converts it to milliseconds. */
+export function ttlMsOf({ ttl }: TtlOptions): number | undefined {
+  return ttl === undefined ? undefined : durationMs('ttl', ttl, { minMs: 1 })
+}
