@@ -8,7 +8,7 @@ try {
   // Fails if somebody changed the cart since it was read. Version 0 means that the key must not exist.
   const { version } = await db.put([user, 'cart'], { items: ['pen'] }, { ifVersion: cart?.version ?? 0 })
 
-  // A batch is atomic. All its keys must be in one range, and each can be written only once.
+  // A batch is atomic, even across ranges. It can write each key only once.
   const { results } = await db.batch([
     { check: [user, 'cart'], ifVersion: version },
     { put: [user, 'ordered'], value: new Date() },

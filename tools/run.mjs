@@ -88,6 +88,10 @@ const tasks = {
         about: 'every interleaving of messages and faults in a quiescent range',
         program: 'test/store/raft/quiescence/run.js',
       },
+      transactions: {
+        about: 'transactions under faults of clients and nodes',
+        program: 'test/sim/transactions/run.js',
+      },
       entities: { about: 'entities under faults of hosts and nodes', program: 'test/sim/entities/run.js' },
       workflows: {
         about: 'random workflows and a consumer under faults of hosts and nodes',

@@ -1,7 +1,7 @@
 // The data set and the core workloads of the Yahoo! Cloud Serving Benchmark (Cooper et al., 2010). A record is one
 // incompressible value of 1 KiB, which an update rewrites completely. Every read checks what it gets.
 import { randomBytes } from 'node:crypto'
-import { type Holdfast, HoldfastError } from '../../src/client/index.js'
+import type { Holdfast } from '../../src/client/index.js'
 import { MiB, rowKey } from './dataset.js'
 import { forEachConcurrently } from './load.js'
 
@@ -42,12 +42,7 @@ export class Ycsb {
       const { batch } = order[n]!
       const first = Math.floor(batch / stride) * ROWS_PER_MIB + (batch % stride)
       const rows = Array.from({ length: ROWS_PER_BATCH }, (_, index) => first + index * stride)
-      try {
-        await db.batch(rows.map((row) => ({ put: rowKey(row), value: this.#value(row) })))
-      } catch (error) {
-        if (!(error instanceof HoldfastError) || error.code !== 'CROSSES_RANGES') throw error
-        await Promise.all(rows.map((row) => db.put(rowKey(row), this.#value(row))))
-      }
+      await db.batch(rows.map((row) => ({ put: rowKey(row), value: this.#value(row) })))
     })
   }
 

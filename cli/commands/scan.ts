@@ -14,7 +14,7 @@ import {
   rawOption,
   readOptionsOf,
 } from '../input/arguments.js'
-import { parseKey, showKey } from '../input/keys.js'
+import { parseSpan, type SpanCommandOptions, showKey } from '../input/keys.js'
 import { entryToJson, showValue } from '../input/values.js'
 import { oneLine, table } from '../output/tables.js'
 import { writeLine } from '../output/terminal.js'
@@ -24,16 +24,11 @@ const LIMIT_DEFAULT = 100
 const LIMIT_MAX = Number.MAX_SAFE_INTEGER - 1
 const TABLE_ROWS = 1_000
 
-interface ScanCommandOptions extends ClusterOptions, ReadCommandOptions {
-  readonly prefix?: string
-  readonly start?: string
-  readonly end?: string
+interface ScanCommandOptions extends ClusterOptions, ReadCommandOptions, SpanCommandOptions {
   readonly limit: number
   readonly reverse?: true
   readonly keysOnly?: true
-  readonly keyType?: 'raw' | 'tuple' | 'all'
   readonly includeInternal?: true
-  readonly raw?: true
 }
 
 export function scanCommand(context: Context): Command {
@@ -78,14 +73,8 @@ data exactly, use "holdfast export".`,
 }
 
 function scanOptions(options: ScanCommandOptions): ScanOptions {
-  const keys = Object.entries({ prefix: options.prefix, start: options.start, end: options.end })
-    .filter((pair): pair is [string, string] => pair[1] !== undefined)
-    .map(([name, text]) => [name, parseKey(text, options)] as const)
-  // With a bound, the SDK infers the key type from it.
-  const { keyType } = options
   return {
-    ...Object.fromEntries(keys),
-    ...(keyType && { keyType }),
+    ...parseSpan(options),
     limit: options.limit + 1,
     raw: true,
     includeInternal: options.includeInternal,

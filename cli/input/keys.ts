@@ -1,6 +1,7 @@
 import { parseJson } from '../../src/client/data/json-text.js'
 import { keyFromJson } from '../../src/client/data/key-json.js'
 import type { KeyInput } from '../../src/client/index.js'
+import type { SpanOptions } from '../../src/client/scans/spans.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
 
 /**
@@ -42,4 +43,22 @@ export function splitKeyList(text: string): string[] {
 export function showKey(json: unknown): string {
   if (json === null) return '∞'
   return typeof json === 'string' && json !== '' ? json : JSON.stringify(json)
+}
+
+/** The flags that select a span of keys. */
+export interface SpanCommandOptions {
+  readonly prefix?: string
+  readonly start?: string
+  readonly end?: string
+  readonly keyType?: 'raw' | 'tuple' | 'all'
+  readonly raw?: true
+}
+
+export function parseSpan(options: SpanCommandOptions): SpanOptions {
+  const { prefix, start, end, keyType } = options
+  const bounds = Object.entries({ prefix, start, end })
+    .filter((pair): pair is [string, string] => pair[1] !== undefined)
+    .map(([name, text]) => [name, parseKey(text, options)] as const)
+  // With a bound, the SDK infers the key type from it.
+  return { ...Object.fromEntries(bounds), ...(keyType && { keyType }) }
 }

@@ -1,10 +1,11 @@
+import { onAbort } from '../common/base/abort.js'
 import { invalidArgument } from '../common/base/arguments.js'
-import type { NodeInfo } from '../common/base/descriptor.js'
+import type { NodeInfo, Span } from '../common/base/descriptor.js'
 import { parseDuration } from '../common/base/duration.js'
 import { HoldfastError } from '../common/base/errors.js'
 import type { Key, NodeId, RangeId, Version } from '../common/base/ids.js'
 import type { Limits } from '../common/base/limits.js'
-import type { Clock } from '../common/base/ports.js'
+import type { Clock, Random } from '../common/base/ports.js'
 import { keyToHex } from '../common/protocol/checks.js'
 import { type ConfigureBody, configure } from '../common/protocol/configure.js'
 import type { PlacementBody, PlacementReplyBody } from '../common/protocol/placement.js'
@@ -17,11 +18,12 @@ import type { WriteResults } from '../common/protocol/writes.js'
 import type { CallBody, CallResult, ChangesBody, Completion, CoreCallOptions } from './calls/call.js'
 import { validateGet, validatePage, validateWrite } from './calls/checks.js'
 import { GetCollector } from './calls/get-collector.js'
+import { stampOf } from './calls/read-stamp.js'
 import { pageSpan } from './calls/requests.js'
 import { ChangeFeed } from './changes/feed.js'
 import type { FeedDeps, FeedRequest, StoredBatch } from './changes/ports.js'
 import type { ClientCoreOptions } from './core-options.js'
-import { rangeUnreachable, unexpectedReply, unknownRange } from './errors.js'
+import { cancelled, rangeUnreachable, unexpectedReply, unknownRange } from './errors.js'
 import { RecoveryCoordinator } from './recovery/recovery.js'
 import { Dispatcher } from './routing/dispatcher.js'
 import { type Page, type PageRequest, pageOf } from './scans/pages.js'
@@ -51,8 +53,10 @@ export interface CoreWriteResult extends WriteResults {
  */
 export class ClientCore {
   readonly #dispatcher: Dispatcher
-  readonly #limits: Limits
-  readonly #clock: Clock
+  readonly limits: Limits
+  readonly clock: Clock
+  readonly random: Random
+  readonly #closing = new AbortController()
   /**
    * The result of the last full route listing, which transfers use to find a range by id. A range's start key never
    * changes.
@@ -62,14 +66,39 @@ export class ClientCore {
 
   constructor(options: ClientCoreOptions) {
     this.#dispatcher = new Dispatcher(options)
-    this.#limits = options.limits
-    this.#clock = options.clock
+    this.limits = options.limits
+    this.clock = options.clock
+    this.random = options.random
     this.defaultTimeoutMs = options.defaultTimeoutMs
+  }
+
+  /** Aborts when the client is closed. Its reason is a CANCELLED error. */
+  get closed(): AbortSignal {
+    return this.#closing.signal
+  }
+
+  /** Waits for `ms`. Fails with CANCELLED as soon as `signal` aborts or the client is closed. */
+  sleep(ms: number, signal?: AbortSignal): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const wake = (): void => {
+        for (const stop of stops) stop()
+        if (this.closed.aborted) reject(this.closed.reason)
+        else if (signal?.aborted) reject(cancelled(signal))
+        else resolve()
+      }
+      const stops = [this.clock.setTimer(ms, wake), onAbort(signal, wake), onAbort(this.closed, wake)]
+      if (this.closed.aborted || signal?.aborted) wake()
+    })
+  }
+
+  /** Cuts a span at the range boundaries that this client knows. A piece may still cover several ranges. */
+  divide(span: Span): Span[] {
+    return this.#dispatcher.routes.divide(span)
   }
 
   /** The largest `limit` of a page. */
   get pageRowsMax(): number {
-    return this.#limits.scanRowsMax
+    return this.limits.scanRowsMax
   }
 
   /** The addresses of all endpoints and known nodes, responsive ones first. */
@@ -96,20 +125,26 @@ export class ClientCore {
   }
 
   /**
-   * Returns rows in the order of the keys, with null for missing keys. Each range is read at its own point in time.
+   * Returns rows in the order of the keys, with null for missing keys. Each range is read at its own point in time,
+   * or at version `at`.
+   *
    * `hold` reserves memory: it is called with the size of arriving rows, and can abort the get by throwing a
    * HoldfastError.
    */
   get(
     keys: readonly Key[],
-    call: CoreCallOptions & { readonly hold?: (bytes: number) => void } = {},
+    call: CoreCallOptions & { readonly hold?: (bytes: number) => void; readonly at?: Version } = {},
   ): Promise<readonly (Row | null)[]> {
     const rejection = validateGet(keys)
     if (rejection !== null) return Promise.reject(rejection)
     if (keys.length === 0) return Promise.resolve([])
     return new Promise((done, failed) => {
-      const collector = new GetCollector({ count: keys.length, hold: call.hold, done, failed })
-      this.#dispatcher.start({ kind: 'get', keys, resultIndexes: null, weak: call.weak }, call, collector)
+      const collector = new GetCollector({ count: keys.length, hold: call.hold, onStamp: call.onStamp, done, failed })
+      this.#dispatcher.start(
+        { kind: 'get', keys, resultIndexes: null, weak: call.weak, at: call.at, transaction: call.transaction },
+        call,
+        collector,
+      )
     })
   }
 
@@ -117,7 +152,7 @@ export class ClientCore {
   scanner(request: SpanScanRequest, call: CoreCallOptions = {}): SpanScanner {
     const { wheel } = this.#dispatcher
     const scanPage: SpanScannerDeps['scanPage'] = (page, options) => this.scanPage(page, options)
-    return new SpanScanner({ limits: this.#limits, clock: this.#clock, wheel, scanPage }, request, call)
+    return new SpanScanner({ limits: this.limits, clock: this.clock, wheel, scanPage }, request, call)
   }
 
   /**
@@ -125,15 +160,17 @@ export class ClientCore {
    * range is the same.
    */
   scanPage(page: PageRequest, call: CoreCallOptions = {}): Promise<Page> {
-    const { at = null, bytesMax = this.#limits.scanBytesMax } = page
-    const body: ScanBody = { kind: 'scan', ...page, at, bytesMax, weak: call.weak }
-    const rejection = validatePage(body, this.#limits)
+    const { at = null, bytesMax = this.limits.scanBytesMax } = page
+    const body: ScanBody = { kind: 'scan', ...page, at, bytesMax, weak: call.weak, transaction: call.transaction }
+    const rejection = validatePage(body, this.limits)
     if (rejection !== null) return Promise.reject(rejection)
     return new Promise((resolve, reject) => {
       this.#dispatcher.start(body, call, {
         reject,
         resolve: (answer, { route }) => {
-          const got = answer.kind === 'page' && route !== null ? pageOf(body, answer, route.span) : null
+          if (answer.kind !== 'page' || route === null) return reject(unexpectedReply(answer, 'a page'))
+          call.onStamp?.(stampOf(answer, route), [pageSpan(body, route.span).start])
+          const got = pageOf(body, answer, route.span)
           if (got === null) reject(unexpectedReply(answer, 'a page'))
           else resolve(got)
         },
@@ -147,8 +184,8 @@ export class ClientCore {
    */
   changes(request: FeedRequest, call: CoreCallOptions = {}): AsyncIterable<StoredBatch> {
     const deps: FeedDeps = {
-      limits: this.#limits,
-      clock: this.#clock,
+      limits: this.limits,
+      clock: this.clock,
       ready: (options) => this.ready(options),
       scanPage: (page, options) => this.scanPage(page, options),
       changesPage: (body, options) => this.changesPage(body, options),
@@ -173,16 +210,21 @@ export class ClientCore {
   }
 
   /**
-   * Applies a batch to one range, atomically and at most once: if every condition holds, all writes are applied, else
-   * none.
+   * Applies a batch atomically and at most once: if every condition holds, all writes are applied, else none. Across
+   * ranges it takes a two-phase commit.
    */
   write(
-    write: Pick<WriteBody, 'conditions' | 'writes' | 'returnCurrent'>,
+    write: Pick<WriteBody, 'conditions' | 'writes' | 'returnCurrent' | 'transaction'>,
     call: CoreCallOptions = {},
   ): Promise<CoreWriteResult> {
-    const rejection = validateWrite(write, this.#limits)
+    const rejection = validateWrite(write, this.limits)
     if (rejection !== null) return Promise.reject(rejection)
     return this.#call({ kind: 'write', origin: null, ...write }, call, writeResult, 'written')
+  }
+
+  /** Sends a request in the background, and ignores its outcome. */
+  notify(body: CallBody): void {
+    this.#dispatcher.notify(body)
   }
 
   /** Splits the range that contains `at`, which becomes the first key of the new range. */
@@ -218,14 +260,14 @@ export class ClientCore {
       node,
       finalizeUpgrade,
     } as const
-    configure.check(body, { limits: this.#limits, formatKey: keyToHex })
+    configure.check(body, { limits: this.limits, formatKey: keyToHex })
     await this.#call(body, call, (answer) => (answer.kind === 'configured' ? answer : null), 'configured')
   }
 
   /** Transfers leadership of the range to its voter on node `to`. Succeeds immediately if that voter already leads. */
   async transfer({ range, to }: { range: RangeId; to: NodeId }, call: CoreCallOptions = {}): Promise<void> {
     const { timeout = this.defaultTimeoutMs } = call
-    const untilMs = this.#clock.monotonicMs() + parseDuration(timeout)
+    const untilMs = this.clock.monotonicMs() + parseDuration(timeout)
     const found = await this.#routeOf(range, call, untilMs)
     const body = { kind: 'transfer', found, to } as const
     const extract = (answer: CallResult): CallResult | null => (answer.kind === 'transferred' ? answer : null)
@@ -249,13 +291,13 @@ export class ClientCore {
       const location = locateRange(answers, range)
       if (location.newest !== null) return { descriptor: location.newest, leader: null }
       if (location.isAbsent) throw unknownRange(range)
-      if (this.#clock.monotonicMs() >= untilMs) throw rangeUnreachable(range, this.#dispatcher.links.describe())
-      await new Promise<void>((resolve) => this.#clock.setTimer(ROUTE_RETRY_MS, resolve))
+      if (this.clock.monotonicMs() >= untilMs) throw rangeUnreachable(range, this.#dispatcher.links.describe())
+      await new Promise<void>((resolve) => this.clock.setTimer(ROUTE_RETRY_MS, resolve))
     }
   }
 
   #withDeadline(untilMs: number, call: CoreCallOptions): CoreCallOptions {
-    return { ...call, timeout: Math.max(1, untilMs - this.#clock.monotonicMs()) }
+    return { ...call, timeout: Math.max(1, untilMs - this.clock.monotonicMs()) }
   }
 
   /** All ranges, in key order, as one node knows them, and all nodes. A hint: it may be outdated. */
@@ -270,7 +312,7 @@ export class ClientCore {
   ): Promise<{ routes: readonly Route[]; nodes: readonly NodeInfo[] }> {
     const routes: Route[] = []
     // A node returns at most this many per reply; fewer means that it knows no more.
-    const limit = this.#limits.routesMax
+    const limit = this.limits.routesMax
     let from: Key | null = '' as Key
     while (from !== null) {
       const body = { kind: 'routes', rotation, from, limit } as const
@@ -322,7 +364,7 @@ export class ClientCore {
         throw invalidArgument('the node', node, `one of ${nodes.map((each) => each.node).join(', ')}`)
       const { bytes } = await this.#call({ kind: 'compact', start, link }, call, extract, 'compacting')
       if (bytes !== null) return bytes
-      await new Promise<void>((resolve) => this.#clock.setTimer(COMPACT_POLL_MS, resolve))
+      await new Promise<void>((resolve) => this.clock.setTimer(COMPACT_POLL_MS, resolve))
     }
   }
 
@@ -330,7 +372,7 @@ export class ClientCore {
   recovery(call: CoreCallOptions = {}): RecoveryCoordinator {
     const extract = (answer: CallResult) => (answer.kind === 'recovering' ? answer.page : null)
     return new RecoveryCoordinator({
-      clock: this.#clock,
+      clock: this.clock,
       status: () => this.status(call),
       send: (node, command) =>
         this.#call(
@@ -345,6 +387,7 @@ export class ClientCore {
   /** Closes all connections. Open calls fail: writes that were sent with OUTCOME_UNKNOWN, all others with CANCELLED. */
   close(): void {
     this.#dispatcher.close()
+    this.#closing.abort(new HoldfastError('CANCELLED', 'the client was closed'))
   }
 
   #statusOf(info: NodeInfo, call: CoreCallOptions): Promise<StatusAnswer> {

@@ -1,8 +1,7 @@
 import { type ErrorCode, errorCatalogue, HoldfastError } from '../common/base/errors.js'
-import type { Key, RangeId } from '../common/base/ids.js'
+import type { RangeId } from '../common/base/ids.js'
 import type { FailedCondition } from '../common/protocol/conditions.js'
 import type { ReplyError } from '../common/protocol/requests.js'
-import { storedKeyToJson } from './data/key-json.js'
 
 /**
  * CONDITION_FAILED as the node returned it, with stored keys and encoded values. The SDK converts it into a
@@ -28,10 +27,9 @@ export function errorOf(rejection: ReplyError, call: { readonly mutation: boolea
   })
 }
 
-/** A batch whose keys are in different ranges. */
-export function crossesRanges(first: Key, other: Key): HoldfastError {
-  const keys = `${JSON.stringify(storedKeyToJson(first))} and ${JSON.stringify(storedKeyToJson(other))}`
-  return new HoldfastError('CROSSES_RANGES', `the keys ${keys} lie in different ranges`)
+/** The conflict of a transaction whose read of `what`, a formatted key or span, has become stale. */
+export function conflictOn(what: string): HoldfastError {
+  return new HoldfastError('CONFLICT', `${what} changed after the transaction read it`)
 }
 
 export function unknownRange(range: RangeId): HoldfastError {

@@ -1,4 +1,4 @@
-import { expectArgument, expectOptions, invalidArgument } from '../common/base/arguments.js'
+import { expectArgument, expectOptions } from '../common/base/arguments.js'
 import { durationMs } from '../common/base/duration.js'
 import { HoldfastError } from '../common/base/errors.js'
 import type { NodeId, RangeId } from '../common/base/ids.js'
@@ -15,13 +15,19 @@ import { conditionsOf, decodeConditionError } from './data/conditions.js'
 import { weakReadOf } from './data/consistency.js'
 import { entryOf, valueOfRow } from './data/entries.js'
 import { encodeKey, type KeyInput } from './data/keys.js'
-import { ttlMsOf } from './data/ttl.js'
-import { encodeValue, isCodec, unknownCodec } from './data/values.js'
+import { isCodec, unknownCodec } from './data/values.js'
+import { checkOf, incrementWrite, putWrite } from './data/writes.js'
 import { RawConditionError } from './errors.js'
 import { checkOptions } from './options.js'
 import type { RecoveryPlan, RecoveryReport } from './recovery/types.js'
-import { scanEntries } from './scans/scan.js'
+import { deleteRange } from './scans/delete-range.js'
+import { type FetchRows, scanEntries, scanEntryPage, scanRows } from './scans/scan.js'
+import { type SpanOptions, storedSpan } from './scans/spans.js'
+import type { EntryPage } from './scans/types.js'
 import { type ClusterStatus, type RangeInfo, rangeInfo } from './status.js'
+import { TransactionRunner } from './transactions/runner.js'
+import { withSnapshot } from './transactions/snapshot.js'
+import type { Snapshot, Transaction, TransactionOptions } from './transactions/types.js'
 import type {
   BatchOperation,
   BatchOptions,
@@ -165,15 +171,8 @@ export class HoldfastClient implements Holdfast {
   put(key: KeyInput, value: unknown, options: PutOptions = {}): Promise<{ version: number }> {
     return rejectOnThrow(() => {
       checkOptions('put', options)
-      const stored = encodeKey(key)
-      const codec = options.codec ?? this.#codec
-      const bytes = encodeValue(value, options.raw === true ? 'bytes' : codec)
-      const conditions = conditionsOf(stored, options, codec)
-      return this.#write(
-        conditions,
-        [{ kind: 'put', key: stored, codec, value: bytes, ttlMs: ttlMsOf(options) }],
-        options,
-      )
+      const write = putWrite(key, value, options, this.#codec)
+      return this.#write(conditionsOf(write.key, options, write.codec), [write], options)
     }).then(versionOf, rethrow)
   }
 
@@ -203,7 +202,35 @@ export class HoldfastClient implements Holdfast {
   }
 
   scan<T = unknown>(options: ScanOptions = {}): AsyncIterable<Entry<T>> {
-    return scanEntries<T>(this.#core, options)
+    return scanEntries<T>(options, () => this.#openScan(options))
+  }
+
+  async scanPage<T = unknown>(options: ScanOptions = {}): Promise<EntryPage<T>> {
+    return scanEntryPage<T>(options, this.#openScan(options))
+  }
+
+  #openScan(options: ScanOptions): FetchRows {
+    checkOptions('scan', options)
+    const call = { timeout: options.timeout, signal: options.signal, weak: weakReadOf(options) }
+    return (scan) => scanRows(this.#core, scan, call)
+  }
+
+  async deleteRange(options: SpanOptions & CallOptions): Promise<{ deleted: number }> {
+    checkOptions('deleteRange', options)
+    const { timeout, signal, ...span } = options
+    return { deleted: await deleteRange(this.#core, span, { timeout, signal }) }
+  }
+
+  async snapshot<T>(
+    spans: SpanOptions | readonly SpanOptions[],
+    run: (view: Snapshot) => T | Promise<T>,
+    options: CallOptions = {},
+  ): Promise<T> {
+    const list = [spans].flat()
+    for (const span of list) checkOptions('a span', span)
+    expectArgument('the callback', run, 'a function')
+    checkOptions('call', options)
+    return withSnapshot(this.#core, { spans: list.map(storedSpan), call: options }, run)
   }
 
   watch<T = unknown>(options: WatchOptions = {}): AsyncIterable<ChangeBatch<T>> {
@@ -216,9 +243,9 @@ export class HoldfastClient implements Holdfast {
    */
   async increment(key: KeyInput, ...more: [by?: number, options?: IncrementOptions]): Promise<number> {
     const [amount, options = {}] = more
-    const by = more.length === 0 ? 1 : (amount as number)
+    const by = more.length === 0 ? 1 : amount
     checkOptions('increment', options)
-    const { results } = await this.#write([], [this.#incrementWrite({ ...options, increment: key, by })], options)
+    const { results } = await this.#write([], [incrementWrite(key, by, options, this.#codec)], options)
     return results[0] as number
   }
 
@@ -235,20 +262,15 @@ export class HoldfastClient implements Holdfast {
       checkOptions(kindOf(operation), operation)
       const codec = operation.codec ?? options.codec ?? this.#codec
       if ('put' in operation) {
-        const key = encodeKey(operation.put)
-        writes.push({
-          kind: 'put',
-          key,
-          codec,
-          value: encodeValue(operation.value, operation.raw === true ? 'bytes' : codec),
-          ttlMs: ttlMsOf(operation),
-        })
-        conditions.push(...conditionsOf(key, operation, codec))
+        const write = putWrite(operation.put, operation.value, operation, codec)
+        writes.push(write)
+        conditions.push(...conditionsOf(write.key, operation, codec))
       } else if ('delete' in operation) {
         const key = encodeKey(operation.delete)
         writes.push({ kind: 'delete', key })
         conditions.push(...conditionsOf(key, operation, codec))
-      } else if ('increment' in operation) writes.push(this.#incrementWrite({ ...operation, codec }))
+      } else if ('increment' in operation)
+        writes.push(incrementWrite(operation.increment, operation.by, operation, codec))
       else conditions.push(...checkOf(operation, codec))
     }
     const { version, results } = await this.#write(conditions, writes, options).catch(rethrow)
@@ -256,12 +278,11 @@ export class HoldfastClient implements Holdfast {
     return { version, results: results.filter((result) => typeof result === 'number') }
   }
 
-  #incrementWrite(operation: Extract<BatchOperation, { increment: KeyInput }>): Write {
-    const { increment, by, codec = this.#codec } = operation
-    if (!isCodec(codec)) throw unknownCodec(codec)
-    if (Number.isSafeInteger(by))
-      return { kind: 'increment', key: encodeKey(increment), by, codec, ttlMs: ttlMsOf(operation) }
-    throw invalidArgument('by', by, 'an integer from -(2^53 - 1) to 2^53 - 1')
+  async transaction<T>(run: (tx: Transaction) => T | Promise<T>, options: TransactionOptions = {}): Promise<T> {
+    expectArgument('the callback', run, 'a function')
+    checkOptions('transaction', options)
+    expectArgument('attempts', options.attempts, 'a positive integer or undefined')
+    return new TransactionRunner(this.#core, run, { ...options, codec: this.#codec }).run()
   }
 
   async close(): Promise<void> {
@@ -297,12 +318,6 @@ function kindOf(operation: BatchOperation): `${'put' | 'delete' | 'increment' | 
     'INVALID_ARGUMENT',
     'an operation of a batch needs put, delete, increment or check; this one has none',
   )
-}
-
-function checkOf(operation: Extract<BatchOperation, { check: KeyInput }>, codec: Codec): readonly Condition[] {
-  const conditions = conditionsOf(encodeKey(operation.check), operation, codec)
-  if (conditions.length > 0) return conditions
-  throw new HoldfastError('INVALID_ARGUMENT', 'a check needs ifVersion, ifAbsent or ifValue; this one has none')
 }
 
 /** Turns exceptions for wrong arguments into rejections, like all other errors. */

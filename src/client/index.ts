@@ -32,7 +32,16 @@ export type { TtlOptions } from './data/ttl.js'
 export { type InitOptions, type InitResult, initCluster } from './init.js'
 export type { MissingWrites, RecoveryPlan, RecoveryReport, RecoverySpan } from './recovery/types.js'
 export type { SpanOptions } from './scans/spans.js'
+export type { EntryPage, ScanQuery } from './scans/types.js'
 export type { ClusterStatus, MemberReport, NodeReport, RangeInfo, RangeReport, ReplicaReport } from './status.js'
+export type {
+  Guard,
+  Reader,
+  Snapshot,
+  Transaction,
+  TransactionOptions,
+  TransactionWriteOptions,
+} from './transactions/types.js'
 export type {
   BatchOperation,
   BatchOptions,

@@ -2,6 +2,10 @@ import { expectArgument, formatArgument } from '../common/base/arguments.js'
 import { durationMs } from '../common/base/duration.js'
 import { HoldfastError } from '../common/base/errors.js'
 import { limits } from '../common/base/limits.js'
+import type { RawOptions } from './data/entries.js'
+import type { SpanOptions } from './scans/spans.js'
+import type { ScanQuery } from './scans/types.js'
+import type { TransactionOptions, TransactionWriteOptions } from './transactions/types.js'
 import type {
   BatchOperation,
   BatchOptions,
@@ -28,6 +32,14 @@ const conditions = { ifVersion: 'strict', ifAbsent: 'strict', ifValue: 'strict' 
 const writes = { ...calls, codec: 'any', returnCurrent: 'any' } as const
 const reads: Names<ReadOptions> = { ...calls, consistency: 'strict', maxStaleness: 'strict', raw: 'any' }
 const spans = { includeInternal: 'any', start: 'strict', end: 'strict', prefix: 'strict', keyType: 'strict' } as const
+const query: Names<ScanQuery> = {
+  ...spans,
+  raw: 'any',
+  limit: 'strict',
+  reverse: 'any',
+  keysOnly: 'any',
+  cursor: 'any',
+}
 
 /** The valid option names of each call. The compiler checks them against the public types. */
 const known = {
@@ -46,7 +58,16 @@ const known = {
   call: calls,
   placement: { ...calls, dryRun: 'any' } satisfies Names<PlacementOptions>,
   read: reads,
-  scan: { ...reads, ...spans, limit: 'strict', reverse: 'any', keysOnly: 'any' } satisfies Names<ScanOptions>,
+  scan: { ...reads, ...query } satisfies Names<ScanOptions>,
+  'a span': spans satisfies Names<SpanOptions>,
+  deleteRange: { ...calls, ...spans } satisfies Names<SpanOptions & CallOptions>,
+  transaction: { ...calls, attempts: 'any' } satisfies Names<TransactionOptions>,
+  'put in a transaction': { codec: 'any', ttl: 'strict', raw: 'any' } satisfies Names<
+    TransactionWriteOptions & RawOptions
+  >,
+  'increment in a transaction': { codec: 'any', ttl: 'strict' } satisfies Names<TransactionWriteOptions>,
+  'a get in a transaction or snapshot': { raw: 'any' },
+  'a scan in a transaction or snapshot': query,
   watch: {
     ...calls,
     ...spans,

@@ -14,7 +14,9 @@ import type { DecodedKey, KeyInput } from './data/keys.js'
 import type { TtlOptions } from './data/ttl.js'
 import type { RecoveryPlan, RecoveryReport } from './recovery/types.js'
 import type { SpanOptions } from './scans/spans.js'
+import type { EntryPage, ScanQuery } from './scans/types.js'
 import type { ClusterStatus, RangeInfo } from './status.js'
+import type { Snapshot, Transaction, TransactionOptions } from './transactions/types.js'
 
 export type { Entry, RawOptions }
 
@@ -113,26 +115,7 @@ export type BatchOperation = { readonly codec?: Codec | undefined } & (
 )
 
 /** Options of {@link Holdfast.scan}. The timeout applies to each page, not to the whole scan. */
-export interface ScanOptions extends SpanOptions, ReadOptions {
-  /**
-   * Returns entries in descending order. `start` is still the lower bound.
-   *
-   * @defaultValue false
-   */
-  readonly reverse?: boolean | undefined
-  /**
-   * The maximum number of entries.
-   *
-   * @defaultValue unlimited
-   */
-  readonly limit?: number
-  /**
-   * Omits the values, so that each entry's `value` is undefined.
-   *
-   * @defaultValue false
-   */
-  readonly keysOnly?: boolean | undefined
-}
+export interface ScanOptions extends ScanQuery, ReadOptions {}
 
 /** Options of {@link Holdfast.watch}. Keys are selected as for a scan. */
 export interface WatchOptions extends SpanOptions, RawOptions {
@@ -500,8 +483,56 @@ export interface Holdfast {
     options?: Options,
   ): AsyncIterable<Entry<T>>
   /**
+   * Returns one page of a scan, and a cursor for the next. The cursor can be handed to a browser: it works in any
+   * client, holds no resources, and cannot reach keys outside the bounds that you pass with it.
+   *
+   * Each page shows the latest data. A key that exists the whole time appears on exactly one page.
+   *
+   * @throws HoldfastError `INVALID_ARGUMENT` if the cursor is malformed, outside the bounds, or for the other direction.
+   * @example
+   * ```ts
+   * const first = await db.scanPage({ prefix: ['order'], limit: 20 })
+   * if (first.cursor !== null) await db.scanPage({ prefix: ['order'], limit: 20, cursor: first.cursor })
+   * ```
+   */
+  scanPage<T = unknown, Options extends ScanOptions & StrictOptions<Options, ScanOptions> = ScanOptions>(
+    options?: Options,
+  ): Promise<EntryPage<T>>
+  /**
+   * Deletes all keys of a span, in batches. It is not atomic: a key that is written during the call may remain. It needs
+   * the permissions to read and write the span. The timeout applies to each request.
+   *
+   * @returns The number of deleted keys.
+   * @throws HoldfastError `INVALID_ARGUMENT` without a non-empty `prefix`, both `start` and `end`, or a `keyType`.
+   * `OUTCOME_UNKNOWN` if it failed after deleting some keys; call it again.
+   * @example
+   * ```ts
+   * const { deleted } = await db.deleteRange({ prefix: ['cart', 7] })
+   * ```
+   */
+  deleteRange(options: SpanOptions & CallOptions): Promise<{ deleted: number }>
+  /**
+   * Calls `run` once with a read-only view of the spans at one version, and returns its result. The view can read any
+   * amount, and never conflicts with writers. The timeout applies to each request.
+   *
+   * The view has only whole transactions, including all that were acknowledged before the call. Of two writes that
+   * unrelated clients make during the call, it may have only the later one.
+   *
+   * @throws HoldfastError `INVALID_ARGUMENT` for a read outside the spans, or after `run` has returned. `COMPACTED` as
+   * for `scan`.
+   * @example
+   * ```ts
+   * const [ann, bob] = await db.snapshot({ prefix: 'account/' }, (view) => view.getMany(['account/ann', 'account/bob']))
+   * ```
+   */
+  snapshot<T>(
+    spans: SpanOptions | readonly SpanOptions[],
+    run: (view: Snapshot) => T | Promise<T>,
+    options?: CallOptions,
+  ): Promise<T>
+  /**
    * Follows the changes to a span of keys until you leave the loop. Every committed change is delivered exactly once, and
-   * the changes of one write arrive in one batch, across splits and node failures.
+   * a write's changes to one range arrive in one batch, across splits and node failures.
    *
    * The changes of one range, and therefore of one key or key group, arrive in version order. There is no order between
    * ranges. Changes are fetched only while you iterate.
@@ -523,12 +554,12 @@ export interface Holdfast {
   ): AsyncIterable<ChangeBatch<T>>
   /**
    * Executes all operations atomically, with one version. Conditions are evaluated before any write, and each key may be
-   * written only once. All keys must be in one range, which is guaranteed for a key group: tuple keys that begin with the
-   * same nested tuple.
+   * written only once. The keys may be in any ranges. A batch within one range, such as on one key group, takes one
+   * round trip instead of two.
    *
    * @returns The version, and in `results` the new value of each increment, in order.
    * @throws ConditionFailedError if any condition does not hold. Nothing is written.
-   * @throws HoldfastError `CROSSES_RANGES` if the keys are in different ranges.
+   * @throws HoldfastError `TOO_LARGE` for more than 1,000 writes and conditions, or 4 MiB.
    * @example
    * ```ts
    * const cart = ['cart', 7]
@@ -539,6 +570,28 @@ export interface Holdfast {
    * ```
    */
   batch(operations: readonly BatchOperation[], options?: BatchOptions): Promise<{ version: number; results: number[] }>
+  /**
+   * Runs `run` as a strictly serializable transaction over any keys, and returns its result. Its writes are applied
+   * atomically when it returns. If it throws, nothing is written and the error is passed on.
+   *
+   * If something that it read has changed, `run` is called again, so **it must have no effects outside `tx`**. Every
+   * attempt sees one consistent state. Calls that you make without awaiting the transaction may take effect before it.
+   *
+   * @throws ConditionFailedError if a guard passed to `tx.check` does not hold.
+   * @throws HoldfastError `CONFLICT` if the timeout or the attempts ran out. `DEADLINE_EXCEEDED` if `run` did not finish
+   * in time. `TOO_LARGE` above 1,000 writes, 1,000 keys and spans read, 10,000 rows scanned, or 4 MiB.
+   * `OUTCOME_UNKNOWN` if the commit was not answered: it was applied either completely or not at all.
+   * @example
+   * ```ts
+   * await db.transaction(async (tx) => {
+   *   const balance = (await tx.get<number>('account/ann')) ?? 0
+   *   if (balance < 10) throw new Error('insufficient funds')
+   *   tx.put('account/ann', balance - 10)
+   *   tx.increment('account/bob', 10)
+   * })
+   * ```
+   */
+  transaction<T>(run: (tx: Transaction) => T | Promise<T>, options?: TransactionOptions): Promise<T>
   /** Cluster administration: status, ranges, placement and recovery. */
   readonly cluster: ClusterApi
   /** Users, roles and tokens. */

@@ -184,7 +184,7 @@ describe('a failed call', () => {
     ['UNAVAILABLE', 3],
     ['DEADLINE_EXCEEDED', 3],
     ['OUTCOME_UNKNOWN', 4],
-    ['CROSSES_RANGES', 5],
+    ['COMPACTED', 5],
     ['TOO_LARGE', 2],
   ] as const)('%s exits with %i and says whether the write may have been applied', async (code, exit) => {
     cli.cluster.put = () => Promise.reject(new HoldfastError(code, 'it did not work'))

@@ -18,7 +18,6 @@ const afterRejections: Record<ErrorCode, ExpectedError> = {
   OUT_OF_ORDER: definite('UNAVAILABLE'),
   RANGE_MOVED: definite('UNAVAILABLE'),
   CONDITION_FAILED: definite('CONDITION_FAILED'),
-  CROSSES_RANGES: definite('CROSSES_RANGES'),
   TOO_LARGE: definite('TOO_LARGE'),
   CONFLICT: definite('CONFLICT'),
   INVALID_ARGUMENT: definite('INVALID_ARGUMENT'),

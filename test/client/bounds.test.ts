@@ -5,7 +5,7 @@ import { SequenceAllocator } from '../../src/client/calls/sequences.js'
 import type { HoldfastError } from '../../src/common/base/errors.js'
 import { limits } from '../../src/common/base/limits.js'
 import { times } from '../support/property.js'
-import { FakeCluster, flushMicrotasks, type Outcome, outcomeOf, raw, route } from './fake-cluster.js'
+import { FakeCluster, flushMicrotasks, type Outcome, raw } from './fake-cluster.js'
 
 describe('sequences', () => {
   it('lowest is the smallest open sequence, or the next sequence if none is open', () => {
@@ -127,21 +127,22 @@ describe('calls in flight', () => {
   })
 
   it('rejecting thousands of queued calls does not overflow the stack', async () => {
-    const border = raw('m')
-    const splitRoutes = [route({ range: 2, end: border }, 1), route({ range: 3, start: border }, 1)]
-    const cluster = new FakeCluster({ routes: splitRoutes })
-    const writes = Array.from({ length: limits.clientRequestsInFlightMax }, () => cluster.write(raw('b')))
-    const [put, other] = ['a', 'z'].map((name) => {
-      return { kind: 'put' as const, key: raw(name), codec: 'bytes' as const, value: new Uint8Array() }
-    })
-    const crossing = Array.from({ length: 10_000 }, () =>
-      outcomeOf(cluster.core.write({ conditions: [], writes: [put!, other!], returnCurrent: false })),
-    )
-    cluster.answerAll((incoming) => incoming.replyWritten(2_000_000))
-    cluster.clock.advance(1_000)
+    const cluster = new FakeCluster()
+    const writeMany = (length: number, signal?: AbortSignal) => {
+      const writes = Array.from({ length }, (_, index) => cluster.write(raw(`k${index}`), { signal }))
+      cluster.runDeferred()
+      return writes
+    }
+    // While the first write is open, abandoned ones accumulate until every call is rejected as soon as it is admitted.
+    cluster.write(raw('first'))
+    const [early, late] = [new AbortController(), new AbortController()]
+    writeMany(limits.clientRequestsInFlightMax - 1, early.signal)
+    early.abort()
+    writeMany(limits.clientRequestsInFlightMax - 1, late.signal)
+    const queued = writeMany(10_000)
+    late.abort()
     await flushMicrotasks()
-    expect(writes.every(({ value }) => value !== undefined)).toBe(true)
-    expect(new Set(crossing.map(({ error }) => (error as HoldfastError).code))).toEqual(new Set(['CROSSES_RANGES']))
+    expect(new Set(queued.slice(1).map(({ error }) => (error as HoldfastError).code))).toEqual(new Set(['OVERLOADED']))
   })
 
   it('a call that waits until its deadline gets OVERLOADED, which is certainly not applied', async () => {

@@ -294,7 +294,7 @@ describe('routing', () => {
     expect(requested.length).toBeLessThan(10)
   })
 
-  it('a batch over several ranges is rejected before it is sent, with two of its keys', async () => {
+  it('a batch over several ranges commits in the range of its first key, after the other has prepared', async () => {
     const cluster = new FakeCluster({ routes: [route(left, 1), route(right, 2)] })
     const put = (key: Key) => ({ kind: 'put', key, codec: 'bytes', value: Uint8Array.of(1) }) as const
     cluster.write(raw('a'))
@@ -305,8 +305,17 @@ describe('routing', () => {
     )
     cluster.runDeferred()
     await flushMicrotasks()
-    expect(batch.error).toMatchObject({ code: 'CROSSES_RANGES', message: expect.stringMatching(/"a" and "z"/) })
-    expect(cluster.nodes.flatMap(({ arrived }) => arrived)).toEqual([])
+    expect(cluster.node(1).arrived).toEqual([])
+    const prepare = cluster.node(2).takeOne('write')
+    expect(prepare.request).toMatchObject({ transaction: { prepare: { anchor: raw('a'), id: { sequence: 2 } } } })
+    prepare.replyWritten(3_000_000)
+    await flushMicrotasks()
+    cluster.runDeferred()
+    const commit = cluster.node(1).takeOne('write')
+    expect(commit.request).toMatchObject({ seen: 3_000_000, origin: { sequence: 2 }, writes: [{ key: raw('a') }] })
+    commit.replyWritten(4_000_000)
+    await flushMicrotasks()
+    expect(batch.value).toMatchObject({ version: 4_000_000 })
   })
 
   it('a node with a new address is found through the others', async () => {

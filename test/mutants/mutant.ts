@@ -2,8 +2,9 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import type { SuiteName } from '../sim/entities/seeds.js'
 
-/** Maps the files that a patch changes to the app simulation that runs them. The first match wins. */
-const APP_SIMULATIONS = [
+/** Maps the files that a patch changes to the simulation that runs them. The first match wins. */
+const SIMULATIONS = [
+  ['transactions', /^\+{3} b\/src\/(client|store)\/.*\btransactions\b/m],
   ['serverless', /^\+{3} b\/src\/app\/(deploy|runner|schedule|host\/routing\/waker)\b/m],
   ['workflows', /^\+{3} b\/src\/app\/(workflow|consumer|host\/runs|host\/consumers|entity\/shard-summary)\b/m],
   ['entities', /^\+{3} b\/src\/app\//m],
@@ -16,7 +17,7 @@ export interface Mutant {
   readonly breaks: string
   /** A real problem of this kind, or its consequence. */
   readonly standsFor: string
-  /** The app simulation that runs the patched code, or undefined for a bug in the store. */
+  /** The simulation that runs the patched code, or undefined for the main simulation of the store. */
   readonly simulation: SuiteName | undefined
   /** A seed known to detect the bug, from the optional header `# quick: seed N`. `--quick` runs only such mutants. */
   readonly quickSeed: number | null
@@ -48,7 +49,7 @@ export function parseMutant(path: string, text: string): Mutant {
     name,
     breaks: required('breaks'),
     standsFor: required('stands for'),
-    simulation: APP_SIMULATIONS.find(([, files]) => files.test(text))?.[0],
+    simulation: SIMULATIONS.find(([, files]) => files.test(text))?.[0],
     quickSeed: quick === undefined ? null : Number(quick.slice('seed '.length)),
     path,
   }

@@ -159,6 +159,10 @@ const methods: Record<string, () => CallCase> = {
     clientCase('watch', [{ ...callOptions, prefix: 'a', from: 'not a cursor', batch: { maxSize: 1 }, coalesce: true }]),
   scan: () =>
     clientCase('scan', [{ ...read, start: 'a', end: 'b', limit: 3, reverse: false, keysOnly: true, keyType: 'raw' }]),
+  scanPage: () => clientCase('scanPage', [{ ...read, prefix: 'a', limit: 3, cursor: null }]),
+  deleteRange: () => clientCase('deleteRange', [{ ...callOptions, start: 'a', end: 'b' }]),
+  snapshot: () => clientCase('snapshot', [[{ prefix: 'a' }], () => 1, callOptions]),
+  transaction: () => clientCase('transaction', [() => 1, { ...callOptions, attempts: 2 }]),
   batch: () =>
     clientCase('batch', [
       [{ put: 'a', value: 1 }, { delete: 'b' }, { check: 'c', ifAbsent: true }],

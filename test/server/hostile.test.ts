@@ -265,16 +265,6 @@ describe('for anything over a limit the SDK reports the value and the limit', ()
       /reversed/,
     ],
     ['an unsafe version', 'INVALID_ARGUMENT', () => db.put('k', 1, { ifVersion: 2 ** 53 }), /9007199254740992/],
-    [
-      'a batch across ranges',
-      'CROSSES_RANGES',
-      () =>
-        db.batch([
-          { put: 'a', value: 1 },
-          { put: 'z', value: 1 },
-        ]),
-      /"a" and "z"/,
-    ],
   ])('%s', async (_, code, call, expected) => {
     const error = await rejectionOf(call())
     expect([error.code, error.message]).toEqual([code, expect.stringMatching(expected)])

@@ -159,15 +159,15 @@ describe('a client that knows one node and the .proto', () => {
     expect(unknown.error?.details).toContain('there is no range 999')
   })
 
-  test('gets CROSSES_RANGES for a batch that spans ranges, and nothing is applied', async () => {
+  test('applies a batch that spans ranges with one version', async () => {
     const operations = [
       { put: { key: bytes('a'), value: bytes('x') } },
       { put: { key: bytes('p'), value: bytes('x') } },
     ]
     const answer = await protoClient(nodes[0]!.client, fixture)('KeyValue', 'Batch', { operations })
-    expect(codeOf(answer)).toBe('CROSSES_RANGES')
-    expect(answer.error?.code).toBe(grpc.status.FAILED_PRECONDITION)
-    expect(await db.get('p')).toBeUndefined()
+    expect(answer.error).toBeFalsy()
+    const [first, second] = [await db.getEntry('a'), await db.getEntry('p')]
+    expect(second).toEqual({ ...first, key: 'p' })
   })
 
   test('gets errors for invalid input with name and value', async () => {

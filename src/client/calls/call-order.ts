@@ -1,5 +1,6 @@
 import type { Key } from '../../common/base/ids.js'
 import { contains } from '../../common/base/span.js'
+import { requestKeys } from '../../common/protocol/operations.js'
 import type { WriteOrder } from '../../common/protocol/write.js'
 import type { Call, CallBody, WritePosition } from './call.js'
 
@@ -21,7 +22,10 @@ const EMPTY_BODY: CallBody = { kind: 'write', origin: null, conditions: [], writ
  * To build these lists, this class keeps a linked list of writes for each key.
  *
  * A read is sent once the earlier writes to its keys have ended. Nothing waits for a read, so it may see writes that
- * were called after it.
+ * were called after it. The commit of a transaction is treated like a read.
+ *
+ * A batch across ranges is not pipelined, because each of its attempts has new sequence numbers. It begins when the
+ * earlier writes have ended, and later writes wait for its end.
  */
 export class CallOrder {
   readonly #newestWriteByKey = new Map<Key, WritePosition>()
@@ -48,7 +52,7 @@ export class CallOrder {
   /** Registers a new call. */
   enter(call: Call): void {
     const { body } = call
-    if (body.kind === 'write') {
+    if (body.kind === 'write' && body.transaction === undefined) {
       const positions: WritePosition[] = []
       for (const { key } of body.writes) this.#append(call, key, positions)
       for (const { key } of body.conditions) this.#append(call, key, positions)
@@ -66,9 +70,10 @@ export class CallOrder {
     if (call.blockerCount > 0) return true
     for (const position of call.positions) {
       const before = latestOpenWrite(position.earlier)
+      if (before === null) continue
       // A write may go out only behind its predecessor. For a retry, the predecessor must have been sent again since
       // this write's last attempt. Otherwise the retry would probably arrive out of order.
-      if (before === null || (isQueuedOrSent(before) && before.sendOrder > call.sendOrder)) continue
+      if (call.coordinator === null && isQueuedOrSent(before) && before.sendOrder > call.sendOrder) continue
       before.blockedWrites ??= []
       before.blockedWrites.push(call)
       return true
@@ -116,12 +121,25 @@ export class CallOrder {
    * the write, which also settles the earlier writes that it listed.
    */
   markEnded(call: Call, wasExecuted: boolean): readonly Call[] {
-    if (call.positions.length === 0) return NO_CALLS
+    if (call.positions.length === 0 && call.coordinator === null) return NO_CALLS
     const readers = call.blockedReads === null ? NO_CALLS : this.#unblockReads(call, wasExecuted)
     if (wasExecuted || call.unanswered === 0) this.markSettled(call, wasExecuted)
     else this.#abandon(call)
     const blockedWrites = takeBlockedWrites(call)
     return readers.length === 0 ? blockedWrites : [...blockedWrites, ...readers]
+  }
+
+  /**
+   * Puts the unanswered commit of a batch across ranges in the batch's place on the keys of its home range, so that
+   * later writes there list it as abandoned. In the other ranges, they wait for its locks.
+   */
+  abandonCommit(batch: Call, commit: Call): void {
+    if (batch.positions.length === 0 || commit.body.kind !== 'write') return
+    const homeKeys = new Set(requestKeys(commit.body))
+    commit.positions = batch.positions.filter(({ key }) => homeKeys.has(key))
+    batch.positions = batch.positions.filter(({ key }) => !homeKeys.has(key))
+    for (const position of commit.positions) position.call = commit
+    this.#abandon(commit)
   }
 
   /**
@@ -164,12 +182,16 @@ export class CallOrder {
 
   /** The writes that a read must see. */
   #writesFor(body: CallBody): readonly Call[] {
+    if (body.kind === 'write') return this.#writesTo(requestKeys(body))
     if ((body.kind !== 'get' && body.kind !== 'scan') || body.weak?.kind === 'stale') return []
-    if (body.kind === 'get')
-      return distinct(body.keys.map((key) => latestOpenWrite(this.#newestWriteByKey.get(key) ?? null)))
+    if (body.kind === 'get') return this.#writesTo(body.keys)
     // Later pages of a scan are read at the version of the first.
     if (body.at !== null && body.at !== undefined) return []
     return distinct([...this.#newestWriteByKey.values()].filter(({ key }) => contains(body, key)).map(latestOpenWrite))
+  }
+
+  #writesTo(keys: readonly Key[]): readonly Call[] {
+    return distinct(keys.map((key) => latestOpenWrite(this.#newestWriteByKey.get(key) ?? null)))
   }
 
   #abandon(call: Call): void {

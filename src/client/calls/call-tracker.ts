@@ -9,6 +9,7 @@ import type { Clock } from '../../common/base/ports.js'
 import type { HashedTimerWheel } from '../../common/base/timer-wheel.js'
 import { requestBytes } from '../../common/protocol/operations.js'
 import type { Reply } from '../../common/protocol/requests.js'
+import type { TransactionId } from '../../common/protocol/transactions.js'
 import { cancelled, finalError, isDefinite } from '../errors.js'
 import { Admission } from './admission.js'
 import { Call, type CallBody, type CallOwner, type CallResult, type Completion, type CoreCallOptions } from './call.js'
@@ -21,6 +22,7 @@ import { SequenceAllocator } from './sequences.js'
  * would send every call just before its deadline, and none would succeed.
  */
 const RESERVED_TIMEOUT_FRACTION = 0.1
+const NOTIFY_TIMEOUT_MS = 2_000
 
 export interface CallTrackerDeps extends CallOwner {
   readonly limits: Limits
@@ -88,7 +90,7 @@ export class CallTracker {
       this.#deps.dispatch(call)
       return
     }
-    if (!this.#deps.isShared) this.order.enter(call)
+    if (!this.#deps.isShared && options.isUnordered !== true) this.order.enter(call)
     const entered = this.#admission.enter(call)
     if (entered === null) this.fail(call, new HoldfastError('OVERLOADED', 'too many calls are waiting already'))
     else if (!entered) this.#deps.wheel.arm(call, call.deadlineAtMs - timeoutMs * RESERVED_TIMEOUT_FRACTION)
@@ -104,13 +106,33 @@ export class CallTracker {
     return part
   }
 
+  /** Creates a step of the two-phase commit of `call`. It never waits for admission, because locks may be held. */
+  createStep(call: Call, body: CallBody, completion: Completion): Call {
+    const step = this.#create(body, call.deadlineAtMs, completion)
+    step.admitted = true
+    step.stepOf = call
+    this.#admission.adopt(step)
+    return step
+  }
+
+  /** Sends a request in the background, and ignores its outcome. */
+  notify(body: CallBody, onEnd: () => void = () => {}): void {
+    this.start(body, { timeout: NOTIFY_TIMEOUT_MS }, { resolve: onEnd, reject: onEnd })
+  }
+
+  /** Returns the id under which a write is sent, and reserves it if the write has none yet. */
+  idOf(call: Call): TransactionId {
+    const sequence = this.#sequenceOf(call)
+    return { session: this.#deps.session, sequence, firstSent: call.firstSent }
+  }
+
   /** The fields of the call's next request. A mutation gets its sequence when it is first sent. */
   sendContext(call: Call, id: number): SendContext {
     if (call.mutation) this.#sequenceOf(call)
     const remainingMs = Math.ceil(call.deadlineAtMs - this.#deps.clock.monotonicMs())
     const { session } = this.#deps
     const { lowest } = this.#sequences
-    const order = this.order.orderOf(call, lowest, (write) => this.#sequenceOf(write))
+    const order = this.order.orderOf(call.stepOf ?? call, lowest, (write) => this.#sequenceOf(write))
     return { id, timeoutMs: Math.max(1, remainingMs), seen: this.#highestSeenVersion, session, lowest, order }
   }
 
@@ -146,8 +168,10 @@ export class CallTracker {
   /** Ends the call with `error`, or with OUTCOME_UNKNOWN if an earlier attempt may have been executed. */
   fail(call: Call, error: HoldfastError): void {
     if (call.isDone) return
+    if (call.state === 'coordinating') return call.coordinator!.interrupt(error)
     const final = finalError(call, error)
-    this.#end(call, error.code === 'CONDITION_FAILED')
+    // Across ranges, a failed condition proves only that one of the parts was executed.
+    this.#end(call, error.code === 'CONDITION_FAILED' && call.coordinator === null)
     // One failure fails the whole get, so its other parts are cancelled.
     for (const part of call.parts ?? []) if (!part.isDone) this.#end(part, false)
     call.completion.reject(final)

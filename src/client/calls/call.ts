@@ -6,8 +6,10 @@ import { WheelTimer } from '../../common/base/timer-wheel.js'
 import { operationOf, type RequestBodyOf } from '../../common/protocol/operations.js'
 import type { Reply, ServerHello, RangeBody as WireRangeBody } from '../../common/protocol/requests.js'
 import type { Route } from '../../common/protocol/routes.js'
+import type { ReadVersions, TransactionRead } from '../../common/protocol/transactions.js'
 import type { WeakRead } from '../../common/protocol/weak-read.js'
 import type { CachedRoute } from '../routing/route-cache.js'
+import type { WritePart } from '../routing/write-parts.js'
 
 /** Options of a call of ClientCore. */
 export interface CoreCallOptions {
@@ -20,6 +22,19 @@ export interface CoreCallOptions {
    * linearizable.
    */
   readonly weak?: WeakRead | undefined
+  /** Exempts the call from the order of this client's calls on a key (see `CallOrder`). */
+  readonly isUnordered?: boolean
+  /** Marks a read of a transaction. */
+  readonly transaction?: TransactionRead
+  /** Called for each reply to a read of a transaction, with the keys that it answers, or the start of its page. */
+  readonly onStamp?: (stamp: ReadStamp, keys: readonly Key[]) => void
+}
+
+/** Where and when a reply to a transaction was read. */
+export interface ReadStamp extends ReadVersions {
+  /** The id and generation of the range. */
+  readonly range: string
+  readonly version: Version
 }
 
 export interface GetBody extends RequestBodyOf<'get'> {
@@ -85,12 +100,25 @@ export interface Completion {
   /**
    * Stores the rows of a get, which may be those of its first keys only. Returns an error to abort the get, or null.
    */
-  addRows?(answer: CallResult, request: GetBody): HoldfastError | null
+  addRows?(answer: CallResult, request: GetBody, route: CachedRoute): HoldfastError | null
+}
+
+/** Commits a write whose keys lie in several ranges. See `CommitCoordinator`. */
+export interface Coordinator {
+  /** Makes one attempt, which ends the call or has it routed again. */
+  begin(parts: readonly WritePart[]): void
+  /**
+   * Settles an unanswered attempt from before a split separated the keys. Unless the range has executed it, the range
+   * records that it never will, and answers the next retry with CONFLICT.
+   */
+  fence(): void
+  /** Stops the running attempt. The call ends with `error`, or with OUTCOME_UNKNOWN if the commit was sent. */
+  interrupt(error: HoldfastError): void
 }
 
 /** A write's position in the list of this client's writes to one key, in the order in which they were called. */
 export interface WritePosition {
-  readonly call: Call
+  call: Call
   readonly key: Key
   earlier: WritePosition | null
   later: WritePosition | null
@@ -131,9 +159,10 @@ export interface CallOwner {
  * - `unrouted`: waits for a route lookup.
  * - `queued`: queued on a link, and not sent yet.
  * - `sent`: its latest attempt is unanswered.
+ * - `coordinating`: its `coordinator` is running a two-phase commit.
  * - `backoff`: waits before the next attempt.
  */
-export type CallState = 'waiting' | 'blocked' | 'unrouted' | 'queued' | 'sent' | 'backoff' | 'done'
+export type CallState = 'waiting' | 'blocked' | 'unrouted' | 'queued' | 'sent' | 'coordinating' | 'backoff' | 'done'
 
 const NO_POSITIONS: readonly WritePosition[] = []
 
@@ -194,6 +223,10 @@ export class Call extends WheelTimer {
   blockerCount = 0
   /** All calls that one get was divided into, including this one; null: it was not divided. */
   parts: Call[] | null = null
+  /** Set once the keys of a write are known to lie in several ranges. */
+  coordinator: Coordinator | null = null
+  /** For a step of a two-phase commit, the write that it belongs to. */
+  stepOf: Call | null = null
 
   constructor(
     owner: CallOwner,

@@ -18,8 +18,16 @@ export function validatePage(page: ScanBody, limits: Limits): HoldfastError | nu
   return rejection(() => scan.check(page, { limits, formatKey }))
 }
 
-export function validateWrite(write: Pick<WriteBody, 'conditions' | 'writes'>, limits: Limits): HoldfastError | null {
-  return rejection(() => checkOperations(write, { limits, formatKey }))
+export function validateWrite(
+  write: Pick<WriteBody, 'conditions' | 'writes' | 'transaction'>,
+  limits: Limits,
+): HoldfastError | null {
+  // A transaction limits its scans itself. Their conditions must not count, because each split adds one.
+  const counted =
+    write.transaction === undefined
+      ? write
+      : { ...write, conditions: write.conditions.filter(({ kind }) => kind !== 'span') }
+  return rejection(() => checkOperations(counted, { limits, formatKey }))
 }
 
 function rejection(check: () => void): HoldfastError | null {

@@ -1,7 +1,9 @@
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Row } from '../../common/protocol/rows.js'
 import { unexpectedReply } from '../errors.js'
-import type { CallResult, Completion, GetBody } from './call.js'
+import type { CachedRoute } from '../routing/route-cache.js'
+import type { CallResult, Completion, CoreCallOptions, GetBody } from './call.js'
+import { stampOf } from './read-stamp.js'
 
 /** Approximate size of a row in addition to its key and value. */
 const ROW_OVERHEAD_BYTES = 32
@@ -11,6 +13,7 @@ export interface GetCollectorOptions {
   readonly count: number
   /** Called with the size of rows before they are stored; a HoldfastError that it throws aborts the get. */
   readonly hold: ((bytes: number) => void) | undefined
+  readonly onStamp: CoreCallOptions['onStamp']
   readonly done: (rows: readonly (Row | null)[]) => void
   readonly failed: (error: HoldfastError) => void
 }
@@ -34,12 +37,13 @@ export class GetCollector implements Completion {
     this.#open += more
   }
 
-  addRows(answer: CallResult, { keys, resultIndexes }: GetBody): HoldfastError | null {
+  addRows(answer: CallResult, { keys, resultIndexes }: GetBody, route: CachedRoute): HoldfastError | null {
     if (answer.kind !== 'rows' || answer.rows.length === 0 || answer.rows.length > keys.length) {
       return unexpectedReply(answer, 'rows')
     }
     try {
       this.#options.hold?.(bytesOf(answer.rows))
+      this.#options.onStamp?.(stampOf(answer, route), keys.slice(0, answer.rows.length))
     } catch (error) {
       if (error instanceof HoldfastError) return error
       throw error

@@ -38,8 +38,16 @@ export function requestOf(call: Call, context: SendContext): Request {
 function requestBodyOf(call: Call, body: RangeBody, range: Span, context: SendContext): WireRangeBody {
   switch (body.kind) {
     case 'write': {
-      const { conditions, writes, returnCurrent } = body
-      return { kind: 'write', origin: originOf(call, context), order: context.order, conditions, writes, returnCurrent }
+      const { conditions, writes, returnCurrent, transaction } = body
+      return {
+        kind: 'write',
+        origin: originOf(call, context),
+        order: context.order,
+        conditions,
+        writes,
+        returnCurrent,
+        transaction,
+      }
     }
     case 'split':
       return { kind: 'split', origin: originOf(call, context), at: body.at }

@@ -28,6 +28,10 @@ export function decideRetry(attempt: Attempt, rejection: ReplyError, hasLeaderHi
   const { call } = attempt
   const { code } = rejection
   if (isDefinite(code)) call.unanswered--
+  if (code === 'CONFLICT' && call.body.kind === 'write' && call.body.transaction !== undefined)
+    return afterConflict(attempt)
+  // The locks of a two-phase commit name its sequence number, so only its coordinator may start over.
+  if (code === 'SESSION_EXPIRED' && call.stepOf !== null) return { kind: 'fail' }
   // If an attempt is unanswered, it may have been executed, and a new sequence number could apply the write twice.
   if (code === 'SESSION_EXPIRED') return { kind: call.mutation && call.unanswered === 0 ? 'newSequence' : 'fail' }
   // Each attempt at a leadership transfer blocks the range's writes for a while, so leave retrying to the caller.
@@ -37,6 +41,16 @@ export function decideRetry(attempt: Attempt, rejection: ReplyError, hasLeaderHi
   if (code === 'OUT_OF_ORDER') return { kind: 'reorder' }
   if (code === 'RANGE_MOVED' || (code === 'NOT_LEADER' && hasLeaderHint())) return { kind: 'redirect' }
   return { kind: 'backoff', atLeastMs: rejection.retryAfterMs ?? 0 }
+}
+
+/** CONFLICT is a range's final decision about a sequence number, so it also answers all other attempts. */
+function afterConflict(attempt: Attempt): RetryDecision {
+  const { call } = attempt
+  call.unanswered = 0
+  call.inFlight = []
+  call.current = attempt
+  // A call with a coordinator has fenced itself, in order to start over as a two-phase commit.
+  return { kind: call.coordinator === null ? 'fail' : 'newSequence' }
 }
 
 /** Whether another node may succeed, so that this one is avoided in the next attempt. */

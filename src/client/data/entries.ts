@@ -11,7 +11,10 @@ export interface Entry<T = unknown> {
   readonly key: DecodedKey
   /** The decoded value. If the stored bytes do not match their codec, it is those bytes, and `codec` is `'bytes'`. */
   readonly value: T
-  /** The version of the key's last write. A write that happens after another one has a higher version. */
+  /**
+   * The version of the key's last write. The versions of a key increase, and a write gets a higher version than anything
+   * that its client has read or written. Versions do not order unrelated writes to different keys.
+   */
   readonly version: number
   /** The encoding of the stored value. */
   readonly codec: Codec

@@ -23,6 +23,7 @@ import { requestOf } from '../calls/requests.js'
 import { decideRetry, shouldAvoidNode } from '../calls/retry-policy.js'
 import type { ClientCoreOptions } from '../core-options.js'
 import { errorOf } from '../errors.js'
+import { CommitCoordinator, type CommitCoordinatorDeps } from '../transactions/commit-coordinator.js'
 import { type GetPart, restOf } from './get-parts.js'
 import type { LinkOwner, NodeLink } from './link.js'
 import { LinkPool } from './link-pool.js'
@@ -66,6 +67,7 @@ export class Dispatcher implements CallOwner, LinkOwner {
   readonly #random: Random
   readonly wheel: HashedTimerWheel
   readonly #calls: CallTracker
+  readonly #coordinatorDeps: CommitCoordinatorDeps
   readonly #finder: RouteFinder
   readonly #discovery: NodeDiscovery
   readonly #routes = new RouteCache()
@@ -94,6 +96,13 @@ export class Dispatcher implements CallOwner, LinkOwner {
       unblock: (calls) => this.#unblock(calls),
       onCallDue: (call, nowMs) => this.onCallDue(call, nowMs),
     })
+    this.#coordinatorDeps = {
+      calls: this.#calls,
+      clock,
+      random,
+      dispatch: (call) => this.#dispatch(call),
+      backOff: (call) => this.#backOff(call, 0),
+    }
     const requestRoutes: RouteFinderDeps['requestRoutes'] = (body, completion) =>
       this.start(body, { timeout: this.#attemptTimeoutMs }, completion)
     this.#discovery = new NodeDiscovery(clock, requestRoutes)
@@ -105,6 +114,10 @@ export class Dispatcher implements CallOwner, LinkOwner {
       onRouted: (call) => this.#dispatch(call),
     })
     this.#links = new LinkPool(endpoints, { limits, connector, clock, logger, random, wheel: this.wheel }, this)
+  }
+
+  get routes(): RouteCache {
+    return this.#routes
   }
 
   get links(): LinkPool {
@@ -124,6 +137,10 @@ export class Dispatcher implements CallOwner, LinkOwner {
 
   start(body: CallBody, options: CoreCallOptions, completion: Completion): void {
     this.#calls.start(body, options, completion)
+  }
+
+  notify(body: CallBody): void {
+    this.#calls.notify(body)
   }
 
   close(): void {
@@ -181,6 +198,14 @@ export class Dispatcher implements CallOwner, LinkOwner {
       case 'fanOut':
         this.#fanOut(call, plan.parts)
         return
+      case 'coordinate':
+        this.#coordinate(call, plan)
+        return
+      case 'fence':
+        call.coordinator ??= new CommitCoordinator(this.#coordinatorDeps, call, plan.body)
+        call.coordinator.fence()
+        this.#sendTo(call, plan.route)
+        return
       case 'find':
         call.state = 'unrouted'
         this.wheel.arm(call, call.deadlineAtMs)
@@ -189,6 +214,17 @@ export class Dispatcher implements CallOwner, LinkOwner {
       case 'reject':
         this.#calls.fail(call, plan.error)
     }
+  }
+
+  /** Hands a write to its coordinator. The steps have the same deadline, so the call needs no timer meanwhile. */
+  #coordinate(call: Call, { body, parts }: Extract<RoutingPlan, { kind: 'coordinate' }>): void {
+    call.coordinator ??= new CommitCoordinator(this.#coordinatorDeps, call, body)
+    call.current = null
+    call.route = null
+    if (this.#maybeBlock(call)) return
+    call.state = 'coordinating'
+    this.wheel.disarm(call)
+    call.coordinator.begin(parts)
   }
 
   /** Completes the call once any node has accepted a connection, which it does by sending a hello message. */
@@ -305,14 +341,17 @@ export class Dispatcher implements CallOwner, LinkOwner {
       return
     }
     // Only the leader executes requests, except reads that any replica may answer.
-    if (call.route !== null && attempt === call.current && !call.isForAnyReplica) call.route.leader = link.node
+    if (call.route !== null && attempt === call.current && !call.isForAnyReplica) {
+      call.route.leader = link.node
+      call.route.answeredAtMs = this.#clock.monotonicMs()
+    }
     if (call.body.kind === 'get') this.#onRows(call, call.body, reply)
     else this.#calls.succeed(call, reply)
   }
 
   /** A node returns as many rows as fit into a message; the call continues with the rest of the keys. */
   #onRows(call: Call, body: GetBody, reply: CallResult): void {
-    const rejection = call.completion.addRows?.(reply, body) ?? null
+    const rejection = call.completion.addRows?.(reply, body, call.route!) ?? null
     if (rejection !== null) this.#calls.fail(call, rejection)
     else if (reply.kind === 'rows' && reply.rows.length < body.keys.length) {
       this.#fanOut(call, [{ body: restOf(body, reply.rows.length), route: call.route! }])

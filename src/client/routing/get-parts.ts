@@ -48,10 +48,9 @@ export function restOf(body: GetBody, count: number): GetBody {
 /** Narrows a get to the keys at `indexes`. `resultIndexes` keeps each key's position in the caller's original list. */
 function pick(body: GetBody, indexes: readonly number[]): GetBody {
   if (indexes.length === body.keys.length) return body
-  const { keys, resultIndexes, weak } = body
+  const { keys, resultIndexes } = body
   return {
-    kind: 'get',
-    weak,
+    ...body,
     keys: indexes.map((index) => keys[index]!),
     resultIndexes: indexes.map((index) => (resultIndexes === null ? index : resultIndexes[index]!)),
   }

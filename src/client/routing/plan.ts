@@ -1,21 +1,25 @@
 import { assertNever } from '../../common/base/assert.js'
-import type { HoldfastError } from '../../common/base/errors.js'
+import { HoldfastError } from '../../common/base/errors.js'
 import type { Key } from '../../common/base/ids.js'
 import { META_SPAN } from '../../common/base/keyspace.js'
 import type { Limits } from '../../common/base/limits.js'
-import { contains } from '../../common/base/span.js'
 import { requestKeys } from '../../common/protocol/operations.js'
 import type { WriteBody } from '../../common/protocol/write.js'
 import type { Call, GetBody, RangeBody, TransferBody } from '../calls/call.js'
-import { crossesRanges, unknownRange } from '../errors.js'
+import { unknownRange } from '../errors.js'
 import { type GetPart, partsByRange } from './get-parts.js'
 import { type CachedRoute, keyBelow, type RouteCache } from './route-cache.js'
+import { isWithin, type WritePart, writePartsOf } from './write-parts.js'
 
 /** What to do with a call to a range, according to the known routes. */
 export type RoutingPlan =
   | { readonly kind: 'send'; readonly route: CachedRoute }
   /** Divide the get into several. */
   | { readonly kind: 'fanOut'; readonly parts: readonly GetPart[] }
+  /** Commit the write in two phases. */
+  | { readonly kind: 'coordinate'; readonly body: WriteBody; readonly parts: readonly WritePart[] }
+  /** Send the write again only to learn its outcome. See `Coordinator.fence`. */
+  | { readonly kind: 'fence'; readonly body: WriteBody; readonly route: CachedRoute }
   /** Look up the range of this key first. */
   | { readonly kind: 'find'; readonly key: Key }
   | { readonly kind: 'reject'; readonly error: HoldfastError }
@@ -56,21 +60,25 @@ function planGet(body: GetBody, routes: RouteCache, limits: Limits): RoutingPlan
 }
 
 /**
- * Routes a write to the range of its first key, or rejects it if its keys are known to lie in several ranges.
+ * Routes a write to the range of its first key, or divides it if its keys lie in several ranges.
  *
- * A write with an unanswered attempt is never rejected here. That attempt may have been executed before a split
+ * A write with an unanswered attempt is never divided. That attempt may have been executed before a split
  * separated the keys. The range of the first key then remembers the outcome, and returns it to the retry.
  */
 function planWrite(call: Call, body: WriteBody, routes: RouteCache): RoutingPlan {
   const anchor = requestKeys(body)[0]!
   const route = routes.find(anchor)
-  if (route === null || call.unanswered > 0 || body.writes.length + body.conditions.length === 1) {
-    return sendOrFind(route, anchor)
+  if (route === null || (call.coordinator === null && isWithin(body, route.span))) return sendOrFind(route, anchor)
+  // The outcome of a prepare does not matter, because its attempt is about to be aborted.
+  const isInDoubt = call.unanswered > 0 && (body.transaction?.prepare ?? null) === null
+  if (call.stepOf !== null) {
+    // The nodes abort a commit in doubt when its locks get old.
+    if (isInDoubt) return { kind: 'send', route }
+    return { kind: 'reject', error: new HoldfastError('RANGE_MOVED', 'a range was split during the commit') }
   }
-  const isElsewhere = ({ key }: { key: Key }): boolean => !contains(route.span, key) && routes.find(key) !== null
-  const outside = body.writes.find(isElsewhere) ?? body.conditions.find(isElsewhere)
-  if (outside === undefined) return { kind: 'send', route }
-  return { kind: 'reject', error: crossesRanges(anchor, outside.key) }
+  if (isInDoubt) return { kind: 'fence', body, route }
+  const divided = writePartsOf(body, routes)
+  return 'unknown' in divided ? { kind: 'find', key: divided.unknown } : { kind: 'coordinate', body, ...divided }
 }
 
 /**

@@ -1,6 +1,6 @@
 import type { Descriptor, Span } from '../../common/base/descriptor.js'
 import type { Key, NodeId } from '../../common/base/ids.js'
-import { compareEnds } from '../../common/base/span.js'
+import { compareEnds, intersection } from '../../common/base/span.js'
 import type { Route } from '../../common/protocol/routes.js'
 import { isNewer, RangeMap } from '../../common/range/range-map.js'
 
@@ -10,6 +10,8 @@ export interface CachedRoute {
   /** The part of the descriptor's span that no newer route covers. */
   readonly span: Span
   leader: NodeId | null
+  /** When the range's leader last executed a request of this client, in monotonic milliseconds. */
+  answeredAtMs?: number
 }
 
 /**
@@ -33,6 +35,14 @@ export class RouteCache {
   findBelow(end: Key | null): CachedRoute | null {
     const last = this.#routes.overlapping({ start: keyBelow(end), end }).at(-1)
     return last !== undefined && compareEnds(last.span.end, end) >= 0 ? last : null
+  }
+
+  /** Cuts a span at the boundaries of the cached routes. The pieces are in no particular order. */
+  divide(span: Span): Span[] {
+    return [
+      ...this.#routes.overlapping(span).map((route) => intersection(span, route.span)!),
+      ...this.#routes.gaps(span),
+    ]
   }
 
   /**

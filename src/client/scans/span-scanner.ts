@@ -25,6 +25,8 @@ export interface SpanScanRequest extends Span {
   readonly keysOnly: boolean
   /** Keys to leave out. At most one page of them is fetched. */
   readonly hidden?: Span | undefined
+  /** Reads all ranges at this version, which their clocks must have reached. */
+  readonly at?: Version
 }
 
 /** A page of a scan: the entries of `span` as of version `at`. */
@@ -70,7 +72,7 @@ export class SpanScanner extends WheelTimer {
     if (unread === null || !isValid(unread)) return null
     const { reverse, keysOnly } = this.#request
     this.#lastRequestAtMs = this.#deps.clock.monotonicMs()
-    const request = { ...unread, reverse, keysOnly, limit, at: this.#pinned?.at ?? null }
+    const request = { ...unread, reverse, keysOnly, limit, at: this.#pinned?.at ?? this.#request.at ?? null }
     const { rows, resume, version: at, range } = this.#skipHidden(await this.#deps.scanPage(request, this.#call))
     this.#unread = resume === null ? null : this.#remainderFrom(unread, resume)
     const isContinuation = this.#pinned !== null

@@ -1,9 +1,10 @@
 import { APP_ROWS_SPAN } from '../../common/base/app-keys.js'
 import { expectArgument, formatArgument, invalidArgument } from '../../common/base/arguments.js'
+import type { Span } from '../../common/base/descriptor.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Key } from '../../common/base/ids.js'
 import { KEYSPACES, keyspaceSpan, storedKey } from '../../common/base/keyspace.js'
-import { prefixEnd } from '../../common/base/span.js'
+import { difference, isValid, prefixEnd } from '../../common/base/span.js'
 import { tuplePrefixSpan } from '../../common/base/tuple.js'
 import { encodeBound, type KeyInput, type KeyType, keyTypeOf } from '../data/keys.js'
 
@@ -45,6 +46,11 @@ export function hiddenSpan(span: { start: Key; end: Key }, { includeInternal = f
   const overlaps = span.start < end && start < span.end
   const isInside = start <= span.start && span.end <= end
   return overlaps && !isInside && !includeInternal ? APP_ROWS_SPAN : undefined
+}
+
+/** The non-empty parts of a span that lie outside its hidden keys, in key order. */
+export function visibleSpans({ start, end, hidden }: Span & { readonly hidden?: Span | undefined }): readonly Span[] {
+  return isValid({ start, end }) ? difference({ start, end }, hidden === undefined ? [] : [hidden]) : []
 }
 
 /**

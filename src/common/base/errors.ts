@@ -39,13 +39,6 @@ export const errorCatalogue = {
     exit: 1,
     text: 'a condition did not hold',
   },
-  CROSSES_RANGES: {
-    grpc: 'FAILED_PRECONDITION',
-    mayHaveBeenApplied: 'no',
-    retry: 'never',
-    exit: 5,
-    text: 'the keys of this batch lie in several ranges',
-  },
   CONFLICT: {
     grpc: 'ABORTED',
     mayHaveBeenApplied: 'no',

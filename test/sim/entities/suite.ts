@@ -8,11 +8,11 @@ import type { EntityPlan } from './plan.js'
 import { type SuiteName, suites } from './seeds.js'
 import type { EntityJob, EntityOutcome } from './simulation.js'
 
-/** A simulation with hosts. */
+/** A simulation with a workload of its own. */
 interface Suite {
   readonly name: SuiteName
   /** Undefined if the simulation chooses its faults as it runs. */
-  readonly planOf?: (seed: number) => EntityPlan
+  readonly planOf?: (seed: number) => Pick<EntityPlan, 'store'>
   /**
    * The CI seeds must hit each of these limits and produce each of `requiredEvents`, or the checks would prove little.
    */
@@ -25,7 +25,7 @@ interface Suite {
 const usageOf = (
   name: string,
 ) => `usage: npm run sim -- ${name} [--seed N | --seeds COUNT --from SEED [--moves] | --ci] [--jobs N] [--verbose]
-  Simulates ${name} with random faults of hosts and nodes, and checks all guarantees. The same seed gives the same run.
+  Simulates ${name} with random faults, and checks all guarantees. The same seed gives the same run.
   --seed N       run one seed (default 1)
   --seeds COUNT  run this many seeds
   --from SEED    the first of them (default 1)

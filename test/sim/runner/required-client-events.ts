@@ -12,6 +12,5 @@ export const REQUIRED_CLIENT_EVENTS: readonly string[] = [
   'watch interrupted',
   'rejected SESSION_EXPIRED',
   'ended CONDITION_FAILED',
-  'ended CROSSES_RANGES',
   'ended OUTCOME_UNKNOWN',
 ]

@@ -32,6 +32,8 @@ export class CallChecker implements HistoryObserver {
   readonly #highestSeen = new Map<number | string, Version>()
   /** For each key, the number of deletes of unknown outcome and the versions of acknowledged deletes. */
   readonly #deletes = new Map<string, { unknown: number; readonly known: Set<Version> }>()
+  /** Checks of acknowledged writes that were still locks, because their batch spans ranges. */
+  readonly #deferred: (() => void)[] = []
 
   constructor(violations: Violations, records: RecordsModel, keyOf: (name: string) => Key) {
     this.#violations = violations
@@ -162,12 +164,16 @@ export class CallChecker implements HistoryObserver {
     }
     if (!isWritten || version === undefined) return
     const expected = call.op === 'delete' ? null : call.value
-    const found = this.textAt(key, version)
-    this.#violations.require(
-      found === expected,
-      () =>
-        `client ${client} was told that ${key} = ${expected} is written at version ${version}; the stored value is ${found}`,
-    )
+    const check = (): void => {
+      const found = this.textAt(key, version)
+      this.#violations.require(
+        found === expected,
+        () =>
+          `client ${client} was told that ${key} = ${expected} is written at version ${version}; the stored value is ${found}`,
+      )
+    }
+    if (calls.some((each) => each.key !== key) && this.textAt(key, version) === undefined) this.#deferred.push(check)
+    else check()
   }
 
   /**
@@ -205,6 +211,7 @@ export class CallChecker implements HistoryObserver {
    * writes, no duplicates, no partial batches, and no unrequested writes.
    */
   finish(names: readonly string[]): void {
+    for (const check of this.#deferred) check()
     this.#order.finish(names)
     const requested = new Set(names.map((name) => this.#keyOf(name)))
     for (const key of this.#records.keysWithPrefix(this.#keyOf(''))) {

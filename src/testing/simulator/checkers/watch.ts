@@ -77,7 +77,9 @@ export class WatchChecker {
       if (isCoveredBy(first, record)) continue
       this.#require(this.#historyOffset >= this.#initialHistoryLength, 'started in the past, before', record)
       if (!this.#undelivered.has(range)) this.#undelivered.set(range, [])
-      this.#undelivered.get(range)!.push(record)
+      // A transaction across ranges is applied after writes with higher versions, but must be delivered before them.
+      const undelivered = this.#undelivered.get(range)!
+      undelivered.splice(undelivered.findLastIndex(({ version }) => version <= record.version) + 1, 0, record)
     }
   }
 

@@ -10,6 +10,7 @@ import type { SimNode } from '../node.js'
  * Checks that acknowledged writes are not lost, in three steps:
  *
  * 1. When a write is acknowledged, it must be in `RecordsModel`, the simulator's record of everything that was applied.
+ *   The parts of a batch outside the range of its first key may still be locks, and are checked in the next step.
  * 2. Once the cluster is idle, every replica's clock (the version of its last applied entry) must have reached the
  *   write's version.
  * 3. Separately, `checkStored` checks that each replica stores what the model has up to that clock.
@@ -19,6 +20,7 @@ export class AcknowledgedWrites {
   readonly #report: (violation: string) => void
   /** The newest acknowledged version of each key. */
   readonly #newest = new Map<Key, Version>()
+  readonly #deferred: (() => void)[] = []
 
   constructor(records: RecordsModel, report: (violation: string) => void) {
     this.#records = records
@@ -32,14 +34,18 @@ export class AcknowledgedWrites {
       const { key } = write
       // Only a delete that found nothing writes nothing.
       const isWritten = write.kind === 'put' || results[index++] !== false
-      if (isWritten ? !this.#isStored(write, version) : !this.#isAbsent(key, version)) {
-        const what = isWritten
-          ? `that its ${write.kind} of ${describeKey(key)} is written`
-          : `that there was no ${describeKey(key)}`
-        this.#report(`a client was told ${what} at version ${version}, but the applied entries disagree`)
-      }
+      const check = () => this.#check(write, version, isWritten)
+      if (isWritten && write !== writes[0] && !this.#records.at(key, version)) this.#deferred.push(check)
+      else check()
       if (isWritten && version > (this.#newest.get(key) ?? 0)) this.#newest.set(key, version)
     }
+  }
+
+  #check(write: Write, version: Version, isWritten: boolean): void {
+    if (isWritten ? this.#isStored(write, version) : this.#isAbsent(write.key, version)) return
+    const key = describeKey(write.key)
+    const what = isWritten ? `that its ${write.kind} of ${key} is written` : `that there was no ${key}`
+    this.#report(`a client was told ${what} at version ${version}, but the applied entries disagree`)
   }
 
   #isStored(write: Write, version: Version): boolean {
@@ -56,6 +62,7 @@ export class AcknowledgedWrites {
 
   /** Checks that every replica has applied all acknowledged writes. The cluster must be idle. */
   checkReplicated(nodes: readonly Pick<SimNode, 'endpoint' | 'store'>[]): void {
+    for (const check of this.#deferred.splice(0)) check()
     for (const { endpoint, store } of nodes) {
       for (const { range, descriptor, clock } of store?.replicas ?? []) {
         for (const [key, version] of this.#newest) {

@@ -351,7 +351,7 @@ export class WorkloadClient {
     )
   }
 
-  /** Sends a batch that mixes puts, deletes and guards. It is rejected if the two registers are in different ranges. */
+  /** Sends a batch that mixes puts, deletes and guards. The two registers may be in different ranges. */
   #mixedBatch(names: readonly [string, string], call: CoreCallOptions): Promise<void> {
     const items = names.map((name) => this.#batchItem(name, this.#random.pick(['put', 'put', 'delete', 'guard']), 0.7))
     return this.#batch(

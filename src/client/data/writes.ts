@@ -1,0 +1,38 @@
+import { invalidArgument } from '../../common/base/arguments.js'
+import { HoldfastError } from '../../common/base/errors.js'
+import type { Codec } from '../../common/protocol/codecs.js'
+import type { Condition } from '../../common/protocol/conditions.js'
+import type { Increment, Put } from '../../common/protocol/writes.js'
+import { type ConditionOptions, conditionsOf } from './conditions.js'
+import type { RawOptions } from './entries.js'
+import { encodeKey, type KeyInput } from './keys.js'
+import { type TtlOptions, ttlMsOf } from './ttl.js'
+import { encodeValue, isCodec, unknownCodec } from './values.js'
+
+// Converts the operations of single calls, batches and transactions to their protocol form.
+
+type WriteOptions = TtlOptions & { readonly codec?: Codec | undefined }
+
+export function putWrite(key: KeyInput, value: unknown, options: WriteOptions & RawOptions, defaultCodec: Codec): Put {
+  const codec = codecOf(options, defaultCodec)
+  const encoding = options.raw === true ? 'bytes' : codec
+  return { kind: 'put', key: encodeKey(key), codec, value: encodeValue(value, encoding), ttlMs: ttlMsOf(options) }
+}
+
+export function incrementWrite(key: KeyInput, by: unknown, options: WriteOptions, defaultCodec: Codec): Increment {
+  const codec = codecOf(options, defaultCodec)
+  if (!Number.isSafeInteger(by)) throw invalidArgument('by', by, 'an integer from -(2^53 - 1) to 2^53 - 1')
+  return { kind: 'increment', key: encodeKey(key), by: by as number, codec, ttlMs: ttlMsOf(options) }
+}
+
+export function checkOf(guard: ConditionOptions & { readonly check: KeyInput }, codec: Codec): readonly Condition[] {
+  const conditions = conditionsOf(encodeKey(guard.check), guard, codec)
+  if (conditions.length > 0) return conditions
+  throw new HoldfastError('INVALID_ARGUMENT', 'a check needs ifVersion, ifAbsent or ifValue; this one has none')
+}
+
+function codecOf(options: WriteOptions, defaultCodec: Codec): Codec {
+  const codec = options.codec ?? defaultCodec
+  if (!isCodec(codec)) throw unknownCodec(codec)
+  return codec
+}

@@ -1,0 +1,52 @@
+import type { Span } from '../../common/base/descriptor.js'
+import { HoldfastError } from '../../common/base/errors.js'
+import type { Key } from '../../common/base/ids.js'
+import type { ClientCore, CoreCallOptions } from '../core.js'
+import { type RowScan, rowScanOf } from './scan.js'
+import { type SpanOptions, visibleSpans } from './spans.js'
+
+/** Implements `Holdfast.deleteRange`, and returns the number of deleted keys. */
+export async function deleteRange(core: ClientCore, span: SpanOptions, call: CoreCallOptions): Promise<number> {
+  let deleted = 0
+  try {
+    for (const visible of visibleSpans(deletionScanOf(span))) {
+      for await (const count of deletePages(core, visible, call)) deleted += count
+    }
+    return deleted
+  } catch (error) {
+    if (deleted === 0 || !(error instanceof HoldfastError)) throw error
+    // Any other code would promise that the call changed nothing.
+    const message = `deleteRange stopped after deleting at least ${deleted} keys, and can be repeated: ${error.message}`
+    throw new HoldfastError('OUTCOME_UNKNOWN', message, { cause: error })
+  }
+}
+
+/**
+ * Returns the scan that lists the keys to delete. An open end or an empty prefix is usually a mistake, such as an unset
+ * variable, so it must be confirmed with `keyType`.
+ */
+export function deletionScanOf(options: SpanOptions): RowScan {
+  const scan = rowScanOf({ ...options, keysOnly: true })
+  const { prefix, start, end, keyType } = options
+  const isGiven = (bound: unknown) => bound !== undefined && Object(bound).length !== 0
+  if (isGiven(prefix) || (isGiven(start) && isGiven(end)) || keyType !== undefined) return scan
+  throw new HoldfastError(
+    'INVALID_ARGUMENT',
+    'deleting a range needs a non-empty prefix, or both start and end; to delete without a bound, also give the key type',
+  )
+}
+
+/** Deletes one page of keys per batch. Each page is read at the latest version, so no history has to be retained. */
+async function* deletePages(core: ClientCore, span: Span, call: CoreCallOptions): AsyncIterable<number> {
+  const { batchOperationsMax, batchBytesMax, scanRowsMax, scanBytesMax } = core.limits
+  const limit = Math.min(batchOperationsMax, scanRowsMax)
+  const bytesMax = Math.min(Math.ceil(batchBytesMax / 2), scanBytesMax)
+  for (let start: Key | null = span.start; start !== null; ) {
+    const page = await core.scanPage({ start, end: span.end, reverse: false, keysOnly: true, limit, bytesMax }, call)
+    start = page.resume
+    if (page.rows.length === 0) continue
+    const writes = page.rows.map(({ key }) => ({ kind: 'delete', key }) as const)
+    const { results } = await core.write({ conditions: [], writes, returnCurrent: false }, call)
+    yield results.filter((existed) => existed).length
+  }
+}

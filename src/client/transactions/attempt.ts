@@ -1,0 +1,190 @@
+import type { Span } from '../../common/base/descriptor.js'
+import { HoldfastError } from '../../common/base/errors.js'
+import { formatKey } from '../../common/base/format-key.js'
+import type { Key } from '../../common/base/ids.js'
+import { contains, difference } from '../../common/base/span.js'
+import type { Codec } from '../../common/protocol/codecs.js'
+import type { Condition } from '../../common/protocol/conditions.js'
+import type { Row } from '../../common/protocol/rows.js'
+import type { Priority } from '../../common/protocol/transactions.js'
+import { SCANNED_ROWS_MAX } from '../../common/protocol/write.js'
+import type { Write } from '../../common/protocol/writes.js'
+import type { ClientCore, CoreCallOptions } from '../core.js'
+import { decodeConditionError } from '../data/conditions.js'
+import type { RawOptions } from '../data/entries.js'
+import { encodeKey, type KeyInput } from '../data/keys.js'
+import { checkOf, incrementWrite, putWrite } from '../data/writes.js'
+import { conflictOn, RawConditionError } from '../errors.js'
+import { checkOptions } from '../options.js'
+import { deletionScanOf } from '../scans/delete-range.js'
+import type { RowScan } from '../scans/scan.js'
+import { type SpanOptions, visibleSpans } from '../scans/spans.js'
+import { type CoveredPage, ReadSet } from './read-set.js'
+import { awaitedLater, RowReader } from './row-reader.js'
+import type { Guard, Transaction, TransactionWriteOptions } from './types.js'
+import { rowAfter, WriteBuffer } from './write-buffer.js'
+
+/** Every fetched row can cause a conflict, even if the caller leaves the loop before it. So pages start small. */
+const FIRST_PAGE_ROWS = 100
+
+export interface TransactionAttemptDeps {
+  readonly core: ClientCore
+  readonly codec: Codec
+  readonly priority: Priority
+  /** Returns the remaining timeout and the signal. */
+  callOptions(): CoreCallOptions
+}
+
+/** The `tx` of one call of a transaction's callback. It commits as a batch whose conditions validate its reads. */
+export class TransactionAttempt extends RowReader implements Transaction {
+  readonly attempt: number
+  readonly reads: ReadSet
+  readonly #deps: TransactionAttemptDeps
+  readonly #writes: WriteBuffer
+  readonly #guards: Condition[] = []
+  #pendingCalls = 0
+  #hasEnded = false
+  #hasWritten = false
+
+  constructor(deps: TransactionAttemptDeps) {
+    super()
+    this.#deps = deps
+    this.attempt = deps.priority.attempt
+    this.reads = new ReadSet(deps.core, deps.priority, deps.callOptions)
+    this.#writes = new WriteBuffer(deps.core.limits)
+  }
+
+  put(key: KeyInput, value: unknown, options: TransactionWriteOptions & RawOptions = {}): void {
+    checkOptions('put in a transaction', options)
+    this.#buffer([putWrite(key, value, options, this.#deps.codec)])
+  }
+
+  delete(key: KeyInput): void {
+    this.#buffer([{ kind: 'delete', key: encodeKey(key) }])
+  }
+
+  increment(key: KeyInput, ...more: [by?: number, options?: TransactionWriteOptions]): void {
+    const [by, options = {}] = more
+    checkOptions('increment in a transaction', options)
+    this.#buffer([incrementWrite(key, more.length === 0 ? 1 : by, options, this.#deps.codec)])
+  }
+
+  deleteRange(span: SpanOptions): Promise<number> {
+    const run = async (): Promise<number> => {
+      checkOptions('a span', span)
+      const scan = { ...deletionScanOf(span), limit: this.#deps.core.limits.batchOperationsMax + 1 }
+      const keys: Key[] = []
+      for await (const rows of this.scanRows(scan)) keys.push(...rows.map(({ key }) => key))
+      this.#buffer(keys.map((key) => ({ kind: 'delete', key })))
+      return keys.length
+    }
+    return awaitedLater(this.#track(run))
+  }
+
+  check(guard: Guard): void {
+    this.#checkOpen()
+    checkOptions('check in a batch', guard)
+    this.#guards.push(...checkOf(guard, guard.codec ?? this.#deps.codec))
+  }
+
+  /** @throws HoldfastError `CONFLICT` if the attempt certainly had no effect, and another one may succeed. */
+  async commit(): Promise<void> {
+    this.#hasEnded = true
+    if (this.reads.failure !== null) throw this.reads.failure
+    if (this.#pendingCalls > 0) {
+      const message = 'the callback of a transaction returned while a read or deleteRange was running; await it'
+      throw new HoldfastError('INVALID_ARGUMENT', message)
+    }
+    const { core, priority, callOptions } = this.#deps
+    const writes = this.#writes.all
+    // The reads showed one state that existed during this call, so on their own they need no commit.
+    if (writes.length + this.#guards.length === 0) return
+    const conditions = [...this.#guards, ...this.reads.conditions]
+    const transaction = { priority, prepare: null, participants: [], before: null }
+    // An earlier write of this client may be waiting for this attempt's reservations, so the commit must not follow it.
+    const call = { ...callOptions(), isUnordered: this.reads.isReserving }
+    try {
+      await core.write({ conditions, writes, returnCurrent: false, transaction }, call)
+      this.#hasWritten = true
+    } catch (error) {
+      if (error instanceof RawConditionError) throw await this.#explain(error)
+      if ((error as HoldfastError).code !== 'CONFLICT') throw error
+      const key = formatKey((writes[0] ?? conditions[0]!).key)
+      throw new HoldfastError('CONFLICT', `the commit of ${key} was refused: ${(error as Error).message}`)
+    }
+  }
+
+  /** Ends the attempt, whatever its outcome. A successful commit has ended the reservations already. */
+  end(): void {
+    this.#hasEnded = true
+    if (!this.#hasWritten) this.reads.release()
+  }
+
+  protected override async getRows(keys: readonly Key[]): Promise<readonly (Row | null)[]> {
+    const own = keys.map((key) => this.#writes.get(key))
+    const needed = keys.filter((_, index) => own[index] === undefined || own[index].kind === 'increment')
+    const stored = await this.#track(() => this.reads.get(needed))
+    return keys.map((key, index) => rowAfter(own[index], stored.get(key) ?? null))
+  }
+
+  protected override async *scanRows(scan: RowScan): AsyncIterable<readonly Row[]> {
+    // Later writes are not shown, so that a loop that inserts keys ahead of itself still ends.
+    const own = this.#writes.all.filter(({ key }) => contains(scan, key))
+    const keysOnly = scan.keysOnly && own.every(({ kind }) => kind !== 'increment')
+    const { reverse } = scan
+    const unread: Span[] = reverse ? visibleSpans(scan).toReversed() : [...visibleSpans(scan)]
+    let pageRows = scan.limit <= SCANNED_ROWS_MAX ? scan.limit : FIRST_PAGE_ROWS
+    this.reads.countScan()
+    for (let remaining = scan.limit; remaining > 0 && unread.length > 0; pageRows *= 4) {
+      const span = unread.shift()!
+      // The stored rows that this transaction has deleted do not count towards the limit.
+      const deleted = own.filter(({ kind, key }) => kind === 'delete' && contains(span, key)).length
+      const limit = Math.min(Math.min(remaining, pageRows) + deleted, this.#deps.core.pageRowsMax)
+      const page = await this.#track(() => this.reads.page({ ...span, reverse, keysOnly, limit }))
+      unread.unshift(...difference(span, [page.covered]))
+      const rows = withOwnWrites(page, own, reverse).slice(0, remaining)
+      remaining -= rows.length
+      yield rows
+    }
+  }
+
+  /**
+   * Tells a stale read from a guard that does not hold. A key can have both kinds of condition, and a guard can be
+   * computed from a stale read, so a guard is blamed only if all reads are still current.
+   */
+  async #explain(error: RawConditionError): Promise<HoldfastError> {
+    const stale = error.failed.find(({ key }) => !this.#guards.some((guard) => guard.key === key))
+    if (stale !== undefined) return conflictOn(formatKey(stale.key))
+    await this.reads.revalidate()
+    return decodeConditionError(error)
+  }
+
+  #buffer(writes: readonly Write[]): void {
+    this.#checkOpen()
+    this.#writes.add(writes)
+  }
+
+  async #track<T>(call: () => Promise<T>): Promise<T> {
+    this.#checkOpen()
+    this.#pendingCalls++
+    try {
+      return await call()
+    } finally {
+      this.#pendingCalls--
+    }
+  }
+
+  #checkOpen(): void {
+    if (!this.#hasEnded) return
+    throw new HoldfastError('INVALID_ARGUMENT', 'the transaction has ended; use tx only until its callback returns')
+  }
+}
+
+function withOwnWrites({ rows, covered }: CoveredPage, own: readonly Write[], reverse: boolean): readonly Row[] {
+  const writes = own.filter(({ key }) => contains(covered, key))
+  if (writes.length === 0) return rows
+  const byKey = new Map<Key, Row | null>(rows.map((row) => [row.key, row]))
+  for (const write of writes) byKey.set(write.key, rowAfter(write, byKey.get(write.key) ?? null))
+  const ascending = [...byKey.keys()].sort().flatMap((key) => byKey.get(key) ?? [])
+  return reverse ? ascending.reverse() : ascending
+}

@@ -1,0 +1,8 @@
+import type { Version } from '../../common/base/ids.js'
+import { type Random, randomBelow } from '../../common/base/ports.js'
+import type { Priority } from '../../common/protocol/transactions.js'
+
+/** Creates the priority of a transaction. Retries keep it, so that every transaction eventually is the oldest. */
+export function newPriority(seen: Version, random: Random): Priority {
+  return { since: seen, tiebreak: randomBelow(random, 2 ** 48), attempt: 1 }
+}

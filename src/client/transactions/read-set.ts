@@ -1,0 +1,198 @@
+import type { Span } from '../../common/base/descriptor.js'
+import { HoldfastError } from '../../common/base/errors.js'
+import { formatKey } from '../../common/base/format-key.js'
+import type { Key, Version } from '../../common/base/ids.js'
+import type { Condition } from '../../common/protocol/conditions.js'
+import type { Row } from '../../common/protocol/rows.js'
+import type { Priority } from '../../common/protocol/transactions.js'
+import { SCANNED_ROWS_MAX } from '../../common/protocol/write.js'
+import type { CoreCallOptions, ReadStamp } from '../calls/call.js'
+import type { ClientCore } from '../core.js'
+import { conflictOn } from '../errors.js'
+import type { ScanCondition } from '../routing/write-parts.js'
+import type { Page, PageRequest } from '../scans/pages.js'
+
+/** From this attempt on, reads reserve their keys, so that a stream of writes cannot starve the transaction. */
+const FIRST_RESERVING_ATTEMPT = 3
+
+/** What one reply covered, and when. */
+type Observation = ReadStamp & ({ readonly keys: readonly Key[] } | { readonly span: Span })
+
+/** The reads that were called in one tick, or while the previous round was running. */
+interface Round {
+  readonly keys: Set<Key>
+  readonly pages: PageRequest[]
+  readonly done: Promise<readonly CoveredPage[]>
+}
+
+/** A page with the part of the requested span for which it has all rows. */
+export type CoveredPage = Page & { readonly covered: Span }
+
+/**
+ * Performs and remembers the reads of one attempt of a transaction, and guarantees that they all show one state of the
+ * database, even if the attempt later fails (opacity).
+ *
+ * Reads return the latest values, in rounds that do not overlap. For each range, the set remembers a version up to which
+ * the range's writes belong to that state. If a reply shows nothing newer, it is consistent with the earlier reads.
+ * Otherwise those are repeated first. If none has changed, all of them were still true when the new one was made, and
+ * the state moves forward to that moment. Several new replies have no common moment, so they are repeated too.
+ */
+export class ReadSet {
+  readonly #core: ClientCore
+  readonly #priority: Priority
+  readonly #callOptions: () => CoreCallOptions
+  readonly #rows = new Map<Key, Row | null>()
+  readonly #scanConditions: ScanCondition[] = []
+  readonly #observations: Observation[] = []
+  readonly #resolvedByRange = new Map<string, Version>()
+  /** One key of each range in which reads have made reservations. */
+  readonly #reserved = new Map<string, Key>()
+  #readCount = 0
+  #scannedRows = 0
+  #nextRound: Round | null = null
+  /** Resolves when all rounds so far have ended. */
+  idle: Promise<unknown> = Promise.resolve()
+  /** The first error of a read. All later reads fail with it, and the attempt must not commit. */
+  failure: HoldfastError | null = null
+
+  /** `callOptions` returns the remaining timeout and the signal. */
+  constructor(core: ClientCore, priority: Priority, callOptions: () => CoreCallOptions) {
+    this.#core = core
+    this.#priority = priority
+    this.#callOptions = callOptions
+  }
+
+  get isReserving(): boolean {
+    return this.#priority.attempt >= FIRST_RESERVING_ATTEMPT
+  }
+
+  /** The conditions under which all reads would still return the same. */
+  get conditions(): Condition[] {
+    const onKeys = [...this.#rows].map(
+      ([key, row]): Condition =>
+        row === null ? { kind: 'absent', key } : { kind: 'version', key, version: row.version },
+    )
+    return [...onKeys, ...this.#scanConditions]
+  }
+
+  async get(keys: readonly Key[]): Promise<ReadonlyMap<Key, Row | null>> {
+    // Even a known key joins a round, because the round that fetched it may not be validated yet.
+    const round = this.#joinRound()
+    for (const key of keys) round.keys.add(key)
+    await round.done
+    return this.#rows
+  }
+
+  /** Counts a scan as one read, however many pages and ranges it takes. */
+  countScan(): void {
+    this.#readCount++
+  }
+
+  async page(request: PageRequest): Promise<CoveredPage> {
+    const round = this.#joinRound()
+    const index = round.pages.push(request) - 1
+    return (await round.done)[index]!
+  }
+
+  /** @throws HoldfastError `CONFLICT` if anything that was read has changed since. */
+  async revalidate(observations: readonly Observation[] = this.#observations): Promise<void> {
+    await Promise.all(observations.map((each) => ('keys' in each ? this.#repeatGet(each) : this.#repeatScan(each))))
+  }
+
+  /** Ends the reservations, which would otherwise delay other writers until they expire. */
+  release(): void {
+    for (const key of this.#reserved.values()) this.#core.notify({ kind: 'release', key, priority: this.#priority })
+  }
+
+  #joinRound(): Round {
+    if (this.#nextRound !== null) return this.#nextRound
+    const round: Round = { keys: new Set(), pages: [], done: this.idle.then(() => this.#run(round)) }
+    this.idle = round.done.catch((error: HoldfastError) => {
+      this.failure ??= error
+    })
+    this.#nextRound = round
+    return round
+  }
+
+  async #run(round: Round): Promise<readonly CoveredPage[]> {
+    this.#nextRound = null
+    if (this.failure !== null) throw this.failure
+    const keys = [...round.keys].filter((key) => !this.#rows.has(key))
+    this.#readCount += keys.length
+    checkLimit('keys and spans', { count: this.#readCount, max: this.#core.limits.batchOperationsMax })
+    const fresh: Observation[] = []
+    const [, ...pages] = await Promise.all([
+      this.#fetchRows(keys, fresh),
+      ...round.pages.map((request) => this.#fetchPage(request, fresh)),
+    ])
+    checkLimit('rows of scans', { count: this.#scannedRows, max: SCANNED_ROWS_MAX })
+    if (fresh.some(({ range, newest }) => newest > (this.#resolvedByRange.get(range) ?? -1))) {
+      await this.revalidate(fresh.length === 1 ? this.#observations : [...this.#observations, ...fresh])
+      for (const { range, resolved } of fresh) this.#resolvedByRange.set(range, resolved)
+    }
+    this.#observations.push(...fresh)
+    return pages
+  }
+
+  async #fetchRows(keys: readonly Key[], fresh: Observation[]): Promise<void> {
+    const options = this.#optionsFor((stamp, answered) => fresh.push({ ...stamp, keys: answered }))
+    const rows = await this.#core.get(keys, options)
+    for (const [index, key] of keys.entries()) this.#rows.set(key, rows[index]!)
+  }
+
+  async #fetchPage(request: PageRequest, fresh: Observation[]): Promise<CoveredPage> {
+    const { page, stamp } = await this.#stampedPage(request)
+    const { start, end, reverse } = request
+    const covered = reverse ? { start: page.resume ?? start, end } : { start, end: page.resume ?? end }
+    const keys = page.rows.map(({ key }) => key)
+    const bounds = { key: covered.start, end: covered.end }
+    this.#scanConditions.push({ kind: 'span', ...bounds, count: keys.length, since: stamp.version, keys })
+    this.#scannedRows += keys.length
+    fresh.push({ ...stamp, span: covered })
+    return { ...page, covered }
+  }
+
+  async #repeatGet({ keys, version }: ReadStamp & { readonly keys: readonly Key[] }): Promise<void> {
+    const stamps: ReadStamp[] = []
+    const options = this.#optionsFor((stamp) => stamps.push(stamp))
+    const rows = await this.#core.get(keys, options)
+    if (stamps.every(({ newest }) => newest <= version)) return
+    const changed = keys.find((key, index) => rows[index]?.version !== this.#rows.get(key)?.version)
+    throw conflictOn(formatKey(changed ?? keys[0]!))
+  }
+
+  async #repeatScan({ span, version }: ReadStamp & { readonly span: Span }): Promise<void> {
+    const request = { end: span.end, reverse: false, keysOnly: true, limit: this.#core.pageRowsMax }
+    for (let start: Key | null = span.start; start !== null; ) {
+      const { page, stamp } = await this.#stampedPage({ ...request, start })
+      if (stamp.newest > version) throw conflictOn(`the span from ${formatKey(start)}`)
+      start = page.resume
+    }
+  }
+
+  async #stampedPage(request: PageRequest): Promise<{ page: Page; stamp: ReadStamp }> {
+    const stamps: ReadStamp[] = []
+    const options = this.#optionsFor((stamp) => stamps.push(stamp))
+    return { page: await this.#core.scanPage(request, options), stamp: stamps[0]! }
+  }
+
+  #optionsFor(onReply: (stamp: ReadStamp, keys: readonly Key[]) => void): CoreCallOptions {
+    const { isReserving } = this
+    return {
+      ...this.#callOptions(),
+      // This client's own writes may be waiting for the reservation, so the read must not wait for them.
+      isUnordered: isReserving,
+      transaction: { reserve: isReserving ? this.#priority : null },
+      onStamp: (stamp, keys) => {
+        if (isReserving) this.#reserved.set(stamp.range, keys[0]!)
+        onReply(stamp, keys)
+      },
+    }
+  }
+}
+
+function checkLimit(what: string, { count, max }: { count: number; max: number }): void {
+  if (count <= max) return
+  const message = `a transaction reads ${count} ${what}, expected at most ${max}; use snapshot() to read more`
+  throw new HoldfastError('TOO_LARGE', message)
+}

@@ -1,0 +1,57 @@
+import { expectArgument } from '../../common/base/arguments.js'
+import type { Key } from '../../common/base/ids.js'
+import type { Row } from '../../common/protocol/rows.js'
+import { type Entry, entryOf, type RawOptions, valueOfRow } from '../data/entries.js'
+import { encodeKey, type KeyInput } from '../data/keys.js'
+import { checkOptions } from '../options.js'
+import { type FetchRows, type RowScan, scanEntries, scanEntryPage } from '../scans/scan.js'
+import type { EntryPage, ScanQuery } from '../scans/types.js'
+import type { Reader } from './types.js'
+
+/** Validates, encodes and decodes the reads of a snapshot or a transaction. Subclasses supply the stored rows. */
+export abstract class RowReader implements Reader {
+  protected abstract getRows(keys: readonly Key[]): Promise<readonly (Row | null)[]>
+  protected abstract scanRows(scan: RowScan): AsyncIterable<readonly Row[]>
+
+  get<T>(key: KeyInput, options: RawOptions = {}): Promise<T | undefined> {
+    return awaitedLater(this.#rows([key], options).then(([row]) => valueOfRow(row!, options) as T | undefined))
+  }
+
+  getEntry<T>(key: KeyInput, options: RawOptions = {}): Promise<Entry<T> | undefined> {
+    return awaitedLater(this.#rows([key], options).then(([row]) => (row ? entryOf<T>(row, options) : undefined)))
+  }
+
+  getMany<T>(keys: readonly KeyInput[], options: RawOptions = {}): Promise<(T | undefined)[]> {
+    const decode = (row: Row | null) => valueOfRow(row, options) as T | undefined
+    return awaitedLater(this.#rows(keys, options).then((rows) => rows.map(decode)))
+  }
+
+  scan<T>(query: ScanQuery = {}): AsyncIterable<Entry<T>> {
+    return scanEntries(query, () => this.#openScan(query))
+  }
+
+  scanPage<T>(query: ScanQuery = {}): Promise<EntryPage<T>> {
+    const read = async () => scanEntryPage<T>(query, this.#openScan(query))
+    return awaitedLater(read())
+  }
+
+  async #rows(keys: readonly KeyInput[], options: RawOptions): Promise<readonly (Row | null)[]> {
+    expectArgument('keys', keys, 'an array')
+    checkOptions('a get in a transaction or snapshot', options)
+    return this.getRows(keys.map(encodeKey))
+  }
+
+  #openScan(query: ScanQuery): FetchRows {
+    checkOptions('a scan in a transaction or snapshot', query)
+    return (scan) => this.scanRows(scan)
+  }
+}
+
+/**
+ * Marks a promise as handled. A conflict rejects all reads of an attempt together, so a callback that starts two and
+ * awaits them in turn never reaches the second. That must not end the process with an unhandled rejection.
+ */
+export function awaitedLater<T>(promise: Promise<T>): Promise<T> {
+  promise.catch(() => {})
+  return promise
+}

@@ -1,0 +1,120 @@
+import type { Span } from '../../common/base/descriptor.js'
+import { HoldfastError } from '../../common/base/errors.js'
+import { formatKey } from '../../common/base/format-key.js'
+import type { Key, Version } from '../../common/base/ids.js'
+import { contains, difference, intersection, isValid, mergeSpans } from '../../common/base/span.js'
+import type { Row } from '../../common/protocol/rows.js'
+import type { ClientCore, CoreCallOptions } from '../core.js'
+import { type RowScan, scanRows } from '../scans/scan.js'
+import { PIN_RENEWALS } from '../scans/span-scanner.js'
+import { RowReader } from './row-reader.js'
+import type { Snapshot } from './types.js'
+
+const PROBE_CONCURRENCY = 64
+
+/**
+ * Implements `Holdfast.snapshot`. Each range has its own clock, so opening a snapshot takes two rounds:
+ *
+ * 1. A linearizable read of every range raises the client's `seen` above all writes that were acknowledged before the
+ *    call. That is the snapshot's version.
+ * 2. A follower read at that version advances the clocks that are behind, so that later writes get higher versions.
+ *
+ * A transaction that is already prepared may still commit below the version. Reads wait for its locks.
+ */
+export async function withSnapshot<T>(
+  core: ClientCore,
+  { spans, call }: { readonly spans: readonly Span[]; readonly call: CoreCallOptions },
+  run: (snapshot: Snapshot) => T | Promise<T>,
+): Promise<T> {
+  const merged = mergeSpans(spans.filter(isValid))
+  const ranges = await probeRanges(core, merged, null, call)
+  const version = core.seen
+  const behind = ranges.filter(({ clock }) => clock < version)
+  await probeRanges(core, behind, version, { ...call, weak: { kind: 'follower' } })
+  const snapshot = new SnapshotReader(core, { spans: merged, version, call })
+  try {
+    return await run(snapshot)
+  } finally {
+    snapshot.end()
+  }
+}
+
+class SnapshotReader extends RowReader implements Snapshot {
+  readonly version: Version
+  readonly #core: ClientCore
+  readonly #spans: readonly Span[]
+  readonly #call: CoreCallOptions
+  readonly #ended = new AbortController()
+  #lastReadAtMs: number
+
+  constructor(core: ClientCore, options: { spans: readonly Span[]; version: Version; call: CoreCallOptions }) {
+    super()
+    this.#core = core
+    this.version = options.version
+    this.#spans = options.spans
+    this.#call = options.call
+    this.#lastReadAtMs = core.clock.monotonicMs()
+    // This rejects when the snapshot ends or the client closes.
+    this.#keepPinned().catch(() => {})
+  }
+
+  end(): void {
+    this.#ended.abort()
+  }
+
+  protected override getRows(keys: readonly Key[]): Promise<readonly (Row | null)[]> {
+    this.#beforeRead(keys.find((key) => !this.#spans.some((span) => contains(span, key))))
+    return this.#core.get(keys, { ...this.#call, at: this.version })
+  }
+
+  protected override async *scanRows(scan: RowScan): AsyncIterable<readonly Row[]> {
+    this.#beforeRead(isValid(scan) ? difference(scan, this.#spans)[0]?.start : undefined)
+    for await (const rows of scanRows(this.#core, { ...scan, at: this.version }, this.#call)) {
+      yield rows
+      this.#beforeRead()
+    }
+  }
+
+  /** `outside` is a key of the read that the snapshot does not cover. */
+  #beforeRead(outside?: Key): void {
+    if (this.#ended.signal.aborted) {
+      throw new HoldfastError('INVALID_ARGUMENT', 'the snapshot has ended; await all its reads inside the callback')
+    }
+    if (outside !== undefined) {
+      const message = `${formatKey(outside)} is outside the snapshot; add it to the spans passed to snapshot()`
+      throw new HoldfastError('INVALID_ARGUMENT', message)
+    }
+    this.#lastReadAtMs = this.#core.clock.monotonicMs()
+  }
+
+  /**
+   * Protects the version from garbage collection by reading every range periodically. This stops after a long pause, so
+   * that a callback that never returns cannot block GC. A failed renewal is ignored, because reads report its effect.
+   */
+  async #keepPinned(): Promise<void> {
+    const core = this.#core
+    const { signal } = this.#ended
+    const intervalMs = core.limits.readPinMs / PIN_RENEWALS
+    for (;;) {
+      await core.sleep(intervalMs, signal)
+      if (core.limits.exceeds('scanPauseMsMax', core.clock.monotonicMs() - this.#lastReadAtMs)) return
+      const ranges = this.#spans.flatMap((span) => core.divide(span))
+      const pin = (span: Span) => probeRanges(core, [span], this.version, { signal, timeout: intervalMs })
+      while (ranges.length > 0) await Promise.allSettled(ranges.splice(0, PROBE_CONCURRENCY).map(pin))
+    }
+  }
+}
+
+/** Reads one key from every range in the spans. Returns each range's part of a span, with the version of that read. */
+async function probeRanges(core: ClientCore, spans: readonly Span[], at: Version | null, call: CoreCallOptions) {
+  const probed: (Span & { readonly clock: Version })[] = []
+  const pending = spans.flatMap((span) => core.divide(span))
+  const probe = async (span: Span): Promise<void> => {
+    const { range, version } = await core.scanPage({ ...span, at, reverse: false, keysOnly: true, limit: 1 }, call)
+    probed.push({ ...intersection(span, range)!, clock: version })
+    // Something is left if the route was unknown or the range has split.
+    for (const rest of difference(span, [range])) pending.push(...core.divide(rest))
+  }
+  while (pending.length > 0) await Promise.all(pending.splice(0, PROBE_CONCURRENCY).map(probe))
+  return probed
+}

@@ -1,0 +1,74 @@
+import { invalidArgument } from '../../common/base/arguments.js'
+import { HoldfastError } from '../../common/base/errors.js'
+import { formatKey } from '../../common/base/format-key.js'
+import { type Key, NO_VERSION } from '../../common/base/ids.js'
+import type { Limits } from '../../common/base/limits.js'
+import { encodeInteger, sumOf } from '../../common/protocol/integers.js'
+import type { Row } from '../../common/protocol/rows.js'
+import { type Increment, type Write, writeKind } from '../../common/protocol/writes.js'
+
+type Value = Pick<Row, 'codec' | 'value'>
+
+/** The writes of one attempt of a transaction, combined into at most one per key. */
+export class WriteBuffer {
+  readonly #limits: Limits
+  readonly #writes = new Map<Key, Write>()
+  #bytes = 0
+
+  constructor(limits: Limits) {
+    this.#limits = limits
+  }
+
+  /** The writes, in the order in which their keys were first written. */
+  get all(): Write[] {
+    return [...this.#writes.values()]
+  }
+
+  get(key: Key): Write | undefined {
+    return this.#writes.get(key)
+  }
+
+  /** Adds writes of distinct keys: all of them, or none if it throws. */
+  add(writes: readonly Write[]): void {
+    const { batchOperationsMax, batchBytesMax } = this.#limits
+    const combined = writes.map((write) => combine(this.get(write.key), write))
+    const count = this.#writes.size + writes.filter(({ key }) => !this.#writes.has(key)).length
+    const bytes = combined.reduce((sum, write) => sum + bytesOf(write) - bytesOf(this.get(write.key)), this.#bytes)
+    if (count > batchOperationsMax) throw tooLarge(`${count} keys`, batchOperationsMax)
+    if (bytes > batchBytesMax) throw tooLarge(`${bytes} bytes`, batchBytesMax)
+    for (const write of combined) this.#writes.set(write.key, write)
+    this.#bytes = bytes
+  }
+}
+
+/** Returns the row that a transaction sees for a key: the stored one, changed by its own write if there is one. */
+export function rowAfter(write: Write | undefined, stored: Row | null): Row | null {
+  if (write === undefined) return stored
+  if (write.kind === 'delete') return null
+  const { codec, value } = write.kind === 'put' ? write : incremented(write, stored)
+  return { key: write.key, version: NO_VERSION, codec, value }
+}
+
+/** Returns one write with the effect of both. */
+function combine(earlier: Write | undefined, later: Write): Write {
+  if (earlier === undefined || later.kind !== 'increment') return later
+  if (earlier.kind === 'put') return { ...earlier, ...incremented(later, earlier) }
+  if (earlier.kind === 'delete') return { ...later, kind: 'put', ...incremented(later, null) }
+  const by = earlier.by + later.by
+  if (Number.isSafeInteger(by)) return { ...earlier, by }
+  throw invalidArgument(`the sum of the increments of ${formatKey(later.key)}`, by, 'a magnitude below 2^53')
+}
+
+function incremented(increment: Increment, current: Value | null): Value {
+  const sum = sumOf(increment, current)
+  if (typeof sum === 'string') throw new HoldfastError('INVALID_ARGUMENT', sum)
+  return { codec: sum.codec, value: encodeInteger(sum) }
+}
+
+function bytesOf(write: Write | undefined): number {
+  return write === undefined ? 0 : write.key.length + writeKind(write).bytesOf(write)
+}
+
+function tooLarge(size: string, max: number): HoldfastError {
+  return new HoldfastError('TOO_LARGE', `a transaction writes ${size}, expected at most ${max}; divide it into several`)
+}
