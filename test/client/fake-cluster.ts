@@ -88,6 +88,7 @@ export function nodeStatus(node: number, replicas: readonly ReplicaStatus[]): No
     replicas,
     softwareVersion: '1.2.3',
     diskFreeBytes: 9,
+    transactions: null,
     replicationFactor: 3,
     uptimeMs: 5,
     writeBufferBytes: 0,

@@ -41,6 +41,11 @@ const defaults = {
   rangeProposalBytesMax: 16 * MiB,
   /** Reads of one range that wait for confirmation or apply: their keys, plus 64 bytes each. */
   rangeReadBytesMax: 16 * MiB,
+  /** Prepared transactions of one range, and separately its commit records. Further ones get OVERLOADED. */
+  openTransactionsMax: 1_000,
+  openTransactionBytesMax: 16 * MiB,
+  /** Requests that wait for the locks of one range: their size, plus 4 KiB each. */
+  lockWaitBytesMax: 8 * MiB,
   /** Concurrent reads of keys and pages from the state database. Each may return a value of the maximum size. */
   coldReadsInFlightMax: 64,
   /** Reads that wait for the state database: their keys, plus 256 bytes each. */

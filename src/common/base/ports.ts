@@ -43,11 +43,13 @@ export type HistogramName =
 
 /**
  * Counters of a node. Labels: `requests_total` kind and code; `snapshots_total` direction (in, out) and outcome (done,
- * rejected, failed); `snapshot_bytes_total` direction.
+ * rejected, failed); `snapshot_bytes_total` direction; `transaction_conflicts_total` reason (validation, aborted).
  */
 export type CounterName =
   | 'requests_total'
   | 'requests_rejected_total'
+  | 'transaction_conflicts_total'
+  | 'lock_waits_total'
   | 'snapshots_total'
   | 'snapshot_bytes_total'
   | 'overload_seconds_total'

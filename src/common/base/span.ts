@@ -22,6 +22,11 @@ export function overlaps(a: Span, b: Span): boolean {
   return isBefore(a.start, b.end) && isBefore(b.start, a.end)
 }
 
+/** Whether every key of `inner` is in `outer`. */
+export function covers(outer: Span, inner: Span): boolean {
+  return outer.start <= inner.start && compareEnds(inner.end, outer.end) <= 0
+}
+
 /** Comparator for `end` keys; null sorts last. */
 export function compareEnds(a: Key | null, b: Key | null): number {
   if (a === b) return 0

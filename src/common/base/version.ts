@@ -27,3 +27,7 @@ export function nextVersion(version: Version): Version {
 export function maxVersion(a: Version, b: Version): Version {
   return a > b ? a : b
 }
+
+export function minVersion(a: Version, b: Version): Version {
+  return a < b ? a : b
+}

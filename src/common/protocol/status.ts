@@ -1,5 +1,5 @@
 import type { Descriptor, NodeInfo } from '../base/descriptor.js'
-import type { ClusterId, LogIndex, NodeId, ReplicaId, Term } from '../base/ids.js'
+import type { ClusterId, LogIndex, NodeId, RangeId, ReplicaId, Term } from '../base/ids.js'
 import type { RequestTotals } from '../base/request-counter.js'
 import * as proto from './generated/holdfast.js'
 import type { Operation } from './operation.js'
@@ -40,6 +40,16 @@ export interface ReplicaStatus {
  */
 export type NodeSecurity = 'loopback' | 'tls' | 'insecure'
 
+/** The transactions in the ranges that a node leads. */
+export interface TransactionStatus {
+  /** Prepared transactions and commit records. */
+  readonly open: number
+  /** The prepares and commits that have failed here since the node started. */
+  readonly conflicts: number
+  /** `home` is the range that decides the transaction, if the node knows it. */
+  readonly oldestLock: { readonly range: RangeId; readonly home: RangeId | null; readonly ageMs: number } | null
+}
+
 /** What one node reports about itself and its replicas. */
 export interface NodeStatus {
   /** Set by the server. It is undefined for simulated nodes. */
@@ -60,6 +70,7 @@ export interface NodeStatus {
   readonly diskFreeBytes: number | null
   /** How many voters each range should have, or null if the node has not learned it yet. */
   readonly replicationFactor: number | null
+  readonly transactions: TransactionStatus | null
 }
 
 export const status: Operation<StatusBody, StatusReplyBody> = {

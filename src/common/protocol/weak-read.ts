@@ -15,6 +15,11 @@ export type WeakRead =
   | { readonly kind: 'follower' }
   | { readonly kind: 'stale'; readonly maxStaleMs: number }
 
+/** Whether this is a follower or stale read, which needs no leader. */
+export function isForAnyReplica(weak: WeakRead | undefined): weak is Exclude<WeakRead, { kind: 'leaderLease' }> {
+  return weak !== undefined && weak.kind !== 'leaderLease'
+}
+
 export function writeWeak(writer: Writer, tag: number, weak: WeakRead | undefined): void {
   if (weak === undefined) return
   writer.message(tag, proto.WeakRead, { kind: weak.kind, maxStaleMs: weak.kind === 'stale' ? weak.maxStaleMs : 0 })

@@ -139,6 +139,11 @@ export const write: Operation<WriteBody, WriteReplyBody> = {
   readReply: (reader) => ({ kind: 'written', ...readResults(reader) }),
 }
 
+/** The key that ties a commit, and with it the whole transaction, to its home range. */
+export function anchorOf({ writes, conditions }: Pick<WriteBody, 'writes' | 'conditions'>): Key {
+  return (writes[0] ?? conditions[0]!).key
+}
+
 /** The flags in the first byte of a batch in the Raft log. */
 const RETURN_CURRENT = 1
 const HAS_ORDER = 2

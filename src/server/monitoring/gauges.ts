@@ -114,6 +114,15 @@ export function nodeGauges(sources: GaugeSources): Readonly<Record<string, Sampl
       'Longest time by which readers delay MVCC garbage collection in a range that this node leads',
       ({ historyHeldMs }) => historyHeldMs / 1_000,
     ),
+    transactions_open: store(
+      'Prepared transactions and commit records in the ranges that this node leads',
+      ({ transactions }) => transactions.open,
+    ),
+    oldest_lock_seconds: store(
+      'Age of the oldest transaction lock in a range that this node leads',
+      ({ transactions }) => (transactions.oldestLock?.ageMs ?? 0) / 1_000,
+    ),
+    lock_waiters: store('Requests waiting for a transaction', ({ lockWaiters }) => lockWaiters),
     clock_offset_seconds: store(
       'Offset of the local clock from the median of all nodes; positive if ahead',
       ({ clockAheadMs }) => clockAheadMs / 1_000,

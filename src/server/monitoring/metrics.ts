@@ -27,6 +27,11 @@ const counters: Readonly<Record<CounterName, { readonly help: string; readonly l
     help: 'Connections and requests rejected for their credentials or permissions',
     labels: [],
   },
+  transaction_conflicts_total: {
+    help: 'Prepares and commits that failed, by reason (validation, aborted)',
+    labels: ['reason'],
+  },
+  lock_waits_total: { help: 'Requests that had to wait for a transaction', labels: [] },
   snapshots_total: {
     help: 'Raft snapshots, by direction (in, out) and outcome (done, rejected, failed)',
     labels: ['direction', 'outcome'],

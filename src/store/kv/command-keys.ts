@@ -1,5 +1,6 @@
 import { assertNever } from '../../common/base/assert.js'
 import type { Key } from '../../common/base/ids.js'
+import type { SpanCondition } from '../../common/protocol/conditions.js'
 import { writeKind } from '../../common/protocol/writes.js'
 import { counterKey, descriptorKey, nodeKey, tokenKey } from './meta.js'
 import type { Command } from './types.js'
@@ -14,7 +15,16 @@ export function keysRead(commands: readonly Command[]): readonly Key[] {
   return keys.length > 1 ? [...new Set(keys)] : keys
 }
 
-/** Keys that the command may write. */
+export function spanConditionsOf(commands: readonly Command[]): readonly SpanCondition[] {
+  const found: SpanCondition[] = []
+  for (const command of commands) {
+    if (command.kind !== 'write') continue
+    for (const condition of command.conditions) if (condition.kind === 'span') found.push(condition)
+  }
+  return found
+}
+
+/** Keys that the command may write, apart from those that a resolve finds in its lock. */
 export function keysWritten(command: Command): readonly Key[] {
   if (command.kind === 'write') return command.writes.map(({ key }) => key)
   // All other commands read every key that they write.
@@ -24,7 +34,7 @@ export function keysWritten(command: Command): readonly Key[] {
 function addKeysRead(command: Command, keys: Key[]): void {
   switch (command.kind) {
     case 'write':
-      for (const { key } of command.conditions) keys.push(key)
+      for (const { kind, key } of command.conditions) if (kind !== 'span') keys.push(key)
       for (const write of command.writes) if (writeKind(write).readsCurrentValue) keys.push(write.key)
       return
     case 'publish':
@@ -37,6 +47,10 @@ function addKeysRead(command: Command, keys: Key[]): void {
       keys.push(counterKey(command.counter))
       if (command.token !== null) keys.push(tokenKey(command.counter, command.token))
       return
+    case 'resolve':
+    case 'push':
+    case 'forget':
+    case 'reopen':
     case 'split':
     case 'expiryThreshold':
     case 'replicas':

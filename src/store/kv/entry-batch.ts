@@ -1,8 +1,11 @@
+import { assert } from '../../common/base/assert.js'
 import type { Key, Version } from '../../common/base/ids.js'
 import type { Limits } from '../../common/base/limits.js'
+import { contains } from '../../common/base/span.js'
 import type { Codec } from '../../common/protocol/codecs.js'
-import { keysRead } from './command-keys.js'
-import type { ApplyReader, Command, StateRecord, StoredValue } from './types.js'
+import { type SpanCondition, spanOfCondition } from '../../common/protocol/conditions.js'
+import { keysRead, spanConditionsOf } from './command-keys.js'
+import type { ApplyReader, ChangeLogRecord, Command, OpenTransaction, StateRecord, StoredValue } from './types.js'
 
 /**
  * A conditional write that fails can return the key's current value. Every replica holds the results of all commands of
@@ -16,6 +19,10 @@ export type LiveRecord = StoredValue & { readonly value: Uint8Array }
 /** Buffers the records written by the entry being applied, so that its later commands see its earlier writes. */
 export class EntryBatch {
   readonly records: StateRecord[] = []
+  /** These three are what the entry's change log record needs besides the records. */
+  readonly outcomes: ChangeLogRecord['outcomes'][number][] = []
+  readonly opened: OpenTransaction[] = []
+  hasUnlocked = false
   /** How many bytes of current values the failed conditions of one command may return. */
   readonly returnableBytesMax: number
   /** How many such bytes the rest of the entry may still return. */
@@ -33,12 +40,31 @@ export class EntryBatch {
 
   /** Whether the command reads a key whose data is corrupt beyond repair. */
   readsLostKey(command: Command): boolean {
+    const { spans } = this.#reader
+    if (spans && spanConditionsOf([command]).some((each) => spans.get(each) === 'corrupt')) return true
     return this.#reader.lost.size > 0 && keysRead([command]).some((key) => this.isLost(key))
   }
 
   /** Whether the key's value is unknown: it is corrupt beyond repair, and this entry has not overwritten it. */
   isLost(key: Key): boolean {
     return this.#reader.lost.has(key) && !this.#latest.has(key)
+  }
+
+  /** Whether the condition held before this entry, and no earlier command of the entry has written in its span. */
+  isUnchanged(condition: SpanCondition): boolean {
+    const verdict = this.#reader.spans?.get(condition)
+    assert(verdict !== undefined, 'apply needs a span that was not checked')
+    const span = spanOfCondition(condition)
+    return verdict === 'unchanged' && !this.records.some(({ key }) => contains(span, key))
+  }
+
+  /** Takes back the records from this index on. */
+  takeRecordsFrom(index: number): readonly StateRecord[] {
+    if (this.#indexed > index) {
+      this.#byKey = null
+      this.#indexed = 0
+    }
+    return this.records.splice(index)
   }
 
   get(key: Key): LiveRecord | null {

@@ -5,9 +5,9 @@ import type { Outcome } from './types.js'
 // retried request gets its original result instead of being executed twice.
 
 /** The outcomes that the session table stores, and returns when the same request is retried. */
-export type RecordedOutcome = Exclude<
+export type RecordedOutcome = Extract<
   Outcome,
-  { kind: 'outOfOrder' | 'rangeMoved' | 'sessionExpired' | 'overdue' | 'retryLater' | 'lost' | 'invalid' }
+  { kind: 'written' | 'conditionFailed' | 'split' | 'done' | 'allocated' | 'overtaken' }
 >
 
 /**
@@ -33,6 +33,10 @@ export function isRecordable(outcome: Outcome): outcome is RecordedOutcome {
     case 'rangeMoved':
     case 'sessionExpired':
     case 'overdue':
+    case 'pushed':
+    case 'locked':
+    case 'tooLate':
+    case 'tooManyTransactions':
     case 'retryLater':
     case 'lost':
     case 'invalid':

@@ -1,5 +1,5 @@
 import { assert, assertNever } from '../../common/base/assert.js'
-import type { Descriptor } from '../../common/base/descriptor.js'
+import type { Descriptor, Span } from '../../common/base/descriptor.js'
 import type { Key, LogIndex, RangeId, Term, Version } from '../../common/base/ids.js'
 import type { Limits } from '../../common/base/limits.js'
 import { checkRangeVersion } from '../../common/base/range-version.js'
@@ -16,6 +16,14 @@ import { applyAllocate, applyPublish } from './publish.js'
 import { validateReplicaChange, withReplicas } from './replicas.js'
 import { SessionTable } from './sessions.js'
 import { splitDescriptor, validateSplit } from './split.js'
+import { capAtOldest, TransactionTable } from './transactions/table.js'
+import {
+  type ApplyContext,
+  applyPush,
+  applyResolve,
+  applyWriteWithLocks,
+  openTransaction,
+} from './transactions/two-phase.js'
 import { clipExpiring, extendExpiring } from './ttl.js'
 import type {
   ApplyReader,
@@ -28,8 +36,8 @@ import type {
   RangeVersionCommand,
   SplitCommand,
   StateRecord,
+  TransactionPointer,
 } from './types.js'
-import { applyWrite } from './writes.js'
 
 export interface StateMachinePorts {
   /** A checksum of a record's content, at most 2^32 - 1, equal on all nodes. */
@@ -48,10 +56,11 @@ export interface CommittedEntry {
   readonly commands: readonly Command[]
 }
 
-/** The range created by a split: its metadata, and a copy of the parent's session table. */
+/** The range created by a split: its metadata, a copy of the parent's session table, and its transactions. */
 export interface SplitEffect {
   readonly bookkeeping: RangeMetadata
   readonly childSessions: SessionTable
+  readonly childTransactions: TransactionTable
 }
 
 /** The effects of applying one entry, which the caller must store and act on. */
@@ -74,7 +83,7 @@ export interface AppliedEntry {
  * this binary does not support.
  *
  * Each command is first looked up in the session table, so a retry gets its original outcome even if a split has since
- * moved its keys. Then the generation, span and conditions are checked, and the writes are applied.
+ * moved its keys. Then the generation, span, locks and conditions are checked, and the writes are applied.
  *
  * `bookkeeping` is a range's replicated metadata, such as its descriptor and GC threshold. A range's change log lists,
  * for each applied Raft entry, the keys that it wrote and the outcomes of its requests. A request's `origin` identifies
@@ -82,14 +91,21 @@ export interface AppliedEntry {
  */
 export class RangeStateMachine {
   #sessions: SessionTable
+  #transactions: TransactionTable
   readonly #ports: StateMachinePorts
   #bookkeeping: RangeMetadata
 
   /**
-   * Pass `sessions` for a range that a split has just created (`SplitEffect.childSessions`). Otherwise the session
-   * table starts empty, and must be restored from the change log before the first entry is applied.
+   * Pass both tables for a range that a split has just created (see `SplitEffect`). Otherwise they must be restored
+   * from the change log before the first entry is applied.
    */
-  constructor(range: RangeId, bookkeeping: RangeMetadata, ports: StateMachinePorts, sessions?: SessionTable) {
+  constructor(
+    range: RangeId,
+    bookkeeping: RangeMetadata,
+    ports: StateMachinePorts,
+    sessions?: SessionTable,
+    transactions?: TransactionTable,
+  ) {
     assert(
       bookkeeping.descriptor.range === range,
       'bookkeeping belongs to another range',
@@ -99,6 +115,7 @@ export class RangeStateMachine {
     checkRangeVersion(bookkeeping.rangeVersion, { known: ports.rangeVersion, range })
     this.#bookkeeping = bookkeeping
     this.#ports = ports
+    this.#transactions = transactions ?? new TransactionTable(bookkeeping.open)
     this.#sessions = sessions ?? new SessionTable(bookkeeping.expiryThreshold)
     assert(
       this.#sessions.threshold === bookkeeping.expiryThreshold,
@@ -114,6 +131,20 @@ export class RangeStateMachine {
 
   get sessions(): SessionTable {
     return this.#sessions
+  }
+
+  get transactions(): TransactionTable {
+    return this.#transactions
+  }
+
+  /** The open transactions that are in the applied part of the change log, but have not been restored from it. */
+  get lostTransactions(): readonly TransactionPointer[] {
+    return this.#transactions.missing.filter(({ loggedAt }) => loggedAt <= this.#bookkeeping.clock)
+  }
+
+  /** The version up to which the span, by default the whole range, has every write that it will ever have. */
+  resolvedVersion(span?: Span): Version {
+    return this.#transactions.oldestWriteLock(span) ?? this.#bookkeeping.clock
   }
 
   /** The distinct keys whose latest record `apply` may read. The caller prefetches them. */
@@ -150,12 +181,20 @@ export class RangeStateMachine {
     this.#checkVersions(entry)
     const batch = new EntryBatch(reader, this.#ports.limits)
     const outcomes: Outcome[] = []
-    const recordedOutcomes: { origin: RequestOrigin; outcome: Outcome }[] = []
+    const recordedOutcomes = batch.outcomes
+    const context = {
+      descriptor: this.#bookkeeping.descriptor,
+      sessions: this.#sessions,
+      transactions: this.#transactions,
+      batch,
+      timestamp: entry.timestamp,
+      limits: this.#ports.limits,
+    }
     for (const [at, command] of entry.commands.entries()) {
       const origin = 'origin' in command ? command.origin : null
       const order = 'order' in command ? command.order : undefined
       const sessionOutcome = origin === null ? null : this.#checkSession(origin, order, command.version)
-      const outcome = sessionOutcome ?? this.#execute(command, { batch, at, commandCount: entry.commands.length })
+      const outcome = sessionOutcome ?? this.#execute(command, context, { at, commandCount: entry.commands.length })
       if (sessionOutcome === null && origin !== null && isRecordable(outcome)) {
         if (order !== undefined) recordedOutcomes.push(...this.#markOvertaken(origin, order, command.version))
         const recorded = withoutValues(outcome)
@@ -164,7 +203,7 @@ export class RangeStateMachine {
       }
       outcomes.push(outcome)
     }
-    const changeLog = this.#changeLogRecord(entry.timestamp, recordedOutcomes, batch.records)
+    const changeLog = this.#changeLogRecord(entry.timestamp, batch)
     this.#advance(entry.timestamp, batch.records, changeLog)
     const replicas = this.#maybeChangeReplicas(entry, outcomes)
     const split = this.#maybeSplit(entry, outcomes)
@@ -180,14 +219,17 @@ export class RangeStateMachine {
     }
   }
 
-  #changeLogRecord(
-    timestamp: Version,
-    outcomes: ChangeLogRecord['outcomes'],
-    records: readonly StateRecord[],
-  ): ChangeLogRecord | null {
-    if (outcomes.length === 0 && records.length === 0) return null
+  #changeLogRecord(timestamp: Version, { outcomes, records, opened, hasUnlocked }: EntryBatch): ChangeLogRecord | null {
+    if (outcomes.length === 0 && records.length === 0 && opened.length === 0 && !hasUnlocked) return null
     const changes = records.map(({ key, version }) => ({ key, version }))
-    return { timestamp, previous: changeLogHead(this.#bookkeeping), outcomes, changes }
+    return {
+      timestamp,
+      previous: changeLogHead(this.#bookkeeping),
+      outcomes,
+      changes,
+      opened: opened.length === 0 ? undefined : opened,
+      oldestLock: this.#transactions.oldestWriteLock(),
+    }
   }
 
   /**
@@ -205,6 +247,7 @@ export class RangeStateMachine {
       expiring: extendExpiring(this.#bookkeeping.expiring, records),
       expiryThreshold,
       gcThreshold,
+      open: this.#transactions.pointers,
       rangeVersion,
       lineage,
       splits,
@@ -276,12 +319,23 @@ export class RangeStateMachine {
 
   #execute(
     command: Command,
-    { batch, at, commandCount }: { batch: EntryBatch; at: number; commandCount: number },
+    context: ApplyContext,
+    { at, commandCount }: { at: number; commandCount: number },
   ): Outcome {
-    const { descriptor } = this.#bookkeeping
+    const { descriptor, batch } = context
     switch (command.kind) {
       case 'write':
-        return applyWrite(command, descriptor, batch)
+        return applyWriteWithLocks(command, context)
+      case 'resolve':
+        return applyResolve(command, context)
+      case 'push':
+        return applyPush(command, context)
+      case 'forget':
+        for (const version of command.versions) this.#transactions.delete(version)
+        return { kind: 'done', version: command.version }
+      case 'reopen':
+        openTransaction(command.open, context)
+        return { kind: 'done', version: command.version }
       case 'split': {
         const { version, child } = command
         return validateSplit(command, descriptor, at === commandCount - 1) ?? { kind: 'split', version, child }
@@ -331,7 +385,7 @@ export class RangeStateMachine {
   #raiseGcThreshold({ threshold, version }: GcThresholdCommand): Outcome {
     if (!(threshold <= version)) return { kind: 'invalid', reason: 'the GC threshold must not be in the future' }
     this.#dropOldLineage()
-    const gcThreshold = maxVersion(threshold, this.#bookkeeping.gcThreshold)
+    const gcThreshold = maxVersion(capAtOldest(threshold, this.#transactions.pointers), this.#bookkeeping.gcThreshold)
     this.#bookkeeping = { ...this.#bookkeeping, gcThreshold }
     return { kind: 'done', version }
   }
@@ -363,11 +417,24 @@ export class RangeStateMachine {
     const { lineage: parentLineage } = this.#bookkeeping
     const before = parentLineage === null || isObsoleteAncestor(parentLineage, this.#bookkeeping) ? null : parentLineage
     const lineage = { range: parent.range, to: timestamp, before }
-    const bookkeeping = clipExpiring({ ...this.#bookkeeping, descriptor: child, lineage, splits: [] })
+    const childTransactions = this.#transactions.within(child.span)
+    this.#transactions = this.#transactions.within(parent.span)
+    const bookkeeping = clipExpiring({
+      ...this.#bookkeeping,
+      descriptor: child,
+      lineage,
+      splits: [],
+      open: childTransactions.pointers,
+    })
     const splits = [...this.#bookkeeping.splits, { index, term }]
     if (this.#ports.limits.exceeds('splitsRememberedMax', splits.length)) splits.shift()
-    this.#bookkeeping = clipExpiring({ ...this.#bookkeeping, descriptor: parent, splits })
-    return { bookkeeping, childSessions: this.#sessions.clone() }
+    this.#bookkeeping = clipExpiring({
+      ...this.#bookkeeping,
+      descriptor: parent,
+      splits,
+      open: this.#transactions.pointers,
+    })
+    return { bookkeeping, childSessions: this.#sessions.clone(), childTransactions }
   }
 }
 

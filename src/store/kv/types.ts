@@ -2,8 +2,9 @@ import type { Descriptor, NodeInfo, ReplicaDescriptor, Span } from '../../common
 import type { Generation, Key, LogIndex, RangeId, ReplicaId, Term, Version } from '../../common/base/ids.js'
 import type { HistoryDigest } from '../../common/protocol/changes.js'
 import type { Codec } from '../../common/protocol/codecs.js'
-import type { Condition, FailedCondition } from '../../common/protocol/conditions.js'
+import type { Condition, FailedCondition, SpanCondition } from '../../common/protocol/conditions.js'
 import type { RequestOrigin } from '../../common/protocol/origin.js'
+import type { Priority, TransactionId, TransactionPart } from '../../common/protocol/transactions.js'
 import type { WriteOrder } from '../../common/protocol/write.js'
 import type { Write, WriteResults } from '../../common/protocol/writes.js'
 
@@ -27,6 +28,7 @@ export interface WriteCommand {
   readonly writes: readonly Write[]
   /** Whether a failed condition returns the current value as well as its version. */
   readonly returnCurrent: boolean
+  readonly transaction?: TransactionPart | undefined
   /**
    * The leader's log time, in milliseconds since the Unix epoch. TTLs count from it, and records are overdue by it. It
    * is left out if neither matters. The version cannot serve instead, because clients can push versions ahead.
@@ -109,8 +111,42 @@ export interface RangeVersionCommand {
   readonly to: number
 }
 
+/** In a participant: unlocks a transaction, and writes its records unless `commit` is null. */
+export interface ResolveCommand {
+  readonly kind: 'resolve'
+  readonly version: Version
+  readonly id: TransactionId
+  readonly commit: Version | null
+}
+
+/** In the home range: aborts a transaction unless it has committed. At `generation`, the range holds the anchor. */
+export interface PushCommand {
+  readonly kind: 'push'
+  readonly version: Version
+  readonly generation: Generation
+  readonly id: TransactionId
+}
+
+/** Drops the open transactions with these versions: commit records that are resolved everywhere, or lost ones. */
+interface ForgetCommand {
+  readonly kind: 'forget'
+  readonly version: Version
+  readonly versions: readonly Version[]
+}
+
+/** Carries an open transaction over into a range that replaces one without a quorum. */
+interface ReopenCommand {
+  readonly kind: 'reopen'
+  readonly version: Version
+  readonly open: OpenTransaction
+}
+
 export type Command =
   | WriteCommand
+  | ResolveCommand
+  | PushCommand
+  | ForgetCommand
+  | ReopenCommand
   | SplitCommand
   | ExpiryThresholdCommand
   | PublishCommand
@@ -146,6 +182,14 @@ export type Outcome =
   | { readonly kind: 'sessionExpired'; readonly version: Version }
   /** Rejected: the command reads records whose TTL has passed. They must be deleted first. */
   | { readonly kind: 'overdue'; readonly records: readonly KeyVersion[] }
+  /** The decision on a transaction. It needs no recording, because a push can be repeated. */
+  | { readonly kind: 'pushed'; readonly version: Version; readonly commit: Version | null }
+  /** Rejected: a prepared transaction has locked one of the keys. */
+  | { readonly kind: 'locked' }
+  /** Rejected: the version is not below the transaction's `before`, and that of a retry would not be either. */
+  | { readonly kind: 'tooLate'; readonly version: Version }
+  /** Rejected: the range has no room for another open transaction. */
+  | { readonly kind: 'tooManyTransactions' }
   /** Rejected for a temporary reason. */
   | { readonly kind: 'retryLater'; readonly reason: string }
   /** Rejected: the command reads corrupt data that no other replica has. */
@@ -167,6 +211,36 @@ export interface StateRecord {
   readonly expiresAt?: number | undefined
 }
 
+/** One range's part of a transaction, validated and locked at `version`, until the home range has decided. */
+export interface PreparedTransaction {
+  readonly kind: 'prepared'
+  readonly id: TransactionId
+  readonly version: Version
+  readonly anchor: Key
+  readonly priority: Priority
+  /** What a commit will write. Only their versions are not final. */
+  readonly records: readonly StateRecord[]
+  /** The keys that must not change either, sorted and free of overlaps. */
+  readonly reads: readonly Span[]
+}
+
+/** Proves that a transaction has committed at `version`. Its home range keeps it until all participants know. */
+export interface CommitRecord {
+  readonly kind: 'committed'
+  readonly id: TransactionId
+  readonly version: Version
+  readonly anchor: Key
+  readonly participants: readonly Span[]
+}
+
+export type OpenTransaction = PreparedTransaction | CommitRecord
+
+/** Locates the open transaction with this version: it is in the change log record with the timestamp `loggedAt`. */
+export interface TransactionPointer {
+  readonly version: Version
+  readonly loggedAt: Version
+}
+
 /**
  * The keys that one entry changed and the outcomes that it recorded, stored under (range, entry timestamp). Watches and
  * garbage collection read these records, and session tables are rebuilt from them.
@@ -179,7 +253,12 @@ export interface ChangeLogRecord {
    */
   readonly previous: HistoryDigest
   readonly outcomes: readonly { readonly origin: RequestOrigin; readonly outcome: Outcome }[]
+  /** The changes of a resolved transaction have the version of its commit, which can be below earlier timestamps. */
   readonly changes: readonly { readonly key: Key; readonly version: Version }[]
+  /** The transactions that the entry has opened, if any. */
+  readonly opened?: readonly OpenTransaction[] | undefined
+  /** The version of the oldest write lock after the entry, if any. Later records have only changes above it. */
+  readonly oldestLock?: Version | undefined
 }
 
 /** A range that this one was split from. Its change log up to timestamp `to` is part of this range's history. */
@@ -222,6 +301,8 @@ export interface RangeMetadata {
   readonly gcThreshold: Version
   /** A span that contains all keys with a TTL, or null if there never were any. Only splits shrink it. */
   readonly expiring: Span | null
+  /** The open transactions, oldest first. The GC threshold does not rise above them, which retains their records. */
+  readonly open: readonly TransactionPointer[]
   /** Determines how commands are applied (see range-version.ts). */
   readonly rangeVersion: number
   /** The ranges that this one was split from, or null if it was not created by a split. */
@@ -238,9 +319,13 @@ export interface RangeMetadata {
   readonly digest: number
 }
 
+export type SpanVerdict = 'unchanged' | 'changed' | 'corrupt'
+
 /** Reads the state as of the previous entry. Only keys returned by `RangeStateMachine.keysToRead` are available. */
 export interface ApplyReader {
   latest(key: Key): StoredValue | null
   /** The keys whose data is corrupt beyond repair. `latest` must not be called for them. */
   readonly lost: Pick<ReadonlySet<Key>, 'has' | 'size'>
+  /** The verdicts on the entry's span conditions, if it has any. */
+  readonly spans?: ReadonlyMap<SpanCondition, SpanVerdict> | null
 }

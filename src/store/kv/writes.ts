@@ -4,8 +4,13 @@ import type { Descriptor } from '../../common/base/descriptor.js'
 import type { Key } from '../../common/base/ids.js'
 import { META_RANGE, NO_VERSION } from '../../common/base/ids.js'
 import { POLICY_KEY } from '../../common/base/keyspace.js'
-import { contains } from '../../common/base/span.js'
-import type { Condition, FailedCondition } from '../../common/protocol/conditions.js'
+import { contains, covers } from '../../common/base/span.js'
+import {
+  type Condition,
+  type FailedCondition,
+  type SpanCondition,
+  spanOfCondition,
+} from '../../common/protocol/conditions.js'
 import { encodeInteger, type Sum, sumOf } from '../../common/protocol/integers.js'
 import type { Write, WriteResult, WriteResults } from '../../common/protocol/writes.js'
 import type { EntryBatch, LiveRecord } from './entry-batch.js'
@@ -15,10 +20,10 @@ import type { Outcome, WriteCommand } from './types.js'
 
 /**
  * Applies a client's write command to a range: if every condition holds, all its writes are applied, else none. `batch`
- * provides the current values, and collects the new records of the Raft entry being applied.
+ * provides the current values, and collects the new records of the Raft entry being applied. The caller has
+ * checked the route and the locks.
  */
 export function applyWrite(command: WriteCommand, descriptor: Descriptor, batch: EntryBatch): Outcome {
-  if (command.generation !== descriptor.generation || !isWithinRange(command, descriptor)) return { kind: 'rangeMoved' }
   if (
     descriptor.range === META_RANGE &&
     command.writes.some(({ key }) => key !== SETTINGS_KEY && key !== POLICY_KEY) &&
@@ -46,9 +51,10 @@ export function applyWrite(command: WriteCommand, descriptor: Descriptor, batch:
   return { kind: 'written', version: command.version, ...write(command, sums, batch) }
 }
 
-function isWithinRange(command: WriteCommand, descriptor: Descriptor): boolean {
+export function isRoutedTo(command: WriteCommand, descriptor: Descriptor): boolean {
+  if (command.generation !== descriptor.generation) return false
   for (const { key } of command.writes) if (!contains(descriptor.span, key)) return false
-  for (const { key } of command.conditions) if (!contains(descriptor.span, key)) return false
+  for (const condition of command.conditions) if (!covers(descriptor.span, spanOfCondition(condition))) return false
   return true
 }
 
@@ -66,8 +72,8 @@ function failedConditions(command: WriteCommand, batch: EntryBatch): readonly Fa
   // With a budget of -1, not even an empty value is returned.
   let bytesLeft = command.returnCurrent ? Math.min(batch.returnableBytesMax, batch.returnableBytes) : -1
   for (const condition of command.conditions) {
-    const current = batch.get(condition.key)
-    if (holds(condition, current)) continue
+    const current = condition.kind === 'span' ? null : batch.get(condition.key)
+    if (condition.kind === 'span' ? batch.isUnchanged(condition) : holds(condition, current)) continue
     const { key } = condition
     if (current === null) {
       failed.push({ key, version: NO_VERSION, value: null, codec: 'bytes' })
@@ -85,12 +91,10 @@ function failedConditions(command: WriteCommand, batch: EntryBatch): readonly Fa
   return failed
 }
 
-function holds(condition: Condition, current: LiveRecord | null): boolean {
+function holds(condition: Exclude<Condition, SpanCondition>, current: LiveRecord | null): boolean {
   switch (condition.kind) {
     case 'version':
       return (current?.version ?? NO_VERSION) === condition.version
-    case 'span':
-      return false
     case 'absent':
       return current === null
     case 'value':

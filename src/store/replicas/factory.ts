@@ -15,6 +15,7 @@ import type { Random } from '../../common/base/ports.js'
 import { maxVersion, nextVersion } from '../../common/base/version.js'
 import type { SessionTable } from '../kv/sessions.js'
 import type { SplitEffect } from '../kv/state-machine.js'
+import type { TransactionTable } from '../kv/transactions/table.js'
 import type { Command, RangeMetadata } from '../kv/types.js'
 import { EntryCache } from '../raft/entry-cache.js'
 import { Raft } from '../raft/raft.js'
@@ -153,6 +154,7 @@ export class ReplicaFactory {
       raftState,
       bookkeeping: effect.bookkeeping,
       sessions: effect.childSessions,
+      transactions: effect.childTransactions,
       storages: options.storages,
       applied: LOG_START,
       checkpoint: null,
@@ -166,6 +168,7 @@ export class ReplicaFactory {
     raftState: Omit<RecoveredRange, 'checkpoint'>
     bookkeeping: RangeMetadata
     sessions: SessionTable | null
+    transactions?: TransactionTable
     storages: Checkpoint['storages']
     invalidatedStorages?: Checkpoint['storages']
     isRepairable?: boolean
@@ -261,6 +264,7 @@ export function initialBookkeeping(descriptor: Descriptor): RangeMetadata {
     rangeVersion: 1,
     lineage: null,
     splits: [],
+    open: [],
     expiring: null,
     lastLogged: NO_VERSION,
     digest: 0,

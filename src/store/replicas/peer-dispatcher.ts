@@ -16,12 +16,14 @@ import type { RecoveryHandler } from './recovery/recovery.js'
 import type { Replica } from './replica.js'
 import type { SnapshotReceiver } from './snapshots/receiver.js'
 import type { SnapshotSender } from './snapshots/sender.js'
+import type { Resolver } from './transactions/resolver.js'
 import type { RangeIdPool } from './writes/range-id-pool.js'
 
 export interface PeerDispatcherDeps {
   readonly replicas: ReadonlyMap<RangeId, Replica>
   readonly nodes: KnownNodes
   readonly metaPublisher: MetaPublisher
+  readonly resolver: Resolver
   readonly ids: RangeIdPool
   readonly recovery: RecoveryHandler
   readonly diskSpace: DiskSpace
@@ -126,6 +128,10 @@ export class PeerDispatcher {
         return stateRepair.onFetched(message)
       case 'digest':
         return consistency.onDigest(message)
+      case 'push':
+      case 'resolve':
+      case 'resolved':
+        return this.#deps.resolver.deliver(message)
       case 'nodeHeartbeat':
         // `NodeHeartbeats` already handled it when the frame arrived.
         return

@@ -15,6 +15,7 @@ import type { PeerInventory, RecoveryRecord } from '../../common/base/recovery.j
 import type { RangeMetadata } from '../kv/types.js'
 import type { Entry, Message } from '../raft/types.js'
 import type { SnapshotPosition } from '../storage/types.js'
+import type { ResolverMessage } from './transactions/messages.js'
 
 // The messages that nodes exchange besides Raft's own, and the injected interfaces ("ports") through which the store
 // reaches its peers.
@@ -343,6 +344,7 @@ export type PeerMessage =
   | AllocateMessage
   | AllocatedMessage
   | DiskFullMessage
+  | ResolverMessage
   | ReplicaMessage
   | PlacementMessage
   | MoveMessage

@@ -2,6 +2,7 @@ import type { Limits } from '../../common/base/limits.js'
 import type { StateStore } from '../storage/types.js'
 import type { Replica } from './replica.js'
 import { slotsMax } from './snapshots/urgency.js'
+import { proposalBytesBound } from './writes/proposals.js'
 
 /** The current size of a queue, and its limit. `length` and `bound` have the same unit, which `name` states. */
 export interface QueueUsage {
@@ -40,7 +41,7 @@ export function queueUsages(deps: {
     {
       name: 'proposal bytes of a range',
       length: maxOverReplicas(({ proposals }) => proposals.bytes),
-      bound: rangeProposalBytesMax,
+      bound: proposalBytesBound(deps.limits),
     },
     {
       name: 'uncommitted bytes of a range',

@@ -47,6 +47,7 @@ export function replicaEventHandlers(deps: ReplicaEventDeps): ReplicaEvents {
         }
       }
       if (applied.changeLog !== null) replica.retention.recordWrite(replica.clock)
+      maintenance().lifecycle.onApplied(replica)
       deps.onApplied(replica, applied)
       maintenance().expirer.onApplied(replica, applied.records)
       // This comes last because the check may find that the replica has diverged and invalidate its state.

@@ -3,6 +3,7 @@ import type { Limits } from '../../common/base/limits.js'
 import type { Buggify } from '../../common/base/ports.js'
 import type { SessionTable } from '../kv/sessions.js'
 import type { AppliedEntry, RangeStateMachine, SplitEffect } from '../kv/state-machine.js'
+import type { TransactionTable } from '../kv/transactions/table.js'
 import type { Command, RangeMetadata, StateRecord } from '../kv/types.js'
 import type { Raft } from '../raft/raft.js'
 import type { Message } from '../raft/types.js'
@@ -62,6 +63,7 @@ export interface ReplicaInit {
   readonly addressBook: AddressBook
   readonly bookkeeping: RangeMetadata
   readonly sessions: SessionTable | null
+  readonly transactions?: TransactionTable
   /** The storage ids that hold the replica's records. Empty if it has no state and is waiting for a snapshot. */
   readonly storages: Checkpoint['storages']
   /** The storages of a state that was invalidated because it is corrupt. */

@@ -167,7 +167,7 @@ export class Replica implements WalClient, Schedulable {
     return this.machine.bookkeeping.descriptor
   }
 
-  /** The timestamp of the last applied entry. The replica has every write up to this version. */
+  /** The timestamp of the last applied entry. The replica has every write up to this version, except on locked keys. */
   get clock(): Version {
     return this.machine.bookkeeping.clock
   }
@@ -328,7 +328,7 @@ export class Replica implements WalClient, Schedulable {
   }
 
   #applyEntry(entry: Entry): boolean {
-    const applied = this.#state.apply(entry, this.#commandsOf(entry))
+    const applied = this.#state.apply(entry, () => this.#commandsOf(entry))
     if (applied === null) return false
     const proposed = this.proposals.takeApplied(entry)
     this.#host.onApplied(this, applied)

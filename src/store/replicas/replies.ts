@@ -88,6 +88,18 @@ export function outcomeReply(id: number, result: ProposalResult, movedRoutes: ()
       )
     case 'overdue':
       return errorReply(id, EXPIRY_PENDING)
+    case 'pushed':
+      return { kind: 'pushed', id, version: result.version, commit: result.commit }
+    case 'locked':
+      return errorReply(id, overloaded('a transaction has locked one of the keys'))
+    case 'tooManyTransactions':
+      return errorReply(id, overloaded('the range has too many open transactions'))
+    case 'tooLate':
+      return errorReply(
+        id,
+        failure('CONFLICT', 'the transaction has missed the last version at which it could commit'),
+        result.version,
+      )
     case 'retryLater':
       return errorReply(id, failure('UNAVAILABLE', result.reason))
     case 'lost':

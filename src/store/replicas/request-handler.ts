@@ -12,8 +12,10 @@ import type {
   ConfigureRequest,
   GetRequest,
   PlacementRequest,
+  PushRequest,
   RangeRequest,
   RecoverRequest,
+  ReleaseRequest,
   Reply,
   ReplyError,
   ReplySink,
@@ -24,7 +26,7 @@ import type {
   TransferRequest,
   WriteRequest,
 } from '../../common/protocol/requests.js'
-import type { WeakRead } from '../../common/protocol/weak-read.js'
+import { isForAnyReplica, type WeakRead } from '../../common/protocol/weak-read.js'
 import { ttlOf, writeKind } from '../../common/protocol/writes.js'
 import { needsLogTime } from '../kv/ttl.js'
 import type { StateStore } from '../storage/types.js'
@@ -44,6 +46,8 @@ import type { Replica } from './replica.js'
 import { errorReply, failed, failure, outcomeReply, overloaded, type ProposalResult } from './replies.js'
 import type { SnapshotThrottle } from './snapshots/throttle.js'
 import { noStateError } from './state/lost-state.js'
+import type { LockWaits } from './transactions/lock-waits.js'
+import { type TransactionRequests, unknownLocksError } from './transactions/requests.js'
 import { proposeExpiry } from './ttl/propose-expiry.js'
 import type { LeaderTransfers } from './writes/leader-transfers.js'
 import type { Proposal } from './writes/proposals.js'
@@ -68,6 +72,8 @@ export interface RequestHandlerDeps {
   logTimeMs(): number
   /** Whether the peers' clocks have been observed for long enough to trust the cluster time. */
   isTimeReliable(): boolean
+  readonly lockWaits: LockWaits
+  readonly transactions: TransactionRequests
   readonly followerReads: Pick<FollowerReads, 'enqueue' | 'takeAll'>
   readonly watches: Pick<Watches, 'enqueue' | 'takeAll'>
   readonly transfers: Pick<LeaderTransfers, 'begin' | 'takeAll'>
@@ -95,8 +101,12 @@ export class RequestHandler {
   constructor(deps: RequestHandlerDeps) {
     this.#deps = deps
     this.#reads = new ReadAdmission({ ...deps, execute: (replica, read) => this.#readExecutor.serve(replica, read) })
-    this.#writes = new WriteAdmission({ ...deps, execute: (write) => this.#proposeWrite(write) })
-    this.#readExecutor = new ReadExecutor({ ...deps, outbox: this.#reads })
+    this.#writes = new WriteAdmission({ ...deps, execute: (write) => this.#executeWrite(write) })
+    this.#readExecutor = new ReadExecutor({
+      ...deps,
+      outbox: this.#reads,
+      maybeDelay: (replica, read) => this.#maybeDelayRead(replica, read),
+    })
   }
 
   /** Whether requests wait for admission, and if so, whether `admitWaiting` would start one. */
@@ -137,8 +147,9 @@ export class RequestHandler {
       case 'write':
         return this.#write(request, sink)
       case 'push':
+        return this.#push(request, sink)
       case 'release':
-        return this.reject(request, sink, failure('INVALID_ARGUMENT', 'transactions are not supported'))
+        return this.#release(request, sink)
       case 'split':
         return this.#split(request, sink)
       case 'transfer':
@@ -175,7 +186,7 @@ export class RequestHandler {
   rejectAll(replica: Replica, error: ReplyError): void {
     const unknown = failure('OUTCOME_UNKNOWN', `${error.message}, before the outcome was known`)
     replica.proposals.onLeadershipLost(failed(error), failed(unknown))
-    const { transfers, followerReads, watches } = this.#deps
+    const { transfers, followerReads, watches, lockWaits } = this.#deps
     const others = [
       ...replica.reads.takeAll(),
       ...this.#reads.queue.take((each) => each.replica === replica).map(({ read }) => read),
@@ -183,6 +194,7 @@ export class RequestHandler {
       ...followerReads.takeAll(replica),
       ...transfers.takeAll(replica),
       ...watches.takeAll(replica),
+      ...lockWaits.takeAll(replica),
     ]
     for (const { request, sink } of others) this.reject(request, sink, error)
   }
@@ -197,8 +209,13 @@ export class RequestHandler {
   #replicaFor(request: RangeRequest, sink: ReplySink): Replica | null {
     const replica = this.#deps.replicas.get(request.range)
     if (replica !== undefined && matchesDescriptor(replica, request)) {
-      if (replica.hasState) return replica
-      this.reject(request, sink, noStateError(replica, this.#deps.routes))
+      if (replica.hasState && (replica.machine.transactions.isComplete || requestKeys(request).length === 0))
+        return replica
+      this.reject(
+        request,
+        sink,
+        replica.hasState ? unknownLocksError(replica) : noStateError(replica, this.#deps.routes),
+      )
       return null
     }
     const message = `this node has no replica of range ${request.range} at generation ${request.generation} that covers these keys`
@@ -247,12 +264,11 @@ export class RequestHandler {
   #read(request: GetRequest | ScanRequest, sink: ReplySink): void {
     this.#deps.throttle.onRequest()
     const { weak } = request
-    const isForAnyReplica = weak !== undefined && weak.kind !== 'leaderLease'
-    const replica = isForAnyReplica ? this.#replicaFor(request, sink) : this.#leaderFor(request, sink)
+    const replica = isForAnyReplica(weak) ? this.#replicaFor(request, sink) : this.#leaderFor(request, sink)
     if (replica === null) return
     const expiresAt = this.#deps.monotonicMs() + request.timeoutMs
     const read = { request, sink, bytes: requestBytes(request), expiresAt }
-    if (isForAnyReplica) return this.#followerRead(replica, read, weak)
+    if (isForAnyReplica(weak)) return this.#followerRead(replica, read, weak)
     replica.load.add(request, read.bytes)
     const isFull = this.#deps.buggify('reads full')
     if (!isFull && replica.reads.enqueue(read)) return this.#deps.markActive(replica)
@@ -265,7 +281,7 @@ export class RequestHandler {
    */
   #followerRead(replica: Replica, read: PendingRead, weak: Exclude<WeakRead, { kind: 'leaderLease' }>): void {
     const { request, sink } = read
-    let minVersion = request.kind === 'scan' && request.at !== null ? request.at : NO_VERSION
+    let minVersion = request.at ?? NO_VERSION
     if (weak.kind === 'follower') minVersion = maxVersion(minVersion, request.seen)
     // The leader would refuse to advance its log to a version far in the future. Only the highest version that any
     // queued read needs is requested from the leader, so one such read would block all the others.
@@ -305,16 +321,27 @@ export class RequestHandler {
       const message = 'this node cannot start a TTL until it has observed the clocks of a majority; retry shortly'
       return this.reject(request, sink, failure('UNAVAILABLE', message))
     }
+    // A push gets a version above this one.
+    const firstSent = request.transaction?.prepare?.id.firstSent
+    if (firstSent !== undefined && this.#rejectIfTooFarAhead(request, firstSent, sink)) return
     const bytes = requestBytes(request)
     replica.load.add(request, bytes)
-    this.#writes.queue.enter({ replica, request, sink, bytes, expiresAt: this.#deps.monotonicMs() + request.timeoutMs })
+    const expiresAt = this.#deps.monotonicMs() + request.timeoutMs
+    this.#writes.enter({ replica, request, sink, bytes, expiresAt, isCharged: false })
+  }
+
+  #executeWrite(write: PendingWrite): void {
+    if (this.#deps.lockWaits.maybeDelayWrite(write, (resumed) => this.#proposeWrite(resumed)))
+      this.#writes.release(write)
+    else this.#proposeWrite(write)
   }
 
   #proposeWrite(write: PendingWrite, followsExpiry = false): void {
     const { replica, request, sink, bytes, expiresAt } = write
     // The disk may have filled up while the write waited.
     if (replica.isLeader && this.#rejectIfDiskFull(replica, request, sink)) return this.#writes.release(write)
-    const { origin, order, generation, conditions, writes, returnCurrent, seen } = request
+    const { origin, order, generation, conditions, writes, returnCurrent, transaction, seen } = request
+    this.#deps.lockWaits.onProposed(replica, request)
     this.#propose(replica, {
       make: (version) => ({
         kind: 'write',
@@ -326,12 +353,15 @@ export class RequestHandler {
         conditions,
         writes,
         returnCurrent,
+        transaction,
       }),
       bytes,
       seen,
       expiresAt,
       endsEntry: false,
       settle: (result) => {
+        this.#deps.lockWaits.onSettled(replica, request)
+        if (result.kind === 'locked') return this.#executeWrite(write)
         if (result.kind === 'overdue' && !followsExpiry) {
           // Repeat the write directly behind the deletes. If they fail, the client retries with backoff.
           proposeExpiry(replica, result.records)
@@ -364,6 +394,20 @@ export class RequestHandler {
         )
     this.reject(request, sink, error)
     return true
+  }
+
+  #push(request: PushRequest, sink: ReplySink): void {
+    const replica = this.#leaderFor(request, sink)
+    if (replica === null || this.#rejectIfTooFarAhead(request, request.transactionId.firstSent, sink)) return
+    this.#deps.transactions.push(replica, request, (result) => this.#settle(request, sink, result))
+  }
+
+  #release(request: ReleaseRequest, sink: ReplySink): void {
+    const replica = this.#leaderFor(request, sink)
+    if (replica === null) return
+    this.#deps.lockWaits.release(replica, request.priority)
+    this.#deps.markActive(replica)
+    this.#deps.outbox.reply(sink, { kind: 'released', id: request.id, version: replica.clock })
   }
 
   #split(request: SplitRequest, sink: ReplySink): void {
@@ -434,7 +478,8 @@ export class RequestHandler {
     proposal.settle(failed(overloaded(`too many proposals are waiting for range ${replica.range}`)))
   }
 
-  #settle(request: WriteRequest | SplitRequest, sink: ReplySink, result: ProposalResult): void {
+  #settle(request: RangeRequest, sink: ReplySink, settled: ProposalResult): void {
+    const result = request.kind === 'write' ? this.#deps.transactions.onResult(request, settled) : settled
     this.#deps.outbox.reply(
       sink,
       outcomeReply(request.id, result, () => this.#deps.routes.forKeys(requestKeys(request))),
@@ -443,7 +488,15 @@ export class RequestHandler {
 
   /** Answers a read whose index is applied, as soon as it is admitted. */
   serve(replica: Replica, read: PendingRead): void {
-    this.#reads.queue.enter({ replica, read })
+    const admit = (): void => this.#reads.queue.enter({ replica, read })
+    if (!this.#deps.lockWaits.maybeReserve(replica, read, admit)) admit()
+  }
+
+  #maybeDelayRead(replica: Replica, read: PendingRead): boolean {
+    const admit = (resumed: PendingRead): void => this.#reads.queue.enter({ replica, read: resumed })
+    const isDelayed = this.#deps.lockWaits.maybeDelayRead(replica, read, admit)
+    if (isDelayed) this.#reads.release(read.sink, read.request.id)
+    return isDelayed
   }
 
   rejectReads(reads: readonly PendingRead[], replica: Replica): void {

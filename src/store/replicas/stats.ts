@@ -1,7 +1,7 @@
 import type { NodeInfo } from '../../common/base/descriptor.js'
 import type { ClusterId, RangeId } from '../../common/base/ids.js'
 import type { Metrics } from '../../common/base/ports.js'
-import type { NodeStatus } from '../../common/protocol/status.js'
+import type { NodeStatus, TransactionStatus } from '../../common/protocol/status.js'
 import type { ScrubStatus, StateStore, Wal } from '../storage/types.js'
 import type { DiskSpace } from './maintenance/disk-space.js'
 import type { Lag, ReplicaCounters } from './quiescence/replica-counters.js'
@@ -21,6 +21,9 @@ export interface StoreStats {
   readonly reads: number
   /** Confirmed reads that wait for the disk. */
   readonly coldReads: number
+  readonly transactions: TransactionStatus
+  /** Requests that wait for a transaction. */
+  readonly lockWaiters: number
   /** Frames from other nodes that were not processed yet. */
   readonly frames: number
   /** The number of snapshots being received and sent. */
@@ -52,6 +55,8 @@ export interface StoreStats {
 export function storeStats(deps: {
   readonly replicas: { readonly size: number; readonly counters: ReplicaCounters }
   readonly coldReads: number
+  readonly transactions: TransactionStatus
+  readonly lockWaiters: number
   readonly frames: number
   readonly clockAheadMs: number
   readonly snapshots: StoreStats['snapshots']
@@ -65,6 +70,8 @@ export function storeStats(deps: {
     replicas: deps.replicas.size,
     coldReads: deps.coldReads,
     frames: deps.frames,
+    transactions: deps.transactions,
+    lockWaiters: deps.lockWaiters,
     snapshots: deps.snapshots,
     diskFull: deps.diskSpace.isLocalDiskFull,
     diskExhausted: deps.diskSpace.isReserveExhausted,
@@ -85,6 +92,7 @@ export function nodeStatus(deps: {
   readonly nodes: NodeInfo[]
   readonly replicas: Iterable<Replica>
   readonly uptimeMs: number
+  readonly transactions: TransactionStatus
   readonly softwareVersion?: string
   readonly diskFreeBytes: number | null
   readonly replicationFactor: number | null
@@ -100,6 +108,7 @@ export function nodeStatus(deps: {
     nodes,
     replicas: [...replicas].map((replica) => replica.status()),
     uptimeMs,
+    transactions: deps.transactions,
     softwareVersion: deps.softwareVersion ?? null,
     diskFreeBytes: deps.diskFreeBytes,
     replicationFactor: deps.replicationFactor,

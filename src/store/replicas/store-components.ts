@@ -1,6 +1,6 @@
 import type { NodeId, Version } from '../../common/base/ids.js'
 import { NO_VERSION } from '../../common/base/ids.js'
-import { neverBuggify } from '../../common/base/ports.js'
+import { neverBuggify, silentMetrics } from '../../common/base/ports.js'
 import { versionMs } from '../../common/base/version.js'
 import type { NodeStatus } from '../../common/protocol/status.js'
 import { PlacementAgent } from './allocator/placement-agent.js'
@@ -34,6 +34,9 @@ import { nodeStatus } from './stats.js'
 import type { StoreOptions } from './store-options.js'
 import { Ticker } from './ticker.js'
 import { TimerWheel } from './timer-wheel.js'
+import { LockWaits } from './transactions/lock-waits.js'
+import { TransactionRequests } from './transactions/requests.js'
+import { Resolver } from './transactions/resolver.js'
 import { LeaderTransfers } from './writes/leader-transfers.js'
 import { RangeIdPool } from './writes/range-id-pool.js'
 
@@ -77,6 +80,9 @@ export class StoreComponents {
   readonly watches: Watches
   readonly diskSpace: DiskSpace
   readonly transfers: LeaderTransfers
+  readonly resolver: Resolver
+  readonly lockWaits: LockWaits
+  readonly transactions: TransactionRequests
   readonly requests: RequestHandler
   readonly nodeHeartbeats: NodeHeartbeats
   readonly factory: ReplicaFactory
@@ -159,7 +165,23 @@ export class StoreComponents {
     const { diskSpace } = this
     const pin = (replica: Replica, to: NodeId) => this.placement.pin(replica, to)
     this.transfers = new LeaderTransfers({ limits, pin, routes, diskSpace, outbox, monotonicMs, markActive })
+    const { metrics = silentMetrics } = options
+    const resolver = new Resolver({
+      self: options.self.node,
+      limits,
+      replicas,
+      routes,
+      random,
+      send,
+      monotonicMs,
+      markActive,
+    })
+    this.resolver = resolver
+    this.lockWaits = new LockWaits({ limits, outbox, metrics, resolver, monotonicMs, markActive })
+    this.transactions = new TransactionRequests({ resolver, metrics })
     this.requests = new RequestHandler({
+      lockWaits: this.lockWaits,
+      transactions: this.transactions,
       throttle: this.throttle,
       limits,
       replicas,
@@ -230,6 +252,7 @@ export class StoreComponents {
       lifecycle: this.maintenance.lifecycle,
     })
     this.dispatcher = new PeerDispatcher({
+      resolver,
       recovery: this.recovery,
       placement: this.placement,
       advance: (replica, to) => this.#advance(replica, to),
@@ -313,6 +336,8 @@ export class StoreComponents {
       this.followerReads.isWaiting ||
       this.watches.isDue(tick) ||
       this.transfers.isWaiting ||
+      this.lockWaits.isWaiting ||
+      this.resolver.isDue(tick) ||
       this.maintenance.scheduler.isDue(tick)
     )
   }
@@ -354,6 +379,7 @@ export class StoreComponents {
       nodes: this.nodes.all,
       replicas: this.replicas.values(),
       uptimeMs,
+      transactions: this.transactions.status,
       replicationFactor,
       diskFreeBytes: this.#options.disk.freeBytes,
     })

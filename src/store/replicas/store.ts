@@ -295,6 +295,7 @@ export class Store {
   #propose(replica: Replica): void {
     this.#components.time.observeLog(replica.raft.lastTimestamp)
     replica.syncTicks()
+    this.#components.resolver.beforePropose(replica)
     replica.propose()
     if (this.#buggify('late round')) this.#markActive(replica)
     else this.#startReadRound(replica)
@@ -321,6 +322,8 @@ export class Store {
     for (const read of replica.reads.takeServable(replica.applied)) this.#components.requests.serve(replica, read)
     this.#components.followerReads.afterApply(replica)
     this.#components.watches.afterApply(replica)
+    this.#components.resolver.afterApply(replica)
+    this.#components.lockWaits.afterApply(replica)
     if (replica.proposals.waiting > 0 && replica.raft.canPropose()) this.#markActive(replica)
     this.#components.recent.add(replica)
     this.#components.replicas.counters.update(replica)
@@ -385,6 +388,8 @@ export class Store {
     followerReads.tick()
     if (watches.isDue(now)) watches.tick(now)
     transfers.tick()
+    if (this.#components.resolver.isDue(now)) this.#components.resolver.tick(now)
+    this.#components.lockWaits.tick()
   }
 
   // ---- status and inspection ----
@@ -436,6 +441,8 @@ export class Store {
       diskFreeBytes: this.#options.disk.freeBytes,
       replicas,
       coldReads: requests.coldReads,
+      transactions: this.#components.transactions.status,
+      lockWaiters: this.#components.lockWaits.waiting,
       frames: this.#frames.length,
       clockAheadMs: time.aheadMs,
       snapshots: this.snapshots,
@@ -456,7 +463,7 @@ export class Store {
     return queueUsages({
       limits: this.#options.limits,
       replicas: replicas.values(),
-      others: [...requests.coldQueues, ...watches.queues, transfers.queue],
+      others: [...requests.coldQueues, ...watches.queues, transfers.queue, this.#components.lockWaits.usage],
       followerReadBytes: followerReads.largestQueueBytes,
       snapshotsIn: receiver.activeCount,
       snapshotsOut: sender.activeCount,

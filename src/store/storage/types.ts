@@ -328,6 +328,8 @@ export interface KeyLookup {
   readonly storage: StorageId
   readonly key: string
   readonly upTo: Version
+  /** Set if `upTo` is below the applied version. The result may not be the latest record, and so is not cached. */
+  readonly isHistorical?: boolean
 }
 
 /**
@@ -335,6 +337,9 @@ export interface KeyLookup {
  * keys that fall into known gaps, each with the highest version that may be missing.
  */
 export type FetchCallback = (found: readonly (StoredValue | null)[] | null, lost?: readonly KeyLookup[]) => void
+
+/** Receives a page. `newest` comes with `rows`: nothing that the page covers has changed or been deleted after it. */
+export type ScanCallback = (rows: readonly Row[] | null, next: Key | null, newest?: Version) => void
 
 /** A fetch that has not started yet. Call either `start` or `cancel`, exactly once. */
 export interface PreparedFetch {
@@ -470,7 +475,7 @@ export interface StateStore {
       bytesMax: number
       keysOnly: boolean
     },
-    done: (rows: readonly Row[] | null, next: Key | null) => void,
+    done: ScanCallback,
   ): void
   /**
    * Visits the change log records of `range` with from < timestamp <= to, in order. On reading a corrupt record it

@@ -233,6 +233,19 @@ const status = record<NodeStatus>({
   requests: record({ reads: count, writes: count, errors: count, latencyBuckets: listOf(count) }),
   softwareVersion: nullable(fc.constant('1.2.3')),
   diskFreeBytes: nullable(count),
+  transactions: nullable(
+    fc.record({
+      open: count,
+      conflicts: count,
+      oldestLock: nullable(
+        fc.record({
+          range: descriptor.map(({ range }) => range),
+          home: nullable(descriptor.map(({ range }) => range)),
+          ageMs: count,
+        }),
+      ),
+    }),
+  ),
   replicationFactor: nullable(count),
   writeBufferBytes: count,
   walBytes: count,
@@ -311,6 +324,7 @@ const bookkeeping = record<RangeMetadata>({
   lineage: listOf(record({ range: branded<never>(id), to: version })).map((pieces) =>
     pieces.reduce<Lineage | null>((before, piece) => ({ ...piece, before }), null),
   ),
+  open: fc.array(fc.record({ version, loggedAt: version }), { maxLength: 3 }),
   expiring: fc.option(descriptor.map(({ span }) => span)),
   lastLogged: version,
   splits: listOf(record({ index: branded<never>(id), term: branded<never>(id) })),

@@ -331,6 +331,7 @@ describe('malformed input', () => {
       rangeVersion: 1,
       lineage: null,
       expiring: null,
+      open: [],
       lastLogged: 0 as Version,
       splits: [],
       digest: 0,

@@ -156,6 +156,7 @@ describe('a client generated from the .proto', () => {
       softwareVersion: null,
       diskFreeBytes: null,
       requests: null,
+      transactions: null,
       replicationFactor: 3,
       uptimeMs: 5,
       writeBufferBytes: 6,

@@ -61,6 +61,7 @@ export function bookkeeping(overrides: Partial<RangeMetadata> = {}): RangeMetada
     rangeVersion: 1,
     lineage: null,
     expiring: null,
+    open: [],
     lastLogged: 0 as Version,
     splits: [],
     digest: 0,

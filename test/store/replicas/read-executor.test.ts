@@ -50,6 +50,7 @@ function createFixture(over: { state?: StateStore; replies?: Reply[]; limits?: L
     monotonicMs: () => 0,
     logTimeMs: () => 0,
     markActive: () => {},
+    maybeDelay: () => false,
   })
   const serve = (request: GetRequest | ScanRequest) =>
     executor.serve(replica as unknown as Replica, { request, sink: new Client(), bytes: 1, expiresAt: 1 })

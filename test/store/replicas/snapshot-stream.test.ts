@@ -89,6 +89,7 @@ const bookkeeping = {
   gcThreshold: v(3),
   lineage: null,
   expiring: null,
+  open: [],
   lastLogged: 0 as never,
   splits: [],
   digest: 6,

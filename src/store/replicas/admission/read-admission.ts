@@ -14,7 +14,7 @@ interface ReadAdmissionDeps {
   readonly limits: Limits
   readonly outbox: StoreOutbox
   monotonicMs(): number
-  /** Executes the read. Must lead to exactly one call of `reply`. */
+  /** Executes the read. Must lead to exactly one call of `reply` or `release`. */
   execute(replica: Replica, read: PendingRead): void
 }
 
@@ -64,15 +64,21 @@ export class ReadAdmission {
   /** Sends the reply to an admitted read, and releases its slots. */
   reply(sink: ReplySink, reply: Reply): void {
     const stream = this.#streamOf(sink)
-    if (this.#starting?.sink === sink && this.#starting.request.id === reply.id) this.#starting = null
-    else {
-      this.#diskSlots.remove(clientOf(sink), stream.slots.get(reply.id) ?? 0)
-      stream.slots.delete(reply.id)
-    }
+    this.release(sink, reply.id)
     const observed = resultBytes(reply)
     if (observed > 0) stream.expectedResultBytes = nextSizeEstimate({ estimate: stream.expectedResultBytes, observed })
     stream.outboxBytes += observed
     this.#deps.outbox.reply(sink, reply)
+  }
+
+  /** Releases the slots of an admitted read. One that waits for a lock is admitted again afterwards. */
+  release(sink: ReplySink, id: number): void {
+    if (this.#starting?.sink === sink && this.#starting.request.id === id) this.#starting = null
+    else {
+      const { slots } = this.#streamOf(sink)
+      this.#diskSlots.remove(clientOf(sink), slots.get(id) ?? 0)
+      slots.delete(id)
+    }
   }
 
   #mayStart(sink: ReplySink): boolean {

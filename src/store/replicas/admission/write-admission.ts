@@ -9,6 +9,7 @@ import { errorReply, overloaded } from '../replies.js'
 
 /** The fixed cost of a write, expressed in bytes. */
 const WRITE_OVERHEAD_BYTES = 1_024
+const URGENT_COMMIT_BYTES_MAX = 4 * 1_024
 const BUFFER_FULL = overloaded('the write buffer is full because the disk cannot keep up with the writes')
 const SHED = overloaded('the write waited too long behind other writes of this client')
 
@@ -19,6 +20,8 @@ export interface PendingWrite {
   readonly bytes: number
   /** In milliseconds of the monotonic clock. */
   readonly expiresAt: number
+  /** Whether the write counts towards its client's share. Owned by `WriteAdmission`. */
+  isCharged: boolean
 }
 
 interface WriteAdmissionDeps {
@@ -26,7 +29,7 @@ interface WriteAdmissionDeps {
   readonly outbox: StoreOutbox
   readonly state: Pick<StateStore, 'writeBufferBytes'>
   monotonicMs(): number
-  /** Proposes the write. Must lead to exactly one call of `release`. */
+  /** Proposes the write. Must lead to a call of `release`. */
   execute(write: PendingWrite): void
 }
 
@@ -49,17 +52,29 @@ export class WriteAdmission {
       shedAtMs: ({ request, sink, expiresAt }) =>
         sink.isAwaited(request.id) ? shedTime({ expiresAt, timeoutMs: request.timeoutMs }) : 0,
       mayStart: (write) => this.#mayStart(write),
-      start: (write) => {
-        this.#inProgress.add(clientOf(write.sink), write.bytes + WRITE_OVERHEAD_BYTES)
-        deps.execute(write)
-      },
+      start: (write) => this.#start(write),
       shed: ({ request, sink }) =>
         deps.outbox.reply(sink, errorReply(request.id, this.#isBufferFull ? BUFFER_FULL : SHED)),
     })
   }
 
-  release({ sink, bytes }: PendingWrite): void {
-    this.#inProgress.remove(clientOf(sink), bytes + WRITE_OVERHEAD_BYTES)
+  /** A small commit does not queue, because its transaction holds locks, and is aborted if it takes too long. */
+  enter(write: PendingWrite): void {
+    const isCommit = (write.request.transaction?.participants.length ?? 0) > 0
+    if (isCommit && write.bytes <= URGENT_COMMIT_BYTES_MAX) this.#start(write)
+    else this.queue.enter(write)
+  }
+
+  /** Call this when the write has ended or waits for a lock. Later calls do nothing. */
+  release(write: PendingWrite): void {
+    if (write.isCharged) this.#inProgress.remove(clientOf(write.sink), write.bytes + WRITE_OVERHEAD_BYTES)
+    write.isCharged = false
+  }
+
+  #start(write: PendingWrite): void {
+    write.isCharged = true
+    this.#inProgress.add(clientOf(write.sink), write.bytes + WRITE_OVERHEAD_BYTES)
+    this.#deps.execute(write)
   }
 
   get #isBufferFull(): boolean {

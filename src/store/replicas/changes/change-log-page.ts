@@ -1,12 +1,12 @@
 import type { Version } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
-import { contains } from '../../../common/base/span.js'
 import type { ChangesRequest } from '../../../common/protocol/requests.js'
 import type { RecordId, StateStore } from '../../storage/types.js'
 import { matchesDescriptor } from '../matches-descriptor.js'
 import type { Replica } from '../replica.js'
-import { hasChangeLogAbove, readChangeLogSection } from './change-log-reader.js'
+import { hasChangeLogAbove } from './change-log-reader.js'
 import { type ChangePage, pageOf } from './page.js'
+import type { ReadAhead } from './read-ahead.js'
 
 export interface ChangeLogPageDeps {
   readonly limits: Limits
@@ -22,7 +22,7 @@ export type ChangeLogPageResult = ChangePage | 'corrupt' | 'outdated' | 'compact
 /**
  * Reads a page of changes from disk, for a watcher that is behind. The change log of the range, or of a range that it
  * was split from, supplies the keys and versions. The MVCC records supply the values. `after` must satisfy
- * `hasChangeLogAbove` and be below the replica's clock (its last applied version).
+ * `hasChangeLogAbove` and be below the resolved version of the span.
  *
  * A watch must never skip a change. Every replica starts out with all the data above its GC threshold, because
  * snapshots carry it (see `snapshotSlices`). Data can then go missing in two ways:
@@ -32,7 +32,7 @@ export type ChangeLogPageResult = ChangePage | 'corrupt' | 'outdated' | 'compact
  *   away. None of these is ever undone, so it is enough to check `isRetained` after reading.
  */
 export function readChangeLogPage(
-  { limits, state }: ChangeLogPageDeps,
+  { state, readAhead }: Pick<ChangeLogPageDeps, 'state'> & { readonly readAhead: ReadAhead },
   { replica, request, after }: { readonly replica: Replica; readonly request: ChangesRequest; readonly after: Version },
   done: (page: ChangeLogPageResult) => void,
 ): void {
@@ -60,15 +60,11 @@ export function readChangeLogPage(
       done(pageOf(completeRecords, { upTo: unread === undefined ? upTo : completeRecords.at(-1)!.version, bytesMax }))
     })
 
-  readChangeLogSection(state, { replica, after, bytesMax: limits.changesLogReadBytes }, (section) => {
+  readAhead.list({ replica, span: request, after }, (list) => {
     if (!isRetained()) return done('outdated')
-    if (typeof section === 'string') return done(section)
-    if (section.isFull) limits.hit('changesLogReadBytes')
-    const { upTo } = section
-    const recordIds = section.records
-      .flatMap(({ changes }) => changes)
-      .filter(({ key, version }) => version > after && contains(request, key))
-      .map(({ key, version }) => ({ storage: replica.storageOf(key), key, version }))
+    if (typeof list === 'string') return done(list)
+    const { upTo } = list
+    const recordIds = list.changes.map(({ key, version }) => ({ storage: replica.storageOf(key), key, version }))
     if (recordIds.length === 0) return done({ changes: [], upTo })
     oldestChange = recordIds[0]!.version
     if (isCompacted()) done('compacted')

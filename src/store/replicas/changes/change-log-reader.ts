@@ -6,7 +6,7 @@ import { changeLogAbove } from '../snapshots/plan.js'
 import { findMissingRecord, reportMissingRecord } from './change-log-links.js'
 
 /** All change log records after a requested version, up to `upTo`. */
-interface ChangeLogSection {
+export interface ChangeLogSection {
   readonly records: readonly ChangeLogRecord[]
   readonly upTo: Version
   /** The range's digest as of the requested version. */

@@ -1,5 +1,5 @@
 import type { Span } from '../../../common/base/descriptor.js'
-import type { Version } from '../../../common/base/ids.js'
+import type { Key, Version } from '../../../common/base/ids.js'
 import { contains, isBefore } from '../../../common/base/span.js'
 import { bytesOfChange, type StoredChange } from '../../../common/protocol/changes.js'
 
@@ -9,6 +9,7 @@ const TRIM_TARGET_FRACTION = 0.75
 /** An in-memory buffer of a range's latest changes, in version order. It serves all watchers that keep up. */
 export class RecentChanges {
   readonly #changes: StoredChange[] = []
+  #addedKeys: Key[] = []
   #after: Version
   #bytes = 0
 
@@ -27,8 +28,12 @@ export class RecentChanges {
 
   add(changes: readonly StoredChange[]): void {
     for (const change of changes) {
+      this.#addedKeys.push(change.key)
+      // A resolved transaction has the version of its commit, so its changes can belong anywhere.
+      if (change.version <= this.#after) continue
       // A value may be a view of a much larger buffer, which it would keep alive.
-      this.#changes.push({ ...change, value: change.value === null ? null : new Uint8Array(change.value) })
+      const value = change.value === null ? null : new Uint8Array(change.value)
+      this.#changes.splice(this.#firstAbove(change.version), 0, { ...change, value })
       this.#bytes += bytesOfChange(change)
     }
   }
@@ -55,12 +60,10 @@ export class RecentChanges {
     }
   }
 
-  /** Returns a predicate that checks, in logarithmic time, whether a span has changes above `after`. */
-  changedAbove(after: Version): (span: Span) => boolean {
-    const keys = this.#changes
-      .slice(this.#firstAbove(after))
-      .map(({ key }) => key)
-      .sort()
+  /** Returns a predicate that checks, in logarithmic time, whether a span has had changes added since the last call. */
+  takeAdded(): (span: Span) => boolean {
+    const keys = this.#addedKeys.sort()
+    this.#addedKeys = []
     return ({ start, end }) => {
       const first = keys[firstWhere(keys, (key) => key >= start)]
       return first !== undefined && isBefore(first, end)

@@ -1,6 +1,6 @@
 import { AdmissionQueue } from '../../../common/base/admission-queue.js'
 import { NO_VERSION, type Version } from '../../../common/base/ids.js'
-import { LAST_VERSION, maxVersion, nextVersion } from '../../../common/base/version.js'
+import { LAST_VERSION, maxVersion, minVersion, nextVersion, versionMs } from '../../../common/base/version.js'
 import type { HistoryDigest, StoredChange } from '../../../common/protocol/changes.js'
 import { type ChangesRequest, clientOf, type ReplyError, type ReplySink } from '../../../common/protocol/requests.js'
 import type { AppliedEntry } from '../../kv/state-machine.js'
@@ -15,11 +15,14 @@ import { noStateError } from '../state/lost-state.js'
 import { type ChangeLogPageDeps, type ChangeLogPageResult, readChangeLogPage } from './change-log-page.js'
 import { hasChangeLogAbove, readChangeLogSection } from './change-log-reader.js'
 import { type ChangePage, pageOf } from './page.js'
+import { ReadAhead } from './read-ahead.js'
 import { RecentChanges } from './recent.js'
 import { RecentDigests } from './recent-digests.js'
 
 /** A range counts as watched for this many times `changesWaitMs` after the last request. */
 const WATCHED_WAITS = 5
+/** A poll is rejected if a lock of this age holds it back, so that its watcher does not take the span for idle. */
+const LOCK_AGE_MS_MAX = 10_000
 const RETRY_AFTER_MS = 250
 const EMPTY = new Uint8Array(0)
 const START_AGAIN = 'start again with a snapshot'
@@ -45,6 +48,8 @@ interface Poll {
    * watched keys.
    */
   after: Version
+  /** Whether a lock kept `after` below the replica's clock when the poll began to wait. */
+  isHeldBack: boolean
   /** The history that the watcher has seen, until it is confirmed to be this replica's too. */
   unverified: HistoryDigest | null
 }
@@ -58,9 +63,10 @@ interface WatchedRange {
   readonly generation: number
   readonly recent: RecentChanges
   readonly digests: RecentDigests
+  readonly readAhead: ReadAhead
   /** False if `recent` may lack changes that were lost to corruption. Only the change log lists those. */
   isComplete: boolean
-  /** The polls that are waiting for a change. Each has an `after` at or above `clock`. */
+  /** The polls that are waiting for a change. */
   waiting: Poll[]
   /** The replica's clock at the last `afterApply`. */
   clock: Version
@@ -78,6 +84,9 @@ interface WatchedRange {
  * entry. If none arrives, it rejects its watchers, which can then try another replica.
  *
  * The empty entries also advance the cursors of idle watchers, which would otherwise fall below the GC threshold.
+ *
+ * A page ends at the span's resolved version, which is below the clock while a transaction has locked one of its keys.
+ * That transaction may still write at any higher version.
  */
 export class Watches {
   readonly #deps: WatchesDeps
@@ -124,7 +133,7 @@ export class Watches {
     // Like a scan, a lagging watcher pins the history that it has yet to read.
     const { gcThreshold } = replica.machine.bookkeeping
     if (hasChangeLogAbove(replica, after)) replica.retention.readers.record(maxVersion(after, gcThreshold))
-    const poll = { replica, request, sink, untilMs, after, unverified: request.history }
+    const poll = { replica, request, sink, untilMs, after, isHeldBack: false, unverified: request.history }
     if (!this.#mayServe(poll)) return
     const needed = maxVersion(after, request.history?.version ?? after)
     if (replica.clock >= needed) return this.#verify(poll)
@@ -144,11 +153,15 @@ export class Watches {
   afterApply(replica: Replica): void {
     const watched = this.#watched.size > 0 ? this.#revalidate(replica) : undefined
     if (watched === undefined || watched.clock === replica.clock) return
-    const hasChanged = watched.recent.changedAbove(watched.clock)
+    const hasChanged = watched.recent.takeAdded()
     watched.clock = replica.clock
     watched.advancedAtMs = this.#deps.monotonicMs()
-    const woken = this.#take(watched, ({ request }) => hasChanged(request))
-    for (const poll of watched.waiting) poll.after = maxVersion(poll.after, watched.clock)
+    const { machine } = replica
+    const woken = this.#take(watched, ({ request, after, isHeldBack }) =>
+      isHeldBack ? machine.resolvedVersion(request) > after : hasChanged(request),
+    )
+    const resolved = machine.resolvedVersion()
+    for (const poll of watched.waiting) poll.after = maxVersion(poll.after, resolved)
     for (const poll of woken) this.#serve(poll)
     this.#trim(watched)
   }
@@ -202,13 +215,17 @@ export class Watches {
     const nowMs = monotonicMs()
     const watched = this.#revalidate(replica) ?? this.#watch(replica)
     watched.requestedMs = nowMs
-    if (after < watched.recent.after) return this.#queueDiskRead(poll)
-    const page = this.#recentPage(watched, poll)
-    if (page.changes.length > 0 || page.upTo < replica.clock) return this.#reply(poll, page)
+    const resolved = replica.machine.resolvedVersion(poll.request)
+    const end = maxVersion(after, resolved)
+    if (after < watched.recent.after && after < end) return this.#queueDiskRead(poll)
+    const page = this.#recentPage(watched, poll, end)
+    if (page.changes.length > 0 || page.upTo < end) return this.#reply(poll, page)
+    if (versionMs(replica.clock) - versionMs(resolved) > LOCK_AGE_MS_MAX && poll.request.after === end)
+      return this.#unavailable(poll, 'has a lock whose transaction is still undecided: see `holdfast status`')
     if (nowMs - watched.advancedAtMs > limits.changesIdleMs + limits.changesWaitMs) {
       return this.#unavailable(poll, 'is not receiving entries from a leader')
     }
-    if (nowMs < poll.untilMs) return this.#wait(watched, poll)
+    if (nowMs < poll.untilMs) return this.#wait(watched, poll, end)
     if (replica.clock < after) return this.#unavailable(poll, `has not reached version ${after}`)
     this.#reply(poll, page)
   }
@@ -232,11 +249,11 @@ export class Watches {
    * Builds a page from memory. The search is bounded, because many lagging watchers of rarely written keys may poll in
    * one iteration.
    */
-  #recentPage({ recent }: WatchedRange, { replica, request, after }: Poll): ChangePage {
+  #recentPage({ recent }: WatchedRange, { request, after }: Poll, end: Version): ChangePage {
     const { limits } = this.#deps
-    const upTo = recent.versionAfter({ after, count: limits.recentChangesSearchedMax }) ?? replica.clock
+    const upTo = minVersion(end, recent.versionAfter({ after, count: limits.recentChangesSearchedMax }) ?? end)
     const page = pageOf(recent.between({ after, upTo }, request), { upTo, bytesMax: request.bytesMax })
-    if (page.upTo < replica.clock) limits.hit(page.upTo < upTo ? 'changesBytesMax' : 'recentChangesSearchedMax')
+    if (page.upTo < end) limits.hit(page.upTo < upTo ? 'changesBytesMax' : 'recentChangesSearchedMax')
     return page
   }
 
@@ -248,6 +265,7 @@ export class Watches {
       generation: descriptor.generation,
       recent: new RecentChanges(clock),
       digests: new RecentDigests(),
+      readAhead: new ReadAhead(this.#deps),
       isComplete: true,
       waiting: [],
       clock,
@@ -283,9 +301,10 @@ export class Watches {
     if (recent.maybeTrim(limits.recentChangesBytesMax / this.#watched.size)) limits.hit('recentChangesBytesMax')
   }
 
-  #wait(watched: WatchedRange, poll: Poll): void {
+  #wait(watched: WatchedRange, poll: Poll, searchedUpTo: Version): void {
     if (this.#isFull()) return this.#rejectOverloaded(poll)
-    poll.after = maxVersion(poll.after, poll.replica.clock)
+    poll.after = searchedUpTo
+    poll.isHeldBack = searchedUpTo < poll.replica.clock
     watched.waiting.push(poll)
     this.#waiting++
   }
@@ -345,7 +364,8 @@ export class Watches {
       this.#startReads()
       this.#deps.wake()
     }
-    if (unverified === null) readChangeLogPage(this.#deps, poll, done)
+    const readAhead = this.#watched.get(replica)?.readAhead ?? new ReadAhead(this.#deps)
+    if (unverified === null) readChangeLogPage({ state: this.#deps.state, readAhead }, poll, done)
     else readChangeLogSection(this.#deps.state, { replica, after, bytesMax: 1 }, done)
   }
 

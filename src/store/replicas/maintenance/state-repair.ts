@@ -5,6 +5,7 @@ import type { Logger } from '../../../common/base/ports.js'
 import { compareEnds, contains } from '../../../common/base/span.js'
 import { LAST_VERSION, maxVersion } from '../../../common/base/version.js'
 import { descendsFrom } from '../../kv/lineage.js'
+import { capAtOldest } from '../../kv/transactions/table.js'
 import type { RangeMetadata } from '../../kv/types.js'
 import type { Checkpoint, SnapshotPosition, StateChunk, StateSlice, StateStore } from '../../storage/types.js'
 import type { FetchedRecordsMessage, FetchRecordsMessage, FoundRecords, PeerMessage } from '../ports.js'
@@ -64,10 +65,12 @@ interface Repair {
  * value C. The replica that supplies the records may differ from it in three ways:
  *
  * - It may be further ahead. That is harmless: records are immutable and no more are written at or below C, so any
- *   replica whose clock is at least C can supply them. It may even have other gaps of its own.
+ *   replica whose clock is at least C can supply them. It may even have other gaps of its own. The exception is a
+ *   transaction that it has resolved since, but a lock still hides those records here.
  * - It may have garbage collected more, up to a threshold T. T must be at most C, so that it still has each key's
  *   newest record as of C, on which later entries depend. The repaired replica adopts T as its own threshold, and
- *   rejects reads below it. Likewise, a change log is complete only above the source's thresholds.
+ *   rejects reads below it. Likewise, a change log is complete only above the source's thresholds. T must not pass an
+ *   open transaction either, whose change log record would then be deleted.
  * - It may have collected a tombstone that was lost here, while the value beneath still exists here. That value would
  *   reappear, so local records of the fetched keys are deleted unless the source has them too.
  *
@@ -317,7 +320,9 @@ function thresholdsOf({ machine, durable }: Replica): Pick<RangeMetadata, 'expir
 
 /** Whether the source's threshold is low enough that it still had every record that the repair needs. */
 function isEnough({ gcThreshold }: FoundRecords, { replica, after }: Repair, { kind }: StateSlice): boolean {
-  return gcThreshold <= (kind === 'records' ? replica.clock : after.version)
+  return (
+    gcThreshold <= (kind === 'records' ? capAtOldest(replica.clock, replica.machine.bookkeeping.open) : after.version)
+  )
 }
 
 function startOf(slice: StateSlice | undefined): SnapshotPosition {

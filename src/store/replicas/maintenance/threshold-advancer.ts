@@ -1,5 +1,6 @@
 import type { Version } from '../../../common/base/ids.js'
 import type { LimitName, Limits } from '../../../common/base/limits.js'
+import { capAtOldest } from '../../kv/transactions/table.js'
 import type { Command } from '../../kv/types.js'
 import type { Replica } from '../replica.js'
 import { INTERNAL_PROPOSAL } from '../writes/proposals.js'
@@ -79,7 +80,8 @@ export class ThresholdAdvancer {
 
   #advanceGcThreshold(replica: Replica): void {
     const { retention, machine } = replica
-    const threshold = this.#deps.diskSpace.isLocalDiskFull ? retention.gcTarget : retention.gcTargetWithReaders
+    const target = this.#deps.diskSpace.isLocalDiskFull ? retention.gcTarget : retention.gcTargetWithReaders
+    const threshold = capAtOldest(target, machine.bookkeeping.open)
     if (threshold <= machine.bookkeeping.gcThreshold) return
     this.#propose(replica, { kind: 'gcThreshold', threshold, trigger: 'historyRetentionMs' })
   }

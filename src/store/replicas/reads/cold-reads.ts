@@ -1,8 +1,6 @@
-import type { Key } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
-import type { Row } from '../../../common/protocol/rows.js'
 import type { StoredValue } from '../../kv/types.js'
-import type { KeyLookup, PreparedFetch, StateStore } from '../../storage/types.js'
+import type { KeyLookup, PreparedFetch, ScanCallback, StateStore } from '../../storage/types.js'
 import type { QueueUsage } from '../queues.js'
 
 /**
@@ -103,13 +101,13 @@ export class ColdReads {
    * Queues a read of one scan page. Returns false if the queue is full. `done` gets null rows if a record is corrupt.
    * If `next` is also set, the data is permanently lost up to that key.
    */
-  scan(page: Page, done: (rows: readonly Row[] | null, next: Key | null) => void): boolean {
+  scan(page: Page, done: ScanCallback): boolean {
     const keyBytes = page.span.start.length + (page.span.end?.length ?? 0) + KEY_OVERHEAD_BYTES
     if (!this.#tryReserve(keyBytes)) return false
     const start = (): void =>
-      this.#state.scan(page, (rows, next) => {
+      this.#state.scan(page, (rows, next, newest) => {
         this.#keyBytes -= keyBytes
-        done(rows, next)
+        done(rows, next, newest)
         this.#onReadDone(1)
       })
     this.#enqueue({ weight: 1, start })

@@ -1,10 +1,12 @@
 import { formatKey } from '../../../common/base/format-key.js'
-import type { Key, Version } from '../../../common/base/ids.js'
+import { type Key, NO_VERSION, type Version } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
 import type { Buggify } from '../../../common/base/ports.js'
+import { maxVersion } from '../../../common/base/version.js'
 import { requestKeys } from '../../../common/protocol/operations.js'
 import type { GetRequest, RangeRequest, ReplyError, ReplySink, ScanRequest } from '../../../common/protocol/requests.js'
 import type { Row } from '../../../common/protocol/rows.js'
+import { isForAnyReplica } from '../../../common/protocol/weak-read.js'
 import { isOverdue } from '../../kv/ttl.js'
 import type { StoredValue } from '../../kv/types.js'
 import type { StateStore } from '../../storage/types.js'
@@ -32,12 +34,15 @@ export interface ReadExecutorDeps {
   readonly buggify: Buggify
   monotonicMs(): number
   logTimeMs(): number
+  /** Returns true if the read has to wait for a lock. It is then served again later. */
+  maybeDelay(replica: Replica, read: PendingRead): boolean
   /** Schedules the next loop iteration. */
   markActive(replica: Replica): void
 }
 
 interface ReadContext<T> {
   readonly request: T
+  readonly at: Version
   readonly sink: ReplySink
   /** Returns true if the replica still has the state that was read. Otherwise restarts the read and returns false. */
   validateOrRetry(): boolean
@@ -97,6 +102,14 @@ export class ReadExecutor {
       const routes = this.#deps.routes.forKeys(requestKeys(request))
       return this.#reject(request, sink, failure('RANGE_MOVED', 'the range was split', { routes }))
     }
+    const at = request.at ?? read.at ?? replica.clock
+    if (at > replica.clock) {
+      const message = `version ${at} is above ${replica.clock}, the newest of range ${replica.range}`
+      return this.#reject(request, sink, failure('INVALID_ARGUMENT', message))
+    }
+    if (this.#rejectIfCompacted(replica, { request, at, sink })) return
+    if (request.kind === 'scan' || request.at !== undefined) replica.retention.readers.record(at)
+    if (this.#deps.maybeDelay(replica, read)) return
     const { stateEpoch } = replica
     const validateOrRetry = (): boolean => {
       if (replica.stateEpoch === stateEpoch && matchesDescriptor(replica, request)) return true
@@ -105,8 +118,8 @@ export class ReadExecutor {
       return false
     }
     const maybeExpire = (rows: readonly (Row | null)[]) => this.#maybeExpire(replica, read, { rows, logTimeMs })
-    if (request.kind === 'get') this.#get(replica, { request, sink, validateOrRetry, maybeExpire })
-    else this.#scan(replica, { request, sink, validateOrRetry })
+    if (request.kind === 'get') this.#get(replica, { request, at, sink, validateOrRetry, maybeExpire })
+    else this.#scan(replica, { request, at, sink, validateOrRetry })
   }
 
   /**
@@ -131,17 +144,20 @@ export class ReadExecutor {
     return true
   }
 
-  #get(replica: Replica, { request, sink, validateOrRetry, maybeExpire }: GetContext): void {
-    const version = replica.clock
+  #get(replica: Replica, { request, at: version, sink, validateOrRetry, maybeExpire }: GetContext): void {
+    const isHistorical = version < replica.clock
+    const resolved = request.transaction && replica.machine.resolvedVersion()
     const records = request.keys.map((key) => ({ key, storage: replica.storageOf(key) }))
-    const cached = records.map((record) => this.#deps.state.peek(record))
+    const cached = records.map((record) => (isHistorical ? undefined : this.#deps.state.peek(record)))
     const lookups = records
       .filter((_, index) => cached[index] === undefined)
-      .map(({ storage, key }) => ({ storage, key, upTo: version }))
+      .map(({ storage, key }) => ({ storage, key, upTo: version, isHistorical }))
     const answer = (found: readonly (StoredValue | null)[]): void => {
       const rows = this.#rows(request.keys, cached, found)
       if (maybeExpire(rows)) return
-      this.#deps.outbox.reply(sink, { kind: 'rows', id: request.id, version, rows })
+      const versions =
+        resolved === undefined ? undefined : { resolved, newest: newestOf([...cached, ...found], replica) }
+      this.#deps.outbox.reply(sink, { kind: 'rows', id: request.id, version, rows, versions })
     }
     if (lookups.length === 0) return answer([])
     const isAwaited = (): boolean => sink.isAwaited(request.id)
@@ -207,17 +223,8 @@ export class ReadExecutor {
    * Reads one page. Later pages carry the first page's version, and see the same data because MVCC records never
    * change.
    */
-  #scan(replica: Replica, { request, sink, validateOrRetry }: ReadContext<ScanRequest>): void {
-    const at = request.at ?? replica.clock
-    if (at > replica.clock) {
-      return this.#reject(
-        request,
-        sink,
-        failure('INVALID_ARGUMENT', `version ${at} is above ${replica.clock}, the newest of range ${replica.range}`),
-      )
-    }
-    if (at < replica.machine.bookkeeping.gcThreshold) return this.#rejectCompacted(replica, { request, at, sink })
-    replica.retention.readers.record(at)
+  #scan(replica: Replica, { request, at, sink, validateOrRetry }: ReadContext<ScanRequest>): void {
+    const resolved = request.transaction && replica.machine.resolvedVersion()
     const { start, end, reverse, keysOnly } = request
     const { limits, buggify } = this.#deps
     const page = {
@@ -229,7 +236,7 @@ export class ReadExecutor {
       limit: buggify('short page') ? 1 : Math.min(request.limit, limits.scanRowsMax),
       bytesMax: Math.min(request.bytesMax, limits.scanBytesMax),
     }
-    const accepted = this.#cold.scan(page, (rows, next) => {
+    const accepted = this.#cold.scan(page, (rows, next, newest = at) => {
       if (!validateOrRetry()) return
       if (rows === null && next !== null && isSoleVoter(replica)) {
         const place = `keys up to ${formatKey(next)}, where a scan can resume`
@@ -238,20 +245,22 @@ export class ReadExecutor {
       if (rows === null) return this.#rejectCorrupt(replica, request, sink)
       if (this.#rejectIfCompacted(replica, { request, at, sink })) return
       if (next !== null && rows.length === limits.scanRowsMax) limits.hit('scanRowsMax')
-      this.#deps.outbox.reply(sink, { kind: 'page', id: request.id, version: at, rows, next })
+      const { gcThreshold } = replica.machine.bookkeeping
+      const versions = resolved === undefined ? undefined : { resolved, newest: maxVersion(newest, gcThreshold) }
+      this.#deps.outbox.reply(sink, { kind: 'page', id: request.id, version: at, rows, next, versions })
       this.#deps.markActive(replica)
     })
     if (!accepted) this.#reject(request, sink, overloaded(COLD_FULL))
   }
 
   /**
-   * Rejects the read and returns true if the GC threshold passed its version while it waited for the disk, because
+   * Rejects the read and returns true if the GC threshold has passed its version, perhaps while it waited, because
    * records that it should see may be gone. The error is retryable unless the client chose the version.
    */
   #rejectIfCompacted(replica: Replica, read: VersionedRead): boolean {
     if (read.at >= replica.machine.bookkeeping.gcThreshold) return false
     const { request, sink } = read
-    if (request.kind === 'scan' && request.at !== null) this.#rejectCompacted(replica, read)
+    if (request.at != null) this.#rejectCompacted(replica, read)
     else
       this.#reject(
         request,
@@ -273,8 +282,16 @@ export class ReadExecutor {
   }
 }
 
-function readsLatest({ weak }: GetRequest | ScanRequest): boolean {
-  return weak === undefined || weak.kind === 'leaderLease'
+function readsLatest({ weak, at }: GetRequest | ScanRequest): boolean {
+  return at == null && !isForAnyReplica(weak)
+}
+
+/** The version of the last change to any of the keys. A key without a record may have had a tombstone collected. */
+function newestOf(records: readonly (StoredValue | null | undefined)[], { machine }: Replica): Version {
+  return records
+    .filter((record) => record !== undefined)
+    .map((record) => record?.version ?? machine.bookkeeping.gcThreshold)
+    .reduce(maxVersion, NO_VERSION)
 }
 
 function toRow(key: Key, stored: StoredValue | null): Row | null {

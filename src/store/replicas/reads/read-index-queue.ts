@@ -1,4 +1,4 @@
-import type { LogIndex } from '../../../common/base/ids.js'
+import type { LogIndex, Version } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
 import type { GetRequest, ReplySink, ScanRequest } from '../../../common/protocol/requests.js'
 
@@ -9,6 +9,8 @@ export interface PendingRead {
   readonly bytes: number
   /** In milliseconds of the monotonic clock. */
   readonly expiresAt: number
+  /** The version that the read was given before it waited for a lock, if any. */
+  readonly at?: Version | null
 }
 
 /**

@@ -1,11 +1,11 @@
 import { assert } from '../../../common/base/assert.js'
 import type { Descriptor, Span } from '../../../common/base/descriptor.js'
-import type { LogIndex, RangeId, ReplicaId, Term } from '../../../common/base/ids.js'
+import type { LogIndex, RangeId, ReplicaId, Term, Version } from '../../../common/base/ids.js'
 import { META_RANGE, NO_VERSION } from '../../../common/base/ids.js'
 import type { IdCounters } from '../../../common/base/recovery.js'
 import { maxVersion, nextVersion, versionAt } from '../../../common/base/version.js'
 import { counterKey, encodeMeta } from '../../kv/meta.js'
-import type { RangeMetadata } from '../../kv/types.js'
+import type { Command, RangeMetadata } from '../../kv/types.js'
 import type { Entry } from '../../raft/types.js'
 import type { Checkpoint, WalItem } from '../../storage/types.js'
 import { EMPTY_RAFT_STATE, initialBookkeeping, LOG_START } from '../factory.js'
@@ -40,12 +40,22 @@ export function forceQuorum(
   const storages =
     source?.checkpoint().storages ?? replacements.map(({ span }) => ({ span, storage: writer.allocateStorage() }))
   const created = replacements.map((replacement) => {
-    const bookkeeping = bookkeepingOf(deps, { source, replacement, next })
+    const initial = bookkeepingOf(deps, { source, replacement, next })
+    const reopens = reopenCommands(source, initial)
+    // The pointers come first, so that the range serves nothing until it has applied these commands.
+    const bookkeeping = {
+      ...initial,
+      open: reopens.map(({ open, version }) => ({ version: open.version, loggedAt: version })),
+    }
     const { replica } = bookkeeping.descriptor.replicas[0]!
     const own = clipStorages(storages, replacement.span)
     const checkpoint = { replica, bookkeeping, storages: own, applied: LOG_START, truncated: LOG_START }
-    const entry = replacement.range === META_RANGE ? countersEntry(deps, bookkeeping, next) : null
-    return { range: replacement.range, checkpoint, ...initialLog(replacement.range, checkpoint, entry) }
+    const commands = replacement.range === META_RANGE ? [countersCommand(bookkeeping, next)] : reopens
+    return {
+      range: replacement.range,
+      checkpoint,
+      ...initialLog(replacement.range, checkpoint, entriesOf(deps, commands)),
+    }
   })
   const items = created.flatMap((each) => each.items)
   const open = (): void => {
@@ -99,27 +109,41 @@ function bookkeepingOf(
   }
 }
 
-/** The first entry of a recovered meta range. It raises the id counters past any allocations that were lost. */
-function countersEntry({ codec }: RecoveryDeps, { clock, descriptor }: RangeMetadata, next: IdCounters): Entry {
+/** Carries the source's locks and commit records over. They are in its change log, which the new range does not inherit. */
+function reopenCommands(source: Replica | null, { clock, descriptor }: RangeMetadata) {
+  const inherited = source?.machine.transactions.within(descriptor.span).all ?? []
+  return inherited.map((open, at) => ({ kind: 'reopen', version: (clock + 1 + at) as Version, open }) as const)
+}
+
+/** The first command of a recovered meta range. It raises the id counters past any allocations that were lost. */
+function countersCommand({ clock, descriptor }: RangeMetadata, next: IdCounters): Command {
   const version = nextVersion(clock)
   const writes = (['range', 'node'] as const).map(
     (counter) => ({ kind: 'put', key: counterKey(counter), codec: 'json', value: encodeMeta(next[counter]) }) as const,
   )
   const { generation } = descriptor
-  const payload = codec.encodeCommands([
-    { kind: 'write', version, origin: null, generation, conditions: [], writes, returnCurrent: false },
-  ])
-  return { index: 1 as LogIndex, term: 1 as Term, timestamp: version, kind: 'commands', payload }
+  return { kind: 'write', version, origin: null, generation, conditions: [], writes, returnCurrent: false }
+}
+
+function entriesOf({ codec }: RecoveryDeps, commands: readonly Command[]): readonly Entry[] {
+  return commands.map((command, at) => ({
+    index: (at + 1) as LogIndex,
+    term: 1 as Term,
+    timestamp: command.version,
+    kind: 'commands',
+    payload: codec.encodeCommands([command]),
+  }))
 }
 
 /** The WAL items that create the new range, and the Raft state that a restart would read back from them. */
 function initialLog(
   range: RangeId,
   checkpoint: Checkpoint,
-  entry: Entry | null,
+  entries: readonly Entry[],
 ): { items: WalItem[]; raftState: typeof EMPTY_RAFT_STATE } {
   const items: WalItem[] = [{ kind: 'checkpoint', range, checkpoint }]
-  if (entry === null) return { items, raftState: EMPTY_RAFT_STATE }
+  const entry = entries.at(-1)
+  if (entry === undefined) return { items, raftState: EMPTY_RAFT_STATE }
   const hardState = { ...EMPTY_RAFT_STATE.hardState, term: entry.term }
   return {
     items: [
@@ -127,7 +151,7 @@ function initialLog(
       { kind: 'tombstone', range, minReplicaId: checkpoint.replica },
       ...items,
       { kind: 'hardState', range, hardState },
-      { kind: 'entries', range, entries: [entry] },
+      { kind: 'entries', range, entries },
     ],
     raftState: {
       ...EMPTY_RAFT_STATE,

@@ -1,10 +1,10 @@
 import type { Span } from '../../../common/base/descriptor.js'
-import type { RangeId, StorageId } from '../../../common/base/ids.js'
+import type { RangeId, StorageId, Version } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
 import { difference } from '../../../common/base/span.js'
 import { addToDigest } from '../../kv/digest.js'
 import type { RangeMetadata, StateRecord } from '../../kv/types.js'
-import type { Checkpoint } from '../../storage/types.js'
+import type { Checkpoint, StateChunk } from '../../storage/types.js'
 import type { SnapshotOfferMessage, SnapshotProgress } from '../ports.js'
 import type { Replica } from '../replica.js'
 import { clipStorages } from '../state/storages.js'
@@ -28,6 +28,8 @@ export interface PartialSnapshot {
   readonly replica: Replica
   readonly target: SnapshotTarget
   readonly progress: SnapshotProgress
+  /** The range's oldest write lock as of `progress.upTo`, or a lower version. Undefined if it had none. */
+  readonly oldestLock: Version | undefined
   /** The range metadata of the newest snapshot that contributed data. */
   readonly bookkeeping: RangeMetadata
   /** Null for a full snapshot, whose digest cannot be recomputed because it lacks the garbage-collected records. */
@@ -44,20 +46,25 @@ interface RunningDigests {
   readonly withNext: number
 }
 
-/** Returns the partial snapshot after adding a chunk with these records. */
+/** Returns the partial snapshot after adding a chunk. */
 export function withChunk(
   partial: PartialSnapshot,
-  { progress, records }: { progress: SnapshotProgress; records: readonly StateRecord[] },
+  { progress, records, changeLogs }: StateChunk & { progress: SnapshotProgress },
   digestOf: (record: StateRecord) => number,
 ): PartialSnapshot {
-  if (partial.digests === null) return { ...partial, progress }
+  const { oldestLock } = changeLogs.at(-1)?.record ?? partial
+  if (partial.digests === null) return { ...partial, progress, oldestLock }
   const { upTo, withNext } = partial.digests
-  const before = records.filter(({ version }) => version <= progress.upTo)
+  // A record's version does not tell its entry, because a transaction is resolved after its commit.
+  const logged = new Set(
+    changeLogs.flatMap(({ record }) => record.changes.map(({ key, version }) => `${version} ${key}`)),
+  )
+  const before = records.filter(({ key, version }) => logged.has(`${version} ${key}`))
   const digests = {
     upTo: progress.upTo > partial.progress.upTo ? addToDigest(withNext, before, digestOf) : upTo,
     withNext: addToDigest(withNext, records, digestOf),
   }
-  return { ...partial, progress, digests }
+  return { ...partial, progress, oldestLock, digests }
 }
 
 interface RetainedSnapshot {
@@ -107,7 +114,11 @@ export class PartialSnapshots {
     const isSplit = partial.bookkeeping.descriptor.generation !== bookkeeping.descriptor.generation
     // An incremental snapshot cannot resume across a split, because its digest also covers the keys that were split
     // off.
-    if (!isAhead(partial) || !canResumeFrom(partial.progress, bookkeeping) || (isSplit && partial.digests !== null)) {
+    if (
+      !isAhead(partial) ||
+      !canResumeFrom(partial.progress, bookkeeping, partial.oldestLock) ||
+      (isSplit && partial.digests !== null)
+    ) {
       this.drop(partial)
       return null
     }

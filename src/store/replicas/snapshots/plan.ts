@@ -61,9 +61,16 @@ export function isSameProgress(a: SnapshotProgress, b: SnapshotProgress): boolea
 /**
  * Whether an incremental snapshot can bring a receiver from `progress` to this state. That takes every version above
  * `progress.upTo`, including tombstones, and these exist as long as the GC threshold has not passed it.
+ *
+ * If the range had a write lock at that point, pass the oldest. The receiver also lacks the records that the lock was
+ * resolved to, whose versions are only known to be above the lock's.
  */
-export function canResumeFrom(progress: SnapshotProgress, { gcThreshold, clock }: RangeMetadata): boolean {
-  return progress.upTo <= clock && (progress.upTo >= gcThreshold || !includesKeys(progress))
+export function canResumeFrom(
+  progress: SnapshotProgress,
+  { gcThreshold, clock }: RangeMetadata,
+  oldestLock = progress.upTo,
+): boolean {
+  return progress.upTo <= clock && (oldestLock >= gcThreshold || !includesKeys(progress))
 }
 
 /**

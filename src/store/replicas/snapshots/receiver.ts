@@ -87,7 +87,8 @@ interface IncomingSnapshot {
  *
  * An incremental snapshot is used if the replica has a state and the sender still has everything written since. Its
  * records are added to the live state. No read sees them yet, because their versions are above the replica's `clock`
- * (the version of its last applied entry). The transfer is aborted if the replica overtakes it by applying its own log:
+ * (the version of its last applied entry), or their keys are still locked there.
+ * The transfer is aborted if the replica overtakes it by applying its own log:
  * applied versions can be garbage collected, and a late chunk could then resurrect deleted data.
  *
  * A full snapshot is written under a new storage id (a LevelDB key prefix), beside the current state. A partial one is
@@ -232,11 +233,12 @@ export class SnapshotReceiver {
     if (!replica.hasState || replica.range === META_RANGE || this.#deps.buggify('whole snapshot')) return null
     const progress = { upTo: replica.clock, after: null }
     const isSame = replica.descriptor.generation === bookkeeping.descriptor.generation
-    if (!isSame || !canResumeFrom(progress, bookkeeping)) return null
+    const oldestLock = replica.machine.transactions.oldestWriteLock()
+    if (!isSame || !canResumeFrom(progress, bookkeeping, oldestLock)) return null
     const { storages, stateEpoch, machine } = replica
     const { digest } = machine.bookkeeping
     const digests = { upTo: digest, withNext: digest }
-    return { replica, target: { storages, stateEpoch }, progress, bookkeeping, digests }
+    return { replica, target: { storages, stateEpoch }, progress, oldestLock, bookkeeping, digests }
   }
 
   #allocate(incoming: IncomingSnapshot): void {
@@ -249,7 +251,8 @@ export class SnapshotReceiver {
       // Reuse ancestors' change logs only for a new replica. An invalidated state may have diverged before a split, and
       // then the related local ranges have diverged too.
       const upTo = replica.referencedStorages.length > 0 ? NO_VERSION : localAncestorLogEnd(bookkeeping, this.#deps)
-      incoming.partial = { replica, target, progress: { ...NO_PROGRESS, upTo }, bookkeeping, digests: null }
+      const oldestLock = bookkeeping.open[0]?.version
+      incoming.partial = { replica, target, progress: { ...NO_PROGRESS, upTo }, oldestLock, bookkeeping, digests: null }
       incoming.phase = 'pulling'
       this.#pull(incoming)
     })
@@ -296,11 +299,7 @@ export class SnapshotReceiver {
     const replaces = completedChangeLogSpan(incoming.offer, partial, message.progress)
     this.#deps.state.ingest({ ...batchOf(chunk, partial.target), ...(replaces === null ? {} : { replaces }) }, () => {
       incoming.phase = 'pulling'
-      incoming.partial = withChunk(
-        partial,
-        { progress: message.progress, records: chunk.records },
-        this.#deps.recordDigest,
-      )
+      incoming.partial = withChunk(partial, { ...chunk, progress: message.progress }, this.#deps.recordDigest)
       if (incoming.isAborted) return this.#abort(incoming)
       incoming.lastActivityMs = this.#deps.monotonicMs()
       incoming.sequence++

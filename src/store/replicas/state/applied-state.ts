@@ -1,15 +1,17 @@
 import { assert } from '../../../common/base/assert.js'
 import type { Key, LogIndex, RangeId, StorageId, Term, Version } from '../../../common/base/ids.js'
 import { NO_VERSION } from '../../../common/base/ids.js'
-import { contains } from '../../../common/base/span.js'
-import { keysRead, keysWritten } from '../../kv/command-keys.js'
+import { contains, covers } from '../../../common/base/span.js'
+import { type SpanCondition, spanOfCondition } from '../../../common/protocol/conditions.js'
+import { keysRead, keysWritten, spanConditionsOf } from '../../kv/command-keys.js'
 import type { AppliedEntry, SplitEffect } from '../../kv/state-machine.js'
 import { changeLogHead, RangeStateMachine } from '../../kv/state-machine.js'
-import type { ChangeLogRecord, Command, StoredValue } from '../../kv/types.js'
+import type { ChangeLogRecord, Command, SpanVerdict, StoredValue } from '../../kv/types.js'
 import type { Entry } from '../../raft/types.js'
 import type { Checkpoint } from '../../storage/types.js'
 import { isSoleVoter } from '../configuration.js'
 import type { ReplicaHost, ReplicaInit, StagedState } from '../replica-types.js'
+import { checkSpans } from './span-checks.js'
 import { clipStorages } from './storages.js'
 
 const NONE: ReadonlyMap<Key, Version> = new Map()
@@ -29,7 +31,7 @@ interface Lookup {
  */
 export class ReplicaAppliedState {
   readonly #range: RangeId
-  readonly #host: Pick<ReplicaHost, 'state' | 'codec' | 'walBatch'>
+  readonly #host: Pick<ReplicaHost, 'state' | 'codec' | 'walBatch' | 'limits'>
   readonly #self: Pick<ReplicaInit, 'id' | 'raft'>
   readonly #onFetched: () => void
   #machine: RangeStateMachine
@@ -43,10 +45,16 @@ export class ReplicaAppliedState {
    */
   #stateEpoch = 0
   #fetching = false
+  /** The commands of the next entry, while it waits for the disk. */
+  #commands: readonly Command[] | null = null
   /** All records that the next entry reads, once they are complete. */
   #prefetched: ReadonlyMap<Key, StoredValue | null> | null = null
   /** The keys that the next entry reads and that are permanently lost, each with the version up to which it is lost. */
   #lost: ReadonlyMap<Key, Version> = NONE
+  /** The verdicts on the next entry's span conditions, once they are complete. */
+  #spans: ReadonlyMap<SpanCondition, SpanVerdict> | null = null
+  /** The commands up to this version may already have been applied before a restart. */
+  readonly #replayEnd: Version
 
   /** `onFetched` is called when the records that the next entry needs have been read from disk. */
   constructor(host: ReplicaHost, deps: ReplicaInit, onFetched: () => void) {
@@ -54,8 +62,15 @@ export class ReplicaAppliedState {
     this.#self = { id: deps.id, raft: deps.raft }
     this.#onFetched = onFetched
     this.#range = deps.range
+    this.#replayEnd = deps.raft.lastTimestamp
     const ports = { recordDigest: host.codec.recordDigest, rangeVersion: host.codec.rangeVersion, limits: host.limits }
-    this.#machine = new RangeStateMachine(deps.range, deps.bookkeeping, ports, deps.sessions ?? undefined)
+    this.#machine = new RangeStateMachine(
+      deps.range,
+      deps.bookkeeping,
+      ports,
+      deps.sessions ?? undefined,
+      deps.transactions,
+    )
     this.#storages = deps.storages
     this.#invalidatedStorages = deps.invalidatedStorages
     this.#isRepairable = deps.isRepairable
@@ -131,8 +146,11 @@ export class ReplicaAppliedState {
    * Records found in memory are held until then, because the cache may evict them. They cannot become stale, because
    * only this method writes the range's keys.
    */
-  apply(entry: Entry, commands: readonly Command[]): AppliedEntry | null {
+  apply(entry: Entry, decode: () => readonly Command[]): AppliedEntry | null {
     assert(entry.index === this.#applied.index + 1, 'entries apply in order', this.#range, entry.index)
+    this.#commands ??= decode()
+    const commands = this.#commands
+    if (this.#spans === null && this.#maybeCheckSpans(commands)) return null
     const needs = this.#prefetched === null ? this.#machine.keysToRead(commands) : []
     if (needs.length > 0) {
       const { prefetched, missing } = this.#lookUpInMemory(needs)
@@ -144,7 +162,7 @@ export class ReplicaAppliedState {
     }
     const applied = this.#machine.apply(
       { index: entry.index, term: entry.term, timestamp: entry.timestamp, commands },
-      { latest: (key) => this.#latest(key), lost: this.#lost },
+      { latest: (key) => this.#latest(key), lost: this.#lost, spans: this.#spans },
     )
     let { changeLog: changeLogRecord } = applied
     for (const [index, { kind }] of applied.outcomes.entries()) {
@@ -152,10 +170,35 @@ export class ReplicaAppliedState {
         changeLogRecord = withChanges(changeLogRecord, this.#machine, this.#markWritesLost(commands[index]!))
     }
     this.#prefetched = null
+    this.#commands = null
+    this.#spans = null
     this.#lost = NONE
     this.#applied = { index: entry.index, term: entry.term }
     this.#write(applied, changeLogRecord)
     return applied
+  }
+
+  /** Starts scanning for the commands' span conditions. Those outside the range are skipped. */
+  #maybeCheckSpans(commands: readonly Command[]): boolean {
+    const { descriptor, clock } = this.#machine.bookkeeping
+    const conditions = spanConditionsOf(commands).filter((each) => covers(descriptor.span, spanOfCondition(each)))
+    if (conditions.length === 0) return false
+    this.#fetching = true
+    const stateEpoch = this.#stateEpoch
+    const { state, limits } = this.#host
+    const isCurrent = () => stateEpoch === this.#stateEpoch
+    checkSpans(
+      { state, limits, at: clock, storageOf: (key) => this.storageOf(key), isCurrent },
+      conditions,
+      (verdicts) => {
+        // The state store reports corruption separately, and the state is then invalidated.
+        if ([...verdicts.values()].includes('corrupt') && !isSoleVoter(this.#self)) return
+        this.#fetching = false
+        this.#spans = verdicts
+        this.#onFetched()
+      },
+    )
+    return true
   }
 
   #fetch(prefetched: Map<Key, StoredValue | null>, missing: readonly Lookup[]): void {
@@ -190,7 +233,10 @@ export class ReplicaAppliedState {
    */
   #markWritesLost(command: Command): ChangeLogRecord['changes'] {
     const { version } = command
-    if (!keysRead([command]).some((key) => (this.#lost.get(key) ?? NO_VERSION) >= version)) return []
+    const mayHaveSucceeded =
+      keysRead([command]).some((key) => (this.#lost.get(key) ?? NO_VERSION) >= version) ||
+      (version <= this.#replayEnd && spanConditionsOf([command]).some((each) => this.#spans?.get(each) === 'corrupt'))
+    if (!mayHaveSucceeded) return []
     this.#host.state.markLost(keysWritten(command).map((key) => ({ storage: this.storageOf(key), key, upTo: version })))
     return keysWritten(command).map((key) => ({ key, version }))
   }
@@ -242,6 +288,8 @@ export class ReplicaAppliedState {
     this.#stateEpoch++
     this.#fetching = false
     this.#prefetched = null
+    this.#commands = null
+    this.#spans = null
     this.#lost = NONE
   }
 }
@@ -249,7 +297,7 @@ export class ReplicaAppliedState {
 /** Adds changed keys to an entry's change log record, and creates the record if the entry has none. */
 function withChanges(
   changeLogRecord: ChangeLogRecord | null,
-  { bookkeeping }: RangeStateMachine,
+  { bookkeeping, transactions }: RangeStateMachine,
   added: ChangeLogRecord['changes'],
 ): ChangeLogRecord | null {
   if (added.length === 0) return changeLogRecord
@@ -258,6 +306,7 @@ function withChanges(
     timestamp: bookkeeping.clock,
     previous: changeLogHead(bookkeeping),
     outcomes: [],
+    oldestLock: transactions.oldestWriteLock(),
     ...changeLogRecord,
     changes,
   }

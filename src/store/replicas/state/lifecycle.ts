@@ -24,7 +24,7 @@ import { LostOutcomes } from './lost-outcomes.js'
 import { logLostState, logUnrepairableState } from './lost-state.js'
 import { replayedChangeLog, slicesNeededBy } from './needed-slices.js'
 import { OrphanedData } from './orphaned-data.js'
-import { restoreSessions } from './sessions-restore.js'
+import { restoreMachine } from './restore-machines.js'
 import type { StateSync } from './state-sync.js'
 
 // Terms used in this file:
@@ -305,6 +305,10 @@ export class ReplicaLifecycle {
     this.#lostOutcomes.onBecameLeader(replica)
   }
 
+  onApplied(replica: Replica): void {
+    this.#lostOutcomes.onApplied(replica)
+  }
+
   // ---- snapshots ----
 
   /** Allocates a new storage id; `done` is called once the WAL has that durably. */
@@ -326,7 +330,7 @@ export class ReplicaLifecycle {
     const { state, stateSync, codec, limits } = this.#deps
     const machine = new RangeStateMachine(replica.range, offer.bookkeeping, { ...codec, limits })
     stateSync.start(() =>
-      restoreSessions(state, machine, (isIntact) => {
+      restoreMachine(state, machine, (isIntact) => {
         if (!isIntact) return done(false)
         const staged = { replica, offer, machine, target, done }
         if (replica.range !== META_RANGE) return this.#switch({ ...staged, indexRows: [] })

@@ -1,4 +1,5 @@
-import type { RangeId } from '../../../common/base/ids.js'
+import type { RangeId, Version } from '../../../common/base/ids.js'
+import { capAtOldest } from '../../kv/transactions/table.js'
 import type { StateStore } from '../../storage/types.js'
 import type { Replica } from '../replica.js'
 import { INTERNAL_PROPOSAL } from '../writes/proposals.js'
@@ -26,6 +27,8 @@ interface LostOutcomesDeps {
 export class LostOutcomes {
   readonly #deps: LostOutcomesDeps
   readonly #replicas = new Set<Replica>()
+  /** The replicas whose GC threshold an open transaction holds below the version that it must reach. */
+  readonly #heldBack = new Map<Replica, Version>()
 
   constructor(deps: LostOutcomesDeps) {
     this.#deps = deps
@@ -39,8 +42,24 @@ export class LostOutcomes {
   /** Call this when the replica has become the leader. */
   onBecameLeader(replica: Replica): void {
     if (!replica.isLeader || !this.#replicas.has(replica)) return
-    const sync = (): void => this.#deps.stateSync.start(() => this.#onThresholdsDurable(replica))
-    this.#raise(replica, 'expiryThreshold', () => this.#raise(replica, 'gcThreshold', sync))
+    this.#raise(replica, 'expiryThreshold', () => this.#raiseGcThreshold(replica, replica.clock))
+  }
+
+  onApplied(replica: Replica): void {
+    const target = this.#heldBack.size > 0 ? this.#heldBack.get(replica) : undefined
+    if (target === undefined || capAtOldest(target, replica.machine.bookkeeping.open) < target) return
+    this.#heldBack.delete(replica)
+    if (replica.isLeader) this.#raiseGcThreshold(replica, target)
+  }
+
+  #raiseGcThreshold(replica: Replica, target: Version): void {
+    this.#raise(replica, 'gcThreshold', () => {
+      if (replica.machine.bookkeeping.gcThreshold >= target)
+        return this.#deps.stateSync.start(() => this.#onThresholdsDurable(replica))
+      this.#heldBack.set(replica, target)
+      // The same entry may have closed the transaction.
+      this.onApplied(replica)
+    })
   }
 
   #raise(replica: Replica, threshold: 'expiryThreshold' | 'gcThreshold', done: () => void): void {

@@ -19,7 +19,7 @@ import type { WalWriter } from '../log/wal-writer.js'
 import type { Replica } from '../replica.js'
 import type { EntryCodec } from '../replica-types.js'
 import { isSoleVoterIn, logLostState, logUnrepairableState } from './lost-state.js'
-import { restoreAllSessions } from './sessions-restore.js'
+import { restoreMachines } from './restore-machines.js'
 
 // A checkpoint is the WAL record of how far a replica's applied state is durable. Replay after a restart begins there.
 // Its `storages` list the storage ids (LevelDB key prefixes) that hold the replica's records, and are empty if it has
@@ -147,7 +147,7 @@ function restoreAll(
   const withState = replicas.filter(({ hasState }) => hasState)
   const machines = withState.map(({ machine }) => machine)
   const meta = withState.find(({ range }) => range === META_RANGE)
-  restoreAllSessions(deps.state, machines, (incomplete) =>
+  restoreMachines(deps.state, machines, (incomplete) =>
     restoreIndex(deps, meta, (isIndexIntact) => {
       const isBroken = ({ machine }: Replica) =>
         incomplete.has(machine) ||

@@ -14,7 +14,7 @@ import type { WalWriter } from '../log/wal-writer.js'
 import type { Replica } from '../replica.js'
 import { NO_PROGRESS, snapshotSlices } from '../snapshots/plan.js'
 import type { ReplicaLifecycle } from './lifecycle.js'
-import { restoreSessions } from './sessions-restore.js'
+import { restoreMachine } from './restore-machines.js'
 import type { StateSync } from './state-sync.js'
 
 // When corruption destroys an interval of a replica's records (a "gap"), its applied state is invalidated: kept on
@@ -138,7 +138,7 @@ export class RepairFinalizer {
   ): void {
     const { state, codec, limits } = this.#deps
     const machine = new RangeStateMachine(replica.range, bookkeeping, { ...codec, limits })
-    restoreSessions(state, machine, (isIntact) => {
+    restoreMachine(state, machine, (isIntact) => {
       if (!isIntact) return done(null, [])
       if (replica.range !== META_RANGE) return done(machine, [])
       const [{ storage }] = replica.readableStorages as [Checkpoint['storages'][number]]

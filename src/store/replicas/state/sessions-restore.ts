@@ -29,18 +29,6 @@ interface Reader {
 }
 
 /**
- * Rebuilds a state machine's session table from the change log. Calls `done(false)` if part of the change log is
- * corrupt or missing. The table is then incomplete, and the caller must not apply entries on top of it.
- */
-export function restoreSessions(
-  state: ChangeLogSource,
-  machine: RangeStateMachine,
-  done: (isIntact: boolean) => void,
-): void {
-  restoreAllSessions(state, [machine], (incomplete) => done(incomplete.size === 0))
-}
-
-/**
  * Rebuilds the session tables of many state machines, and passes `done` those whose change logs were corrupt.
  *
  * Each machine must replay its slices oldest first. To be read only once, a shared change log waits until it is next in

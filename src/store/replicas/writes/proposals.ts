@@ -40,6 +40,7 @@ export class Proposals {
   #waiting: Proposal[] = []
   readonly #inFlight = new Map<LogIndex, ProposedEntry>()
   #bytes = 0
+  #offered = 0
 
   constructor(limits: Limits) {
     this.#limits = limits
@@ -60,6 +61,11 @@ export class Proposals {
     return count
   }
 
+  /** How many proposals were ever queued. They are settled in that order. */
+  get offered(): number {
+    return this.#offered
+  }
+
   get isEmpty(): boolean {
     return this.#waiting.length === 0 && this.#inFlight.size === 0
   }
@@ -71,6 +77,13 @@ export class Proposals {
   /** Queues a proposal. Returns false, and never settles it, if the queue is full. */
   offer(proposal: Proposal): boolean {
     if (this.#limits.exceeds('rangeProposalBytesMax', this.#bytes + proposal.bytes)) return false
+    return this.offerUrgent(proposal)
+  }
+
+  /** Like `offer`, for a command that ends transactions. It has room of its own, or an overload might never end. */
+  offerUrgent(proposal: Proposal): boolean {
+    if (this.#bytes + proposal.bytes > proposalBytesBound(this.#limits)) return false
+    this.#offered++
     this.#bytes += proposal.bytes
     this.#waiting.push(proposal)
     return true
@@ -154,6 +167,11 @@ export class Proposals {
     for (const proposal of waiting) proposal.settle(settleWaiting)
     for (const proposal of inFlight) proposal.settle(settleInFlight)
   }
+}
+
+/** The limit on a range's proposals, including the room for urgent ones. */
+export function proposalBytesBound({ rangeProposalBytesMax, entryBytesMax }: Limits): number {
+  return rangeProposalBytesMax + entryBytesMax
 }
 
 export function settleAll(

@@ -9,13 +9,17 @@ import { decodeLogResults, encodeLogResults } from '../../../common/protocol/wri
 import type { ChangeLogRecord, Outcome } from '../../kv/types.js'
 import { readOrigin, SessionIdEncoder, writeOrigin } from './fields.js'
 import { readPayloadHeader, writePayloadHeader } from './header.js'
+import { readOpenTransaction, writeOpenTransaction } from './transaction.js'
 
 // Layout of a change log record's value: header (see header.ts), timestamp, link to the previous record, request
-// outcomes, changed keys, and a CRC-32 that covers the physical key and all of the above.
+// outcomes, changed keys, any transactions, and a CRC-32 that covers the physical key and all of the above.
 //
 // A range's change log lists, for each applied Raft entry, the keys that it wrote and the outcomes of its requests.
 
 const CHECKSUM_BYTES = 4
+/** Required flags: the oldest lock, and then the opened transactions, follow the changes. */
+const HAS_LOCK = 1
+const HAS_OPENED = 2
 
 /** These tags are stored on disk and must never change. */
 const Kind = {
@@ -43,7 +47,8 @@ const sessions = new SessionIdEncoder()
 export function encodeChangeLogRecord(physicalKey: Uint8Array, record: ChangeLogRecord): Uint8Array {
   writer.reset()
   sessions.reset()
-  writePayloadHeader(writer, 0)
+  const { oldestLock, opened } = record
+  writePayloadHeader(writer, (oldestLock === undefined ? 0 : HAS_LOCK) | (opened === undefined ? 0 : HAS_OPENED))
   writer.uint56(record.timestamp)
   writer.uint56(record.previous.version)
   writer.uint56(record.previous.digest)
@@ -56,6 +61,11 @@ export function encodeChangeLogRecord(physicalKey: Uint8Array, record: ChangeLog
   for (const change of record.changes) {
     writer.binary(change.key)
     writer.uint56(change.version)
+  }
+  if (oldestLock !== undefined) writer.uint56(oldestLock)
+  if (opened !== undefined) {
+    writer.varint(opened.length)
+    for (const open of opened) writeOpenTransaction(writer, open)
   }
   const body = writer.view()
   const stored = Buffer.allocUnsafe(body.length + CHECKSUM_BYTES)
@@ -75,7 +85,7 @@ export function decodeChangeLogRecord(physicalKey: Uint8Array, stored: Uint8Arra
   if (new ByteReader(stored, end).uint32() !== actual)
     throw new CorruptionError('a change log record has a wrong checksum')
   const reader = new ByteReader(stored, 0, end)
-  readPayloadHeader(reader, 'a change log record', 0)
+  const flags = readPayloadHeader(reader, 'a change log record', HAS_LOCK | HAS_OPENED)
   const timestamp = reader.uint56() as Version
   const previous = { version: reader.uint56() as Version, digest: reader.uint56() }
   const sessionIds: SessionId[] = []
@@ -87,12 +97,19 @@ export function decodeChangeLogRecord(physicalKey: Uint8Array, stored: Uint8Arra
   for (let remaining = reader.count(); remaining > 0; remaining--) {
     changes.push({ key: reader.binary() as Key, version: reader.uint56() as Version })
   }
+  const oldestLock = (flags & HAS_LOCK) === 0 ? undefined : (reader.uint56() as Version)
+  const opened =
+    (flags & HAS_OPENED) === 0 ? undefined : Array.from({ length: reader.count() }, () => readOpenTransaction(reader))
   if (reader.remaining > 0) throw new CorruptionError(`a change log record has ${reader.remaining} trailing bytes`)
-  return { timestamp, previous, outcomes, changes }
+  return { timestamp, previous, outcomes, changes, opened, oldestLock }
+}
+
+function hasTag(outcome: Outcome): outcome is Extract<Outcome, { kind: keyof typeof Kind }> {
+  return outcome.kind in Kind
 }
 
 function writeOutcome(outcome: Outcome): void {
-  assert(outcome.kind !== 'overdue', 'a rejection is never recorded')
+  assert(hasTag(outcome), 'an outcome of this kind is never recorded', outcome.kind)
   writer.uint8(Kind[outcome.kind])
   switch (outcome.kind) {
     case 'written':

@@ -3,6 +3,12 @@ import { assertNever } from '../../../common/base/assert.js'
 import type { Generation, ReplicaId, SessionId, Version } from '../../../common/base/ids.js'
 import { ByteReader, ByteWriter } from '../../../common/protocol/log/bytes.js'
 import { CorruptionError, UnknownFormatError } from '../../../common/protocol/log/errors.js'
+import {
+  decodeLogOptionalVersion,
+  decodeLogTransactionId,
+  encodeLogOptionalVersion,
+  encodeLogTransactionId,
+} from '../../../common/protocol/log/transactions.js'
 import { decodeLogSplit, encodeLogSplit } from '../../../common/protocol/split.js'
 import { decodeLogBatch, encodeLogBatch } from '../../../common/protocol/write.js'
 import type {
@@ -25,6 +31,7 @@ import {
   writeReplicas,
 } from './fields.js'
 import { FORMAT, readFlags, readFormat, writeFlags } from './header.js'
+import { readOpenTransaction, writeOpenTransaction } from './transaction.js'
 
 // Layout of a Raft entry's payload: format (1 byte), CRC-32 of the rest (4 bytes), flags and optional fields (see
 // header.ts), command count, commands. The codec is hand-written because it runs for every write on every replica
@@ -44,6 +51,10 @@ const Kind = {
   gcThreshold: 7,
   digest: 8,
   rangeVersion: 9,
+  resolve: 10,
+  push: 11,
+  forget: 12,
+  reopen: 13,
 } as const
 /**
  * The kinds of id that an 'allocate' command hands out. The index is stored on disk, so the order must never change.
@@ -136,6 +147,25 @@ function writeCommand(command: Command): void {
       writeCommandHeader(Kind.rangeVersion, command.version, 0)
       writer.varint(command.to)
       return
+    case 'resolve':
+      writeCommandHeader(Kind.resolve, command.version, 0)
+      encodeLogTransactionId(writer, command.id)
+      encodeLogOptionalVersion(writer, command.commit)
+      return
+    case 'push':
+      writeCommandHeader(Kind.push, command.version, 0)
+      encodeLogTransactionId(writer, command.id)
+      writer.varint(command.generation)
+      return
+    case 'forget':
+      writeCommandHeader(Kind.forget, command.version, 0)
+      writer.varint(command.versions.length)
+      for (const version of command.versions) writer.uint56(version)
+      return
+    case 'reopen':
+      writeCommandHeader(Kind.reopen, command.version, 0)
+      writeOpenTransaction(writer, command.open)
+      return
     default:
       assertNever(command)
   }
@@ -184,6 +214,18 @@ function readCommand(reader: ByteReader, sessionIds: SessionId[]): Command {
       return { kind: 'digest', version }
     case Kind.rangeVersion:
       return { kind: 'rangeVersion', version, to: reader.varint() }
+    case Kind.resolve:
+      return { kind: 'resolve', version, id: decodeLogTransactionId(reader), commit: decodeLogOptionalVersion(reader) }
+    case Kind.push:
+      return { kind: 'push', version, id: decodeLogTransactionId(reader), generation: reader.varint() as Generation }
+    case Kind.forget:
+      return {
+        kind: 'forget',
+        version,
+        versions: Array.from({ length: reader.count() }, () => reader.uint56() as Version),
+      }
+    case Kind.reopen:
+      return { kind: 'reopen', version, open: readOpenTransaction(reader) }
     default:
       throw new UnknownFormatError(`unknown command kind ${kind}`)
   }
@@ -192,7 +234,7 @@ function readCommand(reader: ByteReader, sessionIds: SessionId[]): Command {
 function readWrite(reader: ByteReader, sessionIds: SessionId[], start: CommandHeader): WriteCommand {
   const origin = (start.flags & HAS_ORIGIN) !== 0 ? readOrigin(reader, sessionIds) : null
   const generation = reader.varint() as Generation
-  const { order, conditions, writes, returnCurrent } = decodeLogBatch(reader)
+  const { order, conditions, writes, returnCurrent, transaction } = decodeLogBatch(reader)
   const logTimeMs = (start.flags & HAS_LOG_TIME) === 0 ? undefined : reader.uint56()
   return {
     kind: 'write',
@@ -204,6 +246,7 @@ function readWrite(reader: ByteReader, sessionIds: SessionId[], start: CommandHe
     conditions,
     writes,
     returnCurrent,
+    transaction,
   }
 }
 

@@ -39,8 +39,11 @@ export class EmptySpans {
     this.#limits = limits
   }
 
-  /** Trims known empty spans off the side of `span` where the scan begins. Returns null if nothing is left to scan. */
-  trim({ storage, span, at, reverse }: TrackedScan): Span | null {
+  /**
+   * Trims known empty spans off the side of `span` where the scan begins. Returns null if nothing is left to scan.
+   * `onSkipped` gets the version since which each of them has been empty.
+   */
+  trim({ storage, span, at, reverse }: TrackedScan, onSkipped?: (since: Version) => void): Span | null {
     const spans = this.#spans.get(storage) ?? []
     let rest = span
     for (;;) {
@@ -54,6 +57,7 @@ export class EmptySpans {
             : empty.start <= start && isBefore(start, empty.end)),
       )
       if (found === undefined) return rest
+      onSkipped?.(found.since)
       if (reverse ? found.start <= start : compareEnds(found.end, end) >= 0) return null
       rest = reverse ? { start, end: found.start } : { start: found.end!, end }
     }

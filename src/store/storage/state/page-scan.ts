@@ -1,7 +1,8 @@
 import type { Span } from '../../../common/base/descriptor.js'
-import type { Key, StorageId, Version } from '../../../common/base/ids.js'
+import { type Key, NO_VERSION, type StorageId, type Version } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
 import { isBefore } from '../../../common/base/span.js'
+import { maxVersion } from '../../../common/base/version.js'
 import type { Row } from '../../../common/protocol/rows.js'
 import type { StateRecord } from '../../kv/types.js'
 import type { DbRow, KeyBounds, StateDb } from '../types.js'
@@ -58,6 +59,7 @@ export class PageScan {
   readonly #done: PageCallback
   readonly #rows: Row[] = []
   #bytes = 0
+  #newest = NO_VERSION
   #readBytes = 0
   /** The number of records read up to the page's first row. `#hasNewer` is set if any of them is newer than `at`. */
   #skipped = 0
@@ -96,6 +98,11 @@ export class PageScan {
    */
   get hasSkippedMany(): boolean {
     return !this.#hasNewer && this.#skipped * RECORD_BYTES >= this.#work.limits.scanReadBytesMax * EMPTY_SPAN_COST_MIN
+  }
+
+  /** The highest version among the page's rows, and the tombstones that it has passed. */
+  get newest(): Version {
+    return this.#newest
   }
 
   #countSkipped({ version }: StateRecord): void {
@@ -192,6 +199,7 @@ export class PageScan {
 
   /** Adds the record to the page unless it is absent or a tombstone. Returns false if it does not fit. */
   #maybeEmit(record: StateRecord | null): boolean {
+    if (record?.value === null) this.#newest = maxVersion(this.#newest, record.version)
     if (record === null || record.value === null) return true
     const { keysOnly, bytesMax } = this.#page
     const { key, version, codec, expiresAt } = record
@@ -204,6 +212,7 @@ export class PageScan {
     }
     this.#rows.push({ key, version, codec, value, expiresAt })
     this.#bytes += bytes
+    this.#newest = maxVersion(this.#newest, version)
     return true
   }
 

@@ -17,6 +17,7 @@ import type {
   KeyLookup,
   PreparedFetch,
   RecordId,
+  ScanCallback,
   ScrubStatus,
   StateBatch,
   StateCorruption,
@@ -238,7 +239,7 @@ class LevelStateStore implements StateStore {
           const each = found?.[i]
           if (each === undefined) continue
           results[index] = each
-          if (!pending.isStale) this.#cache.set(pending.storage, pending.key, each)
+          if (!pending.isStale && !lookups[index]!.isHistorical) this.#cache.set(pending.storage, pending.key, each)
         }
         cancel()
         // Any corruption that could not be repaired has been recorded as a gap by now.
@@ -277,24 +278,28 @@ class LevelStateStore implements StateStore {
     if (corruptions.length > 0) this.#corruption.report(corruptions.reduce(mergeCorruption))
   }
 
-  scan(page: ScanPageRequest, done: (rows: readonly Row[] | null, next: Key | null) => void): void {
+  scan(page: ScanPageRequest, done: ScanCallback): void {
     const readable = this.#gaps.readableSpan(page)
     if (readable === null) return done(null, this.#gaps.resumeKey(page))
     // The span runs into a gap. Scan only up to the gap, and let the next page start there.
     if (readable !== page.span) {
       const boundary = page.reverse ? readable.start : readable.end
-      return this.#scan({ ...page, span: readable }, (rows, next) =>
-        done(rows, rows === null ? null : (next ?? boundary)),
+      return this.#scan({ ...page, span: readable }, (rows, next, newest) =>
+        done(rows, rows === null ? null : (next ?? boundary), newest),
       )
     }
     this.#scan(page, done)
   }
 
-  #scan(page: ScanPageRequest, done: (rows: readonly Row[] | null, next: Key | null) => void): void {
+  #scan(page: ScanPageRequest, done: ScanCallback): void {
     const { storage, at, reverse } = page
     const tracked: TrackedScan = { storage, at, reverse, span: page.span }
     this.#emptySpans.begin(tracked)
-    const trim = (span: Span): Span | null => this.#emptySpans.trim({ storage, at, reverse, span })
+    let skippedSince = NO_VERSION
+    const trim = (span: Span): Span | null =>
+      this.#emptySpans.trim({ storage, at, reverse, span }, (since) => {
+        skippedSince = maxVersion(skippedSince, since)
+      })
     let scan: PageScan
     this.#read<Row, Key | null>(
       `a scan of storage id ${page.storage}`,
@@ -307,7 +312,8 @@ class LevelStateStore implements StateStore {
         if (rows !== null && scan.hasSkippedMany)
           this.#emptySpans.markEmpty(tracked, boundaryOf(rows[0], page.reverse) ?? next)
         else this.#emptySpans.end(tracked)
-        done(rows, rows === null ? null : next)
+        if (rows === null) done(null, null)
+        else done(rows, next, maxVersion(scan.newest, skippedSince))
       },
     )
   }

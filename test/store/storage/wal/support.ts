@@ -123,6 +123,7 @@ export function checkpoint(range: number, truncated: { index: number; term: numb
       rangeVersion: 1,
       lineage,
       expiring: null,
+      open: [],
       lastLogged: 0 as Version,
       splits: [position],
       digest: 2 ** 47 + 1,
