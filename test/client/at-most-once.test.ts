@@ -184,6 +184,7 @@ describe('the outcome of a write', () => {
       .flatMap<ReceivedRequest>((node) => node.arrived.splice(0))[0]!
       .reject('RANGE_MOVED', { routes: splitRoutes })
     cluster.runDeferred()
+    expect(cluster.node(2).arrived.shift()!.request).toMatchObject({ kind: 'push', transactionId: { sequence: 1 } })
     const repeat = cluster.node(2).takeOne('write')
     expect(repeat.request).toMatchObject({ range: 2, generation: 2, origin: { sequence: 1 } })
     repeat.replyWritten(2_000_000)

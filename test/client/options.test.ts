@@ -74,7 +74,7 @@ it('a batch accepts no condition that it would ignore', async () => {
   const { cluster, db } = clientOf()
   const operations = [{ increment: 'a', by: 1, ifVersion: 3 }] as BatchOperation[]
   await expect(db.batch(operations)).rejects.toThrow(
-    'increment in a batch has no option "ifVersion"; expected increment, by, codec',
+    'increment in a batch has no option "ifVersion"; expected increment, by, ttl, codec',
   )
   expect(cluster.rows.size).toBe(0)
 })

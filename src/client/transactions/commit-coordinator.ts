@@ -6,7 +6,7 @@ import { keySpan, mergeSpans } from '../../common/base/span.js'
 import { spanOfCondition } from '../../common/protocol/conditions.js'
 import type { PushBody } from '../../common/protocol/push.js'
 import type { Priority, TransactionPart } from '../../common/protocol/transactions.js'
-import type { WriteBody } from '../../common/protocol/write.js'
+import { anchorOf, type WriteBody } from '../../common/protocol/write.js'
 import type { WriteResult } from '../../common/protocol/writes.js'
 import type { Call, CallBody, CallResult, Coordinator } from '../calls/call.js'
 import type { CallTracker } from '../calls/call-tracker.js'
@@ -175,10 +175,6 @@ export class CommitCoordinator implements Coordinator {
     }
     return this.#body.writes.flatMap(({ key }) => byKey.get(key) ?? [])
   }
-}
-
-function anchorOf({ writes, conditions }: Pick<WriteBody, 'conditions' | 'writes'>): Key {
-  return (writes[0] ?? conditions[0]!).key
 }
 
 /** The smallest span around everything that a part locks. */

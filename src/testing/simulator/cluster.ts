@@ -14,7 +14,7 @@ import { findOrphanedData } from './checkers/orphaned-data.js'
 import type { RecordsModel } from './checkers/records.js'
 import type { SimClusterOptions } from './cluster-options.js'
 import { PhaseDetector } from './faults/phases.js'
-import { whyNotCaughtUp, whyNotRecovered } from './health.js'
+import { findOpenTransaction, whyNotCaughtUp, whyNotRecovered } from './health.js'
 import { type RestoreReplicas, SimNode } from './node.js'
 import { createNodeObserver } from './observer.js'
 import { simulatedLimits } from './plans/random-limits.js'
@@ -404,6 +404,11 @@ export class SimCluster {
   /** The reason why the cluster has not fully recovered, such as a missing or corrupt replica. Null if it has. */
   get whyNotRecovered(): string | null {
     return whyNotRecovered(this.#nodes)
+  }
+
+  /** Describes a lock or commit record of any leader, or is null if there is none. */
+  get openTransaction(): string | null {
+    return findOpenTransaction(this.#nodes)
   }
 
   /** Describes a stored record that belongs to no replica, or is null if there is none. Reads every record. */

@@ -52,8 +52,8 @@ export function whyNotRecovered(nodes: readonly SimNode[]): string | null {
 }
 
 /**
- * Returns why the cluster is not idle, or null if it is: a range has no leader, or a replica has not applied and
- * released all entries.
+ * Returns why the cluster is not idle, or null if it is: a range has no leader or an open transaction, or a replica
+ * has not applied and released all entries.
  */
 export function whyNotCaughtUp(nodes: readonly SimNode[]): string | null {
   const last = new Map<RangeId, LogIndex>()
@@ -68,6 +68,17 @@ export function whyNotCaughtUp(nodes: readonly SimNode[]): string | null {
       }
       if (raft.evictableBytes > 0)
         return `${endpoint} holds entries of range ${range} in memory that every replica has persisted`
+    }
+  }
+  return findOpenTransaction(nodes)
+}
+
+/** Describes a lock or commit record of any leader, or returns null if there is none. */
+export function findOpenTransaction(nodes: readonly SimNode[]): string | null {
+  for (const { store } of nodes) {
+    for (const { range, isLeader, hasState, machine } of store?.replicas ?? []) {
+      const open = isLeader && hasState ? machine.bookkeeping.open[0] : undefined
+      if (open !== undefined) return `range ${range} has an open transaction of version ${open.version}`
     }
   }
   return null

@@ -9,6 +9,7 @@ import { CheckpointedStateChecker } from './checkpointed-state.js'
 import { DurabilityChecker } from './durability.js'
 import { checkEntrySizes } from './entry-sizes.js'
 import { LeaderChecker } from './leaders.js'
+import { LockTableChecker } from './lock-tables.js'
 import { LogChecker } from './logs.js'
 import { MoveChecker } from './moves.js'
 import { QueueChecker } from './queues.js'
@@ -50,6 +51,7 @@ export class ClusterCheckers {
   readonly #terms: TermChecker
   readonly #sessions: SessionChecker
   readonly #tables: SessionTableChecker
+  readonly #lockTables: LockTableChecker
   readonly #writeAhead: WriteAheadChecker
   readonly #checkpointedState: CheckpointedStateChecker
   readonly retention: RetentionChecker
@@ -78,6 +80,7 @@ export class ClusterCheckers {
     this.#terms = new TermChecker(this.violations)
     this.#sessions = new SessionChecker(this.violations)
     this.#tables = new SessionTableChecker(this.violations)
+    this.#lockTables = new LockTableChecker(this.violations)
     this.#writeAhead = new WriteAheadChecker(this.violations, this.logs)
     this.#checkpointedState = new CheckpointedStateChecker(this.violations, this)
     this.retention = new RetentionChecker(this.violations, deps.retention, deps.nowMs)
@@ -121,12 +124,15 @@ export class ClusterCheckers {
       generation: bookkeeping.descriptor.generation,
       incarnation: replica.stateEpoch,
     }
-    if (this.applied.onApplied(node, state)) {
+    const isFirst = this.applied.onApplied(node, state)
+    if (isFirst) {
       this.#onFirstApplied(state, bookkeeping.descriptor, applied)
       const { gcThreshold: history, expiryThreshold: sessions } = bookkeeping
       this.retention.onApplied(state, { history, sessions })
     }
-    if (!this.applied.isTampered(node, state)) this.#tables.checkIfNew(node, replica)
+    if (this.applied.isTampered(node, state)) return state
+    this.#tables.checkIfNew(node, replica)
+    this.#lockTables.onApplied(node, replica, isFirst)
     return state
   }
 

@@ -1,0 +1,123 @@
+import { describe, expect, it } from 'vitest'
+import { CliHarness } from '../../cli/harness.js'
+import { failure, onThreeRanges, putAll, show } from './three-ranges.js'
+// The CLI imports a command on demand, which takes real time. Loading it here keeps that out of virtual time.
+import '../../../cli/commands/delete.js'
+
+const ROWS = { a: 1, b: 2, i: 3, q: 4 }
+
+describe('scanPage', () => {
+  it(
+    'continues in another client, in both directions, although the key of the cursor is deleted',
+    onThreeRanges(async ({ db, other }) => {
+      await putAll(db, ROWS)
+      const [up, down] = [await db.scanPage({ limit: 2 }), await db.scanPage({ limit: 2, reverse: true })]
+      expect([await show(up.entries), await show(down.entries)]).toEqual(['a=1 b=2', 'q=4 i=3'])
+      expect(encodeURIComponent(up.cursor!)).toBe(up.cursor)
+      await db.delete('b')
+      const last = await other.scanPage({ limit: 2, cursor: up.cursor })
+      expect([await show(last.entries), last.cursor]).toEqual(['i=3 q=4', null])
+      expect(await show(other.scan({ reverse: true, cursor: down.cursor }))).toBe('a=1')
+    }),
+  )
+
+  it(
+    'rejects a cursor that is damaged, or is for other keys or the other direction',
+    onThreeRanges(async ({ db }) => {
+      await putAll(db, ROWS)
+      const cursor = (await db.scanPage({ limit: 1 })).cursor!
+      const damaged = ['', cursor.slice(0, -1), `${cursor}A`, [cursor] as never].map((each) => ({ cursor: each }))
+      for (const query of [...damaged, { cursor, prefix: 'q' }, { cursor, reverse: true }]) {
+        await expect(db.scanPage(query as never)).rejects.toMatchObject(failure('INVALID_ARGUMENT', 'cursor is'))
+      }
+    }),
+  )
+})
+
+describe('deleteRange', () => {
+  it(
+    'deletes a span in several pages and ranges, but not the rows of apps',
+    onThreeRanges(
+      async ({ db }) => {
+        await putAll(db, { ...ROWS, c: 5, d: 6 })
+        await db.put([['$app', 'shop'], 1], 7)
+        expect(await db.deleteRange({ start: 'b', end: 'q' })).toEqual({ deleted: 4 })
+        expect(await show(db.scan())).toBe('a=1 q=4')
+        expect(await db.deleteRange({ keyType: 'all' })).toEqual({ deleted: 2 })
+        expect(await show(db.scan({ includeInternal: true }))).toBe('$app,shop,1=7')
+      },
+      { limits: { scanRowsMax: 2 } },
+    ),
+  )
+
+  it(
+    'needs explicit bounds, and reports a partial deletion',
+    onThreeRanges(
+      async ({ db, other }) => {
+        await putAll(db, { ...ROWS, c: 5, d: 6 })
+        for (const span of [{}, { prefix: '' }, { prefix: [] }, { start: 'a' }]) {
+          await expect(db.deleteRange(span)).rejects.toMatchObject(failure('INVALID_ARGUMENT', 'non-empty prefix'))
+        }
+        const stop = new AbortController()
+        const deleting = db.deleteRange({ keyType: 'raw', signal: stop.signal })
+        while (await other.get('b'));
+        stop.abort()
+        await expect(deleting).rejects.toMatchObject(failure('OUTCOME_UNKNOWN', 'can be repeated'))
+      },
+      { limits: { scanRowsMax: 1 } },
+    ),
+  )
+
+  it(
+    'is available as holdfast delete',
+    onThreeRanges(async ({ cluster, db }) => {
+      await putAll(db, ROWS)
+      const cli = new CliHarness(async () => cluster.client())
+      for (const flags of [[], ['a', '--prefix', 'a'], ['--start', 'a'], ['--prefix', 'a', '--if-version', '1']]) {
+        expect((await cli.run(['delete', ...flags])).exit).toBe(2)
+      }
+      expect(await cli.run(['delete', '--start', 'b', '--end', 'q'])).toMatchObject({
+        exit: 0,
+        out: 'deleted 2 keys\n',
+      })
+      expect((await cli.run(['delete', '--prefix', 'q', '--json'])).json).toEqual([{ deleted: 1 }])
+      expect(await show(db.scan())).toBe('a=1')
+    }),
+  )
+})
+
+describe('a snapshot', () => {
+  it(
+    'keeps its version through writes, a split and garbage collection',
+    onThreeRanges(
+      async ({ db, other, sleep }) => {
+        await putAll(other, ROWS)
+        await db.snapshot({}, async (view) => {
+          const { version } = await putAll(other, { a: 0, j: 0, q: 0 })
+          await other.cluster.split('b')
+          await other.delete('b')
+          await sleep(15_000)
+          expect(view.version).toBeLessThan(version)
+          expect(await view.getMany(['a', 'b', 'j', 'q'])).toEqual([1, 2, undefined, 4])
+          expect(await show(view.scan({ reverse: true }))).toBe('q=4 i=3 b=2 a=1')
+        })
+        expect(await db.getMany(['a', 'b', 'q'])).toEqual([0, undefined, 0])
+      },
+      { limits: { historyRetentionMs: 2_000 } },
+    ),
+  )
+
+  it(
+    'rejects reads outside its spans and after its end',
+    onThreeRanges(async ({ db }) => {
+      const ended = await db.snapshot([{ prefix: 'a' }, { prefix: 'q' }], async (view) => {
+        await expect(view.get('i')).rejects.toMatchObject(failure('INVALID_ARGUMENT', '"i" is outside'))
+        await expect(view.scanPage({ start: 'a', end: 'r' })).rejects.toMatchObject(
+          failure('INVALID_ARGUMENT', 'outside'),
+        )
+        return view
+      })
+      await expect(ended.get('a')).rejects.toMatchObject(failure('INVALID_ARGUMENT', 'has ended'))
+    }),
+  )
+})

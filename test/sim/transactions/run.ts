@@ -1,0 +1,26 @@
+import { runSuite } from '../entities/suite.js'
+import { randomTransactionPlan } from './simulation.js'
+import { CLIENT_FAULTS } from './world.js'
+
+const CALLS = ['transfer', 'close account', 'audit', 'batch', 'snapshot', 'append', 'transaction', 'get', 'deleteRange']
+
+await runSuite({
+  name: 'transactions',
+  planOf: randomTransactionPlan,
+  limits: [],
+  printedCounts: ['ok', 'fail', 'info'],
+  requiredEvents: [
+    ...CALLS.map((name) => `${name}: ok`),
+    ...CLIENT_FAULTS.map((fault) => `client ${fault}`),
+    ...[
+      'fail',
+      'info',
+      'episodes',
+      'third attempts',
+      'splits',
+      'rejected CONFLICT',
+      'watched changes',
+      'backup followed',
+    ],
+  ],
+})

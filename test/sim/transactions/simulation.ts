@@ -1,0 +1,122 @@
+import { SimCluster } from '../../../src/testing/simulator/cluster.js'
+import { FaultInjector } from '../../../src/testing/simulator/faults/fault-injector.js'
+import type { FaultPlan } from '../../../src/testing/simulator/plans/fault-plan.js'
+import { randomPlanOfKind } from '../../../src/testing/simulator/plans/run-kinds.js'
+import { checkRestores } from '../../../src/testing/simulator/restore.js'
+import { BackupWorkload } from '../../../src/testing/simulator/workload/backups.js'
+import { REGISTERS, rawKey, workloadKeys } from '../../../src/testing/simulator/workload/registers.js'
+import { Watcher } from '../../../src/testing/simulator/workload/watcher.js'
+import { healthyLink } from '../../../src/testing/simulator/world/network.js'
+import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
+import type { EntityJob, EntityOutcome } from '../entities/simulation.js'
+import { Bank } from './bank.js'
+import { Lists } from './lists.js'
+import { Registers } from './registers.js'
+import { World } from './world.js'
+
+const KEYS = workloadKeys(REGISTERS)
+const FAULTS_END_MS = 20_000
+const CHECK_EVERY_MS = 100
+/** No lock or commit record may remain this long after the last fault and call. */
+const RESOLVED_MS = 10_000
+const RECOVERY_MS = 120_000
+
+/** Seeds take the workloads in turn. Each starts on two ranges, which are split further during the run. */
+const WORKLOADS = [
+  { Workload: Bank, boundary: '13', splits: ['12', '14'] },
+  { Workload: Registers, boundary: '03', splits: ['01', '05'] },
+  { Workload: Lists, boundary: '08', splits: ['07', '09'] },
+]
+
+export function randomTransactionPlan(seed: number): { readonly store: FaultPlan } {
+  return { store: randomPlanOfKind('minute', seed, { untilMs: FAULTS_END_MS, ranges: 2, allowSmallSizeLimits: false }) }
+}
+
+/** Runs one workload of transactions under the faults of the store's simulation, beside a watcher and backups. */
+export async function simulateTransactions({ seed, keepEvents = 0 }: EntityJob): Promise<EntityOutcome> {
+  const plan = randomTransactionPlan(seed).store
+  const kind = WORKLOADS[seed % WORKLOADS.length]!
+  const cluster = new SimCluster({ ...plan, seed, keepEvents, splitAt: [rawKey(kind.boundary)] })
+  const world = new World(cluster, new SeededRandom(seed).fork('transactions'))
+  await run(world, plan, kind).catch((error: Error) => cluster.report(`the run failed: ${error.stack}`))
+  const { trace, violations, nowMs, clientCounters } = cluster
+  const stats = { virtualMs: nowMs, counts: clientCounters.counts, limitsHit: {} }
+  return { seed, hash: trace.hash, violation: violations[0] ?? null, ...stats, lastEvents: trace.last }
+}
+
+async function run(world: World, plan: FaultPlan, { Workload, splits }: (typeof WORKLOADS)[number]): Promise<void> {
+  const { cluster, random } = world
+  const report = (error: Error) => cluster.report(`a client failed: ${error.stack}`)
+  const injector = new FaultInjector(cluster, plan, random.fork('faults'))
+  await cluster.start()
+  injector.begin()
+  const workload = new Workload(world)
+  const watcher = createWatcher(world)
+  const backups = random.chance(0.25) ? new BackupWorkload(cluster, random.fork('backups')) : null
+  watcher.run().catch(report)
+  const ended = Promise.all([workload.run(), backups?.run(), ...splits.map((key) => split(world, key))]).catch(report)
+  for (let ms = 0; ms <= plan.healedMs && cluster.violations.length === 0; ms += CHECK_EVERY_MS) {
+    await cluster.runFor(CHECK_EVERY_MS)
+    cluster.checkNow()
+  }
+  world.isStopped = true
+  backups?.stop()
+  watcher.catchUp()
+  await cluster.run(() => ended, RECOVERY_MS)
+  // No client touches the keys any more, so the nodes must find the locks of dead clients by themselves.
+  await expectWithin(cluster, RESOLVED_MS, () => cluster.openTransaction)
+  await expectWithin(cluster, RECOVERY_MS, () => watcher.missing)
+  watcher.stop()
+  cluster.network.quality = healthyLink
+  await expectRecovery(cluster)
+  if (backups !== null) {
+    await cluster.run(() => backups.backup().snapshot(), RECOVERY_MS)
+    await checkRestores(cluster, backups, random.fork('restores'))
+  }
+  await cluster.run(() => workload.check(cluster.client()))
+  await cluster.run(() => commitBesidePuts(world))
+  await expectRecovery(cluster)
+  cluster.checkConverged()
+  await cluster.checkStored()
+}
+
+function createWatcher({ cluster, random }: World): Watcher {
+  const deps = { random: random.fork('watcher'), calls: cluster.callChecker(rawKey), counters: cluster.clientCounters }
+  return new Watcher({ ...cluster.clientCore(), ...deps, keys: KEYS })
+}
+
+/** Splits at `key`, if possible while a transaction is open. A fault may prevent it, or have split there already. */
+async function split(world: World, key: string): Promise<void> {
+  const db = world.cluster.client()
+  await world.sleep(world.random.between(0, FAULTS_END_MS))
+  while (world.cluster.openTransaction === null && !world.isStopped) await world.sleep(5)
+  await db.cluster.split(key).then(
+    () => world.count('splits'),
+    () => world.count('splits that failed'),
+  )
+}
+
+/** Checks that a transaction commits although its key is overwritten several times while its callback runs. */
+async function commitBesidePuts(world: World): Promise<void> {
+  const [writer, db] = [world.cluster.client(), world.cluster.client()]
+  let isCommitted = false
+  const overwrite = async (): Promise<void> => {
+    while (!isCommitted) await writer.put('hot', world.next()).then(() => world.sleep(10))
+  }
+  const commit = async (): Promise<void> => {
+    await db.transaction(async (tx) => {
+      tx.put('00/copy', (await tx.get('hot')) ?? 0)
+      await world.sleep(100)
+    })
+    isCommitted = true
+  }
+  await Promise.all([overwrite(), commit()])
+}
+
+function expectRecovery(cluster: SimCluster): Promise<void> {
+  return expectWithin(cluster, RECOVERY_MS, () => cluster.whyNotCaughtUp ?? cluster.whyNotRecovered)
+}
+
+async function expectWithin(cluster: SimCluster, ms: number, problem: () => string | null): Promise<void> {
+  if (!(await cluster.runWhile(() => problem() !== null, ms))) throw new Error(`after ${ms} ms: ${problem()}`)
+}
