@@ -1,4 +1,5 @@
 import { Argument, type Command } from 'commander'
+import { pluralize } from '../../src/common/base/placement.js'
 import { clusterCommand, commandGroup } from '../command.js'
 import { type Context, withCluster } from '../context.js'
 import { type ClusterOptions, integer, rawOption } from '../input/arguments.js'
@@ -12,6 +13,7 @@ export function rangeCommand(context: Context): Command {
     splitCommand(context),
     transferLeaderCommand(context),
     explainCommand(context),
+    discardLostCommand(context),
   ])
 }
 
@@ -70,5 +72,20 @@ plus 1 MiB for each. docs/guides/placement.md describes the rules.`,
     .action(async (range: number, options: ClusterOptions) => {
       const lines = await withCluster(context, options, (db) => db.cluster.explain(range))
       await writeResult(context.terminal, options, lines, lines.join('\n  '))
+    })
+}
+
+function discardLostCommand(context: Context): Command {
+  return clusterCommand('discard-lost', {
+    summary: 'drop the open transactions that a range has lost to corruption',
+    details: `
+Only a range with a single replica can need this, and its DATA_LOSS errors then say so. The dropped
+transactions may end up partly applied, so rebuild the indexes of tables afterwards.`,
+    examples: ['holdfast range discard-lost 2'],
+  })
+    .addArgument(rangeArgument())
+    .action(async (range: number, options: ClusterOptions) => {
+      const result = await withCluster(context, options, (db) => db.cluster.discardLost(range))
+      await writeResult(context.terminal, options, result, `discarded ${pluralize(result.transactions, 'transaction')}`)
     })
 }

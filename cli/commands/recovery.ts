@@ -76,6 +76,7 @@ function formatApplied({ spans }: RecoveryPlan): string {
   return `${spansTable(spans)}
 Recovered: every range is available. These spans have a single replica until they are replicated again, so add nodes now.
 Check the settings with \`holdfast placement status\`, and restart the hosts of your apps.
+Transactions across ranges may be partly applied, and cannot be listed: rebuild the indexes of tables.
 \`holdfast recovery history\` shows again which writes may be missing.`
 }
 

@@ -89,6 +89,16 @@ function replicationNote({ replication, nodes }: ClusterStatus): string {
   return `\nUnder-replicated: ${pluralize(underReplicated.length, 'range')} with fewer than ${pluralize(factor, 'live replica')}.${advice}`
 }
 
+function transactionsNote({ nodes }: ClusterStatus): string {
+  const all = nodes.flatMap(({ transactions }) => transactions ?? [])
+  const conflicts = all.reduce((sum, each) => sum + each.conflicts, 0)
+  const [lock] = all.flatMap(({ oldestLock }) => oldestLock ?? []).sort((a, b) => b.ageMs - a.ageMs)
+  const note = `\nTransactions: ${pluralize(conflicts, 'conflict')} since the nodes started.`
+  if (lock === undefined) return conflicts === 0 ? '' : note
+  const home = lock.home === null ? '' : `, and waits for range ${lock.home}`
+  return `${note} The oldest lock, in range ${lock.range}, is ${(lock.ageMs / 1_000).toFixed(1)} s old${home}.`
+}
+
 /** The first lines of `holdfast status`: how much of the cluster is up, and advice if anything needs attention. */
 export function statusSummary(status: ClusterStatus, placement: PlacementReport | null): string {
   const up = status.nodes.filter((node) => node.up).length
@@ -96,5 +106,5 @@ export function statusSummary(status: ClusterStatus, placement: PlacementReport 
   const warning = status.nodes.some(({ security }) => security === 'insecure') ? INSECURE : ''
   const unlisted = lacksRanges(status) ? UNLISTED : ''
   const advice = unlisted || status.ranges.some(lacksMajority) ? unlisted + NO_MAJORITY : placementNote(placement)
-  return `cluster ${status.cluster}: ${up} of ${status.nodes.length} nodes are up, ${led} of ${status.ranges.length} ranges have a leader${advice}${replicationNote(status)}${warning}`
+  return `cluster ${status.cluster}: ${up} of ${status.nodes.length} nodes are up, ${led} of ${status.ranges.length} ranges have a leader${advice}${replicationNote(status)}${transactionsNote(status)}${warning}`
 }

@@ -166,6 +166,12 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: A scan, export or watcher has blocked MVCC garbage collection for six hours. See `holdfast status`.
+      - alert: HoldfastLockStuck
+        expr: holdfast_oldest_lock_seconds > 30
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: Keys are blocked by a transaction whose home range does not answer. `holdfast status` names that range.
       - alert: HoldfastSnapshotsFail
         expr: increase(holdfast_snapshots_total{outcome="failed"}[10m]) > 20
         for: 5m

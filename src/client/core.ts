@@ -274,6 +274,15 @@ export class ClientCore {
     await this.#call(body, this.#withDeadline(untilMs, call), extract, 'transferred')
   }
 
+  /** Drops the open transactions that the range has lost, and returns their number. */
+  async discardLost(range: RangeId, call: CoreCallOptions = {}): Promise<number> {
+    const { timeout = this.defaultTimeoutMs } = call
+    const untilMs = this.clock.monotonicMs() + parseDuration(timeout)
+    const found = await this.#routeOf(range, call, untilMs)
+    const extract = (answer: CallResult): number | null => (answer.kind === 'discarded' ? answer.transactions : null)
+    return this.#call({ kind: 'discard', found }, this.#withDeadline(untilMs, call), extract, 'discarded')
+  }
+
   /**
    * Finds a range's route by id. A recently created range is not yet known to every node, so each node in turn is asked
    * for its routes. If none lists the range, all nodes are asked which replicas they hold. This repeats until the range

@@ -66,6 +66,12 @@ class ClusterClient implements ClusterApi {
     await this.#core.transfer({ range: range as RangeId, to: to as NodeId }, options)
   }
 
+  async discardLost(range: number, options: CallOptions = {}): Promise<{ transactions: number }> {
+    checkOptions('call', options)
+    expectArgument('the range', range, 'a positive integer')
+    return { transactions: await this.#core.discardLost(range as RangeId, options) }
+  }
+
   async placement(options: PlacementOptions = {}): Promise<PlacementReport> {
     checkOptions('placement', options)
     expectArgument('dryRun', options.dryRun, 'true or false or undefined')

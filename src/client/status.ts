@@ -25,6 +25,17 @@ export interface NodeReport {
   readonly diskFreeBytes?: number | undefined
   /** The node's request counters. Undefined if it did not answer. */
   readonly requests?: RequestTotals | undefined
+  /** The transactions in the ranges that the node leads. Undefined if it did not answer. */
+  readonly transactions?:
+    | {
+        /** The parts of transactions across ranges that are not finished yet. */
+        readonly open: number
+        /** The prepares and commits that have failed since the node started. */
+        readonly conflicts: number
+        /** The lock's range, the range that must decide its transaction (if known), and its age in milliseconds. */
+        readonly oldestLock: { readonly range: number; readonly home: number | null; readonly ageMs: number } | null
+      }
+    | undefined
   /** Number of ranges with a replica on the node. */
   readonly replicas: number
   /** Number of ranges led by the node. */
@@ -249,6 +260,7 @@ function nodeReport({ info, status }: StatusAnswer, ranges: readonly RangeInfo[]
     softwareVersion: status?.softwareVersion ?? undefined,
     diskFreeBytes: status?.diskFreeBytes ?? undefined,
     requests: status?.requests,
+    transactions: status?.transactions ?? undefined,
     replicas: ranges.filter((range) => range.replicas.includes(node)).length,
     leaders: ranges.filter((range) => range.leader === node).length,
     uptimeMs: status?.uptimeMs ?? null,

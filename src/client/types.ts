@@ -278,6 +278,13 @@ export interface ClusterApi {
    * the voter lags or is unreachable. `OUTCOME_UNKNOWN` if it did not become leader within half a second, but still may.
    */
   transferLeader(target: { readonly range: number; readonly to: number }, options?: CallOptions): Promise<void>
+  /**
+   * Makes a range serve again after its only replica has lost open transactions to corruption. Those transactions may
+   * end up partly applied. A healthy range is not changed.
+   *
+   * @returns How many transactions were discarded.
+   */
+  discardLost(range: number, options?: CallOptions): Promise<{ transactions: number }>
   /** Reports each node's replicas and load, and the allocator's running and recent operations. */
   placement(options?: PlacementOptions): Promise<PlacementReport>
   /**

@@ -52,3 +52,15 @@ test('the placement summary does not call a cluster with problems balanced, and 
   expect(line(1)).toMatch(/^1 range with problems, no move is possible now;/)
   expect(line(1_000)).toMatch(/^1000 ranges or more/)
 })
+
+test('the summary adds up the conflicts, and names the oldest lock and its home range', () => {
+  const node = { address: '', peerAddress: '', pid: 1, up: true, replicas: 1, leaders: 1, uptimeMs: 1 }
+  const nodes = [1, 2].map((id) => ({
+    ...node,
+    id,
+    transactions: { open: 1, conflicts: id, oldestLock: { range: id, home: 7, ageMs: id * 1_500 } },
+  }))
+  expect(statusSummary({ cluster: 'c', nodes, ranges: [] }, null)).toMatch(
+    /3 conflicts.*in range 2, is 3.0 s old, and waits for range 7/,
+  )
+})

@@ -122,6 +122,7 @@ export class ModelCluster extends FakeCluster {
       }
       case 'scan':
         return this.#page(request)
+      case 'discard':
       case 'changes':
         throw new Error('the model keeps no history')
       case 'push':
@@ -218,6 +219,7 @@ function keysOf(request: RangeRequest): readonly Key[] {
       return [request.key]
     case 'placement':
     case 'configure':
+    case 'discard':
     case 'transfer':
       return []
   }

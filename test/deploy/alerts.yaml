@@ -224,6 +224,14 @@ tests:
         exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
   - interval: 1m
     input_series:
+      - { series: 'holdfast_oldest_lock_seconds{instance="bad"}', values: 0+60x30 }
+      - { series: 'holdfast_oldest_lock_seconds{instance="good"}', values: 8x30 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="HoldfastLockStuck",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
       - { series: 'holdfast_history_pinned_seconds{instance="bad"}', values: 22000x30 }
       - { series: 'holdfast_history_pinned_seconds{instance="good"}', values: 3600x30 }
     promql_expr_test:

@@ -86,7 +86,8 @@ export type RangeBody =
   | GetBody
   | ChangesBody
   | TransferBody
-  | Exclude<WireRangeBody, { kind: 'get' | 'changes' | 'transfer' }>
+  | (RequestBodyOf<'discard'> & Pick<TransferBody, 'found'>)
+  | Exclude<WireRangeBody, { kind: 'get' | 'changes' | 'transfer' | 'discard' }>
 export type CallBody = RangeBody | RoutesBody | StatusBody | RecoverBody | CompactBody | HelloBody
 
 export type CallResult = Exclude<Reply, { kind: 'error' }> | { readonly kind: 'hello'; readonly hello: ServerHello }

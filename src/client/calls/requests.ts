@@ -68,6 +68,8 @@ function requestBodyOf(call: Call, body: RangeBody, range: Span, context: SendCo
         waitMs: span.end === body.end ? body.waitMs : 0,
       }
     }
+    case 'discard':
+      return { kind: 'discard' }
     case 'transfer':
       return { kind: 'transfer', to: body.to }
     case 'get':

@@ -42,8 +42,9 @@ export function planOf(call: Call, body: RangeBody, routes: RouteCache, limits: 
       return sendOrFind(routes.find(body.key), body.key)
     case 'split':
       return sendOrFind(routes.find(body.at), body.at)
+    case 'discard':
     case 'transfer':
-      return planTransfer(body, routes)
+      return planById(body, routes)
     case 'placement':
     case 'configure':
       return sendOrFind(routes.find(META_SPAN.start), META_SPAN.start)
@@ -82,13 +83,13 @@ function planWrite(call: Call, body: WriteBody, routes: RouteCache): RoutingPlan
 }
 
 /**
- * Routes a leadership transfer, which names its range by id. `found` is the route that a node reported for that id.
+ * Routes a request that names its range by id. `found` is the route that a node reported for that id.
  *
  * The cache may hold a different range at that start key. Either the cached route is newer, and the requested range no
  * longer exists, or it is a stale route from before a split. To find out, `found` is offered to the cache, which keeps
  * the newer of the two.
  */
-function planTransfer({ found }: TransferBody, routes: RouteCache): RoutingPlan {
+function planById({ found }: Pick<TransferBody, 'found'>, routes: RouteCache): RoutingPlan {
   const { range, span } = found.descriptor
   const isOtherRange = (route: CachedRoute | null): boolean => route !== null && route.descriptor.range !== range
   if (isOtherRange(routes.find(span.start))) routes.learn([found], null)

@@ -3,7 +3,6 @@ import type { Span } from '../base/descriptor.js'
 import { HoldfastError } from '../base/errors.js'
 import type { ClientId } from '../base/fair-pool.js'
 import type { Key } from '../base/ids.js'
-import { spanOfCondition } from '../protocol/conditions.js'
 import type { WriteBody } from '../protocol/write.js'
 import type { Actor, AuditFields, AuditLog } from './audit.js'
 import { type AppVerb, formatAppPermission, type KeyVerb, Permissions, type Verb } from './permissions.js'
@@ -94,7 +93,7 @@ export class Principal implements Actor {
     this.requireKeys('write', writes.map(keyOf))
     this.requireKeys('read', writes.filter(({ kind }) => kind === 'increment').map(keyOf))
     for (const condition of conditions) {
-      if (condition.kind === 'span') this.requireSpan(spanOfCondition(condition))
+      if (condition.kind === 'span') this.requireSpan({ start: condition.key, end: condition.end })
       else this.requireKeys('read', [condition.key])
     }
   }

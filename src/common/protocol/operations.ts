@@ -2,6 +2,7 @@ import type { Key } from '../base/ids.js'
 import { changes } from './changes.js'
 import { compact } from './compact.js'
 import { configure } from './configure.js'
+import { discard } from './discard.js'
 import { get } from './get.js'
 import type { Operation } from './operation.js'
 import { placement } from './placement.js'
@@ -23,6 +24,7 @@ export const operations = {
   write,
   push,
   release,
+  discard,
   split,
   transfer,
   placement,

@@ -6,6 +6,7 @@ import type { ChangesBody } from './changes.js'
 import type { CompactBody } from './compact.js'
 import type { FailedCondition } from './conditions.js'
 import type { ConfigureBody } from './configure.js'
+import type { DiscardBody } from './discard.js'
 import type { GetBody } from './get.js'
 import type { ReplyBody, RequestBody } from './operations.js'
 import type { PlacementBody } from './placement.js'
@@ -53,6 +54,7 @@ export interface ChangesRequest extends RangeRequestHeader, ChangesBody {}
 export interface WriteRequest extends RangeRequestHeader, WriteBody {}
 export interface PushRequest extends RangeRequestHeader, PushBody {}
 export interface ReleaseRequest extends RangeRequestHeader, ReleaseBody {}
+export interface DiscardRequest extends RangeRequestHeader, DiscardBody {}
 export interface SplitRequest extends RangeRequestHeader, SplitBody {}
 export interface TransferRequest extends RangeRequestHeader, TransferBody {}
 export interface PlacementRequest extends RangeRequestHeader, PlacementBody {}

@@ -89,6 +89,7 @@ export class StreamGuard {
       case 'configure':
         return principal.requireAny(request.finalizeUpgrade ? ['admin'] : [])
       case 'release':
+      case 'discard':
       case 'split':
       case 'transfer':
       case 'placement':
@@ -140,7 +141,7 @@ export class StreamGuard {
 }
 
 function auditFieldsOf(request: Request): Record<string, unknown> | null {
-  if (request.kind === 'split') return { range: request.range }
+  if (request.kind === 'split' || request.kind === 'discard') return { range: request.range }
   if (request.kind === 'transfer') return { range: request.range, to: request.to }
   if (request.kind === 'recover') return request.command.kind === 'inventory' ? null : { command: request.command.kind }
   if (request.kind === 'compact') return request.start ? {} : null

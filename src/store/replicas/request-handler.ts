@@ -10,6 +10,7 @@ import { requestBytes, requestKeys } from '../../common/protocol/operations.js'
 import type {
   ChangesRequest,
   ConfigureRequest,
+  DiscardRequest,
   GetRequest,
   PlacementRequest,
   PushRequest,
@@ -50,7 +51,7 @@ import type { LockWaits } from './transactions/lock-waits.js'
 import { type TransactionRequests, unknownLocksError } from './transactions/requests.js'
 import { proposeExpiry } from './ttl/propose-expiry.js'
 import type { LeaderTransfers } from './writes/leader-transfers.js'
-import type { Proposal } from './writes/proposals.js'
+import { INTERNAL_PROPOSAL, type Proposal } from './writes/proposals.js'
 import type { RangeIdPool } from './writes/range-id-pool.js'
 
 export interface RequestHandlerDeps {
@@ -148,6 +149,8 @@ export class RequestHandler {
         return this.#write(request, sink)
       case 'push':
         return this.#push(request, sink)
+      case 'discard':
+        return this.#discard(request, sink)
       case 'release':
         return this.#release(request, sink)
       case 'split':
@@ -408,6 +411,25 @@ export class RequestHandler {
     this.#deps.lockWaits.release(replica, request.priority)
     this.#deps.markActive(replica)
     this.#deps.outbox.reply(sink, { kind: 'released', id: request.id, version: replica.clock })
+  }
+
+  #discard(request: DiscardRequest, sink: ReplySink): void {
+    const replica = this.#leaderFor(request, sink)
+    if (replica === null) return
+    const versions = replica.machine.lostTransactions.map(({ version }) => version)
+    this.#propose(replica, {
+      ...INTERNAL_PROPOSAL,
+      make: (version) => ({ kind: 'forget', version, versions }),
+      settle: (result) => {
+        if (result.kind !== 'done') return this.#settle(request, sink, result)
+        this.#deps.outbox.reply(sink, {
+          kind: 'discarded',
+          id: request.id,
+          version: result.version,
+          transactions: versions.length,
+        })
+      },
+    })
   }
 
   #split(request: SplitRequest, sink: ReplySink): void {

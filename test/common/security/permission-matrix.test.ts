@@ -120,6 +120,8 @@ function protoRows(): Row[] {
     ...{ Scan: { start: k, end }, Watch: { start: k, end }, Identify: { app: 'app', user: 'user' } },
     ...{ get: { keys: [sk, sl] }, scan: span, changes: span, split: { at: sEnd }, transfer: { to: 1 } },
     write: { writes: [{ key: sk, delete: true }], conditions: [{ key: sl, absent: true }] },
+    push: { transactionId: { session: 's'.repeat(22), sequence: 1 }, anchor: sl },
+    release: { key: sl, priority: { attempt: 1 } },
     recover: { inventory: { reader: 1 } },
   }
   const [node] = fixture.nodes

@@ -1,6 +1,7 @@
 import type { LimitName } from '../../../src/common/base/limits.js'
 
 const TIME = 'a timing parameter, not a bound'
+const TRANSACTIONS = 'a few clients cannot open that many transactions: test/sim/transactions/protocol'
 const NETWORK = 'the simulated network does not encode messages'
 const CLIENT_STREAM = 'the server side of client streams is not simulated'
 
@@ -16,6 +17,9 @@ export const limitExceptions: Readonly<Partial<Record<LimitName, string>>> = {
   splitsWaitingMax: 'the simulator requests one split at a time: test/store/replicas/components',
   transfersWaitingMax: 'the simulator requests one leadership transfer at a time: test/store/replicas/leader-transfers',
   deadlineBytesMax: 'TTLs have a simulation of their own: test/sim/ttl-and-tables',
+  openTransactionsMax: TRANSACTIONS,
+  openTransactionBytesMax: TRANSACTIONS,
+  lockWaitBytesMax: TRANSACTIONS,
   tickMs: TIME,
   heartbeatTicks: TIME,
   electionTicksMin: TIME,

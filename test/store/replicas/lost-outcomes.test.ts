@@ -4,10 +4,12 @@ import type { Replica } from '../../../src/store/replicas/replica.js'
 import { LostOutcomes } from '../../../src/store/replicas/state/lost-outcomes.js'
 import type { Proposal } from '../../../src/store/replicas/writes/proposals.js'
 
+const leader = { isLeader: true, clock: 7, machine: { bookkeeping: { gcThreshold: 7 } } }
+
 it('a change log gap that a sole voter has written off is kept for a replica under repair', () => {
   const repaired: RangeId[] = []
   const proposals = { offer: ({ settle }: { settle(settled: { kind: string }): void }) => settle({ kind: 'done' }) }
-  const sole = { range: 3, changeLogs: [3, 2, 1], isLeader: true, proposals }
+  const sole = { range: 3, changeLogs: [3, 2, 1], ...leader, proposals }
   const corrupt = { range: 4, changeLogs: [4, 2], isRepairable: true }
   const replicas = new Map([sole, corrupt].map((each) => [each.range as RangeId, each as unknown as Replica]))
   const lost = new LostOutcomes({
@@ -33,6 +35,6 @@ it('a gap in the change log is forgotten only when both thresholds are durably a
   }
   const state = { markChangeLogRepaired: () => steps.push('forgotten') }
   const lost = new LostOutcomes({ replicas: new Map(), state, stateSync: { start }, markActive: () => {} })
-  lost.add({ range: 3, changeLogs: [3], isLeader: true, proposals: { offer } } as unknown as Replica)
+  lost.add({ range: 3, changeLogs: [3], ...leader, proposals: { offer } } as unknown as Replica)
   expect(steps).toEqual(['expiryThreshold', 'gcThreshold', 'sync', 'forgotten'])
 })

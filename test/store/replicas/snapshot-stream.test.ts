@@ -11,6 +11,7 @@ import type {
 } from '../../../src/common/base/ids.js'
 import { limits } from '../../../src/common/base/limits.js'
 import { neverBuggify, silentLogger } from '../../../src/common/base/ports.js'
+import { TransactionTable } from '../../../src/store/kv/transactions/table.js'
 import type { ChangeLogRecord, StateRecord } from '../../../src/store/kv/types.js'
 import type {
   PeerMessage,
@@ -781,7 +782,7 @@ describe('a snapshot being received', () => {
   it('is incremental for a replica with a state, and is aborted if that state moves on', () => {
     const own = { span: bookkeeping.descriptor.span, storage: 3 as StorageId }
     const state = {
-      machine: { bookkeeping: { digest: 5 } },
+      machine: { bookkeeping: { digest: 5 }, transactions: new TransactionTable([]) },
       hasState: true,
       applied: 4,
       clock: v(6),
@@ -810,7 +811,7 @@ describe('a snapshot being received', () => {
       expect([all.ingested, all.rejections(), all.receiver.activeCount]).toEqual([[], 1, 0])
     }
     const other = follower()
-    Object.assign(other.replica, { machine: { bookkeeping: { digest: 4 } } })
+    Object.assign(other.replica, { machine: { bookkeeping: { digest: 4 }, transactions: new TransactionTable([]) } })
     other.offer()
     other.chunk(1, true)
     other.written()

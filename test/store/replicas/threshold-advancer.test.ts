@@ -26,7 +26,7 @@ describe('the GC threshold', () => {
       isLeader: true,
       hasState: true,
       retention: this.retention,
-      machine: { bookkeeping: { gcThreshold: v(0) }, sessions: { size: 0, threshold: at(1e6) } },
+      machine: { bookkeeping: { gcThreshold: v(0), open: [] }, sessions: { size: 0, threshold: at(1e6) } },
       proposals: { offer: (proposal: Proposal) => this.#apply(proposal) },
     }
     readonly #advancer = new ThresholdAdvancer({
@@ -40,7 +40,7 @@ describe('the GC threshold', () => {
     #apply(proposal: Proposal): boolean {
       const command: Command = proposal.make(at(this.minute))
       if (command.kind !== 'gcThreshold') throw new Error(`an unexpected ${command.kind}`)
-      this.replica.machine.bookkeeping = { gcThreshold: command.threshold }
+      this.replica.machine.bookkeeping = { gcThreshold: command.threshold, open: [] }
       this.thresholds.push(Math.round((100 * command.threshold) / at(1)) / 100)
       proposal.settle({ kind: 'done', version: command.version })
       return true

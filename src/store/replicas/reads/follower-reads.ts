@@ -30,8 +30,8 @@ export interface FollowerReadsDeps {
  * Queues follower reads and stale reads, which any replica can serve once it has applied the version that they need.
  *
  * A replica's `clock` is the version (timestamp) of its last applied entry. Versions strictly increase along a Raft
- * log, so a replica whose clock has reached T has every write up to T. The clock of an idle range does not move, so the
- * leader is asked to append an empty entry.
+ * log, so a replica whose clock has reached T has every write up to T, or a lock in its place. The clock of an idle
+ * range does not move, so the leader is asked to append an empty entry.
  */
 export class FollowerReads {
   readonly #deps: FollowerReadsDeps

@@ -87,9 +87,9 @@ interface IncomingSnapshot {
  *
  * An incremental snapshot is used if the replica has a state and the sender still has everything written since. Its
  * records are added to the live state. No read sees them yet, because their versions are above the replica's `clock`
- * (the version of its last applied entry), or their keys are still locked there.
- * The transfer is aborted if the replica overtakes it by applying its own log:
- * applied versions can be garbage collected, and a late chunk could then resurrect deleted data.
+ * (the version of its last applied entry), or their keys are still locked there. The transfer is aborted if the
+ * replica overtakes it by applying its own log: applied versions can be garbage collected, and a late chunk could then
+ * resurrect deleted data.
  *
  * A full snapshot is written under a new storage id (a LevelDB key prefix), beside the current state. A partial one is
  * therefore harmless, and the next transfer can resume it.
@@ -232,9 +232,9 @@ export class SnapshotReceiver {
     const { bookkeeping } = offer
     if (!replica.hasState || replica.range === META_RANGE || this.#deps.buggify('whole snapshot')) return null
     const progress = { upTo: replica.clock, after: null }
-    const isSame = replica.descriptor.generation === bookkeeping.descriptor.generation
+    if (replica.descriptor.generation !== bookkeeping.descriptor.generation) return null
     const oldestLock = replica.machine.transactions.oldestWriteLock()
-    if (!isSame || !canResumeFrom(progress, bookkeeping, oldestLock)) return null
+    if (!canResumeFrom(progress, bookkeeping, oldestLock)) return null
     const { storages, stateEpoch, machine } = replica
     const { digest } = machine.bookkeeping
     const digests = { upTo: digest, withNext: digest }

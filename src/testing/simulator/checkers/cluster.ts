@@ -142,7 +142,7 @@ export class ClusterCheckers {
     this.#moves.onApplied(descriptor, applied)
     this.#sessions.onApplied({ range, index }, applied.changeLog)
     this.#tables.onApplied({ range, index }, applied)
-    this.#writeAhead.onApplied({ range, index, term }, applied.records)
+    this.#writeAhead.onApplied(state, applied.records)
     this.records.onApplied(range, applied, digest)
     if (applied.split !== null) this.durability.onSplit(descriptor, applied.split.bookkeeping.descriptor)
   }

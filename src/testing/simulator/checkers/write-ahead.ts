@@ -12,6 +12,8 @@ interface EntryId {
   readonly range: RangeId
   readonly index: LogIndex
   readonly term: Term
+  /** The entry's timestamp. It is above the versions of the records that a transaction was resolved to. */
+  readonly clock?: Version
 }
 
 type CheckedReplica = Pick<Replica, 'range' | 'applied' | 'appliedTerm' | 'clock' | 'descriptor' | 'storages'>
@@ -46,10 +48,11 @@ export class WriteAheadChecker {
       const { key, version } = decodeRecordKey(physical)
       const replica = replicas.find((each) => isStateOf(each, storage, key))
       // Skip the records of an incoming snapshot, which do not come from this node's WAL. A full snapshot is written
-      // under a storage id (key prefix) that no replica uses yet, and an incremental one above the replica's applied
-      // version.
-      if (replica === undefined || version > replica.clock) continue
-      const { range, index, term } = this.#writers.get(key)?.get(version) ?? entryBeingApplied(replica)
+      // under a storage id (key prefix) that no replica uses yet, and an incremental one comes from entries that
+      // the replica has not applied.
+      const writer = this.#writers.get(key)?.get(version)
+      if (replica === undefined || (writer?.clock ?? version) > replica.clock) continue
+      const { range, index, term } = writer ?? entryBeingApplied(replica)
       this.#violations.require(
         this.#logs.isDurable(node, range, { index, term }),
         () =>
