@@ -15,6 +15,7 @@ const COMMANDS: Readonly<Record<string, Record<string, CommandLoader>>> = {
     increment: async () => (await import('./commands/increment.js')).incrementCommand,
     scan: async () => (await import('./commands/scan.js')).scanCommand,
     watch: async () => (await import('./commands/watch.js')).watchCommand,
+    lock: async () => (await import('./commands/lock.js')).lockCommand,
     import: async () => (await import('./commands/import.js')).importCommand,
     export: async () => (await import('./commands/export.js')).exportCommand,
   },

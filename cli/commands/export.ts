@@ -25,6 +25,7 @@ export function exportCommand(context: Context): Command {
 Each line is {"key":…,"value":…,"codec":…}. Tuples are arrays, bytes are {"$bytes":"base64"}, and large
 integers are {"$bigint":"…"}. If JSON cannot represent a value exactly, the line has "bytes" in
 base64 instead of "value", so an import restores every byte. The internal rows of apps are included.
+A key with a TTL has "expiresAt", in milliseconds since the Unix epoch, which an import keeps.
 
 Different ranges are read at different times. For a consistent snapshot of the whole cluster, use
 "holdfast backup create".`,

@@ -6,6 +6,7 @@
 
 export type { Duration } from '../common/base/duration.js'
 export type { LeveledLogger } from '../common/base/logger.js'
+export type { Schema } from '../common/base/schema.js'
 export { toMermaid, toSvg } from './console/drawing.js'
 export { consumer } from './consumer/consumer.js'
 export type {
@@ -21,7 +22,6 @@ export { type AppConfig, defineApp } from './deploy/define-app.js'
 export { entity } from './entity/definition.js'
 export { RejectedError } from './entity/outcome.js'
 export { applyPatch, type Patch, type PatchOperation } from './entity/patch.js'
-export type { Schema } from './entity/schema.js'
 export type {
   Context,
   Entity,

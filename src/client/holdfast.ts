@@ -18,6 +18,9 @@ import { encodeKey, type KeyInput } from './data/keys.js'
 import { isCodec, unknownCodec } from './data/values.js'
 import { checkOf, incrementWrite, putWrite } from './data/writes.js'
 import { RawConditionError } from './errors.js'
+import { tryLock, waitForLock } from './locks/acquire.js'
+import { ElectionClient } from './locks/election.js'
+import type { Election, Lock, LockOptions } from './locks/types.js'
 import { checkOptions } from './options.js'
 import type { RecoveryPlan, RecoveryReport } from './recovery/types.js'
 import { deleteRange } from './scans/delete-range.js'
@@ -174,6 +177,11 @@ export class HoldfastClient implements Holdfast {
     this.auth = new AuthClient(core, authPort)
   }
 
+  /** Gives the layers of this package, such as tables, the low-level client behind `db`. */
+  static coreOf(db: unknown): ClientCore | undefined {
+    return db instanceof HoldfastClient ? db.#core : undefined
+  }
+
   put(key: KeyInput, value: unknown, options: PutOptions = {}): Promise<{ version: number }> {
     return rejectOnThrow(() => {
       checkOptions('put', options)
@@ -289,6 +297,18 @@ export class HoldfastClient implements Holdfast {
     checkOptions('transaction', options)
     expectArgument('attempts', options.attempts, 'a positive integer or undefined')
     return new TransactionRunner(this.#core, run, { ...options, codec: this.#codec }).run()
+  }
+
+  async lock(key: KeyInput, options: LockOptions = {}): Promise<Lock> {
+    return waitForLock(this.#core, encodeKey(key), options)
+  }
+
+  async tryLock(key: KeyInput, options: LockOptions = {}): Promise<Lock | undefined> {
+    return tryLock(this.#core, encodeKey(key), options)
+  }
+
+  election<T = unknown>(key: KeyInput): Election<T> {
+    return new ElectionClient(this.#core, encodeKey(key))
   }
 
   async close(): Promise<void> {

@@ -3,6 +3,7 @@ import { durationMs } from '../common/base/duration.js'
 import { HoldfastError } from '../common/base/errors.js'
 import { limits } from '../common/base/limits.js'
 import type { RawOptions } from './data/entries.js'
+import type { LockOptions } from './locks/types.js'
 import type { SpanOptions } from './scans/spans.js'
 import type { ScanQuery } from './scans/types.js'
 import type { TransactionOptions, TransactionWriteOptions } from './transactions/types.js'
@@ -56,6 +57,7 @@ const known = {
     signal: 'any',
   } satisfies Names<ConnectOptions>,
   call: calls,
+  lock: { ...calls, ttl: 'strict' } satisfies Names<LockOptions>,
   placement: { ...calls, dryRun: 'any' } satisfies Names<PlacementOptions>,
   read: reads,
   scan: { ...reads, ...query } satisfies Names<ScanOptions>,

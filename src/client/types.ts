@@ -12,6 +12,7 @@ import type { ConsistencyOptions } from './data/consistency.js'
 import type { Entry, RawOptions } from './data/entries.js'
 import type { DecodedKey, KeyInput } from './data/keys.js'
 import type { TtlOptions } from './data/ttl.js'
+import type { Election, Lock, LockOptions } from './locks/types.js'
 import type { RecoveryPlan, RecoveryReport } from './recovery/types.js'
 import type { SpanOptions } from './scans/spans.js'
 import type { EntryPage, ScanQuery } from './scans/types.js'
@@ -599,6 +600,34 @@ export interface Holdfast {
    * ```
    */
   transaction<T>(run: (tx: Transaction) => T | Promise<T>, options?: TransactionOptions): Promise<T>
+  /**
+   * Acquires the lock stored under `key`, and renews it until it is released. It waits for the current holder, and
+   * through outages. Locks are not reentrant, and waiters are served in no particular order.
+   *
+   * @throws HoldfastError `DEADLINE_EXCEEDED` after `timeout`. `INVALID_ARGUMENT` if the key holds other data.
+   * @example
+   * ```ts
+   * const lock = await db.lock(['lock', 'report'])
+   * try {
+   *   await db.batch([lock.guard, { put: 'report', value: 'done' }])
+   * } finally {
+   *   await lock.release()
+   * }
+   * ```
+   */
+  lock(key: KeyInput, options?: LockOptions): Promise<Lock>
+  /** Like `lock`, but returns undefined instead of waiting if the key is taken. */
+  tryLock(key: KeyInput, options?: LockOptions): Promise<Lock | undefined>
+  /**
+   * Returns the leader election stored under `key`. This call sends no request.
+   *
+   * @example
+   * ```ts
+   * const leadership = await db.election<string>(['leader', 'mailer']).campaign('10.0.0.7:8080')
+   * leadership.signal.addEventListener('abort', () => console.log('no longer the leader'))
+   * ```
+   */
+  election<T = unknown>(key: KeyInput): Election<T>
   /** Cluster administration: status, ranges, placement and recovery. */
   readonly cluster: ClusterApi
   /** Users, roles and tokens. */

@@ -9,6 +9,7 @@ const ENTRIES = [
   { name: 'holdfast', folder: 'client', includeUnexported: true },
   { name: 'holdfast-app', folder: 'app', includeUnexported: false },
   { name: 'holdfast-server', folder: 'server', includeUnexported: true },
+  { name: 'holdfast-tables', folder: 'client/tables', includeUnexported: false },
   { name: 'holdfast-testing', folder: 'testing', includeUnexported: false },
 ]
 const update = process.argv.includes('--update')

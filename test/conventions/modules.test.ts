@@ -84,7 +84,13 @@ describe('imports between folders', () => {
   })
 })
 
-const ENTRY_POINTS = ['src/app/index.ts', 'src/client/index.ts', 'src/server/index.ts', 'src/testing/index.ts']
+const ENTRY_POINTS = [
+  'src/app/index.ts',
+  'src/client/index.ts',
+  'src/client/tables/index.ts',
+  'src/server/index.ts',
+  'src/testing/index.ts',
+]
 /** The other programs in bench measure single folders from the inside. */
 const BLACK_BOX_PROGRAMS = ['bench/main.ts', 'bench/cluster/demo.ts', 'bench/cluster/failover.ts']
 

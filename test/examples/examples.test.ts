@@ -56,6 +56,8 @@ describe('the examples', () => {
   it.each([
     ['first', ["[ 'user', 42, 'cart' ] { items: [ 'book' ] }", 'hello 1']],
     ['conditions', ['order 1']],
+    ['locks', ['expires in 30 minutes', 'allowed', 'the leader is 10.0.0.7:8080', 'no longer the leader']],
+    ['tables', ['refused by byEmail', '31', 'ann@example.com']],
     ['transactions', ['ann has 70', 'the total is 100', "[ 'account', 'bob' ] null", 'deleted 2 accounts']],
     ['entities/first', ['2', 'NOT_POSITIVE', '2']],
     ['entities/watching', ["1 [ [ 'added', 5 ] ]", '1 5', '2 6', '{ revision: 1, state: { count: 5 } }']],

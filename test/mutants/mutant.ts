@@ -5,6 +5,8 @@ import type { SuiteName } from '../sim/entities/seeds.js'
 /** Maps the files that a patch changes to the simulation that runs them. The first match wins. */
 const SIMULATIONS = [
   ['transactions', /^\+{3} b\/src\/(client|store)\/.*\btransactions\b/m],
+  ['ttl', /^\+{3} b\/src\/(client\/locks|store\/.*\bttl|server\/backup\/chunks)\b/m],
+  ['tables', /^\+{3} b\/src\/client\/tables\b/m],
   ['serverless', /^\+{3} b\/src\/app\/(deploy|runner|schedule|host\/routing\/waker)\b/m],
   ['workflows', /^\+{3} b\/src\/app\/(workflow|consumer|host\/runs|host\/consumers|entity\/shard-summary)\b/m],
   ['entities', /^\+{3} b\/src\/app\//m],

@@ -32,6 +32,7 @@ export const SLOW = [
   'test/app/runner/processes.test.ts',
   'test/cli/backup-process.test.ts',
   'test/cli/dev-process.test.ts',
+  'test/cli/lock-process.test.ts',
   'test/cli/placement.test.ts',
   'test/cli/recover-process.test.ts',
   'test/cli/serverless-process.test.ts',

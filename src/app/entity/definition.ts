@@ -1,8 +1,8 @@
 import { expectArgument, expectOptions, formatArgument, invalidArgument } from '../../common/base/arguments.js'
 import { durationMs, parseDuration } from '../../common/base/duration.js'
 import { HoldfastError } from '../../common/base/errors.js'
+import { expectSchema, type Schema } from '../../common/base/schema.js'
 import { type Outcome, RejectedError } from './outcome.js'
-import { expectSchema, type Schema } from './schema.js'
 import type { Commands, Context, Entity, EntityBehavior, EntityModel, Reducers, Views } from './types.js'
 
 /** A user-supplied function (command, reducer, view, timer handler or migration) with its types erased. */

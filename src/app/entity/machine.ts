@@ -1,6 +1,7 @@
 import { formatArgument, invalidArgument } from '../../common/base/arguments.js'
 import { assert } from '../../common/base/assert.js'
 import { HoldfastError } from '../../common/base/errors.js'
+import { ValidationError } from '../../common/base/schema.js'
 import { HandlerContext } from './context.js'
 import { type EntityDefinition, handlerOf, type Listing, timerHandlerOf } from './definition.js'
 import { protectBuiltIns } from './isolation/built-ins.js'
@@ -23,7 +24,7 @@ import {
   type RowWrite,
   type Snapshot,
 } from './rows.js'
-import { ValidationError, validateArguments } from './schema.js'
+import { validateArguments } from './schema.js'
 import type { ListingChange } from './shard-summary.js'
 import { decode, decodeArguments, encode, encodeChecked, encodeStrictly, expectSynchronous } from './values.js'
 

@@ -1,6 +1,6 @@
 import type { Duration } from '../../common/base/duration.js'
+import type { Schema } from '../../common/base/schema.js'
 import type { RejectedError } from './outcome.js'
-import type { Schema } from './schema.js'
 
 /** `T`, read-only at every depth. */
 export type Immutable<T> = T extends Date | Uint8Array

@@ -1,5 +1,5 @@
 import type { AppVerb } from '../../common/access/permissions.js'
-import type { Schema } from '../entity/schema.js'
+import type { Schema } from '../../common/base/schema.js'
 import type { App } from '../host/types.js'
 import type { Access } from './access.js'
 import type { Exchange } from './exchange.js'

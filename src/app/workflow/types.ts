@@ -1,5 +1,5 @@
 import type { Duration } from '../../common/base/duration.js'
-import type { Schema } from '../entity/schema.js'
+import type { Schema } from '../../common/base/schema.js'
 import type { Entity } from '../entity/types.js'
 
 /** A task definition, whatever its arguments and result. */

@@ -1,7 +1,7 @@
 import type { Span } from '../../common/base/descriptor.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { formatKey } from '../../common/base/format-key.js'
-import type { Key } from '../../common/base/ids.js'
+import type { Key, Version } from '../../common/base/ids.js'
 import { contains, difference } from '../../common/base/span.js'
 import type { Codec } from '../../common/protocol/codecs.js'
 import type { Condition } from '../../common/protocol/conditions.js'
@@ -35,6 +35,15 @@ export interface TransactionAttemptDeps {
   callOptions(): CoreCallOptions
 }
 
+export interface TransactionHooks extends Pick<TransactionAttemptDeps, 'core' | 'callOptions'> {
+  /** Buffers writes of distinct keys: all of them, or none if it throws. */
+  buffer(writes: readonly Write[]): void
+  /** Runs a call that must end before the transaction's callback returns. */
+  track<T>(call: () => Promise<T>): Promise<T>
+  /** Makes the commit a conflict unless its version is below the bound, which is computed just before the commit. */
+  commitBefore(bound: () => Promise<Version>): void
+}
+
 /** The `tx` of one call of a transaction's callback. It commits as a batch whose conditions validate its reads. */
 export class TransactionAttempt extends RowReader implements Transaction {
   readonly attempt: number
@@ -42,6 +51,7 @@ export class TransactionAttempt extends RowReader implements Transaction {
   readonly #deps: TransactionAttemptDeps
   readonly #writes: WriteBuffer
   readonly #guards: Condition[] = []
+  readonly #versionBounds: (() => Promise<Version>)[] = []
   #pendingCalls = 0
   #hasEnded = false
   #hasWritten = false
@@ -87,12 +97,23 @@ export class TransactionAttempt extends RowReader implements Transaction {
     this.#guards.push(...checkOf(guard, guard.codec ?? this.#deps.codec))
   }
 
+  /** What a layer on top of transactions, such as tables, needs beyond the public interface. */
+  get hooks(): TransactionHooks {
+    return {
+      core: this.#deps.core,
+      callOptions: this.#deps.callOptions,
+      buffer: (writes) => this.#buffer(writes),
+      track: (call) => awaitedLater(this.#track(call)),
+      commitBefore: (bound) => void this.#versionBounds.push(bound),
+    }
+  }
+
   /** @throws HoldfastError `CONFLICT` if the attempt certainly had no effect, and another one may succeed. */
   async commit(): Promise<void> {
     this.#hasEnded = true
     if (this.reads.failure !== null) throw this.reads.failure
     if (this.#pendingCalls > 0) {
-      const message = 'the callback of a transaction returned while a read or deleteRange was running; await it'
+      const message = 'the callback of a transaction returned while one of its calls was running; await it'
       throw new HoldfastError('INVALID_ARGUMENT', message)
     }
     const { core, priority, callOptions } = this.#deps
@@ -100,7 +121,8 @@ export class TransactionAttempt extends RowReader implements Transaction {
     // The reads showed one state that existed during this call, so on their own they need no commit.
     if (writes.length + this.#guards.length === 0) return
     const conditions = [...this.#guards, ...this.reads.conditions]
-    const transaction = { priority, prepare: null, participants: [], before: null }
+    const before = this.#versionBounds.length === 0 ? null : await this.#lowestVersionBound()
+    const transaction = { priority, prepare: null, participants: [], before }
     // An earlier write of this client may be waiting for this attempt's reservations, so the commit must not follow it.
     const call = { ...callOptions(), isUnordered: this.reads.isReserving }
     try {
@@ -157,6 +179,10 @@ export class TransactionAttempt extends RowReader implements Transaction {
     if (stale !== undefined) return conflictOn(formatKey(stale.key))
     await this.reads.revalidate()
     return decodeConditionError(error)
+  }
+
+  async #lowestVersionBound(): Promise<Version> {
+    return Math.min(...(await Promise.all(this.#versionBounds.map((bound) => bound())))) as Version
   }
 
   #buffer(writes: readonly Write[]): void {

@@ -6,6 +6,8 @@ export const suites = {
   entities: { seeds: upTo(80), program: new URL('./worker.js', import.meta.url) },
   workflows: { seeds: upTo(60), program: new URL('../workflows/worker.js', import.meta.url) },
   serverless: { seeds: upTo(60), program: new URL('../serverless/worker.js', import.meta.url) },
+  ttl: { seeds: upTo(30), program: new URL('../ttl/worker.js', import.meta.url) },
+  tables: { seeds: upTo(30), program: new URL('../tables/worker.js', import.meta.url) },
 }
 
 export type SuiteName = keyof typeof suites

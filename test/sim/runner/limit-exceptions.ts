@@ -16,7 +16,7 @@ export const limitExceptions: Readonly<Partial<Record<LimitName, string>>> = {
   nodeReplyBytesMax: `${CLIENT_STREAM}: test/server/grpc/load`,
   splitsWaitingMax: 'the simulator requests one split at a time: test/store/replicas/components',
   transfersWaitingMax: 'the simulator requests one leadership transfer at a time: test/store/replicas/leader-transfers',
-  deadlineBytesMax: 'TTLs have a simulation of their own: test/sim/ttl-and-tables',
+  deadlineBytesMax: 'TTLs have a simulation of their own: test/sim/ttl',
   openTransactionsMax: TRANSACTIONS,
   openTransactionBytesMax: TRANSACTIONS,
   lockWaitBytesMax: TRANSACTIONS,

@@ -26,6 +26,16 @@ export function spawnNodeGroup(
   return child.once('exit', () => child.stdio[4]?.destroy())
 }
 
+/** Like `spawnNodeGroup`, for any command line. The command shares the standard streams of this process. */
+export function spawnCommandGroup(command: readonly string[], env: NodeJS.ProcessEnv): ChildProcess {
+  const child = spawn('/bin/sh', ['-c', GUARDED, 'holdfast', ...command], {
+    env,
+    detached: true,
+    stdio: ['inherit', 'inherit', 'inherit', 'ignore', 'pipe'],
+  })
+  return child.once('exit', () => child.stdio[4]?.destroy())
+}
+
 /** Deletes a folder when this process ends, or earlier if the returned function is called. */
 export function removeOnExit(folder: string): () => Promise<void> {
   const script = `trap '' TERM INT HUP; read _; rm -rf -- "$1"`

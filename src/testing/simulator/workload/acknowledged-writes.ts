@@ -51,7 +51,12 @@ export class AcknowledgedWrites {
   #isStored(write: Write, version: Version): boolean {
     const record = this.#records.at(write.key, version)
     if (record === undefined) return false
-    if (write.kind === 'put') return isSameRecord(record, { ...write, version })
+    const { expiresAt } = record
+    if (write.kind === 'put')
+      return (
+        (expiresAt === undefined) === (write.ttlMs === undefined) &&
+        isSameRecord(record, { ...write, version, expiresAt })
+      )
     return (record.value === null) === (write.kind === 'delete')
   }
 

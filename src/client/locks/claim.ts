@@ -1,0 +1,105 @@
+import { type ErrorCode, HoldfastError } from '../../common/base/errors.js'
+import { formatKey } from '../../common/base/format-key.js'
+import type { Key, Version } from '../../common/base/ids.js'
+import { randomBelow } from '../../common/base/ports.js'
+import type { Condition } from '../../common/protocol/conditions.js'
+import type { Row } from '../../common/protocol/rows.js'
+import type { Put, Write } from '../../common/protocol/writes.js'
+import type { ClientCore, CoreCallOptions } from '../core.js'
+import { decodeOrBytes } from '../data/entries.js'
+import { decodeKey } from '../data/keys.js'
+import { decodeValue, encodeValue } from '../data/values.js'
+import { RawConditionError } from '../errors.js'
+import type { Guard } from '../transactions/types.js'
+
+const CODEC = 'msgpack'
+const TRANSIENT: readonly ErrorCode[] = ['UNAVAILABLE', 'DEADLINE_EXCEEDED', 'OVERLOADED', 'OUTCOME_UNKNOWN']
+/** The pause after a transient error. */
+export const RETRY_MS = 100
+
+/** What the key of a lock stores. `value` is that of an election's leader. */
+export interface LockRecord {
+  readonly holder: string
+  readonly value?: unknown
+}
+
+export interface LockRequest {
+  readonly key: Key
+  readonly ttlMs: number
+  readonly value: unknown
+}
+
+/**
+ * One attempt to hold a lock: a key with a TTL and a random holder id. Every write after the first is conditional on
+ * that id, so a holder that was paused can neither revive its lock nor release its successor's.
+ */
+export class Claim {
+  readonly key: Key
+  readonly ttlMs: number
+  /** When the last successful put was sent, on the monotonic clock. The TTL began no earlier. */
+  renewedAtMs = Number.NEGATIVE_INFINITY
+  readonly #core: ClientCore
+  readonly #put: Put
+  readonly #isHeld: Condition
+
+  constructor(core: ClientCore, { key, ttlMs, value }: LockRequest) {
+    this.#core = core
+    this.key = key
+    this.ttlMs = ttlMs
+    const holder = Array.from({ length: 24 }, () => randomBelow(core.random, 36).toString(36)).join('')
+    const record: LockRecord = value === undefined ? { holder } : { holder, value }
+    const stored = { key, codec: CODEC, value: encodeValue(record, CODEC) } as const
+    this.#put = { kind: 'put', ...stored, ttlMs }
+    this.#isHeld = { kind: 'value', ...stored }
+  }
+
+  get guard(): Guard {
+    return { check: decodeKey(this.key), ifValue: decodeValue(this.#put.value, CODEC), codec: CODEC }
+  }
+
+  get msUntilRenewal(): number {
+    return Math.max(0, this.renewedAtMs + this.ttlMs / 3 - this.#core.clock.monotonicMs())
+  }
+
+  /** Returns the fencing token, or null if the key is taken. */
+  acquire(call: CoreCallOptions): Promise<Version | null> {
+    return this.#putIf({ kind: 'absent', key: this.key }, call)
+  }
+
+  /** Returns false if the lock is lost. */
+  async renew(call: CoreCallOptions): Promise<boolean> {
+    return (await this.#putIf(this.#isHeld, call)) !== null
+  }
+
+  async release(): Promise<void> {
+    await this.#writeIf(this.#isHeld, { kind: 'delete', key: this.key }, {})
+  }
+
+  async #putIf(condition: Condition, call: CoreCallOptions): Promise<Version | null> {
+    const sentAtMs = this.#core.clock.monotonicMs()
+    const version = await this.#writeIf(condition, this.#put, call)
+    if (version !== null) this.renewedAtMs = sentAtMs
+    return version
+  }
+
+  async #writeIf(condition: Condition, write: Write, call: CoreCallOptions): Promise<Version | null> {
+    try {
+      return (await this.#core.write({ conditions: [condition], writes: [write], returnCurrent: false }, call)).version
+    } catch (error) {
+      if (error instanceof RawConditionError) return null
+      throw error
+    }
+  }
+}
+
+/** @throws HoldfastError `INVALID_ARGUMENT` if the row is ordinary data, which a waiter would wait for forever. */
+export function decodeLock(row: Row): LockRecord {
+  const record = decodeOrBytes(row).value as LockRecord | null
+  if (row.expiresAt !== undefined && typeof record?.holder === 'string') return record
+  const message = `the key ${formatKey(row.key)} holds a value that is not a lock; give the lock a key of its own`
+  throw new HoldfastError('INVALID_ARGUMENT', message)
+}
+
+export function isTransient(error: unknown): error is HoldfastError {
+  return error instanceof HoldfastError && TRANSIENT.includes(error.code)
+}

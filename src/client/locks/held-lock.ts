@@ -1,0 +1,66 @@
+import { type ErrorCode, HoldfastError } from '../../common/base/errors.js'
+import { formatKey } from '../../common/base/format-key.js'
+import type { ClientCore } from '../core.js'
+import type { Guard } from '../transactions/types.js'
+import { type Claim, isTransient, RETRY_MS } from './claim.js'
+import type { Lock } from './types.js'
+
+/** The holder gives up after this part of the TTL. The rest allows for clock drift, and for stopping its work. */
+const TRUSTED_TTL_FRACTION = 0.8
+
+/** Renews an acquired lock until it is released or lost. */
+export class HeldLock implements Lock {
+  readonly token: number
+  readonly guard: Guard
+  readonly #core: ClientCore
+  readonly #claim: Claim
+  readonly #ended = new AbortController()
+  #isReleased = false
+
+  constructor(core: ClientCore, claim: Claim, token: number) {
+    this.#core = core
+    this.#claim = claim
+    this.token = token
+    this.guard = claim.guard
+    this.#keepAlive().catch((error) => this.#ended.abort(error))
+  }
+
+  get signal(): AbortSignal {
+    return this.#ended.signal
+  }
+
+  async release(): Promise<void> {
+    this.#end('CANCELLED', 'was released')
+    if (this.#isReleased) return
+    await this.#claim.release()
+    this.#isReleased = true
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.release().catch(() => {})
+  }
+
+  async #keepAlive(): Promise<void> {
+    const { clock } = this.#core
+    const claim = this.#claim
+    const { signal } = this
+    while (!signal.aborted) {
+      const trustedMs = claim.renewedAtMs + claim.ttlMs * TRUSTED_TTL_FRACTION - clock.monotonicMs()
+      const cancel = clock.setTimer(Math.max(0, trustedMs), () =>
+        this.#end('DEADLINE_EXCEEDED', 'could not be renewed in time'),
+      )
+      try {
+        await this.#core.sleep(Math.max(RETRY_MS, claim.msUntilRenewal), signal)
+        if (!(await claim.renew({ signal }))) this.#end('CONDITION_FAILED', 'has expired or was deleted')
+      } catch (error) {
+        if (!isTransient(error)) throw error
+      } finally {
+        cancel()
+      }
+    }
+  }
+
+  #end(code: ErrorCode, what: string): void {
+    this.#ended.abort(new HoldfastError(code, `the lock ${formatKey(this.#claim.key)} ${what}`))
+  }
+}

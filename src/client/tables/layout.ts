@@ -1,0 +1,191 @@
+import { types } from 'node:util'
+import { expectArgument, expectOptions, invalidArgument } from '../../common/base/arguments.js'
+import { HoldfastError } from '../../common/base/errors.js'
+import { expectSchema, parsedValue, type Schema, type StandardResult } from '../../common/base/schema.js'
+import { encodeTuple, type TupleElement } from '../../common/base/tuple.js'
+import { encodeKey } from '../data/keys.js'
+import type { IndexDescriptor, TableDescriptor } from './descriptor.js'
+import { formatRowKey } from './errors.js'
+
+export type Tuple = readonly TupleElement[]
+export type AnyRow = Readonly<Record<string, unknown>>
+export type DefinedIndex = Pick<IndexDescriptor, 'name' | 'on' | 'unique'>
+
+export interface AnyDefinition {
+  readonly key: readonly string[]
+  readonly indexes?: Readonly<Record<string, { readonly on: readonly string[]; readonly unique?: boolean }>>
+  readonly schema?: Schema
+}
+
+/** Tables ignore the client's default codec, so that all writers compute the same index entries from a stored row. */
+export const CODEC = 'msgpack'
+const NAME = /^[A-Za-z][\w.-]{0,63}$/
+
+/**
+ * A validated table definition, and the mapping from its rows to keys. After `['$table', name]`, these are:
+ *
+ * - `'row', ...key`: a row.
+ * - `'index', id, ...fields, ...key`: an entry of an index, without a value.
+ * - `'index', id, ...fields`: an entry of a unique index. Its value is the row's key.
+ * - `'schema'`: the descriptor. The keys below it belong to a running migration.
+ */
+export class TableLayout {
+  readonly name: string
+  readonly key: readonly string[]
+  readonly indexes: readonly DefinedIndex[]
+  readonly prefix: Tuple
+  readonly descriptorKey: Tuple
+  readonly #schema: Schema | undefined
+
+  constructor(name: string, definition: AnyDefinition) {
+    expectName('the name of the table', name)
+    expectArgument('the definition', definition, 'an object')
+    const { key, indexes = {}, schema } = definition
+    // Some libraries' schemas are functions.
+    expectOptions(
+      { ...definition, schema: undefined },
+      { key: 'an array of strings', indexes: 'an object or undefined', schema: 'an object or undefined' },
+    )
+    expectSchema('schema', schema)
+    this.name = name
+    this.key = fieldList('key', key)
+    this.indexes = Object.entries(indexes).map(([name, index]) => {
+      expectName('the name of an index', name)
+      expectOptions(index, { on: 'an array of strings', unique: 'true or false or undefined' })
+      return { name, on: fieldList(`indexes.${name}.on`, index.on), unique: index.unique ?? false }
+    })
+    this.prefix = ['$table', name]
+    this.descriptorKey = [...this.prefix, 'schema']
+    this.#schema = schema
+  }
+
+  rowKey(key: Tuple): Tuple {
+    return [...this.prefix, 'row', ...key]
+  }
+
+  indexPrefix({ id }: IndexDescriptor): Tuple {
+    return [...this.prefix, 'index', id]
+  }
+
+  /** Validates a row that is about to be written, and returns what to store. */
+  parse(row: unknown): AnyRow {
+    const what = `a row of table ${this.name}`
+    expectNoPromise(what, row)
+    const result = this.#schema?.['~standard'].validate(row) ?? { value: row }
+    expectNoPromise(`the result of the schema of table ${this.name}`, result)
+    const parsed = parsedValue(what, result as StandardResult)
+    expectArgument(what, parsed, 'an object')
+    return parsed as AnyRow
+  }
+
+  keyOf(row: AnyRow): Tuple {
+    return keyValues(this.key, fieldsOf(row, this.key))
+  }
+
+  /**
+   * Returns the key of a row's entry in an index, or null if it has none. The result is an error if the row cannot be
+   * indexed, which is possible for a row that is older than the index.
+   */
+  entryKey(index: IndexDescriptor, row: AnyRow | undefined): Tuple | null | HoldfastError {
+    if (row === undefined) return null
+    const values = fieldsOf(row, index.on)
+    if (values.some((value) => value === null || value === undefined)) return null
+    const key = this.keyOf(row)
+    try {
+      const entry = [...this.indexPrefix(index), ...keyValues(index.on, values), ...(index.unique ? [] : key)]
+      encodeKey(entry)
+      return entry
+    } catch (error) {
+      if (!(error instanceof HoldfastError)) throw error
+      return new HoldfastError(
+        error.code,
+        `the row ${formatRowKey(key)} of table ${this.name} does not fit the index ${index.name}: ${error.message}`,
+      )
+    }
+  }
+
+  /** Checks that the table exists, and has the primary key of this definition. */
+  expectStored<Stored extends TableDescriptor>(stored: Stored | undefined): Stored {
+    if (stored === undefined)
+      throw new HoldfastError('INVALID_ARGUMENT', `table ${this.name} does not exist; call its migrate() first`)
+    if (isSameTuple(stored.key, this.key)) return stored
+    throw invalidArgument(
+      `the key of table ${this.name}`,
+      this.key,
+      `${JSON.stringify(stored.key)}, as when it was created; to change it, copy the rows to a new table`,
+    )
+  }
+
+  /** Returns the stored index of this name, unless it is being dropped. It must match its definition. */
+  findIndex(stored: TableDescriptor, { name, on, unique }: DefinedIndex): IndexDescriptor | undefined {
+    const index = stored.indexes.find((each) => each.name === name && each.state !== 'dropping')
+    if (index === undefined || (index.unique === unique && isSameTuple(index.on, on))) return index
+    const expected = `${JSON.stringify({ on: index.on, unique: index.unique })}, as when it was built; give the changed index a new name`
+    throw invalidArgument(`the index ${name} of table ${this.name}`, { on, unique }, expected)
+  }
+
+  readyIndex(stored: TableDescriptor, defined: DefinedIndex): IndexDescriptor {
+    const index = this.findIndex(stored, defined)
+    if (index?.state === 'ready') return index
+    const problem = index === undefined ? 'does not exist' : 'is not completely built'
+    throw new HoldfastError(
+      'INVALID_ARGUMENT',
+      `the index ${defined.name} of table ${this.name} ${problem}; await the table's migrate() first`,
+    )
+  }
+}
+
+/** Converts the values of `fields`, or with `isPrefix` those of the leading fields, to elements of a key. */
+export function keyValues(fields: readonly string[], values: unknown, { isPrefix = false } = {}): Tuple {
+  if (!Array.isArray(values) || values.length > fields.length || (values.length < fields.length && !isPrefix))
+    throw invalidArgument(
+      'the key',
+      values,
+      `an array with ${isPrefix ? 'leading' : 'the'} values of ${fields.join(', ')}`,
+    )
+  return Array.from(values, (value: unknown, at) => {
+    const element = types.isDate(value) ? value.getTime() : value
+    if (isKeyElement(element)) return element
+    throw invalidArgument(
+      `the field ${fields[at]}`,
+      value,
+      'a string, number, bigint, boolean, Date, Uint8Array or tuple',
+    )
+  })
+}
+
+export function isSameTuple(a: unknown, b: unknown): boolean {
+  return Array.isArray(a) && Array.isArray(b) && encodeTuple(a) === encodeTuple(b)
+}
+
+function isKeyElement(value: unknown): value is TupleElement {
+  try {
+    encodeTuple([value as TupleElement])
+    return value !== null
+  } catch {
+    return false
+  }
+}
+
+function fieldsOf(row: AnyRow, fields: readonly string[]): unknown[] {
+  return fields.map((field) => (Object.hasOwn(row, field) ? row[field] : undefined))
+}
+
+function expectName(what: string, name: unknown): void {
+  if (typeof name === 'string' && NAME.test(name)) return
+  throw invalidArgument(what, name, 'a letter, followed by up to 63 letters, digits, dots, dashes or underscores')
+}
+
+function fieldList(what: string, fields: readonly string[]): readonly string[] {
+  if (fields.length > 0 && new Set(fields).size === fields.length) return [...fields]
+  throw invalidArgument(what, fields, 'one or more different field names')
+}
+
+function expectNoPromise(what: string, value: unknown): void {
+  if (!types.isPromise(value)) return
+  value.catch(() => {})
+  throw new HoldfastError(
+    'INVALID_ARGUMENT',
+    `${what} is a promise; schemas and the callback of update() must be synchronous`,
+  )
+}

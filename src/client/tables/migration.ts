@@ -1,0 +1,193 @@
+import { type ErrorCode, HoldfastError } from '../../common/base/errors.js'
+import type { Version } from '../../common/base/ids.js'
+import { VERSION_TICKS_PER_MS } from '../../common/base/version.js'
+import type { TransactionAttempt } from '../transactions/attempt.js'
+import { BuildSuperseded, backfill, checkpointKey, expectBuilding, type MigrationDeps } from './backfill.js'
+import { type IndexDescriptor, LEASE, type TableDescriptor } from './descriptor.js'
+import { CODEC } from './layout.js'
+import { inChunks } from './reads.js'
+import type { MigrateOptions, MigrationProgress } from './types.js'
+
+/** The time that an announcement has to commit. Each further attempt gets as much again. */
+const ANNOUNCE_MS = 2_000
+const POLL_MS_MAX = 2_000
+/** These errors of a backfill are caused by the rows, so resuming it would fail again. */
+const DATA_ERRORS: readonly ErrorCode[] = ['CONDITION_FAILED', 'INVALID_ARGUMENT', 'TOO_LARGE']
+
+/**
+ * One call of `Table.migrate`. Each step is a transaction on stored state, so any later call can resume the work. The
+ * lock only keeps processes that start together from repeating it: concurrent migrations are safe.
+ */
+export class Migration {
+  readonly #deps: MigrationDeps
+  readonly #options: MigrateOptions
+  readonly #call: Pick<MigrateOptions, 'signal'>
+
+  constructor(deps: MigrationDeps, options: MigrateOptions) {
+    this.#deps = deps
+    this.#options = options
+    this.#call = { signal: options.signal }
+  }
+
+  async run(): Promise<void> {
+    const { db, layout } = this.#deps
+    const { drop = [] } = this.#options
+    const stored = await this.#readOrCreate()
+    const unwanted = stored.indexes.filter(({ name }) => drop.includes(name))
+    const kept = layout.indexes.filter(({ name }) => !unwanted.some((index) => index.name === name))
+    const states = kept.map((index) => layout.findIndex(stored, index)?.state)
+    if (unwanted.length === 0 && states.every((state) => state === 'ready')) return
+    const lock = await db.lock([...layout.descriptorKey, 'lock'], this.#call)
+    try {
+      await this.#drop(({ id }) => unwanted.some((index) => index.id === id))
+      await this.#buildMissing()
+    } finally {
+      await lock[Symbol.asyncDispose]()
+    }
+  }
+
+  /** A new table has no rows and no writers, so its indexes are ready at once. */
+  #readOrCreate(): Promise<TableDescriptor> {
+    const { db, layout } = this.#deps
+    return db.transaction(async (tx) => {
+      const stored = await tx.get<TableDescriptor>(layout.descriptorKey)
+      if (stored !== undefined) return layout.expectStored(stored)
+      const indexes = layout.indexes.map(
+        (index, at): IndexDescriptor => ({ ...index, id: at + 1, state: 'ready', from: 0, until: null }),
+      )
+      const created = { key: layout.key, indexes, nextIndexId: indexes.length + 1 }
+      tx.put(layout.descriptorKey, created, { codec: CODEC })
+      return created
+    }, this.#call)
+  }
+
+  async #buildMissing(): Promise<void> {
+    const { layout } = this.#deps
+    const announced = await this.#announce((stored, from) => {
+      const added = layout.indexes
+        .filter((index) => layout.findIndex(stored, index) === undefined)
+        .map(
+          (index, at): IndexDescriptor => ({
+            ...index,
+            id: stored.nextIndexId + at,
+            state: 'building',
+            from,
+            until: null,
+          }),
+        )
+      return { ...stored, indexes: [...stored.indexes, ...added], nextIndexId: stored.nextIndexId + added.length }
+    })
+    const building = layout.indexes
+      .map((index) => layout.findIndex(announced, index)!)
+      .filter(({ state }) => state === 'building')
+    try {
+      for (const index of building) await this.#build(index)
+    } catch (error) {
+      if (error instanceof BuildSuperseded) return this.#buildMissing()
+      if (error instanceof HoldfastError && DATA_ERRORS.includes(error.code))
+        await this.#drop(({ id, state }) => state === 'building' && building.some((index) => index.id === id))
+      throw error
+    }
+  }
+
+  async #build(index: IndexDescriptor): Promise<void> {
+    const { layout } = this.#deps
+    await this.#waitFor(index, index.from)
+    const rows = await backfill(this.#deps, index, this.#options)
+    await this.#update((stored, tx) => {
+      expectBuilding(layout, stored, index)
+      tx.delete(checkpointKey(layout, index))
+      // Resetting `from` keeps the index in force if the table is imported into a cluster with lower versions.
+      return {
+        ...stored,
+        indexes: stored.indexes.map((each) => (each.id === index.id ? { ...each, state: 'ready', from: 0 } : each)),
+      }
+    })
+    this.#report(index, 'ready', rows)
+  }
+
+  /** Drops the selected indexes, and finishes any drop that was interrupted. */
+  async #drop(isSelected: (index: IndexDescriptor) => boolean): Promise<void> {
+    const { indexes } = await this.#announce((stored, until) => ({
+      ...stored,
+      indexes: stored.indexes.map((index) =>
+        index.until === null && isSelected(index) ? { ...index, state: 'dropping', until } : index,
+      ),
+    }))
+    for (const index of indexes) {
+      if (index.until === null) continue
+      await this.#waitFor(index, index.until)
+      const rows = await this.#deleteEntries(index)
+      await this.#update((stored, tx) => {
+        tx.delete(checkpointKey(this.#deps.layout, index))
+        return { ...stored, indexes: stored.indexes.filter(({ id }) => id !== index.id) }
+      })
+      this.#report(index, 'dropped', rows)
+    }
+  }
+
+  /** The snapshot advances all ranges of the index past `until`, so that no writer can add an entry behind the scan. */
+  #deleteEntries(index: IndexDescriptor): Promise<number> {
+    const { db, core, layout } = this.#deps
+    const span = { prefix: layout.indexPrefix(index) }
+    return db.snapshot(
+      span,
+      async (snapshot) => {
+        let deleted = 0
+        for await (const chunk of inChunks(
+          snapshot.scan({ ...span, keysOnly: true }),
+          core.limits.batchOperationsMax,
+        )) {
+          if (chunk.length > 0)
+            await db.batch(
+              chunk.map(({ key }) => ({ delete: key })),
+              this.#call,
+            )
+          deleted += chunk.length
+          this.#report(index, 'dropping', deleted)
+        }
+        return deleted
+      },
+      this.#call,
+    )
+  }
+
+  /** Stores a change that takes effect at version `at`, which is beyond the lease of every cached descriptor. */
+  #announce(change: (stored: TableDescriptor, at: number) => TableDescriptor): Promise<TableDescriptor> {
+    return this.#update((stored, tx) => {
+      const before = (this.#deps.core.seen + tx.attempt * ANNOUNCE_MS * VERSION_TICKS_PER_MS) as Version
+      tx.hooks.commitBefore(async () => before)
+      return change(stored, before + LEASE)
+    })
+  }
+
+  #update(change: (stored: TableDescriptor, tx: TransactionAttempt) => TableDescriptor): Promise<TableDescriptor> {
+    const { db, layout } = this.#deps
+    return db.transaction(async (tx) => {
+      const changed = change(
+        layout.expectStored(await tx.get<TableDescriptor>(layout.descriptorKey)),
+        tx as TransactionAttempt,
+      )
+      tx.put(layout.descriptorKey, changed, { codec: CODEC })
+      return changed
+    }, this.#call)
+  }
+
+  /** Waits until this client has seen `version`. */
+  async #waitFor(index: IndexDescriptor, version: number): Promise<void> {
+    const { db, core, layout } = this.#deps
+    this.#report(index, 'waiting', 0)
+    while (core.seen < version) {
+      await core.sleep(
+        Math.min(POLL_MS_MAX, Math.ceil((version - core.seen) / VERSION_TICKS_PER_MS)),
+        this.#call.signal,
+      )
+      // Deleting a key that never exists stores nothing, but gets a current version.
+      await db.delete([...layout.descriptorKey, 'clock'], this.#call)
+    }
+  }
+
+  #report({ name }: IndexDescriptor, phase: MigrationProgress['phase'], rows: number): void {
+    this.#options.onProgress?.({ index: name, phase, rows })
+  }
+}

@@ -1,0 +1,119 @@
+import { expectOptions, invalidArgument } from '../../common/base/arguments.js'
+import type { Key } from '../../common/base/ids.js'
+import type { Entry } from '../data/entries.js'
+import { decodeKey } from '../data/keys.js'
+import { storedSpan } from '../scans/spans.js'
+import type { ScanQuery } from '../scans/types.js'
+import { awaitedLater } from '../transactions/row-reader.js'
+import type { Reader } from '../transactions/types.js'
+import type { IndexDescriptor } from './descriptor.js'
+import { type AnyRow, type DefinedIndex, isSameTuple, keyValues, type TableLayout, type Tuple } from './layout.js'
+import type { RowPage, RowQuery, UniqueIndex } from './types.js'
+
+export const PAGE_ROWS = 100
+/** Each row of an index counts towards the keys that a transaction may read. */
+const PAGE_ROWS_MAX = 500
+
+export type AnyQuery = RowQuery<readonly unknown[]>
+export type AnyIndex = UniqueIndex<AnyRow, readonly unknown[]>
+
+/** A table in one consistent state: that of a transaction or a snapshot. Null stands for the primary key. */
+export interface TableState {
+  readonly reader: Reader
+  /** Returns the stored index once it may be read. */
+  open(index: DefinedIndex | null): Promise<IndexDescriptor | null>
+  /** Checks, after a read, that writers were still maintaining the index. */
+  confirm?(index: IndexDescriptor): Promise<void>
+}
+
+/** Reads rows by the primary key (null) or by an index. */
+export class IndexReader implements AnyIndex {
+  readonly #layout: TableLayout
+  readonly #state: TableState
+  readonly #defined: DefinedIndex | null
+
+  constructor(layout: TableLayout, state: TableState, defined: DefinedIndex | null) {
+    this.#layout = layout
+    this.#state = state
+    this.#defined = defined
+  }
+
+  get(values: readonly unknown[]): Promise<AnyRow | undefined> {
+    return awaitedLater(this.#get(values))
+  }
+
+  scanPage(query: AnyQuery = {}): Promise<RowPage<AnyRow>> {
+    return awaitedLater(this.#scanPage(query))
+  }
+
+  async *scan(query: AnyQuery = {}): AsyncIterable<AnyRow> {
+    checkQuery(query)
+    const index = await this.#state.open(this.#defined)
+    const entries = this.#state.reader.scan(this.#scanOf(index, query))
+    for await (const chunk of inChunks(entries, PAGE_ROWS)) yield* await this.#rowsOf(index, chunk)
+  }
+
+  async #get(values: readonly unknown[]): Promise<AnyRow | undefined> {
+    const index = await this.#state.open(this.#defined)
+    if (index?.unique === false) throw invalidArgument('the index', index.name, 'a unique one for get(); use scan()')
+    const entry = await this.#state.reader.getEntry(this.#keyOf(index, values, { isPrefix: false }))
+    return (await this.#rowsOf(index, entry === undefined ? [] : [entry]))[0]
+  }
+
+  async #scanPage(query: AnyQuery): Promise<RowPage<AnyRow>> {
+    checkQuery(query)
+    const { limit = PAGE_ROWS } = query
+    if (limit > PAGE_ROWS_MAX) throw invalidArgument('limit', limit, `at most ${PAGE_ROWS_MAX} for a page`)
+    const index = await this.#state.open(this.#defined)
+    const { entries, cursor } = await this.#state.reader.scanPage({ ...this.#scanOf(index, query), limit })
+    return { rows: await this.#rowsOf(index, entries), cursor }
+  }
+
+  async #rowsOf(index: IndexDescriptor | null, entries: readonly Entry[]): Promise<AnyRow[]> {
+    if (index === null) return entries.map(({ value }) => value as AnyRow)
+    const layout = this.#layout
+    const keys = entries.map(({ key, value }) =>
+      index.unique ? (value as Tuple) : (key as Tuple).slice(-layout.key.length),
+    )
+    const rows = await this.#state.reader.getMany<AnyRow>(keys.map((key) => layout.rowKey(key)))
+    await this.#state.confirm?.(index)
+    // A transaction may itself have changed or deleted a row since its scan began.
+    return rows.filter((row, at): row is AnyRow => isSameTuple(layout.entryKey(index, row), entries[at]!.key))
+  }
+
+  #keyOf(index: IndexDescriptor | null, values: unknown, options: { isPrefix: boolean }): Tuple {
+    const layout = this.#layout
+    if (index === null) return layout.rowKey(keyValues(layout.key, values, options))
+    return [...layout.indexPrefix(index), ...keyValues(index.on, values, options)]
+  }
+
+  #scanOf(index: IndexDescriptor | null, { prefix = [], start = [], end, ...rest }: AnyQuery): ScanQuery {
+    const spanOf = (values: unknown) => storedSpan({ prefix: this.#keyOf(index, values, { isPrefix: true }) })
+    const within = spanOf(prefix)
+    const clamp = (key: Key): Key => (key < within.start ? within.start : key > within.end ? within.end : key)
+    const from = clamp(spanOf(start).start)
+    const to = end === undefined ? within.end : clamp(spanOf(end).start)
+    if (from > to) throw invalidArgument('start', start, 'values below end; for descending order use reverse')
+    return { ...rest, start: decodeKey(from), end: decodeKey(to) }
+  }
+}
+
+/** As for a scan of keys, an explicit undefined is refused where ignoring it would select more rows. */
+export function checkQuery(query: AnyQuery): void {
+  const bound = (name: string) => (name in Object(query) ? 'an array' : 'an array or undefined')
+  expectOptions(query?.cursor === null ? { ...query, cursor: undefined } : query, {
+    prefix: bound('prefix'),
+    start: bound('start'),
+    end: bound('end'),
+    reverse: 'true or false or undefined',
+    limit: 'limit' in Object(query) ? 'a positive integer' : 'a positive integer or undefined',
+    cursor: 'a string or undefined',
+  })
+}
+
+/** Groups items into arrays of `size`. The last one is shorter, and may be empty. */
+export async function* inChunks<T>(items: AsyncIterable<T>, size: number): AsyncGenerator<T[]> {
+  const chunk: T[] = []
+  for await (const item of items) if (chunk.push(item) === size) yield chunk.splice(0)
+  yield chunk
+}

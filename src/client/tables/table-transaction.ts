@@ -1,0 +1,154 @@
+import { expectArgument } from '../../common/base/arguments.js'
+import { HoldfastError } from '../../common/base/errors.js'
+import type { Version } from '../../common/base/ids.js'
+import type { Write } from '../../common/protocol/writes.js'
+import { encodeKey } from '../data/keys.js'
+import { decodeValue, encodeValue } from '../data/values.js'
+import { putWrite } from '../data/writes.js'
+import type { TransactionAttempt, TransactionHooks } from '../transactions/attempt.js'
+import { type IndexDescriptor, indexesInForce, nextPossibleChange } from './descriptor.js'
+import type { DescriptorCache } from './descriptor-cache.js'
+import { formatRowKey, UniqueViolationError } from './errors.js'
+import { indexWrites, type RowChange } from './index-writes.js'
+import {
+  type AnyRow,
+  CODEC,
+  type DefinedIndex,
+  isSameTuple,
+  keyValues,
+  type TableLayout,
+  type Tuple,
+} from './layout.js'
+import type { TableState } from './reads.js'
+
+/** The last table write of each attempt. Two definitions of one table share it. */
+const lastWrites = new WeakMap<TransactionAttempt, Promise<unknown>>()
+
+/** One table within one attempt of a transaction. */
+export class TableTransaction implements TableState {
+  readonly reader: TransactionAttempt
+  readonly #hooks: TransactionHooks
+  readonly #layout: TableLayout
+  readonly #descriptors: DescriptorCache
+  #indexes: Promise<readonly IndexDescriptor[]> | null = null
+
+  constructor(tx: TransactionAttempt, layout: TableLayout, descriptors: DescriptorCache) {
+    this.reader = tx
+    this.#hooks = tx.hooks
+    this.#layout = layout
+    this.#descriptors = descriptors
+  }
+
+  async open(defined: DefinedIndex | null): Promise<IndexDescriptor | null> {
+    await lastWrites.get(this.reader)
+    if (defined === null) return this.#descriptors.expectTable(this.#hooks.callOptions()).then(() => null)
+    const index = await this.#descriptors.readyIndex(defined, this.#hooks.callOptions())
+    // Validating this read at the commit means something only if the index is still maintained then.
+    if (!(await this.#maintainedIndexes()).some(({ id }) => id === index.id)) throw this.#conflict()
+    return index
+  }
+
+  async confirm(index: IndexDescriptor): Promise<void> {
+    const descriptor = await this.#descriptors.get(this.#hooks.callOptions())
+    if (!indexesInForce(descriptor, this.#hooks.core.seen).some(({ id }) => id === index.id)) throw this.#conflict()
+  }
+
+  put(row: unknown, { mustBeNew }: { mustBeNew: boolean }): Promise<void> {
+    return this.#hooks.track(() => {
+      const after = this.#storable(row)
+      const key = this.#layout.keyOf(after)
+      return this.#withRow(key, async (before) => {
+        if (mustBeNew && before !== undefined)
+          throw new UniqueViolationError({ table: this.#layout.name, index: null, key, existingKey: key })
+        await this.#write({ key, before, after })
+      })
+    })
+  }
+
+  update(values: unknown, change: (row: AnyRow) => unknown): Promise<AnyRow | undefined> {
+    return this.#hooks.track(() => {
+      expectArgument('the change', change, 'a function')
+      const key = keyValues(this.#layout.key, values)
+      return this.#withRow(key, async (before) => {
+        if (before === undefined) return undefined
+        // The callback gets a copy, because it may modify the row from which the old index entries are computed.
+        const after = this.#storable(change(copyOf(before)))
+        if (!isSameTuple(this.#layout.keyOf(after), key)) {
+          const message = `an update changed the key of the row ${formatRowKey(key)} of table ${this.#layout.name}; delete and insert it instead`
+          throw new HoldfastError('INVALID_ARGUMENT', message)
+        }
+        await this.#write({ key, before, after })
+        return after
+      })
+    })
+  }
+
+  delete(values: unknown): Promise<boolean> {
+    return this.#hooks.track(() => {
+      const key = keyValues(this.#layout.key, values)
+      return this.#withRow(key, async (before) => {
+        if (before !== undefined) await this.#write({ key, before, after: undefined })
+        return before !== undefined
+      })
+    })
+  }
+
+  #storable(row: unknown): AnyRow {
+    return copyOf(this.#layout.parse(row))
+  }
+
+  /** Runs writes one at a time. Otherwise two inserts in a `Promise.all` could both find a unique value free. */
+  #withRow<T>(key: Tuple, write: (stored: AnyRow | undefined) => Promise<T>): Promise<T> {
+    const read = () => this.reader.get<AnyRow>(this.#layout.rowKey(key))
+    // The first read only prefetches, so that concurrent writes share a round trip.
+    const result = Promise.all([lastWrites.get(this.reader), this.#maintainedIndexes(), read()])
+      .then(read)
+      .then(write)
+    lastWrites.set(this.reader, Promise.allSettled([lastWrites.get(this.reader), result]))
+    return result
+  }
+
+  async #write(change: RowChange): Promise<void> {
+    const indexes = await this.#maintainedIndexes()
+    const entries = await Promise.all(indexes.map((index) => indexWrites(this.reader, this.#layout, index, change)))
+    const key = this.#layout.rowKey(change.key)
+    const row: Write =
+      change.after === undefined ? { kind: 'delete', key: encodeKey(key) } : putWrite(key, change.after, {}, CODEC)
+    this.#hooks.buffer([row, ...entries.flat()])
+  }
+
+  /** The indexes in force when the attempt first needed them. It commits only at a version where they still are. */
+  #maintainedIndexes(): Promise<readonly IndexDescriptor[]> {
+    this.#indexes ??= this.#descriptors.get(this.#hooks.callOptions()).then((descriptor) => {
+      const indexes = indexesInForce(descriptor, this.#hooks.core.seen)
+      this.#hooks.commitBefore(() => this.#commitBound(indexes))
+      return indexes
+    })
+    return this.#indexes
+  }
+
+  async #commitBound(maintained: readonly IndexDescriptor[]): Promise<Version> {
+    const descriptor = await this.#descriptors.get(this.#hooks.callOptions())
+    const { seen } = this.#hooks.core
+    if (idsOf(indexesInForce(descriptor, seen)) !== idsOf(maintained)) throw this.#conflict()
+    return nextPossibleChange(descriptor, seen)
+  }
+
+  /** Ends the attempt like a stale read, even if the callback catches the error. */
+  #conflict(): HoldfastError {
+    this.reader.reads.failure ??= new HoldfastError(
+      'CONFLICT',
+      `the indexes of table ${this.#layout.name} have changed`,
+    )
+    return this.reader.reads.failure
+  }
+}
+
+function idsOf(indexes: readonly IndexDescriptor[]): string {
+  return indexes.map(({ id }) => id).join()
+}
+
+/** Returns the row as it would be read back. */
+function copyOf(row: AnyRow): AnyRow {
+  return decodeValue(encodeValue(row, CODEC), CODEC) as AnyRow
+}

@@ -1,0 +1,164 @@
+import { expectOptions, invalidArgument } from '../../common/base/arguments.js'
+import type { Schema } from '../../common/base/schema.js'
+import type { ClientCore } from '../core.js'
+import { HoldfastClient } from '../holdfast.js'
+import type { SpanOptions } from '../scans/spans.js'
+import { TransactionAttempt } from '../transactions/attempt.js'
+import type { Snapshot, Transaction, TransactionOptions } from '../transactions/types.js'
+import type { Holdfast } from '../types.js'
+import type { TableDescriptor } from './descriptor.js'
+import { DescriptorCache } from './descriptor-cache.js'
+import { type AnyDefinition, type AnyRow, type DefinedIndex, TableLayout } from './layout.js'
+import { Migration } from './migration.js'
+import { type AnyIndex, type AnyQuery, checkQuery, IndexReader, PAGE_ROWS, type TableState } from './reads.js'
+import { TableTransaction } from './table-transaction.js'
+import type { IndexDefinitions, KeyField, MigrateOptions, Table, TableDefinition } from './types.js'
+
+/**
+ * Defines a table whose row type is the output of its `schema`. Call {@link Table.migrate} before using it.
+ *
+ * @throws HoldfastError `INVALID_ARGUMENT` if the name or the definition is malformed.
+ */
+export function table<
+  Row extends object,
+  const Key extends readonly KeyField<Row>[],
+  const Indexes extends IndexDefinitions<Row> = Record<never, never>,
+>(
+  name: string,
+  definition: TableDefinition<Row, Key, Indexes> & { readonly schema: Schema<Row> },
+): Table<Row, Key, Indexes>
+/**
+ * Defines a table with an explicit row type. The second call lets TypeScript infer the types of the key and indexes.
+ *
+ * @example
+ * ```ts
+ * const users = table<{ id: number; email: string }>()('users', {
+ *   key: ['id'],
+ *   indexes: { byEmail: { on: ['email'], unique: true } },
+ * })
+ * await users.migrate(db)
+ * await users.in(db).insert({ id: 7, email: 'ann@example.com' })
+ * const ann = await users.in(db).index.byEmail.get(['ann@example.com'])
+ * ```
+ */
+export function table<Row extends object>(): <
+  const Key extends readonly KeyField<Row>[],
+  const Indexes extends IndexDefinitions<Row> = Record<never, never>,
+>(
+  name: string,
+  definition: TableDefinition<Row, Key, Indexes>,
+) => Table<Row, Key, Indexes>
+export function table(...args: unknown[]): unknown {
+  const define = (name: unknown, definition: unknown) =>
+    new UntypedTable(new TableLayout(name as string, definition as AnyDefinition))
+  return args.length === 0 ? define : define(args[0], args[1])
+}
+
+/** Runs a call in the caller's transaction, or in a new one. */
+type Transact = <T>(call: (table: TableTransaction) => Promise<T>) => Promise<T>
+
+/** Implements `Table`. */
+class UntypedTable {
+  readonly name: string
+  readonly span: SpanOptions
+  readonly #layout: TableLayout
+  readonly #descriptors = new WeakMap<ClientCore, DescriptorCache>()
+
+  constructor(layout: TableLayout) {
+    this.name = layout.name
+    this.span = { prefix: layout.prefix }
+    this.#layout = layout
+  }
+
+  async migrate(db: Holdfast, options: MigrateOptions = {}): Promise<void> {
+    expectOptions(options, {
+      drop: 'an array of strings or undefined',
+      signal: 'an AbortSignal or undefined',
+      onProgress: 'a function or undefined',
+    })
+    const core = HoldfastClient.coreOf(db)
+    if (core === undefined) throw invalidArgument('the client', db, 'the result of connect()')
+    await new Migration({ db, core, layout: this.#layout }, options).run()
+    this.#descriptors.delete(core)
+  }
+
+  in(target: Holdfast | Transaction | Snapshot, options?: TransactionOptions) {
+    if (target instanceof HoldfastClient) {
+      const transact: Transact = (call) =>
+        target.transaction((tx) => call(this.#join(tx as TransactionAttempt)), options)
+      return { ...this.#reads((index) => readPerCall(this.#layout, index, transact)), ...writes(transact) }
+    }
+    if (options !== undefined) throw invalidArgument('the options', options, 'none in a transaction or snapshot')
+    if (target instanceof TransactionAttempt) {
+      const state = this.#join(target)
+      return {
+        ...this.#reads((index) => new IndexReader(this.#layout, state, index)),
+        ...writes((call) => call(state)),
+      }
+    }
+    if (typeof (target as Snapshot | undefined)?.version !== 'number')
+      throw invalidArgument(
+        'the argument of in()',
+        target,
+        'a client, transaction or snapshot from the same copy of holdfast',
+      )
+    const state = snapshotState(this.#layout, target as Snapshot)
+    return this.#reads((index) => new IndexReader(this.#layout, state, index))
+  }
+
+  #join(tx: TransactionAttempt): TableTransaction {
+    const { core } = tx.hooks
+    if (!this.#descriptors.has(core)) this.#descriptors.set(core, new DescriptorCache(core, this.#layout))
+    return new TableTransaction(tx, this.#layout, this.#descriptors.get(core)!)
+  }
+
+  #reads(readerOf: (index: DefinedIndex | null) => AnyIndex) {
+    const primary = readerOf(null)
+    return {
+      get: (key: readonly unknown[]) => primary.get(key),
+      scan: (query?: AnyQuery) => primary.scan(query),
+      scanPage: (query?: AnyQuery) => primary.scanPage(query),
+      index: Object.fromEntries(this.#layout.indexes.map((index) => [index.name, readerOf(index)])),
+    }
+  }
+}
+
+function writes(transact: Transact) {
+  return {
+    insert: (row: unknown) => transact((table) => table.put(row, { mustBeNew: true })),
+    put: (row: unknown) => transact((table) => table.put(row, { mustBeNew: false })),
+    update: (key: unknown, change: (row: AnyRow) => unknown) => transact((table) => table.update(key, change)),
+    delete: (key: unknown) => transact((table) => table.delete(key)),
+  }
+}
+
+/** Reads with one read-only transaction per get or page. */
+function readPerCall(layout: TableLayout, index: DefinedIndex | null, transact: Transact): AnyIndex {
+  const scanPage = (query?: AnyQuery) => transact((state) => new IndexReader(layout, state, index).scanPage(query))
+  return {
+    get: (values) => transact((state) => new IndexReader(layout, state, index).get(values)),
+    scanPage,
+    async *scan(query = {}) {
+      checkQuery(query)
+      let { cursor, limit: remaining = Number.POSITIVE_INFINITY } = query
+      do {
+        const page = await scanPage({ ...query, cursor, limit: Math.min(remaining, PAGE_ROWS) })
+        yield* page.rows
+        remaining -= page.rows.length
+        cursor = page.cursor
+      } while (cursor !== null && remaining > 0)
+    },
+  }
+}
+
+/** A snapshot contains the descriptor of its own version, so it needs no lease. */
+function snapshotState(layout: TableLayout, reader: Snapshot): TableState {
+  let stored: TableDescriptor | undefined
+  return {
+    reader,
+    async open(index) {
+      stored ??= layout.expectStored(await reader.get<TableDescriptor>(layout.descriptorKey))
+      return index && layout.readyIndex(stored, index)
+    },
+  }
+}

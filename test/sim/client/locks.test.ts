@@ -1,0 +1,116 @@
+import { describe, expect, it } from 'vitest'
+import { type SimulatedCluster, simulate } from '../../../src/testing/simulate.js'
+
+function simulated(body: (cluster: SimulatedCluster) => Promise<void>): () => Promise<void> {
+  return () => {
+    const cluster = simulate({ seed: 'locks', nodes: 1 })
+    return cluster.run(() => body(cluster))
+  }
+}
+
+describe('a lock', () => {
+  it(
+    'is renewed beyond its TTL, and passes to a waiter as soon as it is released',
+    simulated(async ({ db, clock }) => {
+      const first = await db.lock('l', { ttl: '1s' })
+      const waiting = db.lock('l')
+      await clock.sleep(3_500)
+      expect(await db.tryLock('l')).toBeUndefined()
+      expect(first.signal.aborted).toBe(false)
+      await db.batch([first.guard, { put: 'a', value: 1 }])
+      const releasedAtMs = clock.now()
+      await first.release()
+      expect((await waiting).token).toBeGreaterThan(first.token)
+      expect(clock.now() - releasedAtMs).toBeLessThan(100)
+      expect(first.signal.aborted).toBe(true)
+    }),
+  )
+
+  it(
+    'of a dead client is free after its TTL',
+    simulated(async (cluster) => {
+      const holder = cluster.client()
+      const { signal } = await holder.lock('l', { ttl: '2s' })
+      const startMs = cluster.clock.now()
+      await holder.close()
+      await cluster.db.lock('l')
+      expect(cluster.clock.now() - startMs).toSatisfy((ms: number) => ms > 1_900 && ms < 2_200)
+      expect(signal.aborted).toBe(true)
+    }),
+  )
+
+  it(
+    'that was lost cannot write, renew, or release its successor',
+    simulated(async ({ db, clock }) => {
+      const lost = await db.lock('l', { ttl: '1s' })
+      await db.delete('l')
+      const successor = await db.lock('l')
+      await expect(db.batch([lost.guard, { put: 'a', value: 1 }])).rejects.toMatchObject({ code: 'CONDITION_FAILED' })
+      await clock.sleep(400)
+      expect(lost.signal.reason.message).toContain('has expired or was deleted')
+      await lost.release()
+      await db.batch([successor.guard, { put: 'a', value: 2 }])
+    }),
+  )
+
+  it(
+    'warns its holder before it expires in an outage, which a waiter outlasts',
+    simulated(async (cluster) => {
+      const { signal, token } = await cluster.db.lock('l', { ttl: '2s' })
+      const waiting = cluster.client().lock('l', { ttl: '1s' })
+      cluster.crash(1)
+      await cluster.clock.sleep(1_650)
+      expect(signal.reason.message).toContain('could not be renewed in time')
+      await cluster.clock.sleep(12_000)
+      cluster.restart(1)
+      const next = await waiting
+      await cluster.clock.sleep(500)
+      expect(next.token).toBeGreaterThan(token)
+      expect(next.signal.aborted).toBe(false)
+    }),
+  )
+
+  it(
+    'is not left behind by a caller that gives up while its put is in flight',
+    simulated(async (cluster) => {
+      const { db, clock } = cluster
+      await db.get('l')
+      cluster.pause(1)
+      await expect(db.lock('l', { timeout: 100 })).rejects.toMatchObject({ code: 'DEADLINE_EXCEEDED' })
+      cluster.resume(1)
+      await clock.sleep(200)
+      expect(await cluster.client().tryLock('l')).toBeDefined()
+    }),
+  )
+
+  it(
+    'explains why it was not acquired',
+    simulated(async ({ db, clock }) => {
+      await db.lock('l')
+      await expect(db.lock('l', { timeout: '1s' })).rejects.toThrow('not acquired within 1s: it has another holder')
+      const stop = new AbortController()
+      clock.setTimer(100, () => stop.abort())
+      await expect(db.lock('l', { signal: stop.signal })).rejects.toMatchObject({ code: 'CANCELLED' })
+      await expect(db.lock('l', { ttl: 0 })).rejects.toThrow('ttl is 0; expected a duration from 1s to 1d')
+      await db.put('data', 1)
+      await expect(db.lock('data')).rejects.toThrow('holds a value that is not a lock')
+    }),
+  )
+})
+
+it(
+  'an election shows each leader once, however often it renews',
+  simulated(async ({ db, clock }) => {
+    const election = db.election<{ name: string }>(['leader'])
+    const observer = election.observe()[Symbol.asyncIterator]()
+    const observed = [await observer.next()]
+    const ann = await election.campaign({ name: 'Ann' }, { ttl: '1s' })
+    const bob = election.campaign({ name: 'Bob' })
+    await clock.sleep(2_000)
+    expect(await election.leader()).toEqual({ name: 'Ann' })
+    await ann.release()
+    await db.batch([(await bob).guard])
+    while (observed.length < 4) observed.push(await observer.next())
+    expect(observed.map(({ value }) => value?.name)).toEqual([undefined, 'Ann', undefined, 'Bob'])
+  }),
+)

@@ -1,0 +1,222 @@
+import { describe, expect, expectTypeOf, it } from 'vitest'
+import { z } from 'zod'
+import type { Holdfast } from '../../../src/client/index.js'
+import { type MigrationProgress, table, UniqueViolationError } from '../../../src/client/tables/index.js'
+import { type SimulatedCluster, simulate } from '../../../src/testing/simulate.js'
+
+const schema = z.object({
+  id: z.number(),
+  email: z.string().toLowerCase().nullish(),
+  city: z.string().optional(),
+  born: z.date().optional(),
+})
+type User = z.infer<typeof schema>
+
+const users = table('users', {
+  schema,
+  key: ['id'],
+  indexes: { byEmail: { on: ['email'], unique: true }, byCity: { on: ['city', 'born'] } },
+})
+/** The same table in an older release of the program. */
+const oldUsers = table<User>()('users', { key: ['id'] })
+
+function simulated(body: (cluster: SimulatedCluster) => Promise<void>): () => Promise<void> {
+  return () => {
+    const cluster = simulate({ seed: 'tables', nodes: 1 })
+    return cluster.run(() => body(cluster), { timeout: '5m' })
+  }
+}
+
+async function idsOf(rows: AsyncIterable<User>): Promise<number[]> {
+  const ids: number[] = []
+  for await (const { id } of rows) ids.push(id)
+  return ids
+}
+
+const countKeys = async (db: Holdfast, kind: string) =>
+  (await db.scanPage({ prefix: ['$table', 'users', kind], limit: 1_000 })).entries.length
+
+describe('a table', () => {
+  it(
+    'keeps its indexes in step with its rows, across ranges',
+    simulated(async ({ db }) => {
+      await db.cluster.split(['$table', 'users', 'row'])
+      await users.migrate(db)
+      const t = users.in(db)
+      await t.insert({ id: 1, email: 'ANN' })
+      await t.insert({ id: 2, email: null })
+      await t.put({ id: 3 })
+      expect(await t.index.byEmail.get(['ann'])).toEqual({ id: 1, email: 'ann' })
+      await expect(t.insert({ id: 1 })).rejects.toMatchObject({ index: null, code: 'CONDITION_FAILED' })
+      await expect(t.put({ id: 2, email: 'ann' })).rejects.toMatchObject({
+        index: 'byEmail',
+        key: [2],
+        existingKey: [1],
+      })
+      expect(await t.update([1], (row) => Object.assign(row, { email: 'anna' }))).toEqual({ id: 1, email: 'anna' })
+      await t.put({ id: 2, email: 'ann' })
+      expect([await t.delete([1]), await t.delete([1]), await t.update([1], (row) => row)]).toEqual([
+        true,
+        false,
+        undefined,
+      ])
+      expect(await idsOf(t.scan())).toEqual([2, 3])
+      expect(await countKeys(db, 'index')).toBe(1)
+      expectTypeOf(t.index.byEmail.get).parameter(0).toEqualTypeOf<readonly [string]>()
+      expectTypeOf(t.index.byCity).not.toHaveProperty('get')
+    }),
+  )
+
+  it(
+    'scans an index by prefix, bounds and pages, also in a snapshot',
+    simulated(async ({ db }) => {
+      await users.migrate(db)
+      for (const [id, city] of ['Pune', 'Oslo', 'Pune', 'Pune', 'Rome'].entries())
+        await users.in(db).insert({ id, city, born: new Date(10 - id) })
+      const { byCity } = users.in(db).index
+      expect(await idsOf(byCity.scan({ prefix: ['Pune'], start: ['Pune', new Date(8)] }))).toEqual([2, 0])
+      expect(await idsOf(byCity.scan({ end: ['Rome'], reverse: true, limit: 2 }))).toEqual([0, 2])
+      const { rows, cursor } = await byCity.scanPage({ prefix: ['Pune'], limit: 2 })
+      expect(rows).toMatchObject([{ id: 3 }, { id: 2 }])
+      expect(await byCity.scanPage({ prefix: ['Pune'], cursor })).toMatchObject({ rows: [{ id: 0 }], cursor: null })
+      await expect(byCity.scanPage({ prefix: ['Oslo'], cursor })).rejects.toThrow('cursor is')
+      await db.snapshot(users.span, async (snapshot) => {
+        await users.in(db).delete([1])
+        expect(await idsOf(users.in(snapshot).index.byCity.scan())).toEqual([1, 3, 2, 0, 4])
+      })
+    }),
+  )
+
+  it(
+    'refuses one of two concurrent inserts of a transaction, which then commits without a trace of it',
+    simulated(async ({ db }) => {
+      await users.migrate(db)
+      await db.transaction(async (tx) => {
+        const inserts = [1, 2].map((id) => users.in(tx).insert({ id, email: 'ann', city: 'Oslo', born: new Date(0) }))
+        expect(await idsOf(users.in(tx).index.byCity.scan())).toEqual([1])
+        await expect(inserts[1]).rejects.toBeInstanceOf(UniqueViolationError)
+      })
+      expect([await countKeys(db, 'row'), await countKeys(db, 'index')]).toEqual([1, 2])
+    }),
+  )
+
+  it(
+    'needs no retry after the client was idle, or for a transaction that outlasts the lease',
+    simulated(async ({ db, clock }) => {
+      await users.migrate(db)
+      await clock.sleep(12_000)
+      await users.in(db, { attempts: 1 }).insert({ id: 1 })
+      await db.transaction(
+        (tx) =>
+          users
+            .in(tx)
+            .insert({ id: 2 })
+            .then(() => clock.sleep(12_000)),
+        { attempts: 1 },
+      )
+      expect(await countKeys(db, 'row')).toBe(2)
+    }),
+  )
+
+  it(
+    'explains bad input, and writes nothing',
+    simulated(async ({ db }) => {
+      const t = users.in(db)
+      await expect(t.insert({ id: 1 })).rejects.toThrow('table users does not exist; call its migrate() first')
+      await users.migrate(db)
+      await t.insert({ id: 1 })
+      await expect(t.put({ id: 'x' } as never)).rejects.toThrow('a row of table users is invalid: id: ')
+      await expect(oldUsers.in(db).put({} as never)).rejects.toThrow('the field id is undefined')
+      await expect(t.put({ id: 2, email: 'x'.repeat(5_000) })).rejects.toThrow('does not fit the index byEmail')
+      await expect(t.get(1 as never)).rejects.toThrow('expected an array with the values of id')
+      await expect(t.scanPage({ prefix: undefined } as never)).rejects.toThrow('prefix is undefined')
+      await expect(t.update([1], () => ({ id: 2 }))).rejects.toThrow('changed the key')
+      await expect(t.update([1], (async () => ({ id: 1 })) as never)).rejects.toThrow('must be synchronous')
+      await expect(db.transaction((tx) => void users.in(tx).insert({ id: 2 }))).rejects.toThrow('await it')
+      await expect((await db.transaction((tx) => users.in(tx))).insert({ id: 2 })).rejects.toThrow('has ended')
+      await expect(table<User>()('users', { key: ['city'] }).migrate(db)).rejects.toThrow(
+        'copy the rows to a new table',
+      )
+      await expect(
+        table<User>()('users', { key: ['id'], indexes: { byEmail: { on: ['email'] } } }).migrate(db),
+      ).rejects.toThrow('a new name')
+      expect(await countKeys(db, 'row')).toBe(1)
+    }),
+  )
+})
+
+describe('a migration', () => {
+  it(
+    'reports progress, resumes after an interruption, and includes the writes of an old program',
+    simulated(async (cluster) => {
+      const { db } = cluster
+      const old = cluster.client()
+      await oldUsers.migrate(old)
+      await old.transaction((tx) =>
+        Promise.all(Array.from({ length: 150 }, (_, id) => oldUsers.in(tx).insert({ id, email: `u${id % 149}` }))),
+      )
+      const stop = new AbortController()
+      await expect(
+        users.migrate(db, { signal: stop.signal, onProgress: ({ rows }) => rows > 0 && stop.abort() }),
+      ).rejects.toMatchObject({ code: 'CANCELLED' })
+      await expect(users.in(db).index.byEmail.get(['u0'])).rejects.toThrow('is not completely built')
+      await oldUsers.in(old).put({ id: 5, email: 'changed' })
+      // This duplicate of row 0 has not been indexed, so deleting it must leave the entry alone.
+      await oldUsers.in(old).delete([149])
+      const progress: MigrationProgress[] = []
+      await Promise.all(
+        [0, 1].map(() => users.migrate(cluster.client(), { onProgress: (each) => progress.push(each) })),
+      )
+      expect(progress.filter(({ index }) => index === 'byEmail').map(({ phase, rows }) => `${phase} ${rows}`)).toEqual([
+        'waiting 0',
+        'building 149',
+        'ready 149',
+      ])
+      const ids = await idsOf(users.in(db).index.byEmail.scan())
+      expect([ids.length, ids[0], ids[1], await countKeys(db, 'index')]).toEqual([149, 5, 0, 149])
+    }),
+  )
+
+  it(
+    'retries a transaction that began before the index existed',
+    simulated(async (cluster) => {
+      const { db } = cluster
+      await oldUsers.migrate(db)
+      await cluster.client().transaction(async (tx) => {
+        await oldUsers.in(tx).insert({ id: 1, email: 'ann' })
+        await users.migrate(db)
+      })
+      expect(await users.in(db).index.byEmail.get(['ann'])).toMatchObject({ id: 1 })
+    }),
+  )
+
+  it(
+    'names both duplicates of a unique index, and leaves nothing behind',
+    simulated(async ({ db }) => {
+      await oldUsers.migrate(db)
+      await db.transaction((tx) =>
+        Promise.all(Array.from({ length: 102 }, (_, id) => oldUsers.in(tx).insert({ id, email: `u${id % 101}` }))),
+      )
+      await expect(users.migrate(db)).rejects.toThrow(
+        'the rows [0] and [101] of table users have the same values in the unique index byEmail',
+      )
+      await oldUsers.in(db).insert({ id: 200, email: 'u0' })
+      expect([await countKeys(db, 'index'), await countKeys(db, 'schema')]).toEqual([0, 1])
+    }),
+  )
+
+  it(
+    'drops an index only on request, and rebuilds it if it is still defined',
+    simulated(async ({ db }) => {
+      await users.migrate(db)
+      await oldUsers.migrate(db)
+      await oldUsers.in(db).insert({ id: 1, email: 'ann' })
+      expect(await db.deleteRange({ prefix: ['$table', 'users', 'index'] })).toEqual({ deleted: 1 })
+      await users.migrate(db, { drop: ['byEmail'] })
+      expect(await users.in(db).index.byEmail.get(['ann'])).toMatchObject({ id: 1 })
+      await oldUsers.migrate(db, { drop: ['byEmail', 'neverExisted'] })
+      await expect(users.in(db).index.byEmail.get(['ann'])).rejects.toThrow('does not exist')
+      expect(await countKeys(db, 'index')).toBe(0)
+    }),
+  )
+})

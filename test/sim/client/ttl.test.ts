@@ -1,0 +1,130 @@
+import { describe, expect, it, onTestFinished } from 'vitest'
+import { DATA_SPAN } from '../../../src/common/base/keyspace.js'
+import { LAST_VERSION, versionMs } from '../../../src/common/base/version.js'
+import { SimCluster, type SimClusterOptions } from '../../../src/testing/simulator/cluster.js'
+import { startRestoredCluster } from '../../../src/testing/simulator/restore.js'
+import { BackupWorkload } from '../../../src/testing/simulator/workload/backups.js'
+import { rawKey } from '../../../src/testing/simulator/workload/registers.js'
+
+async function start(options: Partial<SimClusterOptions> = {}) {
+  const cluster = new SimCluster({ seed: 'ttl', ...options })
+  await cluster.start()
+  onTestFinished(() => expect(cluster.violations).toEqual([]))
+  const { core } = cluster.clientCore()
+  return { cluster, db: cluster.client(), sleep: (ms: number) => core.sleep(ms) }
+}
+
+/** Looks at the simulator's model, because a get would itself delete an overdue key. */
+const storedKeys = ({ records }: SimCluster) => [...records.visible(DATA_SPAN, LAST_VERSION).keys()].sort()
+
+describe('a key with a TTL', () => {
+  it('shows its deadline to gets, scans and watchers, which then see its delete', async () => {
+    const { cluster, db } = await start()
+    await cluster.run(async () => {
+      const watch = db.watch({ prefix: 'a' })[Symbol.asyncIterator]()
+      await watch.next()
+      const { version } = await db.put('a', 1, { ttl: '2s' })
+      const expiresAt = versionMs(version as never) + 2_000
+      expect(await db.getEntry('a')).toMatchObject({ value: 1, expiresAt })
+      expect((await db.scanPage({ keysOnly: true })).entries).toMatchObject([{ expiresAt }])
+      expect((await watch.next()).value.changes).toMatchObject([{ expiresAt }])
+      const [deletion] = (await watch.next()).value.changes
+      expect(deletion).toMatchObject({ key: 'a', deleted: true })
+      expect(versionMs(deletion.version) - expiresAt).toSatisfy((lateMs: number) => lateMs >= 0 && lateMs <= 120)
+    })
+  })
+
+  it('gets a new expiry from each put, but not from an increment', async () => {
+    const { cluster, db, sleep } = await start()
+    await cluster.run(async () => {
+      await db.batch([
+        { put: 'kept', value: 1, ttl: '1s' },
+        { put: 'renewed', value: 1, ttl: '1s' },
+        { increment: 'count', by: 1, ttl: '1s' },
+        { increment: 'total', by: 1 },
+      ])
+      await db.put('kept', 2)
+      await db.put('renewed', 2, { ttl: '1h' })
+      await db.increment('count', 1, { ttl: '1h' })
+      await db.increment('total', 1, { ttl: 1 })
+      await sleep(1_500)
+    })
+    expect(storedKeys(cluster)).toEqual(['kept', 'renewed', 'total'].map(rawKey))
+  })
+
+  it('is gone for gets, conditions, increments and deletes from its deadline on', async () => {
+    const { cluster, db, sleep } = await start()
+    const afterDeadline = async <T>(call: () => Promise<T>): Promise<T> => {
+      await db.put('a', 5, { ttl: 3 })
+      await sleep(4)
+      return call()
+    }
+    await cluster.run(async () => {
+      for (let round = 0; round < 3; round++) {
+        expect(await afterDeadline(() => db.get('a'))).toBeUndefined()
+        expect(await afterDeadline(() => db.increment('a'))).toBe(1)
+        expect(await afterDeadline(() => db.delete('a'))).toMatchObject({ deleted: false })
+        await expect(afterDeadline(() => db.put('a', 6, { ifValue: 5 }))).rejects.toThrow('is absent')
+      }
+    })
+  })
+
+  it('expires after a split and a restart, even if the deadlines do not fit in memory', async () => {
+    const { cluster, db } = await start({ limits: { deadlineBytesMax: 1_000, scanRowsMax: 20 } })
+    await cluster.run(async () => {
+      await db.batch(Array.from({ length: 100 }, (_, n) => ({ put: `k${n}`, value: n, ttl: 5_000 + (n % 7) * 300 })))
+      await db.put('k55-kept', 1)
+      await db.cluster.split('k5')
+    })
+    for (const { id } of cluster.nodes) cluster.crash(id)
+    for (const { id } of cluster.nodes) cluster.restart(id)
+    await cluster.runFor(4_000)
+    expect(storedKeys(cluster)).toHaveLength(101)
+    await cluster.runFor(4_000)
+    expect(storedKeys(cluster)).toEqual([rawKey('k55-kept')])
+    expect(cluster.limitsHit.deadlineBytesMax).toBeGreaterThan(0)
+  })
+
+  it('shares the Raft entry of its delete with a thousand others', async () => {
+    const { cluster, db } = await start({ nodes: 1, limits: { scanReadBytesMax: 2 ** 22 } })
+    await cluster.run(() => db.batch(Array.from({ length: 1_000 }, (_, n) => ({ put: `k${n}`, value: n, ttl: 3_000 }))))
+    await cluster.runFor(2_500)
+    const before = cluster.entriesApplied
+    await cluster.runFor(1_000)
+    expect(storedKeys(cluster)).toEqual([])
+    expect(cluster.entriesApplied - before).toBe(1)
+  })
+
+  it('keeps its deadline in full and incremental backups, and expires in the restored cluster', async () => {
+    const { cluster, db } = await start()
+    const backups = new BackupWorkload(cluster, cluster.random)
+    for (const key of ['a', 'b'])
+      await cluster.run(() => db.put(key, 1, { ttl: '8s' }).then(() => backups.backup().snapshot()))
+    const entries = await cluster.run(() => db.scanPage())
+    const restored = await startRestoredCluster(cluster, backups, { version: null, seed: 2 })
+    expect(await restored.run(() => restored.client().scanPage())).toEqual(entries)
+    await restored.runFor(9_000)
+    expect(storedKeys(restored)).toEqual([])
+  })
+
+  it('is refused if the TTL is not a positive duration, and nothing of its batch is written', async () => {
+    const { cluster, db } = await start({ nodes: 1 })
+    for (const ttl of [0, -1, '0s', 'soon', Number.NaN, Number.POSITIVE_INFINITY, null, undefined] as number[]) {
+      await expect(db.put('a', 1, { ttl })).rejects.toThrow(/^ttl is /)
+      await expect(db.increment('a', 1, { ttl })).rejects.toThrow(/^ttl is /)
+      await expect(
+        db.batch([
+          { put: 'b', value: 1 },
+          { put: 'a', value: 1, ttl },
+        ]),
+      ).rejects.toThrow(/^ttl is /)
+    }
+    // The unary gRPC service forwards its writes like this.
+    const writes = [{ kind: 'increment', key: rawKey('a'), by: 1, codec: 'json', ttlMs: 0 }] as const
+    await expect(cluster.clientCore().core.write({ conditions: [], writes, returnCurrent: false })).rejects.toThrow(
+      'the TTL in milliseconds is 0',
+    )
+    await cluster.runFor(100)
+    expect(storedKeys(cluster)).toEqual([])
+  })
+})

@@ -1,0 +1,124 @@
+import { ok } from 'node:assert'
+import { decodeValue } from '../../../src/client/data/values.js'
+import { type CallOptions, ConditionFailedError, type Entry, type Holdfast } from '../../../src/client/index.js'
+import { versionMs } from '../../../src/common/base/version.js'
+import type { StateRecord } from '../../../src/store/kv/types.js'
+import { checkBackups } from '../../../src/testing/simulator/checkers/backups.js'
+import { BackupWorkload } from '../../../src/testing/simulator/workload/backups.js'
+import { rawKey } from '../../../src/testing/simulator/workload/registers.js'
+import type { Workload, World } from '../transactions/world.js'
+
+const HOT_KEYS = ['a/hot', 'b/hot', 'c/hot']
+/** Each value is the TTL with which it was written, or 0 for none. */
+const TTLS_MS = [0, 20, 100, 280, 1_000]
+/** After recovery, an overdue key must be deleted within this time. */
+const SWEEP_MS = 10_000
+
+/** Writes keys with TTLs, and never deletes one, so that every tombstone is an expiry. */
+export class ExpiringKeys implements Workload {
+  readonly #world: World
+  readonly #keys = new Set(HOT_KEYS)
+  readonly #backups: BackupWorkload | null
+
+  constructor(world: World) {
+    this.#world = world
+    this.#backups = world.random.chance(0.3) ? new BackupWorkload(world.cluster, world.random.fork('backups')) : null
+  }
+
+  run(): Promise<unknown> {
+    const steps = { put: this.#put, abandon: this.#abandon, renew: this.#renew }
+    const calls = this.#world.repeat(3, (caller) => {
+      const [name, step] = this.#world.random.pick(Object.entries(steps))
+      return caller.call(name, step.bind(this))
+    })
+    return Promise.all([calls.then(() => this.#backups?.stop()), this.#backups?.run()])
+  }
+
+  async #put(db: Holdfast, options: CallOptions): Promise<void> {
+    const ttl = this.#world.random.pick(TTLS_MS)
+    await db.batch(
+      this.#world.some(HOT_KEYS, 2).map((put) => ({ put, value: ttl, ...(ttl > 0 ? { ttl } : {}) })),
+      options,
+    )
+  }
+
+  /** Writes a key that nobody touches again, so that only a leader's own search can find it. */
+  async #abandon(db: Holdfast, options: CallOptions): Promise<void> {
+    const { random } = this.#world
+    const key = `${random.pick(['a', 'b', 'c'])}/${this.#world.next()}`
+    const ttl = random.pick([500, 3_000, 8_000])
+    this.#keys.add(key)
+    await db.put(key, ttl, { ...options, ttl })
+  }
+
+  /** Reads a key, and renews it at about its deadline. */
+  async #renew(db: Holdfast, options: CallOptions): Promise<void> {
+    const world = this.#world
+    const key = world.random.pick(HOT_KEYS)
+    const checkGet = this.#beginCall('a get')
+    const entry = await db.getEntry(key, options)
+    if (entry?.expiresAt === undefined) return
+    checkGet(entry)
+    await world.sleep(Math.max(0, Math.min(300, entry.expiresAt - this.#lowestLogTimeMs)))
+    await world.jitter()
+    const checkCondition = this.#beginCall('a condition')
+    try {
+      await db.put(key, 100, { ...options, ttl: 100, ifVersion: entry.version })
+      checkCondition(entry)
+    } catch (error) {
+      if (!(error instanceof ConditionFailedError)) throw error
+      world.count('late renewals')
+    }
+  }
+
+  /** Returns a check that the call did not see a key that was overdue for every node. A restart resets a node's time. */
+  #beginCall(what: string): (seen: Entry) => void {
+    const { nodes } = this.#world.cluster
+    const stores = nodes.map(({ store }) => store)
+    const startMs = this.#lowestLogTimeMs
+    return ({ key, expiresAt }) => {
+      if (nodes.some(({ store }, at) => store !== stores[at])) return
+      ok(expiresAt! > startMs, `${what} saw ${key}, ${startMs - expiresAt!} ms after its deadline`)
+    }
+  }
+
+  get #lowestLogTimeMs(): number {
+    return Math.min(...this.#world.cluster.nodes.flatMap(({ store }) => (store === null ? [] : [versionMs(store.now)])))
+  }
+
+  async check(): Promise<void> {
+    const { cluster, random } = this.#world
+    const nowMs = this.#lowestLogTimeMs
+    const recordsOf = (key: string) => cluster.records.recordsOf(rawKey(key))
+    const overdue = () => [...this.#keys].find((key) => (recordsOf(key).at(-1)?.expiresAt ?? nowMs) < nowMs)
+    for (let ms = 0; ms < SWEEP_MS && overdue() !== undefined; ms += 100) await this.#world.sleep(100)
+    ok(overdue() === undefined, `${overdue()} was not deleted within ${SWEEP_MS} ms of its deadline`)
+    for (const key of this.#keys) this.#checkRecords(key, recordsOf(key))
+    if (this.#backups === null) return
+    await this.#backups.backup().snapshot()
+    await checkBackups(this.#backups.store.snapshotRepository(), cluster.records, {
+      random,
+      report: (violation) => cluster.report(violation),
+    })
+  }
+
+  /** A version is never below the log time at which it was proposed. */
+  #checkRecords(key: string, records: readonly StateRecord[]): void {
+    for (const [at, { version, value, codec, expiresAt }] of records.entries()) {
+      if (value === null) {
+        const deadline = records[at - 1]!.expiresAt
+        ok(
+          deadline !== undefined && deadline <= versionMs(version),
+          `${key} expired at ${versionMs(version)}, but its deadline was ${deadline}`,
+        )
+        this.#world.count('expiries')
+      } else {
+        const ttl = decodeValue(value, codec) as number
+        ok(
+          ttl === 0 ? expiresAt === undefined : expiresAt! <= versionMs(version) + ttl,
+          `${key} got the deadline ${expiresAt} for a TTL of ${ttl} at ${versionMs(version)}`,
+        )
+      }
+    }
+  }
+}
