@@ -13,6 +13,8 @@ export interface Suite {
 export const scenarios: readonly Suite[] = [
   { file: 'test/sim/recovery/backup.test.ts' },
   { file: 'test/sim/client/watch.test.ts' },
+  { file: 'test/sim/client/spans.test.ts' },
+  { file: 'test/sim/client/transactions.test.ts' },
   { file: 'test/sim/client/basics.test.ts' },
   { file: 'test/sim/ranges/gc.test.ts' },
   { file: 'test/sim/disk-faults/cloned-disk.test.ts' },

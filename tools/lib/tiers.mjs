@@ -72,6 +72,7 @@ export const SLOW = [
   'test/app/workflow/isolation.test.ts',
   'test/examples/cards-faults.test.ts',
   'test/examples/shop-faults.test.ts',
+  'test/sim/client/transactions.test.ts',
   'test/sim/ranges/consistency-checks.test.ts',
   'test/sim/ranges/skipped-split.test.ts',
   'test/sim/replication/replacement.test.ts',

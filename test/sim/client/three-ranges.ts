@@ -4,7 +4,7 @@ import { limits } from '../../../src/common/base/limits.js'
 import { SimCluster, type SimClusterOptions } from '../../../src/testing/simulator/cluster.js'
 import { rawKey } from '../../../src/testing/simulator/workload/registers.js'
 
-interface Fixture {
+export interface Fixture {
   readonly cluster: SimCluster
   readonly db: Holdfast
   /** A second, independent client. */

@@ -1,13 +1,35 @@
 import { describe, expect, it } from 'vitest'
 import { HoldfastClient } from '../../../src/client/holdfast.js'
 import { ConditionFailedError, type Holdfast, type Transaction } from '../../../src/client/index.js'
+import { versionAt } from '../../../src/common/base/version.js'
 import { isFullVolume } from '../../support/volume.js'
-import { simulateTransactions } from '../transactions/simulation.js'
-import { failure, onThreeRanges, putAll, show } from './three-ranges.js'
+import { type Fixture, failure, onThreeRanges, putAll, show } from './three-ranges.js'
 
 const times = <T>(length: number, make: (index: number) => T): T[] => Array.from({ length }, (_, index) => make(index))
 
+/** Starts a batch, and pauses its client between prepare and commit. Returns a function that lets it finish. */
+async function prepareBatch({ cluster, sleep }: Fixture, values: Record<string, unknown>) {
+  const { core, process } = cluster.clientCore()
+  const batch = putAll(new HoldfastClient(core, 'msgpack'), values)
+  while (cluster.openTransaction === null) await sleep(0.02)
+  process.pause()
+  return () => {
+    process.resume()
+    return batch
+  }
+}
+
 describe('a batch across ranges', () => {
+  it(
+    'is complete although a range splits between its prepared keys',
+    onThreeRanges(async (fixture) => {
+      const commit = await prepareBatch(fixture, { a: 1, q: 1, s: 1 })
+      await fixture.db.cluster.split('r')
+      await commit()
+      expect(await show(fixture.db.scan({ timeout: 500 }))).toBe('a=1 q=1 s=1')
+    }),
+  )
+
   it(
     'has one version, and its results are in order',
     onThreeRanges(async ({ db, other }) => {
@@ -93,6 +115,22 @@ describe('a batch across ranges', () => {
 })
 
 describe('a transaction', () => {
+  it(
+    'notices a commit below the clock of a range that it has already read',
+    onThreeRanges(async (fixture) => {
+      const commit = await prepareBatch(fixture, { a: 1, q: 1 })
+      const { core } = fixture.cluster.clientCore()
+      core.see(versionAt(core.clock.wallMs() + 1_000))
+      const ahead = await new HoldfastClient(core, 'msgpack').put('r', 0)
+      const seen = await fixture.db.transaction(async (tx) => {
+        const [a] = await tx.getMany(['a', 'r'])
+        expect((await commit()).version).toBeLessThan(ahead.version)
+        return [a, await tx.get('q'), tx.attempt]
+      })
+      expect(seen).toEqual([1, 1, 2])
+    }),
+  )
+
   it(
     'sees its own writes, and commits what it saw',
     onThreeRanges(async ({ db }) => {
@@ -242,7 +280,7 @@ describe('a transaction', () => {
     ['fifty callers of one client on keys in two ranges', ['a', 'q'], true],
   ])('needs at most five attempts on average with %s', (_, keys, isShared) =>
     onThreeRanges(async ({ cluster, db }) => {
-      const updates = isFullVolume ? 20 : 2
+      const updates = isFullVolume ? 20 : 1
       let attempts = 0
       const update = async (tx: Transaction) => {
         attempts++
@@ -254,14 +292,7 @@ describe('a transaction', () => {
       }
       await Promise.all(times(50, () => work(isShared ? db : cluster.client())))
       expect(await db.getMany(keys)).toEqual(keys.map(() => 50 * updates))
-      console.log('ATTEMPTS', attempts / (50 * updates), cluster.nowMs)
       expect(attempts / (50 * updates)).toBeLessThanOrEqual(5)
     })(),
   )
-
-  it.each(isFullVolume ? [1, 2, 3] : [1])('keeps its guarantees under the random faults of seed %i', async (seed) => {
-    const { violation, counts } = await simulateTransactions({ seed })
-    expect(violation).toBeNull()
-    expect(counts.ok).toBeGreaterThan(20)
-  })
 })

@@ -23,13 +23,19 @@ const RECOVERY_MS = 120_000
 
 /** Seeds take the workloads in turn. Each starts on two ranges, which are split further during the run. */
 const WORKLOADS = [
-  { Workload: Bank, boundary: '13', splits: ['12', '14'] },
-  { Workload: Registers, boundary: '03', splits: ['01', '05'] },
-  { Workload: Lists, boundary: '08', splits: ['07', '09'] },
+  { Workload: Bank, boundary: '13', splits: ['11~', '13~'] },
+  { Workload: Registers, boundary: '03', splits: ['00~', '04~'] },
+  { Workload: Lists, boundary: '08', splits: ['06~', '08~'] },
 ]
 
+/** Most runs keep only some faults of the store's plan, because transactions race only while the cluster is available. */
 export function randomTransactionPlan(seed: number): { readonly store: FaultPlan } {
-  return { store: randomPlanOfKind('minute', seed, { untilMs: FAULTS_END_MS, ranges: 2, allowSmallSizeLimits: false }) }
+  const plan = randomPlanOfKind('minute', seed, { untilMs: FAULTS_END_MS, ranges: 2, allowSmallSizeLimits: false })
+  const random = new SeededRandom(seed).fork('kept faults')
+  const keptFraction = random.pick([0.05, 0.3, 1])
+  return {
+    store: { ...plan, faults: plan.faults.filter(({ kind }) => kind === 'placement' || random.chance(keptFraction)) },
+  }
 }
 
 /** Runs one workload of transactions under the faults of the store's simulation, beside a watcher and backups. */
@@ -85,7 +91,7 @@ function createWatcher({ cluster, random }: World): Watcher {
   return new Watcher({ ...cluster.clientCore(), ...deps, keys: KEYS })
 }
 
-/** Splits at `key`, if possible while a transaction is open. A fault may prevent it, or have split there already. */
+/** Splits at `key`, if possible while a transaction is open. A fault may prevent it. */
 async function split(world: World, key: string): Promise<void> {
   const db = world.cluster.client()
   await world.sleep(world.random.between(0, FAULTS_END_MS))
