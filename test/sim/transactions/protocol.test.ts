@@ -320,6 +320,7 @@ describe('an open transaction', () => {
       await s.restart(1, () => cluster.node(1).disk.db.hide(new SeededRandom(1), (key) => record.equals(key)))
       expect(await s.send(get(['x']), put('y', ''), get(['a']))).toBe('DATA_LOSS DATA_LOSS rows')
       expect(await cluster.run(() => cluster.client().cluster.discardLost(range))).toEqual({ transactions: 1 })
+      await cluster.runFor(100)
       expect(await s.values('x', 'y')).toEqual([null, 'kept'])
       expect(s.leader('x').replica.machine.bookkeeping.gcThreshold).toBeGreaterThan(clock)
     }),

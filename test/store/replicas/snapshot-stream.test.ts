@@ -480,9 +480,16 @@ function receiverFixture() {
   const disk = { isFull: false }
   const next = { urgency: 0, pauseMs: 0, writeBufferBytes: 0 }
   const throttle = throttleOf(() => nowMs, next)
+  const logged = {
+    timestamp: v(10),
+    previous: { version: v(0), digest: 0 },
+    outcomes: [],
+    changes: records.slice(0, 1),
+  }
   const fake = {
     range,
     id: learner,
+    machine: { transactions: new TransactionTable([]) },
     hasState: false,
     referencedStorages: [],
     applied: 0,
@@ -503,7 +510,8 @@ function receiverFixture() {
       dropStorage: (id, span) => void (span === undefined ? dropped.push(id) : droppedSpans.push(span)),
       hasChangeLogGap: () => false,
     },
-    decodeChunk: (bytes) => (bytes.length === 0 ? null : { records: records.slice(0, 1), changeLogs: [] }),
+    decodeChunk: (bytes) =>
+      bytes.length === 0 ? null : { records: logged.changes, changeLogs: [{ range, record: logged }] },
     rangeVersion: 1,
     recordDigest: ({ version }) => version,
     onDivergence: (of) => diverged.push(of),
