@@ -110,7 +110,10 @@ export class TableTransaction implements TableState {
 
   async #write(change: RowChange): Promise<void> {
     const indexes = await this.#maintainedIndexes()
-    const entries = await Promise.all(indexes.map((index) => indexWrites(this.reader, this.#layout, index, change)))
+    const checks = indexes.map((index) => indexWrites(this.reader, this.#layout, index, change))
+    // If one check fails, the caller may catch that and commit, so no read of another may still be running.
+    await Promise.allSettled(checks)
+    const entries = await Promise.all(checks)
     const key = this.#layout.rowKey(change.key)
     const row: Write =
       change.after === undefined ? { kind: 'delete', key: encodeKey(key) } : putWrite(key, change.after, {}, CODEC)
