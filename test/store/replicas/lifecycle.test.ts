@@ -22,6 +22,7 @@ const offer = {
     descriptor: { range, span: SPAN, replicas: [{ replica: 1, node: 1, role: 'voter' }] },
     clock: v(50),
     expiryThreshold: v(0),
+    open: [],
     rangeVersion: 1,
     lineage: null,
   },
@@ -42,7 +43,14 @@ interface FakeOptions {
 
 function bookkeepingOf({ range = 2, splitFrom, threshold = 10, clock = 50 }: FakeOptions) {
   const lineage = splitFrom === undefined ? null : { range: splitFrom, to: v(30), before: null }
-  return { descriptor: { range }, clock: v(clock), expiryThreshold: v(threshold), gcThreshold: v(threshold), lineage }
+  return {
+    descriptor: { range },
+    clock: v(clock),
+    expiryThreshold: v(threshold),
+    gcThreshold: v(threshold),
+    lineage,
+    open: [],
+  }
 }
 
 function replicaOf(options: FakeOptions = {}) {

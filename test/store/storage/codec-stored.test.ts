@@ -69,7 +69,7 @@ test('an unknown format, required flag or codec is rejected with a specific erro
   const { key, value } = stored(record)
   const edit = (at: number, byte: number): Buffer => withEdit(key, value, (body) => body.fill(byte, at, at + 1))
   expect(() => decodeRecordValue(key, edit(0, 2))).toThrow(/format 2/)
-  expect(() => decodeRecordValue(key, edit(1, 2))).toThrow(UnknownFormatError)
+  expect(() => decodeRecordValue(key, edit(1, 4))).toThrow(UnknownFormatError)
   expect(() => decodeRecordValue(key, edit(3, 77))).toThrow(/codec 77/)
 })
 

@@ -595,12 +595,12 @@ describe('the state store', () => {
   })
 
   test('calls fatal on a record of an unknown format, naming the flag', () => {
-    const unknown = Buffer.from('01020000cafe', 'hex')
+    const unknown = Buffer.from('01040000cafe', 'hex')
     store.write(batchOf('a', 1, 'x'), 0)
     steps.runAll()
     db.corruptRow = ({ key }) => withChecksum(key, unknown)
     store.fetch([{ storage, key: 'a', upTo: 9 as Version }], () => {})
-    expect(() => steps.runAll()).toThrow(/UnknownFormatError: a state record has required flags 0x2/)
+    expect(() => steps.runAll()).toThrow(/UnknownFormatError: a state record has required flags 0x4/)
   })
 
   test('calls fatal if the database cannot write, read or sync', () => {
