@@ -116,6 +116,20 @@ describe('a batch across ranges', () => {
 
 describe('a transaction', () => {
   it(
+    'has an unknown outcome if it is cancelled after its commit was sent',
+    onThreeRanges(async ({ db, sleep }) => {
+      await db.put('a', 0)
+      const cancel = new AbortController()
+      const committed = db.transaction((tx) => tx.increment('a'), { signal: cancel.signal })
+      await sleep(0.01)
+      cancel.abort()
+      await expect(committed).rejects.toMatchObject(failure('OUTCOME_UNKNOWN', 'may have been applied'))
+      await sleep(100)
+      expect(await db.get('a')).toBe(1)
+    }),
+  )
+
+  it(
     'notices a commit below the clock of a range that it has already read',
     onThreeRanges(async (fixture) => {
       const commit = await prepareBatch(fixture, { a: 1, q: 1 })
