@@ -80,12 +80,12 @@ describe('a node fails to start and says why', () => {
     const node = await fixture.node()
     await node.start()
     await node.stop()
-    await writeFile(join(node.directory, 'FORMAT'), 'holdfast 4\n')
+    await writeFile(join(node.directory, 'FORMAT'), 'holdfast 5\n')
     const before = await contents(node.directory)
     const { code, message } = await rejectionOf(node.start())
     expect(code).toBe('INVALID_ARGUMENT')
     expect(message).toContain(
-      `${node.directory} cannot be used: it has format 4, but this version of Holdfast reads only format 3`,
+      `${node.directory} cannot be used: it has format 5, but this version of Holdfast reads only format 4`,
     )
     expect(await contents(node.directory)).toEqual(before)
   })

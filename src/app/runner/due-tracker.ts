@@ -19,7 +19,7 @@ const LOST_HOST_MS = 86_400_000
  * therefore repeated after every host has gone, and periodically for hosts that the scaler does not know about.
  */
 export class DueTracker {
-  /** Null while it is unknown, which never means that the app is idle. */
+  /** The app's due work, or null while it is unknown. Callers must not treat null as an idle app. */
   due: Due | null = null
   /** The cluster time from which `maybeRead` reads again. */
   nextReadMs = 0

@@ -49,7 +49,7 @@ export class Membership {
     this.#report = report
   }
 
-  /** Whether the periodic heartbeat can be skipped for now, which keeps a cluster of sleeping apps nearly idle. */
+  /** Whether the next periodic heartbeat can be skipped, which keeps a cluster of sleeping apps nearly idle. */
   get maySkipHeartbeat(): boolean {
     const isIdle = this.#peers.length + this.#report().processes.length === 0
     return isIdle && this.nowMs() - this.#heartbeatMs < IDLE_HEARTBEAT_MS

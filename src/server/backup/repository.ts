@@ -17,11 +17,8 @@ import {
 import { inParallel } from './parallel.js'
 import type { BackupStore } from './store.js'
 
-/**
- * The version of the backup format. Older ones are rejected: format 1 stored the rows of apps differently, and format 2
- * did not record which history a backup belongs to.
- */
-const FORMAT = 3
+/** The version of the backup format. A backup with any other version is rejected. */
+const FORMAT = 4
 const READ_CONCURRENCY = 4
 /**
  * A backup that takes longer than this fails. Chunks without a manifest can therefore be pruned safely after twice this

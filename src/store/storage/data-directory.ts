@@ -8,7 +8,7 @@ import { CorruptIdentityError, DIRECTORY_FORMAT, readIdentity } from './identity
 import { takeLock } from './lock.js'
 
 // Opens a node's data directory: creates it, locks it, and checks its FORMAT file. That file holds one line, such as
-// "holdfast 3", which marks the directory as Holdfast's and gives the version of its on-disk format.
+// "holdfast 4", which marks the directory as Holdfast's and gives the version of its on-disk format.
 
 const FORMAT_FILE = 'FORMAT'
 /** This file exists from before a restore writes anything until all of its data is durable. */

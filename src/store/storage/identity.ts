@@ -63,7 +63,7 @@ const FILE = 'node.json'
  * The version of everything stored in a data directory (docs/internals/decisions/0001-disk-layout.md). It is written to
  * both FORMAT and node.json. A directory with any other version is rejected.
  */
-export const DIRECTORY_FORMAT = 3
+export const DIRECTORY_FORMAT = 4
 
 /**
  * Reads node.json. Resolves to null for a new directory.

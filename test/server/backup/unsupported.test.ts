@@ -20,7 +20,7 @@ it('backups of format 1 are rejected and left untouched', async () => {
   await mkdir(join(location, 'layers'), { recursive: true })
   await writeFile(join(location, manifest), '{}')
   const message = expect.stringContaining(
-    `${location} has backups of format 1, but this version of Holdfast reads only format 3`,
+    `${location} has backups of format 1, but this version of Holdfast reads only format 4`,
   )
   const error = { code: 'INVALID_ARGUMENT', message }
 

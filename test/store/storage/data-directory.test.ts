@@ -67,7 +67,7 @@ describe('a data directory', () => {
   it('is created with mode 0700 and a FORMAT file', async () => {
     const directory = await openDataDirectory(path)
     expect((await stat(path)).mode & 0o777).toBe(0o700)
-    expect(await readFile(join(path, 'FORMAT'), 'utf8')).toBe('holdfast 3\n')
+    expect(await readFile(join(path, 'FORMAT'), 'utf8')).toBe('holdfast 4\n')
     expect((await readdir(path)).sort()).toEqual(['FORMAT', 'LOCK', 'lock.db'])
     await directory.release()
     expect((await readdir(path)).sort()).toEqual(['FORMAT', 'lock.db'])
@@ -210,7 +210,7 @@ describe('a data directory', () => {
     await mkdir(join(path, 'log'), { recursive: true })
     for (const [name, text] of Object.entries(contents)) await writeFile(join(path, name), text)
     await expect(openDataDirectory(path, { repairFormat })).rejects.toEqual(
-      rejection('INVALID_ARGUMENT', path, 'has format 1', 'only format 3', 'export its data with the older version'),
+      rejection('INVALID_ARGUMENT', path, 'has format 1', 'only format 4', 'export its data with the older version'),
     )
     expect((await readdir(path)).sort()).toEqual(['FORMAT', 'log', 'node.json'])
     for (const [name, text] of Object.entries(contents)) expect(await readFile(join(path, name), 'utf8')).toBe(text)
@@ -218,9 +218,9 @@ describe('a data directory', () => {
 
   it('is rejected if its format is newer, with both versions in the error', async () => {
     await mkdir(path, { recursive: true })
-    await writeFile(join(path, 'FORMAT'), 'holdfast 4\n')
+    await writeFile(join(path, 'FORMAT'), 'holdfast 5\n')
     await expect(openDataDirectory(path)).rejects.toEqual(
-      rejection('INVALID_ARGUMENT', path, 'format 4', 'only format 3'),
+      rejection('INVALID_ARGUMENT', path, 'format 5', 'only format 4'),
     )
   })
 
@@ -229,19 +229,19 @@ describe('a data directory', () => {
     await writeIdentity(files, newIdentity('token'))
     await release()
     // One bit of the digit 2 was flipped.
-    await writeFile(join(path, 'FORMAT'), 'holdfast 4\n')
+    await writeFile(join(path, 'FORMAT'), 'holdfast 5\n')
     await expect(openDataDirectory(path)).rejects.toEqual(
-      rejection('INVALID_ARGUMENT', 'format 4', 'FORMAT is corrupt', `holdfast node rejoin --data-dir ${path}`),
+      rejection('INVALID_ARGUMENT', 'format 5', 'FORMAT is corrupt', `holdfast node rejoin --data-dir ${path}`),
     )
     await (await openDataDirectory(path, { repairFormat: true })).release()
-    expect(await readFile(join(path, 'FORMAT'), 'utf8')).toBe('holdfast 3\n')
-    await writeFile(join(path, 'FORMAT'), 'holdfast 4\n')
-    await writeFile(join(path, 'node.json'), '{"format":3}')
-    const newer = rejection('INVALID_ARGUMENT', path, 'format 4', 'start it with the newer version')
+    expect(await readFile(join(path, 'FORMAT'), 'utf8')).toBe('holdfast 4\n')
+    await writeFile(join(path, 'FORMAT'), 'holdfast 5\n')
+    await writeFile(join(path, 'node.json'), '{"format":4}')
+    const newer = rejection('INVALID_ARGUMENT', path, 'format 5', 'start it with the newer version')
     for (const repairFormat of [false, true]) {
       await expect(openDataDirectory(path, { repairFormat })).rejects.toEqual(newer)
     }
-    expect(await readFile(join(path, 'FORMAT'), 'utf8')).toBe('holdfast 4\n')
+    expect(await readFile(join(path, 'FORMAT'), 'utf8')).toBe('holdfast 5\n')
   })
 
   it('is rejected untouched if FORMAT is corrupt, or missing from a non-empty directory', async () => {

@@ -113,9 +113,9 @@ describe('the identity of a node', () => {
 
   it('is rejected if its format is newer, with both versions in the error', async () => {
     const files = memoryFiles()
-    await files.replace('node.json', new Uint8Array(Buffer.from('{ "format": 4 }')))
+    await files.replace('node.json', new Uint8Array(Buffer.from('{ "format": 5 }')))
     await expect(readIdentity(files)).rejects.toThrow(
-      'it has format 4, but this version of Holdfast reads only format 3',
+      'it has format 5, but this version of Holdfast reads only format 4',
     )
   })
 })

@@ -57,7 +57,7 @@ function mapProgress({ completed, total }: ChildRuns): Html {
   return html`<progress max="${total}" value="${completed}"></progress> ${count(completed)} of ${count(total)} completed`
 }
 
-/** Links to a step's children, those that need attention first. */
+/** Renders links to a step's child runs: first the failed ones, then the open ones, then the rest. */
 function childLinks(app: string, { workflow, failed, open }: ChildRuns, events: readonly HistoryEvent[]): Content {
   const ids = [...new Set([...failed, ...open, ...events.flatMap(({ child }) => child ?? [])])]
   const shown = ids

@@ -16,7 +16,7 @@ export function scheduleHandle(context: AppContext, schedule: Schedule | string)
   expectName('the name of the schedule', name)
   const status = async () => requireSchedule(await readSchedulerState(db, directory.app), name)
   const command = (commandName: string) => async () => {
-    // An app that has never had a schedule has no scheduler to answer NOT_FOUND.
+    // An app without schedules has no scheduler entity to call. Reading the status throws NOT_FOUND instead.
     if (!directory.entityTypes.has(SCHEDULER.type)) await status()
     return (await callBuiltIn(context, SCHEDULER, commandName, [name])) as never
   }

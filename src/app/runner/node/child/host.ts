@@ -93,7 +93,7 @@ function hostLogger(send: Send): Logger {
     log(level, message, fields = {}) {
       if (message === AUDIT) return send({ kind: 'audit', fields })
       if (level === 'debug') return
-      // The record names the run and task of `ctx.log` by itself.
+      // The log record already identifies the workflow, run and task, so the message leaves them out.
       const { error, workflow, runId, task, ...others } = fields
       const details = Object.keys(others).length === 0 ? '' : ` ${inspect(others, { breakLength: Infinity })}`
       const stack = error instanceof Error && !(error instanceof HoldfastError) ? `\n${error.stack}` : ''
