@@ -20,6 +20,7 @@ import { validateGet, validatePage, validateWrite } from './calls/checks.js'
 import { GetCollector } from './calls/get-collector.js'
 import { stampOf } from './calls/read-stamp.js'
 import { pageSpan } from './calls/requests.js'
+import { type PolledPage, pollCompletePage } from './changes/complete-page.js'
 import { ChangeFeed } from './changes/feed.js'
 import type { FeedDeps, FeedRequest, StoredBatch } from './changes/ports.js'
 import type { ClientCoreOptions } from './core-options.js'
@@ -198,6 +199,10 @@ export class ClientCore {
    * the same replica next time.
    */
   changesPage(body: ChangesBody, call: CoreCallOptions): ReturnType<FeedDeps['changesPage']> {
+    return pollCompletePage((each) => this.#pollChanges(each, call), body)
+  }
+
+  #pollChanges(body: ChangesBody, call: CoreCallOptions): Promise<PolledPage> {
     return new Promise((resolve, reject) => {
       this.#dispatcher.start(body, call, {
         reject,

@@ -18,6 +18,7 @@ import { fromProtoWeakRead } from '../common/protocol/weak-read.js'
 import type { Write } from '../common/protocol/writes.js'
 import { checkDecodable } from './api/unary/decodable.js'
 import { audited, type CallContext, type UnaryHandler } from './api/unary/handlers.js'
+import { divideLargeBatches } from './api/unary/watch-batches.js'
 import { realClock, realRandom } from './node/real-ports.js'
 
 /** Watch batches are smaller than the SDK's default, because this node buffers one for each of its callers. */
@@ -123,7 +124,8 @@ export class UnaryService implements UnaryHandler {
     principal.requireSpan({ start, end })
     // Use the default timeout, so that the caller soon moves to another node if this one is partitioned.
     const call = { signal, timeout: limits.defaultTimeoutMs }
-    for await (const batch of this.client.changes({ start, end, from, keysOnly, ...WATCH_BATCH }, call)) {
+    const batches = this.client.changes({ start, end, from, keysOnly, ...WATCH_BATCH }, call)
+    for await (const batch of divideLargeBatches(batches)) {
       await principal.identity.renew?.()
       principal.requireSpan({ start, end })
       // The cursor comes from the caller and contains keys of its own, so checking the span is not enough.

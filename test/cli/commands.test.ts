@@ -288,6 +288,13 @@ describe('cluster commands', () => {
     expect(cli.cluster.splits).toEqual([['m']])
   })
 
+  it('range discard-lost prints how many transactions it has dropped', async () => {
+    cli.cluster.discardLost = async (range) => ({ transactions: range === 2 ? 1 : 0 })
+    expect((await cli.run(['range', 'discard-lost', '2'])).out).toBe('discarded 1 transaction\n')
+    expect((await cli.run(['range', 'discard-lost', '3', '--json'])).json).toEqual([{ transactions: 0 }])
+    expect(await cli.run(['range', 'discard-lost', 'two'])).toMatchObject({ exit: 2 })
+  })
+
   it('range transfer-leader moves the leadership to a node, or prints why it failed', async () => {
     expect((await cli.run(['range', 'transfer-leader', '2', '3'])).out).toBe('range 2 is led by node 3\n')
     expect((await cli.run(['range', 'transfer-leader', '2', '1', '--json'])).json).toEqual([{ range: 2, leader: 1 }])

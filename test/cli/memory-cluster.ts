@@ -102,7 +102,7 @@ export class MemoryCluster implements Cluster {
     this.transfers.push(what)
   }
 
-  readonly discardLost = async () => ({ transactions: 0 })
+  discardLost = async (_range: number) => ({ transactions: 0 })
   readonly planRecovery = async () => ({ lost: [], spans: [] })
   readonly recover = this.planRecovery
   readonly recoveries = async () => []

@@ -1,4 +1,5 @@
 import type { Key, Version } from '../base/ids.js'
+import type { LimitValues } from '../base/limits.js'
 import { checkCount, checkSpan, invalid } from './checks.js'
 import type { Codec } from './codecs.js'
 import * as proto from './generated/holdfast.js'
@@ -61,6 +62,11 @@ export interface ChangesReplyBody {
   readonly splitVersion: Version
   /** The replica's current history, which includes the whole page. */
   readonly history: HistoryDigest
+  /**
+   * Set if several transactions share the version of the last change, and exceed a message together. The changes with
+   * that version from this key on are left out, and must be requested separately.
+   */
+  readonly resumeKey: Key | null
 }
 
 /** Estimated memory of a change besides its key and value. */
@@ -72,6 +78,17 @@ export function bytesOfChange({ key, value }: StoredChange): number {
 
 export function bytesOfChanges(all: readonly StoredChange[]): number {
   return all.reduce((sum, change) => sum + bytesOfChange(change), 0)
+}
+
+/** How many of the first changes one message can take. The changes of one batch always fit. */
+export function countPerMessage(all: readonly StoredChange[], limits: LimitValues): number {
+  // The overhead is counted twice to allow for the results of increments, which are not part of a batch's size.
+  let bytesLeft = limits.batchBytesMax + 2 * limits.batchOperationsMax * CHANGE_OVERHEAD_BYTES
+  for (const [index, change] of all.entries()) {
+    bytesLeft -= bytesOfChange(change)
+    if (bytesLeft < 0 && index > 0) return index
+  }
+  return all.length
 }
 
 export const changes: Operation<ChangesBody, ChangesReplyBody> = {

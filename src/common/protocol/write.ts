@@ -144,6 +144,11 @@ export function anchorOf({ writes, conditions }: Pick<WriteBody, 'writes' | 'con
   return (writes[0] ?? conditions[0]!).key
 }
 
+/** Whether the write decides a transaction that holds locks in other ranges. */
+export function isCommit({ transaction }: Pick<WriteBody, 'transaction'>): boolean {
+  return transaction !== undefined && transaction.participants.length > 0
+}
+
 /** The flags in the first byte of a batch in the Raft log. */
 const RETURN_CURRENT = 1
 const HAS_ORDER = 2

@@ -228,9 +228,12 @@ export class ClientSession implements ReplySink {
     if (this.#stopError !== null) return this.#stopError
     const validationError = validateRequest(request)
     if (validationError !== null) return validationError
-    const open = { kind: request.kind, bytes, receivedMs }
+    const open = { kind: request.kind, bytes, receivedMs, usesReserve: false }
     const overload = this.#overload(open)
-    if (overload !== null) return { code: 'OVERLOADED', message: overload }
+    if (overload !== null) {
+      if (!this.#load.fitsReserve(this.client, request, bytes)) return { code: 'OVERLOADED', message: overload }
+      open.usesReserve = true
+    }
     const admitted = this.#guard.admit(request)
     if (admitted instanceof HoldfastError) return admitted
     this.#inFlight.set(request.id, open)

@@ -28,6 +28,7 @@ import type {
   WriteRequest,
 } from '../../common/protocol/requests.js'
 import { isForAnyReplica, type WeakRead } from '../../common/protocol/weak-read.js'
+import { isCommit } from '../../common/protocol/write.js'
 import { ttlOf, writeKind } from '../../common/protocol/writes.js'
 import { needsLogTime } from '../kv/ttl.js'
 import type { StateStore } from '../storage/types.js'
@@ -98,11 +99,14 @@ export class RequestHandler {
   readonly #readExecutor: ReadExecutor
   readonly #reads: ReadAdmission
   readonly #writes: WriteAdmission
+  /** Commits do not queue behind other writes, because their transactions are aborted if they hold locks for long. */
+  readonly #commits: WriteAdmission
 
   constructor(deps: RequestHandlerDeps) {
     this.#deps = deps
     this.#reads = new ReadAdmission({ ...deps, execute: (replica, read) => this.#readExecutor.serve(replica, read) })
     this.#writes = new WriteAdmission({ ...deps, execute: (write) => this.#executeWrite(write) })
+    this.#commits = new WriteAdmission({ ...deps, execute: (write) => this.#executeWrite(write) })
     this.#readExecutor = new ReadExecutor({
       ...deps,
       outbox: this.#reads,
@@ -112,12 +116,13 @@ export class RequestHandler {
 
   /** Whether requests wait for admission, and if so, whether `admitWaiting` would start one. */
   get backlog(): 'none' | 'ready' | 'blocked' {
-    if (this.#reads.queue.isEmpty && this.#writes.queue.isEmpty) return 'none'
-    return this.#reads.queue.isReady || this.#writes.queue.isReady ? 'ready' : 'blocked'
+    if (this.#reads.queue.isEmpty && this.#writes.queue.isEmpty && this.#commits.queue.isEmpty) return 'none'
+    return this.#reads.queue.isReady || this.#writes.queue.isReady || this.#commits.queue.isReady ? 'ready' : 'blocked'
   }
 
   admitWaiting(): void {
     this.#reads.queue.drain()
+    this.#commits.queue.drain()
     this.#writes.queue.drain()
   }
 
@@ -193,7 +198,7 @@ export class RequestHandler {
     const others = [
       ...replica.reads.takeAll(),
       ...this.#reads.queue.take((each) => each.replica === replica).map(({ read }) => read),
-      ...this.#writes.queue.take((each) => each.replica === replica),
+      ...[this.#writes, this.#commits].flatMap(({ queue }) => queue.take((each) => each.replica === replica)),
       ...followerReads.takeAll(replica),
       ...transfers.takeAll(replica),
       ...watches.takeAll(replica),
@@ -330,19 +335,24 @@ export class RequestHandler {
     const bytes = requestBytes(request)
     replica.load.add(request, bytes)
     const expiresAt = this.#deps.monotonicMs() + request.timeoutMs
-    this.#writes.enter({ replica, request, sink, bytes, expiresAt, isCharged: false })
+    this.#admissionOf(request).queue.enter({ replica, request, sink, bytes, expiresAt, isCharged: false })
+  }
+
+  #admissionOf(request: WriteRequest): WriteAdmission {
+    return isCommit(request) ? this.#commits : this.#writes
   }
 
   #executeWrite(write: PendingWrite): void {
     if (this.#deps.lockWaits.maybeDelayWrite(write, (resumed) => this.#proposeWrite(resumed)))
-      this.#writes.release(write)
+      this.#admissionOf(write.request).release(write)
     else this.#proposeWrite(write)
   }
 
   #proposeWrite(write: PendingWrite, followsExpiry = false): void {
     const { replica, request, sink, bytes, expiresAt } = write
     // The disk may have filled up while the write waited.
-    if (replica.isLeader && this.#rejectIfDiskFull(replica, request, sink)) return this.#writes.release(write)
+    if (replica.isLeader && this.#rejectIfDiskFull(replica, request, sink))
+      return this.#admissionOf(write.request).release(write)
     const { origin, order, generation, conditions, writes, returnCurrent, transaction, seen } = request
     this.#deps.lockWaits.onProposed(replica, request)
     this.#propose(replica, {
@@ -371,7 +381,7 @@ export class RequestHandler {
           this.#deps.markActive(replica)
           return this.#proposeWrite(write, true)
         }
-        this.#writes.release(write)
+        this.#admissionOf(write.request).release(write)
         this.#settle(request, sink, result)
       },
     })

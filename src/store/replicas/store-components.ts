@@ -173,12 +173,13 @@ export class StoreComponents {
       routes,
       random,
       send,
+      isInContact: (node) => this.nodeHeartbeats.reachability.mutualHeartbeat(node) !== undefined,
       monotonicMs,
       markActive,
     })
     this.resolver = resolver
     this.lockWaits = new LockWaits({ limits, outbox, metrics, resolver, monotonicMs, markActive })
-    this.transactions = new TransactionRequests({ resolver, metrics })
+    this.transactions = new TransactionRequests({ replicas, resolver, metrics })
     this.requests = new RequestHandler({
       lockWaits: this.lockWaits,
       transactions: this.transactions,

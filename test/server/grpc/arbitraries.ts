@@ -58,6 +58,13 @@ export const descriptor: fc.Arbitrary<Descriptor> = record<Descriptor>({
   nextReplica: branded(id),
 })
 
+const resolverFields = {
+  id: record({ session: fc.stringMatching(/^[\w-]{22}$/) as fc.Arbitrary<never>, sequence: id, firstSent: version }),
+  anchor: binary,
+  span: descriptor.map(({ span }) => span),
+  hops: count,
+}
+
 const origin = nullable(
   record<RequestOrigin>({
     session: fc.constantFrom('AAAAAAAAAAAAAAAAAAAAAA', 'b_-3456789012345678901') as unknown as fc.Arbitrary<SessionId>,
@@ -271,6 +278,7 @@ export const reply: fc.Arbitrary<Reply> = fc.oneof(
       ),
     ),
     splitVersion: version,
+    resumeKey: nullable(binary),
   }),
   record({ ...head, kind: fc.constantFrom('transferred' as const, 'configured' as const) }),
   record({
@@ -438,6 +446,8 @@ export const peerMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
   record({ type: fc.constant('invite' as const), descriptor }),
   record({ type: fc.constant('inviteAccepted' as const), range: about.range, nonce: count }),
   record({ type: fc.constant('pin' as const), range: about.range, term: branded<never>(count) }),
+  record({ type: fc.constantFrom('push' as const, 'resolved' as const), ...resolverFields }),
+  record({ type: fc.constant('resolve' as const), ...resolverFields, commit: nullable(version) }),
   record({ type: fc.constant('statsRequest' as const), poll: count, lastReceived: count }),
   record({
     type: fc.constant('statsResponse' as const),

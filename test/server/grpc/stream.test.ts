@@ -4,7 +4,7 @@ import type grpc from '@grpc/grpc-js'
 import { afterEach, describe, expect, test } from 'vitest'
 import { GrpcConnector } from '../../../src/client/grpc/connector.js'
 import { HoldfastError } from '../../../src/common/base/errors.js'
-import type { Version } from '../../../src/common/base/ids.js'
+import type { SessionId, Version } from '../../../src/common/base/ids.js'
 import { limits } from '../../../src/common/base/limits.js'
 import { silentLogger } from '../../../src/common/base/ports.js'
 import { listen } from '../../../src/common/grpc/listener.js'
@@ -301,6 +301,29 @@ describe('a client that exceeds a limit is rejected or disconnected, and the nod
     await client.replies.find(({ id }) => id === 1)
     client.connection.send([get(5_000)])
     expect(client.replies.items).toHaveLength(2)
+  })
+
+  test('too many open requests: commits and pushes are still admitted, up to a reserve', async () => {
+    const { address } = await start({ answer: () => null })
+    const client = open(address)
+    await client.open()
+    const firstSent = 0 as Version
+    const origin = { session: 's'.repeat(22) as SessionId, sequence: 1, lowestPending: 1, firstSent }
+    const participants = [{ start: key('m'), end: null }]
+    const transaction = {
+      priority: { since: firstSent, tiebreak: 0, attempt: 1 },
+      prepare: null,
+      participants,
+      before: null,
+    }
+    const value = Buffer.alloc(limits.valueBytesMax)
+    client.connection.send([
+      ...Array.from({ length: limits.clientRequestsInFlightMax }, (_, i) => get(i + 1)),
+      { ...(get(5_000) as GetRequest), kind: 'push', transactionId: origin, anchor: key('a'), participants },
+      ...Array.from({ length: 14 }, (_, i) => ({ ...put(5_001 + i, value), origin, transaction }) as Request),
+    ])
+    const [rejected] = await client.replies.count(1)
+    expect(rejected).toMatchObject({ id: 5_013, error: { code: 'OVERLOADED' } })
   })
 
   test('too many requests for changes: OVERLOADED, while others are still served', async () => {

@@ -1,16 +1,19 @@
-import { expect, it } from 'vitest'
+import { expect, it, vi } from 'vitest'
+import { limits } from '../../../src/common/base/limits.js'
+import { StateRepair, type StateRepairDeps } from '../../../src/store/replicas/maintenance/state-repair.js'
+import type { Replica } from '../../../src/store/replicas/replica.js'
 import { type PartialSnapshot, withChunk } from '../../../src/store/replicas/snapshots/partial-snapshots.js'
 import { canResumeFrom } from '../../../src/store/replicas/snapshots/plan.js'
+import { type ReadChunk, SnapshotReader } from '../../../src/store/replicas/snapshots/reader.js'
 import { bookkeeping, Harness, k, origin, put, RANGE, v, writeAt } from '../kv/helpers.js'
 
 /** Returns a range in which a transaction has locked 'x' at version 10, and 'y' was written at 30. */
-function lockedRange() {
-  const range = new Harness()
+function lockedRange(range = new Harness()) {
   const { lowestPending: _, ...id } = origin('s', 1)
   const priority = { since: v(0), tiebreak: 0, attempt: 1 }
   const transaction = { priority, prepare: { id, anchor: k('a') }, participants: [], before: null }
-  range.apply({ ...writeAt(10, [put('x', '')], { origin: origin('s', 2) }), transaction })
-  return { range, id, plain: range.apply(writeAt(30, [put('y', '')])) }
+  const prepare = range.apply({ ...writeAt(10, [put('x', '')], { origin: origin('s', 2) }), transaction })
+  return { range, id, prepare, plain: range.apply(writeAt(30, [put('y', '')])) }
 }
 
 it('apply rejects a write to a locked key, and accepts its retry after the resolve', () => {
@@ -48,4 +51,54 @@ it('a snapshot that is interrupted within a resolve does not count its records, 
   const canResume = (threshold: number) =>
     canResumeFrom(progress, bookkeeping({ clock: v(50), gcThreshold: v(threshold) }), oldestLock)
   expect([canResume(10), canResume(25)]).toEqual([true, false])
+})
+
+it('a prepare that fills a snapshot chunk is not sent together with the values of earlier writes', () => {
+  const range = new Harness()
+  const earlier = range.apply(writeAt(5, [put('w', '')])).changeLog!
+  const prepare = lockedRange(range).prepare.changeLog!
+  const reader = new SnapshotReader(
+    {
+      readChangeLog: ({ from }, done) =>
+        done(
+          [earlier, prepare].filter(({ timestamp }) => timestamp > from),
+          from < prepare.timestamp,
+        ),
+      readRecordsById: vi.fn(),
+      readSnapshot: vi.fn(),
+    },
+    {
+      bookkeeping: range.machine.bookkeeping,
+      storages: [],
+      progress: { upTo: v(1), after: null },
+      bytesMax: () => 1,
+      isRetained: () => true,
+    },
+  )
+  const chunks: ReadChunk[] = []
+  while (chunks.length < 2) reader.read(chunks[0]?.next ?? reader.start, (read) => chunks.push(read!))
+  expect(chunks.map(({ chunk }) => chunk.changeLogs.map(({ record }) => record))).toEqual([[earlier], [prepare]])
+})
+
+it.each([
+  [10, true],
+  [11, false],
+])('whether a replica with a lock at 10 is repaired from one with the GC threshold %i is %s', (threshold, isUsed) => {
+  const { machine } = lockedRange().range
+  const { descriptor, clock } = machine.bookkeeping
+  const replica = {
+    ...{ range: RANGE, machine, descriptor, clock, isRepairable: true, isCheckpointed: true },
+    raft: { leader: null },
+  } as unknown as Replica
+  const [send, fill] = [vi.fn(), vi.fn()]
+  const repair = new StateRepair({
+    ...{ limits, send, incarnation: 1, monotonicMs: () => 0, decodeChunk: () => ({ records: [] }) },
+    replicas: new Map([[RANGE, replica]]),
+    state: { gaps: { fill } },
+    finalizer: { requiresSnapshot: () => false, missing: () => [{ kind: 'records', span: descriptor.span }] },
+  } as unknown as StateRepairDeps)
+  repair.watch(replica)
+  repair.poll()
+  repair.onFetched({ ...send.mock.calls[0]![1], found: { gcThreshold: threshold, next: null } })
+  expect(fill.mock.calls.length > 0).toBe(isUsed)
 })

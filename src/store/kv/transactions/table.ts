@@ -5,7 +5,8 @@ import { contains, intersection } from '../../../common/base/span.js'
 import { minVersion } from '../../../common/base/version.js'
 import { bytesOfSpans, type TransactionId } from '../../../common/protocol/transactions.js'
 import type { CommitRecord, OpenTransaction, PreparedTransaction, TransactionPointer } from '../types.js'
-import { anyOverlap, conflicts, type Footprint, spansOfKeys } from './footprint.js'
+import { anyOverlap, type Footprint, spansOfKeys } from './footprint.js'
+import { FootprintIndex } from './footprint-index.js'
 
 /** Estimated memory of a record or span besides its keys and value. */
 const ITEM_OVERHEAD_BYTES = 64
@@ -26,6 +27,8 @@ export class TransactionTable {
   /** By version, in ascending order. */
   readonly #slots = new Map<Version, { readonly pointer: TransactionPointer; readonly open: OpenTransaction | null }>()
   readonly #bytes = { prepared: 0, committed: 0 }
+  /** Created with the first lock, because most ranges never have one. */
+  #index: FootprintIndex<Lock> | undefined
   #pointers: readonly TransactionPointer[] | null
 
   constructor(pointers: readonly TransactionPointer[]) {
@@ -67,8 +70,7 @@ export class TransactionTable {
 
   /** The oldest lock that conflicts with the footprint. */
   findConflict(footprint: Footprint): Lock | undefined {
-    for (const lock of this.#locks.values()) if (conflicts(footprint, lock)) return lock
-    return undefined
+    return this.#index?.findConflict(footprint)
   }
 
   /** The version of the oldest write lock, in the span or else anywhere. All writes still to come are above it. */
@@ -89,7 +91,12 @@ export class TransactionTable {
   add(open: OpenTransaction, loggedAt: Version): void {
     const { id, version } = open
     if (open.kind === 'committed') this.#commits.set(transactionName(id), open)
-    else this.#locks.set(transactionName(id), { ...open, writes: spansOfKeys(open.records) })
+    else {
+      const lock = { ...open, writes: spansOfKeys(open.records) }
+      this.#locks.set(transactionName(id), lock)
+      this.#index ??= new FootprintIndex()
+      this.#index.add(lock, lock)
+    }
     this.#slots.set(version, { pointer: { version, loggedAt }, open })
     this.#bytes[open.kind] += bytesOfTransaction(open)
     this.#pointers = null
@@ -99,8 +106,12 @@ export class TransactionTable {
     const open = this.#slots.get(version)?.open
     if (this.#slots.delete(version)) this.#pointers = null
     if (open == null) return
-    const byName = open.kind === 'prepared' ? this.#locks : this.#commits
-    byName.delete(transactionName(open.id))
+    const name = transactionName(open.id)
+    if (open.kind === 'committed') this.#commits.delete(name)
+    else {
+      this.#index!.delete(this.#locks.get(name)!)
+      this.#locks.delete(name)
+    }
     this.#bytes[open.kind] -= bytesOfTransaction(open)
   }
 

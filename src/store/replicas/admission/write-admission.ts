@@ -9,7 +9,7 @@ import { errorReply, overloaded } from '../replies.js'
 
 /** The fixed cost of a write, expressed in bytes. */
 const WRITE_OVERHEAD_BYTES = 1_024
-const URGENT_COMMIT_BYTES_MAX = 4 * 1_024
+const SCANNED_ROW_BYTES = 256
 const BUFFER_FULL = overloaded('the write buffer is full because the disk cannot keep up with the writes')
 const SHED = overloaded('the write waited too long behind other writes of this client')
 
@@ -58,22 +58,15 @@ export class WriteAdmission {
     })
   }
 
-  /** A small commit does not queue, because its transaction holds locks, and is aborted if it takes too long. */
-  enter(write: PendingWrite): void {
-    const isCommit = (write.request.transaction?.participants.length ?? 0) > 0
-    if (isCommit && write.bytes <= URGENT_COMMIT_BYTES_MAX) this.#start(write)
-    else this.queue.enter(write)
-  }
-
   /** Call this when the write has ended or waits for a lock. Later calls do nothing. */
   release(write: PendingWrite): void {
-    if (write.isCharged) this.#inProgress.remove(clientOf(write.sink), write.bytes + WRITE_OVERHEAD_BYTES)
+    if (write.isCharged) this.#inProgress.remove(clientOf(write.sink), costBytes(write))
     write.isCharged = false
   }
 
   #start(write: PendingWrite): void {
     write.isCharged = true
-    this.#inProgress.add(clientOf(write.sink), write.bytes + WRITE_OVERHEAD_BYTES)
+    this.#inProgress.add(clientOf(write.sink), costBytes(write))
     this.#deps.execute(write)
   }
 
@@ -89,4 +82,16 @@ export class WriteAdmission {
     this.#deps.limits.hit('nodeWriteBytesTarget')
     return false
   }
+}
+
+function costBytes({ request, bytes }: PendingWrite): number {
+  return bytes + WRITE_OVERHEAD_BYTES + scanCostBytes(request)
+}
+
+/** The cost of validating a write's scans, expressed in bytes. They are small to send, but stall the whole range. */
+export function scanCostBytes({ conditions }: WriteRequest): number {
+  let bytes = 0
+  for (const each of conditions)
+    if (each.kind === 'span') bytes += WRITE_OVERHEAD_BYTES + each.count * SCANNED_ROW_BYTES
+  return bytes
 }

@@ -1,5 +1,12 @@
 import type { Version } from '../../../common/base/ids.js'
-import { bytesOfChange, type StoredChange } from '../../../common/protocol/changes.js'
+import type { LimitValues } from '../../../common/base/limits.js'
+import { compareEnds } from '../../../common/base/span.js'
+import {
+  bytesOfChange,
+  type ChangesReplyBody,
+  countPerMessage,
+  type StoredChange,
+} from '../../../common/protocol/changes.js'
 
 /** One reply to a watcher: every change to the watched keys after the requested version, up to version `upTo`. */
 export interface ChangePage {
@@ -29,4 +36,19 @@ export function pageOf(
     changes.push(change)
   }
   return { changes, upTo }
+}
+
+/**
+ * Cuts the changes of a page to the size of a message. Only a page with a single version can be larger: transactions
+ * get their versions from their home ranges, so any number of them may share one.
+ */
+export function fitIntoMessage(
+  changes: readonly StoredChange[],
+  limits: LimitValues,
+): Pick<ChangesReplyBody, 'changes' | 'resumeKey'> {
+  if (changes[0]?.version !== changes.at(-1)?.version || countPerMessage(changes, limits) === changes.length)
+    return { changes, resumeKey: null }
+  const byKey = changes.toSorted((a, b) => compareEnds(a.key, b.key))
+  const count = countPerMessage(byKey, limits)
+  return { changes: byKey.slice(0, count), resumeKey: byKey[count]!.key }
 }

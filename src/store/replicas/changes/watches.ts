@@ -14,7 +14,7 @@ import { errorReply, failure } from '../replies.js'
 import { noStateError } from '../state/lost-state.js'
 import { type ChangeLogPageDeps, type ChangeLogPageResult, readChangeLogPage } from './change-log-page.js'
 import { hasChangeLogAbove, readChangeLogSection } from './change-log-reader.js'
-import { type ChangePage, pageOf } from './page.js'
+import { type ChangePage, fitIntoMessage, pageOf } from './page.js'
 import { ReadAhead } from './read-ahead.js'
 import { RecentChanges } from './recent.js'
 import { RecentDigests } from './recent-digests.js'
@@ -390,7 +390,7 @@ export class Watches {
       kind: 'changed',
       id: request.id,
       version: page.upTo,
-      changes,
+      ...fitIntoMessage(changes, this.#deps.limits),
       splitVersion,
       history,
     })

@@ -133,8 +133,11 @@ export class SnapshotReader {
   #readChangeLog({ range, from, to }: ChangeLogSlice, cursor: SnapshotCursor, done: Done): void {
     const bytesMax = Math.ceil(this.#bytesMax() * (includesKeys(this.since) ? CHANGE_LOG_SHARE : 1))
     const page = { range, from: cursor.afterChangeLog ?? from, to, bytesMax }
-    this.#state.readChangeLog(page, (found, more) => {
-      if (found === null) return done(null)
+    this.#state.readChangeLog(page, (read, more) => {
+      if (read === null) return done(null)
+      // The record that fills a page can hold a whole prepared batch, which leaves no room in a message for the values
+      // of the records before it.
+      const found = more && read.length > 1 && read.at(-1)!.opened !== undefined ? read.slice(0, -1) : read
       const isLastLog = to === this.#upTo
       const lastLogged = isLastLog && !more ? this.#lastLogged : null
       const missing = findMissingRecord(found, { after: cursor.verifiedUpTo, lastLogged })

@@ -1,7 +1,8 @@
 import type { Version } from '../../../common/base/ids.js'
 import type { GetRequest, ReplySink, ScanRequest, WriteRequest } from '../../../common/protocol/requests.js'
 import { comparePriorities, type Priority } from '../../../common/protocol/transactions.js'
-import { conflicts, type Footprint } from '../../kv/transactions/footprint.js'
+import type { Footprint } from '../../kv/transactions/footprint.js'
+import { FootprintIndex } from '../../kv/transactions/footprint-index.js'
 import type { Lock } from '../../kv/transactions/table.js'
 import type { Replica } from '../replica.js'
 import { RESERVATION_MS, Reservations } from './reservations.js'
@@ -55,11 +56,12 @@ interface LockQueueDeps {
 export class LockQueue {
   readonly reservations = new Reservations()
   /** The prepares that are about to become locks. A conflicting write would only be rejected after its replication. */
-  readonly proposed = new Map<WriteRequest, Footprint>()
+  readonly proposed = new FootprintIndex<WriteRequest>()
   readonly #replica: Replica
   readonly #deps: LockQueueDeps
   /** In order of arrival. Remembering the blockers saves searching again while they last. */
   readonly #waiters = new Map<Waiter, Blocker>()
+  readonly #index = new FootprintIndex<Waiter>()
   #bytes = 0
 
   constructor(replica: Replica, deps: LockQueueDeps) {
@@ -84,6 +86,7 @@ export class LockQueue {
     const blocker = waiter.kind === 'reserve' ? RESERVATION : this.#findBlocker(waiter, waiter.sinceMs)
     if (blocker === null) return false
     this.#waiters.set(waiter, blocker)
+    this.#index.add(waiter, waiter.footprint)
     this.#bytes += waiter.bytes
     return true
   }
@@ -123,6 +126,7 @@ export class LockQueue {
 
   #remove(waiter: Waiter): void {
     this.#waiters.delete(waiter)
+    this.#index.delete(waiter)
     this.#bytes -= waiter.bytes
   }
 
@@ -154,16 +158,15 @@ export class LockQueue {
     const lock = this.#replica.machine.transactions.findConflict(footprint)
     if (lock !== undefined && (at === null || lock.version < at)) return { kind: 'lock', lock }
     if (waiter.kind === 'read') return null
-    for (const [request, other] of this.proposed) if (conflicts(footprint, other)) return { kind: 'proposed', request }
-    for (const earlier of this.#waiters.keys()) {
-      if (earlier === waiter) break
-      // Only a new lock can delay a read further, and only if the read has no version yet.
-      const mayDelay = earlier.kind !== 'read' || (waiter.kind === 'prepare' && earlier.at === null)
-      const blocker = mayDelay && conflicts(footprint, earlier.footprint) ? this.#behind(earlier) : null
-      if (blocker !== null) return blocker
-    }
+    const request = this.proposed.findConflict(footprint)
+    if (request !== undefined) return { kind: 'proposed', request }
     const isPatient = nowMs < Math.min(waiter.sinceMs + RESERVATION_MS, waiter.shedAtMs)
-    return isPatient && this.reservations.blocks(footprint.writes, waiter.priority) ? RESERVATION : null
+    const reservation = isPatient && this.reservations.blocks(footprint.writes, waiter.priority) ? RESERVATION : null
+    // Otherwise all writers of a reserved key would be compared with each other in every iteration.
+    if (this.#waiters.get(waiter) === reservation) return reservation
+    const matches = (other: Waiter) => mayDelay(waiter, other) && this.#behind(other) !== null
+    const earlier = this.#index.findConflict(footprint, { before: waiter, matches })
+    return earlier === undefined ? reservation : this.#behind(earlier)
   }
 
   /** Returns null if the waiter holds nobody back. One that waits for a reservation must let its owner pass. */
@@ -173,6 +176,11 @@ export class LockQueue {
     const lock = lockOf(blocker)
     return lock !== null && this.#deps.resolver.ageMs(lock) > STUCK_MS ? null : { kind: 'waiter', waiter, lock }
   }
+}
+
+/** Only a new lock can delay a read further, and only if the read has no version yet. */
+function mayDelay({ kind }: Waiter, earlier: Waiter): boolean {
+  return earlier.kind !== 'read' || (kind === 'prepare' && earlier.at === null)
 }
 
 function lockOf(blocker: Blocker): Lock | null {

@@ -6,9 +6,10 @@ import { keySpan, mergeSpans } from '../../../common/base/span.js'
 import type { WriteRequest } from '../../../common/protocol/requests.js'
 import type { Priority } from '../../../common/protocol/transactions.js'
 import { isForAnyReplica } from '../../../common/protocol/weak-read.js'
+import { isCommit } from '../../../common/protocol/write.js'
 import { anyOverlap, type Footprint, footprintOf } from '../../kv/transactions/footprint.js'
 import type { Lock } from '../../kv/transactions/table.js'
-import type { PendingWrite } from '../admission/write-admission.js'
+import { type PendingWrite, scanCostBytes } from '../admission/write-admission.js'
 import type { StoreOutbox } from '../outbox.js'
 import type { QueueUsage } from '../queues.js'
 import type { PendingRead } from '../reads/read-index-queue.js'
@@ -81,7 +82,7 @@ export class LockWaits {
     const { replica, request } = write
     if (replica.machine.transactions.locks.size === 0 && !this.#queues.has(replica)) return false
     const { transaction } = request
-    const kind = transaction?.prepare ? 'prepare' : transaction?.participants.length ? 'commit' : 'write'
+    const kind = transaction?.prepare ? 'prepare' : isCommit(request) ? 'commit' : 'write'
     const priority = transaction?.priority ?? null
     return this.#maybeWait(replica, write, { kind, priority, at: null, resume: () => resume(write) })
   }
@@ -90,7 +91,7 @@ export class LockWaits {
     const { transaction } = request
     if (transaction === undefined) return
     this.release(replica, transaction.priority)
-    if (transaction.prepare !== null) this.#queueOf(replica).proposed.set(request, footprintOf(request))
+    if (transaction.prepare !== null) this.#queueOf(replica).proposed.add(request, footprintOf(request))
   }
 
   onSettled(replica: Replica, request: WriteRequest): void {
@@ -131,7 +132,8 @@ export class LockWaits {
       request,
       sink,
       footprint: footprintOfRequest(request),
-      bytes: bytes + WAITER_OVERHEAD_BYTES,
+      // A write is not admitted again after waiting, so its scans must be bounded here.
+      bytes: bytes + WAITER_OVERHEAD_BYTES + (request.kind === 'write' ? scanCostBytes(request) : 0),
       sinceMs: monotonicMs(),
       shedAtMs: shedTime({ expiresAt, timeoutMs: request.timeoutMs }),
     }

@@ -1,7 +1,9 @@
+import type { RangeId } from '../../../common/base/ids.js'
 import type { Metrics } from '../../../common/base/ports.js'
+import { contains } from '../../../common/base/span.js'
 import type { PushRequest, ReplyError, WriteRequest } from '../../../common/protocol/requests.js'
 import type { TransactionStatus } from '../../../common/protocol/status.js'
-import { anchorOf } from '../../../common/protocol/write.js'
+import { anchorOf, isCommit } from '../../../common/protocol/write.js'
 import type { Replica } from '../replica.js'
 import { failed, failure, type ProposalResult } from '../replies.js'
 import type { Resolver } from './resolver.js'
@@ -11,6 +13,7 @@ const ABORTED = failed(
 )
 
 interface TransactionRequestsDeps {
+  readonly replicas: ReadonlyMap<RangeId, Replica>
   readonly resolver: Resolver
   readonly metrics: Pick<Metrics, 'count'>
 }
@@ -42,6 +45,8 @@ export class TransactionRequests {
     const { kind } = result
     if (transaction === undefined || (kind !== 'conditionFailed' && kind !== 'overtaken' && kind !== 'tooLate'))
       return result
+    // After a split, the former home may mark a commit as abandoned although the new home has applied it.
+    if (kind === 'overtaken' && isCommit(request) && !this.#holdsAnchor(request)) return { kind: 'rangeMoved' }
     this.#conflicts++
     this.#deps.metrics.count('transaction_conflicts_total', 1, kind === 'overtaken' ? 'aborted' : 'validation')
     if (origin !== null) {
@@ -49,6 +54,11 @@ export class TransactionRequests {
       this.#deps.resolver.resolve({ id, anchor: anchorOf(request), participants: transaction.participants }, null)
     }
     return kind === 'overtaken' ? ABORTED : result
+  }
+
+  #holdsAnchor(commit: WriteRequest): boolean {
+    const replica = this.#deps.replicas.get(commit.range)
+    return replica !== undefined && contains(replica.descriptor.span, anchorOf(commit))
   }
 }
 

@@ -2,7 +2,8 @@ import type { Span } from '../../../common/base/descriptor.js'
 import { type Key, NO_VERSION, type NodeId, type RangeId, type Version } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
 import { type Random, randomBelow } from '../../../common/base/ports.js'
-import { contains, difference, keySpan } from '../../../common/base/span.js'
+import { contains, difference, keySpan, mergeSpans } from '../../../common/base/span.js'
+import type { Route } from '../../../common/protocol/routes.js'
 import type { TransactionStatus } from '../../../common/protocol/status.js'
 import type { TransactionId } from '../../../common/protocol/transactions.js'
 import { bytesOfTransaction, type Lock, transactionName } from '../../kv/transactions/table.js'
@@ -29,6 +30,8 @@ interface ResolverDeps {
   readonly routes: Pick<Routes, 'forKeys'>
   readonly random: Random
   send(to: NodeId, message: ResolverMessage): void
+  /** Whether this node and the other receive each other's heartbeats. */
+  isInContact(node: NodeId): boolean
   monotonicMs(): number
   markActive(replica: Replica): void
 }
@@ -144,20 +147,44 @@ export class Resolver {
 
   /** Tells the participants what the home range has decided. */
   resolve({ id, anchor, participants }: Participation, commit: Version | null): void {
-    for (const span of participants) this.deliver({ type: 'resolve', id, anchor, span, commit, hops: 0 })
+    for (const span of this.#joinByRange(participants))
+      this.deliver({ type: 'resolve', id, anchor, span, commit, hops: 0 })
+  }
+
+  /** A resolve unlocks its whole range, so one message is enough however many spans a client has listed there. */
+  #joinByRange(spans: readonly Span[]): readonly Span[] {
+    if (spans.length <= 1) return spans
+    const joined: Span[] = []
+    let range: Span | undefined
+    for (const span of mergeSpans(spans)) {
+      if (range !== undefined && contains(range, span.start)) joined.push({ start: joined.pop()!.start, end: span.end })
+      else {
+        joined.push(span)
+        range = this.#deps.routes.forKeys([span.start])[0]?.descriptor.span
+      }
+    }
+    return joined
   }
 
   /** Handles a message if this node leads the range of its key, and otherwise passes it on. */
   deliver(message: ResolverMessage): void {
-    const { routes, replicas, self, random } = this.#deps
+    const { routes, replicas } = this.#deps
     const key = message.type === 'resolve' ? message.span.start : message.anchor
     const [route] = routes.forKeys([key])
     if (route === undefined || message.hops > HOPS_MAX) return
     const replica = replicas.get(route.descriptor.range)
     if (replica?.isLeader && contains(replica.descriptor.span, key)) return this.#handle(replica, message)
-    const others = route.descriptor.replicas.filter(({ node }) => node !== self)
-    const to = route.leader ?? others[randomBelow(random, others.length)]?.node
-    if (to !== undefined && to !== self) this.#deps.send(to, { ...message, hops: message.hops + 1 })
+    const to = this.#nextHop(route)
+    if (to !== undefined) this.#deps.send(to, { ...message, hops: message.hops + 1 })
+  }
+
+  /** Avoids nodes that are down, and reaches a leader behind a broken link through one of its followers. */
+  #nextHop({ leader, descriptor }: Route): NodeId | undefined {
+    const { self, random, isInContact } = this.#deps
+    if (leader !== null && isInContact(leader)) return leader
+    const others = descriptor.replicas.map(({ node }) => node).filter((node) => node !== self)
+    const candidates = others.some(isInContact) ? others.filter(isInContact) : others
+    return candidates[randomBelow(random, candidates.length)]
   }
 
   #handle(replica: Replica, message: ResolverMessage): void {
