@@ -79,7 +79,8 @@ export async function runCli(argv: readonly string[], context: Context): Promise
     await program.parseAsync([...argv], { from: 'user' })
     return context.exitCode
   } catch (error) {
-    return reportFailure(context.terminal, error, argv.includes('--json'))
+    const options = argv.includes('--') ? argv.slice(0, argv.indexOf('--')) : argv
+    return reportFailure(context.terminal, error, options.includes('--json'))
   }
 }
 

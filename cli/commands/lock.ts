@@ -1,3 +1,4 @@
+import type { ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
 import { constants } from 'node:os'
 import type { Command } from 'commander'
@@ -12,7 +13,7 @@ import { type ClusterOptions, duration, rawOption } from '../input/arguments.js'
 import { parseKey } from '../input/keys.js'
 import type { Terminal } from '../output/terminal.js'
 
-const FORWARDED_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT'] as const
+const FORWARDED_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT', 'SIGUSR1', 'SIGUSR2', 'SIGWINCH'] as const
 const TTL_MS_DEFAULT = 10_000
 /** A fifth of the TTL is left when the holder gives up. The command may use half of that to stop. */
 const GRACE_TTL_FRACTION = 0.1
@@ -56,7 +57,7 @@ exit code is 1 with --wait 0, and 3 after a longer --wait.`,
         const lock = await acquire(db, key, { ttl, wait })
         if (lock === undefined) throw new HoldfastError('CONDITION_FAILED', `the lock ${keyText} has another holder`)
         try {
-          return await runHolding(lock, command, { env: context.terminal.env, graceMs: ttl * GRACE_TTL_FRACTION })
+          return await runHolding(lock, command, { terminal: context.terminal, graceMs: ttl * GRACE_TTL_FRACTION })
         } finally {
           await ignoreUnavailable(() => lock.release())
         }
@@ -73,12 +74,12 @@ function acquire(db: Holdfast, key: KeyInput, { ttl, wait }: { ttl: number; wait
 async function runHolding(
   lock: Lock,
   command: readonly string[],
-  { env, graceMs }: { env: Terminal['env']; graceMs: number },
+  { terminal, graceMs }: { terminal: Terminal; graceMs: number },
 ): Promise<number> {
-  const child = spawnCommandGroup(command, { ...env, HOLDFAST_LOCK_TOKEN: String(lock.token) })
+  let child: ChildProcess | undefined
   const signalGroup = (signal: NodeJS.Signals): void => {
     try {
-      if (child.pid !== undefined) process.kill(-child.pid, signal)
+      if (child?.pid !== undefined) process.kill(-child.pid, signal)
     } catch {
       // All of its processes have exited.
     }
@@ -89,11 +90,18 @@ async function runHolding(
     killTimer = setTimeout(signalGroup, graceMs, 'SIGKILL')
   })
   for (const signal of FORWARDED_SIGNALS) process.on(signal, signalGroup)
+  // Ctrl-Z would stop the renewals, but not the command, which would then run beside the next holder.
+  const refuseToSuspend = () => terminal.note('holdfast lock cannot be suspended, because it must renew the lock\n')
+  process.on('SIGTSTP', refuseToSuspend)
   try {
+    child = spawnCommandGroup(command, { ...terminal.env, HOLDFAST_LOCK_TOKEN: String(lock.token) })
     const [code, signal] = (await once(child, 'exit')) as [number | null, NodeJS.Signals]
     if (!lock.signal.aborted) return code ?? EXIT_SIGNAL_BASE + constants.signals[signal]
     throw new HoldfastError('OUTCOME_UNKNOWN', `the command was stopped, because ${lock.signal.reason.message}`)
   } finally {
+    // What the command has left running must be gone before the lock is released.
+    signalGroup('SIGKILL')
+    process.off('SIGTSTP', refuseToSuspend)
     unsubscribe()
     clearTimeout(killTimer)
     for (const signal of FORWARDED_SIGNALS) process.off(signal, signalGroup)

@@ -602,7 +602,7 @@ export interface Holdfast {
   transaction<T>(run: (tx: Transaction) => T | Promise<T>, options?: TransactionOptions): Promise<T>
   /**
    * Acquires the lock stored under `key`, and renews it until it is released. It waits for the current holder, and
-   * through outages. Locks are not reentrant, and waiters are served in no particular order.
+   * through outages. Locks are not reentrant, and only the waiters of one client are served in order.
    *
    * @throws HoldfastError `DEADLINE_EXCEEDED` after `timeout`. `INVALID_ARGUMENT` if the key holds other data.
    * @example

@@ -34,7 +34,7 @@ export class Admission<T extends AdmissionItem> {
   /** Returns true if the call was admitted, false if it was queued, and null if the queue is full. */
   enter(call: T): boolean | null {
     if (this.#head === this.#waiting.length && this.#fits(call)) {
-      this.#admit(call)
+      this.admit(call)
       return true
     }
     if (this.#limits.exceeds('clientRequestsWaitingMax', this.#waiting.length - this.#head + 1)) return null
@@ -67,7 +67,7 @@ export class Admission<T extends AdmissionItem> {
       if (!call.isDone && !this.#fits(call)) break
       this.#head++
       this.#waitingBytes -= call.bytes
-      if (!call.isDone) this.#admit(call)
+      if (!call.isDone) this.admit(call)
     }
     this.#isDraining = false
     if (this.#head > 1_024 && this.#head * 2 > this.#waiting.length) {
@@ -76,7 +76,8 @@ export class Admission<T extends AdmissionItem> {
     }
   }
 
-  #admit(call: T): void {
+  /** Admits a call regardless of the limits and the queue. */
+  admit(call: T): void {
     this.#requests++
     this.#bytes += call.bytes
     this.#start(call)

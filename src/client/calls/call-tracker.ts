@@ -90,6 +90,7 @@ export class CallTracker {
       this.#deps.dispatch(call)
       return
     }
+    if (options.isUrgent === true) return this.#admission.admit(call)
     if (!this.#deps.isShared && options.isUnordered !== true) this.order.enter(call)
     const entered = this.#admission.enter(call)
     if (entered === null) this.fail(call, new HoldfastError('OVERLOADED', 'too many calls are waiting already'))

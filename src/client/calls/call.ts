@@ -24,6 +24,8 @@ export interface CoreCallOptions {
   readonly weak?: WeakRead | undefined
   /** Exempts the call from the order of this client's calls on a key (see `CallOrder`). */
   readonly isUnordered?: boolean
+  /** Sends the call ahead of all that wait in this client, for admission or for the call order. */
+  readonly isUrgent?: boolean
   /** Marks a read of a transaction. */
   readonly transaction?: TransactionRead
   /** Called for each reply to a read of a transaction, with the keys that it answers, or the start of its page. */

@@ -213,7 +213,7 @@ function fits64Bits(value: bigint): boolean {
 }
 
 /** Whether this is a plain object, from any realm, not one like `arguments` or `Math`. */
-function isPlain(value: object): boolean {
+export function isPlain(value: object): boolean {
   const prototype = Object.getPrototypeOf(value)
   if (prototype !== null && prototype !== Object.prototype && !isObjectPrototype(prototype)) return false
   return Object.prototype.toString.call(value) === '[object Object]'

@@ -9,6 +9,7 @@ import { checkOptions } from '../options.js'
 import { Claim, isTransient, type LockRequest, RETRY_MS } from './claim.js'
 import { HeldLock } from './held-lock.js'
 import type { Lock, LockOptions } from './types.js'
+import { WaiterQueue } from './waiter-queue.js'
 import { watchLock } from './watch-lock.js'
 
 const TTL_BOUNDS = { minMs: 1_000, maxMs: 86_400_000 }
@@ -21,27 +22,28 @@ export function tryLock(core: ClientCore, key: Key, options: LockOptions): Promi
 /** Implements `Holdfast.lock`, and with a `value`, `Election.campaign`. It keeps trying through outages. */
 export async function waitForLock(core: ClientCore, key: Key, options: LockOptions, value?: unknown): Promise<Lock> {
   const request = { key, ttlMs: lockTtlMs(options), value }
-  let obstacle = 'the cluster did not answer'
-  const lock = await within(core, options, async (signal) => {
+  const queue = WaiterQueue.of(core, key)
+  const compete = async (signal: AbortSignal): Promise<Lock> => {
     for (;;) {
       try {
         const acquired = await attempt(core, request, { signal })
+        queue.obstacle = 'it has another holder'
         if (acquired !== undefined) return acquired
-        obstacle = 'it has another holder'
         // Try again once per TTL in any case, because a new leader may take a while to find the expired key.
         await within(core, { signal, timeout: request.ttlMs }, (signal) => untilFree(core, key, signal))
       } catch (error) {
         if (!isTransient(error) || signal.aborted) throw error
-        obstacle = error.message
+        queue.obstacle = error.message
         await core.sleep(RETRY_MS, signal)
       }
     }
-  })
+  }
+  const lock = await within(core, options, (signal) => queue.run(signal, () => compete(signal)))
   if (lock !== undefined) return lock
   const waited = formatDuration(parseDuration(options.timeout))
   throw new HoldfastError(
     'DEADLINE_EXCEEDED',
-    `the lock ${formatKey(key)} was not acquired within ${waited}: ${obstacle}`,
+    `the lock ${formatKey(key)} was not acquired within ${waited}: ${queue.obstacle}`,
   )
 }
 

@@ -66,9 +66,9 @@ export class Claim {
     return this.#putIf({ kind: 'absent', key: this.key }, call)
   }
 
-  /** Returns false if the lock is lost. */
+  /** Returns false if the lock is lost. It overtakes the holder's own backlog, which may be longer than the TTL. */
   async renew(call: CoreCallOptions): Promise<boolean> {
-    return (await this.#putIf(this.#isHeld, call)) !== null
+    return (await this.#putIf(this.#isHeld, { ...call, isUrgent: true })) !== null
   }
 
   async release(): Promise<void> {
@@ -83,21 +83,32 @@ export class Claim {
   }
 
   async #writeIf(condition: Condition, write: Write, call: CoreCallOptions): Promise<Version | null> {
+    const returnCurrent = condition.kind === 'absent'
     try {
-      return (await this.#core.write({ conditions: [condition], writes: [write], returnCurrent: false }, call)).version
+      return (await this.#core.write({ conditions: [condition], writes: [write], returnCurrent }, call)).version
     } catch (error) {
-      if (error instanceof RawConditionError) return null
-      throw error
+      if (!(error instanceof RawConditionError)) throw error
+      for (const { value, codec } of error.failed) if (value !== null) decodeRecord({ key: this.key, value, codec })
+      return null
     }
   }
 }
 
 /** @throws HoldfastError `INVALID_ARGUMENT` if the row is ordinary data, which a waiter would wait for forever. */
 export function decodeLock(row: Row): LockRecord {
+  if (row.expiresAt === undefined) throw notALock(row.key)
+  return decodeRecord(row)
+}
+
+function decodeRecord(row: Pick<Row, 'key' | 'value' | 'codec'>): LockRecord {
   const record = decodeOrBytes(row).value as LockRecord | null
-  if (row.expiresAt !== undefined && typeof record?.holder === 'string') return record
-  const message = `the key ${formatKey(row.key)} holds a value that is not a lock; give the lock a key of its own`
-  throw new HoldfastError('INVALID_ARGUMENT', message)
+  if (typeof record?.holder !== 'string') throw notALock(row.key)
+  return record
+}
+
+function notALock(key: Key): HoldfastError {
+  const message = `the key ${formatKey(key)} holds a value that is not a lock; give the lock a key of its own`
+  return new HoldfastError('INVALID_ARGUMENT', message)
 }
 
 export function isTransient(error: unknown): error is HoldfastError {

@@ -30,10 +30,16 @@ export class HeldLock implements Lock {
   }
 
   async release(): Promise<void> {
+    const wasHeld = !this.signal.aborted
     this.#end('CANCELLED', 'was released')
     if (this.#isReleased) return
-    await this.#claim.release()
-    this.#isReleased = true
+    try {
+      await this.#claim.release()
+      this.#isReleased = true
+    } catch (error) {
+      // The holder knows already. In a `finally` block, this error would replace the one that stopped its work.
+      if (wasHeld) throw error
+    }
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -53,7 +59,7 @@ export class HeldLock implements Lock {
         await this.#core.sleep(Math.max(RETRY_MS, claim.msUntilRenewal), signal)
         if (!(await claim.renew({ signal }))) this.#end('CONDITION_FAILED', 'has expired or was deleted')
       } catch (error) {
-        if (!isTransient(error)) throw error
+        if (!isTransient(error) && (error as HoldfastError).code !== 'DISK_FULL') throw error
       } finally {
         cancel()
       }

@@ -40,7 +40,7 @@ export interface Lock {
    */
   readonly signal: AbortSignal
   /**
-   * Releases the lock. Does nothing if it is already released or lost.
+   * Releases the lock. This is harmless, and never fails, if it is already released or lost.
    *
    * @throws HoldfastError if the cluster cannot be reached. The lock then expires after its TTL.
    */

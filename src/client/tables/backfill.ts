@@ -1,4 +1,4 @@
-import type { HoldfastError } from '../../common/base/errors.js'
+import type { ErrorCode, HoldfastError } from '../../common/base/errors.js'
 import type { ClientCore } from '../core.js'
 import { encodeKey } from '../data/keys.js'
 import { encodeScanCursor } from '../scans/cursor.js'
@@ -13,6 +13,8 @@ import type { MigrateOptions } from './types.js'
 const BATCH_ROWS = 100
 /** A batch that has had this many conflicts is halved. */
 const BATCH_ATTEMPTS = 3
+/** The errors that a smaller batch may avoid. A hundred rows can be 100 MiB. */
+const SIZE_ERRORS: readonly ErrorCode[] = ['CONFLICT', 'DEADLINE_EXCEEDED', 'TOO_LARGE']
 
 export interface MigrationDeps {
   readonly db: Holdfast
@@ -53,7 +55,7 @@ export async function backfill(
         { signal, attempts: keys.length > 1 ? BATCH_ATTEMPTS : undefined },
       )
     } catch (error) {
-      if (keys.length === 1 || (error as HoldfastError).code !== 'CONFLICT') throw error
+      if (keys.length === 1 || !SIZE_ERRORS.includes((error as HoldfastError).code)) throw error
       await indexBatch(keys.slice(0, keys.length >> 1))
       return indexBatch(keys.slice(keys.length >> 1))
     }

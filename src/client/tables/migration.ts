@@ -1,3 +1,4 @@
+import { invalidArgument } from '../../common/base/arguments.js'
 import { type ErrorCode, HoldfastError } from '../../common/base/errors.js'
 import type { Version } from '../../common/base/ids.js'
 import { VERSION_TICKS_PER_MS } from '../../common/base/version.js'
@@ -31,7 +32,7 @@ export class Migration {
 
   async run(): Promise<void> {
     const { db, layout } = this.#deps
-    const { drop = [] } = this.#options
+    const drop = this.#namesToDrop()
     const stored = await this.#readOrCreate()
     const unwanted = stored.indexes.filter(({ name }) => drop.includes(name))
     const kept = layout.indexes.filter(({ name }) => !unwanted.some((index) => index.name === name))
@@ -44,6 +45,16 @@ export class Migration {
     } finally {
       await lock[Symbol.asyncDispose]()
     }
+  }
+
+  /** If `drop` accepted a defined index, every start of the program would suspend its uniqueness for a rebuild. */
+  #namesToDrop(): readonly string[] {
+    const { drop = [], rebuild = [] } = this.#options
+    const isDefined = (name: string) => this.#deps.layout.indexes.some((index) => index.name === name)
+    if (drop.some(isDefined))
+      throw invalidArgument('drop', drop, "indexes that were removed from the table's definition")
+    if (!rebuild.every(isDefined)) throw invalidArgument('rebuild', rebuild, "indexes of the table's definition")
+    return [...drop, ...rebuild]
   }
 
   /** A new table has no rows and no writers, so its indexes are ready at once. */

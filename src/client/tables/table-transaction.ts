@@ -20,6 +20,7 @@ import {
   type Tuple,
 } from './layout.js'
 import type { TableState } from './reads.js'
+import { withUnknownFields } from './unknown-fields.js'
 
 /** The last table write of each attempt. Two definitions of one table share it. */
 const lastWrites = new WeakMap<TransactionAttempt, Promise<unknown>>()
@@ -55,7 +56,7 @@ export class TableTransaction implements TableState {
 
   put(row: unknown, { mustBeNew }: { mustBeNew: boolean }): Promise<void> {
     return this.#hooks.track(() => {
-      const after = this.#storable(row)
+      const after = copyOf(this.#layout.parse(row))
       const key = this.#layout.keyOf(after)
       return this.#withRow(key, async (before) => {
         if (mustBeNew && before !== undefined)
@@ -72,7 +73,9 @@ export class TableTransaction implements TableState {
       return this.#withRow(key, async (before) => {
         if (before === undefined) return undefined
         // The callback gets a copy, because it may modify the row from which the old index entries are computed.
-        const after = this.#storable(change(copyOf(before)))
+        const changed = change(copyOf(before))
+        const parsed = this.#layout.parse(changed)
+        const after = copyOf(withUnknownFields({ stored: before, changed, parsed }) as AnyRow)
         if (!isSameTuple(this.#layout.keyOf(after), key)) {
           const message = `an update changed the key of the row ${formatRowKey(key)} of table ${this.#layout.name}; delete and insert it instead`
           throw new HoldfastError('INVALID_ARGUMENT', message)
@@ -91,10 +94,6 @@ export class TableTransaction implements TableState {
         return before !== undefined
       })
     })
-  }
-
-  #storable(row: unknown): AnyRow {
-    return copyOf(this.#layout.parse(row))
   }
 
   /** Runs writes one at a time. Otherwise two inserts in a `Promise.all` could both find a unique value free. */

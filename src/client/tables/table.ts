@@ -73,6 +73,7 @@ class UntypedTable {
   async migrate(db: Holdfast, options: MigrateOptions = {}): Promise<void> {
     expectOptions(options, {
       drop: 'an array of strings or undefined',
+      rebuild: 'an array of strings or undefined',
       signal: 'an AbortSignal or undefined',
       onProgress: 'a function or undefined',
     })

@@ -120,6 +120,7 @@ export interface TableWriter<Row, Key extends readonly unknown[], Indexes extend
   put(row: Row): Promise<void>
   /**
    * Replaces a row with the result of `change`, which must keep the primary key and may be called several times.
+   * Stored fields that the schema does not know are kept, provided that `change` passes them on.
    *
    * @returns The new row, or undefined if there is no row with this key.
    */
@@ -141,11 +142,18 @@ export interface MigrationProgress {
 /** Options of {@link Table.migrate}. */
 export interface MigrateOptions {
   /**
-   * The names of indexes to delete, if they exist. An index that is still in the definition is then built again.
+   * The names of indexes to delete, if they exist. They must not be in the definition any more.
    *
    * @defaultValue none
    */
   readonly drop?: readonly string[] | undefined
+  /**
+   * The names of defined indexes to delete and build again, as a one-time repair. Meanwhile they are neither readable
+   * nor enforced, so do not pass this at every startup.
+   *
+   * @defaultValue none
+   */
+  readonly rebuild?: readonly string[] | undefined
   /** Interrupts the migration with `CANCELLED`. The next call resumes it. */
   readonly signal?: AbortSignal | undefined
   /** Called at each new phase, and after each batch of rows. */

@@ -19,8 +19,9 @@ import { checkOptions } from '../options.js'
 import { deletionScanOf } from '../scans/delete-range.js'
 import type { RowScan } from '../scans/scan.js'
 import { type SpanOptions, visibleSpans } from '../scans/spans.js'
+import { ObservedPromise } from './observed-promise.js'
 import { type CoveredPage, ReadSet } from './read-set.js'
-import { awaitedLater, RowReader } from './row-reader.js'
+import { RowReader } from './row-reader.js'
 import type { Guard, Transaction, TransactionWriteOptions } from './types.js'
 import { rowAfter, WriteBuffer } from './write-buffer.js'
 
@@ -38,7 +39,7 @@ export interface TransactionAttemptDeps {
 export interface TransactionHooks extends Pick<TransactionAttemptDeps, 'core' | 'callOptions'> {
   /** Buffers writes of distinct keys: all of them, or none if it throws. */
   buffer(writes: readonly Write[]): void
-  /** Runs a call that must end before the transaction's callback returns. */
+  /** Runs a write that must end before the transaction's callback returns. If it fails unnoticed, so does the commit. */
   track<T>(call: () => Promise<T>): Promise<T>
   /** Makes the commit a conflict unless its version is below the bound, which is computed just before the commit. */
   commitBefore(bound: () => Promise<Version>): void
@@ -52,6 +53,7 @@ export class TransactionAttempt extends RowReader implements Transaction {
   readonly #writes: WriteBuffer
   readonly #guards: Condition[] = []
   readonly #versionBounds: (() => Promise<Version>)[] = []
+  readonly #asyncWrites: ObservedPromise<unknown>[] = []
   #pendingCalls = 0
   #hasEnded = false
   #hasWritten = false
@@ -88,7 +90,7 @@ export class TransactionAttempt extends RowReader implements Transaction {
       this.#buffer(keys.map((key) => ({ kind: 'delete', key })))
       return keys.length
     }
-    return awaitedLater(this.#track(run))
+    return this.#trackWrite(run)
   }
 
   check(guard: Guard): void {
@@ -103,7 +105,7 @@ export class TransactionAttempt extends RowReader implements Transaction {
       core: this.#deps.core,
       callOptions: this.#deps.callOptions,
       buffer: (writes) => this.#buffer(writes),
-      track: (call) => awaitedLater(this.#track(call)),
+      track: (call) => this.#trackWrite(call),
       commitBefore: (bound) => void this.#versionBounds.push(bound),
     }
   }
@@ -116,6 +118,8 @@ export class TransactionAttempt extends RowReader implements Transaction {
       const message = 'the callback of a transaction returned while one of its calls was running; await it'
       throw new HoldfastError('INVALID_ARGUMENT', message)
     }
+    // A callback may catch the failure of a write and go on. One that has forgotten an `await` must not commit without it.
+    for (const write of this.#asyncWrites) if (!write.isObserved) await write
     const { core, priority, callOptions } = this.#deps
     const writes = this.#writes.all
     // The reads showed one state that existed during this call, so on their own they need no commit.
@@ -188,6 +192,12 @@ export class TransactionAttempt extends RowReader implements Transaction {
   #buffer(writes: readonly Write[]): void {
     this.#checkOpen()
     this.#writes.add(writes)
+  }
+
+  #trackWrite<T>(write: () => Promise<T>): Promise<T> {
+    const result = ObservedPromise.of(this.#track(write))
+    this.#asyncWrites.push(result)
+    return result
   }
 
   async #track<T>(call: () => Promise<T>): Promise<T> {

@@ -46,7 +46,9 @@ export function rowAfter(write: Write | undefined, stored: Row | null): Row | nu
   if (write === undefined) return stored
   if (write.kind === 'delete') return null
   const { codec, value } = write.kind === 'put' ? write : incremented(write, stored)
-  return { key: write.key, version: NO_VERSION, codec, value }
+  // An increment keeps the stored deadline. That of a new TTL is not known before the commit.
+  const expiresAt = write.kind === 'increment' ? stored?.expiresAt : undefined
+  return { key: write.key, version: NO_VERSION, codec, value, expiresAt }
 }
 
 /** Returns one write with the effect of both. */

@@ -224,6 +224,7 @@ export class StoreComponents {
     const { factory } = this
     this.maintenance = new Maintenance({
       ...options,
+      lockWaits: this.lockWaits,
       replicas,
       recent: this.recent,
       factory,

@@ -1,5 +1,7 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
+import { HoldfastClient } from '../../../src/client/holdfast.js'
 import { type SimulatedCluster, simulate } from '../../../src/testing/simulate.js'
+import { SimCluster } from '../../../src/testing/simulator/cluster.js'
 
 function simulated(body: (cluster: SimulatedCluster) => Promise<void>): () => Promise<void> {
   return () => {
@@ -56,11 +58,13 @@ describe('a lock', () => {
   it(
     'warns its holder before it expires in an outage, which a waiter outlasts',
     simulated(async (cluster) => {
-      const { signal, token } = await cluster.db.lock('l', { ttl: '2s' })
+      const lost = await cluster.db.lock('l', { ttl: '2s' })
+      const { signal, token } = lost
       const waiting = cluster.client().lock('l', { ttl: '1s' })
       cluster.crash(1)
       await cluster.clock.sleep(1_650)
       expect(signal.reason.message).toContain('could not be renewed in time')
+      await lost.release()
       await cluster.clock.sleep(12_000)
       cluster.restart(1)
       const next = await waiting
@@ -83,6 +87,54 @@ describe('a lock', () => {
     }),
   )
 
+  it('is renewed ahead of a backlog of guarded writes', async () => {
+    const cluster = new SimCluster({ seed: 'locks', limits: { clientRequestsInFlightMax: 4 } })
+    await cluster.start()
+    const db = cluster.client()
+    await cluster.run(async () => {
+      await db.cluster.split('m')
+      const { guard, signal } = await db.lock('l', { ttl: '1s' })
+      const startMs = cluster.nowMs
+      await Promise.all(
+        Array.from({ length: 200 }, (_, n) => db.batch([guard, { put: `x${n}`, value: n }], { timeout: '1m' })),
+      )
+      expect(cluster.nowMs - startMs).toBeGreaterThan(1_000)
+      expect(signal.aborted).toBe(false)
+    })
+  })
+
+  it('outlasts a disk that is briefly full', async () => {
+    const cluster = new SimCluster({ seed: 'locks', nodes: 1 })
+    await cluster.start()
+    const { signal } = await cluster.run(() => cluster.client().lock('l', { ttl: '3s' }))
+    const { usage } = cluster.node(1).disk
+    usage.freeBytes = 0.9 * usage.reserveBytes
+    await cluster.runFor(1_500)
+    usage.freeBytes = null
+    await cluster.runFor(3_000)
+    expect(signal.aborted).toBe(false)
+  })
+
+  it('serves the waiters of one client in order, with a constant number of writes each', async () => {
+    const cluster = new SimCluster({ seed: 'locks', nodes: 1 })
+    await cluster.start()
+    const { core } = cluster.clientCore()
+    const db = new HoldfastClient(core, 'msgpack')
+    const write = vi.spyOn(core, 'write')
+    const served: number[] = []
+    const hold = async (n: number): Promise<void> => {
+      // Every other waiter gives up.
+      const lock = await db.lock('l', { timeout: n % 2 === 1 ? 20 : '1m' })
+      served.push(n)
+      await core.sleep(30)
+      await lock.release()
+    }
+    const waiters = Array.from({ length: 60 }, (_, n) => n)
+    await cluster.run(() => Promise.allSettled(waiters.map(hold)))
+    expect(write.mock.calls.length).toBeLessThan(4 * served.length)
+    expect(served).toEqual(waiters.filter((n) => n % 2 === 0))
+  })
+
   it(
     'explains why it was not acquired',
     simulated(async ({ db, clock }) => {
@@ -94,6 +146,7 @@ describe('a lock', () => {
       await expect(db.lock('l', { ttl: 0 })).rejects.toThrow('ttl is 0; expected a duration from 1s to 1d')
       await db.put('data', 1)
       await expect(db.lock('data')).rejects.toThrow('holds a value that is not a lock')
+      await expect(db.tryLock('data')).rejects.toThrow('holds a value that is not a lock')
     }),
   )
 })
@@ -112,5 +165,17 @@ it(
     await db.batch([(await bob).guard])
     while (observed.length < 4) observed.push(await observer.next())
     expect(observed.map(({ value }) => value?.name)).toEqual([undefined, 'Ann', undefined, 'Bob'])
+  }),
+)
+
+it(
+  'the guard of a leader holds for any kind of value',
+  simulated(async ({ db }) => {
+    const values = [null, 5n, -0, 2 ** 40, new Date(5), new Uint8Array(2), { a: undefined, 1: [1.5] }]
+    for (const value of values) {
+      const lock = await db.election('leader').campaign(value)
+      await expect(db.batch([lock.guard])).resolves.toBeDefined()
+      await lock.release()
+    }
   }),
 )

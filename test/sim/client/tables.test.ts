@@ -119,6 +119,75 @@ describe('a table', () => {
   )
 
   it(
+    'keeps the fields of a newer release when an older schema updates a row',
+    simulated(async ({ db }) => {
+      const lines = z.array(z.object({ sku: z.string() }))
+      const old = table('orders', {
+        key: ['id'],
+        schema: z.object({ id: z.number(), note: z.string().optional(), to: z.object({ city: z.string() }), lines }),
+      })
+      const order = {
+        id: 1,
+        code: 'x',
+        to: { city: 'Oslo', zip: 7 },
+        lines: [
+          { sku: 'a', tax: 1 },
+          { sku: 'b', tax: 2 },
+        ],
+      }
+      const orders = table<typeof order>()('orders', {
+        key: ['id'],
+        indexes: { byCode: { on: ['code'], unique: true } },
+      })
+      await orders.migrate(db)
+      await orders.in(db).insert(order)
+      await old.in(db).update([1], (row) => ({ ...row, note: 'urgent', to: { ...row.to, city: 'Pune' } }))
+      await old.in(db).update([1], ({ note: _, ...row }) => ({ ...row, lines: row.lines.slice(1), isPaid: true }))
+      expect(await orders.in(db).index.byCode.get(['x'])).toEqual({
+        ...order,
+        to: { city: 'Pune', zip: 7 },
+        lines: [{ sku: 'b', tax: 2 }],
+      })
+      await old.in(db).update([1], (row) => ({ ...row, code: 'not validated' }))
+      expect(await orders.in(db).index.byCode.get(['not validated'])).toBeUndefined()
+    }),
+  )
+
+  it(
+    'fails a transaction that ignores a failed write',
+    simulated(async ({ db, clock }) => {
+      await users.migrate(db)
+      await users.in(db).insert({ id: 1 })
+      const signUp = db.transaction(async (tx) => {
+        void users.in(tx).insert({ id: 1 })
+        tx.increment('sign-ups')
+        await clock.sleep(100)
+      })
+      await expect(signUp).rejects.toBeInstanceOf(UniqueViolationError)
+      expect(await db.get('sign-ups')).toBeUndefined()
+    }),
+  )
+
+  it(
+    'selects exactly the rows within its bounds, for values that are prefixes of each other',
+    simulated(async ({ db }) => {
+      await users.migrate(db)
+      const emails = ['', '\0', 'a', 'a\0', 'a\0b', 'ab', '\xff']
+      for (const [id, email] of emails.entries()) await users.in(db).insert({ id, email })
+      const { byEmail } = users.in(db).index
+      const ids = [...emails.keys()]
+      for (const [id, email] of emails.entries()) {
+        expect(await idsOf(byEmail.scan({ prefix: [email] }))).toEqual([id])
+        expect(await idsOf(byEmail.scan({ end: [email], reverse: true }))).toEqual(ids.slice(0, id).reverse())
+        expect(await idsOf(byEmail.scan({ prefix: ['a'], start: [email] }))).toEqual(id <= 2 ? [2] : [])
+        const { cursor } = await byEmail.scanPage({ limit: id + 1 })
+        expect(cursor === null ? [] : await idsOf(byEmail.scan({ cursor }))).toEqual(ids.slice(id + 1))
+      }
+      await expect(users.in(db).insert({ id: -0 })).rejects.toBeInstanceOf(UniqueViolationError)
+    }),
+  )
+
+  it(
     'explains bad input, and writes nothing',
     simulated(async ({ db }) => {
       const t = users.in(db)
@@ -206,13 +275,15 @@ describe('a migration', () => {
   )
 
   it(
-    'drops an index only on request, and rebuilds it if it is still defined',
+    'drops or rebuilds an index only on request',
     simulated(async ({ db }) => {
       await users.migrate(db)
       await oldUsers.migrate(db)
       await oldUsers.in(db).insert({ id: 1, email: 'ann' })
       expect(await db.deleteRange({ prefix: ['$table', 'users', 'index'] })).toEqual({ deleted: 1 })
-      await users.migrate(db, { drop: ['byEmail'] })
+      await expect(users.migrate(db, { drop: ['byEmail'] })).rejects.toThrow("removed from the table's definition")
+      await expect(oldUsers.migrate(db, { rebuild: ['byEmail'] })).rejects.toThrow('rebuild is')
+      await users.migrate(db, { rebuild: ['byEmail'] })
       expect(await users.in(db).index.byEmail.get(['ann'])).toMatchObject({ id: 1 })
       await oldUsers.migrate(db, { drop: ['byEmail', 'neverExisted'] })
       await expect(users.in(db).index.byEmail.get(['ann'])).rejects.toThrow('does not exist')

@@ -107,6 +107,79 @@ describe('a key with a TTL', () => {
     expect(storedKeys(restored)).toEqual([])
   })
 
+  it('expires after a recovery from a lost majority', async () => {
+    const { cluster, db } = await start()
+    await cluster.run(() => Promise.all([db.put('a', 1, { ttl: '12s' }), db.put('b', 1), db.put('c', 1, { ttl: 500 })]))
+    const lost = [1, 2, 3].filter((id) => id !== cluster.busiestNode())
+    for (const id of lost) cluster.crash(id)
+    await cluster.runFor(3_000)
+    await cluster.run(() => db.cluster.recover({ lost }))
+    const scan = async () => (await cluster.run(() => db.scanPage())).entries.map(({ key }) => key)
+    await cluster.runFor(1_000)
+    expect(await scan()).toEqual(['a', 'b'])
+    await cluster.runFor(9_000)
+    expect(await scan()).toEqual(['b'])
+  })
+
+  it('expires in an idle range whose disks are full', async () => {
+    const { cluster, db } = await start()
+    await cluster.run(() => db.put('a', 1, { ttl: '20s' }))
+    for (const { disk } of cluster.nodes) disk.usage.freeBytes = 0.9 * disk.usage.reserveBytes
+    await expect(cluster.run(() => db.put('b', 1))).rejects.toMatchObject({ code: 'DISK_FULL' })
+    await cluster.runFor(20_200)
+    expect(storedKeys(cluster)).toEqual([])
+  })
+
+  it('expires while transactions keep its span under shared locks', async () => {
+    const { cluster, db, sleep } = await start()
+    await cluster.run(async () => {
+      await db.cluster.split('m')
+      await db.put('worker/1', 1, { ttl: 100 })
+      const untilMs = cluster.nowMs + 600
+      const assign = async (_: unknown, job: number): Promise<number> => {
+        await sleep(job)
+        const { entries } = await db.transaction((tx) => {
+          tx.put(`job/${job}`, 1)
+          return tx.scanPage({ prefix: 'worker/' })
+        })
+        return entries.length > 0 && cluster.nowMs < untilMs ? assign(_, job) : entries.length
+      }
+      expect(await Promise.all(Array.from({ length: 6 }, assign))).not.toContain(1)
+    })
+  })
+
+  it('is written by a transaction across ranges, which cannot commit on a get that has expired', async () => {
+    const { cluster, db, sleep } = await start({ nodes: 1 })
+    await cluster.run(async () => {
+      await db.cluster.split('m')
+      await db.put('token', 1, { ttl: 50 })
+      await db.increment('count', 1, { ttl: '1s' })
+      const { expiresAt } = (await db.getEntry('count'))!
+      const seen: unknown[] = []
+      await db.transaction(async (tx) => {
+        seen.push(await tx.get('token'))
+        tx.increment('count')
+        tx.put('x', 1, { ttl: '1s' })
+        tx.increment('x')
+        expect(await tx.getEntry('count')).toMatchObject({ value: 2, expiresAt })
+        await sleep(50)
+      })
+      expect([seen, await db.get('x')]).toEqual([[1, undefined], 2])
+      await sleep(1_200)
+    })
+    expect(storedKeys(cluster)).toEqual([])
+  })
+
+  it('does not reorder pipelined writes that meet it overdue', async () => {
+    const { cluster, db, sleep } = await start()
+    await cluster.run(async () => {
+      await db.put('a', 5, { ttl: 3 })
+      await sleep(4)
+      const results = await Promise.all([db.increment('a'), db.increment('a'), db.put('a', 10), db.increment('a')])
+      expect(results).toMatchObject([1, 2, {}, 11])
+    })
+  })
+
   it('is refused if the TTL is not a positive duration, and nothing of its batch is written', async () => {
     const { cluster, db } = await start({ nodes: 1 })
     for (const ttl of [0, -1, '0s', 'soon', Number.NaN, Number.POSITIVE_INFINITY, null, undefined] as number[]) {

@@ -8,6 +8,8 @@ import { once } from 'node:events'
 
 /** File descriptor 3 is the IPC channel, and 4 the pipe. `exec` keeps the pid, and `kill 0` means the whole group. */
 const GUARDED = `(trap '' TERM INT HUP; read _ <&4; kill -9 0) >/dev/null 2>&1 3>&- & exec "$@" 4<&-`
+/** Forks twice, so that the guard is no child of the command, which may wait until it has no children left. */
+const GUARDED_COMMAND = `(trap '' TERM INT HUP QUIT USR1 USR2; (read _ <&4; kill -9 0) &) >/dev/null 2>&1; exec "$@" 4<&-`
 
 /**
  * Starts Node.js in a new process group, with an IPC channel and only the given environment. The whole group is killed when
@@ -28,7 +30,7 @@ export function spawnNodeGroup(
 
 /** Like `spawnNodeGroup`, for any command line. The command shares the standard streams of this process. */
 export function spawnCommandGroup(command: readonly string[], env: NodeJS.ProcessEnv): ChildProcess {
-  const child = spawn('/bin/sh', ['-c', GUARDED, 'holdfast', ...command], {
+  const child = spawn('/bin/sh', ['-c', GUARDED_COMMAND, 'holdfast', ...command], {
     env,
     detached: true,
     stdio: ['inherit', 'inherit', 'inherit', 'ignore', 'pipe'],

@@ -20,6 +20,7 @@ import type { SnapshotThrottle } from '../snapshots/throttle.js'
 import { ReplicaLifecycle } from '../state/lifecycle.js'
 import { RepairFinalizer } from '../state/repair-finalizer.js'
 import type { StateSync } from '../state/state-sync.js'
+import type { LockWaits } from '../transactions/lock-waits.js'
 import { Expirer } from '../ttl/expirer.js'
 import type { RangeIdPool } from '../writes/range-id-pool.js'
 import { ConsistencyChecker } from './consistency-checker.js'
@@ -42,6 +43,7 @@ export interface MaintenanceDeps {
   readonly writer: WalWriter
   readonly stateSync: StateSync
   readonly diskSpace: DiskSpace
+  readonly lockWaits: LockWaits
   readonly throttle: SnapshotThrottle
   readonly index: MetaIndex
   readonly ids: RangeIdPool

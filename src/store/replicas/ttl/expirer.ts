@@ -7,8 +7,9 @@ import { isOverdue } from '../../kv/ttl.js'
 import type { KeyVersion, StateRecord } from '../../kv/types.js'
 import type { StateStore } from '../../storage/types.js'
 import type { Replica } from '../replica.js'
+import type { LockWaits } from '../transactions/lock-waits.js'
 import { DeadlineQueue } from './deadline-queue.js'
-import { proposeExpiry } from './propose-expiry.js'
+import { lockQueueEntry, proposeExpiry } from './propose-expiry.js'
 
 const IDLE_POLL_TICKS = 5
 const DELETES_PER_BATCH = 1_000
@@ -24,6 +25,7 @@ const SCAN_ROWS_PER_DELETE = 4
 interface ExpirerDeps {
   readonly limits: Limits
   readonly state: Pick<StateStore, 'scan'>
+  readonly lockWaits: Pick<LockWaits, 'maybeDelayWrite'>
   /** The node's log time. */
   now(): Version
   monotonicMs(): number
@@ -134,8 +136,22 @@ export class Expirer {
       range.deletesInFlight -= records.length
       this.#deletesInFlight -= records.length
       for (const record of remaining) range.deadlines.set(record, versionMs(this.#deps.now()) + DELETE_RETRY_MS)
+      if (remaining.length > 0 && isCurrent(range)) this.#deleteWhenUnlocked(range.replica, remaining)
     })
     this.#deps.markActive(range.replica)
+  }
+
+  /**
+   * Waits in the lock queue like a client's write, which holds back new locks. With retries alone, a key would never
+   * expire while the shared locks of successive scans overlap.
+   */
+  #deleteWhenUnlocked(replica: Replica, records: readonly KeyVersion[]): void {
+    const { lockWaits, monotonicMs, markActive } = this.#deps
+    const propose = (): void => {
+      proposeExpiry(replica, records)
+      markActive(replica)
+    }
+    if (!lockWaits.maybeDelayWrite(lockQueueEntry(replica, records, monotonicMs()), propose)) propose()
   }
 
   /** Pages need no common version, because `onApplied` sees every record that is newer than a page. */

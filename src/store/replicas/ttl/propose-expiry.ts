@@ -1,10 +1,14 @@
+import type { ReplySink } from '../../../common/protocol/requests.js'
 import type { KeyVersion } from '../../kv/types.js'
+import type { PendingWrite } from '../admission/write-admission.js'
 import type { Replica } from '../replica.js'
 import type { ProposalResult } from '../replies.js'
 import { INTERNAL_PROPOSAL } from '../writes/proposals.js'
 
 /** After these outcomes, repeating a delete would change nothing. */
 const FINAL: readonly ProposalResult['kind'][] = ['written', 'conditionFailed', 'lost']
+const LOCK_WAIT_TIMEOUT_MS = 2_000
+const NO_CLIENT: ReplySink = { replies() {}, isAwaited: () => true }
 
 /**
  * Proposes a delete for each overdue record. The caller must mark the replica active. `done` gets the records that may
@@ -45,5 +49,20 @@ export function proposeExpiry(
       settle: ({ kind }) => finish(FINAL.includes(kind)),
     })
     if (!accepted) finish(false)
+  }
+}
+
+/** The write that stands for these records' deletes in the range's lock queue. It is never proposed itself. */
+export function lockQueueEntry(replica: Replica, records: readonly KeyVersion[], monotonicMs: number): PendingWrite {
+  const { range, generation } = replica.descriptor
+  const header = { id: 0, range, generation, seen: INTERNAL_PROPOSAL.seen, timeoutMs: LOCK_WAIT_TIMEOUT_MS }
+  const deletes = records.map(({ key }) => ({ kind: 'delete', key }) as const)
+  return {
+    replica,
+    request: { kind: 'write', ...header, origin: null, conditions: [], writes: deletes, returnCurrent: false },
+    sink: NO_CLIENT,
+    bytes: records.reduce((sum, { key }) => sum + key.length, 0),
+    expiresAt: monotonicMs + LOCK_WAIT_TIMEOUT_MS,
+    isCharged: false,
   }
 }
