@@ -7,6 +7,21 @@ export type KeyOperation = Operation extends infer Each
     : never
   : never
 
+/** One attempt of a call that may span keys. An attempt that was retried has failed. */
+export interface TransactionAttempt {
+  readonly workload: string
+  readonly name: string
+  readonly status: Operation['status']
+  readonly invoke: number
+  readonly complete: number
+  /** The value that was read from each key. */
+  readonly reads: Record<string, unknown>
+  /** The amount or element that was added to each key. */
+  readonly writes: Record<string, number>
+  /** A lower bound, because splits during the run are not considered. */
+  readonly rangesWritten: number
+}
+
 /** Operation counts of one workload. */
 export interface OperationCounts {
   ok: number
@@ -14,6 +29,8 @@ export interface OperationCounts {
   writes: number
   /** Number of writes with unknown outcome. */
   unknown: number
+  /** Number of acknowledged transactions that wrote to several ranges. */
+  crossRange: number
   readonly okByKey: Map<string, number>
 }
 
@@ -24,6 +41,7 @@ export interface OperationCounts {
  */
 export class HistoryRecorder {
   readonly operations: Operation[] = []
+  readonly transactions: TransactionAttempt[] = []
   readonly #startNs = process.hrtime.bigint()
   #lastNs = 0
   #lastClient = 0
@@ -35,7 +53,7 @@ export class HistoryRecorder {
   counts(workload: string): OperationCounts {
     let counts = this.#countsByWorkload.get(workload)
     if (counts === undefined) {
-      counts = { ok: 0, reads: 0, writes: 0, unknown: 0, okByKey: new Map() }
+      counts = { ok: 0, reads: 0, writes: 0, unknown: 0, crossRange: 0, okByKey: new Map() }
       this.#countsByWorkload.set(workload, counts)
     }
     return counts
@@ -43,12 +61,13 @@ export class HistoryRecorder {
 
   /** The sum over all workloads. */
   total(): OperationCounts {
-    const sum: OperationCounts = { ok: 0, reads: 0, writes: 0, unknown: 0, okByKey: new Map() }
-    for (const { ok, reads, writes, unknown, okByKey } of this.#countsByWorkload.values()) {
+    const sum: OperationCounts = { ok: 0, reads: 0, writes: 0, unknown: 0, crossRange: 0, okByKey: new Map() }
+    for (const { ok, reads, writes, unknown, crossRange, okByKey } of this.#countsByWorkload.values()) {
       sum.ok += ok
       sum.reads += reads
       sum.writes += writes
       sum.unknown += unknown
+      sum.crossRange += crossRange
       for (const [key, count] of okByKey) sum.okByKey.set(key, count)
     }
     return sum
@@ -73,6 +92,19 @@ export class HistoryRecorder {
     this.#count(invocation.status, call)
     this.operations.push({ ...call, ...invocation, complete: this.now() } as Operation)
     return this.operations.length - 1
+  }
+
+  addTransaction(attempt: TransactionAttempt): void {
+    const { workload, status, rangesWritten } = attempt
+    this.transactions.push(attempt)
+    const counts = this.counts(workload)
+    counts[rangesWritten === 0 ? 'reads' : 'writes']++
+    if (status === 'info') counts.unknown++
+    if (status !== 'ok') return
+    counts.ok++
+    if (rangesWritten > 1) counts.crossRange++
+    for (const key of Object.keys({ ...attempt.reads, ...attempt.writes }))
+      counts.okByKey.set(key, (counts.okByKey.get(key) ?? 0) + 1)
   }
 
   countError(code: string): void {

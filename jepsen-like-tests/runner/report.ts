@@ -7,7 +7,7 @@ import { formatOperation } from '../../src/testing/index.js'
 import { timelineHtml } from './timeline.js'
 import type { RunOptions, RunResult } from './types.js'
 
-/** Writes the results of a run: history.jsonl, faults.jsonl, summary.json, timeline.html. (The nodes' logs are there already.) */
+/** Writes the results of a run: the history, summary.json and timeline.html. (The nodes' logs are there already.) */
 export async function writeReport(options: RunOptions, result: RunResult): Promise<void> {
   const { out } = options
   const { history, scheduler, violations } = result
@@ -19,12 +19,16 @@ export async function writeReport(options: RunOptions, result: RunResult): Promi
   )
 }
 
-/** Writes history.jsonl and faults.jsonl. */
+/** Writes history.jsonl, transactions.jsonl and faults.jsonl. */
 export async function writeHistory(
   out: string,
   { history, scheduler }: Pick<RunResult, 'history' | 'scheduler'>,
 ): Promise<void> {
   await writeLines(join(out, 'history.jsonl'), history.operations.map(formatOperation))
+  await writeLines(
+    join(out, 'transactions.jsonl'),
+    history.transactions.map((attempt) => JSON.stringify(attempt)),
+  )
   await writeLines(
     join(out, 'faults.jsonl'),
     scheduler.faults.map((fault) => JSON.stringify(fault)),
@@ -56,13 +60,32 @@ function summaryOf(options: RunOptions, result: RunResult): object {
   }
 }
 
-function countsOf({ ok, reads, writes, unknown, okByKey }: ReturnType<RunResult['history']['counts']>): object {
-  return { ok, reads, writes, unknown, keys: okByKey.size }
+function countsOf({
+  ok,
+  reads,
+  writes,
+  unknown,
+  crossRange,
+  okByKey,
+}: ReturnType<RunResult['history']['counts']>): object {
+  return { ok, reads, writes, unknown, crossRange, keys: okByKey.size }
 }
 
 /** One row per run, followed by the reasons why runs are undecided. */
 export function summaryTable(results: readonly RunResult[]): string {
-  const head = ['run', 'verdict', 'seconds', 'fault seconds', 'faults', 'ok', 'reads', 'writes', 'unknown', 'keys']
+  const head = [
+    'run',
+    'verdict',
+    'seconds',
+    'fault seconds',
+    'faults',
+    'ok',
+    'reads',
+    'writes',
+    'unknown',
+    'keys',
+    'cross-range',
+  ]
   const rows = results.map(({ history, name, seconds, scheduler, verdict }) => {
     const sum = history.total()
     const numbers = [
@@ -74,6 +97,7 @@ export function summaryTable(results: readonly RunResult[]): string {
       sum.writes,
       sum.unknown,
       sum.okByKey.size,
+      sum.crossRange,
     ]
     return [name, verdict, ...numbers.map((number) => String(Math.round(number)))]
   })

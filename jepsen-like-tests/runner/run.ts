@@ -24,6 +24,8 @@ const TIMEOUT_MS = 3_000
 const FINAL_READ_TIMEOUT_MS = 20_000
 /** Number of calls that must succeed after the last fault has ended. */
 const CALLS_AFTER_HEALING = 100
+/** Number of commits across ranges that each workload of transactions needs before the faults end. */
+const CROSS_RANGE_COMMITS_MIN = 30
 /** The fraction of writes that clients abort after sending them, so that every history has indeterminate operations. */
 const ABORT_RATIO = 0.08
 const POLL_INTERVAL_MS = 100
@@ -193,11 +195,17 @@ class JepsenRun {
 
   #unmetThresholds(scheduler: NemesisScheduler): string[] {
     const first = this.#options.workloads[0]!
-    return unmetThresholds(this.#options.thresholds, {
+    const unmet = unmetThresholds(this.#options.thresholds, {
       faultSeconds: scheduler.faultMs / 1_000,
       counts: this.#history.counts(first.name),
       neverInjected: scheduler.neverInjected,
     })
+    for (const { name, commitsAcrossRanges } of this.#options.workloads) {
+      const { crossRange } = this.#history.counts(name)
+      if (commitsAcrossRanges && crossRange < CROSS_RANGE_COMMITS_MIN)
+        unmet.push(`${crossRange} of ${CROSS_RANGE_COMMITS_MIN} commits of ${name} across ranges`)
+    }
+    return unmet
   }
 
   /** Restarts nodes that have exited, and reports each exit that no fault explains. */
@@ -221,7 +229,7 @@ class JepsenRun {
     try {
       // The consequences of a fault may appear only now.
       await waitUntilHealthy(cluster, db, STUCK_AFTER_MS, supervise)
-      for (const { name } of this.#options.workloads) await this.#waitForProgress(name)
+      await Promise.all(this.#options.workloads.map(({ name }) => this.#waitForProgress(name)))
       for (const workload of running) await this.#waitForCompletion(workload)
       return true
     } catch (error) {

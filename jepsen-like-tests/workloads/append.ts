@@ -96,7 +96,7 @@ function keyOf(list: number, generation: number): string {
   return `${NAME}/${list}/${String(generation).padStart(4, '0')}`
 }
 
-/** Appends unique elements to lists by compare-and-set, like Jepsen's list-append workload. */
+/** Appends unique elements to lists by compare-and-set, one key at a time. */
 export const append: Workload = {
   name: NAME,
   about: 'lists that grow by conditional put: no append is lost or repeated, and all reads show the same order',

@@ -1,6 +1,8 @@
 import { append } from './append.js'
+import { bank } from './bank.js'
 import { batch } from './batch.js'
 import { counter } from './counter.js'
+import { listAppend } from './list-append.js'
 import { longRead } from './long-read.js'
 import { register } from './register.js'
 import { scan } from './scan.js'
@@ -8,4 +10,4 @@ import { set } from './set.js'
 import type { Workload } from './types.js'
 
 /** All workloads, in the order of `--list`. */
-export const workloads: readonly Workload[] = [register, set, append, counter, scan, longRead, batch]
+export const workloads: readonly Workload[] = [register, set, append, counter, scan, longRead, batch, bank, listAppend]

@@ -66,6 +66,11 @@ export class RecordingClient {
     return new RecordingClient({ ...options, timeoutMs: LONG_TIMEOUT_MS })
   }
 
+  /** The connection, for calls that are recorded elsewhere. */
+  get db(): Holdfast {
+    return this.#options.db
+  }
+
   async get(key: string): Promise<ReadResult> {
     const { db, history } = this.#options
     const invocation = { client: this.#clientId, invoke: history.now() }

@@ -37,6 +37,8 @@ export interface Workload {
   readonly name: string
   /** One line for `--list`. */
   readonly about: string
+  /** If true, faults continue until enough of the workload's transactions have committed across ranges. */
+  readonly commitsAcrossRanges?: boolean
   /** Keys at which ranges are split before the workload starts. */
   readonly splitAt: readonly string[]
   /** Returns a key at which a range may be split while the workload runs. */

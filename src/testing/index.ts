@@ -41,6 +41,7 @@ export {
   type LinearizabilityOptions,
   type LinearizabilityVerdict,
 } from './simulator/histories/linearizability.js'
+export { findListAnomaly, type ListTransaction } from './simulator/histories/list-append.js'
 export type {
   CasOperation,
   DeleteOperation,

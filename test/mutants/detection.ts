@@ -5,7 +5,7 @@ import { type SuiteName, suites } from '../sim/entities/seeds.js'
 import { CI_SEEDS } from '../sim/runner/ci-seeds.js'
 import { runNode } from './run-node.js'
 import type { SeedsRun } from './run-seeds.js'
-import { exhaustive, properties, type Suite, scenarios } from './test-suites.js'
+import { exhaustive, properties, type Suite, scenarios, scenariosBySimulation } from './test-suites.js'
 
 /** The kind of test that detected the bug. */
 export type TestKind = 'seed' | 'scenario' | 'property' | 'exhaustive' | 'black box'
@@ -35,7 +35,7 @@ export interface SearchOptions {
   readonly seeds: number | null
   /** A seed to try by itself before anything else, or null. */
   readonly firstSeed: number | null
-  /** For a bug in `src/app`, the simulation that must detect it. No other tests are run then. */
+  /** The simulation that runs the patched code, unless it is the store's. Only its seeds and scenarios are run then. */
   readonly simulation: SuiteName | undefined
   /** Only test files whose path contains one of these strings are run. */
   readonly tests: readonly string[]
@@ -65,10 +65,13 @@ export async function findDetection(options: SearchOptions): Promise<DetectionSe
 
   let detection = firstSeed === null ? null : await trySeeds([firstSeed])
   if (simulation) {
+    detection ??= await runSuites(options, 'scenario', scenariosBySimulation[simulation] ?? [])
     detection ??= await trySeeds(ciSeeds)
   } else {
     detection ??= await trySeeds(ciSeeds.slice(0, FIRST_SEEDS))
-    detection ??= await runSuites(options)
+    detection ??= await runSuites(options, 'scenario', scenarios)
+    detection ??= await runSuites(options, 'property', properties)
+    detection ??= await runSuites(options, 'exhaustive', exhaustive)
     detection ??= await trySeeds(ciSeeds.slice(FIRST_SEEDS))
     detection ??= await runSoak(options)
   }
@@ -93,13 +96,14 @@ async function runSeeds(
   return { count, detection: { by: 'seed', where: `seed ${failed.seed}`, message: firstLine(failed.violation) } }
 }
 
-async function runSuites({ folder, tests }: SearchOptions): Promise<Detection | null> {
-  const suitesByKind = { scenario: scenarios, property: properties, exhaustive } as const
-  for (const by of ['scenario', 'property', 'exhaustive'] as const) {
-    for (const suite of suitesByKind[by].filter(({ file }) => tests.some((filter) => file.includes(filter)))) {
-      const failure = await runSuite(folder, suite)
-      if (failure !== null) return { by, ...failure }
-    }
+async function runSuites(
+  { folder, tests }: SearchOptions,
+  by: TestKind,
+  candidates: readonly Suite[],
+): Promise<Detection | null> {
+  for (const suite of candidates.filter(({ file }) => tests.some((filter) => file.includes(filter)))) {
+    const failure = await runSuite(folder, suite)
+    if (failure !== null) return { by, ...failure }
   }
   return null
 }

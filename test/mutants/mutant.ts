@@ -1,6 +1,6 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
-import type { SuiteName } from '../sim/entities/seeds.js'
+import { type SuiteName, suites } from '../sim/entities/seeds.js'
 
 /** Maps the files that a patch changes to the simulation that runs them. The first match wins. */
 const SIMULATIONS = [
@@ -19,7 +19,10 @@ export interface Mutant {
   readonly breaks: string
   /** A real problem of this kind, or its consequence. */
   readonly standsFor: string
-  /** The simulation that runs the patched code, or undefined for the main simulation of the store. */
+  /**
+   * The simulation that runs the patched code, or undefined for the main simulation of the store. It follows from the
+   * patched files, unless the optional header `# simulation: NAME` names it.
+   */
   readonly simulation: SuiteName | undefined
   /** A seed known to detect the bug, from the optional header `# quick: seed N`. `--quick` runs only such mutants. */
   readonly quickSeed: number | null
@@ -47,11 +50,15 @@ export function parseMutant(path: string, text: string): Mutant {
   if (quick !== undefined && !/^seed \d+$/.test(quick)) {
     throw new Error(`${path} has the line '# quick: ${quick}'; expected '# quick: seed N'`)
   }
+  const simulation = optional('simulation') ?? SIMULATIONS.find(([, files]) => files.test(text))?.[0]
+  if (simulation !== undefined && !Object.hasOwn(suites, simulation)) {
+    throw new Error(`${path} names the simulation '${simulation}'; expected one of ${Object.keys(suites).join(', ')}`)
+  }
   return {
     name,
     breaks: required('breaks'),
     standsFor: required('stands for'),
-    simulation: SIMULATIONS.find(([, files]) => files.test(text))?.[0],
+    simulation: simulation as SuiteName | undefined,
     quickSeed: quick === undefined ? null : Number(quick.slice('seed '.length)),
     path,
   }

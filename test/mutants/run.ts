@@ -11,7 +11,7 @@ import { WorkingCopy } from './working-copy.js'
 
 const usage = `usage: npm run sim -- mutants [--quick] [--only NAME,…] [--seeds N] [--seeds-only] [--jobs N] [--soak] [--save FILE]
   Applies each mutant (a known bug) to a copy of this checkout, and reports the first test that detects it. Tries a few simulation seeds,
-  then scenario, property and exhaustive tests, then the remaining seeds. Mutants in src/app face only the entity or workflow simulation.
+  then scenario, property and exhaustive tests, then the remaining seeds. Code with a simulation of its own faces only that and its scenarios.
   Fails if fewer than ${DETECTION_RATE_MIN * 100} % are detected, or if a patch no longer applies or compiles.
   --quick         only mutants with a '# quick: seed N' header line; tries that seed first, and requires all to be detected
   --only NAME,…   only these mutants

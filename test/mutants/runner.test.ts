@@ -4,14 +4,14 @@ import { describe, expect, it } from 'vitest'
 import { root } from '../conventions/project.js'
 import { parseMutant } from './mutant.js'
 import { type MutantResult, verdictOf } from './report.js'
-import { blackBox, exhaustive, properties, scenarios } from './test-suites.js'
+import { blackBox, exhaustive, properties, scenarios, scenariosBySimulation } from './test-suites.js'
 
 const mutantOf = (file: string, header = '') =>
   parseMutant('bug.patch', `# name: bug\n# breaks: a rule\n# stands for: an outage\n${header}\n+++ b/${file}\n`)
 
 // Running a missing file fails, which would count as detecting every mutant. A missing title would detect none.
 describe('the tests that run against mutants', () => {
-  it.each([...scenarios, ...properties, ...exhaustive])(
+  it.each([...scenarios, ...Object.values(scenariosBySimulation).flat(), ...properties, ...exhaustive])(
     '$file exists with the listed titles',
     ({ file, tests = [] }) => {
       const source = readFileSync(join(root, file), 'utf8')
@@ -38,6 +38,11 @@ describe('a mutant', () => {
   ])('in %s is assigned the simulation that runs that code', (path, simulation) => {
     expect(existsSync(join(root, path))).toBe(true)
     expect(mutantOf(path).simulation).toBe(simulation)
+  })
+
+  it('may name its simulation', () => {
+    expect(mutantOf('src/store/raft/', '# simulation: transactions').simulation).toBe('transactions')
+    expect(() => mutantOf('a.ts', '# simulation: other')).toThrow('expected one of transactions')
   })
 
   it('may name a seed for --quick', () => {

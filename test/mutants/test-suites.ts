@@ -1,3 +1,5 @@
+import type { SuiteName } from '../sim/entities/seeds.js'
+
 /**
  * A test file that may detect mutants. Tests written for one known bug are not listed, because detecting that bug says
  * nothing about how well the tests find unknown ones.
@@ -35,6 +37,18 @@ export const scenarios: readonly Suite[] = [
   { file: 'test/sim/client/weak-reads.test.ts' },
   { file: 'test/sim/ranges/split-durability.test.ts' },
 ]
+
+/** For the mutants of a simulation other than the store's, the tests of situations that its seeds rarely or never reach. */
+export const scenariosBySimulation: Partial<Record<SuiteName, readonly Suite[]>> = {
+  transactions: [
+    { file: 'test/store/replicas/transactions.test.ts' },
+    { file: 'test/client/two-phase-commit.test.ts' },
+    { file: 'test/server/transactions-guard.test.ts' },
+    { file: 'test/sim/transactions/protocol.test.ts' },
+    { file: 'test/sim/client/spans.test.ts' },
+    { file: 'test/sim/client/transactions.test.ts' },
+  ],
+}
 
 /** Randomised tests that compare the code with a simple model. */
 export const properties: readonly Suite[] = [

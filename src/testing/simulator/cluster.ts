@@ -16,6 +16,7 @@ import type { SimClusterOptions } from './cluster-options.js'
 import { PhaseDetector } from './faults/phases.js'
 import { findOpenTransaction, whyNotCaughtUp, whyNotRecovered } from './health.js'
 import { type RestoreReplicas, SimNode } from './node.js'
+import type { NodeObserver } from './node-options.js'
 import { createNodeObserver } from './observer.js'
 import { simulatedLimits } from './plans/random-limits.js'
 import { Trace } from './trace.js'
@@ -65,6 +66,8 @@ export class SimCluster {
    */
   onRejected: (node: SimNode, reason: string) => void = (node, reason) =>
     this.report(`${node.endpoint} was rejected by the cluster: ${reason}`)
+  /** Called after any replica has applied an entry. */
+  onApplied: NodeObserver<SimNode>['onApplied'] = () => {}
 
   constructor(options: SimClusterOptions) {
     this.#options = options
@@ -478,6 +481,7 @@ export class SimCluster {
       report: (violation) => this.report(violation),
       kill: (id) => this.kill(id),
       crash: (id) => this.crash(id),
+      onApplied: (node, replica, entry) => this.onApplied(node, replica, entry),
       onRejected: (node, reason) => this.onRejected(node, reason),
     })
     const { syncMsMax = 1, clockOffsetsMs = [], logger } = this.#options

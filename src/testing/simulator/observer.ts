@@ -17,6 +17,7 @@ interface NodeObserverDeps {
   report(violation: string): void
   kill(id: number): void
   crash(id: number): void
+  readonly onApplied: NodeObserver<SimNode>['onApplied']
   onRejected(node: SimNode, reason: string): void
 }
 
@@ -39,6 +40,7 @@ export function createNodeObserver(deps: NodeObserverDeps): NodeObserver<SimNode
     onApplied: (node, replica, applied) => {
       const { range, index, term, clock, digest } = checkers.onApplied(node.id, replica, applied)
       trace.event(scheduler.nowMs, node.endpoint, 'applied', range, index, term, clock, digest)
+      deps.onApplied(node, replica, applied)
     },
     onStateWrite: (node, keys) => checkers.onStateWrite(node.id, [...(node.store?.replicas ?? [])], keys),
     onStateDelete: (node, keys) => checkers.onStateDelete(node.id, keys),

@@ -146,6 +146,22 @@ describe('a transaction', () => {
   )
 
   it(
+    'never gets a page of a scan that is older than an earlier get',
+    onThreeRanges(async ({ db, other }) => {
+      await putAll(db, { ...Object.fromEntries(times(150, (n) => [`a${n}`, 0])), b: 'old', c: 'old' })
+      const seen = await db.transaction(async (tx) => {
+        const values: unknown[] = []
+        for await (const { key, value } of tx.scan({ start: 'a', end: 'c' })) {
+          if (key === 'a0') values.push(await putAll(other, { b: 'new', c: 'new' }).then(() => tx.get('c')))
+          if (key === 'b') values.push(value)
+        }
+        return values
+      })
+      expect(seen).toEqual(['new', 'new'])
+    }),
+  )
+
+  it(
     'sees its own writes, and commits what it saw',
     onThreeRanges(async ({ db }) => {
       await putAll(db, { a: 1, b: 2, i: 3, q: 4, r: 5 })

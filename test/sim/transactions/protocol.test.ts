@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import type { Version } from '../../../src/common/base/ids.js'
+import { INTERNAL_PROPOSAL } from '../../../src/store/replicas/writes/proposals.js'
 import { changeLogKey } from '../../../src/store/storage/state/keys.js'
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import { del } from '../../store/kv/helpers.js'
@@ -92,6 +93,62 @@ describe('two-phase commit', () => {
   )
 
   it(
+    'moves a commit record with its anchor, and refuses a push that the split has overtaken',
+    stepwise(async (s) => {
+      const tx = s.begin('c')
+      await s.send(tx.prepare(set('x')))
+      // The first split fetches range ids, so that the second one is proposed at once.
+      await s.send(split('k'))
+      expect(await s.send(tx.commit(), split('b'), tx.push())).toBe('written split RANGE_MOVED')
+      expect(s.leader('c').replica.machine.transactions.commits.size).toBe(1)
+      expect(await s.values('c', 'x')).toEqual(['new', 'new'])
+    }),
+  )
+
+  it.each([
+    ['written', set('x')],
+    ['only read', []],
+  ])('orders later writes to a key that was %s after the commit, although its range is behind', (_, writes) =>
+    stepwise(async (s) => {
+      const tx = s.begin()
+      await s.send(tx.prepare(writes, [absent('x')]))
+      await s.putAhead('b')
+      const [commit, later] = [tx.commit(), put('x', 'later')]
+      expect(await s.send(commit, later)).toBe('written written')
+      expect(s.client.version(later)).toBeGreaterThan(s.client.version(commit))
+    })(),
+  )
+
+  it(
+    'frees the room of resolved commits as fast as new ones arrive',
+    stepwise(
+      async (s) => {
+        for (const key of 'wxyz') {
+          const tx = s.begin()
+          await s.send(tx.prepare(set(key)))
+          expect(await s.send(tx.commit())).toBe('written')
+        }
+      },
+      { limits: { openTransactionsMax: 2 } },
+    ),
+  )
+
+  it(
+    'accepts a push while the proposal queue is full',
+    stepwise(async (s) => {
+      const tx = s.begin()
+      await s.send(tx.prepare(set('x')))
+      s.leader('a').replica.proposals.offer({
+        ...INTERNAL_PROPOSAL,
+        bytes: s.cluster.limits.rangeProposalBytesMax,
+        make: (version) => ({ kind: 'forget', version, versions: [] }),
+        settle: () => {},
+      })
+      expect(await s.send(tx.push())).toBe('pushed')
+    }),
+  )
+
+  it(
     'holds garbage collection back for a lock',
     stepwise(
       async (s) => {
@@ -143,6 +200,25 @@ describe('the reads of a transaction', () => {
         })
       }
     }),
+  )
+
+  it(
+    'cannot miss a delete whose tombstone was collected',
+    stepwise(
+      async (s) => {
+        const deletion = write([del('q')])
+        await s.send(put('q', ''), deletion)
+        await s.cluster.runFor(30_000)
+        await s.restart(1)
+        for (const read of [get(['q']), scan('p', 't')]) {
+          await s.send({ ...read, transaction: { reserve: null } })
+          expect(s.client.reply(read)).toMatchObject({
+            versions: { newest: expect.toSatisfy((newest: number) => newest >= s.client.version(deletion)) },
+          })
+        }
+      },
+      { limits: { historyRetentionMs: 500, readPinMs: 200 } },
+    ),
   )
 
   it(

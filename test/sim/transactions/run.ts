@@ -1,4 +1,5 @@
 import { runSuite } from '../entities/suite.js'
+import { DISRUPTION_EVENTS } from './disruptions.js'
 import { randomTransactionPlan } from './simulation.js'
 import { CLIENT_FAULTS } from './world.js'
 
@@ -8,8 +9,9 @@ await runSuite({
   name: 'transactions',
   planOf: randomTransactionPlan,
   limits: [],
-  printedCounts: ['ok', 'fail', 'info'],
+  printedCounts: ['ok', 'fail', 'info', 'commits across ranges'],
   requiredEvents: [
+    ...DISRUPTION_EVENTS,
     ...CALLS.map((name) => `${name}: ok`),
     ...CLIENT_FAULTS.map((fault) => `client ${fault}`),
     ...[

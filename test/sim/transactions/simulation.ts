@@ -10,12 +10,16 @@ import { healthyLink } from '../../../src/testing/simulator/world/network.js'
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import type { EntityJob, EntityOutcome } from '../entities/simulation.js'
 import { Bank } from './bank.js'
+import { DisruptionCounter } from './disruptions.js'
 import { Lists } from './lists.js'
 import { Registers } from './registers.js'
+import { faultsForStalls, runStalls, stall } from './stalls.js'
 import { World } from './world.js'
 
 const KEYS = workloadKeys(REGISTERS)
 const FAULTS_END_MS = 20_000
+/** Coprime with the number of workloads, so that any twelve consecutive seeds back up and restore each of them. */
+const BACKUPS_EVERY_SEEDS = 4
 const CHECK_EVERY_MS = 100
 /** No lock or commit record may remain this long after the last fault and call. */
 const RESOLVED_MS = 10_000
@@ -33,8 +37,13 @@ export function randomTransactionPlan(seed: number): { readonly store: FaultPlan
   const plan = randomPlanOfKind('minute', seed, { untilMs: FAULTS_END_MS, ranges: 2, allowSmallSizeLimits: false })
   const random = new SeededRandom(seed).fork('kept faults')
   const keptFraction = random.pick([0.05, 0.3, 1])
+  const kept = plan.faults.filter(({ kind }) => kind === 'placement' || random.chance(keptFraction))
   return {
-    store: { ...plan, faults: plan.faults.filter(({ kind }) => kind === 'placement' || random.chance(keptFraction)) },
+    store: {
+      ...plan,
+      backups: seed % BACKUPS_EVERY_SEEDS === 0,
+      faults: [...kept, ...faultsForStalls(plan, random)].sort((a, b) => a.atMs - b.atMs),
+    },
   }
 }
 
@@ -44,9 +53,11 @@ export async function simulateTransactions({ seed, keepEvents = 0 }: EntityJob):
   const kind = WORKLOADS[seed % WORKLOADS.length]!
   const cluster = new SimCluster({ ...plan, seed, keepEvents, splitAt: [rawKey(kind.boundary)] })
   const world = new World(cluster, new SeededRandom(seed).fork('transactions'))
+  const disruptions = new DisruptionCounter()
+  cluster.onApplied = (node, replica, entry) => disruptions.onApplied(node, replica, entry)
   await run(world, plan, kind).catch((error: Error) => cluster.report(`the run failed: ${error.stack}`))
   const { trace, violations, nowMs, clientCounters } = cluster
-  const stats = { virtualMs: nowMs, counts: clientCounters.counts, limitsHit: {} }
+  const stats = { virtualMs: nowMs, counts: { ...clientCounters.counts, ...disruptions.counts }, limitsHit: {} }
   return { seed, hash: trace.hash, violation: violations[0] ?? null, ...stats, lastEvents: trace.last }
 }
 
@@ -58,9 +69,14 @@ async function run(world: World, plan: FaultPlan, { Workload, splits }: (typeof 
   injector.begin()
   const workload = new Workload(world)
   const watcher = createWatcher(world)
-  const backups = random.chance(0.25) ? new BackupWorkload(cluster, random.fork('backups')) : null
+  const backups = plan.backups ? new BackupWorkload(cluster, random.fork('backups')) : null
   watcher.run().catch(report)
-  const ended = Promise.all([workload.run(), backups?.run(), ...splits.map((key) => split(world, key))]).catch(report)
+  const ended = Promise.all([
+    workload.run(),
+    backups?.run(),
+    runStalls(world),
+    ...splits.map((key) => split(world, key)),
+  ]).catch(report)
   for (let ms = 0; ms <= plan.healedMs && cluster.violations.length === 0; ms += CHECK_EVERY_MS) {
     await cluster.runFor(CHECK_EVERY_MS)
     cluster.checkNow()
@@ -95,7 +111,7 @@ function createWatcher({ cluster, random }: World): Watcher {
 async function split(world: World, key: string): Promise<void> {
   const db = world.cluster.client()
   await world.sleep(world.random.between(0, FAULTS_END_MS))
-  while (world.cluster.openTransaction === null && !world.isStopped) await world.sleep(5)
+  await stall(world, world.random.pick([0, 20, 200]))
   await db.cluster.split(key).then(
     () => world.count('splits'),
     () => world.count('splits that failed'),

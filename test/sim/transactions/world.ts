@@ -29,6 +29,7 @@ export class World {
   readonly cluster: SimCluster
   readonly random: SeededRandom
   readonly clientFaultChance: number
+  readonly callers = new Set<Caller>()
   isStopped = false
   #counter = 0
 
@@ -65,11 +66,13 @@ export class World {
   async repeat(callers: number, step: (caller: Caller) => Promise<unknown>, steps = Number.POSITIVE_INFINITY) {
     const loop = async (): Promise<void> => {
       const caller = new Caller(this)
+      this.callers.add(caller)
       for (let done = 0; done < steps && !this.isStopped; done++) {
         if (this.random.chance(0.6)) await this.sleep(WAVE_MS - (this.cluster.nowMs % WAVE_MS))
         await this.jitter()
         await step(caller)
       }
+      this.callers.delete(caller)
       caller.close()
     }
     await Promise.all(Array.from({ length: callers }, loop))
@@ -101,6 +104,14 @@ export class Caller {
     world.count(`${name}: ${status}`)
     world.count(status)
     return status
+  }
+
+  async pause(ms: number): Promise<void> {
+    const process = this.#client?.process
+    if (process === undefined || process.isPaused) return
+    process.pause()
+    await this.#world.sleep(ms)
+    process.resume()
   }
 
   close(): void {
@@ -135,9 +146,7 @@ export class Caller {
       this.#client = null
     } else {
       // The longer pauses let nodes abort the transaction, so that its commit arrives late.
-      process.pause()
-      await world.sleep(world.random.between(100, 2_500))
-      process.resume()
+      await this.pause(world.random.between(100, 2_500))
     }
   }
 }

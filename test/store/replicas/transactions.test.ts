@@ -13,7 +13,7 @@ function lockedRange(range = new Harness()) {
   const priority = { since: v(0), tiebreak: 0, attempt: 1 }
   const transaction = { priority, prepare: { id, anchor: k('a') }, participants: [], before: null }
   const prepare = range.apply({ ...writeAt(10, [put('x', '')], { origin: origin('s', 2) }), transaction })
-  return { range, id, prepare, plain: range.apply(writeAt(30, [put('y', '')])) }
+  return { range, id, transaction, prepare, plain: range.apply(writeAt(30, [put('y', '')])) }
 }
 
 it('apply rejects a write to a locked key, and accepts its retry after the resolve', () => {
@@ -26,6 +26,39 @@ it('apply rejects a write to a locked key, and accepts its retry after the resol
   )
   expect(outcomes.map(({ kind }) => kind)).toEqual(['locked', 'done', 'written'])
   expect(records.map(({ version }) => version)).toEqual([20, 33])
+})
+
+it.each([
+  { kind: 'absent', key: k('x') },
+  { kind: 'version', key: k('x'), version: v(20) },
+] as const)('apply does not judge the condition $kind on a locked key', (condition) => {
+  const { range } = lockedRange()
+  expect(range.apply(writeAt(31, [put('z', '')], { conditions: [condition] })).outcomes).toEqual([{ kind: 'locked' }])
+})
+
+it('a copy of a prepare that arrives after the resolve locks nothing', () => {
+  const { range, id, transaction } = lockedRange()
+  range.apply({ kind: 'resolve', version: v(31), id, commit: v(20) })
+  range.apply({ ...writeAt(32, [put('x', '')], { origin: origin('s', 2) }), transaction })
+  expect(range.machine.transactions.all).toEqual([])
+})
+
+it('a commit and an abort both outlive their session', () => {
+  const { id, transaction } = lockedRange()
+  const commit = {
+    ...writeAt(20, [put('a', '')], { origin: origin('s', 1) }),
+    transaction: { ...transaction, prepare: null, participants: [{ start: k('x'), end: null }] },
+  }
+  const push = { kind: 'push', version: v(20), id, generation: commit.generation } as const
+  for (const [first, late, outcome] of [
+    [commit, push, { kind: 'pushed', commit: 20 }],
+    [push, commit, { kind: 'sessionExpired' }],
+  ] as const) {
+    const home = new Harness()
+    home.apply(first)
+    home.apply({ kind: 'expiryThreshold', version: v(40), threshold: v(30) })
+    expect(home.apply({ ...late, version: v(50) }).outcomes).toMatchObject([outcome])
+  }
 })
 
 it('apply keeps the GC threshold at the oldest lock', () => {

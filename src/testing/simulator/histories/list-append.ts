@@ -1,10 +1,14 @@
 /** A transaction that reads lists and then appends to some. Every appended element is unique in the history. */
 export interface ListTransaction {
+  /** When it began, on a clock that the whole history shares. */
   readonly invoke: number
+  /** When it ended, on the same clock. */
   readonly complete: number
   /** As in Jepsen, 'fail' means that it had no effect, and 'info' that its outcome is unknown. */
   readonly status: 'ok' | 'fail' | 'info'
+  /** The lists as it read them, without its own appends. */
   readonly reads: readonly { readonly key: string; readonly list: readonly number[] }[]
+  /** The elements that it appended, or tried to. */
   readonly appends: readonly { readonly key: string; readonly element: number }[]
 }
 
@@ -17,7 +21,10 @@ type Lists = ReadonlyMap<string, readonly number[]>
  * after all transactions, give the order of each key's writes, and so all dependencies. The reads of failed transactions
  * must be consistent too. Returns a description of the first anomaly, or null.
  */
-export function findListAnomaly(history: readonly ListTransaction[], final: Lists): string | null {
+export function findListAnomaly(
+  history: readonly ListTransaction[],
+  final: ReadonlyMap<string, readonly number[]>,
+): string | null {
   const writers = new Map(history.flatMap((each) => each.appends.map(({ element }) => [element, each] as const)))
   for (const [key, list] of final) {
     if (new Set(list).size < list.length) return `duplicate element in ${key}: ${list}`
