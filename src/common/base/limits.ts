@@ -41,7 +41,7 @@ const defaults = {
   rangeProposalBytesMax: 16 * MiB,
   /** Reads of one range that wait for confirmation or apply: their keys, plus 64 bytes each. */
   rangeReadBytesMax: 16 * MiB,
-  /** Prepared transactions of one range, and separately its commit records. Further ones get OVERLOADED. */
+  /** Prepared transactions of one range, and separately its commit records. Further prepares wait, and commits retry. */
   openTransactionsMax: 1_000,
   openTransactionBytesMax: 16 * MiB,
   /** Requests that wait for the locks of one range: their size, plus 4 KiB each. */

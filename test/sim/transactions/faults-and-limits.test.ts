@@ -110,6 +110,26 @@ describe('admission', () => {
   )
 
   it(
+    'gets a burst of batches across four ranges through tables that hold few of them',
+    stepwise(
+      async ({ cluster }) => {
+        const [db, startMs] = [cluster.client(), cluster.nowMs]
+        const batch = (at: number) => db.batch([...'abcd'].map((range) => ({ put: range + at, value: at })))
+        await cluster.run(() => Promise.all(Array.from({ length: 50 }, (_, at) => batch(at))))
+        expect(cluster.nowMs - startMs).toBeLessThan(200)
+      },
+      { splitAt: [...'bcd'].map(k), limits: { openTransactionsMax: 5, writeBufferBytesMax: 2 ** 20 } },
+    ),
+  )
+
+  it(
+    'rejects a commit for which its range has no room',
+    stepwise(async (s) => expect(await s.send(...times(2, () => s.begin().commit()))).toBe('written OVERLOADED'), {
+      limits: { openTransactionsMax: 1 },
+    }),
+  )
+
+  it(
     'limits commits too',
     stepwise(async (s) => {
       await s.send(...times(20, () => s.begin().commit()))

@@ -162,11 +162,14 @@ describe('two-phase commit', () => {
     ),
   )
 
-  it.each([{ openTransactionsMax: 1 }, { openTransactionBytesMax: 100 }])('rejects a prepare beyond %o', (limits) =>
+  it.each([{ openTransactionsMax: 1 }, { openTransactionBytesMax: 100 }])('makes a prepare wait beyond %o', (limits) =>
     stepwise(
       async (s) => {
-        expect(await s.send(s.begin().prepare(set('x')), s.begin().prepare(set('y')))).toBe('written OVERLOADED')
+        const [first, waiting] = [s.begin(), s.begin().prepare(set('y'))]
+        expect(await s.send(first.prepare(set('x')), waiting)).toBe('written nothing')
         expect(await s.values('y')).toEqual([null])
+        await s.send(first.commit())
+        expect(s.outcomes(waiting)).toBe('written')
       },
       { limits },
     )(),
@@ -257,6 +260,27 @@ describe('contention', () => {
       expect(await s.send(write(set('x', 'y')), older.prepare(set('y')))).toBe('written written')
       expect(await s.send(younger.commit(), older.commit())).toBe('CONFLICT written')
     }),
+  )
+
+  it(
+    'grants a key to the oldest transaction first, so that none is aborted',
+    stepwise(async (s) => {
+      const [holder, older, younger] = [s.begin('a'), s.begin('b'), s.begin('c')]
+      await s.send(holder.prepare(set('x')), younger.prepare(set('x')), put('x', ''), older.prepare(set('x')))
+      for (const tx of [holder, older, younger]) expect(await s.send(tx.commit())).toBe('written')
+    }),
+  )
+
+  it(
+    'rejects the youngest prepare if the queue is full',
+    stepwise(
+      async (s) => {
+        const [holder, older, younger] = [s.begin('a', 1), s.begin('b', 1), s.begin('c', 1)]
+        const prepares = [holder, younger, older].map((tx) => tx.prepare(set('x')))
+        expect(await s.send(...prepares)).toBe('written OVERLOADED nothing')
+      },
+      { limits: { lockWaitBytesMax: 5_000 } },
+    ),
   )
 
   it(

@@ -4,6 +4,7 @@ import type { Limits } from '../../../common/base/limits.js'
 import { contains, intersection } from '../../../common/base/span.js'
 import { minVersion } from '../../../common/base/version.js'
 import { bytesOfSpans, type TransactionId } from '../../../common/protocol/transactions.js'
+import { type WriteBody, write } from '../../../common/protocol/write.js'
 import type { CommitRecord, OpenTransaction, PreparedTransaction, TransactionPointer } from '../types.js'
 import { anyOverlap, type Footprint, spansOfKeys } from './footprint.js'
 import { FootprintIndex } from './footprint-index.js'
@@ -81,10 +82,14 @@ export class TransactionTable {
   }
 
   /** Each kind has its own allowance. Otherwise prepares could keep out the commits that other ranges wait for. */
-  hasRoomFor(open: OpenTransaction, limits: Pick<Limits, 'exceeds'>): boolean {
-    const { size } = open.kind === 'prepared' ? this.#locks : this.#commits
-    if (limits.exceeds('openTransactionsMax', size + 1)) return false
-    return size === 0 || !limits.exceeds('openTransactionBytesMax', this.#bytes[open.kind] + bytesOfTransaction(open))
+  hasRoom(
+    kind: OpenTransaction['kind'],
+    added: { count: number; bytes: number },
+    limits: Pick<Limits, 'exceeds'>,
+  ): boolean {
+    const count = (kind === 'prepared' ? this.#locks : this.#commits).size + added.count
+    if (limits.exceeds('openTransactionsMax', count)) return false
+    return count === 1 || !limits.exceeds('openTransactionBytesMax', this.#bytes[kind] + added.bytes)
   }
 
   /** Adds a new transaction or a missing one. Call it in version order. */
@@ -152,4 +157,9 @@ export function bytesOfTransaction(open: OpenTransaction): number {
   if (open.kind === 'prepared')
     for (const { key, value } of open.records) bytes += ITEM_OVERHEAD_BYTES + key.length + (value?.length ?? 0)
   return bytes
+}
+
+/** Predicts `bytesOfTransaction` for a prepare that is not applied yet. */
+export function estimateLockBytes(prepare: WriteBody): number {
+  return write.bytesOf(prepare) + ITEM_OVERHEAD_BYTES * (prepare.writes.length + prepare.conditions.length)
 }

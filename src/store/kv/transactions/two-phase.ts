@@ -9,7 +9,7 @@ import type { SessionTable } from '../sessions.js'
 import type { OpenTransaction, Outcome, PushCommand, ResolveCommand, StateRecord, WriteCommand } from '../types.js'
 import { applyWrite, isRoutedTo } from '../writes.js'
 import { footprintOf } from './footprint.js'
-import { type TransactionTable, transactionName } from './table.js'
+import { bytesOfTransaction, type TransactionTable, transactionName } from './table.js'
 
 // The state machine's part of two-phase commit (docs/internals/transactions.md).
 //
@@ -48,7 +48,8 @@ export function applyWriteWithLocks(command: WriteCommand, context: ApplyContext
   const others = prepare === null ? transactions.commits : transactions.locks
   if (open === null || others.has(transactionName(open.id)))
     return { kind: 'invalid', reason: 'a transaction needs an id, and can have only one part in each range' }
-  if (!transactions.hasRoomFor(open, context.limits)) return { kind: 'tooManyTransactions' }
+  if (!transactions.hasRoom(open.kind, { count: 1, bytes: bytesOfTransaction(open) }, context.limits))
+    return { kind: 'tooManyTransactions' }
   if (open.kind === 'committed') batch.records.push(...records)
   openTransaction(open, context)
   return outcome

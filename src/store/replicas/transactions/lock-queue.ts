@@ -1,9 +1,10 @@
 import type { Version } from '../../../common/base/ids.js'
+import type { Limits } from '../../../common/base/limits.js'
 import type { GetRequest, ReplySink, ScanRequest, WriteRequest } from '../../../common/protocol/requests.js'
 import { comparePriorities, type Priority } from '../../../common/protocol/transactions.js'
-import type { Footprint } from '../../kv/transactions/footprint.js'
+import { type Footprint, footprintOf } from '../../kv/transactions/footprint.js'
 import { FootprintIndex } from '../../kv/transactions/footprint-index.js'
-import type { Lock } from '../../kv/transactions/table.js'
+import { estimateLockBytes, type Lock } from '../../kv/transactions/table.js'
 import type { Replica } from '../replica.js'
 import { RESERVATION_MS, Reservations } from './reservations.js'
 import type { Resolver } from './resolver.js'
@@ -36,33 +37,44 @@ type Blocker =
   /** An earlier request, and the lock that it waits for in the end. */
   | { readonly kind: 'waiter'; readonly waiter: Waiter; readonly lock: Lock | null }
   | { readonly kind: 'reservation' }
+  /** The range has no room for another prepared transaction. */
+  | { readonly kind: 'fullTable' }
   /** The proposals that were offered before the read got its reservation. */
   | { readonly kind: 'earlierWrites'; readonly offered: number }
 
 const RESERVATION: Blocker = { kind: 'reservation' }
+const FULL_TABLE: Blocker = { kind: 'fullTable' }
+const TURNS = { read: 0, write: 0, commit: 0, prepare: 1, reserve: 2 } as const
 
 interface LockQueueDeps {
+  readonly limits: Limits
   readonly resolver: Pick<Resolver, 'ageMs' | 'wound'>
   shed(waiter: Waiter, lock: Lock | null): void
 }
 
 /**
- * The requests that wait for locks or reservations at one replica (decision 0068). Conflicting writes are served first
- * in, first out, so that shared locks cannot starve a writer.
+ * The requests that wait for locks or reservations at one replica (decision 0068). A prepare stays behind the
+ * requests that it conflicts with, so that new locks cannot starve them.
  *
  * Deadlocks are prevented by wound-wait: a transaction that may hold locks elsewhere pushes any younger one that it
  * waits for, directly or behind other requests. All lasting waits then lead to older transactions, and form no cycle.
+ *
+ * Prepares also wait for room in the transaction table. All ranges give it to the oldest first. Otherwise, in a burst,
+ * each would fill up with transactions that lack room in another.
  */
 export class LockQueue {
   readonly reservations = new Reservations()
   /** The prepares that are about to become locks. A conflicting write would only be rejected after its replication. */
-  readonly proposed = new FootprintIndex<WriteRequest>()
+  readonly #proposed = new FootprintIndex<WriteRequest>()
   readonly #replica: Replica
   readonly #deps: LockQueueDeps
   /** In order of arrival. Remembering the blockers saves searching again while they last. */
   readonly #waiters = new Map<Waiter, Blocker>()
   readonly #index = new FootprintIndex<Waiter>()
   #bytes = 0
+  #proposedBytes = 0
+  /** Whether a prepare has found no room since the last `advance` began. Smaller ones must not overtake it. */
+  #isTableFull = false
 
   constructor(replica: Replica, deps: LockQueueDeps) {
     this.#replica = replica
@@ -78,7 +90,17 @@ export class LockQueue {
   }
 
   get isIdle(): boolean {
-    return this.#waiters.size === 0 && this.proposed.size === 0 && this.reservations.isEmpty
+    return this.#waiters.size === 0 && this.#proposed.size === 0 && this.reservations.isEmpty
+  }
+
+  onProposed(prepare: WriteRequest): void {
+    if (!this.#proposed.has(prepare)) this.#proposedBytes += estimateLockBytes(prepare)
+    this.#proposed.add(prepare, footprintOf(prepare))
+  }
+
+  onSettled(request: WriteRequest): void {
+    if (this.#proposed.has(request)) this.#proposedBytes -= estimateLockBytes(request)
+    this.#proposed.delete(request)
   }
 
   /** Queues the request if it is blocked. Reservations are granted only by `advance`, which knows all candidates. */
@@ -88,23 +110,22 @@ export class LockQueue {
     this.#waiters.set(waiter, blocker)
     this.#index.add(waiter, waiter.footprint)
     this.#bytes += waiter.bytes
+    while (this.#deps.limits.exceeds('lockWaitBytesMax', this.#bytes)) this.#shed(this.#youngestPrepare() ?? waiter)
     return true
   }
 
   /** Resumes the requests that are no longer blocked, and sheds those that have waited too long. */
   advance(nowMs: number): void {
     this.reservations.expire(nowMs)
-    // Writes go before the next reservation. Reservations go by age, since an older one would override a younger one.
-    const all = [...this.#waiters.keys()]
-    const reserving = all
-      .filter(({ kind }) => kind === 'reserve')
-      .sort((a, b) => comparePriorities(a.priority!, b.priority!))
-    for (const waiter of [...all.filter(({ kind }) => kind !== 'reserve'), ...reserving]) {
+    this.#isTableFull = false
+    for (const waiter of [...this.#waiters.keys()].sort(compareTurns)) {
+      // A resumed read may have queued again, and displaced this one.
+      if (!this.#waiters.has(waiter)) continue
       const blocker = this.#isAnswerKnown(waiter) ? null : this.#currentBlocker(waiter, nowMs)
       if (blocker === null) {
         this.#remove(waiter)
         waiter.resume()
-      } else if (nowMs >= waiter.shedAtMs || !waiter.sink.isAwaited(waiter.request.id)) this.shed(waiter)
+      } else if (nowMs >= waiter.shedAtMs || !waiter.sink.isAwaited(waiter.request.id)) this.#shed(waiter)
       else {
         this.#waiters.set(waiter, blocker)
         const lock = lockOf(blocker)
@@ -113,7 +134,15 @@ export class LockQueue {
     }
   }
 
-  shed(waiter: Waiter): void {
+  /** A full queue keeps the older prepares, because those are the ones that other ranges serve first. */
+  #youngestPrepare(): Waiter | undefined {
+    let youngest: Waiter | undefined
+    for (const each of this.#waiters.keys())
+      if (each.kind === 'prepare' && (youngest === undefined || compareTurns(youngest, each) < 0)) youngest = each
+    return youngest
+  }
+
+  #shed(waiter: Waiter): void {
     this.#deps.shed(waiter, lockOf(this.#waiters.get(waiter)!))
     this.#remove(waiter)
   }
@@ -140,8 +169,9 @@ export class LockQueue {
   #currentBlocker(waiter: Waiter, nowMs: number): Blocker | null {
     const last = this.#waiters.get(waiter)!
     if (waiter.kind === 'reserve') return this.#tryReserve(waiter, last, nowMs)
+    if (last === FULL_TABLE && this.#isTableFull) return last
     if (last.kind === 'lock' && this.#replica.machine.transactions.has(last.lock.version)) return last
-    if (last.kind === 'proposed' && this.proposed.has(last.request)) return last
+    if (last.kind === 'proposed' && this.#proposed.has(last.request)) return last
     return (last.kind === 'waiter' ? this.#behind(last.waiter) : null) ?? this.#findBlocker(waiter, nowMs)
   }
 
@@ -158,15 +188,22 @@ export class LockQueue {
     const lock = this.#replica.machine.transactions.findConflict(footprint)
     if (lock !== undefined && (at === null || lock.version < at)) return { kind: 'lock', lock }
     if (waiter.kind === 'read') return null
-    const request = this.proposed.findConflict(footprint)
+    const request = this.#proposed.findConflict(footprint)
     if (request !== undefined) return { kind: 'proposed', request }
     const isPatient = nowMs < Math.min(waiter.sinceMs + RESERVATION_MS, waiter.shedAtMs)
     const reservation = isPatient && this.reservations.blocks(footprint.writes, waiter.priority) ? RESERVATION : null
     // Otherwise all writers of a reserved key would be compared with each other in every iteration.
     if (this.#waiters.get(waiter) === reservation) return reservation
-    const matches = (other: Waiter) => mayDelay(waiter, other) && this.#behind(other) !== null
+    const matches = (other: Waiter) => mustFollow(waiter, other) && this.#behind(other) !== null
     const earlier = this.#index.findConflict(footprint, { before: waiter, matches })
-    return earlier === undefined ? reservation : this.#behind(earlier)
+    return earlier === undefined ? (reservation ?? this.#checkRoom(waiter)) : this.#behind(earlier)
+  }
+
+  #checkRoom({ kind, request }: Waiter): Blocker | null {
+    if (kind !== 'prepare' || request.kind !== 'write') return null
+    const added = { count: this.#proposed.size + 1, bytes: this.#proposedBytes + estimateLockBytes(request) }
+    this.#isTableFull ||= !this.#replica.machine.transactions.hasRoom('prepared', added, this.#deps.limits)
+    return this.#isTableFull ? FULL_TABLE : null
   }
 
   /** Returns null if the waiter holds nobody back. One that waits for a reservation must let its owner pass. */
@@ -178,9 +215,20 @@ export class LockQueue {
   }
 }
 
-/** Only a new lock can delay a read further, and only if the read has no version yet. */
-function mayDelay({ kind }: Waiter, earlier: Waiter): boolean {
-  return earlier.kind !== 'read' || (kind === 'prepare' && earlier.at === null)
+/**
+ * Requests that take no locks go first, in order of arrival. Prepares and then reservations follow by age, because an
+ * older transaction would abort or override a younger one that went before it.
+ */
+function compareTurns(a: Waiter, b: Waiter): number {
+  const turn = TURNS[a.kind]
+  return turn - TURNS[b.kind] || (turn === 0 ? 0 : comparePriorities(a.priority!, b.priority!))
+}
+
+/** Whether a request must stay behind an earlier one that it conflicts with. */
+function mustFollow(waiter: Waiter, earlier: Waiter): boolean {
+  // Only a new lock can delay others further. But a client's pipelined writes would be rejected out of order.
+  if (waiter.kind !== 'prepare') return waiter.kind === 'write' && earlier.kind === 'write'
+  return earlier.at === null && compareTurns(earlier, waiter) <= 0
 }
 
 function lockOf(blocker: Blocker): Lock | null {

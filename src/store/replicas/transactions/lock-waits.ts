@@ -91,11 +91,11 @@ export class LockWaits {
     const { transaction } = request
     if (transaction === undefined) return
     this.release(replica, transaction.priority)
-    if (transaction.prepare !== null) this.#queueOf(replica).proposed.add(request, footprintOf(request))
+    if (transaction.prepare !== null) this.#queueOf(replica).onProposed(request)
   }
 
   onSettled(replica: Replica, request: WriteRequest): void {
-    if (request.transaction !== undefined) this.#queues.get(replica)?.proposed.delete(request)
+    if (request.transaction !== undefined) this.#queues.get(replica)?.onSettled(request)
   }
 
   release(replica: Replica, priority: Priority): void {
@@ -122,7 +122,7 @@ export class LockWaits {
     { request, sink, bytes, expiresAt }: PendingRead | PendingWrite,
     { kind, priority, at, resume }: Pick<Waiter, 'kind' | 'priority' | 'at' | 'resume'>,
   ): boolean {
-    const { limits, metrics, monotonicMs, markActive } = this.#deps
+    const { metrics, monotonicMs, markActive } = this.#deps
     const queue = this.#queueOf(replica)
     const waiter = {
       kind,
@@ -139,7 +139,6 @@ export class LockWaits {
     }
     if (!queue.maybeAdd(waiter)) return false
     if (kind !== 'reserve') metrics.count('lock_waits_total', 1)
-    if (limits.exceeds('lockWaitBytesMax', queue.bytes)) queue.shed(waiter)
     markActive(replica)
     return true
   }
@@ -148,6 +147,7 @@ export class LockWaits {
     let queue = this.#queues.get(replica)
     if (queue === undefined) {
       queue = new LockQueue(replica, {
+        limits: this.#deps.limits,
         resolver: this.#deps.resolver,
         shed: (waiter, lock) => this.#shed(waiter, lock),
       })

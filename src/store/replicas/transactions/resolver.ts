@@ -86,7 +86,13 @@ export class Resolver {
 
   /** Adds a `forget` to the entry that is about to be proposed. */
   beforePropose(replica: Replica): void {
-    if (this.#forgettable.size > 0 && replica.proposals.waiting > 0) this.#forget(replica)
+    if (this.#forgettable.size > 0 && (replica.proposals.waiting > 0 || this.#isShortOfRoom(replica)))
+      this.#forget(replica)
+  }
+
+  /** Whether a `forget` must not wait for other commands. It would follow them, too late to make room for commits. */
+  #isShortOfRoom({ machine }: Replica): boolean {
+    return machine.transactions.commits.size > this.#deps.limits.openTransactionsMax / 4
   }
 
   isDue(tick: number): boolean {
@@ -232,6 +238,7 @@ export class Resolver {
     if (progress.unresolved.length > 0) return
     progress.dueMs = this.#deps.monotonicMs() + FORGET_AFTER_MS
     this.#markForgettable(replica, record)
+    if (this.#isShortOfRoom(replica)) this.#deps.markActive(replica)
   }
 
   /** Takes every step that is due in the range. */
