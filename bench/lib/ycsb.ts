@@ -30,7 +30,7 @@ export class Ycsb {
   }
 
   /**
-   * Writes all rows in scattered order. A batch must lie in one range, so it takes rows from all over one MiB of the
+   * Writes all rows in scattered order. A batch is cheapest within one range, so it takes its rows from one MiB of the
    * data. Every memtable still overlaps the whole key space, which is the worst case for compaction.
    */
   load(db: Holdfast): Promise<void> {

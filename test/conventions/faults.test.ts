@@ -26,9 +26,9 @@ describe('docs/internals/faults.md', () => {
     expect(rows.length).toBeGreaterThan(24)
   })
 
-  it.each(rows)('$fault names existing tests, or what it waits for', ({ scenario }) => {
+  it.each(rows)('$fault names existing tests', ({ scenario }) => {
     const tests = testsIn(scenario)
-    expect(tests.length > 0 || scenario.startsWith('waits for ')).toBe(true)
+    expect(tests.length).toBeGreaterThan(0)
     for (const [path, title] of tests) {
       expect(existsSync(join(root, path)), path).toBe(true)
       expect(readFileSync(join(root, path), 'utf8'), `${path}: ${title}`).toContain(title)
