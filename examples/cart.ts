@@ -1,38 +1,34 @@
 // Shopping carts. POST /USER/ITEM/COUNT adds items to a cart, GET /USER returns it, POST /USER/order orders its
 // contents.
-import { ConditionFailedError, connect } from 'holdfast'
+import { connect } from 'holdfast'
 import { serve } from './serve.js'
 
 type Cart = Readonly<Record<string, number>>
 
 const db = await connect()
 
-/** Keys that begin with the same nested tuple form a key group, which one batch can always change atomically. */
+/** Keys that begin with the same nested tuple form a key group, which makes their transactions cheapest. */
 const cartKey = (user: string) => [['user', user], 'cart']
 
-/** Optimistic locking: reads the cart, and writes the new one if it is unchanged; otherwise retries. */
-async function change(user: string, next: (cart: Cart) => Cart): Promise<Cart> {
-  for (;;) {
-    const entry = await db.getEntry<Cart>(cartKey(user))
-    const cart = next(entry?.value ?? {})
-    try {
-      await db.put(cartKey(user), cart, { ifVersion: entry?.version ?? 0 })
-      return cart
-    } catch (error) {
-      if (!(error instanceof ConditionFailedError)) throw error
-    }
-  }
+/** If another request changes the cart meanwhile, the transaction runs again, so no update is lost. */
+function add(user: string, item: string, quantity: number): Promise<Cart> {
+  return db.transaction(async (tx) => {
+    const before = await tx.get<Cart>(cartKey(user))
+    const cart = { ...before, [item]: (before?.[item] ?? 0) + quantity }
+    tx.put(cartKey(user), cart)
+    return cart
+  })
 }
 
-/** Saves the order and deletes the cart atomically, in one batch. */
-async function order(user: string): Promise<Cart | null> {
-  const entry = await db.getEntry<Cart>(cartKey(user))
-  if (entry === undefined) return null
-  await db.batch([
-    { delete: cartKey(user), ifVersion: entry.version },
-    { put: [['user', user], 'ordered', entry.version], value: entry.value },
-  ])
-  return entry.value
+/** Saves the order and deletes the cart atomically, so a double click cannot order twice. */
+function order(user: string): Promise<Cart | null> {
+  return db.transaction(async (tx) => {
+    const cart = await tx.getEntry<Cart>(cartKey(user))
+    if (cart === undefined) return null
+    tx.delete(cartKey(user))
+    tx.put([['user', user], 'ordered', cart.version], cart.value)
+    return cart.value
+  })
 }
 
 serve(
@@ -43,7 +39,7 @@ serve(
     if (item === undefined || !Number.isSafeInteger(quantity)) {
       return { status: 400, body: 'POST /USER/ITEM/COUNT or /USER/order' }
     }
-    return { body: await change(user, (cart) => ({ ...cart, [item]: (cart[item] ?? 0) + quantity })) }
+    return { body: await add(user, item, quantity) }
   },
   () => db.close(),
 )

@@ -1,48 +1,47 @@
 // Login sessions shared by any number of web servers. POST /login with a name as body, GET / returns the user, POST
-// /logout ends the session.
+// /logout ends the session. A session expires after an hour without use, and an address may log in 10 times a minute.
 import { randomUUID } from 'node:crypto'
+import type { IncomingMessage } from 'node:http'
 import { connect } from 'holdfast'
-import { bodyOf, serve } from './serve.js'
-
-interface Session {
-  readonly name: string
-  readonly expiresAt: Date
-}
+import { bodyOf, type HttpResponse, serve } from './serve.js'
 
 const SESSION_MS = 3_600_000
+/** Renewing only this often spares most requests a write. */
+const RENEW_AFTER_MS = 60_000
+const LOGINS_PER_MINUTE = 10
 
 const db = await connect()
 
-async function sessionOf(cookie: string | undefined): Promise<{ id: string; session: Session } | null> {
-  const id = /session=([\w-]+)/.exec(cookie ?? '')?.[1]
-  const session = id === undefined ? undefined : await db.get<Session>(['session', id])
-  return id === undefined || session === undefined || session.expiresAt < new Date() ? null : { id, session }
+async function logIn(request: IncomingMessage): Promise<HttpResponse> {
+  // Only the increment that creates the counter sets its TTL, so the count starts again after a minute.
+  const logins = await db.increment(['logins', request.socket.remoteAddress ?? ''], 1, { ttl: '1m' })
+  if (logins > LOGINS_PER_MINUTE) return { status: 429, headers: { 'retry-after': '60' }, body: 'too many logins' }
+  const id = randomUUID()
+  const name = await bodyOf(request)
+  await db.put(['session', id], name, { ttl: SESSION_MS })
+  return { headers: { 'set-cookie': `session=${id}; HttpOnly; SameSite=Lax` }, body: `hello ${name}` }
 }
 
-/** Deletes expired sessions. Any number of servers may do this at the same time. */
-async function removeExpired(): Promise<void> {
-  for await (const { key, value, version } of db.scan<Session>({ prefix: ['session'] })) {
-    // The condition keeps a session that was renewed since.
-    if (value.expiresAt < new Date()) await db.delete(key, { ifVersion: version }).catch(() => {})
-  }
+/** Returns the session's user, and renews it. Without the transaction, a renewal could undo a concurrent logout. */
+function resume(id: string): Promise<string | undefined> {
+  return db.transaction(async (tx) => {
+    const session = await tx.getEntry<string>(['session', id])
+    if (session === undefined) return undefined
+    const ageMs = SESSION_MS - (session.expiresAt! - Date.now())
+    if (ageMs > RENEW_AFTER_MS) tx.put(['session', id], session.value, { ttl: SESSION_MS })
+    return session.value
+  })
 }
-const cleanupTimer = setInterval(() => void removeExpired().catch(console.error), SESSION_MS / 10)
 
 serve(
   async (request, [path]) => {
-    if (request.method === 'POST' && path === 'login') {
-      const id = randomUUID()
-      const session: Session = { name: await bodyOf(request), expiresAt: new Date(Date.now() + SESSION_MS) }
-      await db.put(['session', id], session)
-      return { headers: { 'set-cookie': `session=${id}; HttpOnly; SameSite=Lax` }, body: `hello ${session.name}` }
-    }
-    const found = await sessionOf(request.headers.cookie)
-    if (found === null) return { status: 401, body: 'POST /login first' }
-    if (request.method === 'POST' && path === 'logout') await db.delete(['session', found.id])
-    return { body: `${path === 'logout' ? 'goodbye' : 'hello'} ${found.session.name}` }
+    if (request.method === 'POST' && path === 'login') return logIn(request)
+    const id = /(?:^|; )session=([\w-]{36})/.exec(request.headers.cookie ?? '')?.[1]
+    const name = id && (await resume(id))
+    if (id === undefined || name === undefined) return { status: 401, body: 'POST /login first' }
+    if (request.method !== 'POST' || path !== 'logout') return { body: `hello ${name}` }
+    await db.delete(['session', id])
+    return { body: `goodbye ${name}` }
   },
-  () => {
-    clearInterval(cleanupTimer)
-    return db.close()
-  },
+  () => db.close(),
 )

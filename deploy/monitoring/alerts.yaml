@@ -154,6 +154,14 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: LevelDB is not keeping up. Writes are rejected once the write buffer reaches 64 MiB.
+      - alert: HoldfastTransactionConflicts
+        expr: |
+          (sum without (reason) (rate(holdfast_transaction_conflicts_total[5m])) > 1)
+          / sum without (kind, code) (rate(holdfast_requests_total[5m])) > 0.1
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: Over a tenth of the requests end in a transaction conflict. Look for keys that many transactions read and write.
       - alert: HoldfastWriteStalls
         expr: rate(holdfast_write_stall_seconds_total[5m]) > 0.25
         for: 10m

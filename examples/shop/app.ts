@@ -1,7 +1,19 @@
 // Everything that a host of the shop runs.
+import type { Holdfast } from 'holdfast'
+import { defineApp } from 'holdfast/app'
+import { customers } from './customers.js'
+import { orders } from './orders.js'
+
 export { Account } from './account.js'
 export { Cart } from './cart.js'
 export { checkout } from './checkout.js'
-export { Orders } from './orders.js'
+export { advanceOrder, placeOrder, undoOrder } from './orders.js'
 export { bookLabel, cancelLabel, pack, recallParcel, shipParcel } from './shipping.js'
 export { Stock } from './stock.js'
+
+/** Creates the tables, and builds new indexes. `holdfast deploy` calls it, and so does main.ts. */
+export async function migrate(db: Holdfast): Promise<void> {
+  for (const table of [customers, orders]) await table.migrate(db, { onProgress: console.log })
+}
+
+export default defineApp({ migrate })

@@ -2,7 +2,7 @@ import { workflow } from 'holdfast/app'
 import { z } from 'zod'
 import { Account, REVENUE } from './account.js'
 import { Order, totalCents } from './catalog.js'
-import { Orders } from './orders.js'
+import { advanceOrder, placeOrder, undoOrder } from './orders.js'
 import { pack, recallParcel, shipParcel } from './shipping.js'
 import { Stock } from './stock.js'
 
@@ -13,18 +13,17 @@ export const checkout = workflow(
     input: Order,
     signals: { confirm: z.object({ acceptTerms: z.literal(true) }) },
     onFailure: 'fail',
-
     shards: 4,
   },
   (w, order) => {
     const { customer, lines } = order
     const cents = totalCents(lines)
 
-    const placed = w.call(Orders, customer).report('placed', cents)
-    w.compensate(placed).call(Orders, customer).report('undone', cents)
+    const orderId = w.run(placeOrder, order)
+    w.compensate(orderId).run(undoOrder, order)
 
     const reservations = lines.map(({ sku, quantity }) => {
-      const reserved = w.after(placed).call(Stock, sku).reserve(quantity)
+      const reserved = w.after(orderId).call(Stock, sku).reserve(quantity)
       w.compensate(reserved).call(Stock, sku).release(quantity)
       return reserved
     })
@@ -38,14 +37,14 @@ export const checkout = workflow(
     const labels = w.map(shipParcel, w.after(paid).run(pack, order))
     w.compensate(labels).each(recallParcel)
 
-    const ready = w.after(labels).call(Orders, customer).report('ready', cents)
+    const ready = w.run(advanceOrder, orderId, 'ready', labels)
     const confirmed = w.after(ready).waitForSignal('confirm', { timeout: '15m', onTimeout: 'fail' })
 
     // A cancel can arrive until the run has completed, so even this step needs a compensation.
     const earned = w.after(confirmed).call(Account, REVENUE).credit(cents)
     w.compensate(earned).call(Account, REVENUE).debit(cents)
 
-    w.after(earned).call(Orders, customer).report('confirmed', cents)
+    w.after(earned).run(advanceOrder, orderId, 'confirmed', labels)
     return labels
   },
 )

@@ -1,6 +1,8 @@
 import { createApp } from 'holdfast/app'
 import { startLocalCluster } from 'holdfast/testing'
 import * as shop from './app.js'
+import { customers } from './customers.js'
+import { hashPassword } from './passwords.js'
 import { createServer } from './server.js'
 import { startTracing } from './tracing.js'
 
@@ -14,8 +16,11 @@ const stopRequested = new Promise((resolve) => process.on('SIGINT', resolve).on(
 const tracer = args.includes('--trace') ? startTracing() : undefined
 try {
   await using cluster = await startLocalCluster({ nodes: 3 })
-  await using app = await createApp(cluster.db, { name: 'shop', modules: [shop], tracing: tracer !== undefined })
-  await using server = createServer(app)
+  const { db } = cluster
+  await shop.migrate(db)
+  await customers.in(db).put({ name: 'ann', email: 'ann@example.com', passwordHash: await hashPassword('desk-goods') })
+  await using app = await createApp(db, { name: 'shop', modules: [shop], tracing: tracer !== undefined })
+  await using server = createServer(db, app)
   const url = await server.listen({ host: '127.0.0.1', port: Number(process.env.PORT ?? 7800) })
   console.log(`Shop at ${url} (Ctrl-C stops it and deletes its data)`)
   console.log(`For the command line: export HOLDFAST_ENDPOINTS=${cluster.endpoints.join()}`)

@@ -1,8 +1,13 @@
 import { readFile } from 'node:fs/promises'
-import Fastify, { type FastifyInstance } from 'fastify'
+import Fastify, { type FastifyInstance, type FastifyRequest } from 'fastify'
+import { type Holdfast, HoldfastError } from 'holdfast'
 import { expose, type HttpAccess, RejectedError, type RunningApp } from 'holdfast/app'
-import { Account, Cart, checkout, Orders, Stock } from './app.js'
-import { CATALOG, Customer, type Order } from './catalog.js'
+import { UniqueViolationError } from 'holdfast/tables'
+import { z } from 'zod'
+import { Account, Cart, checkout, Stock } from './app.js'
+import { CATALOG, type Order } from './catalog.js'
+import { addLoginRoutes, authenticate } from './login.js'
+import { listOrders, OrderQuery } from './orders.js'
 
 /** The path is relative to the compiled file in dist/. */
 const PAGE = new URL('../../../examples/shop/page/', import.meta.url)
@@ -12,21 +17,29 @@ const FILES = [
   { path: '/page.js', name: 'page.js', type: 'text/javascript' },
 ]
 
-export function createServer(app: RunningApp): FastifyInstance {
+export function createServer(db: Holdfast, app: RunningApp): FastifyInstance {
   const api = app.httpHandler({
     basePath: '/api',
     openapi: true,
-    authenticate,
+    authenticate: (_, request: FastifyRequest) => authenticate(db, request),
     expose: [
       expose(Cart, { commands: ['setQuantity', 'checkOut'], views: ['contents'], authorize: ownsEntity }),
       expose(Account, { views: ['balance'], authorize: ownsEntity }),
-      expose(Orders, { views: ['latest'], authorize: ownsEntity }),
       expose(checkout, { operations: ['start', 'result', 'cancel'], signals: ['confirm'], authorize: ownsRun }),
     ],
   })
 
   const server = Fastify()
+  server.setErrorHandler((error: Error, _, reply) => {
+    const [status, message] = describeError(error)
+    if (status >= 500) console.error(error)
+    return reply.code(status).send({ message })
+  })
   server.register(api.fastify)
+  addLoginRoutes(server, db)
+  server.get('/api/orders', async (request) => {
+    return listOrders(db, await authenticate(db, request), OrderQuery.parse(request.query))
+  })
   server.get('/api/products', () => {
     return Promise.all(
       Object.entries(CATALOG).map(async ([sku, product]) => {
@@ -39,11 +52,15 @@ export function createServer(app: RunningApp): FastifyInstance {
   return server
 }
 
-/** Everybody is who they claim to be. A real shop looks up a session cookie here. */
-function authenticate(request: Request): string {
-  const customer = Customer.safeParse(new URL(request.url).searchParams.get('user'))
-  if (!customer.success) throw new RejectedError('UNAUTHENTICATED')
-  return customer.data
+function describeError(error: Error & { statusCode?: number }): [status: number, message: string] {
+  if (error instanceof z.ZodError) return [400, z.prettifyError(error)]
+  if (error instanceof RejectedError && error.code === 'UNAUTHENTICATED') return [401, String(error.details)]
+  // This error's own message would reveal the name of the other customer.
+  if (error instanceof UniqueViolationError)
+    return [409, `This ${error.index === 'byEmail' ? 'e-mail address' : 'name'} is taken.`]
+  if (error instanceof HoldfastError)
+    return error.code === 'INVALID_ARGUMENT' ? [400, error.message] : [503, 'Please try again later.']
+  return error.statusCode === undefined ? [500, 'Something went wrong.'] : [error.statusCode, error.message]
 }
 
 function ownsEntity({ caller, id }: HttpAccess): boolean {

@@ -216,6 +216,18 @@ tests:
         exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
   - interval: 1m
     input_series:
+      - { series: 'holdfast_transaction_conflicts_total{instance="bad",reason="validation"}', values: 0+600x30 }
+      - { series: 'holdfast_requests_total{instance="bad",code="OK"}', values: 0+3000x30 }
+      - { series: 'holdfast_transaction_conflicts_total{instance="good",reason="validation"}', values: 0+600x30 }
+      - { series: 'holdfast_requests_total{instance="good",code="OK"}', values: 0+60000x30 }
+      - { series: 'holdfast_transaction_conflicts_total{instance="quiet",reason="validation"}', values: 0+6x30 }
+      - { series: 'holdfast_requests_total{instance="quiet",code="OK"}', values: 0+12x30 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="HoldfastTransactionConflicts",alertstate="firing"})
+        eval_time: 25m
+        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
       - { series: 'holdfast_write_stall_seconds_total{instance="bad"}', values: 0+30x30 }
       - { series: 'holdfast_write_stall_seconds_total{instance="good"}', values: 0+3x30 }
     promql_expr_test:
@@ -224,18 +236,18 @@ tests:
         exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
   - interval: 1m
     input_series:
-      - { series: 'holdfast_oldest_lock_seconds{instance="bad"}', values: 0+60x30 }
-      - { series: 'holdfast_oldest_lock_seconds{instance="good"}', values: 8x30 }
-    promql_expr_test:
-      - expr: count by (instance) (ALERTS{alertname="HoldfastLockStuck",alertstate="firing"})
-        eval_time: 20m
-        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
-  - interval: 1m
-    input_series:
       - { series: 'holdfast_history_pinned_seconds{instance="bad"}', values: 22000x30 }
       - { series: 'holdfast_history_pinned_seconds{instance="good"}', values: 3600x30 }
     promql_expr_test:
       - expr: count by (instance) (ALERTS{alertname="HoldfastHistoryPinned",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'holdfast_oldest_lock_seconds{instance="bad"}', values: 0+60x30 }
+      - { series: 'holdfast_oldest_lock_seconds{instance="good"}', values: 8x30 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="HoldfastLockStuck",alertstate="firing"})
         eval_time: 20m
         exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
   - interval: 1m

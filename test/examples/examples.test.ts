@@ -113,6 +113,21 @@ describe('the examples', () => {
     expect(await request('GET', '', known)).toMatchObject({ status: 200, body: 'hello ann' })
     expect(await request('POST', 'logout', known)).toMatchObject({ status: 200, body: 'goodbye ann' })
     expect(await request('GET', '', known)).toMatchObject({ status: 401 })
+
+    const bob = { headers: { cookie: (await request('POST', 'login', { body: 'bob' })).cookie } }
+    const key = ['session', /=([\w-]+)/.exec(bob.headers.cookie)![1]!]
+    const hoursLeft = async () => ((await cluster.db.getEntry(key))!.expiresAt! - Date.now()) / 3_600_000
+    expect(await hoursLeft()).toBeCloseTo(1, 1)
+    await cluster.db.put(key, 'bob', { ttl: '10m' })
+    expect(await request('GET', '', bob)).toMatchObject({ body: 'hello bob' })
+    expect(await hoursLeft()).toBeCloseTo(1, 1)
+    await cluster.db.put(key, 'bob', { ttl: 1 })
+    await expect.poll(() => cluster.db.get(key), { timeout: 60_000 }).toBeUndefined()
+    expect(await request('GET', '', bob)).toMatchObject({ status: 401 })
+
+    await cluster.db.deleteRange({ prefix: ['logins'] })
+    const logins = await Promise.all(Array.from({ length: 12 }, () => request('POST', 'login', { body: 'eve' })))
+    expect(logins.map(({ status }) => status).filter((status) => status !== 200)).toEqual([429, 429])
     expect(await end()).toBe(0)
   })
 })

@@ -66,6 +66,13 @@ describe.sequential('holdfast dev with a file', () => {
     expect((await cli('app status cards')).out).toContain('holdfast app start cards')
   })
 
+  it("creates the shop's tables when it is deployed", async () => {
+    expect(await cli(`deploy ${root}/examples/shop/app.ts --app shop`)).toMatchObject({ exit: 0, err: '' })
+    const order = JSON.stringify({ customer: 'ann', address: 'Pune', lines: [{ sku: 'lamp', quantity: 1 }] })
+    // The payment comes after the order has been written to its table.
+    expect((await cli(`invoke checkout ${order} --app shop`)).err).toContain('NO_FUNDS')
+  })
+
   it('ends all its processes on Ctrl-C', async () => {
     const pids = descendantsOf(dev.pid)
     expect(await dev.stop('SIGINT')).toBe(0)

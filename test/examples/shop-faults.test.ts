@@ -5,10 +5,11 @@ import { REVENUE, WELCOME_CENTS } from '../../examples/shop/account.js'
 import * as definitions from '../../examples/shop/app.js'
 import { carrier, type Parcel } from '../../examples/shop/carrier.js'
 import { type Line, type Order, Sku, totalCents } from '../../examples/shop/catalog.js'
+import { listOrders } from '../../examples/shop/orders.js'
 import { INITIAL_STOCK } from '../../examples/shop/stock.js'
 import { isFullVolume } from '../support/volume.js'
 
-const { Account, Cart, checkout, Orders, Stock } = definitions
+const { Account, Cart, checkout, migrate, Stock } = definitions
 type Checkout = Pick<Run, 'graph'>
 
 const LINES: Line[] = [
@@ -54,6 +55,7 @@ async function hasReached(run: Checkout, step: string): Promise<boolean> {
 
 async function openShop(cluster: SimulatedCluster, seed: number) {
   const carrier = installCarrier(cluster)
+  await migrate(cluster.db)
   const hosts = await Promise.all([1, 2].map(() => cluster.host({ name: 'shop', modules: [definitions] })))
   const app = await cluster.app({ name: 'shop', ...WAIT })
   let kills = seed
@@ -72,10 +74,14 @@ async function openShop(cluster: SimulatedCluster, seed: number) {
     for (let ms = 1; !(await hasReached(run, step)); ms++) await cluster.clock.sleep(ms)
   }
 
-  /** Checks that the accounts, the stock and the carrier's labels all agree with what was sold. */
+  /** Checks that the accounts, the stock, the orders and the carrier's labels all agree with what was sold. */
   async function expectSold(sold: Line[], { topUp = 0 } = {}) {
     expect(await app.entity(Account, REVENUE).query('balance')).toBe(totalCents(sold))
     expect(await app.entity(Account, 'ann').query('balance')).toBe(WELCOME_CENTS + topUp - totalCents(sold))
+    const { rows } = await listOrders(cluster.db, 'ann', { limit: 100 })
+    expect(rows.filter(({ status }) => status === 'placed' || status === 'ready')).toEqual([])
+    const confirmed = await listOrders(cluster.db, 'ann', { limit: 100, status: 'confirmed' })
+    expect(confirmed.rows.reverse().flatMap(({ lines }) => lines)).toEqual(sold)
     const shipped = [...carrier.labels.values()].flatMap(({ lines }) => lines)
     for (const sku of Sku.options) {
       const count = (lines: Line[]) => lines.reduce((sum, line) => sum + (line.sku === sku ? line.quantity : 0), 0)
@@ -102,7 +108,7 @@ describe.each(isFullVolume ? [1, 2, 3, 4, 5, 6] : [1])('the shop conserves money
     })
   }
 
-  scenario('when a cart is checked out twice', async ({ app, kill, expectSold }) => {
+  scenario('when a cart is checked out twice', async ({ app, cluster, kill, expectSold }) => {
     const cart = app.entity(Cart, 'ann')
     for (const { sku, quantity } of LINES) await cart.setQuantity(sku, quantity)
     const run = app.getRun(checkout, await cart.checkOut(ORDER.address))
@@ -111,7 +117,10 @@ describe.each(isFullVolume ? [1, 2, 3, 4, 5, 6] : [1])('the shop conserves money
     await run.signal('confirm', TERMS)
     await kill()
     expect(await run.result(WAIT)).toEqual(['Leeds', 'Porto'])
-    expect(await app.entity(Orders, 'ann').query('latest')).toEqual([{ id: run.id, cents: 3_000, status: 'confirmed' }])
+    const { rows } = await listOrders(cluster.db, 'ann', { limit: 2 })
+    expect(rows).toMatchObject([
+      { runId: run.id, cents: 3_000, status: 'confirmed', trackingNumbers: ['Leeds', 'Porto'] },
+    ])
     await expectSold(LINES)
   })
 
@@ -164,7 +173,7 @@ describe.each(isFullVolume ? [1, 2, 3, 4, 5, 6] : [1])('the shop conserves money
     expect(steps).toHaveLength(10)
     const [owner, worker] = [hosts[0]!, hosts[1]!]
     await owner.restart({ modules: [checkout] })
-    await worker.restart({ modules: Object.values(definitions).filter((each) => each !== checkout) })
+    await worker.restart({ modules: [{ ...definitions, checkout: undefined }] })
     for (const step of steps) {
       worker.pause()
       const run = await app.start(checkout, ORDER)
@@ -176,8 +185,10 @@ describe.each(isFullVolume ? [1, 2, 3, 4, 5, 6] : [1])('the shop conserves money
         worker.pause()
         await cluster.clock.sleep(30)
       }
+      if (step !== 'confirm') expect((await nodeOf(run, step)).status, step).toBe('running')
       await run.cancel()
-      expect((await nodeOf(run, step)).status, step).toBe(step === 'confirm' ? 'cancelled' : 'running')
+      // A signal, or a task that is still queued, is cancelled at once.
+      expect(['running', 'cancelled'], step).toContain((await nodeOf(run, step)).status)
       worker.resume()
       await kill()
       await expect(run.result(WAIT), step).rejects.toMatchObject({ code: 'CANCELLED' })

@@ -9,6 +9,20 @@ import { root } from '../conventions/project.js'
 const LONG = { timeout: 180_000 }
 const hasPython = spawnSync('python3', ['--version']).status === 0
 
+/** A client of the API that keeps its cookie. */
+function browserAt(url: string) {
+  const headers = { 'Content-Type': 'application/json', Cookie: '' }
+  return {
+    headers,
+    get: async (path: string) => JSON.parse(await (await fetch(`${url}/api/${path}`, { headers })).text()),
+    async send(method: string, path: string, body?: unknown) {
+      const response = await fetch(`${url}/api/${path}`, { method, headers, body: JSON.stringify(body) })
+      headers.Cookie = response.headers.get('set-cookie')?.split(';')[0] ?? headers.Cookie
+      return response.status
+    },
+  }
+}
+
 it.skipIf(!hasPython)('the shop starts, takes an order from Python, traces it, and shuts down', LONG, async () => {
   const main = fileURLToPath(new URL('../../examples/shop/main.js', import.meta.url))
   const shop = spawn(process.execPath, [main, '--trace'], {
@@ -22,36 +36,55 @@ it.skipIf(!hasPython)('the shop starts, takes an order from Python, traces it, a
   })
   await vi.waitUntil(() => output.includes('Ctrl-C') || shop.exitCode !== null, LONG)
   const [url] = /http:\S+/.exec(output)!
-  const get = async (path: string) => (await fetch(url + path)).text()
-  const send = async (method: string, path: string, body: unknown) => {
-    const headers = { 'Content-Type': 'application/json' }
-    return (await fetch(`${url}/api/${path}`, { method, headers, body: JSON.stringify(body) })).status
-  }
-  expect(await get('/')).toContain('Desk Goods')
+  const [ann, eve] = [browserAt(url), browserAt(url)]
+  expect(await ann.send('GET', 'orders')).toBe(401)
+  expect(await ann.send('GET', 'account/ann/balance')).toBe(401)
+  expect(await ann.send('POST', 'session', { email: 'ANN@example.com', password: 'desk-goods' })).toBe(200)
+  const signUp = (email: string) => eve.send('POST', 'customers', { name: 'eve', email, password: 'long enough' })
+  expect([await signUp('eve'), await signUp('ann@example.com'), await signUp('eve@example.com')]).toEqual([
+    400, 409, 201,
+  ])
+  expect(await (await fetch(url)).text()).toContain('Desk Goods')
 
   const runScript = () => promisify(execFile)('python3', [join(root, 'examples/shop/order.py'), url, '17'])
   const { stdout } = await runScript()
   expect(stdout).toMatch(/^Order 17 ships as \w{8}, \w{8}\n$/)
   expect(await runScript()).toMatchObject({ stdout })
-  expect(JSON.parse(await get('/api/account/ann/balance?user=ann'))).toBe(5_800)
-  expect(JSON.parse(await get('/api/products'))[0]).toMatchObject({ sku: 'notebook', available: 18 })
+  expect(await ann.get('account/ann/balance')).toBe(5_800)
+  expect((await ann.get('products'))[0]).toMatchObject({ sku: 'notebook', available: 18 })
 
   const annPays = { customer: 'ann', address: 'Eve Street', lines: [{ sku: 'mug', quantity: 1 }] }
-  expect(await send('PUT', '-/runs/checkout/eve%2F1?user=eve', annPays)).toBe(403)
-  expect(await send('POST', '-/runs/checkout/ann%2F17/cancel?user=eve', {})).toBe(403)
-  expect(await send('POST', 'account/eve/credit?user=eve', [100])).toBe(404)
-  expect(await send('POST', 'cart/eve/setQuantity?user=eve', ['mug', -1])).toBe(400)
+  expect(await eve.send('PUT', '-/runs/checkout/eve%2F1', annPays)).toBe(403)
+  expect(await eve.send('POST', '-/runs/checkout/ann%2F17/cancel', {})).toBe(403)
+  expect(await eve.send('POST', 'account/eve/credit', [100])).toBe(404)
+  expect(await eve.send('POST', 'cart/eve/setQuantity', ['mug', -1])).toBe(400)
 
   for (const [sku, details] of Object.entries({
     lamp: { step: 'account.debit', code: 'NO_FUNDS' },
     mug: { step: 'ship-parcel', code: 'NO_DELIVERY' },
   })) {
     const run = `-/runs/checkout/eve%2F${sku}`
-    await send('PUT', `${run}?user=eve`, { customer: 'eve', address: 'Atlantis', lines: [{ sku, quantity: 1 }] })
-    expect(JSON.parse(await get(`/api/${run}/result?user=eve&wait=1m`)).details).toEqual(details)
+    await eve.send('PUT', run, { customer: 'eve', address: 'Atlantis', lines: [{ sku, quantity: 1 }] })
+    expect((await eve.get(`${run}/result?wait=1m`)).details).toEqual(details)
   }
 
-  const stream = await fetch(`${url}/api/cart/ann/contents?user=ann`, { headers: { Accept: 'text/event-stream' } })
+  const first = await eve.get('orders?status=undone&limit=1')
+  const next = `orders?status=undone&cursor=${first.cursor}`
+  expect(first.rows).toMatchObject([{ runId: 'eve/mug' }])
+  expect(await eve.get(next)).toMatchObject({ rows: [{ runId: 'eve/lamp' }], cursor: null })
+  expect(await ann.send('GET', next)).toBe(400)
+
+  const { Cookie } = eve.headers
+  expect(await eve.send('DELETE', 'session', {})).toBe(204)
+  expect((await fetch(`${url}/api/orders`, { headers: { Cookie } })).status).toBe(401)
+  const guess = (email: string) => eve.send('POST', 'session', { email, password: 'a guess' })
+  expect(await guess('eve@example.com')).toBe(401)
+  const guesses = await Promise.all(Array.from({ length: 6 }, () => guess('bob@example.com')))
+  expect(guesses.sort()).toEqual([401, 401, 401, 401, 401, 429])
+
+  const stream = await fetch(`${url}/api/cart/ann/contents`, {
+    headers: { ...ann.headers, Accept: 'text/event-stream' },
+  })
   let events = ''
   const ended = stream.body!.pipeThrough(new TextDecoderStream()).pipeTo(
     new WritableStream({
@@ -60,7 +93,7 @@ it.skipIf(!hasPython)('the shop starts, takes an order from Python, traces it, a
       },
     }),
   )
-  expect(await send('POST', 'cart/ann/setQuantity?user=ann', ['mug', 2])).toBe(200)
+  expect(await ann.send('POST', 'cart/ann/setQuantity', ['mug', 2])).toBe(200)
   await vi.waitUntil(() => events.includes('3600'), LONG)
 
   shop.kill('SIGINT')

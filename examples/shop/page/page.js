@@ -11,18 +11,25 @@ const REASONS = {
   CANCELLED: 'The order was cancelled.',
   DEADLINE_EXCEEDED: 'The order timed out.',
 }
+const ORDERS_PER_PAGE = 4
+const POLL_MS = 1_000
 
-const user = encodeURIComponent(new URLSearchParams(location.search).get('user') ?? 'ann')
 const byId = (id) => document.getElementById(id)
 const money = (cents) => (cents / 100).toLocaleString('en', { style: 'currency', currency: 'EUR' })
 const runPath = (id) => `-/runs/checkout/${encodeURIComponent(id)}`
 
+let user
 let products = []
 let cart = { lines: [] }
-let streams = []
+let cartStream
+let orders = {}
+/** The cursors that led to the current page of orders. */
+let cursors = []
 
-async function request(path, { query = '', ...init } = {}) {
-  const response = await fetch(`/api/${path}?user=${user}${query}`, init)
+async function request(path, init) {
+  const response = await fetch(`/api/${path}`, init)
+  // The session has ended, so go back to the login form.
+  if (response.status === 401 && user !== undefined) location.reload()
   const body = response.status === 204 ? null : await response.json()
   if (!response.ok) throw Object.assign(new Error(), body)
   return body
@@ -66,27 +73,23 @@ function cartRow({ sku, quantity }) {
   )
 }
 
-function orderRow({ id, cents, status }) {
+function orderRow({ runId, cents, status, trackingNumbers }) {
   const note = element('small', {})
-  const title = element('span', {}, `${id} · ${money(cents)}`)
+  const title = element('span', {}, `${runId} · ${money(cents)}`)
   const row = element('li', {}, title, element('b', { className: status }, status), note)
   if (status === 'placed' || status === 'ready') {
-    const confirm = () => post(`${runPath(id)}/signals/confirm`, { acceptTerms: true })
+    const confirm = () => post(`${runPath(runId)}/signals/confirm`, { acceptTerms: true })
     row.append(
       element('button', { onclick: confirm }, 'Accept terms and confirm'),
-      element('button', { onclick: () => post(`${runPath(id)}/cancel`) }, 'Cancel'),
+      element('button', { onclick: () => post(`${runPath(runId)}/cancel`) }, 'Cancel'),
     )
-  } else describeOutcome(id).then((text) => note.append(text))
+  } else if (status === 'confirmed') note.append(`Tracking: ${trackingNumbers.join(', ')}`)
+  else request(`${runPath(runId)}/result?wait=1m`).catch((error) => note.append(reasonOf(error)))
   return row
 }
 
-async function describeOutcome(id) {
-  try {
-    const trackingNumbers = await request(`${runPath(id)}/result`, { query: '&wait=1m' })
-    return `Tracking: ${trackingNumbers.join(', ')}`
-  } catch (error) {
-    return REASONS[error.details?.code ?? error.code] ?? 'Something went wrong.'
-  }
+function reasonOf(error) {
+  return REASONS[error.details?.code ?? error.code] ?? 'The order was not completed.'
 }
 
 async function refreshStockAndBalance() {
@@ -102,29 +105,72 @@ function drawCart(contents) {
   byId('pay').disabled = cart.lines.length === 0
 }
 
-function drawOrders(orders) {
-  byId('orders').replaceChildren(...orders.map(orderRow))
-  return refreshStockAndBalance()
+function ordersPath() {
+  const query = { limit: ORDERS_PER_PAGE, status: byId('status').value, cursor: cursors.at(-1) }
+  return `orders?${new URLSearchParams(Object.entries(query).filter(([, value]) => value))}`
 }
 
-function watch(path, draw) {
-  const stream = new EventSource(`/api/${path}?user=${user}`)
-  stream.onmessage = ({ data }) => draw(JSON.parse(data))
-  return stream
+async function refreshOrders() {
+  const path = ordersPath()
+  const page = await request(path)
+  if (path !== ordersPath()) return
+  byId('newer').disabled = cursors.length === 0
+  byId('older').disabled = page.cursor === null
+  if (JSON.stringify(page) === JSON.stringify(orders)) return
+  orders = page
+  byId('orders').replaceChildren(...orders.rows.map(orderRow))
+  await refreshStockAndBalance()
+}
+
+function turnPage(newCursors) {
+  cursors = newCursors
+  byId('older').disabled = true
+  return refreshOrders()
+}
+
+async function pollOrders() {
+  try {
+    if (!document.hidden) await refreshOrders()
+  } finally {
+    setTimeout(pollOrders, POLL_MS)
+  }
 }
 
 /** A browser has only six connections per origin, so hidden tabs give theirs up. */
-function watchWhileVisible() {
-  for (const stream of streams) stream.close()
-  if (!document.hidden) streams = [watch(`cart/${user}/contents`, drawCart), watch(`orders/${user}/latest`, drawOrders)]
+function watchCartWhileVisible() {
+  cartStream?.close()
+  if (document.hidden) return
+  cartStream = new EventSource(`/api/cart/${user}/contents`)
+  cartStream.onmessage = ({ data }) => drawCart(JSON.parse(data))
 }
 
-addEventListener('unhandledrejection', ({ reason }) => byId('error').replaceChildren(reason.message))
-byId('checkout').onsubmit = (event) => {
-  event.preventDefault()
-  post(`cart/${user}/checkOut`, [byId('address').value])
+async function enter({ name }) {
+  user = name
+  await refreshStockAndBalance()
+  byId('account').hidden = byId('shop').hidden = false
+  document.addEventListener('visibilitychange', watchCartWhileVisible)
+  watchCartWhileVisible()
+  await pollOrders()
 }
-refreshStockAndBalance().then(() => {
-  document.addEventListener('visibilitychange', watchWhileVisible)
-  watchWhileVisible()
+
+function onSubmit(id, submit) {
+  byId(id).onsubmit = (event) => {
+    event.preventDefault()
+    submit(Object.fromEntries(new FormData(event.target)))
+  }
+}
+
+const reload = () => location.reload()
+addEventListener('unhandledrejection', ({ reason }) => byId('error').replaceChildren(reason.message))
+onSubmit('login', (fields) => post('session', fields).then(reload))
+onSubmit('signup', (fields) => post('customers', fields).then(reload))
+onSubmit('checkout', async () => {
+  await post(`cart/${user}/checkOut`, [byId('address').value])
+  byId('status').value = ''
+  await turnPage([])
 })
+byId('logout').onclick = () => request('session', { method: 'DELETE' }).then(reload)
+byId('status').onchange = () => turnPage([])
+byId('newer').onclick = () => turnPage(cursors.slice(0, -1))
+byId('older').onclick = () => turnPage([...cursors, orders.cursor])
+request('session').then(enter, () => byId('welcome').removeAttribute('hidden'))

@@ -32,7 +32,7 @@ export function gauge(title: string, unit: string, entries: readonly (readonly [
   return { title, unit, kind: 'gauge', values: Object.fromEntries(sums) }
 }
 
-/** The throughput, latency and errors of the given nodes together, and the free disk space of each. */
+/** The requests and conflicts of the given nodes together, and the free disk space and oldest lock of each. */
 export function nodeCharts(nodes: readonly NodeReport[]): Chart[] {
   const byNode = (select: (totals: RequestTotals) => readonly number[]): Counters =>
     Object.fromEntries(nodes.flatMap(({ id, requests }) => (requests ? [[id, select(requests)]] : [])))
@@ -49,10 +49,19 @@ export function nodeCharts(nodes: readonly NodeReport[]): Chart[] {
   const freeSpace = nodes.flatMap(({ id, diskFreeBytes }) =>
     diskFreeBytes === undefined ? [] : [[`n${id}`, diskFreeBytes / 2 ** 30] as const],
   )
+  const reports = nodes.flatMap(({ id, transactions }) => (transactions ? [{ id, ...transactions }] : []))
+  const conflicts: Sample = {
+    kind: 'rate',
+    labels: ['conflicts'],
+    counters: Object.fromEntries(reports.map((report) => [report.id, [report.conflicts]])),
+  }
+  const lockAges = reports.map(({ id, oldestLock }) => [`n${id}`, (oldestLock?.ageMs ?? 0) / 1_000] as const)
   return [
     { title: 'Throughput', unit: 'requests per second', ...rate('reads', 'writes') },
     { title: 'Latency', unit: 'milliseconds per request', ...latency },
     { title: 'Errors', unit: 'failed requests per second', ...rate('errors') },
     gauge('Disk', 'GiB free, by node', freeSpace),
+    { title: 'Conflicts', unit: 'transaction conflicts per second', ...conflicts },
+    gauge('Oldest lock', 'seconds held by a transaction, by node', lockAges),
   ]
 }

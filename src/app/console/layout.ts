@@ -215,32 +215,3 @@ export function value(data: unknown, { isOpen = false } = {}): Content {
   if (isOpen) return html`<pre>${text}</pre>`
   return html`<details><summary><code>${line.slice(0, INLINE_LENGTH_MAX)}…</code></summary><pre>${text}</pre></details>`
 }
-
-/** Renders a GET form that opens `path` with the `fixed` parameters and the form's fields. */
-export function search(path: string, fixed: Params, fields: Content, label: string): Html {
-  const [target, query] = urlOf(path, fixed).split('?')
-  const hidden = [...new URLSearchParams(query)].map(
-    ([name, each]) => html`<input type="hidden" name="${name}" value="${each}">`,
-  )
-  return html`<form action="${target}">${hidden}${fields}<button>${label}</button></form>`
-}
-
-export function field(label: string, name: string, initial: string | number | undefined, type = 'text'): Html {
-  return html`<label>${label} <input type="${type}" name="${name}" value="${initial}"></label>`
-}
-
-/**
- * Renders a POST form with one button. `data` labels a JSON field, prefilled with `initial`. `isIrreversible` adds a
- * confirmation checkbox.
- */
-export function action(
-  url: string,
-  label: string,
-  { data, initial, isIrreversible }: { data?: string; initial?: unknown; isIrreversible?: true } = {},
-): Html {
-  const input =
-    data &&
-    html`<textarea name="data" aria-label="${data}" placeholder="${data}, as JSON" required>${initial !== undefined && JSON.stringify(valueToJson(initial))}</textarea>`
-  const confirmation = isIrreversible && html`<label><input type="checkbox" required> This can't be undone</label>`
-  return html`<form method="post" action="${url}">${input}<button class="${isIrreversible && 'bad'}">${label}</button>${confirmation}</form>`
-}

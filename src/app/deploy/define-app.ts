@@ -1,3 +1,4 @@
+import type { Holdfast } from '../../client/types.js'
 import { expectOptions, invalidArgument } from '../../common/base/arguments.js'
 import { type Duration, durationMs } from '../../common/base/duration.js'
 import type { CreateAppOptions } from '../create-app.js'
@@ -35,6 +36,15 @@ export interface AppConfig extends Omit<HttpOptions, 'http'>, Pick<CreateAppOpti
    * @defaultValue 512
    */
   readonly memoryMb?: number | undefined
+  /**
+   * Prepares the store for this release, typically by calling `migrate` on its tables. Every deploy runs it with the
+   * app's permissions, while the previous release still serves. If it throws, the release is not activated.
+   *
+   * It must be safe to interrupt, to repeat and to run twice at once. A rollback neither runs nor undoes it.
+   *
+   * @defaultValue nothing is prepared
+   */
+  readonly migrate?: ((db: Holdfast) => Promise<unknown>) | undefined
 }
 
 /**
@@ -61,6 +71,7 @@ export function parseConfig(config: AppConfig): {
   settings: ScalingSettings
   http: HttpOptions
   tracing: boolean | undefined
+  migrate: AppConfig['migrate']
 } {
   expectOptions(config, {
     minHosts: 'a whole number or undefined',
@@ -68,6 +79,7 @@ export function parseConfig(config: AppConfig): {
     idleTimeout: 'a duration or undefined',
     memoryMb: 'a positive integer or undefined',
     tracing: 'true or false or undefined',
+    migrate: 'a function or undefined',
     ...HTTP_OPTION_TYPES,
   })
   const {
@@ -76,11 +88,12 @@ export function parseConfig(config: AppConfig): {
     idleTimeout = '5m',
     memoryMb = 512,
     tracing,
+    migrate,
     ...http
   } = config
   if (minHosts > maxHosts) throw invalidArgument('minHosts', minHosts, `at most maxHosts, which is ${maxHosts}`)
   if (maxHosts > HOSTS_MAX) throw invalidArgument('maxHosts', maxHosts, `at most ${HOSTS_MAX}`)
   if (memoryMb < MEMORY_MB_MIN) throw invalidArgument('memoryMb', memoryMb, `at least ${MEMORY_MB_MIN}`)
   const idleTimeoutMs = durationMs('idleTimeout', idleTimeout, { minMs: 1_000 })
-  return { settings: { minHosts, maxHosts, idleTimeoutMs, memoryMb }, http, tracing }
+  return { settings: { minHosts, maxHosts, idleTimeoutMs, memoryMb }, http, tracing, migrate }
 }

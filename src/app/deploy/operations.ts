@@ -148,7 +148,9 @@ async function waitForManifest(context: DeployContext, release: number): Promise
   })
   if (row === undefined) {
     await expectRunner(context)
-    throw new HoldfastError('UNAVAILABLE', `no runner has loaded release ${release} of ${app}; check the runners' logs`)
+    const advice =
+      "if its migrate hook needs more time, deploy with a longer --timeout; otherwise check the runners' logs"
+    throw new HoldfastError('UNAVAILABLE', `no runner has loaded release ${release} of ${app} in time; ${advice}`)
   }
   if ('manifest' in row) return row.manifest
   const what = `release ${release} of ${app} failed to load, and was not activated; fix this and deploy again`

@@ -43,10 +43,11 @@ export interface HostProcess {
 /** Runs user code: in child processes, or in the simulator. All processes end when their runner dies. */
 export interface Processes {
   /**
-   * Loads a release without opening its app. Resolves with an `error` if the code throws or hangs. Rejects only if the
-   * release is not at fault, and is then called again.
+   * Loads a release without opening its app, and runs its `migrate` hook for as long as `isWanted` returns true.
+   * Resolves with an `error` if the code throws or hangs. Rejects only if the release is not at fault, and is then
+   * called again.
    */
-  inspect(source: ReleaseSource): Promise<ManifestRow>
+  inspect(source: ReleaseSource, isWanted: () => boolean): Promise<ManifestRow>
   start(launch: HostLaunch, events: ProcessEvents): HostProcess
 }
 

@@ -205,7 +205,7 @@ export class Scaler {
     const key = deployKeys.manifest(app, release)
     if ((await db.get(key)) !== undefined) return
     const { source, version } = await this.#state.source(spec, release)
-    const row = await this.#services.ports.processes.inspect(source)
+    const row = await this.#services.ports.processes.inspect(source, () => this.#state.spec?.candidate === release)
     const { membership } = this.#services
     const where = membership.runnersOf(app).length > 1 ? `on the runner ${membership.name}, ` : ''
     const value = 'error' in row ? { error: where + row.error.slice(0, LOAD_ERROR_LENGTH_MAX).toWellFormed() } : row

@@ -6,7 +6,7 @@ export interface RequestTotals {
   readonly reads: number
   /** The number of writes. A batch counts once. */
   readonly writes: number
-  /** How many of the reads and writes failed. A failed condition is not an error. */
+  /** How many of the reads and writes failed. A failed condition or a transaction conflict is not an error. */
   readonly errors: number
   /**
    * A histogram of the time from receiving a request to answering it. Bucket `i` counts the requests that took up to
@@ -32,7 +32,7 @@ export class RequestCounter {
     const totals = this.#totals
     if (type === 'read') totals.reads++
     else totals.writes++
-    if (outcome !== 'OK' && outcome !== 'CONDITION_FAILED') totals.errors++
+    if (outcome !== 'OK' && outcome !== 'CONDITION_FAILED' && outcome !== 'CONFLICT') totals.errors++
     if (latencyMs === null) return
     const bucket = Math.ceil(2 * Math.log2(Math.max(1, latencyMs / FIRST_BOUND_MS)))
     totals.latencyBuckets[Math.min(bucket, LATENCY_BOUNDS_MS.length - 1)]!++

@@ -302,7 +302,7 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
     await live('#charts').toMatch(
       /writes:?\s*[1-9].*p99:?\s*\d.*errors:?\s*\d.*n1:?\s*\d.*under-replicated:?\s*0.*Backlog.*shop:?\s*4.*lag.*shop:?\s*\d/s,
     )
-    expect(await page.locator('canvas').count()).toBe(8)
+    expect(await page.locator('canvas').count()).toBe(10)
     await screenshot('overview')
     await shop.listRuns({ workflow: orders.checkout }).terminate()
   })

@@ -32,7 +32,7 @@ function setUp(timeouts = {}, memoryMb = 192, extras = {}) {
   const logs = { append: async (_: string, batch: readonly LogLine[]) => void lines.push(...batch) }
   const options = { listen: '127.0.0.1', insecure: false, spares: 0, memoryMb, modules: join(project.path, 'lib') }
   const processes = new NodeProcesses(
-    { ...options, ...extras, db, clock: realClock, logger: silentLogger, logs },
+    { ...options, db, clock: realClock, logger: silentLogger, logs, ...extras },
     { loadMs: 60_000, heartbeatMs: 60_000, ...timeouts },
   )
   onTestFinished(() => processes.close())
@@ -79,6 +79,24 @@ it.each([
     export const table = Buffer.alloc(100 << 20, 1)
     export default defineApp(${config})`)
   expect(await setUp({}, 512).processes.inspect(source)).toEqual({ error: expect.stringContaining(message) })
+})
+
+it('lets a migration outlast the load timeout, and ends it with its deploy', async () => {
+  const source = await sourceOf(`${APP}import { defineApp } from 'holdfast/app'
+    export default defineApp({ migrate: () => new Promise(() => {}) })`)
+  const loadTimers = new Set<() => void>()
+  const setTimer = (ms: number, fire: () => void) => {
+    if (ms !== 12_345) return realClock.setTimer(ms, fire)
+    loadTimers.add(fire)
+    return () => loadTimers.delete(fire)
+  }
+  const { processes } = setUp({ loadMs: 12_345 }, 512, { clock: { ...realClock, setTimer } })
+  let heartbeats = 0
+  const result = await processes.inspect(source, () => {
+    for (const fire of loadTimers) fire()
+    return ++heartbeats < 2
+  })
+  expect(result).toEqual({ error: 'its migrate hook was interrupted, because the deploy has ended' })
 })
 
 it("does not pass on the runner's environment", async () => {

@@ -13,10 +13,33 @@ import { defineApp, fn } from 'holdfast/app'
 export const who = fn('who', async ({ db }) => (await db.auth.whoAmI()).user)
 export default defineApp({ idleTimeout: '2s', fallback: (_, response) => response.end('page') })`
 
+const tablesSource = ({ indexes = '', migrate = 'users.migrate(db)' }) => `
+import { connect } from 'holdfast'
+import { defineApp, fn } from 'holdfast/app'
+import { table, UniqueViolationError } from 'holdfast/tables'
+const users = table()('users', { key: ['id'], indexes: { byEmail: { on: ['email'], unique: true }, ${indexes} } })
+export const join = fn('join', { shards: 1 }, async ({ db }, id) => {
+  await using lock = await db.lock(['own', 'lock'])
+  return await db.transaction(async (tx) => {
+    tx.check(lock.guard)
+    await users.in(tx).insert({ id, email: 'ann@example.com', city: 'Pune' })
+    tx.put(['own', 'login'], id, { ttl: '1h' })
+    return 'joined'
+  }).catch((error) => error instanceof UniqueViolationError ? error.index : error.message)
+})
+const db = await connect()
+export default defineApp({
+  migrate: (db) => ${migrate},
+  async fallback(_, response) {
+    const { rows } = await db.snapshot(users.span, (view) => users.in(view).index.byCity.scanPage())
+    response.end(rows.map(({ id }) => id).join())
+  },
+})`
+
 const fixture = new TlsFixture()
 afterEach(() => fixture.clear())
 
-it('with TLS, runner, deployer, app and caller each work with only their own permission', async () => {
+async function startRunner() {
   const users = { runner: ['runner:app'], ci: ['deploy:app'], ann: ['call:app/*', 'view:app/*'], scraper: ['monitor'] }
   await fixture.start(1, users)
   await issueCertificates(fixture.certs(), {
@@ -36,10 +59,39 @@ it('with TLS, runner, deployer, app and caller each work with only their own per
     spares: 0,
     logger: fixture.hostLines,
   }
-  await expect(startRunnerService(db, { ...options, apps: null })).rejects.toThrow('lacks the permission "runner:*"')
-  await expect(startRunnerService(db, { ...options, appCerts: undefined })).rejects.toThrow('--app-certs')
   const runner = await startRunnerService(db, options)
   fixture.onCleanup(() => runner.close(0))
+  return { db, options, appCerts, runner }
+}
+
+it("a deployed app migrates and uses tables, transactions, TTLs and locks with the app's permissions", async () => {
+  const { appCerts, runner } = await startRunner()
+  cpSync(fixture.certs('host-app'), join(appCerts, 'app'), { recursive: true })
+  const deploy = async (options = {}) => {
+    await writeFile(join(appCerts, 'app.ts'), tablesSource(options))
+    return fixture.cli('user-ci', `deploy ${appCerts}/app.ts --app app`)
+  }
+  expect((await deploy()).err).toMatch(/not activated.*its migrate hook failed.*the user app /s)
+
+  const grants = ['["$table","users",*]', '["own",*]'].map((keys) => `read:${keys} write:${keys}`)
+  expect(await fixture.cli('user-root', `role put app host:app ${grants.join(' ')}`)).toMatchObject({ exit: 0 })
+  await fixture.root.cluster.split(['own'])
+  const hanging = deploy({ migrate: "db.put(['own', 'hangs'], true).then(() => new Promise(() => {}))" })
+  await eventually(() => fixture.root.get(['own', 'hangs']))
+  expect(await deploy()).toMatchObject({ exit: 0, err: '' })
+  expect((await hanging).err).toContain('another deploy has started')
+  expect(await fixture.cli('user-ann', 'invoke join 1 --app app')).toMatchObject({ json: ['joined'] })
+  expect(await fixture.cli('user-ann', 'invoke join 2 --app app')).toMatchObject({ json: ['byEmail'] })
+  expect(await fixture.root.getEntry(['own', 'login'])).toMatchObject({ value: 1, expiresAt: expect.any(Number) })
+
+  expect(await deploy({ indexes: "byCity: { on: ['city'] }" })).toMatchObject({ exit: 0, err: '' })
+  expect(await fixture.https('client', runner.urls.get('app')!)).toMatchObject({ body: '1' })
+})
+
+it('with TLS, runner, deployer, app and caller each work with only their own permission', async () => {
+  const { db, options, appCerts, runner } = await startRunner()
+  await expect(startRunnerService(db, { ...options, apps: null })).rejects.toThrow('lacks the permission "runner:*"')
+  await expect(startRunnerService(db, { ...options, appCerts: undefined })).rejects.toThrow('--app-certs')
 
   const file = join(appCerts, 'app.ts')
   await writeFile(file, SOURCE)

@@ -1,10 +1,10 @@
-import { ConditionFailedError, type Holdfast } from 'holdfast'
+import type { Holdfast } from 'holdfast'
 
 export interface Cart {
   readonly items: Readonly<Record<string, number>>
 }
 
-/** An example service: shopping carts in Holdfast, updated with optimistic concurrency control. */
+/** An example service: shopping carts in Holdfast, updated in transactions. */
 export class Carts {
   readonly #db: Holdfast
 
@@ -13,18 +13,13 @@ export class Carts {
   }
 
   async add(user: string, item: string, count: number): Promise<void> {
-    for (;;) {
-      const entry = await this.#db.getEntry<Cart>(['cart', user])
-      const items = entry?.value.items ?? {}
-      const cart: Cart = { items: { ...items, [item]: (items[item] ?? 0) + count } }
-      const condition = entry === undefined ? { ifAbsent: true as const } : { ifVersion: entry.version }
-      try {
-        await this.#db.put(['cart', user], cart, { ...condition, timeout: '60s' })
-        return
-      } catch (error) {
-        if (!(error instanceof ConditionFailedError)) throw error
-      }
-    }
+    await this.#db.transaction(
+      async (tx) => {
+        const items = (await tx.get<Cart>(['cart', user]))?.items ?? {}
+        tx.put(['cart', user], { items: { ...items, [item]: (items[item] ?? 0) + count } })
+      },
+      { timeout: '60s' },
+    )
   }
 
   async items(user: string): Promise<Cart['items']> {

@@ -7,6 +7,7 @@ import { isRunning, reservedMb } from '../../deploy/rows.js'
 import { type RunnerInfo, readAppStatus, readRunners } from '../../deploy/status.js'
 import type { AppStatus, ReleaseInfo } from '../../deploy/types.js'
 import { readSchedules } from '../../host/inspect/schedules.js'
+import { field, search } from '../form-controls.js'
 import { type Content, type Html, html } from '../html.js'
 import {
   badge,
@@ -14,12 +15,10 @@ import {
   count,
   dim,
   duration,
-  field,
   link,
   note,
   PATHS,
   type Page,
-  search,
   section,
   size,
   table,

@@ -44,11 +44,32 @@ export function nodesTable(nodes: readonly NodeReport[]): Html {
     count(node.replicas),
     count(node.leaders),
     node.diskFreeBytes !== undefined && size(node.diskFreeBytes),
+    node.transactions && count(node.transactions.conflicts),
+    oldestLockOf(node),
     node.uptimeMs !== null && duration(node.uptimeMs),
     node.softwareVersion,
     node.security,
   ])
-  return table(['Node', 'State', 'Address', 'Replicas', 'Leaders', 'Free disk', 'Uptime', 'Version', 'Security'], rows)
+  const headings = [
+    'Node',
+    'State',
+    'Address',
+    'Replicas',
+    'Leaders',
+    'Free disk',
+    'Conflicts',
+    'Oldest lock',
+    'Uptime',
+    'Version',
+    'Security',
+  ]
+  return table(headings, rows)
+}
+
+function oldestLockOf({ transactions }: NodeReport): Content {
+  if (!transactions?.oldestLock) return transactions && 'none'
+  const { ageMs, range, home } = transactions.oldestLock
+  return html`${duration(ageMs)} in range ${rangeLink(range)}${home !== null && html`, waits for range ${rangeLink(home)}`}`
 }
 
 /** Shows one node: its addresses, its load, and one page of its replicas. */

@@ -1,7 +1,8 @@
 import { readConsumer } from '../../host/inspect/consumers.js'
 import { describeRetentionHold } from '../commit-text.js'
+import { action } from '../form-controls.js'
 import { html } from '../html.js'
-import { action, count, link, PATHS, type Page, table, urlOf } from '../layout.js'
+import { count, link, PATHS, type Page, table, urlOf } from '../layout.js'
 import type { ConsoleRequest } from '../request.js'
 
 /** Shows the lag and dead letters of every consumer. */

@@ -4,8 +4,9 @@ import type { Entry, Holdfast, KeyInput } from '../../../client/index.js'
 import { hiddenSpan, type SpanOptions, storedSpan } from '../../../client/scans/spans.js'
 import type { Version } from '../../../common/base/ids.js'
 import { versionMs } from '../../../common/base/version.js'
+import { field, search } from '../form-controls.js'
 import { html } from '../html.js'
-import { field, link, type Page, search, table, time, value } from '../layout.js'
+import { link, type Page, table, time, value } from '../layout.js'
 import { type ConsoleRequest, PAGE_ROWS } from '../request.js'
 
 /** Lists the user's keys and values, optionally under a string or tuple prefix. */

@@ -1,7 +1,8 @@
 import { invalidArgument } from '../../../common/base/arguments.js'
 import { readDeadLetters } from '../../host/inspect/dead-letters.js'
+import { action } from '../form-controls.js'
 import { html } from '../html.js'
-import { action, link, PATHS, type Page, table, time, urlOf, value } from '../layout.js'
+import { link, PATHS, type Page, table, time, urlOf, value } from '../layout.js'
 import { type ConsoleRequest, firstPage } from '../request.js'
 
 /** Lists the dead-lettered messages that an entity type or a consumer has sent. */

@@ -5,23 +5,9 @@ import { decode } from '../../entity/values.js'
 import { entityIds, readHosts } from '../../host/inspect/lists.js'
 import { entityExists, readEntity, rowsNewestFirst } from '../../host/log.js'
 import { causeOf, effectsOf } from '../commit-text.js'
+import { action, field, search } from '../form-controls.js'
 import { type Content, html } from '../html.js'
-import {
-  action,
-  buttonLink,
-  count,
-  field,
-  lines,
-  link,
-  note,
-  PATHS,
-  type Page,
-  search,
-  table,
-  time,
-  urlOf,
-  value,
-} from '../layout.js'
+import { buttonLink, count, lines, link, note, PATHS, type Page, table, time, urlOf, value } from '../layout.js'
 import { type ConsoleRequest, firstPage, PAGE_ROWS } from '../request.js'
 import { readDeployment, startsOnDemand } from './apps.js'
 

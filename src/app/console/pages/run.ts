@@ -8,9 +8,9 @@ import { isFinished } from '../../workflow/run.js'
 import type { GraphNode, RunGraph, TaskFailure } from '../../workflow/types.js'
 import { missingHostWarning } from '../commit-text.js'
 import { toMermaid, toSvg } from '../drawing.js'
+import { action } from '../form-controls.js'
 import { type Content, Html, html } from '../html.js'
 import {
-  action,
   buttonLink,
   dim,
   duration,

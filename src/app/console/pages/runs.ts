@@ -6,21 +6,19 @@ import { readHosts, type StoredEntityType } from '../../host/inspect/lists.js'
 import { countRuns, RUN_STATUSES, readGraph, searchRuns } from '../../host/inspect/runs.js'
 import type { RunCounts, RunSummary } from '../../host/run-types.js'
 import type { RunStatus } from '../../workflow/types.js'
+import { action, field, search } from '../form-controls.js'
 import { type Content, html } from '../html.js'
 import {
-  action,
   badge,
   buttonLink,
   count,
   dim,
   duration,
-  field,
   link,
   note,
   PATHS,
   type Page,
   type Params,
-  search,
   section,
   table,
   tiles,

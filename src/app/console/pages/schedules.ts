@@ -3,8 +3,9 @@ import { keys } from '../../entity/rows.js'
 import { readSchedules } from '../../host/inspect/schedules.js'
 import { SCHEDULER } from '../../schedule/scheduler.js'
 import type { ScheduledRun, ScheduleStatus } from '../../schedule/types.js'
+import { action } from '../form-controls.js'
 import { type Content, type Html, html } from '../html.js'
-import { action, badge, count, dim, lines, link, PATHS, type Page, section, table, time, urlOf } from '../layout.js'
+import { badge, count, dim, lines, link, PATHS, type Page, section, table, time, urlOf } from '../layout.js'
 import type { ConsoleRequest } from '../request.js'
 
 /** Lists the schedules of all apps, whether they are deployed or have self-managed hosts. */

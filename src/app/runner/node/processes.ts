@@ -65,11 +65,12 @@ export class NodeProcesses implements Processes {
     this.#spares = new SparePool(deps.spares)
   }
 
-  async inspect(source: ReleaseSource): Promise<ManifestRow> {
+  async inspect(source: ReleaseSource, isWanted = () => true): Promise<ManifestRow> {
     const { loadMs } = this.#timeouts
     const hung = `did not finish loading within ${loadMs / 1_000} s; move slow top-level code into a handler`
     const controller = new AbortController()
     let manifest: Manifest | undefined
+    let subject = 'the app'
     let cancelTimer = () => {}
     const job: Job = {
       source,
@@ -79,6 +80,12 @@ export class NodeProcesses implements Processes {
       request: (load) => ({ kind: 'inspect', ...load }),
       onMessage: (message) => {
         if (message.kind === 'loading') cancelTimer = this.#deps.clock.setTimer(loadMs, () => controller.abort(hung))
+        if (message.kind === 'migrating') {
+          // Building an index can take hours, so only the deployer's timeout limits a migration.
+          cancelTimer()
+          subject = 'its migrate hook'
+          if (!isWanted()) controller.abort('was interrupted, because the deploy has ended')
+        }
         if (message.kind !== 'manifest') return
         manifest = message.manifest
         controller.abort('was checked')
@@ -89,7 +96,7 @@ export class NodeProcesses implements Processes {
     try {
       const reason = await exited
       if (this.#isClosed) throw new HoldfastError('CANCELLED', 'the runner stopped')
-      return manifest === undefined ? { error: `the app ${reason}` } : { manifest }
+      return manifest === undefined ? { error: `${subject} ${reason}` } : { manifest }
     } catch (error) {
       if (error instanceof HoldfastError && error.code === 'INVALID_ARGUMENT') return { error: error.message }
       throw error

@@ -33,6 +33,8 @@ export type ToChild =
 export type FromChild =
   /** The child is about to run the bundle's top-level code. */
   | { readonly kind: 'loading' }
+  /** The bundle has loaded, and its `migrate` hook is running. Repeated as a heartbeat. */
+  | { readonly kind: 'migrating' }
   | { readonly kind: 'manifest'; readonly manifest: Manifest }
   | { readonly kind: 'ready'; readonly httpAddress: string | null }
   /** Also serves as the heartbeat. */

@@ -37,7 +37,10 @@ async function run(request: Exclude<ToChild, { kind: 'stop' | 'scrape' }>): Prom
   process.setSourceMapsEnabled(true)
   captureConsole()
   send({ kind: 'loading' })
-  if (request.kind === 'inspect') return send({ kind: 'manifest', manifest: await inspectRelease(request.file) })
+  if (request.kind === 'inspect') {
+    const manifest = await inspectRelease(request.file, () => send({ kind: 'migrating' }))
+    return send({ kind: 'manifest', manifest })
+  }
   if (request.metricsLabel !== null) metrics = new LazyHostMetrics(request.app, request.metricsLabel)
   await runHost(request, send, stopped, metrics)
   // The app's own timers and connections would keep the process alive.

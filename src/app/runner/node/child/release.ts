@@ -1,5 +1,6 @@
 import { availableParallelism } from 'node:os'
 import { pathToFileURL } from 'node:url'
+import { connect } from '../../../../client/index.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { isAppConfig, parseConfig } from '../../../deploy/define-app.js'
 import { type Manifest, manifestOf } from '../../../deploy/manifest.js'
@@ -7,6 +8,8 @@ import { isRunnable } from '../../../entity/definition.js'
 import { checkHttpOptions } from '../../../http/service.js'
 import { openTracer } from '../../../monitoring/opentelemetry.js'
 import { observeTaskDefinitions, tasksIn } from '../../../workflow/task.js'
+
+const HEARTBEAT_INTERVAL_MS = 1_000
 
 /** Runs the top-level code of a bundle, and returns its exports and configuration. */
 export async function loadRelease(file: string) {
@@ -22,11 +25,14 @@ export async function loadRelease(file: string) {
   return { module, ...parseConfig(config as object) }
 }
 
-/** Describes a bundle without opening its app, which would claim shards for code that may yet be refused. */
-export async function inspectRelease(file: string): Promise<Manifest> {
+/**
+ * Describes a bundle and runs its migration, during which it calls `onMigrating` every second. It does not open the
+ * app, which would claim shards for code that may yet be refused.
+ */
+export async function inspectRelease(file: string, onMigrating: () => void): Promise<Manifest> {
   const defined = new Set<string>()
   observeTaskDefinitions((id) => defined.add(id))
-  const { module, settings, http, tracing } = await loadRelease(file)
+  const { module, settings, http, tracing, migrate } = await loadRelease(file)
   // Whatever would keep every host from starting must fail here, because a sleeping app has no earlier host to keep.
   checkHttpOptions(http)
   if (tracing) await openTracer('')
@@ -35,7 +41,14 @@ export async function inspectRelease(file: string): Promise<Manifest> {
   const warnings = [...defined]
     .filter((id) => !exported.has(id))
     .map((id) => `the task ${id} is defined but not exported, so this release will not run it`)
-  return manifestOf([module], settings, warnings, availableParallelism())
+  const manifest = manifestOf([module], settings, warnings, availableParallelism())
+  if (migrate !== undefined) {
+    onMigrating()
+    // The runner kills this process once it has the outcome, which also ends the timer and the client.
+    setInterval(onMigrating, HEARTBEAT_INTERVAL_MS)
+    await migrate(await connect())
+  }
+  return manifest
 }
 
 function checkMemory(limitMb: number): void {

@@ -1,0 +1,28 @@
+import type { Holdfast } from 'holdfast'
+import { table } from 'holdfast/tables'
+import { z } from 'zod'
+import { Customer } from './catalog.js'
+import { startSession } from './sessions.js'
+
+/** An index compares exact values, so addresses are stored and looked up in lower case. */
+export const Email = z.email().max(254).toLowerCase()
+
+const CustomerRow = z.object({ name: Customer, email: Email, passwordHash: z.string() })
+
+export const customers = table('customers', {
+  schema: CustomerRow,
+  key: ['name'],
+  indexes: { byEmail: { on: ['email'], unique: true } },
+})
+
+/**
+ * Creates a customer together with a first session, and returns its token.
+ *
+ * @throws UniqueViolationError if the name or the e-mail address is taken.
+ */
+export function signUp(db: Holdfast, customer: z.infer<typeof CustomerRow>): Promise<string> {
+  return db.transaction(async (tx) => {
+    await customers.in(tx).insert(customer)
+    return startSession(tx, customer.name)
+  })
+}
