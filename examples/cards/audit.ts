@@ -5,7 +5,7 @@ import { FIRST_CHIPS, Wallet } from './wallet.js'
 
 /**
  * Checks that the chips in wallets, on tables and in messages add up to the chips that were issued. This works while
- * the game runs, provided that the app lies in one range and so is read at a single version.
+ * the game runs, because `check` reads all entities from one snapshot.
  */
 export async function audit(db: Holdfast) {
   const chips = { issued: 0, wallets: 0, tables: 0, messages: 0 }

@@ -30,6 +30,7 @@ import { Dispatcher } from './routing/dispatcher.js'
 import { type Page, type PageRequest, pageOf } from './scans/pages.js'
 import { SpanScanner, type SpanScannerDeps, type SpanScanRequest } from './scans/span-scanner.js'
 import { type ClusterStatus, locateRange, mergeStatus, type StatusAnswer } from './status.js'
+import { ContentionQueue } from './transactions/contention-queue.js'
 
 export type { CoreCallOptions } from './calls/call.js'
 export type { ClientCoreOptions } from './core-options.js'
@@ -57,6 +58,8 @@ export class ClientCore {
   readonly limits: Limits
   readonly clock: Clock
   readonly random: Random
+  /** Orders the transactions that keep conflicting on the same key. */
+  readonly retryQueue: ContentionQueue
   readonly #closing = new AbortController()
   /**
    * The result of the last full route listing, which transfers use to find a range by id. A range's start key never
@@ -70,6 +73,7 @@ export class ClientCore {
     this.limits = options.limits
     this.clock = options.clock
     this.random = options.random
+    this.retryQueue = new ContentionQueue(options.clock)
     this.defaultTimeoutMs = options.defaultTimeoutMs
   }
 

@@ -1,5 +1,6 @@
 import { type ErrorCode, errorCatalogue, HoldfastError } from '../common/base/errors.js'
-import type { RangeId } from '../common/base/ids.js'
+import { formatKey } from '../common/base/format-key.js'
+import type { Key, RangeId } from '../common/base/ids.js'
 import type { FailedCondition } from '../common/protocol/conditions.js'
 import type { ReplyError } from '../common/protocol/requests.js'
 
@@ -27,9 +28,19 @@ export function errorOf(rejection: ReplyError, call: { readonly mutation: boolea
   })
 }
 
-/** The conflict of a transaction whose read of `what`, a formatted key or span, has become stale. */
-export function conflictOn(what: string): HoldfastError {
-  return new HoldfastError('CONFLICT', `${what} changed after the transaction read it`)
+/** Ends one attempt of a transaction. `key` is where it has met another writer. */
+export class ConflictError extends HoldfastError {
+  readonly key: Key
+
+  constructor(key: Key, message: string) {
+    super('CONFLICT', message)
+    this.key = key
+  }
+}
+
+/** The conflict of a transaction whose read of a key, or of `what` begins there, has become stale. */
+export function conflictOn(key: Key, what = formatKey(key)): ConflictError {
+  return new ConflictError(key, `${what} changed after the transaction read it`)
 }
 
 export function unknownRange(range: RangeId): HoldfastError {

@@ -19,7 +19,7 @@ const push: PushRequest = {
   anchor: k('k'),
   participants: [{ start: k('l'), end: null }],
 }
-const reservingRead = { ...get(['k']), at: v(4), transaction: { reserve: priority } }
+const reservingRead = { ...get(['k']), at: v(4), transaction: { reserve: priority, omitValues: true } }
 
 function prepare({ anchor = k('k'), end = k('l') } = {}): WriteRequest {
   const conditions = [{ kind: 'span', key: k('k'), end, count: 1, since: v(1) }] as const
@@ -62,6 +62,14 @@ it('a read-only user can neither lock nor reserve', () => {
   const guard = guardOf('ann', ['read:*'])
   expect(guard.admit(prepare())).toMatchObject(DENIED)
   expect(guard.admit(reservingRead)).toMatchObject({ transaction: { reserve: null } })
+})
+
+it('a read-only user may check only one key at a time, because a split could separate several', () => {
+  const checks = (...names: string[]) =>
+    write([], { conditions: names.map((name) => ({ kind: 'absent', key: k(name) })) })
+  expect(guardOf('ann', ['read:*']).admit(checks('k'))).toMatchObject({ kind: 'write' })
+  expect(guardOf('ann', ['read:*']).admit(checks('k', 'k2'))).toMatchObject(DENIED)
+  expect(guardOf('ann').admit(checks('k', 'k2'))).toMatchObject({ kind: 'write' })
 })
 
 it('a read fails if its permission is revoked while it waits', () => {

@@ -116,9 +116,9 @@ export class CallTracker {
     return step
   }
 
-  /** Sends a request in the background, and ignores its outcome. */
+  /** Sends a request in the background, and ignores its outcome. It frees keys that admitted calls may be waiting for. */
   notify(body: CallBody, onEnd: () => void = () => {}): void {
-    this.start(body, { timeout: NOTIFY_TIMEOUT_MS }, { resolve: onEnd, reject: onEnd })
+    this.start(body, { timeout: NOTIFY_TIMEOUT_MS, isUrgent: true }, { resolve: onEnd, reject: onEnd })
   }
 
   /** Returns the id under which a write is sent, and reserves it if the write has none yet. */

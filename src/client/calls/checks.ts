@@ -22,12 +22,7 @@ export function validateWrite(
   write: Pick<WriteBody, 'conditions' | 'writes' | 'transaction'>,
   limits: Limits,
 ): HoldfastError | null {
-  // A transaction limits its scans itself. Their conditions must not count, because each split adds one.
-  const counted =
-    write.transaction === undefined
-      ? write
-      : { ...write, conditions: write.conditions.filter(({ kind }) => kind !== 'span') }
-  return rejection(() => checkOperations(counted, { limits, formatKey }))
+  return rejection(() => checkOperations(write, { limits, formatKey }))
 }
 
 function rejection(check: () => void): HoldfastError | null {

@@ -41,7 +41,7 @@ export class ConditionFailedError extends HoldfastError {
   override readonly name = 'ConditionFailedError'
   /** The current state of the first key whose condition failed. */
   readonly current: { readonly version: number; readonly value?: unknown }
-  /** The conditions that failed. A batch across ranges can stop before it has evaluated all of them. */
+  /** The conditions that failed, in the order in which they were given. */
   readonly failed: readonly FailedCheck[]
 
   /** Only the client creates this error. */

@@ -24,6 +24,7 @@ import { decideRetry, shouldAvoidNode } from '../calls/retry-policy.js'
 import type { ClientCoreOptions } from '../core-options.js'
 import { errorOf } from '../errors.js'
 import { CommitCoordinator, type CommitCoordinatorDeps } from '../transactions/commit-coordinator.js'
+import { ContentionQueue } from '../transactions/contention-queue.js'
 import { type GetPart, restOf } from './get-parts.js'
 import type { LinkOwner, NodeLink } from './link.js'
 import { LinkPool } from './link-pool.js'
@@ -100,6 +101,7 @@ export class Dispatcher implements CallOwner, LinkOwner {
       calls: this.#calls,
       clock,
       random,
+      queue: new ContentionQueue(clock),
       dispatch: (call) => this.#dispatch(call),
       backOff: (call) => this.#backOff(call, 0),
     }

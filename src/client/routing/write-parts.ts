@@ -28,7 +28,7 @@ export function isWithin({ conditions, writes }: WriteBody, range: Span): boolea
 }
 
 /**
- * Divides a batch into one part per range, beginning with the range of its first key. If a key has no cached route,
+ * Divides a batch into one part per range, beginning with the home range. If a key has no cached route,
  * returns that key as `unknown`, so that the caller can look it up first.
  */
 export function writePartsOf(
@@ -42,6 +42,9 @@ export function writePartsOf(
     if (!parts.has(route)) parts.set(route, { route, conditions: [], writes: [] })
     return parts.get(route)!
   }
+  // The home range takes no locks, so it should have the busiest key. That is usually a counter, if there is one.
+  const counter = body.writes.find(({ kind }) => kind === 'increment')
+  if (counter !== undefined) partFor(counter.key)
   for (const write of body.writes) {
     const part = partFor(write.key)
     if (part === null) return { unknown: write.key }

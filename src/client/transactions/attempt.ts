@@ -2,7 +2,7 @@ import type { Span } from '../../common/base/descriptor.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { formatKey } from '../../common/base/format-key.js'
 import type { Key, Version } from '../../common/base/ids.js'
-import { contains, difference } from '../../common/base/span.js'
+import { contains, difference, intersection, keySpan } from '../../common/base/span.js'
 import type { Codec } from '../../common/protocol/codecs.js'
 import type { Condition } from '../../common/protocol/conditions.js'
 import type { Row } from '../../common/protocol/rows.js'
@@ -14,12 +14,13 @@ import { decodeConditionError } from '../data/conditions.js'
 import type { RawOptions } from '../data/entries.js'
 import { encodeKey, type KeyInput } from '../data/keys.js'
 import { checkOf, incrementWrite, putWrite } from '../data/writes.js'
-import { conflictOn, RawConditionError } from '../errors.js'
+import { ConflictError, conflictOn, RawConditionError } from '../errors.js'
 import { checkOptions } from '../options.js'
 import { deletionScanOf } from '../scans/delete-range.js'
 import type { RowScan } from '../scans/scan.js'
 import { type SpanOptions, visibleSpans } from '../scans/spans.js'
 import { ObservedPromise } from './observed-promise.js'
+import { findStaleRead } from './part-errors.js'
 import { type CoveredPage, ReadSet } from './read-set.js'
 import { RowReader } from './row-reader.js'
 import type { Guard, Transaction, TransactionWriteOptions } from './types.js'
@@ -54,6 +55,8 @@ export class TransactionAttempt extends RowReader implements Transaction {
   readonly #guards: Condition[] = []
   readonly #versionBounds: (() => Promise<Version>)[] = []
   readonly #asyncWrites: ObservedPromise<unknown>[] = []
+  /** The spans of the `deleteRange` calls that are still listing their keys. */
+  readonly #deleting = new Set<Span>()
   #pendingCalls = 0
   #hasEnded = false
   #hasWritten = false
@@ -85,8 +88,13 @@ export class TransactionAttempt extends RowReader implements Transaction {
     const run = async (): Promise<number> => {
       checkOptions('a span', span)
       const scan = { ...deletionScanOf(span), limit: this.#deps.core.limits.batchOperationsMax + 1 }
+      this.#deleting.add(scan)
       const keys: Key[] = []
-      for await (const rows of this.scanRows(scan)) keys.push(...rows.map(({ key }) => key))
+      try {
+        for await (const rows of this.scanRows(scan)) keys.push(...rows.map(({ key }) => key))
+      } finally {
+        this.#deleting.delete(scan)
+      }
       this.#buffer(keys.map((key) => ({ kind: 'delete', key })))
       return keys.length
     }
@@ -135,8 +143,8 @@ export class TransactionAttempt extends RowReader implements Transaction {
     } catch (error) {
       if (error instanceof RawConditionError) throw await this.#explain(error)
       if ((error as HoldfastError).code !== 'CONFLICT') throw error
-      const key = formatKey((writes[0] ?? conditions[0]!).key)
-      throw new HoldfastError('CONFLICT', `the commit of ${key} was refused: ${(error as Error).message}`)
+      const { key } = writes[0] ?? conditions[0]!
+      throw new ConflictError(key, `the commit of ${formatKey(key)} was refused: ${(error as Error).message}`)
     }
   }
 
@@ -147,6 +155,7 @@ export class TransactionAttempt extends RowReader implements Transaction {
   }
 
   protected override async getRows(keys: readonly Key[]): Promise<readonly (Row | null)[]> {
+    if (this.#deleting.size > 0) for (const key of keys) this.#checkNotDeleting(keySpan(key))
     const own = keys.map((key) => this.#writes.get(key))
     const needed = keys.filter((_, index) => own[index] === undefined || own[index].kind === 'increment')
     const stored = await this.#track(() => this.reads.get(needed))
@@ -154,6 +163,7 @@ export class TransactionAttempt extends RowReader implements Transaction {
   }
 
   protected override async *scanRows(scan: RowScan): AsyncIterable<readonly Row[]> {
+    this.#checkNotDeleting(scan)
     // Later writes are not shown, so that a loop that inserts keys ahead of itself still ends.
     const own = this.#writes.all.filter(({ key }) => contains(scan, key))
     const keysOnly = scan.keysOnly && own.every(({ kind }) => kind !== 'increment')
@@ -179,8 +189,8 @@ export class TransactionAttempt extends RowReader implements Transaction {
    * computed from a stale read, so a guard is blamed only if all reads are still current.
    */
   async #explain(error: RawConditionError): Promise<HoldfastError> {
-    const stale = error.failed.find(({ key }) => !this.#guards.some((guard) => guard.key === key))
-    if (stale !== undefined) return conflictOn(formatKey(stale.key))
+    const stale = findStaleRead(error, this.#guards)
+    if (stale !== undefined) return conflictOn(stale)
     await this.reads.revalidate()
     return decodeConditionError(error)
   }
@@ -191,6 +201,7 @@ export class TransactionAttempt extends RowReader implements Transaction {
 
   #buffer(writes: readonly Write[]): void {
     this.#checkOpen()
+    if (this.#deleting.size > 0) for (const { key } of writes) this.#checkNotDeleting(keySpan(key))
     this.#writes.add(writes)
   }
 
@@ -198,6 +209,17 @@ export class TransactionAttempt extends RowReader implements Transaction {
     const result = ObservedPromise.of(this.#track(write))
     this.#asyncWrites.push(result)
     return result
+  }
+
+  /** A running `deleteRange` would delete what is written after it, and be invisible to what is read after it. */
+  #checkNotDeleting(span: Span): void {
+    this.#checkOpen()
+    for (const deleting of this.#deleting) {
+      const shared = deleting === span ? null : intersection(deleting, span)
+      if (shared === null) continue
+      const message = `${formatKey(shared.start)} is in a span that is still being deleted; await deleteRange first`
+      throw new HoldfastError('INVALID_ARGUMENT', message)
+    }
   }
 
   async #track<T>(call: () => Promise<T>): Promise<T> {

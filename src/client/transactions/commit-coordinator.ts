@@ -1,5 +1,6 @@
 import type { Span } from '../../common/base/descriptor.js'
-import type { HoldfastError } from '../../common/base/errors.js'
+import { HoldfastError } from '../../common/base/errors.js'
+import { formatKey } from '../../common/base/format-key.js'
 import { type Key, NO_VERSION } from '../../common/base/ids.js'
 import type { Clock, Random } from '../../common/base/ports.js'
 import { keySpan, mergeSpans } from '../../common/base/span.js'
@@ -10,9 +11,11 @@ import { anchorOf, type WriteBody } from '../../common/protocol/write.js'
 import type { WriteResult } from '../../common/protocol/writes.js'
 import type { Call, CallBody, CallResult, Coordinator } from '../calls/call.js'
 import type { CallTracker } from '../calls/call-tracker.js'
-import { RawConditionError, unexpectedReply } from '../errors.js'
+import { unexpectedReply } from '../errors.js'
 import type { WritePart } from '../routing/write-parts.js'
-import { newPriority } from './priority.js'
+import type { ContentionQueue, Ticket } from './contention-queue.js'
+import { dependsOnOtherParts, mergeErrors, validatesRead } from './part-errors.js'
+import { newPriority, reservesReads } from './priority.js'
 
 /** The home range is probed before anything is locked, unless its leader has answered within this time. */
 const HOME_ANSWERED_MS = 1_000
@@ -30,14 +33,16 @@ export interface CommitCoordinatorDeps {
   readonly calls: CallTracker
   readonly clock: Clock
   readonly random: Random
+  /** Orders the commits that lock the same key. */
+  readonly queue: ContentionQueue
   dispatch(call: Call): void
   /** Routes the call again after a pause, which leads to another `begin`. */
   backOff(call: Call): void
 }
 
 /**
- * Commits a write call whose keys lie in several ranges, by two-phase commit (decision 0069). The range of the first key
- * is the *home*. All other ranges prepare: they check their conditions and lock their keys. Then an ordinary write to
+ * Commits a write call whose keys lie in several ranges, by two-phase commit (decision 0069). The range of the first
+ * part is the *home*. All other ranges prepare: they check their conditions and lock their keys. Then an ordinary write to
  * the home range commits, and the nodes resolve the locks.
  *
  * Each step is a call of its own, with the usual routing, retries and deduplication. The original call is not sent. It
@@ -50,6 +55,7 @@ export class CommitCoordinator implements Coordinator {
   #priority: Priority
   #steps: Call[] = []
   #interruption: HoldfastError | null = null
+  #ticket: Ticket | null = null
   #isFencing = false
 
   constructor(deps: CommitCoordinatorDeps, call: Call, body: WriteBody) {
@@ -61,7 +67,7 @@ export class CommitCoordinator implements Coordinator {
 
   begin(parts: readonly WritePart[]): void {
     this.#steps = []
-    this.#attempt(parts).then(
+    this.#attemptInTurn(parts).then(
       (written) => this.#deps.calls.succeed(this.#call, written),
       (error: HoldfastError) => this.#onFailure(error),
     )
@@ -81,7 +87,23 @@ export class CommitCoordinator implements Coordinator {
 
   interrupt(error: HoldfastError): void {
     this.#interruption ??= error
+    this.#ticket?.leave()
     for (const step of this.#steps) this.#deps.calls.fail(step, error)
+  }
+
+  async #attemptInTurn(parts: readonly WritePart[]): Promise<Written> {
+    // The commits in the queue may be waiting for this one's reservations.
+    if (reservesReads(this.#priority) && this.#body.conditions.some(validatesRead)) return this.#attempt(parts)
+    const { clock, queue } = this.#deps
+    const keys = parts.slice(1).flatMap(({ writes }) => writes.map(({ key }) => key))
+    this.#ticket = queue.enter(keys, this.#call.deadlineAtMs - clock.monotonicMs())
+    try {
+      if (this.#ticket.wait === null || (await this.#ticket.wait)) return await this.#attempt(parts)
+      const message = `the write of ${formatKey(keys[0]!)} waited too long for this client's other writes to its keys`
+      throw this.#interruption ?? new HoldfastError('OVERLOADED', message)
+    } finally {
+      this.#ticket.leave()
+    }
   }
 
   async #attempt(parts: readonly WritePart[]): Promise<Written> {
@@ -101,8 +123,10 @@ export class CommitCoordinator implements Coordinator {
       const committed = expectWritten(await this.#send(commit))
       return { ...committed, results: this.#mergeResults(parts, [committed, ...prepared]) }
     } catch (error) {
-      this.#abort({ kind: 'push', transactionId: id, anchor, participants }, commit.call, error as HoldfastError)
-      throw error
+      const push = { kind: 'push', transactionId: id, anchor, participants } as const
+      const isIncomplete = !commit.call.isDone && dependsOnOtherParts(error as HoldfastError, this.#body.conditions)
+      this.#abort(push, commit.call, error as HoldfastError)
+      throw isIncomplete ? await this.#withErrorOfHome(error as HoldfastError, home, push) : error
     }
   }
 
@@ -112,10 +136,21 @@ export class CommitCoordinator implements Coordinator {
       this.#send(this.#writeStep(part, { prepare })).then(expectWritten, throwDefinite),
     )
     const errors = (await Promise.allSettled(replies)).flatMap((each) => ('reason' in each ? [each.reason] : []))
-    const unmet = errors.filter((error) => error instanceof RawConditionError)
-    const failed = unmet.flatMap((error) => error.failed)
-    if (unmet.length > 0) throw new RawConditionError(unmet[0]!.message, failed)
+    if (errors.length > 0) throw mergeErrors(errors, this.#body.conditions)
     return Promise.all(replies)
+  }
+
+  /**
+   * Completes the error of the other parts, so that it does not depend on where the ranges are split. The home part is
+   * evaluated by preparing it for the attempt that has just been aborted.
+   */
+  async #withErrorOfHome(error: HoldfastError, home: WritePart, push: PushBody): Promise<HoldfastError> {
+    const errors = await this.#prepare([home], { id: push.transactionId, anchor: push.anchor }).then(
+      () => [error],
+      (ofHome: HoldfastError) => [ofHome, error],
+    )
+    this.#deps.calls.notify({ ...push, participants: [boundsOf(home)] })
+    return mergeErrors(errors, this.#body.conditions)
   }
 
   /** Asks the home range to release the locks. That is safe even if the commit was applied. */
@@ -128,12 +163,12 @@ export class CommitCoordinator implements Coordinator {
     if (!wasRefused) calls.notify(push)
   }
 
-  /** Another attempt follows only a definite failure. A transaction handles its conflicts by rerunning its callback. */
+  /** Another attempt follows only a definite failure. A transaction that has read something reruns its callback instead. */
   #onFailure(error: HoldfastError): void {
     const { calls, backOff } = this.#deps
     const call = this.#call
     const { code } = error
-    const isBatch = this.#body.transaction === undefined
+    const isBatch = (this.#body.transaction?.before ?? null) === null && !this.#body.conditions.some(validatesRead)
     const mayRetry = code === 'RANGE_MOVED' || code === 'SESSION_EXPIRED' || (code === 'CONFLICT' && isBatch)
     call.state = 'backoff'
     if (!mayRetry) return calls.fail(call, error)

@@ -2,7 +2,6 @@ import type { Span } from '../../common/base/descriptor.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { formatKey } from '../../common/base/format-key.js'
 import type { Key, Version } from '../../common/base/ids.js'
-import type { Condition } from '../../common/protocol/conditions.js'
 import type { Row } from '../../common/protocol/rows.js'
 import type { Priority } from '../../common/protocol/transactions.js'
 import { SCANNED_ROWS_MAX } from '../../common/protocol/write.js'
@@ -11,12 +10,14 @@ import type { ClientCore } from '../core.js'
 import { conflictOn } from '../errors.js'
 import type { ScanCondition } from '../routing/write-parts.js'
 import type { Page, PageRequest } from '../scans/pages.js'
+import type { ClientCondition } from './part-errors.js'
+import { reservesReads } from './priority.js'
 
-/** From this attempt on, reads reserve their keys, so that a stream of writes cannot starve the transaction. */
-const FIRST_RESERVING_ATTEMPT = 3
+/** Reads that are repeated together. */
+type Observation = { readonly keys: readonly Key[] } | { readonly span: Span; readonly version: Version }
 
 /** What one reply covered, and when. */
-type Observation = ReadStamp & ({ readonly keys: readonly Key[] } | { readonly span: Span })
+type FreshObservation = Observation & ReadStamp
 
 /** The reads that were called in one tick, or while the previous round was running. */
 interface Round {
@@ -43,7 +44,11 @@ export class ReadSet {
   readonly #callOptions: () => CoreCallOptions
   readonly #rows = new Map<Key, Row | null>()
   readonly #scanConditions: ScanCondition[] = []
-  readonly #observations: Observation[] = []
+  /** For each key, the last version of its range at which its row was found unchanged. */
+  readonly #validAt = new Map<Key, Version>()
+  /** The keys of all finished rounds. They are one observation, so repeating them takes one request per range. */
+  readonly #keys: Key[] = []
+  readonly #observations: Observation[] = [{ keys: this.#keys }]
   readonly #resolvedByRange = new Map<string, Version>()
   /** One key of each range in which reads have made reservations. */
   readonly #reserved = new Map<string, Key>()
@@ -63,14 +68,16 @@ export class ReadSet {
   }
 
   get isReserving(): boolean {
-    return this.#priority.attempt >= FIRST_RESERVING_ATTEMPT
+    return reservesReads(this.#priority)
   }
 
   /** The conditions under which all reads would still return the same. */
-  get conditions(): Condition[] {
+  get conditions(): ClientCondition[] {
     const onKeys = [...this.#rows].map(
-      ([key, row]): Condition =>
-        row === null ? { kind: 'absent', key } : { kind: 'version', key, version: row.version },
+      ([key, row]): ClientCondition =>
+        row === null
+          ? { kind: 'absent', key, isRead: true }
+          : { kind: 'version', key, version: row.version, isRead: true },
     )
     return [...onKeys, ...this.#scanConditions]
   }
@@ -120,7 +127,7 @@ export class ReadSet {
     const keys = [...round.keys].filter((key) => !this.#rows.has(key))
     this.#readCount += keys.length
     checkLimit('keys and spans', { count: this.#readCount, max: this.#core.limits.batchOperationsMax })
-    const fresh: Observation[] = []
+    const fresh: FreshObservation[] = []
     const [, ...pages] = await Promise.all([
       this.#fetchRows(keys, fresh),
       ...round.pages.map((request) => this.#fetchPage(request, fresh)),
@@ -130,18 +137,26 @@ export class ReadSet {
       await this.revalidate(fresh.length === 1 ? this.#observations : [...this.#observations, ...fresh])
       for (const { range, resolved } of fresh) this.#resolvedByRange.set(range, resolved)
     }
-    this.#observations.push(...fresh)
+    for (const each of fresh) {
+      if ('keys' in each) this.#keys.push(...each.keys)
+      else this.#observations.push(each)
+    }
     return pages
   }
 
-  async #fetchRows(keys: readonly Key[], fresh: Observation[]): Promise<void> {
-    const options = this.#optionsFor((stamp, answered) => fresh.push({ ...stamp, keys: answered }))
+  async #fetchRows(keys: readonly Key[], fresh: FreshObservation[]): Promise<void> {
+    const options = this.#optionsFor((stamp, answered) => {
+      fresh.push({ ...stamp, keys: answered })
+      for (const key of answered) this.#validAt.set(key, stamp.version)
+    })
     const rows = await this.#core.get(keys, options)
     for (const [index, key] of keys.entries()) this.#rows.set(key, rows[index]!)
   }
 
-  async #fetchPage(request: PageRequest, fresh: Observation[]): Promise<CoveredPage> {
-    const { page, stamp } = await this.#stampedPage(request)
+  async #fetchPage(request: PageRequest, fresh: FreshObservation[]): Promise<CoveredPage> {
+    // Reading ahead must not exceed the limit, since the caller may stop before it.
+    const limit = Math.min(request.limit, Math.max(1, SCANNED_ROWS_MAX - this.#scannedRows))
+    const { page, stamp } = await this.#stampedPage({ ...request, limit })
     const { start, end, reverse } = request
     const covered = reverse ? { start: page.resume ?? start, end } : { start, end: page.resume ?? end }
     const keys = page.rows.map(({ key }) => key)
@@ -152,20 +167,24 @@ export class ReadSet {
     return { ...page, covered }
   }
 
-  async #repeatGet({ keys, version }: ReadStamp & { readonly keys: readonly Key[] }): Promise<void> {
-    const stamps: ReadStamp[] = []
-    const options = this.#optionsFor((stamp) => stamps.push(stamp))
-    const rows = await this.#core.get(keys, options)
-    if (stamps.every(({ newest }) => newest <= version)) return
+  async #repeatGet({ keys }: { readonly keys: readonly Key[] }): Promise<void> {
+    if (keys.length === 0) return
+    let suspect: Key | undefined
+    const onReply = ({ newest, version }: ReadStamp, answered: readonly Key[]): void => {
+      suspect ??= answered.find((key) => newest > this.#validAt.get(key)!)
+      if (suspect === undefined) for (const key of answered) this.#validAt.set(key, version)
+    }
+    const rows = await this.#core.get([...keys], this.#optionsFor(onReply, { omitValues: true }))
+    if (suspect === undefined) return
     const changed = keys.find((key, index) => rows[index]?.version !== this.#rows.get(key)?.version)
-    throw conflictOn(formatKey(changed ?? keys[0]!))
+    throw conflictOn(changed ?? suspect)
   }
 
-  async #repeatScan({ span, version }: ReadStamp & { readonly span: Span }): Promise<void> {
+  async #repeatScan({ span, version }: Extract<Observation, { span: Span }>): Promise<void> {
     const request = { end: span.end, reverse: false, keysOnly: true, limit: this.#core.pageRowsMax }
     for (let start: Key | null = span.start; start !== null; ) {
       const { page, stamp } = await this.#stampedPage({ ...request, start })
-      if (stamp.newest > version) throw conflictOn(`the span from ${formatKey(start)}`)
+      if (stamp.newest > version) throw conflictOn(start, `the span from ${formatKey(start)}`)
       start = page.resume
     }
   }
@@ -176,13 +195,13 @@ export class ReadSet {
     return { page: await this.#core.scanPage(request, options), stamp: stamps[0]! }
   }
 
-  #optionsFor(onReply: (stamp: ReadStamp, keys: readonly Key[]) => void): CoreCallOptions {
+  #optionsFor(onReply: (stamp: ReadStamp, keys: readonly Key[]) => void, { omitValues = false } = {}): CoreCallOptions {
     const { isReserving } = this
     return {
       ...this.#callOptions(),
       // This client's own writes may be waiting for the reservation, so the read must not wait for them.
       isUnordered: isReserving,
-      transaction: { reserve: isReserving ? this.#priority : null },
+      transaction: { reserve: isReserving ? this.#priority : null, omitValues },
       onStamp: (stamp, keys) => {
         if (isReserving) this.#reserved.set(stamp.range, keys[0]!)
         onReply(stamp, keys)

@@ -4,13 +4,18 @@ import { HoldfastError } from '../../common/base/errors.js'
 import type { Codec } from '../../common/protocol/codecs.js'
 import type { Priority } from '../../common/protocol/transactions.js'
 import type { ClientCore } from '../core.js'
-import { cancelled } from '../errors.js'
+import { ConflictError, cancelled } from '../errors.js'
 import { TransactionAttempt } from './attempt.js'
-import { newPriority } from './priority.js'
+import type { Ticket } from './contention-queue.js'
+import { newPriority, reservesReads } from './priority.js'
 import type { Transaction, TransactionOptions } from './types.js'
 
 const TIMEOUT_MS_DEFAULT = 30_000
 const BACKOFF_MS_MAX = 100
+/** A reserving attempt that takes this long has lost its reservations, or nearly. */
+const SLOW_ATTEMPT_MS = 900
+const SLOW_ATTEMPT_HINT =
+  '; if the callback writes this key through db or a nested transaction, use tx instead, and keep it under a second'
 
 type Outcome<T> = { readonly value: T } | { readonly conflict: HoldfastError }
 
@@ -22,6 +27,8 @@ export class TransactionRunner<T> {
   readonly #timeoutMs: number
   readonly #deadlineAtMs: number
   #lastConflict: HoldfastError | null = null
+  #ticket: Ticket | null = null
+  #hasOutlastedReservation = false
 
   constructor(
     core: ClientCore,
@@ -36,6 +43,14 @@ export class TransactionRunner<T> {
   }
 
   async run(): Promise<T> {
+    try {
+      return await this.#retry()
+    } finally {
+      this.#ticket?.leave()
+    }
+  }
+
+  async #retry(): Promise<T> {
     const core = this.#core
     const { attempts, signal } = this.#options
     const priority = newPriority(core.seen, core.random)
@@ -44,15 +59,42 @@ export class TransactionRunner<T> {
       const outcome = await this.#attempt({ ...priority, attempt })
       if ('value' in outcome) return outcome.value
       this.#lastConflict = outcome.conflict
+      const elapsedMs = core.clock.monotonicMs() - startMs
+      this.#hasOutlastedReservation ||= reservesReads({ attempt }) && elapsedMs >= SLOW_ATTEMPT_MS
       const backoffMs = core.random.next() * Math.min(BACKOFF_MS_MAX, 2 ** attempt)
       // An attempt that the deadline is likely to cut off could only turn a definite failure into an unknown outcome.
-      const neededMs = backoffMs + Math.min(core.clock.monotonicMs() - startMs, this.#timeoutMs / 10)
-      if (attempt === attempts || neededMs >= this.#remainingMs) {
-        const message = `the transaction gave up after attempt ${attempt}, nothing was written: ${outcome.conflict.message}`
-        throw new HoldfastError('CONFLICT', message)
-      }
+      const neededMs = backoffMs + Math.min(elapsedMs, this.#timeoutMs / 10)
+      if (attempt === attempts || neededMs >= this.#remainingMs) throw this.#gaveUp(attempt)
       await core.sleep(backoffMs, signal)
+      const mustQueue = this.#ticket === null && reservesReads({ attempt: attempt + 1 })
+      if (mustQueue && !(await this.#awaitTurn(outcome.conflict))) throw this.#gaveUp(attempt)
     }
+  }
+
+  /** Waits for this client's other transactions that reserve the key. Returns false if the time runs out. */
+  async #awaitTurn(conflict: HoldfastError): Promise<boolean> {
+    if (!(conflict instanceof ConflictError)) return true
+    this.#ticket = this.#core.retryQueue.enter([conflict.key], this.#remainingMs)
+    const { wait, leave } = this.#ticket
+    const stops = [onAbort(this.#options.signal, leave), onAbort(this.#core.closed, leave)]
+    const isAdmitted = (await wait) ?? true
+    for (const stop of stops) stop()
+    this.#checkNotCancelled()
+    return isAdmitted
+  }
+
+  #checkNotCancelled(): void {
+    const { signal } = this.#options
+    this.#core.closed.throwIfAborted()
+    if (signal?.aborted) throw cancelled(signal)
+  }
+
+  #gaveUp(attempt: number): HoldfastError {
+    const reason = this.#lastConflict!.message + (this.#hasOutlastedReservation ? SLOW_ATTEMPT_HINT : '')
+    return new HoldfastError(
+      'CONFLICT',
+      `the transaction gave up after attempt ${attempt}, nothing was written: ${reason}`,
+    )
   }
 
   get #remainingMs(): number {
@@ -67,6 +109,8 @@ export class TransactionRunner<T> {
       return { timeout, signal }
     }
     const tx = new TransactionAttempt({ core: this.#core, codec, priority, callOptions })
+    // A shorter attempt may time out merely because it waits for a reservation.
+    const hasAmpleTime = this.#remainingMs > Math.max(this.#timeoutMs / 2, 2 * SLOW_ATTEMPT_MS)
     let hasReturned = false
     try {
       const value = await this.#call(tx)
@@ -78,7 +122,8 @@ export class TransactionRunner<T> {
       const cause = hasReturned ? error : tx.reads.failure
       if (cause instanceof HoldfastError && cause.code === 'CONFLICT') return { conflict: cause }
       const isDeadline = error instanceof HoldfastError && error.code === 'DEADLINE_EXCEEDED' && this.#remainingMs <= 0
-      if (isDeadline && this.#lastConflict !== null) return { conflict: this.#lastConflict }
+      // Earlier conflicts are to blame for the timeout only if they have used up most of the time.
+      if (isDeadline && !hasAmpleTime && this.#lastConflict !== null) return { conflict: this.#lastConflict }
       throw error
     } finally {
       tx.end()
@@ -89,8 +134,7 @@ export class TransactionRunner<T> {
   async #call(tx: TransactionAttempt): Promise<T> {
     const { clock, closed } = this.#core
     const { signal } = this.#options
-    closed.throwIfAborted()
-    if (signal?.aborted) throw cancelled(signal)
+    this.#checkNotCancelled()
     const stops: (() => void)[] = []
     try {
       return await new Promise<T>((resolve, reject) => {

@@ -43,12 +43,17 @@ export class WriteBuffer {
 
 /** Returns the row that a transaction sees for a key: the stored one, changed by its own write if there is one. */
 export function rowAfter(write: Write | undefined, stored: Row | null): Row | null {
-  if (write === undefined) return stored
+  if (write === undefined) return stored && { ...stored, value: unshared(stored.value) }
   if (write.kind === 'delete') return null
   const { codec, value } = write.kind === 'put' ? write : incremented(write, stored)
   // An increment keeps the stored deadline. That of a new TTL is not known before the commit.
   const expiresAt = write.kind === 'increment' ? stored?.expiresAt : undefined
-  return { key: write.key, version: NO_VERSION, codec, value, expiresAt }
+  return { key: write.key, version: NO_VERSION, codec, value: unshared(value), expiresAt }
+}
+
+/** Decoding hands bytes that fill their buffer to the caller, who may change them. It copies all others. */
+function unshared(bytes: Uint8Array): Uint8Array {
+  return bytes.buffer.byteLength === bytes.length ? new Uint8Array(bytes) : bytes
 }
 
 /** Returns one write with the effect of both. */

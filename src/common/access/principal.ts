@@ -96,6 +96,9 @@ export class Principal implements Actor {
       if (condition.kind === 'span') this.requireSpan({ start: condition.key, end: condition.end })
       else this.requireKeys('read', [condition.key])
     }
+    // Checking several keys takes locks once a split separates them, and a split must not change what is allowed.
+    if (writes.length === 0 && conditions.some(({ kind, key }) => kind === 'span' || key !== conditions[0]!.key))
+      this.requireAny(['write'])
   }
 
   /** Authorizes a transaction across ranges. Its locks delay other writers, so a read-only user may not take any. */

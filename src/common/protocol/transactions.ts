@@ -40,6 +40,8 @@ export interface TransactionRead {
    * priority, a `release`, or for a second. Ignored in a follower or stale read, and without any write permission.
    */
   readonly reserve: Priority | null
+  /** Makes a get return empty values, because it only checks whether an earlier read is still current. */
+  readonly omitValues: boolean
 }
 
 /** Tells a transaction whether a read is consistent with its earlier ones. */

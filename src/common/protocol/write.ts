@@ -78,6 +78,8 @@ const SEQUENCES_MAX = 2 * defaultLimits.clientRequestsInFlightMax
 
 /** Every replica repeats a transaction's scans before it applies the next entry. */
 export const SCANNED_ROWS_MAX = 10_000
+/** Leaves room for scans, which count as one read but have a condition for each page. */
+const CONDITIONS_MAX = 2 * defaultLimits.batchOperationsMax
 /** How far a transaction's anchor and participants may take a request beyond the size of a batch. */
 const PART_BYTES_MAX = 16 * 1024
 
@@ -227,9 +229,18 @@ function checkPart(body: WriteBody, context: CheckContext): void {
   if (size > max) tooLarge(`a commit has ${size} bytes with the bounds of its parts, expected at most ${max}`)
 }
 
+/** A transaction's writes and keys read are limited separately. Its spans do not count, because each split adds one. */
+function countOperations({
+  conditions,
+  writes,
+  transaction,
+}: Pick<WriteBody, 'conditions' | 'writes' | 'transaction'>): number {
+  if (transaction === undefined) return conditions.length + writes.length
+  return Math.max(conditions.filter(({ kind }) => kind !== 'span').length, writes.length)
+}
+
 /**
  * Checks the operations of a batch. Separate from `check` because the SDK calls it before the request has an origin.
- * In a transaction, writes and conditions are limited separately.
  */
 export function checkOperations(
   body: Pick<WriteBody, 'conditions' | 'writes' | 'transaction'>,
@@ -237,11 +248,13 @@ export function checkOperations(
 ): void {
   const { conditions, writes } = body
   const { limits, formatKey } = context
-  const count =
-    body.transaction === undefined ? conditions.length + writes.length : Math.max(conditions.length, writes.length)
-  if (count === 0) invalid('a batch has no operations, expected 1 or more')
+  const count = countOperations(body)
+  if (conditions.length + writes.length === 0) invalid('a batch has no operations, expected 1 or more')
   if (limits.exceeds('batchOperationsMax', count)) {
     tooLarge(`a batch has ${count} operations, expected at most ${limits.batchOperationsMax}`)
+  }
+  if (conditions.length > CONDITIONS_MAX) {
+    tooLarge(`a transaction has read ${conditions.length} keys and pages, expected at most ${CONDITIONS_MAX}`)
   }
   let rows = 0
   for (const condition of conditions) {

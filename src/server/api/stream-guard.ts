@@ -41,7 +41,7 @@ export class StreamGuard {
     if (request.kind === 'push') return { ...request, transactionId: this.#scopeToUser(request.transactionId) }
     if (request.kind === 'get' || request.kind === 'scan') {
       const isAllowed = !request.transaction?.reserve || this.principal.identity.permissions().has('write')
-      return isAllowed ? request : { ...request, transaction: { reserve: null } }
+      return isAllowed ? request : { ...request, transaction: { ...request.transaction!, reserve: null } }
     }
     if (!('origin' in request) || request.origin === null) return request
     const origin = this.#scopeToUser(request.origin)

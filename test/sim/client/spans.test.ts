@@ -1,4 +1,9 @@
 import { describe, expect, it } from 'vitest'
+import { encodeKey } from '../../../src/client/data/keys.js'
+import { encodeScanCursor } from '../../../src/client/scans/cursor.js'
+import type { SpanOptions } from '../../../src/client/scans/spans.js'
+import type { Key } from '../../../src/common/base/ids.js'
+import { limits } from '../../../src/common/base/limits.js'
 import { CliHarness } from '../../cli/harness.js'
 import { failure, onThreeRanges, putAll, show } from './three-ranges.js'
 // The CLI imports a command on demand, which takes real time. Loading it here keeps that out of virtual time.
@@ -18,6 +23,34 @@ describe('scanPage', () => {
       const last = await other.scanPage({ limit: 2, cursor: up.cursor })
       expect([await show(last.entries), last.cursor]).toEqual(['i=3 q=4', null])
       expect(await show(other.scan({ reverse: true, cursor: down.cursor }))).toBe('a=1')
+    }),
+  )
+
+  it(
+    'shows neither internal rows nor keys outside its bounds, whatever key a forged cursor names',
+    onThreeRanges(async ({ db }) => {
+      const keys = [
+        ['a', 1],
+        ['b', 1],
+        ['c', 1],
+        [['$app', 'shop'], 1],
+      ]
+      await db.batch(keys.map((put) => ({ put, value: 1 })))
+      const stored = [['b'], [['$app', 'shop']], ...keys].map(encodeKey)
+      const forged = stored.flatMap((key) => [key, `${key}\xfe`, key.padEnd(limits.keyBytesMax, '\x02')] as Key[])
+      const outcomes = async (span: SpanOptions) => {
+        const cursors = forged.flatMap((key) =>
+          [false, true].map((reverse) => ({ reverse, cursor: encodeScanCursor(key, reverse) })),
+        )
+        const pages = await Promise.allSettled(cursors.map((cursor) => db.scanPage({ ...span, ...cursor })))
+        return new Set(
+          pages.flatMap((page) =>
+            'reason' in page ? page.reason.code : page.value.entries.map(({ key }) => (key as unknown[])[0]),
+          ),
+        )
+      }
+      expect(await outcomes({ prefix: ['b'] })).toEqual(new Set(['b', 'INVALID_ARGUMENT']))
+      expect(await outcomes({})).toEqual(new Set(['a', 'b', 'c']))
     }),
   )
 

@@ -197,7 +197,7 @@ describe('the reads of a transaction', () => {
       const [prepare, deletion] = [s.begin().prepare(set('x')), write([del('q')])]
       await s.send(put('q', ''), prepare, deletion)
       for (const read of [get(['q']), scan('p', 't')]) {
-        await s.send({ ...read, transaction: { reserve: null } })
+        await s.send({ ...read, transaction: { reserve: null, omitValues: false } })
         expect(s.client.reply(read)).toMatchObject({
           versions: { newest: s.client.version(deletion), resolved: s.client.version(prepare) },
         })
@@ -214,7 +214,7 @@ describe('the reads of a transaction', () => {
         await s.cluster.runFor(30_000)
         await s.restart(1)
         for (const read of [get(['q']), scan('p', 't')]) {
-          await s.send({ ...read, transaction: { reserve: null } })
+          await s.send({ ...read, transaction: { reserve: null, omitValues: false } })
           expect(s.client.reply(read)).toMatchObject({
             versions: { newest: expect.toSatisfy((newest: number) => newest >= s.client.version(deletion)) },
           })
@@ -320,7 +320,7 @@ describe('contention', () => {
   it.each(['commit', 'release', 'expiry'])('holds a put back until the %s of a reservation', (end) =>
     stepwise(async (s) => {
       const { priority, commit } = s.begin('a')
-      await s.send({ ...get(['a']), transaction: { reserve: priority } })
+      await s.send({ ...get(['a']), transaction: { reserve: priority, omitValues: false } })
       const blind = put('a', 'blind')
       expect(await s.send(blind)).toBe('nothing')
       if (end === 'commit') expect(await s.send(commit([absent('a')], { participants: [] }))).toBe('written')

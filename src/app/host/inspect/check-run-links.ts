@@ -17,7 +17,7 @@ interface StoredRun extends RunEntityState {
 /**
  * Checks that no step waits for a child or a reply that will never come, and that no child outlives its parent.
  *
- * A parent and its child are scanned at different versions. So a link that only one side has is merely suspicious, and
+ * A message between a parent and its child may be under way. So a link that only one side has is merely suspicious, and
  * both runs are read again, in an order in which their progress cannot look like a broken link.
  */
 export class RunLinkCheck {

@@ -38,7 +38,7 @@ import { RunLinkCheck } from './check-run-links.js'
  */
 export interface CheckOptions extends AppDefinitions {
   /**
-   * Called for each entity, so that you can check your own invariants. Entities in one range are read at one version.
+   * Called for each entity, so that you can check your own invariants. All entities are read from one snapshot.
    */
   readonly onEntity?: ((entity: CheckedEntity) => void) | undefined
 }
@@ -104,31 +104,29 @@ export async function check(db: Holdfast, app: string, options: CheckOptions = {
   const result: CheckResult = { entities: 0, commits: 0, problems: [], warnings: [] }
   const links = new RunLinkCheck(db, app, entityTypes)
   let shard = null as ShardCheck | null
-  // A shard lies in one range, so the scan reads it at a single version. The end key has a number in the position of
-  // the type name, because numbers sort after all strings.
-  for await (const row of db.scan({
-    start: [[APP_KEY_TAG, app, '']],
-    end: [[APP_KEY_TAG, app, -Number.MAX_VALUE]],
-    reverse: true,
-  })) {
-    const key = shardOfRow(row.key as RowKey)
-    const [, type, number] = key
-    const stored = entityTypes.get(type)
-    if (stored === undefined) continue
-    if (shard?.key[1] !== type || shard.key[2] !== number) {
-      shard?.finish()
-      const definition = stored.category === 'workflow' ? genericWorkflow(type) : definitions.get(type)
-      shard = new ShardCheck(key, {
-        shards: stored.shards,
-        definition,
-        onEntity: options.onEntity,
-        result,
-        nowMs,
-        links,
-      })
+  // The end key has a number in the position of the type name, because numbers sort after all strings.
+  const span = { start: [[APP_KEY_TAG, app, '']], end: [[APP_KEY_TAG, app, -Number.MAX_VALUE]] }
+  await db.snapshot(span, async (view) => {
+    for await (const row of view.scan({ ...span, reverse: true })) {
+      const key = shardOfRow(row.key as RowKey)
+      const [, type, number] = key
+      const stored = entityTypes.get(type)
+      if (stored === undefined) continue
+      if (shard?.key[1] !== type || shard.key[2] !== number) {
+        shard?.finish()
+        const definition = stored.category === 'workflow' ? genericWorkflow(type) : definitions.get(type)
+        shard = new ShardCheck(key, {
+          shards: stored.shards,
+          definition,
+          onEntity: options.onEntity,
+          result,
+          nowMs,
+          links,
+        })
+      }
+      shard.addRow(row)
     }
-    shard.addRow(row)
-  }
+  })
   shard?.finish()
   // The links are checked by loading runs, which needs intact logs.
   if (result.problems.length > 0) return result

@@ -24,6 +24,7 @@ import type { PendingRead } from './read-index-queue.js'
 
 /** Estimated bytes of a row in a reply besides its key and value. */
 const ROW_OVERHEAD_BYTES = 32
+const NO_BYTES = new Uint8Array(0)
 const COLD_FULL = 'too many reads are waiting for the disk'
 
 export interface ReadExecutorDeps {
@@ -153,7 +154,7 @@ export class ReadExecutor {
       .filter((_, index) => cached[index] === undefined)
       .map(({ storage, key }) => ({ storage, key, upTo: version, isHistorical }))
     const answer = (found: readonly (StoredValue | null)[]): void => {
-      const rows = this.#rows(request.keys, cached, found)
+      const rows = this.#rows(request, cached, found)
       if (maybeExpire(rows)) return
       const versions =
         resolved === undefined ? undefined : { resolved, newest: newestOf([...cached, ...found], replica) }
@@ -178,7 +179,7 @@ export class ReadExecutor {
    * that were not cached.
    */
   #rows(
-    keys: readonly Key[],
+    { keys, transaction }: GetRequest,
     cached: readonly (StoredValue | null | undefined)[],
     found: readonly (StoredValue | null)[],
   ): readonly (Row | null)[] {
@@ -189,7 +190,7 @@ export class ReadExecutor {
     for (const [index, key] of keys.entries()) {
       const stored = cached[index] === undefined ? rest.next().value : cached[index]
       if (stored === undefined) break
-      const row = toRow(key, stored)
+      const row = toRow(key, transaction?.omitValues && stored?.value ? { ...stored, value: NO_BYTES } : stored)
       bytes += ROW_OVERHEAD_BYTES + key.length + (row?.value.length ?? 0)
       if (rows.length > 0 && limits.exceeds('getBytesMax', bytes)) break
       rows.push(row)

@@ -27,7 +27,9 @@ export class ReadReplyChecker {
       request.keys.slice(0, reply.rows.length).forEach((key, index) => {
         const written = this.#records.newest(key, version)
         const expected = written === undefined || written.value === null ? undefined : written
-        this.#compare(context, { key, version, row: reply.rows[index] ?? undefined, expected })
+        const row = reply.rows[index] ?? undefined
+        const actual = request.transaction?.omitValues ? withValueOf(expected, row) : row
+        this.#compare(context, { key, version, row: actual, expected })
       })
     }
     if (request.kind === 'scan' && reply.kind === 'page') {
@@ -37,11 +39,7 @@ export class ReadReplyChecker {
       for (const key of new Set([...expected.keys(), ...rows.keys()])) {
         const row = rows.get(key)
         const record = expected.get(key)
-        // A keys-only scan returns no values, so fill in the expected value before comparing.
-        const actual =
-          row === undefined || record === undefined || !request.keysOnly
-            ? row
-            : { ...record, ...row, value: record.value! }
+        const actual = request.keysOnly ? withValueOf(record, row) : row
         this.#compare(context, { key, version, row: actual, expected: record })
       }
     }
@@ -66,6 +64,11 @@ export class ReadReplyChecker {
         `${context} at version ${version}: it returned ${describeVersion(row)} for ${JSON.stringify(key)}; expected ${describeVersion(expected)}`,
     )
   }
+}
+
+/** Fills in the expected value of a row that was requested without it. */
+function withValueOf(record: StateRecord | undefined, row: Row | undefined): Row | undefined {
+  return row === undefined || record === undefined ? row : { ...record, ...row, value: record.value! }
 }
 
 function coveredBy({ start, end, reverse }: ScanRequest, { next }: Reply & { kind: 'page' }): Span {
