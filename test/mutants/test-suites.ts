@@ -48,6 +48,8 @@ export const scenariosBySimulation: Partial<Record<SuiteName, readonly Suite[]>>
     { file: 'test/sim/client/spans.test.ts' },
     { file: 'test/sim/client/transactions.test.ts' },
   ],
+  ttl: [{ file: 'test/sim/client/ttl.test.ts' }, { file: 'test/sim/client/locks.test.ts' }],
+  tables: [{ file: 'test/sim/client/tables.test.ts' }],
 }
 
 /** Randomised tests that compare the code with a simple model. */

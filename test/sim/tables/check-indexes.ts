@@ -12,7 +12,8 @@ type Row = Readonly<Record<string, unknown>>
  * Replays the table's records, and checks after each version:
  *
  * - A ready index has exactly the entries of the rows.
- * - Every other index in force has no wrong entry, and has the entries that the writes of this version changed.
+ * - Every other index in force has no wrong entry, and has the entries that the writes of this version changed. It
+ *   never loses an entry that is still right.
  * - No other entries exist, except those of an index that is being dropped.
  */
 export function checkIndexes(model: RecordsModel): void {
@@ -23,6 +24,7 @@ export function checkIndexes(model: RecordsModel): void {
   const rows = new Map<unknown, Row | undefined>()
   const entries = new Map<string, string>()
   let previousRows = new Map(rows)
+  let previousEntries = new Set<string>()
   let indexes: TableDescriptor['indexes'] = []
   for (const [at, { key, version, codec, value: bytes }] of records.entries()) {
     const [kind, ...rest] = (decodeKey(key) as unknown[]).slice(PREFIX.length)
@@ -42,7 +44,9 @@ export function checkIndexes(model: RecordsModel): void {
     )) {
       const stored = [...entries.values()].filter((entry) => entry.startsWith(`${index.id},`)).sort()
       const optional = index.state === 'ready' ? [] : entriesOf(index, previousRows)
-      const expected = entriesOf(index, rows).filter((entry) => stored.includes(entry) || !optional.includes(entry))
+      const expected = entriesOf(index, rows).filter(
+        (entry) => stored.includes(entry) || previousEntries.has(entry) || !optional.includes(entry),
+      )
       deepStrictEqual(
         stored,
         expected,
@@ -50,6 +54,7 @@ export function checkIndexes(model: RecordsModel): void {
       )
     }
     previousRows = new Map(rows)
+    previousEntries = new Set(entries.values())
   }
 }
 

@@ -14,6 +14,7 @@ await runSuite({
     'index dropped',
     'interrupted migrations',
     'builds that found duplicates',
+    'stalled migrations',
     'splits',
   ],
 })

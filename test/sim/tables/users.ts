@@ -1,6 +1,8 @@
 import { deepStrictEqual } from 'node:assert'
+import { HoldfastClient } from '../../../src/client/holdfast.js'
 import { type CallOptions, type Holdfast, HoldfastError } from '../../../src/client/index.js'
 import { type MigrateOptions, table, UniqueViolationError } from '../../../src/client/tables/index.js'
+import type { SimProcess } from '../../../src/testing/simulator/world/process.js'
 import type { Workload, World } from '../transactions/world.js'
 import { checkIndexes } from './check-indexes.js'
 
@@ -12,6 +14,8 @@ interface User {
 }
 
 const ROWS = 12
+const FEW_PHONES = 15
+const STALL_UNTIL_MS = 22_000
 const byEmail = { on: ['email'], unique: true } as const
 /** The writers run this old release, which knows nothing of the other indexes. */
 const users = table<User>()('users', { key: ['id'], indexes: { byEmail } })
@@ -28,7 +32,7 @@ export class Users implements Workload {
 
   constructor(world: World) {
     this.#world = world
-    this.#phones = world.random.pick([15, 10_000])
+    this.#phones = world.random.pick([FEW_PHONES, 10_000])
   }
 
   async run(): Promise<unknown> {
@@ -51,10 +55,12 @@ export class Users implements Workload {
   async #migrate(release: Pick<typeof users, 'migrate'>, options: MigrateOptions = {}): Promise<void> {
     const world = this.#world
     while (!world.isStopped) {
-      const db = world.cluster.client()
+      const { core, process } = world.cluster.clientCore()
+      const db = new HoldfastClient(core, 'msgpack')
       const onProgress: MigrateOptions['onProgress'] = ({ phase }) => {
         world.count(`index ${phase}`)
         if (world.isStopped || world.random.chance(0.1)) void world.jitter().then(() => db.close())
+        else if (phase === 'waiting' && this.#phones === FEW_PHONES) void this.#stall(process)
       }
       try {
         return await release.migrate(db, { ...options, onProgress })
@@ -68,6 +74,20 @@ export class Users implements Workload {
         await db.close()
       }
     }
+  }
+
+  /**
+   * Pauses a migration beyond its announced version, so that writers work on indexes that are in force but incomplete.
+   * It also loses its lock, and later runs beside its successor.
+   */
+  async #stall(process: SimProcess): Promise<void> {
+    const world = this.#world
+    await world.jitter()
+    if (world.cluster.nowMs >= STALL_UNTIL_MS || process.isPaused) return
+    world.count('stalled migrations')
+    process.pause()
+    await world.sleep(STALL_UNTIL_MS - world.cluster.nowMs)
+    process.resume()
   }
 
   #write(db: Holdfast, options: CallOptions): Promise<void> {
