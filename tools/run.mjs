@@ -56,6 +56,10 @@ const tasks = {
     program: 'bench/main.js',
     subcommands: {
       profile: { about: 'where the time of a put goes', program: 'bench/store/profile.js' },
+      transactions: {
+        about: 'transfers and a contended key, beside PostgreSQL',
+        program: 'bench/store/transactions.js',
+      },
       gc: { about: 'the cost of deleting old versions and removed replicas', program: 'bench/store/gc.js' },
       overload: { about: 'memory of a node with slow clients or peers', program: 'bench/store/overload.js' },
       large: { about: 'YCSB on data ten times the caches, against bare LevelDB', program: 'bench/store/large.js' },

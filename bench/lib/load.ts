@@ -36,9 +36,14 @@ export function measureOperation(
 }
 
 /** Warms up, then measures a closed-loop load: each worker starts its next operation when the previous one finishes. */
-export async function measureLoad({ concurrency, call }: Load, durationSeconds: number): Promise<Measurement> {
+export async function measureLoad(load: Load, durationSeconds: number): Promise<Measurement> {
+  await runWorkers(load.call, { concurrency: load.concurrency, seconds: WARM_UP_SECONDS }, null)
+  return measureWarmLoad(load, durationSeconds)
+}
+
+/** Like `measureLoad`, for a system that has run this load before. */
+export async function measureWarmLoad({ concurrency, call }: Load, durationSeconds: number): Promise<Measurement> {
   const histogram = createHistogram()
-  await runWorkers(call, { concurrency, seconds: WARM_UP_SECONDS }, null)
   const { calls, seconds } = await runWorkers(call, { concurrency, seconds: durationSeconds }, histogram)
   const percentileMs = (percentile: number): number => Math.round(histogram.percentile(percentile) / 10) / 100
   return { perSecond: Math.round(calls / seconds), p50Ms: percentileMs(50), p99Ms: percentileMs(99) }

@@ -1,4 +1,4 @@
-import { readFileSync } from 'node:fs'
+import { readdirSync, readFileSync } from 'node:fs'
 
 /**
  * Returns the anonymous memory of a process in bytes: heap, stacks and buffers, without mapped files. Returns 0 if the
@@ -9,18 +9,41 @@ export function anonymousBytes(pid: number): number {
     const line = /^RssAnon:\s+(\d+) kB$/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))
     return line === null ? 0 : Number(line[1]) * 1024
   } catch (error) {
-    if (['ENOENT', 'ESRCH'].includes((error as NodeJS.ErrnoException).code ?? '')) return 0
+    if (isProcessGone(error)) return 0
     throw error
   }
 }
 
+function isProcessGone(error: unknown): boolean {
+  return ['ENOENT', 'ESRCH'].includes((error as NodeJS.ErrnoException).code ?? '')
+}
+
 /** Returns the CPU time that a process has used since it started, in seconds. Linux only. */
 export function cpuSeconds(pid: number): number {
+  return readStat(pid).ownSeconds
+}
+
+/** Returns the CPU time of some processes and their children, running or not, in seconds. Linux only. */
+export function cpuSecondsWithChildren(pids: readonly number[]): number {
+  let seconds = 0
+  for (const pid of readdirSync('/proc').map(Number).filter(Number.isInteger)) {
+    try {
+      const { parent, ownSeconds, exitedChildrenSeconds } = readStat(pid)
+      if (pids.includes(pid) || pids.includes(parent)) seconds += ownSeconds + exitedChildrenSeconds
+    } catch (error) {
+      if (!isProcessGone(error)) throw error
+    }
+  }
+  return seconds
+}
+
+function readStat(pid: number): { parent: number; ownSeconds: number; exitedChildrenSeconds: number } {
   const text = readFileSync(`/proc/${pid}/stat`, 'utf8')
-  // Skip the process name, which is in parentheses and may contain spaces. The two fields are utime and stime, in ticks
-  // of 10 ms.
+  // Skip the process name, which is in parentheses and may contain spaces.
   const fields = text.slice(text.lastIndexOf(')') + 2).split(' ')
-  return (Number(fields[11]) + Number(fields[12])) / 100
+  // User time is followed by system time, both in ticks of 10 ms.
+  const secondsAt = (index: number): number => (Number(fields[index]) + Number(fields[index + 1])) / 100
+  return { parent: Number(fields[1]), ownSeconds: secondsAt(11), exitedChildrenSeconds: secondsAt(13) }
 }
 
 /**

@@ -135,8 +135,9 @@ export class TransactionAttempt extends RowReader implements Transaction {
     const conditions = [...this.#guards, ...this.reads.conditions]
     const before = this.#versionBounds.length === 0 ? null : await this.#lowestVersionBound()
     const transaction = { priority, prepare: null, participants: [], before }
+    const { timeout, signal } = callOptions()
     // An earlier write of this client may be waiting for this attempt's reservations, so the commit must not follow it.
-    const call = { ...callOptions(), isUnordered: this.reads.isReserving }
+    const call = { timeout, signal, isUnordered: this.reads.isReserving }
     try {
       await core.write({ conditions, writes, returnCurrent: false, transaction }, call)
       this.#hasWritten = true

@@ -145,9 +145,9 @@ export class ReadSet {
   }
 
   async #fetchRows(keys: readonly Key[], fresh: FreshObservation[]): Promise<void> {
-    const options = this.#optionsFor((stamp, answered) => {
-      fresh.push({ ...stamp, keys: answered })
-      for (const key of answered) this.#validAt.set(key, stamp.version)
+    const options = this.#optionsFor(({ range, version, newest, resolved }, answered) => {
+      fresh.push({ range, version, newest, resolved, keys: answered })
+      for (const key of answered) this.#validAt.set(key, version)
     })
     const rows = await this.#core.get(keys, options)
     for (const [index, key] of keys.entries()) this.#rows.set(key, rows[index]!)
@@ -197,8 +197,10 @@ export class ReadSet {
 
   #optionsFor(onReply: (stamp: ReadStamp, keys: readonly Key[]) => void, { omitValues = false } = {}): CoreCallOptions {
     const { isReserving } = this
+    const { timeout, signal } = this.#callOptions()
     return {
-      ...this.#callOptions(),
+      timeout,
+      signal,
       // This client's own writes may be waiting for the reservation, so the read must not wait for them.
       isUnordered: isReserving,
       transaction: { reserve: isReserving ? this.#priority : null, omitValues },

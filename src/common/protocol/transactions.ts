@@ -66,7 +66,7 @@ export function bytesOfPart({ prepare, participants }: TransactionPart): number 
 }
 
 export function checkTransactionId({ id, anchor }: { id: TransactionId; anchor: Key }): void {
-  checkOrigin({ ...id, lowestPending: 1 })
+  checkOrigin({ session: id.session, sequence: id.sequence, firstSent: id.firstSent, lowestPending: 1 })
   checkBound('anchor', anchor)
   checkTransactionKey(anchor)
 }

@@ -97,7 +97,8 @@ export class TransactionTable {
     const { id, version } = open
     if (open.kind === 'committed') this.#commits.set(transactionName(id), open)
     else {
-      const lock = { ...open, writes: spansOfKeys(open.records) }
+      const { kind, anchor, priority, reads, records } = open
+      const lock: Lock = { kind, id, version, anchor, priority, reads, records, writes: spansOfKeys(records) }
       this.#locks.set(transactionName(id), lock)
       this.#index ??= new FootprintIndex()
       this.#index.add(lock, lock)

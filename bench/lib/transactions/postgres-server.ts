@@ -1,0 +1,79 @@
+import { execFile, spawn, spawnSync } from 'node:child_process'
+import { once } from 'node:events'
+import { existsSync } from 'node:fs'
+import { chown, mkdtemp, rm } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { delimiter, join } from 'node:path'
+import { promisify } from 'node:util'
+import postgres from 'postgres'
+import { eventually } from '../../../jepsen-like-tests/cluster/processes.js'
+import type { Scope } from '../../../jepsen-like-tests/runner/command.js'
+import { freePorts } from '../../../src/common/process/free-ports.js'
+
+const PROGRAMS = ['initdb', 'postgres', 'pg_isready', 'pg_basebackup'] as const
+const HOST = '127.0.0.1'
+const USER = 'bench'
+const START_TIMEOUT_MS = 60_000
+/** PostgreSQL refuses to run as root. */
+const NOBODY = { uid: 65_534, gid: 65_534 }
+const SETTINGS = [
+  `listen_addresses=${HOST}`,
+  'unix_socket_directories=',
+  'max_connections=200',
+  'default_transaction_isolation=serializable',
+  // A commit is synced on two servers, like one on a majority of three Holdfast nodes.
+  'synchronous_standby_names=*',
+  'synchronous_commit=on',
+  // Otherwise every serialization failure is logged.
+  'log_min_messages=fatal',
+]
+
+export interface PostgresServers {
+  readonly pids: readonly number[]
+  /** Opens a pool of connections to the primary. */
+  connect(connections: number): postgres.Sql
+}
+
+/** Returns the directory of PostgreSQL's server programs, or undefined. Debian does not put it on the PATH. */
+export function findPostgres(): string | undefined {
+  const { status, stdout } = spawnSync('pg_config', ['--bindir'], { encoding: 'utf8' })
+  const directories = [...(process.env.PATH ?? '').split(delimiter), ...(status === 0 ? [stdout.trim()] : [])]
+  return directories.find((directory) => PROGRAMS.every((program) => existsSync(join(directory, program))))
+}
+
+/** Starts a primary and a synchronous standby. `programs` comes from `findPostgres`. */
+export async function startPostgres(programs: string, scope: Scope): Promise<PostgresServers> {
+  const cwd = await mkdtemp(join(tmpdir(), 'postgres-'))
+  scope.defer(cwd, () => rm(cwd, { recursive: true, force: true, maxRetries: 5 }))
+  const owner = process.getuid?.() === 0 ? NOBODY : null
+  if (owner !== null) await chown(cwd, owner.uid, owner.gid)
+  const run = (program: (typeof PROGRAMS)[number], args: string[]) =>
+    promisify(execFile)(join(programs, program), args, { cwd, ...owner })
+  const serve = (directory: string, port: number): number => {
+    const args = ['-D', directory, '-p', String(port), ...SETTINGS.flatMap((setting) => ['-c', setting])]
+    const server = spawn(join(programs, 'postgres'), args, { cwd, ...owner, stdio: 'ignore' })
+    const exited = once(server, 'exit')
+    // SIGKILL would leave the server's child processes and shared memory behind.
+    scope.defer(`PostgreSQL's ${directory}`, () => server.kill('SIGQUIT') && exited)
+    return server.pid!
+  }
+  const [port, standbyPort] = (await freePorts(2)) as [number, number]
+  const connect = (max: number): postgres.Sql => {
+    const sql = postgres({ host: HOST, port, username: USER, database: 'postgres', max })
+    scope.defer('connections to PostgreSQL', () => sql.end({ timeout: 0 }))
+    return sql
+  }
+
+  await run('initdb', ['-D', 'primary', '-U', USER, '--auth=trust', '--no-locale', '--encoding=UTF8'])
+  const primary = serve('primary', port)
+  const address = ['-h', HOST, '-p', String(port), '-U', USER]
+  await eventually('PostgreSQL accepts connections', START_TIMEOUT_MS, () => run('pg_isready', address))
+  await run('pg_basebackup', [...address, '-D', 'standby', '--write-recovery-conf', '--checkpoint=fast'])
+  const standby = serve('standby', standbyPort)
+  const sql = connect(1)
+  await eventually("PostgreSQL's standby is synchronous", START_TIMEOUT_MS, async () => {
+    const [row] = await sql`select 1 from pg_stat_replication where sync_state = 'sync'`
+    return row ?? null
+  })
+  return { pids: [primary, standby], connect }
+}

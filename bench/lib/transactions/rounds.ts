@@ -1,0 +1,84 @@
+import { type Load, type Measurement, measureWarmLoad } from '../load.js'
+import { cpuSecondsWithChildren } from '../process-stats.js'
+import { median } from '../report.js'
+
+/** One kind of operation on one running system. */
+export interface Workload extends Pick<Load, 'call'> {
+  readonly name: string
+  readonly serverPids: readonly number[]
+  /** The workload with whose rate this one is compared. */
+  readonly reference?: Workload | undefined
+}
+
+interface Sample extends Measurement {
+  /** CPU time per operation, of this process and of all servers together. */
+  readonly clientCpuUs: number
+  readonly serverCpuUs: number
+}
+
+/** The medians over all rounds. */
+export interface WorkloadResult extends Sample {
+  readonly name: string
+  /** The rate divided by that of the reference in the same round. */
+  readonly ratio: { readonly to: string; readonly median: number; readonly min: number; readonly max: number } | null
+}
+
+export interface RoundOptions {
+  readonly concurrency: number
+  readonly rounds: number
+  readonly seconds: number
+}
+
+/** The warm-up lasts as long as this many rounds. */
+export const WARM_UP_ROUNDS = 2
+
+/**
+ * Measures the workloads in turn, so that a change in the machine's speed affects them alike. Every other round runs
+ * backwards, so that background work such as compaction does not always burden the same successor.
+ */
+export async function measureInRounds(
+  workloads: readonly Workload[],
+  options: RoundOptions,
+): Promise<WorkloadResult[]> {
+  const samples = new Map<Workload, Sample[]>(workloads.map((workload) => [workload, []]))
+  for (let round = 1 - WARM_UP_ROUNDS; round <= options.rounds; round++) {
+    for (const workload of round % 2 === 0 ? workloads : workloads.toReversed()) {
+      const sample = await measure(workload, options)
+      if (round >= 1) samples.get(workload)!.push(sample)
+    }
+    if (round >= 1) process.stderr.write(`round ${round} of ${options.rounds} done\n`)
+  }
+  return workloads.map((workload) => summarize(workload, samples))
+}
+
+async function measure({ call, serverPids }: Workload, { concurrency, seconds }: RoundOptions): Promise<Sample> {
+  let calls = 0
+  const countedCall: Load['call'] = (n) => {
+    calls++
+    return call(n)
+  }
+  const serversBefore = cpuSecondsWithChildren(serverPids)
+  const clientBefore = process.cpuUsage()
+  const measurement = await measureWarmLoad({ concurrency, call: countedCall }, seconds)
+  const { user, system } = process.cpuUsage(clientBefore)
+  const serversUs = (cpuSecondsWithChildren(serverPids) - serversBefore) * 1e6
+  return { ...measurement, clientCpuUs: (user + system) / calls, serverCpuUs: serversUs / calls }
+}
+
+function summarize(workload: Workload, samples: ReadonlyMap<Workload, readonly Sample[]>): WorkloadResult {
+  const own = samples.get(workload)!
+  const medianOf = (field: keyof Sample): number => median(own.map((sample) => sample[field]))
+  const ratioTo = (reference: Workload): WorkloadResult['ratio'] => {
+    const ratios = samples.get(reference)!.map(({ perSecond }, round) => own[round]!.perSecond / perSecond)
+    return { to: reference.name, median: median(ratios), min: Math.min(...ratios), max: Math.max(...ratios) }
+  }
+  return {
+    name: workload.name,
+    perSecond: medianOf('perSecond'),
+    p50Ms: medianOf('p50Ms'),
+    p99Ms: medianOf('p99Ms'),
+    clientCpuUs: medianOf('clientCpuUs'),
+    serverCpuUs: medianOf('serverCpuUs'),
+    ratio: workload.reference === undefined ? null : ratioTo(workload.reference),
+  }
+}
