@@ -112,6 +112,13 @@ const functions: Record<string, CallCase> = {
     args: [[operation], { minSuccessful: 1, minBusyKeys: { keys: 1, ok: 1 } }],
   },
   checkLinearizability: { call: testing.checkLinearizability, args: [[operation], { maxSteps: 10 }] },
+  findListAnomaly: {
+    call: testing.findListAnomaly,
+    args: [
+      [{ invoke: 1, complete: 2, status: 'ok', reads: [{ key: 'a', list: [] }], appends: [{ key: 'a', element: 1 }] }],
+      new Map([['a', [1]]]),
+    ],
+  },
   describeOperations: { call: testing.describeOperations, args: [[operation]] },
   formatOperation: { call: testing.formatOperation, args: [operation] },
   parseHistory: { call: testing.parseHistory, args: [testing.formatOperation(operation as testing.Operation)] },
@@ -137,7 +144,7 @@ function clientCase(name: keyof client.Holdfast | keyof client.ClusterApi, args:
     args,
     finish: async (result) =>
       cluster.run(
-        name === 'scan' || name === 'watch' ? takeAll(result as AsyncIterable<unknown>) : (result as Promise<unknown>),
+        name === 'scan' || name === 'watch' ? takeAll(result as AsyncIterable<unknown>) : Promise.resolve(result),
       ),
   }
 }
@@ -168,6 +175,10 @@ const methods: Record<string, () => CallCase> = {
       [{ put: 'a', value: 1 }, { delete: 'b' }, { check: 'c', ifAbsent: true }],
       { ...callOptions, codec: 'json' },
     ]),
+  lock: () => clientCase('lock', ['a', { ...callOptions, ttl: '10s' }]),
+  tryLock: () => clientCase('tryLock', ['a', { ...callOptions, ttl: '10s' }]),
+  election: () => clientCase('election', ['a']),
+  discardLost: () => clientCase('discardLost', [2, callOptions]),
   split: () => clientCase('split', ['m', callOptions]),
   transferLeader: () => clientCase('transferLeader', [{ range: 2, to: 2 }, callOptions]),
   placement: () => clientCase('placement', [{ ...callOptions, dryRun: true }]),

@@ -180,7 +180,14 @@ describe('the metrics of a node', () => {
 
   test('compute the store stats once per scrape', async () => {
     const stats = vi.fn(() =>
-      storeStats({ replicas: new ReplicaMap(), state: { scrub: {} }, diskSpace: {}, wal: {}, snapshots: {} } as never),
+      storeStats({
+        replicas: new ReplicaMap(),
+        state: { scrub: {} },
+        diskSpace: {},
+        wal: {},
+        snapshots: {},
+        transactions: {},
+      } as never),
     )
     const open = { store: { stats }, db: {}, peers: { stats: () => ({}) } } as never
     const gauges = nodeGauges({

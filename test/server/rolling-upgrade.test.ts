@@ -23,11 +23,11 @@ const PATCHES = [
   },
   {
     file: 'store/kv/state-machine.js',
-    from: 'return applyWrite(command, descriptor, batch);',
+    from: 'return applyWriteWithLocks(command, context);',
     to: `{
       const other = (write) => ({ ...write, codec: 'utf8', value: Buffer.from('another') });
-      const writes = descriptor.range > 1 && this.#bookkeeping.rangeVersion > ${RANGE_VERSION} ? command.writes.map(other) : command.writes;
-      return applyWrite({ ...command, writes }, descriptor, batch);
+      const writes = context.descriptor.range > 1 && this.#bookkeeping.rangeVersion > ${RANGE_VERSION} ? command.writes.map(other) : command.writes;
+      return applyWriteWithLocks({ ...command, writes }, context);
     }`,
   },
 ]

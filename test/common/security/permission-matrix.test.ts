@@ -32,6 +32,8 @@ const VERBS: Readonly<Record<string, { required: string[]; narrow?: string[]; im
     narrow: ['read:k*', 'write:*'],
     impliedBy: ['write'],
   },
+  // Some write permission, which every host has, and access to the transaction's first key.
+  'write-any': { required: ['write:k*', 'read:l'], narrow: ['write:k*'], impliedBy: ['write', 'host'] },
   'read-all': { required: ['read:*'], narrow: ['read:k*'], impliedBy: ['backup'] },
   call: { required: overKinds('call'), narrow: overKinds('call', 's'), impliedBy: ['host'] },
   view: { required: overKinds('view'), narrow: overKinds('view', 's'), impliedBy: ['host'] },
@@ -58,6 +60,8 @@ const VERBS: Readonly<Record<string, { required: string[]; narrow?: string[]; im
   backup: { required: ['backup'] },
   admin: { required: ['admin'] },
 }
+/** The calls whose rule is more specific than their annotation in the .proto file. */
+const EFFECTIVE_VERBS: Readonly<Record<string, string>> = { Increment: 'read-write', push: 'write-any' }
 /** The user `VERB.wrong` has every permission that does not imply the verb. */
 const USERS: Record<string, string[]> = { user: [] }
 for (const [verb, { required, narrow, impliedBy = [] }] of Object.entries(VERBS)) {
@@ -130,7 +134,7 @@ function protoRows(): Row[] {
   return [...declaredPermissions()].map(([call, required]) => {
     const name = call.split('/').at(-1)!
     const message = messages[name] ?? {}
-    const verb = required === 'node' ? required : name === 'Increment' ? 'read-write' : required.join('-') || 'user'
+    const verb = required === 'node' ? required : (EFFECTIVE_VERBS[name] ?? (required.join('-') || 'user'))
     const requests = [{ id: 1, range: 2, generation: 1, timeoutMs: 60_000, [name]: message }]
     const sent = call === name ? { path: STREAM, message: { requests }, codeOf } : { path: call, message }
     const attempt: Row['attempt'] = async (certName) =>

@@ -1,3 +1,5 @@
+import { expectArgument, invalidArgument } from '../../../common/base/arguments.js'
+
 /** A transaction that reads lists and then appends to some. Every appended element is unique in the history. */
 export interface ListTransaction {
   /** When it began, on a clock that the whole history shares. */
@@ -25,6 +27,8 @@ export function findListAnomaly(
   history: readonly ListTransaction[],
   final: ReadonlyMap<string, readonly number[]>,
 ): string | null {
+  expectHistory(history)
+  if (!(Object(final) instanceof Map)) throw invalidArgument('final', final, 'a Map from each key to its list')
   const writers = new Map(history.flatMap((each) => each.appends.map(({ element }) => [element, each] as const)))
   for (const [key, list] of final) {
     if (new Set(list).size < list.length) return `duplicate element in ${key}: ${list}`
@@ -110,4 +114,20 @@ function describe({ invoke, complete, status, reads, appends }: ListTransaction)
     ...appends.map(({ key, element }) => `append ${element} to ${key}`),
   ]
   return `${status} [${invoke}, ${complete}] ${steps.join(', ')}`
+}
+
+function expectHistory(history: readonly ListTransaction[]): void {
+  expectArgument('history', history, 'an array')
+  for (const [index, transaction] of history.entries()) {
+    const { invoke, complete, status, reads, appends } = Object(transaction)
+    const isValid =
+      [invoke, complete].every((time) => typeof time === 'number') &&
+      ['ok', 'fail', 'info'].includes(status) &&
+      Array.isArray(reads) &&
+      reads.every((read) => typeof read?.key === 'string' && Array.isArray(read.list)) &&
+      Array.isArray(appends) &&
+      appends.every((append) => typeof append?.key === 'string' && typeof append.element === 'number')
+    if (!isValid)
+      throw invalidArgument(`history[${index}]`, transaction, '{ invoke, complete, status, reads, appends }')
+  }
 }
