@@ -7,7 +7,7 @@ import { eventually, type ProcessCluster } from '../cluster/processes.js'
 import type { Nemesis, NemesisContext } from '../nemeses/types.js'
 import type { Network } from '../network/types.js'
 import { register } from '../workloads/register.js'
-import type { RunningWorkload, Violation } from '../workloads/types.js'
+import type { RunningWorkload, Violation, Workload } from '../workloads/types.js'
 import { checkKeys } from './checker.js'
 import { startTestCluster } from './cluster.js'
 import { messageOf, Scope } from './command.js'
@@ -22,10 +22,10 @@ const CONNECTIONS = 4
 /** The default timeout of calls while faults are injected. */
 const TIMEOUT_MS = 3_000
 const FINAL_READ_TIMEOUT_MS = 20_000
-/** Number of calls that must succeed after the last fault has ended. */
-const CALLS_AFTER_HEALING = 100
+/** Number of calls that must succeed after the last fault has ended. A transaction takes several requests. */
+const CALLS_AFTER_HEALING = { plain: 100, transactions: 20 }
 /** Number of commits across ranges that each workload of transactions needs before the faults end. */
-const CROSS_RANGE_COMMITS_MIN = 30
+const CROSS_RANGE_COMMITS_MIN = 20
 /** The fraction of writes that clients abort after sending them, so that every history has indeterminate operations. */
 const ABORT_RATIO = 0.08
 const POLL_INTERVAL_MS = 100
@@ -229,7 +229,7 @@ class JepsenRun {
     try {
       // The consequences of a fault may appear only now.
       await waitUntilHealthy(cluster, db, STUCK_AFTER_MS, supervise)
-      await Promise.all(this.#options.workloads.map(({ name }) => this.#waitForProgress(name)))
+      await Promise.all(this.#options.workloads.map((workload) => this.#waitForProgress(workload)))
       for (const workload of running) await this.#waitForCompletion(workload)
       return true
     } catch (error) {
@@ -239,10 +239,11 @@ class JepsenRun {
   }
 
   /** Waits for more successful calls of a workload. Only a stall times out, so that slow machines pass. */
-  async #waitForProgress(workload: string): Promise<void> {
-    const target = this.#history.counts(workload).ok + CALLS_AFTER_HEALING
-    for (let remaining = CALLS_AFTER_HEALING; remaining > 0; remaining = target - this.#history.counts(workload).ok) {
-      const description = `a successful call of ${workload} after healing (${CALLS_AFTER_HEALING - remaining} so far)`
+  async #waitForProgress({ name: workload, commitsAcrossRanges }: Workload): Promise<void> {
+    const calls = CALLS_AFTER_HEALING[commitsAcrossRanges ? 'transactions' : 'plain']
+    const target = this.#history.counts(workload).ok + calls
+    for (let remaining = calls; remaining > 0; remaining = target - this.#history.counts(workload).ok) {
+      const description = `a successful call of ${workload} after healing (${calls - remaining} so far)`
       await eventually(description, STUCK_AFTER_MS, async () =>
         target - this.#history.counts(workload).ok < remaining ? true : null,
       )

@@ -31,6 +31,18 @@ describe('a batch across ranges', () => {
   )
 
   it(
+    'is complete although the clock of a participant is ahead',
+    onThreeRanges(async ({ cluster, db }) => {
+      const { core } = cluster.clientCore()
+      await db.getMany(['a', 'q'])
+      core.see(versionAt(core.clock.wallMs() + 1_000))
+      await new HoldfastClient(core, 'msgpack').put('r', 0)
+      await putAll(db, { a: 1, q: 1 })
+      expect(await db.getMany(['a', 'q'])).toEqual([1, 1])
+    }),
+  )
+
+  it(
     'has one version, and its results are in order',
     onThreeRanges(async ({ db, other }) => {
       const keys = ['q', 'a', 'r', 'i']

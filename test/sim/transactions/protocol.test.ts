@@ -120,6 +120,18 @@ describe('two-phase commit', () => {
   )
 
   it(
+    'shows a waiting read a commit above the clock at which it arrived',
+    stepwise(async (s) => {
+      const [tx, read] = [s.begin(), get(['x'])]
+      await s.send(tx.prepare(set('x')))
+      await s.send(put('y', ''))
+      expect(await s.send(read)).toBe('nothing')
+      await s.send(tx.commit())
+      expect(s.client.values(read)).toEqual(['new'])
+    }),
+  )
+
+  it(
     'frees the room of resolved commits as fast as new ones arrive',
     stepwise(
       async (s) => {

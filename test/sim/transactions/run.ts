@@ -20,6 +20,7 @@ await runSuite({
       'episodes',
       'third attempts',
       'splits',
+      'range clocks skewed',
       'rejected CONFLICT',
       'watched changes',
       'backup followed',

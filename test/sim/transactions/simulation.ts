@@ -1,3 +1,4 @@
+import { versionAt, versionMs } from '../../../src/common/base/version.js'
 import { SimCluster } from '../../../src/testing/simulator/cluster.js'
 import { FaultInjector } from '../../../src/testing/simulator/faults/fault-injector.js'
 import type { FaultPlan } from '../../../src/testing/simulator/plans/fault-plan.js'
@@ -75,6 +76,7 @@ async function run(world: World, plan: FaultPlan, { Workload, splits }: (typeof 
     workload.run(),
     backups?.run(),
     runStalls(world),
+    skewRangeClocks(world, splits),
     ...splits.map((key) => split(world, key)),
   ]).catch(report)
   for (let ms = 0; ms <= plan.healedMs && cluster.violations.length === 0; ms += CHECK_EVERY_MS) {
@@ -116,6 +118,26 @@ async function split(world: World, key: string): Promise<void> {
     () => world.count('splits'),
     () => world.count('splits that failed'),
   )
+}
+
+/**
+ * Moves the clocks of single ranges ahead, by follower reads of a future version. Nodes agree on the time despite their
+ * skewed wall clocks, so versions would otherwise follow real time too well to expose ordering bugs.
+ */
+async function skewRangeClocks(world: World, keys: readonly string[]): Promise<void> {
+  const { cluster, random } = world
+  while (!world.isStopped) {
+    await world.sleep(random.between(100, 1_500))
+    const { store } = random.pick(cluster.nodes)
+    if (store === null) continue
+    const { core } = cluster.clientCore()
+    core.see(versionAt(versionMs(store.now) + random.below(1_500)))
+    await core.get([rawKey(random.pick(keys))], { weak: { kind: 'follower' }, timeout: 500 }).then(
+      () => world.count('range clocks skewed'),
+      () => world.count('range clocks not skewed'),
+    )
+    core.close()
+  }
 }
 
 /** Checks that a transaction commits although its key is overwritten several times while its callback runs. */
