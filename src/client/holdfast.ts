@@ -295,7 +295,7 @@ export class HoldfastClient implements Holdfast {
   async transaction<T>(run: (tx: Transaction) => T | Promise<T>, options: TransactionOptions = {}): Promise<T> {
     expectArgument('the callback', run, 'a function')
     checkOptions('transaction', options)
-    expectArgument('attempts', options.attempts, 'a positive integer or undefined')
+    expectArgument('maxAttempts', options.maxAttempts, 'a positive integer or undefined')
     return new TransactionRunner(this.#core, run, { ...options, codec: this.#codec }).run()
   }
 

@@ -63,7 +63,7 @@ const known = {
   scan: { ...reads, ...query } satisfies Names<ScanOptions>,
   'a span': spans satisfies Names<SpanOptions>,
   deleteRange: { ...calls, ...spans } satisfies Names<SpanOptions & CallOptions>,
-  transaction: { ...calls, attempts: 'any' } satisfies Names<TransactionOptions>,
+  transaction: { ...calls, maxAttempts: 'any' } satisfies Names<TransactionOptions>,
   'put in a transaction': { codec: 'any', ttl: 'strict', raw: 'any' } satisfies Names<
     TransactionWriteOptions & RawOptions
   >,
@@ -100,6 +100,22 @@ const known = {
   'check in a batch': { check: 'any', codec: 'any', ...conditions } satisfies Names<Operation<'check'>>,
 } as const
 
+/** Arguments that are checked like options, but in whose place callers tend to pass a key. */
+const SHAPES: Partial<Record<keyof typeof known, string>> = {
+  'a span': 'a span, such as { prefix } or { start, end }',
+  deleteRange: 'a span, such as { prefix } or { start, end }',
+  'check in a batch': "a condition, such as { check: key, ifVersion } or a lock's guard",
+}
+
+/**
+ * Rejects options in a call that takes none, but resembles one that does. Ignoring them would drop a condition or a TTL.
+ * Other surplus arguments, such as the index that `Array.map` passes, are harmless.
+ */
+export function checkNoOptions(call: string, options: unknown, advice: string): void {
+  if (typeof options !== 'object' || options === null) return
+  throw invalid(`${call} takes no options, but got ${formatArgument(options)}; ${advice}`)
+}
+
 /**
  * Rejects unknown option names, and an explicit undefined for options that change what a call does. Such an undefined
  * is usually a mistake, as in `ifVersion: entry?.version`. Ignoring it, or a misspelled name, would turn a conditional
@@ -108,8 +124,12 @@ const known = {
  * @throws HoldfastError `INVALID_ARGUMENT`, saying what to write instead.
  */
 export function checkOptions(call: keyof typeof known, options: object): void {
-  if (typeof options !== 'object' || options === null) {
-    throw invalid(`the options of ${call} are ${formatArgument(options)}; expected an object`)
+  if (typeof options !== 'object' || options === null || Array.isArray(options)) {
+    const given = formatArgument(options)
+    const shape = SHAPES[call]
+    throw invalid(
+      shape ? `expected ${shape}, but got ${given}` : `the options of ${call} are ${given}; expected an object`,
+    )
   }
   const names: Readonly<Record<string, 'strict' | 'any'>> = known[call]
   for (const name in options) {

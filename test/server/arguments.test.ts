@@ -169,7 +169,7 @@ const methods: Record<string, () => CallCase> = {
   scanPage: () => clientCase('scanPage', [{ ...read, prefix: 'a', limit: 3, cursor: null }]),
   deleteRange: () => clientCase('deleteRange', [{ ...callOptions, start: 'a', end: 'b' }]),
   snapshot: () => clientCase('snapshot', [[{ prefix: 'a' }], () => 1, callOptions]),
-  transaction: () => clientCase('transaction', [() => 1, { ...callOptions, attempts: 2 }]),
+  transaction: () => clientCase('transaction', [() => 1, { ...callOptions, maxAttempts: 2 }]),
   batch: () =>
     clientCase('batch', [
       [{ put: 'a', value: 1 }, { delete: 'b' }, { check: 'c', ifAbsent: true }],

@@ -32,7 +32,7 @@ export function deletionScanOf(options: SpanOptions): RowScan {
   if (isGiven(prefix) || (isGiven(start) && isGiven(end)) || keyType !== undefined) return scan
   throw new HoldfastError(
     'INVALID_ARGUMENT',
-    'deleting a range needs a non-empty prefix, or both start and end; to delete without a bound, also give the key type',
+    'deleting a span of keys needs a non-empty prefix, or both start and end; to delete without a bound, also give the key type (keyType, or --key-type)',
   )
 }
 

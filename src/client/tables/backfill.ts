@@ -52,7 +52,7 @@ export async function backfill(
           await indexRows(tx as TransactionAttempt, layout, index, keys)
           tx.put(checkpointKey(layout, index), next, { codec: CODEC })
         },
-        { signal, attempts: keys.length > 1 ? BATCH_ATTEMPTS : undefined },
+        { signal, maxAttempts: keys.length > 1 ? BATCH_ATTEMPTS : undefined },
       )
     } catch (error) {
       if (keys.length === 1 || !SIZE_ERRORS.includes((error as HoldfastError).code)) throw error

@@ -1,4 +1,4 @@
-import { expectArgument } from '../../common/base/arguments.js'
+import { expectArgument, invalidArgument } from '../../common/base/arguments.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Version } from '../../common/base/ids.js'
 import type { Write } from '../../common/protocol/writes.js'
@@ -74,6 +74,7 @@ export class TableTransaction implements TableState {
         if (before === undefined) return undefined
         // The callback gets a copy, because it may modify the row from which the old index entries are computed.
         const changed = change(copyOf(before))
+        if (changed === undefined) throw invalidArgument("the result of update's callback", changed, 'the new row')
         const parsed = this.#layout.parse(changed)
         const after = copyOf(withUnknownFields({ stored: before, changed, parsed }) as AnyRow)
         if (!isSameTuple(this.#layout.keyOf(after), key)) {

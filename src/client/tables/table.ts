@@ -2,6 +2,7 @@ import { expectOptions, invalidArgument } from '../../common/base/arguments.js'
 import type { Schema } from '../../common/base/schema.js'
 import type { ClientCore } from '../core.js'
 import { HoldfastClient } from '../holdfast.js'
+import { checkNoOptions } from '../options.js'
 import type { SpanOptions } from '../scans/spans.js'
 import { TransactionAttempt } from '../transactions/attempt.js'
 import type { Snapshot, Transaction, TransactionOptions } from '../transactions/types.js'
@@ -125,11 +126,20 @@ class UntypedTable {
 }
 
 function writes(transact: Transact) {
+  const write = <T>(options: unknown, call: (table: TableTransaction) => Promise<T>) => {
+    checkNoOptions(
+      'a write to a table',
+      options,
+      'rows have no TTL or conditions, and in(db, options) takes the timeout',
+    )
+    return transact(call)
+  }
   return {
-    insert: (row: unknown) => transact((table) => table.put(row, { mustBeNew: true })),
-    put: (row: unknown) => transact((table) => table.put(row, { mustBeNew: false })),
-    update: (key: unknown, change: (row: AnyRow) => unknown) => transact((table) => table.update(key, change)),
-    delete: (key: unknown) => transact((table) => table.delete(key)),
+    insert: (row: unknown, options?: never) => write(options, (table) => table.put(row, { mustBeNew: true })),
+    put: (row: unknown, options?: never) => write(options, (table) => table.put(row, { mustBeNew: false })),
+    update: (key: unknown, change: (row: AnyRow) => unknown, options?: never) =>
+      write(options, (table) => table.update(key, change)),
+    delete: (key: unknown, options?: never) => write(options, (table) => table.delete(key)),
   }
 }
 

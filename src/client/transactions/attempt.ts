@@ -15,7 +15,7 @@ import type { RawOptions } from '../data/entries.js'
 import { encodeKey, type KeyInput } from '../data/keys.js'
 import { checkOf, incrementWrite, putWrite } from '../data/writes.js'
 import { ConflictError, conflictOn, RawConditionError } from '../errors.js'
-import { checkOptions } from '../options.js'
+import { checkNoOptions, checkOptions } from '../options.js'
 import { deletionScanOf } from '../scans/delete-range.js'
 import type { RowScan } from '../scans/scan.js'
 import { type SpanOptions, visibleSpans } from '../scans/spans.js'
@@ -74,7 +74,8 @@ export class TransactionAttempt extends RowReader implements Transaction {
     this.#buffer([putWrite(key, value, options, this.#deps.codec)])
   }
 
-  delete(key: KeyInput): void {
+  delete(key: KeyInput, options?: never): void {
+    checkNoOptions('delete in a transaction', options, 'pass a condition to tx.check')
     this.#buffer([{ kind: 'delete', key: encodeKey(key) }])
   }
 

@@ -52,7 +52,7 @@ export class TransactionRunner<T> {
 
   async #retry(): Promise<T> {
     const core = this.#core
-    const { attempts, signal } = this.#options
+    const { maxAttempts, signal } = this.#options
     const priority = newPriority(core.seen, core.random)
     for (let attempt = 1; ; attempt++) {
       const startMs = core.clock.monotonicMs()
@@ -64,7 +64,7 @@ export class TransactionRunner<T> {
       const backoffMs = core.random.next() * Math.min(BACKOFF_MS_MAX, 2 ** attempt)
       // An attempt that the deadline is likely to cut off could only turn a definite failure into an unknown outcome.
       const neededMs = backoffMs + Math.min(elapsedMs, this.#timeoutMs / 10)
-      if (attempt === attempts || neededMs >= this.#remainingMs) throw this.#gaveUp(attempt)
+      if (attempt === maxAttempts || neededMs >= this.#remainingMs) throw this.#gaveUp(attempt)
       await core.sleep(backoffMs, signal)
       const mustQueue = this.#ticket === null && reservesReads({ attempt: attempt + 1 })
       if (mustQueue && !(await this.#awaitTurn(outcome.conflict))) throw this.#gaveUp(attempt)

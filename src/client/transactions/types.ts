@@ -82,5 +82,5 @@ export interface TransactionOptions {
    *
    * @defaultValue unlimited
    */
-  readonly attempts?: number | undefined
+  readonly maxAttempts?: number | undefined
 }

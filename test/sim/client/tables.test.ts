@@ -105,14 +105,14 @@ describe('a table', () => {
     simulated(async ({ db, clock }) => {
       await users.migrate(db)
       await clock.sleep(12_000)
-      await users.in(db, { attempts: 1 }).insert({ id: 1 })
+      await users.in(db, { maxAttempts: 1 }).insert({ id: 1 })
       await db.transaction(
         (tx) =>
           users
             .in(tx)
             .insert({ id: 2 })
             .then(() => clock.sleep(12_000)),
-        { attempts: 1 },
+        { maxAttempts: 1 },
       )
       expect(await countKeys(db, 'row')).toBe(2)
     }),

@@ -11,10 +11,10 @@ async function update(tx: Transaction): Promise<void> {
 }
 
 describe("a burst of one client's transactions", () => {
-  it.each<[string, { attempts: number; timeout: number }, (tx: Transaction, n: number) => unknown]>([
-    ['updates one key', { attempts: 5, timeout: 900 }, update],
-    ['shares a counter', { attempts: 1, timeout: 100 }, (tx, n) => [tx.put(`a${n}`, 1), tx.increment('q')]],
-    ['shares counters in two ranges', { attempts: 1, timeout: 900 }, (tx) => [tx.increment('a'), tx.increment('q')]],
+  it.each<[string, { maxAttempts: number; timeout: number }, (tx: Transaction, n: number) => unknown]>([
+    ['updates one key', { maxAttempts: 5, timeout: 900 }, update],
+    ['shares a counter', { maxAttempts: 1, timeout: 100 }, (tx, n) => [tx.put(`a${n}`, 1), tx.increment('q')]],
+    ['shares counters in two ranges', { maxAttempts: 1, timeout: 900 }, (tx) => [tx.increment('a'), tx.increment('q')]],
   ])('that %s commits within %o', (_, options, run) =>
     onThreeRanges(async ({ db }) => {
       await db.getMany(['a', 'q'])

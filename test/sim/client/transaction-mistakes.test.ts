@@ -83,7 +83,7 @@ describe('a transaction', () => {
           await tx.get(`a${n}`)
         }
       }
-      await db.transaction(run, { attempts: 1 })
+      await db.transaction(run, { maxAttempts: 1 })
       const rows = (await Promise.all(gets.mock.results.map(({ value }) => value))).flat()
       expect(gets.mock.calls.length).toBeLessThanOrEqual(40)
       expect(rows.filter(({ value }) => value.length > 0)).toHaveLength(20)

@@ -263,7 +263,7 @@ describe('a transaction', () => {
         await tx.get('q')
         tx.put('a', await other.increment('q'))
       }
-      for (const options of [{ attempts: 2 }, { timeout: 500 }]) {
+      for (const options of [{ maxAttempts: 2 }, { timeout: 500 }]) {
         await expect(db.transaction(run, options)).rejects.toMatchObject(failure('CONFLICT', '"q" changed'))
       }
     }),
