@@ -4,6 +4,7 @@ import type { Condition, FailedCondition } from '../../src/common/protocol/condi
 import type { RangeRequest, Reply, ReplyError, Request } from '../../src/common/protocol/requests.js'
 import type { Route } from '../../src/common/protocol/routes.js'
 import type { Row } from '../../src/common/protocol/rows.js'
+import type { Write } from '../../src/common/protocol/writes.js'
 import {
   asNode,
   FakeCluster,
@@ -27,6 +28,9 @@ export class ModelCluster extends FakeCluster {
   /** Sequences of writes that were executed, or must never be. */
   readonly #written = new Set<number>()
   readonly #overtaken = new Set<number>()
+  /** Prepared writes by the sequence of their commit, which applies them all at once. So the model needs no locks. */
+  readonly #prepared = new Map<number, readonly Write[]>()
+  readonly #applied: Write[] = []
   /** Writes with a lower sequence are not executed any more. */
   #lowest = 1
 
@@ -52,8 +56,7 @@ export class ModelCluster extends FakeCluster {
 
   /** The values written to the key, in order. */
   written(key: Key): string[] {
-    const writes = this.executed.flatMap((request) => (request.kind === 'write' ? request.writes : []))
-    return writes.flatMap((write) =>
+    return this.#applied.flatMap((write) =>
       write.key === key && write.kind === 'put' ? [Buffer.from(write.value).toString()] : [],
     )
   }
@@ -126,8 +129,10 @@ export class ModelCluster extends FakeCluster {
       case 'changes':
         throw new Error('the model keeps no history')
       case 'push':
+        if (!this.#written.has(request.transactionId.sequence)) this.#overtaken.add(request.transactionId.sequence)
+        return { id, kind: 'pushed', version: 0 as Version, commit: null }
       case 'release':
-        throw new Error('the model has no transactions')
+        return { id, kind: 'released', version: 0 as Version }
       case 'write':
         return this.#write(request)
       case 'split':
@@ -174,20 +179,32 @@ export class ModelCluster extends FakeCluster {
     this.#written.add(own)
     this.#lowest = Math.max(lowestPending, this.#lowest)
     for (const sequence of request.order?.abandoned ?? []) this.#overtaken.add(sequence)
+    const commit = request.transaction?.prepare?.id.sequence
+    if (commit !== undefined) {
+      this.#prepared.set(commit, [...(this.#prepared.get(commit) ?? []), ...writes])
+      const results = writes.filter(({ kind }) => kind === 'delete').map(({ key }) => this.rows.has(key))
+      return { id, kind: 'written', version, results }
+    }
+    this.#apply(this.#prepared.get(own) ?? [], version)
+    return { id, kind: 'written', version, results: this.#apply(writes, version) }
+  }
+
+  #apply(writes: readonly Write[], version: Version): boolean[] {
+    this.#applied.push(...writes)
     const results: boolean[] = []
     for (const write of writes) {
       if (write.kind === 'delete') results.push(this.rows.delete(write.key))
       else if (write.kind === 'put')
         this.rows.set(write.key, { key: write.key, version, codec: write.codec, value: write.value })
     }
-    return { id, kind: 'written', version, results }
+    return results
   }
 
   #holds(condition: Condition): boolean {
     const row = this.rows.get(condition.key)
     if (condition.kind === 'absent') return row === undefined
     if (condition.kind === 'version') return row?.version === condition.version
-    if (condition.kind === 'span') throw new Error('the model has no transactions')
+    if (condition.kind === 'span') throw new Error('the model has no span conditions')
     return row?.codec === condition.codec && Buffer.compare(row.value, condition.value) === 0
   }
 
