@@ -92,7 +92,7 @@ class JepsenRun {
     await Promise.all(running.map((workload) => workload.stop()))
     if (hasRecovered) await this.#finalReads({ cluster, supervise }, running)
     supervise()
-    this.#log(`checking ${this.#history.operations.length} operations`)
+    this.#log(`checking ${this.#history.operations.length + this.#history.transactions.length} operations`)
     const { violations, undecided } = checkKeys(this.#history.operations)
     this.#violations.push(...violations)
     this.#undecided.push(...undecided.map((key) => `${key}: the linearizability check reached its step limit`))
