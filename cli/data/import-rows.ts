@@ -38,7 +38,7 @@ export async function importRows(
   const put = async ({ codec, key, value, expiresAt }: StoredRow, stored: string, line: Line): Promise<void> => {
     try {
       // A row whose deadline has passed still replaces the stored one, and then expires at once.
-      const expiry = expiresAt === undefined ? {} : { ttl: Math.max(1, expiresAt - Date.now()) }
+      const expiry = expiresAt === undefined ? {} : { ttl: `${Math.max(1, expiresAt - Date.now())}ms` as const }
       await db.put(key, value, { codec, raw: true, ...expiry })
       rows += 1
     } catch (error) {

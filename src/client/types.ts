@@ -397,7 +397,7 @@ export interface Holdfast {
    * ```ts
    * const { version } = await db.put(['user', 7], { name: 'Ann' }, { ifAbsent: true })
    * await db.put(['user', 7], { name: 'Anna' }, { ifVersion: version })
-   * await db.put(['login', token], 7, { ttl: '30m' })
+   * await db.put(['login', 'f3a9'], 7, { ttl: '30m' })
    * ```
    */
   put<Options extends PutOptions & StrictOptions<Options, PutOptions>>(

@@ -1,10 +1,15 @@
+import { invalidArgument } from '../../common/base/arguments.js'
 import { type Duration, durationMs } from '../../common/base/duration.js'
+
+/** As a Unix time in milliseconds, this is in 2001. As a TTL, it would be 31 years. */
+const TIMESTAMP_MIN = 1e12
 
 /** The option that makes a key expire. */
 export interface TtlOptions {
   /**
    * Deletes the key after this time, from 1 ms to 100 years, measured by the cluster's clock. A put replaces the key's
-   * expiry, so a put without `ttl` removes it. An increment sets it only when it creates the key.
+   * expiry, so a put without `ttl` removes it. An increment sets it only when it creates the key. A number
+   * large enough to be a timestamp, such as `Date.now() + 60_000`, is rejected.
    *
    * Linearizable gets, conditions and increments never see an expired key. Scans, snapshots, follower reads and stale
    * reads see it until it is deleted, usually within 100 ms. Watchers receive that delete.
@@ -16,5 +21,7 @@ export interface TtlOptions {
 
 /** Validates the `ttl` option, and converts it to milliseconds. */
 export function ttlMsOf({ ttl }: TtlOptions): number | undefined {
+  if (typeof ttl === 'number' && ttl >= TIMESTAMP_MIN)
+    throw invalidArgument('ttl', ttl, "a length of time such as '30m', not a timestamp")
   return ttl === undefined ? undefined : durationMs('ttl', ttl, { minMs: 1 })
 }

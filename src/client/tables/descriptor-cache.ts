@@ -1,3 +1,4 @@
+import { HoldfastError } from '../../common/base/errors.js'
 import type { Key } from '../../common/base/ids.js'
 import type { ClientCore, CoreCallOptions } from '../core.js'
 import { valueOfRow } from '../data/entries.js'
@@ -41,6 +42,16 @@ export class DescriptorCache {
     const cached = await this.get(call)
     const isReady = cached.indexes.some(({ name, state }) => name === defined.name && state === 'ready')
     return this.#layout.readyIndex(isReady ? cached : await this.#fetchLatest(call), defined)
+  }
+
+  /** Checks that `migrate` has been called for each unique index of the definition. Without it, nothing enforces them. */
+  async expectUniqueIndexes(call: CoreCallOptions): Promise<void> {
+    const missingFrom = ({ indexes }: TableDescriptor) =>
+      this.#layout.indexes.find(({ name, unique }) => unique && !indexes.some((index) => index.name === name))
+    const missing = missingFrom(await this.get(call)) && missingFrom(await this.#fetchLatest(call))
+    if (missing === undefined) return
+    const message = `the unique index ${missing.name} of table ${this.#layout.name} does not exist; await the table's migrate() before adding rows`
+    throw new HoldfastError('INVALID_ARGUMENT', message)
   }
 
   /** Something may be reported as missing only after a linearizable read, because a migration may just have ended. */

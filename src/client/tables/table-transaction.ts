@@ -61,6 +61,8 @@ export class TableTransaction implements TableState {
       return this.#withRow(key, async (before) => {
         if (mustBeNew && before !== undefined)
           throw new UniqueViolationError({ table: this.#layout.name, index: null, key, existingKey: key })
+        // Existing rows stay writable, so that the duplicates which failed a migration can be fixed.
+        if (before === undefined) await this.#descriptors.expectUniqueIndexes(this.#hooks.callOptions())
         await this.#write({ key, before, after })
       })
     })

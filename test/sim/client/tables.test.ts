@@ -216,6 +216,24 @@ describe('a table', () => {
 
 describe('a migration', () => {
   it(
+    'is required before a program that defines a unique index adds rows',
+    simulated(async (cluster) => {
+      const { db } = cluster
+      await oldUsers.migrate(db)
+      for (const id of [1, 2]) await oldUsers.in(db).insert({ id, email: 'ann' })
+      const t = users.in(db)
+      for (const add of ['insert', 'put'] as const)
+        await expect(t[add]({ id: 3, email: 'ann' })).rejects.toThrow(
+          'unique index byEmail of table users does not exist',
+        )
+      await t.put({ id: 2, email: 'bob' })
+      await users.migrate(cluster.client())
+      await t.insert({ id: 3, email: 'cy' })
+      expect(await idsOf(t.index.byEmail.scan())).toEqual([1, 2, 3])
+    }),
+  )
+
+  it(
     'reports progress, resumes after an interruption, and includes the writes of an old program',
     simulated(async (cluster) => {
       const { db } = cluster

@@ -182,7 +182,17 @@ describe('a key with a TTL', () => {
 
   it('is refused if the TTL is not a positive duration, and nothing of its batch is written', async () => {
     const { cluster, db } = await start({ nodes: 1 })
-    for (const ttl of [0, -1, '0s', 'soon', Number.NaN, Number.POSITIVE_INFINITY, null, undefined] as number[]) {
+    for (const ttl of [
+      0,
+      -1,
+      '0s',
+      'soon',
+      Date.UTC(2027, 0),
+      Number.NaN,
+      Number.POSITIVE_INFINITY,
+      null,
+      undefined,
+    ] as number[]) {
       await expect(db.put('a', 1, { ttl })).rejects.toThrow(/^ttl is /)
       await expect(db.increment('a', 1, { ttl })).rejects.toThrow(/^ttl is /)
       await expect(
