@@ -6,7 +6,7 @@ import { POLICY_KEY } from '../../src/common/base/keyspace.js'
 import { decodeClientFrame, encodeRequests, validateRequest } from '../../src/common/protocol/client-frames.js'
 import type { PushRequest, WriteRequest } from '../../src/common/protocol/requests.js'
 import { StreamGuard } from '../../src/server/api/stream-guard.js'
-import { get, k, origin, v, write } from '../store/replicas/requests.js'
+import { get, k, origin, put, v, write } from '../store/replicas/requests.js'
 
 const DENIED = { code: 'PERMISSION_DENIED' }
 const priority = { since: v(1), tiebreak: 2, attempt: 3 }
@@ -51,6 +51,19 @@ it("a user's prepare, commit and push name the same transaction, and another use
   const pushedBy = (user: string) => (guardOf(user).admit(push) as PushRequest).transactionId.session
   expect([transaction!.prepare!.id.session, pushedBy('ann')]).toEqual([scoped!.session, scoped!.session])
   expect(pushedBy('bob')).not.toBe(scoped!.session)
+})
+
+it('a prepare is not audited as a completed write', () => {
+  const outcomes: string[] = []
+  const audit: Partial<AuditLog> = { logWrites: (_actor, _writes, outcome) => void outcomes.push(outcome) }
+  const identity = { user: 'ann', kind: 'user', permissions: () => new Permissions(['write:k*']) } as const
+  const guard = new StreamGuard(new Principal(identity, { from: '', wantsAudit: true }, audit as AuditLog))
+  const plain = put('k', '')
+  for (const request of [{ ...plain, transaction: prepare().transaction! }, plain]) {
+    guard.admit(request)
+    guard.onReply(request.id, 'OK')
+  }
+  expect(outcomes).toEqual(['PREPARED', 'OK'])
 })
 
 it('a prepare needs a right on its anchor, and read on its whole span', () => {

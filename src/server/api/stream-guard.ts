@@ -133,8 +133,12 @@ export class StreamGuard {
   /** Returns a function that logs the request's outcome, or null if the request is not audited. */
   #auditOf(request: Request): ((outcome: string) => void) | null {
     const { principal } = this
-    if (request.kind === 'write')
-      return principal.auditsWrites(request.writes) ? (outcome) => principal.logWrites(request.writes, outcome) : null
+    if (request.kind === 'write') {
+      if (!principal.auditsWrites(request.writes)) return null
+      // A prepared transaction may still be aborted.
+      const success = request.transaction?.prepare ? 'PREPARED' : 'OK'
+      return (outcome) => principal.logWrites(request.writes, outcome === 'OK' ? success : outcome)
+    }
     const fields = auditFieldsOf(request)
     return fields && ((outcome) => principal.logChange(request.kind, outcome, fields))
   }

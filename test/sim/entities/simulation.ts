@@ -1,6 +1,7 @@
 import type { AppLimitName } from '../../../src/app/entity/limits.js'
 import { readAppRegistry } from '../../../src/app/host/routing/directory.js'
 import type { Holdfast } from '../../../src/client/types.js'
+import type { LimitName } from '../../../src/common/base/limits.js'
 import { SimCluster } from '../../../src/testing/simulator/cluster.js'
 import type { SimHost } from '../../../src/testing/simulator/hosts/host.js'
 import { SimHosts } from '../../../src/testing/simulator/hosts/hosts.js'
@@ -26,7 +27,7 @@ export interface EntityOutcome {
   readonly violation: string | null
   readonly virtualMs: number
   readonly counts: Readonly<Record<string, number>>
-  readonly limitsHit: Readonly<Partial<Record<AppLimitName, number>>>
+  readonly limitsHit: Readonly<Partial<Record<AppLimitName | LimitName, number>>>
   readonly lastEvents: readonly string[]
 }
 

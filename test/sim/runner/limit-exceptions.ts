@@ -1,7 +1,7 @@
 import type { LimitName } from '../../../src/common/base/limits.js'
 
 const TIME = 'a timing parameter, not a bound'
-const TRANSACTIONS = 'a few clients cannot open that many transactions: test/sim/transactions/protocol'
+const TRANSACTIONS = 'transactions have a simulation and scenarios of their own: test/sim/transactions'
 const NETWORK = 'the simulated network does not encode messages'
 const CLIENT_STREAM = 'the server side of client streams is not simulated'
 

@@ -4,7 +4,7 @@ import { INTERNAL_PROPOSAL } from '../../../src/store/replicas/writes/proposals.
 import { changeLogKey } from '../../../src/store/storage/state/keys.js'
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import { del } from '../../store/kv/helpers.js'
-import { get, k, put, putWrite, scan, split, v, write } from '../../store/replicas/requests.js'
+import { Client, get, k, put, putWrite, scan, split, v, write } from '../../store/replicas/requests.js'
 import { stepwise } from './stepper.js'
 
 const set = (...keys: string[]) => keys.map((key) => putWrite(key, 'new'))
@@ -281,6 +281,25 @@ describe('contention', () => {
       await s.send(holder.prepare(set('x')), younger.prepare(set('x')), put('x', ''), older.prepare(set('x')))
       for (const tx of [holder, older, younger]) expect(await s.send(tx.commit())).toBe('written')
     }),
+  )
+
+  it(
+    'makes room in a full queue at the expense of the client that has filled it',
+    stepwise(
+      async (s) => {
+        const holder = s.begin()
+        const flood = Array.from({ length: 4 }, () => put('x', ''))
+        expect(await s.send(holder.prepare(set('x')), ...flood)).toBe('written nothing nothing nothing OVERLOADED')
+        const modest = Object.assign(new Client(), { client: { user: 'ann', connection: '1' } })
+        const { store, replica } = s.leader('x')
+        const request = put('x', '', { range: replica.range, generation: replica.descriptor.generation })
+        store.submit([request], modest)
+        await s.send(holder.commit())
+        expect(modest.outcome(request)).toBe('written')
+        expect(s.outcomes(...flood)).toBe('written written OVERLOADED OVERLOADED')
+      },
+      { limits: { lockWaitBytesMax: 15_000 } },
+    ),
   )
 
   it(

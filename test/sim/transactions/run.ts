@@ -8,7 +8,7 @@ const CALLS = ['transfer', 'close account', 'audit', 'batch', 'snapshot', 'appen
 await runSuite({
   name: 'transactions',
   planOf: randomTransactionPlan,
-  limits: [],
+  limits: ['openTransactionsMax', 'lockWaitBytesMax'],
   printedCounts: ['ok', 'fail', 'info', 'commits across ranges'],
   requiredEvents: [
     ...DISRUPTION_EVENTS,

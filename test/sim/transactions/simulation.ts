@@ -1,3 +1,4 @@
+import type { LimitValues } from '../../../src/common/base/limits.js'
 import { versionAt, versionMs } from '../../../src/common/base/version.js'
 import { SimCluster } from '../../../src/testing/simulator/cluster.js'
 import { FaultInjector } from '../../../src/testing/simulator/faults/fault-injector.js'
@@ -21,6 +22,7 @@ const KEYS = workloadKeys(REGISTERS)
 const FAULTS_END_MS = 20_000
 /** Coprime with the number of workloads, so that any twelve consecutive seeds back up and restore each of them. */
 const BACKUPS_EVERY_SEEDS = 4
+const SMALL_LIMITS_EVERY_SEEDS = 5
 const CHECK_EVERY_MS = 100
 /** No lock or commit record may remain this long after the last fault and call. */
 const RESOLVED_MS = 10_000
@@ -42,10 +44,16 @@ export function randomTransactionPlan(seed: number): { readonly store: FaultPlan
   return {
     store: {
       ...plan,
+      limits: { ...plan.limits, ...(seed % SMALL_LIMITS_EVERY_SEEDS === 0 && smallLimits(random.fork('limits'))) },
       backups: seed % BACKUPS_EVERY_SEEDS === 0,
       faults: [...kept, ...faultsForStalls(plan, random)].sort((a, b) => a.atMs - b.atMs),
     },
   }
+}
+
+/** Limits at which a few clients fill a range's table of open transactions and its lock queue, as a burst would. */
+function smallLimits(random: SeededRandom): Partial<LimitValues> {
+  return { openTransactionsMax: random.pick([1, 2]), lockWaitBytesMax: random.pick([16, 32]) * 1024 }
 }
 
 /** Runs one workload of transactions under the faults of the store's simulation, beside a watcher and backups. */
@@ -57,8 +65,8 @@ export async function simulateTransactions({ seed, keepEvents = 0 }: EntityJob):
   const disruptions = new DisruptionCounter()
   cluster.onApplied = (node, replica, entry) => disruptions.onApplied(node, replica, entry)
   await run(world, plan, kind).catch((error: Error) => cluster.report(`the run failed: ${error.stack}`))
-  const { trace, violations, nowMs, clientCounters } = cluster
-  const stats = { virtualMs: nowMs, counts: { ...clientCounters.counts, ...disruptions.counts }, limitsHit: {} }
+  const { trace, violations, nowMs, clientCounters, limitsHit } = cluster
+  const stats = { virtualMs: nowMs, counts: { ...clientCounters.counts, ...disruptions.counts }, limitsHit }
   return { seed, hash: trace.hash, violation: violations[0] ?? null, ...stats, lastEvents: trace.last }
 }
 

@@ -1,6 +1,13 @@
+import { FairPool } from '../../../common/base/fair-pool.js'
 import type { Version } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
-import type { GetRequest, ReplySink, ScanRequest, WriteRequest } from '../../../common/protocol/requests.js'
+import {
+  clientOf,
+  type GetRequest,
+  type ReplySink,
+  type ScanRequest,
+  type WriteRequest,
+} from '../../../common/protocol/requests.js'
 import { comparePriorities, type Priority } from '../../../common/protocol/transactions.js'
 import { type Footprint, footprintOf } from '../../kv/transactions/footprint.js'
 import { FootprintIndex } from '../../kv/transactions/footprint-index.js'
@@ -71,7 +78,7 @@ export class LockQueue {
   /** In order of arrival. Remembering the blockers saves searching again while they last. */
   readonly #waiters = new Map<Waiter, Blocker>()
   readonly #index = new FootprintIndex<Waiter>()
-  #bytes = 0
+  readonly #bytes: FairPool
   #proposedBytes = 0
   /** Whether a prepare has found no room since the last `advance` began. Smaller ones must not overtake it. */
   #isTableFull = false
@@ -79,6 +86,7 @@ export class LockQueue {
   constructor(replica: Replica, deps: LockQueueDeps) {
     this.#replica = replica
     this.#deps = deps
+    this.#bytes = new FairPool(deps.limits.lockWaitBytesMax)
   }
 
   get length(): number {
@@ -86,7 +94,7 @@ export class LockQueue {
   }
 
   get bytes(): number {
-    return this.#bytes
+    return this.#bytes.used
   }
 
   get isIdle(): boolean {
@@ -109,8 +117,8 @@ export class LockQueue {
     if (blocker === null) return false
     this.#waiters.set(waiter, blocker)
     this.#index.add(waiter, waiter.footprint)
-    this.#bytes += waiter.bytes
-    while (this.#deps.limits.exceeds('lockWaitBytesMax', this.#bytes)) this.#shed(this.#youngestPrepare() ?? waiter)
+    this.#bytes.add(clientOf(waiter.sink), waiter.bytes)
+    while (this.#deps.limits.exceeds('lockWaitBytesMax', this.bytes)) this.#shed(this.#chooseVictim() ?? waiter)
     return true
   }
 
@@ -134,12 +142,17 @@ export class LockQueue {
     }
   }
 
-  /** A full queue keeps the older prepares, because those are the ones that other ranges serve first. */
-  #youngestPrepare(): Waiter | undefined {
-    let youngest: Waiter | undefined
-    for (const each of this.#waiters.keys())
-      if (each.kind === 'prepare' && (youngest === undefined || compareTurns(youngest, each) < 0)) youngest = each
-    return youngest
+  /**
+   * Picks the request that a full queue rejects, from the clients that exceed their equal share. It is their youngest
+   * prepare, because other ranges serve the older ones first, or else their latest request.
+   */
+  #chooseVictim(): Waiter | undefined {
+    let victim: Waiter | undefined
+    for (const each of this.#waiters.keys()) {
+      const isPreferred = victim?.kind !== 'prepare' || (each.kind === 'prepare' && compareTurns(victim, each) < 0)
+      if (isPreferred && !this.#bytes.mayStart(clientOf(each.sink))) victim = each
+    }
+    return victim
   }
 
   #shed(waiter: Waiter): void {
@@ -156,7 +169,7 @@ export class LockQueue {
   #remove(waiter: Waiter): void {
     this.#waiters.delete(waiter)
     this.#index.delete(waiter)
-    this.#bytes -= waiter.bytes
+    this.#bytes.remove(clientOf(waiter.sink), waiter.bytes)
   }
 
   /** Whether the request will be redirected, or is a retry. The retry of a prepare would wait for its own locks. */
