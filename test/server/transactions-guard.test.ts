@@ -66,6 +66,10 @@ it('a prepare is not audited as a completed write', () => {
   expect(outcomes).toEqual(['PREPARED', 'OK'])
 })
 
+it('the right to wake an app does not let a reader take locks', () => {
+  expect(guardOf('ann', ['read:k*', 'view:app/*']).admit(prepare())).toMatchObject(DENIED)
+})
+
 it('a prepare needs a right on its anchor, and read on its whole span', () => {
   expect(guardOf('ann').admit(prepare({ anchor: k('z') }))).toMatchObject(DENIED)
   expect(guardOf('ann').admit(prepare({ end: k('z') }))).toMatchObject(DENIED)

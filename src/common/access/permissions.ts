@@ -104,7 +104,8 @@ export class Permissions {
    */
   #addRows(verb: AppVerb, app: string, type: string): void {
     this.#addKeys('read', tuplePrefix(encodeTuple([[APP_KEY_TAG]])), tuplePrefix(encodeTuple([[APP_KEY_TAG, app]])))
-    for (const access of KEY_VERBS) this.#addKeys(access, tupleKeySpan(deployKeys.wake(app)))
+    // This one row must not make the user count as a writer, who may lock every key that it can read.
+    for (const access of KEY_VERBS) this.#spans[access].push(tupleKeySpan(deployKeys.wake(app)))
     this.#addKeys('read', tupleKeySpan(deployKeys.deployed(app)))
     if (verb === 'call' || verb === 'view') return
     if (type === '*') {

@@ -6,7 +6,7 @@ import type { AppliedEntry } from '../../store/kv/state-machine.js'
 import type { BootstrapConfig } from '../../store/replicas/factory.js'
 import type { PeerMessage } from '../../store/replicas/ports.js'
 import type { Replica } from '../../store/replicas/replica.js'
-import type { Wal, WalItem } from '../../store/storage/types.js'
+import type { StateGap, Wal, WalItem } from '../../store/storage/types.js'
 import type { PeerWire } from './world/peer-sessions.js'
 import type { SeededRandom } from './world/random.js'
 import type { Scheduler } from './world/scheduler.js'
@@ -23,7 +23,7 @@ export interface NodeObserver<Node> {
   /** The node writes records with these physical keys to its state database. */
   onStateWrite(node: Node, keys: readonly Uint8Array[]): void
   /** The node deletes records with these physical keys from its state database. */
-  onStateDelete(node: Node, keys: readonly Uint8Array[]): void
+  onStateDelete(node: Node, keys: readonly Uint8Array[], gaps: readonly StateGap[]): void
   onServing(node: Node): void
   /**
    * The node has found that its WAL may lack votes or acknowledged entries. It moves the WAL aside and starts with an

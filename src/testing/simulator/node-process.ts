@@ -204,7 +204,7 @@ export class SimNodeProcess<Node extends NodeMachine> {
     const { directoryToken, stateMarker: marker } = wal.node
     const { db } = this.#node.disk
     db.onBatch = (keys) => observer.onStateWrite(this.#node, keys)
-    db.onRemove = (keys) => observer.onStateDelete(this.#node, keys)
+    db.onRemove = (keys) => observer.onStateDelete(this.#node, keys, db.gaps)
     const known = knownState(wal)
     const stateVerdict = db.open({ disk: directoryToken, marker, written: known })
     const overload = new OverloadDetector(clock, limits, silentMetrics)

@@ -43,7 +43,7 @@ export function createNodeObserver(deps: NodeObserverDeps): NodeObserver<SimNode
       deps.onApplied(node, replica, applied)
     },
     onStateWrite: (node, keys) => checkers.onStateWrite(node.id, [...(node.store?.replicas ?? [])], keys),
-    onStateDelete: (node, keys) => checkers.onStateDelete(node.id, keys),
+    onStateDelete: (node, keys, gaps) => checkers.onStateDelete(node.id, keys, gaps),
     onServing: (node) => {
       traceEvent(node, 'serves')
       deps.phases().onServing(node, (range) => checkers.applied.highest(range))

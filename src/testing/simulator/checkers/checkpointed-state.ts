@@ -1,6 +1,10 @@
 import type { NodeId, StorageId } from '../../../common/base/ids.js'
-import { contains } from '../../../common/base/span.js'
+import { contains, keySpan } from '../../../common/base/span.js'
+import { LAST_VERSION } from '../../../common/base/version.js'
+import { overlapsGap } from '../../../store/storage/corruption.js'
+import { recordBounds } from '../../../store/storage/state/bounds.js'
 import { decodeRecordKey } from '../../../store/storage/state/keys.js'
+import type { StateGap } from '../../../store/storage/types.js'
 import { CHANGE_LOG_STORAGE, storageOf } from '../storage-ids.js'
 import type { LogChecker } from './logs.js'
 import type { RecordsModel } from './records.js'
@@ -25,8 +29,8 @@ export class CheckpointedStateChecker {
     this.#records = records
   }
 
-  /** A node deletes records from its state database, with these physical keys. */
-  onStateDelete(node: NodeId, keys: readonly Uint8Array[]): void {
+  /** A node deletes records from its state database, with these physical keys. It knows that it has these `gaps`. */
+  onStateDelete(node: NodeId, keys: readonly Uint8Array[], gaps: readonly StateGap[]): void {
     const checkpoints = this.#logs.checkpoints(node)
     for (const physical of keys) {
       const storage = storageOf(physical) as StorageId
@@ -34,10 +38,12 @@ export class CheckpointedStateChecker {
       const { key, version } = decodeRecordKey(physical)
       const record = this.#records.at(key, version)
       if (record === undefined || record.value === null) continue
+      const isInGap = gaps.some((gap) => overlapsGap(recordBounds({ storage, span: keySpan(key) }), gap))
       for (const { bookkeeping, storages } of checkpoints) {
         if (!storages.some((each) => each.storage === storage && contains(each.span, key))) continue
-        // The delete is safe only if a newer version had replaced this record by the time of the checkpoint.
-        const newest = this.#records.newest(key, bookkeeping.clock)
+        // The delete is safe only if a newer version had replaced this record by the time of the checkpoint. In a gap,
+        // any newer version will do: a repair drops what its source has collected, and after a restart fetches the key again.
+        const newest = this.#records.newest(key, isInGap ? LAST_VERSION : bookkeeping.clock)
         this.#violations.require(
           newest !== undefined && version < newest.version,
           () =>

@@ -3,7 +3,7 @@ import type { LogIndex, NodeId, RangeId, Term } from '../../../common/base/ids.j
 import type { AppliedEntry } from '../../../store/kv/state-machine.js'
 import type { PeerMessage } from '../../../store/replicas/ports.js'
 import type { Replica } from '../../../store/replicas/replica.js'
-import type { Wal, WalItem } from '../../../store/storage/types.js'
+import type { StateGap, Wal, WalItem } from '../../../store/storage/types.js'
 import { AppliedChecker, type AppliedState } from './applied.js'
 import { CheckpointedStateChecker } from './checkpointed-state.js'
 import { DurabilityChecker } from './durability.js'
@@ -153,8 +153,8 @@ export class ClusterCheckers {
   }
 
   /** A node deletes records from its state database. */
-  onStateDelete(node: NodeId, keys: readonly Uint8Array[]): void {
-    this.#checkpointedState.onStateDelete(node, keys)
+  onStateDelete(node: NodeId, keys: readonly Uint8Array[], gaps: readonly StateGap[]): void {
+    this.#checkpointedState.onStateDelete(node, keys, gaps)
   }
 
   /** Checks the session table of a replica that has nothing left to apply. */
