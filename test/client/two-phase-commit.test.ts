@@ -90,6 +90,22 @@ describe('a two-phase commit', () => {
     expect(batch.error).toMatchObject({ code: 'OUTCOME_UNKNOWN' })
   })
 
+  it('lists an abandoned write only in the part that shares a key with it', async () => {
+    const cluster = new FakeCluster({ routes: ROUTES })
+    // Write 1 stays open, so that `lowestPending` does not rule out writes 2 and 3.
+    cluster.write(raw('b'))
+    cluster.write(raw('a'), { timeout: 50 })
+    cluster.write(raw('z'), { timeout: 50 })
+    cluster.clock.advance(100)
+    cluster.node(PARTICIPANT).takeOne('write')
+    const { next, answerProbe } = startBatch(cluster)
+    await answerProbe()
+    const prepare = await next(PARTICIPANT, 'write')
+    prepare.replyWritten(VERSION, [true])
+    const commit = await next(HOME, 'write')
+    expect([commit, prepare].map(({ request }) => request.order?.abandoned)).toEqual([[2], [3]])
+  })
+
   it('replaces an unanswered write from before a split, once the range has aborted that write', async () => {
     const { batch, next, answerProbe, prepare } = startBatch(new FakeCluster())
     for (const [code, routes] of [

@@ -101,10 +101,11 @@ export class CallOrder {
    * writes below it can no longer be executed and need no listing.
    */
   orderOf(call: Call, lowest: number, sequenceOf: (write: Call) => number): WriteOrder | undefined {
-    if (call.positions.every(({ earlier }) => earlier === null)) return undefined
+    const positions = positionsOf(call)
+    if (positions.every(({ earlier }) => earlier === null)) return undefined
     const after = new Set<number>()
     const abandonedSequences = new Set<number>()
-    for (const position of call.positions) {
+    for (const position of positions) {
       let before = position.earlier
       for (; before?.call.isDone === true; before = before.earlier) {
         if (before.call.sequence >= lowest) abandonedSequences.add(before.call.sequence)
@@ -211,6 +212,16 @@ export class CallOrder {
       else this.#newestWriteByKey.delete(key)
     }
   }
+}
+
+/**
+ * A step of a two-phase commit has its batch's positions, but only on its own keys. Otherwise its range would record a
+ * write as overtaken that another range can still execute.
+ */
+function positionsOf({ positions, stepOf, body }: Call): readonly WritePosition[] {
+  if (stepOf === null || body.kind !== 'write') return positions
+  const keys = new Set(requestKeys(body))
+  return stepOf.positions.filter(({ key }) => keys.has(key))
 }
 
 /** Counts each write once per read: batches that share keys can lead to the same write in many ways. */

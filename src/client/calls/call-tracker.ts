@@ -133,7 +133,7 @@ export class CallTracker {
     const remainingMs = Math.ceil(call.deadlineAtMs - this.#deps.clock.monotonicMs())
     const { session } = this.#deps
     const { lowest } = this.#sequences
-    const order = this.order.orderOf(call.stepOf ?? call, lowest, (write) => this.#sequenceOf(write))
+    const order = this.order.orderOf(call, lowest, (write) => this.#sequenceOf(write))
     return { id, timeoutMs: Math.max(1, remainingMs), seen: this.#highestSeenVersion, session, lowest, order }
   }
 

@@ -45,7 +45,7 @@ export class TransactionRequests {
     const { kind } = result
     if (transaction === undefined || (kind !== 'conditionFailed' && kind !== 'overtaken' && kind !== 'tooLate'))
       return result
-    // After a split, the former home may mark a commit as abandoned although the new home has applied it.
+    // A client can list any request as abandoned in any range, so only a mark in the current home proves an abort.
     if (kind === 'overtaken' && isCommit(request) && !this.#holdsAnchor(request)) return { kind: 'rangeMoved' }
     this.#conflicts++
     this.#deps.metrics.count('transaction_conflicts_total', 1, kind === 'overtaken' ? 'aborted' : 'validation')
