@@ -143,8 +143,9 @@ export class WorkloadClient {
     }
   }
 
-  /** Reads every key once. Throws if that takes longer than the timeout in total. */
-  async readAll(timeout: number): Promise<void> {
+  /** Reads every key once. Throws if that takes longer than `budgetMs` in total, or than a call may take. */
+  async readAll(budgetMs: number): Promise<void> {
+    const timeout = Math.min(budgetMs, this.#options.core.limits.timeoutMsMax)
     const { clock } = this.#options.process
     const untilMs = clock.monotonicMs() + timeout
     for (const name of allKeyNames(this.#options.keys)) {
