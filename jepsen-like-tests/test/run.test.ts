@@ -64,6 +64,7 @@ it('registers stay linearizable and a set complete while processes are killed an
     'node-3.log',
     'summary.json',
     'timeline.html',
+    'transactions.jsonl',
   ])
 })
 

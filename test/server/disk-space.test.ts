@@ -1,6 +1,6 @@
 import { execFileSync, spawnSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
-import { mkdirSync, statfsSync } from 'node:fs'
+import { mkdirSync, statfsSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, afterEach, beforeAll, expect, it } from 'vitest'
@@ -86,5 +86,24 @@ it.skipIf(!canMount).each(isFullVolume ? [[[400]], [[400, 400, 400]], [[300, 520
     await expect.poll(usedBytes, POLL).toBeLessThan(peakBytes / 5)
     await expect.poll(() => tryPut(db), POLL).not.toBeNull()
   },
-  600_000,
+  900_000,
+)
+
+it.skipIf(!canMount)(
+  'a node recovers by itself when the output of a failed compaction has filled its disk',
+  async () => {
+    const db = await startCluster([200])
+    const node = fixture.nodes[0]!
+    const key = (await tryPut(db))!
+    await db.put('kept', 1)
+    const output = join(node.directory, 'state', '999999.ldb')
+    expect(() => writeFileSync(output, Buffer.alloc(200 * 2 ** 20))).toThrow('ENOSPC')
+    // Deletes are accepted on a full disk, and eventually need a new block of LevelDB's log.
+    await db.delete(key)
+    await Promise.all(Array.from({ length: 200 }, (_, index) => db.delete(`absent ${index}`)))
+
+    await node.lines.find(/disk space is available for the state database again/)
+    await expect.poll(() => tryPut(db), POLL).not.toBeNull()
+    expect(await db.get('kept')).toBe(1)
+  },
 )

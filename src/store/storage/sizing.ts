@@ -14,10 +14,12 @@ export const SMALL_CACHE_BYTES = 128 * MiB
 
 /** A larger memtable reduces write amplification, but a restart verifies and replays up to two of them. */
 const MEMTABLE_BYTES_MAX = 128 * MiB
-/** A small disk or small ranges do not reduce the memtable below this size. */
+/** Only a disk below 1 GiB reduces the memtable below this size. */
 const SMALL_MEMTABLE_BYTES = 16 * MiB
 /** Compacting level 0 needs free space for up to twelve memtables, which must be a small part of the disk. */
 const MEMTABLES_PER_DISK = 512
+/** On any disk, those twelve memtables must fit into three quarters of the default disk reserve. */
+const MEMTABLES_PER_DISK_MIN = 64
 const TABLE_BYTES_MIN = 2 * MiB
 /** An open table keeps its index and Bloom filter in memory. They take about this fraction of its size. */
 const INDEX_FRACTION = 0.01
@@ -69,10 +71,11 @@ export function storageSizes(input: SizingInput): LevelSizes & { readonly latest
 export const SMALL_LEVEL_SIZES: LevelSizes = storageSizes({ cacheBytes: SMALL_CACHE_BYTES })
 
 function memtableBytesMax({ capacityBytes, splitBytes = Number.POSITIVE_INFINITY }: SizingInput): number {
-  const forDisk = (capacityBytes ?? Number.POSITIVE_INFINITY) / MEMTABLES_PER_DISK
+  const diskBytes = capacityBytes ?? Number.POSITIVE_INFINITY
   // LevelDB's size estimates omit the memtable, so a range can outgrow its limit by that much before it is split.
   const forSplits = 2 * splitBytes
-  return Math.max(Math.min(forDisk, forSplits, MEMTABLE_BYTES_MAX), SMALL_MEMTABLE_BYTES)
+  const bytesMin = Math.min(SMALL_MEMTABLE_BYTES, diskBytes / MEMTABLES_PER_DISK_MIN)
+  return Math.max(Math.min(diskBytes / MEMTABLES_PER_DISK, forSplits, MEMTABLE_BYTES_MAX), bytesMin)
 }
 
 /**

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import type { HoldfastError } from '../../../src/common/base/errors.js'
 import { BackupWorkload } from '../../../src/testing/simulator/workload/backups.js'
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
-import { type PlacementFixture, withPlacementFixture } from '../replication/placement-fixture.js'
+import { type PlacementFixture, rangeKeys, withPlacementFixture } from '../replication/placement-fixture.js'
 
 const RESERVE_BYTES = 200_000
 const ROWS_MAX = 100
@@ -74,3 +74,21 @@ it('a full follower that the quorum needs keeps its reserve for deletes', () =>
     await sleep(30_000)
     await expect(db.put('again', 1)).resolves.toBeDefined()
   }))
+
+it('a node does not accept two snapshots at once if only one fits', () =>
+  withPlacementFixture(
+    { ranges: 2, limits: { ...limits, snapshotBytesPerSecondMax: 10_000, snapshotChunkBytes: 10_000 } },
+    async (fixture) => {
+      const { db, cluster, sleep } = fixture
+      const capacities = [100_000]
+      limitDisks(fixture, capacities)
+      await sleep(2_000)
+      for (const key of rangeKeys(2))
+        for (let row = 0; row < 12; row++) await db.put(`${key} ${row}`, new Uint8Array(10_000))
+      await sleep(40_000)
+      capacities[0] = 260_000
+      await sleep(40_000)
+      expect(cluster.node(1).disk.usage.freeBytes).toBeGreaterThan(RESERVE_BYTES / 2)
+      expect(cluster.node(1).disk.usage.freeBytes).toBeLessThan(RESERVE_BYTES)
+    },
+  ))

@@ -340,9 +340,9 @@ describe('the files of a state database', () => {
     await writeRows(db, [put(3 as StorageId, 300_000)])
     const cause = new Error(`IO error: ${directory}/LOG: No space left on device`)
     const native = ClassicLevel.prototype as unknown as { _open(): Promise<void> }
-    const opening = vi.spyOn(native, '_open').mockRejectedValueOnce(cause)
+    const opening = vi.spyOn(native, '_open').mockRejectedValueOnce(cause).mockRejectedValueOnce(cause)
     expect(await new Promise((resolve) => db.reopen(EXTENT, resolve))).toBeNull()
-    expect(opening.mock.calls.length).toBeGreaterThan(1)
+    expect(opening.mock.calls.length).toBeGreaterThan(2)
     opening.mockRestore()
     expect((await keysOf(db, 3 as StorageId)).has(hex(put(3 as StorageId, 300_000).key))).toBe(true)
     await db.close()

@@ -25,7 +25,13 @@ test.each([16 * MiB, 100_000_001, GiB, 4 * GiB])('a cache size of %i bytes is di
 })
 
 test('a small disk or small ranges limit the memtable', () => {
-  const inputs = [{}, { capacityBytes: 32 * GiB }, { capacityBytes: 400 * MiB }, { splitBytes: 16 * MiB }]
+  const inputs = [
+    {},
+    { capacityBytes: 32 * GiB },
+    { capacityBytes: 2 * GiB },
+    { capacityBytes: 400 * MiB },
+    { splitBytes: 16 * MiB },
+  ]
   const sizes = inputs.map((input) => storageSizes({ cacheBytes: 4 * GiB, ...input }).memtableBytes / MiB)
-  expect(sizes).toEqual([128, 64, 16, 32])
+  expect(sizes).toEqual([128, 64, 16, 6.25, 32])
 })

@@ -116,13 +116,17 @@ export class DiskSpace {
     return [voters, outgoing].every((ids) => ids.length === 0 || 2 * ids.filter(isCounted).length > ids.length)
   }
 
-  /** Whether the local disk can take the snapshot. The sender repeats a rejected offer. */
-  hasSpaceFor(replica: Replica, { bytes, urgency, bookkeeping }: SnapshotOfferMessage): boolean {
-    if (!this.isLocalDiskFull) return true
-    // The data passes through LevelDB's log and compactions, and so briefly takes twice its size.
-    if (this.#areWritesFailing || bytes === null || 2 * bytes >= this.#freeBytes) return false
+  /**
+   * Whether the local disk can take the snapshot, besides the `incomingBytes` of those that it is already receiving. The
+   * sender repeats a rejected offer.
+   */
+  hasSpaceFor(replica: Replica, { bytes, urgency, bookkeeping }: SnapshotOfferMessage, incomingBytes: number): boolean {
     const { self, disk } = this.#deps
-    const fits = !this.#isCritical(self) && this.#freeBytes - bytes > EXHAUSTED_FRACTION * disk.reserveBytes
+    const freeBytes = this.#freeBytes - incomingBytes
+    if (!this.isLocalDiskFull && freeBytes >= disk.reserveBytes) return true
+    // The data passes through LevelDB's log and compactions, and so briefly takes twice its size.
+    if (this.#areWritesFailing || bytes === null || 2 * (bytes + incomingBytes) >= this.#freeBytes) return false
+    const fits = !this.#isCritical(self) && freeBytes - bytes > EXHAUSTED_FRACTION * disk.reserveBytes
     if (fits || urgency >= URGENCY.outage) return true
     // Only a snapshot that cannot be incremental replaces the replica's data.
     if (!replica.hasState || replica.clock >= bookkeeping.gcThreshold) return false

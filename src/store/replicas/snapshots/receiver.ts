@@ -54,7 +54,7 @@ export interface SnapshotReceiverDeps {
   send(to: NodeId, message: PeerMessage): void
   monotonicMs(): number
   markActive(replica: Replica): void
-  hasSpaceFor(replica: Replica, offer: SnapshotOfferMessage): boolean
+  hasSpaceFor(replica: Replica, offer: SnapshotOfferMessage, incomingBytes: number): boolean
   readonly buggify: Buggify
   readonly logger: Logger
   readonly metrics: Pick<Metrics, 'count'>
@@ -192,7 +192,7 @@ export class SnapshotReceiver {
     // After the repair, an incremental snapshot will be enough.
     if (replica.isBeingRepaired) return 'the replica is being repaired'
     // Reject instead of stalling, which would occupy a slot that the sender could use for another node.
-    if (!this.#deps.hasSpaceFor(replica, offer)) return "the receiver's disk is full"
+    if (!this.#deps.hasSpaceFor(replica, offer, this.#bytesBesides(existing))) return "the receiver's disk is full"
     if (existing !== undefined && existing.phase === 'installing') return 'another snapshot is being installed'
     const slots = { limits: this.#deps.limits, limit: 'snapshotsInMax', nowMs: this.#deps.monotonicMs() } as const
     // Aborting an overlapping transfer does not count as freeing a slot, because that transfer's range will immediately
@@ -206,6 +206,12 @@ export class SnapshotReceiver {
       return 'the receiver has part of a newer snapshot'
     const other = this.#deps.overlapping(replica, offer)
     return other === null ? null : `the snapshot overlaps the receiver's replica of range ${other.range}`
+  }
+
+  /** The estimated total size of the incoming snapshots, except one that is about to be replaced. */
+  #bytesBesides(replaced: IncomingSnapshot | undefined): number {
+    const others = [...this.#incoming.values()].filter((each) => each !== replaced)
+    return others.reduce((sum, { offer }) => sum + (offer.bytes ?? 0), 0)
   }
 
   /**

@@ -8,6 +8,8 @@ import { TableFile } from './table-file.js'
 import { sampleKeys } from './verify-table.js'
 
 const SAMPLES_PER_TABLE = 16
+/** Tables sampled between two pauses of an overloaded node. No space is freed until all tables have been sampled. */
+const TABLES_PER_STEP = 16
 /** A table's key span is compacted if this fraction of it is garbage, so a freed byte costs about three rewritten ones. */
 const GARBAGE_FRACTION_MIN = 1 / 4
 const GARBAGE_BYTES_MIN = 64 * 1024
@@ -62,6 +64,7 @@ export class Compactor {
     await this.#deps.level.compactRange(NO_KEY, NO_KEY)
     const sampled: SampledTable[] = []
     for (const table of await this.#tables()) {
+      if (sampled.length % TABLES_PER_STEP === 0) await this.#yieldToClients()
       const garbageBytes = table.bytes * (this.#request.isForced ? 1 : await this.#garbageFraction(table))
       sampled.push({ first: userKey(table.smallest), last: userKey(table.largest), bytes: table.bytes, garbageBytes })
     }
@@ -77,7 +80,6 @@ export class Compactor {
 
   /** Both a deleted row and LevelDB's tombstone for it count as garbage. */
   async #garbageFraction(table: LiveTable): Promise<number> {
-    await this.#yieldToClients()
     const file = await TableFile.open(this.#deps.directory, table)
     if (file === null) return 0
     const keys = await sampleKeys(file, SAMPLES_PER_TABLE).finally(() => file.close())

@@ -1,4 +1,4 @@
-import { statfs } from 'node:fs/promises'
+import { rm, statfs } from 'node:fs/promises'
 import { setTimeout } from 'node:timers/promises'
 import { ClassicLevel } from 'classic-level'
 import type { Backoff } from '../../../common/base/overload.js'
@@ -24,6 +24,7 @@ import { Compactor } from './compactor.js'
 import type { CorruptionFile } from './corruption-file.js'
 import { inspectDatabase } from './inspect.js'
 import { ManifestTail, userKey } from './manifest.js'
+import { listOrphanedTables } from './orphaned-tables.js'
 import { hasCorruptRecord } from './repair-tables.js'
 import { isReservedKey, MARKERS_END, markerKey, markerOf } from './reserved-keys.js'
 import { parseTableListing, Scrub } from './scrub.js'
@@ -77,7 +78,13 @@ export async function openLevel(directory: string, sizes: LevelSizes): Promise<L
     maxFileSize: sizes.tableBytes,
     maxOpenFiles: sizes.openTablesMax,
   })
-  await level.open()
+  try {
+    await level.open()
+  } catch (error) {
+    if (!isDiskFull(error as Error)) throw error
+    for (const { path } of await listOrphanedTables(directory)) await rm(path)
+    await level.open()
+  }
   return level
 }
 
@@ -400,8 +407,11 @@ export class LevelDb implements StateDb {
   async #reopen(extent: Omit<StateExtent, 'highestStorage'>): Promise<StateCorruption | null> {
     const { directory, sizes } = this.#deps
     const { bavail, bsize } = await statfs(directory)
+    // `openLevel` deletes these if necessary. Listing them can fail while LevelDB is changing its files.
+    const orphans = await listOrphanedTables(directory).catch(() => [])
+    const availableBytes = orphans.reduce((sum, { bytes }) => sum + bytes, bavail * bsize)
     // Opening writes both memtables to tables and starts a new log.
-    if (bavail * bsize < 3 * sizes.memtableBytes)
+    if (availableBytes < 3 * sizes.memtableBytes)
       throw Object.assign(new Error('not enough disk space to reopen the state database'), { code: 'ENOSPC' })
     await this.#level.close()
     const { lossReason, corruption, repair } = await inspectDatabase(directory, {
