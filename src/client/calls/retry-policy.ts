@@ -30,7 +30,7 @@ export function decideRetry(attempt: Attempt, rejection: ReplyError, hasLeaderHi
   if (isDefinite(code)) call.unanswered--
   if (code === 'CONFLICT' && call.body.kind === 'write' && call.body.transaction !== undefined)
     return afterConflict(attempt)
-  // The locks of a two-phase commit name its sequence number, so only its coordinator may start over.
+  // The sequence number is part of the transaction id, so only the coordinator may retry with a new one.
   if (code === 'SESSION_EXPIRED' && call.stepOf !== null) return { kind: 'fail' }
   // If an attempt is unanswered, it may have been executed, and a new sequence number could apply the write twice.
   if (code === 'SESSION_EXPIRED') return { kind: call.mutation && call.unanswered === 0 ? 'newSequence' : 'fail' }

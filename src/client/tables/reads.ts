@@ -26,7 +26,7 @@ export interface TableState {
   confirm?(index: IndexDescriptor): Promise<void>
 }
 
-/** Reads rows by the primary key (null) or by an index. */
+/** Reads rows through an index, or by primary key if the index is null. */
 export class IndexReader implements AnyIndex {
   readonly #layout: TableLayout
   readonly #state: TableState

@@ -10,7 +10,7 @@ interface Fields {
   readonly hops: number
 }
 
-/** To the leader of `anchor`: abort the transaction unless it has committed, and then resolve `span`. */
+/** Asks the home range to abort the transaction unless it has committed, and then to resolve `span`. */
 interface PushMessage extends Fields {
   readonly type: 'push'
 }
@@ -21,7 +21,7 @@ export interface ResolveMessage extends Fields {
   readonly commit: Version | null
 }
 
-/** To the leader of `anchor`: the committed transaction has no lock left in `span`. */
+/** Tells the home range that the committed transaction has no lock left in `span`. */
 interface ResolvedMessage extends Fields {
   readonly type: 'resolved'
 }
