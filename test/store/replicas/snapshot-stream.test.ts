@@ -124,6 +124,7 @@ function throttleOf(monotonicMs: () => number, load = { pauseMs: 0, writeBufferB
 function senderFixture({
   bytesPerSecond = 1e9,
   incarnation = 0,
+  snapshotMsMax = limits.snapshotMsMax,
   progress = [] as object[],
   voters = [] as number[],
 } = {}) {
@@ -159,7 +160,7 @@ function senderFixture({
     markActive: () => {},
     logger: silentLogger,
     metrics,
-    limits: { ...limits, snapshotChunkBytes: 1_000, snapshotBytesPerSecondMax: bytesPerSecond },
+    limits: { ...limits, snapshotChunkBytes: 1_000, snapshotMsMax, snapshotBytesPerSecondMax: bytesPerSecond },
   })
   const pull = (sequence: number, id = 1, progress: SnapshotProgress | null = null) =>
     sender.onPull(to, { type: 'snapshotPull', range, from: learner, to: leader, id, sequence, progress })
@@ -281,6 +282,31 @@ describe('a snapshot being sent', () => {
     const keys = chunks().flatMap(({ bytes }) => JSON.parse(Buffer.from(bytes).toString()) as string[])
     expect(chunks().map(({ sequence }) => sequence)).toEqual([1, 2, 3, 4])
     expect(keys).toEqual(records.map(({ key }) => key))
+  })
+
+  it.each([
+    ['within its time limit', 2_000],
+    ['beyond its time limit', limits.snapshotMsMax + 2_000],
+  ])('sends a slowly read chunk exactly once, although its pull is repeated %s', (_, readMs) => {
+    const { sender, replica, state, pull, chunks, advance } = senderFixture()
+    sender.start(replica, learner)
+    pull(1)
+    state.slow = []
+    for (let ms = 0; ms < readMs; ms += 1_000) {
+      pull(2)
+      advance(1_000)
+    }
+    state.slow.shift()!()
+    advance(100)
+    expect(chunks().map(({ sequence }) => sequence)).toEqual([1, 2])
+  })
+
+  it('delivers a chunk before it is renewed, however late the first pull is', () => {
+    const { sender, replica, pull, chunks, advance } = senderFixture({ snapshotMsMax: 1_000 })
+    sender.start(replica, learner)
+    advance(2_000)
+    pull(1)
+    expect(chunks()).toHaveLength(1)
   })
 
   it('waits for the common rate limit', () => {

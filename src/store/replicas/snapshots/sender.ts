@@ -283,8 +283,12 @@ export class SnapshotSender {
     }
     outgoing.lastActivityMs = this.#deps.monotonicMs()
     if (sequence === last + 1 && isAllRead(outgoing)) return this.#end(message.id, 'done')
+    // The receiver repeats its pull during a slow read. The chunk that is being read answers it.
+    if (this.#reading.has(outgoing)) return
+    // Renewing before a chunk has arrived could repeat forever without any progress.
+    const confirmsChunk = last > 0 && sequence === last + 1
     const ageMs = outgoing.lastActivityMs - outgoing.startedMs
-    if (sequence === last + 1 && this.#deps.limits.exceeds('snapshotMsMax', ageMs)) return this.#renew(outgoing)
+    if (confirmsChunk && this.#deps.limits.exceeds('snapshotMsMax', ageMs)) return this.#renew(outgoing)
     if (sequence === 0 || sequence < last || sequence > last + 1) return
     if (sequence === 1 && !this.#maybeBegin(outgoing, message)) return
     outgoing.pendingPull = sequence
@@ -332,7 +336,7 @@ export class SnapshotSender {
 
   #maybeSendNext(outgoing: OutgoingSnapshot): void {
     const { pendingPull, chunk, reader } = outgoing
-    if (pendingPull === null || reader === null || this.#reading.has(outgoing)) return
+    if (pendingPull === null || reader === null) return
     const { throttle, limits, monotonicMs } = this.#deps
     if (!this.#bucket.hasTokens(monotonicMs())) return limits.hit('snapshotBytesPerSecondMax')
     const urgency = this.#chunkUrgency(outgoing)
@@ -340,8 +344,6 @@ export class SnapshotSender {
     outgoing.servedMs = monotonicMs()
     outgoing.pendingPull = null
     if (chunk !== null && pendingPull === chunk.sequence) return this.#send(outgoing, chunk)
-    // A pull that was repeated may arrive when the following chunk has been read already.
-    if (pendingPull !== sequenceOf(outgoing) + 1) return
     this.#reading.add(outgoing)
     reader.read(outgoing.next ?? reader.start, (read) => {
       this.#reading.delete(outgoing)
