@@ -1,4 +1,5 @@
 import type { Key } from '../../common/base/ids.js'
+import { InFlightMap } from '../../common/base/in-flight-map.js'
 import { contains } from '../../common/base/span.js'
 import { requestKeys } from '../../common/protocol/operations.js'
 import type { WriteOrder } from '../../common/protocol/write.js'
@@ -28,7 +29,7 @@ const EMPTY_BODY: CallBody = { kind: 'write', origin: null, conditions: [], writ
  * earlier writes have ended, and later writes wait for its end.
  */
 export class CallOrder {
-  readonly #newestWriteByKey = new Map<Key, WritePosition>()
+  readonly #newestWriteByKey = new InFlightMap<Key, WritePosition>()
   /** Writes that ended with an unknown outcome, and that later writes must still list. */
   readonly #abandoned = new Set<Call>()
   #sendCount = 0
@@ -188,7 +189,12 @@ export class CallOrder {
     if (body.kind === 'get') return this.#writesTo(body.keys)
     // Later pages of a scan are read at the version of the first.
     if (body.at !== null && body.at !== undefined) return []
-    return distinct([...this.#newestWriteByKey.values()].filter(({ key }) => contains(body, key)).map(latestOpenWrite))
+    return distinct(
+      this.#newestWriteByKey
+        .values()
+        .filter(({ key }) => contains(body, key))
+        .map(latestOpenWrite),
+    )
   }
 
   #writesTo(keys: readonly Key[]): readonly Call[] {

@@ -3,6 +3,7 @@ import { parseDuration } from '../../common/base/duration.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { SessionId, Version } from '../../common/base/ids.js'
 import { NO_VERSION } from '../../common/base/ids.js'
+import { InFlightMap } from '../../common/base/in-flight-map.js'
 import type { Limits } from '../../common/base/limits.js'
 import { afterPendingInput } from '../../common/base/pending-input.js'
 import type { Clock } from '../../common/base/ports.js'
@@ -44,7 +45,7 @@ export interface CallTrackerDeps extends CallOwner {
  */
 export class CallTracker {
   readonly #deps: CallTrackerDeps
-  readonly #open = new Set<Call>()
+  readonly #open = new InFlightMap<Call, Call>()
   readonly #sequences = new SequenceAllocator()
   readonly #admission: Admission<Call>
   readonly order = new CallOrder()
@@ -179,7 +180,7 @@ export class CallTracker {
   }
 
   onHello(answer: Extract<CallResult, { kind: 'hello' }>): void {
-    for (const call of [...this.#open]) if (call.body.kind === 'hello') this.succeed(call, answer)
+    for (const call of this.#open.values()) if (call.body.kind === 'hello') this.succeed(call, answer)
   }
 
   close(): void {
@@ -188,7 +189,7 @@ export class CallTracker {
   }
 
   failAll(error: HoldfastError, matches: (call: Call) => boolean = () => true): void {
-    for (const call of [...this.#open]) if (matches(call)) this.fail(call, error)
+    for (const call of this.#open.values()) if (matches(call)) this.fail(call, error)
   }
 
   #checkStart(timeoutMs: number, signal: AbortSignal | undefined): HoldfastError | null {
@@ -219,7 +220,7 @@ export class CallTracker {
       { deadlineAtMs, bytes: body.kind === 'hello' ? 0 : requestBytes(body) },
       completion,
     )
-    this.#open.add(call)
+    this.#open.set(call, call)
     return call
   }
 

@@ -1,5 +1,6 @@
 import { HoldfastError } from '../../common/base/errors.js'
 import type { ClusterId, NodeId } from '../../common/base/ids.js'
+import { InFlightMap } from '../../common/base/in-flight-map.js'
 import type { Limits } from '../../common/base/limits.js'
 import type { Clock, Logger, Random } from '../../common/base/ports.js'
 import { type HashedTimerWheel, WheelTimer } from '../../common/base/timer-wheel.js'
@@ -64,7 +65,7 @@ export class NodeLink extends WheelTimer implements CallLink {
   /** Incremented for every connection, so that events of an abandoned one are ignored. */
   #connectionId = 0
   #queued: Call[] = []
-  readonly #inFlight = new Map<number, Attempt>()
+  readonly #inFlight = new InFlightMap<number, Attempt>()
   /** How many of the queued and in-flight requests are long polls. */
   #queuedPolls = 0
   #inFlightPolls = 0
@@ -316,7 +317,7 @@ export class NodeLink extends WheelTimer implements CallLink {
     const pauseMs = Math.min(RECONNECT_MS_MAX, RECONNECT_MS_MIN * 2 ** Math.min(this.#failures++, 10))
     this.#retryAtMs = this.#closedAtMs + pauseMs * (0.5 + random.next() / 2)
     wheel.disarm(this)
-    const lost = [...this.#inFlight.values()]
+    const lost = this.#inFlight.values()
     this.#inFlight.clear()
     this.#inFlightPolls = 0
     this.#cancelled = []
@@ -343,7 +344,7 @@ export class NodeLink extends WheelTimer implements CallLink {
   #becomeSilent(): void {
     if (this.#silent) return
     this.#silent = true
-    this.#owner.onSilent(this, { inFlight: [...this.#inFlight.values()], unsent: this.#takeQueued() })
+    this.#owner.onSilent(this, { inFlight: this.#inFlight.values(), unsent: this.#takeQueued() })
   }
 
   #takeQueued(): Call[] {
