@@ -44,8 +44,6 @@ it.each(Object.entries(readers))(
     await modest()
     expect(finished).toBeLessThan(READS / 2)
     await Promise.all(reads)
-    // On an overloaded machine, a few reads may be retried. The simulator's overload test checks the exact count.
-    const repeated = (await executedGets()) - before - (READS + 1)
-    expect(repeated).toSatisfy((count: number) => count >= 0 && count <= READS / 10)
+    expect((await executedGets()) - before).toBe(READS + 1)
   },
 )

@@ -34,16 +34,18 @@ export function encodeReplies(
   replies: readonly Reply[],
   rejectRead: (bytes: number) => ReplyError | null = () => null,
 ): Buffer[] {
-  return encodeFrames(replies, (writer, reply) => {
-    const before = writer.length
+  // Decide before encoding, because `encodeFrames` writes a reply twice if it has to move to the next frame.
+  const decided = replies.map((reply): Reply => {
     const bytes = resultBytes(reply)
-    let error = bytes > 0 ? rejectRead(bytes) : null
-    if (error === null) {
-      writeReply(writer, reply)
-      if (writer.length - before <= REPLY_BYTES_MAX) return
-      error = tooLarge(writer.length - before)
-      writer.rewind(before)
-    }
+    const error = bytes > 0 ? rejectRead(bytes) : null
+    return error === null ? reply : { id: reply.id, version: reply.version, kind: 'error', error }
+  })
+  return encodeFrames(decided, (writer, reply) => {
+    const before = writer.length
+    writeReply(writer, reply)
+    if (writer.length - before <= REPLY_BYTES_MAX) return
+    const error = tooLarge(writer.length - before)
+    writer.rewind(before)
     writeReply(writer, { id: reply.id, version: reply.version, kind: 'error', error })
   })
 }

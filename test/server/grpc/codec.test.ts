@@ -362,6 +362,16 @@ describe('frames', () => {
       if (i !== 2) expect(frame.length).toBeLessThanOrEqual(limits.frameBytesMax)
   })
 
+  test('a result that moves to the next frame is charged to its client only once', () => {
+    const replies = [1, 2, 3].map((id) => rows(id, 1_000_000))
+    let charges = 0
+    const frames = encodeReplies(replies, () => {
+      charges++
+      return null
+    })
+    expect([frames.length, charges]).toEqual([3, 3])
+  })
+
   test('a result larger than any message becomes TOO_LARGE', () => {
     const frames = encodeReplies([rows(1, 10), rows(2, 6_000_000)])
     const replies = frames.flatMap((frame) => decodeServerFrame(frame).replies)

@@ -15,7 +15,8 @@ export function encode(write: (writer: Writer) => void): Buffer {
 
 /**
  * Encodes items into frames of at most limits.frameBytesMax; a larger item gets a frame of its own. Every frame begins
- * with `header`. `write` may replace an item by rewinding to the position where it began.
+ * with `header`. `write` may replace an item by rewinding to the position where it began. It can be called twice for
+ * one item, so it must have no other effects.
  */
 export function encodeFrames<Item>(
   items: readonly Item[],
