@@ -5,7 +5,8 @@ import { META_RANGE, NO_VERSION } from '../../../common/base/ids.js'
 import type { IdCounters } from '../../../common/base/recovery.js'
 import { maxVersion, nextVersion, versionAt } from '../../../common/base/version.js'
 import { counterKey, encodeMeta } from '../../kv/meta.js'
-import type { Command, RangeMetadata } from '../../kv/types.js'
+import { partWithin } from '../../kv/transactions/table.js'
+import type { Command, OpenTransaction, RangeMetadata } from '../../kv/types.js'
 import type { Entry } from '../../raft/types.js'
 import type { Checkpoint, WalItem } from '../../storage/types.js'
 import { EMPTY_RAFT_STATE, initialBookkeeping, LOG_START } from '../factory.js'
@@ -19,6 +20,14 @@ export interface ReplacementRange {
   readonly span: Span
 }
 
+interface ForceQuorumRequest {
+  readonly source: Replica | null
+  readonly replacements: readonly ReplacementRange[]
+  /** The result of `readInheritedTransactions`. */
+  readonly inherited: readonly OpenTransaction[]
+  readonly next: IdCounters
+}
+
 /**
  * The last step of a loss-of-quorum recovery. Replaces `source`, a surviving replica of a range without a quorum, with
  * new ranges over the same stored records. Each has a single voter, on this node. If no replica survived, `source` is
@@ -29,11 +38,7 @@ export interface ReplacementRange {
  */
 export function forceQuorum(
   deps: RecoveryDeps,
-  {
-    source,
-    replacements,
-    next,
-  }: { source: Replica | null; replacements: readonly ReplacementRange[]; next: IdCounters },
+  { source, replacements, inherited, next }: ForceQuorumRequest,
   done: () => void,
 ): void {
   const { writer, state, factory, logger } = deps
@@ -41,7 +46,7 @@ export function forceQuorum(
     source?.checkpoint().storages ?? replacements.map(({ span }) => ({ span, storage: writer.allocateStorage() }))
   const created = replacements.map((replacement) => {
     const initial = bookkeepingOf(deps, { source, replacement, next })
-    const reopens = reopenCommands(source, initial)
+    const reopens = reopenCommands(inherited, initial)
     // The pointers come first, so that the range serves nothing until it has applied these commands.
     const bookkeeping = {
       ...initial,
@@ -110,9 +115,9 @@ function bookkeepingOf(
 }
 
 /** Carries the source's locks and commit records over. They are in its change log, which the new range does not inherit. */
-function reopenCommands(source: Replica | null, { clock, descriptor }: RangeMetadata) {
-  const inherited = source?.machine.transactions.within(descriptor.span).all ?? []
-  return inherited.map((open, at) => ({ kind: 'reopen', version: (clock + 1 + at) as Version, open }) as const)
+function reopenCommands(inherited: readonly OpenTransaction[], { clock, descriptor }: RangeMetadata) {
+  const own = inherited.flatMap((open) => partWithin(open, descriptor.span) ?? [])
+  return own.map((open, at) => ({ kind: 'reopen', version: (clock + 1 + at) as Version, open }) as const)
 }
 
 /** The first command of a recovered meta range. It raises the id counters past any allocations that were lost. */

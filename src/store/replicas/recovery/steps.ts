@@ -7,6 +7,7 @@ import { compareLogPositions } from '../../../common/range/recovery/quorum.js'
 import type { Replica } from '../replica.js'
 import type { RecoveryDeps } from './deps.js'
 import { forceQuorum, type ReplacementRange } from './force-quorum.js'
+import { readInheritedTransactions } from './inherited-transactions.js'
 import { highestIds, replayLimitOf } from './inventory.js'
 
 const IDS_WAIT_MS = 3_000
@@ -29,19 +30,27 @@ export function runRecoverySteps(
     if (--pending === 0) done()
   }
   const created: Span[] = []
+  const sourceOf = ({ source }: RecoveryStep) => (source === null ? null : findIfUnchanged(deps, source))
   const run = (step: RecoveryStep, replacements: readonly ReplacementRange[] | null): void => {
-    const source = step.source === null ? null : findIfUnchanged(deps, step.source)
+    const source = sourceOf(step)
     if (source === undefined || replacements === null) return finishOne()
     if (step.kind === 'replay') {
       replay(deps, source!, step.source)
       return finishOne()
     }
-    for (const replacement of replacements) {
-      if (created.some((span) => overlaps(span, replacement.span)) || !canReplace(deps, { source, replacement, next }))
-        return finishOne()
-      created.push(replacement.span)
-    }
-    forceQuorum(deps, { source, replacements, next }, finishOne)
+    readInheritedTransactions(deps, source, (inherited) => {
+      if (inherited === null || sourceOf(step) !== source) return finishOne()
+      for (const replacement of replacements) {
+        if (
+          created.some((span) => overlaps(span, replacement.span)) ||
+          !canReplace(deps, { source, replacement, next })
+        )
+          return finishOne()
+        created.push(replacement.span)
+      }
+      forceQuorum(deps, { source, replacements, inherited, next }, finishOne)
+      deps.wake()
+    })
   }
   // Write checkpoints first. Otherwise, if a surviving replica has just split, a restart would restore it with its old
   // span, which overlaps its child's.
