@@ -2,7 +2,7 @@ import { hostname } from 'node:os'
 import { type BundleOptions, bundleApp } from '../../src/app/deploy/bundle.js'
 import { deploy } from '../../src/app/deploy/operations.js'
 import { readSpec } from '../../src/app/deploy/spec.js'
-import type { Activated, ActivateOptions, DeployContext } from '../../src/app/deploy/types.js'
+import type { Activated, DeployContext, DeployOptions } from '../../src/app/deploy/types.js'
 import { requirePermission } from '../../src/app/security.js'
 import { realClock } from '../../src/client/real-ports.js'
 import { ANYBODY } from '../../src/common/access/principal.js'
@@ -38,7 +38,7 @@ export function withDeployment<T>(
 export async function deployFile(
   deployment: DeployContext,
   file: string,
-  options: BundleOptions & ActivateOptions,
+  options: BundleOptions & DeployOptions,
 ): Promise<Activated> {
   const { warnings, ...bundle } = await bundleApp(file, options)
   const { user } = await deployment.db.auth.whoAmI()

@@ -1,12 +1,12 @@
 import { type Command, Option } from 'commander'
 import { type BundleOptions, expectAppFile } from '../../src/app/deploy/bundle.js'
 import { rollback } from '../../src/app/deploy/operations.js'
-import type { ActivateOptions } from '../../src/app/deploy/types.js'
+import type { ActivateOptions, DeployOptions } from '../../src/app/deploy/types.js'
 import { deployFile, printActivation, withDeployment } from '../admin/deployments.js'
 import { clusterCommand } from '../command.js'
 import type { Context } from '../context.js'
 import { appArgument, appName, externalOption } from '../input/apps.js'
-import { type ClusterOptions, commaList, integer } from '../input/arguments.js'
+import { type ClusterOptions, commaList, duration, integer } from '../input/arguments.js'
 
 const dropOption = () =>
   new Option(
@@ -28,7 +28,12 @@ stored data, the previous one keeps serving. The command returns once old code t
     .addOption(externalOption())
     .addOption(dropOption())
     .option('--raise-version', 'allow higher entity versions, which rules out a rollback to earlier releases')
-    .action(async (file: string, options: ClusterOptions & BundleOptions & ActivateOptions & { app: string }) => {
+    .option(
+      '--migrate-timeout <duration>',
+      "time limit of the app's migrate hook (default: 1m, or a longer --timeout)",
+      duration(),
+    )
+    .action(async (file: string, options: ClusterOptions & BundleOptions & DeployOptions & { app: string }) => {
       const { app } = options
       await expectAppFile(file)
       await withDeployment(context, options, { app, permission: 'deploy', mayBeNew: true }, async (deployment) =>

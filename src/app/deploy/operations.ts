@@ -14,9 +14,9 @@ import { readRegistry } from '../host/routing/registry.js'
 import { incompatibilities, schemaVersionsAfter } from './compatibility.js'
 import type { Manifest } from './manifest.js'
 import { codeRows, collectGarbage, eraseRelease, noSuchRelease, readManifests, releasesToKeep } from './releases.js'
-import type { AppSpec, EnvValue, ManifestRow, ReleaseRow } from './rows.js'
-import { readSpec, updateSpec } from './spec.js'
-import type { Activated, ActivateOptions, Bundle, DeployContext } from './types.js'
+import { type AppSpec, DEPLOY_HEARTBEAT_MS, type EnvValue, type ManifestRow, type ReleaseRow } from './rows.js'
+import { readSpec, tryBatch, updateSpec } from './spec.js'
+import type { Activated, ActivateOptions, Bundle, DeployContext, DeployOptions } from './types.js'
 import { expectRunner, poll, readAppRunners, waitForRollout } from './waiting.js'
 
 const MiB = 1024 * 1024
@@ -30,18 +30,15 @@ const ENV_BYTES_MAX = 64 * 1024
  * @throws HoldfastError `TOO_LARGE`; `INVALID_ARGUMENT` if the release does not load or is incompatible;
  * `CONDITION_FAILED` if another deploy has started since; `UNAVAILABLE` if there is no runner or the hosts do not start.
  */
-export async function deploy(
-  context: DeployContext,
-  bundle: Bundle,
-  options: ActivateOptions = {},
-): Promise<Activated> {
+export async function deploy(context: DeployContext, bundle: Bundle, options: DeployOptions = {}): Promise<Activated> {
   const release = await reserve(context, bundle)
   let manifest: Manifest
   let spec: AppSpec
   try {
     await upload(context, release, bundle.code)
+    await sendHeartbeat(context, release)
     await updateSpec(context, (current) => ({ ...expectReserved(context, current, release), candidate: release }))
-    manifest = await waitForManifest(context, release)
+    manifest = await waitForManifest({ ...context, timeoutMs: options.migrateTimeout ?? context.timeoutMs }, release)
     spec = await activate(context, { release, manifest }, options, (current) =>
       expectReserved(context, current, release),
     )
@@ -139,9 +136,21 @@ async function upload(context: DeployContext, release: number, code: Uint8Array)
   }
 }
 
+/** Tells the runners that this deploy has not been killed. It never recreates an erased release. */
+async function sendHeartbeat({ db, app }: DeployContext, release: number): Promise<void> {
+  const key = deployKeys.release(app, release)
+  const entry = await db.getEntry<ReleaseRow>(key)
+  if (entry !== undefined) await tryBatch(db, [{ put: key, value: entry.value, ifVersion: entry.version }])
+}
+
 async function waitForManifest(context: DeployContext, release: number): Promise<Manifest> {
-  const { db, app } = context
+  const { db, app, clock } = context
+  let heartbeatMs = clock.monotonicMs()
   const row = await poll(context, async () => {
+    if (clock.monotonicMs() - heartbeatMs >= DEPLOY_HEARTBEAT_MS) {
+      heartbeatMs = clock.monotonicMs()
+      await sendHeartbeat(context, release)
+    }
     const found = await db.get<ManifestRow>(deployKeys.manifest(app, release))
     expectReserved(context, await readSpec(context), release)
     return found
@@ -149,7 +158,7 @@ async function waitForManifest(context: DeployContext, release: number): Promise
   if (row === undefined) {
     await expectRunner(context)
     const advice =
-      "if its migrate hook needs more time, deploy with a longer --timeout; otherwise check the runners' logs"
+      "if its migrate hook needs more time, deploy with a longer --migrate-timeout; otherwise check the runners' logs"
     throw new HoldfastError('UNAVAILABLE', `no runner has loaded release ${release} of ${app} in time; ${advice}`)
   }
   if ('manifest' in row) return row.manifest

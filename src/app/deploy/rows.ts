@@ -44,6 +44,11 @@ export interface AppSpec {
   readonly isStopped: boolean
 }
 
+/** While a deployer waits for a manifest, it rewrites its `ReleaseRow` this often. The row's version is its heartbeat. */
+export const DEPLOY_HEARTBEAT_MS = 5_000
+/** Runners give up a candidate whose last heartbeat is older than this. */
+export const DEPLOY_EXPIRY_MS = 30_000
+
 /** Describes an immutable bundle. It is written before the bundle's parts, and deleted after them. */
 export interface ReleaseRow {
   /** The SHA-256 of the bundle, in hex. */

@@ -30,6 +30,15 @@ export interface ActivateOptions {
   readonly raiseVersion?: boolean | undefined
 }
 
+export interface DeployOptions extends ActivateOptions {
+  /**
+   * How many milliseconds a runner may take to load the release and run its `migrate` hook.
+   *
+   * @defaultValue the context's `timeoutMs`
+   */
+  readonly migrateTimeout?: number | undefined
+}
+
 /** The result of a deploy or rollback. */
 export interface Activated {
   readonly release: number

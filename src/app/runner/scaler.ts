@@ -17,23 +17,18 @@ import {
   verdictOnWork,
 } from './demand.js'
 import { DueTracker } from './due-tracker.js'
-import type { Membership } from './membership.js'
+import { Inspector, type InspectorServices } from './inspector.js'
 import { observeHosts, planHosts, type RunnerViews, reportOn, stopHosts } from './plan.js'
-import type { RunnerPorts } from './ports.js'
 import { choosePreemption, preemptibleHosts } from './preemption.js'
 import type { AppDemand } from './types.js'
 
 const RESTORED_POLL_MS = 5_000
-const LOAD_ERROR_LENGTH_MAX = 8_000
 
 /** What a scaler uses of its runner. */
-export interface ScalerServices {
-  readonly ports: RunnerPorts
-  readonly membership: Membership
+export interface ScalerServices extends InspectorServices {
   /** Returns the plans of all apps that the runner follows. */
   plans(): Map<string, Plan>
   runnerViews(app: string): RunnerViews
-  onError(error: unknown): void
 }
 
 /**
@@ -46,14 +41,13 @@ export class Scaler {
   readonly #services: ScalerServices
   readonly #state: AppState
   readonly #dueTracker: DueTracker
+  readonly #inspector: Inspector
   #autoscaler = new Autoscaler()
   #situation: Situation | null = null
   /** The version of the last plan that this scaler has written or accounted for. */
   #planVersion = -1
   /** A restore happens only before a cluster starts, so this is not read again once it is false. */
   #isRestored = true
-  #inspected: number | null = null
-  #isInspecting = false
   /** Until this cluster time, only a change of the app's rows can change the plan. */
   #quietUntilMs = 0
 
@@ -61,6 +55,7 @@ export class Scaler {
     this.#services = services
     this.#state = state
     this.#dueTracker = new DueTracker(state.db, state.app)
+    this.#inspector = new Inspector(services, state)
   }
 
   get demand(): AppDemand {
@@ -99,10 +94,10 @@ export class Scaler {
     this.#isRestored &&= (await db.get(keys.restored(app))) !== undefined
     const manifests = await this.#state.manifests(spec)
     if (!membership.isScalerOf(app)) return
-    this.#maybeInspect(spec).catch(onError)
+    if (!this.#isRestored) this.#inspector.step(spec).catch(onError)
     const { next, quietUntilMs } = this.#decide(spec, plan, manifests)
     if (JSON.stringify(next) !== JSON.stringify(plan)) await this.#write(next, versions)
-    else if (plan.hosts.length === 0 && !this.#isInspecting) this.#quietUntilMs = quietUntilMs
+    else if (plan.hosts.length === 0 && !this.#inspector.isBusy) this.#quietUntilMs = quietUntilMs
   }
 
   #decide(spec: AppSpec, stored: Plan, manifests: Manifests): { next: Plan; quietUntilMs: number } {
@@ -186,33 +181,5 @@ export class Scaler {
     if (version === null) return this.#state.refresh()
     this.#planVersion = version
     this.#state.apply({ key, value: plan, version })
-  }
-
-  async #maybeInspect(spec: AppSpec): Promise<void> {
-    const { candidate } = spec
-    if (candidate === null || candidate === this.#inspected || this.#isInspecting || this.#isRestored) return
-    this.#isInspecting = true
-    try {
-      await this.#writeManifest(spec, candidate)
-      this.#inspected = candidate
-    } finally {
-      this.#isInspecting = false
-    }
-  }
-
-  async #writeManifest(spec: AppSpec, release: number): Promise<void> {
-    const { db, app } = this.#state
-    const key = deployKeys.manifest(app, release)
-    if ((await db.get(key)) !== undefined) return
-    const { source, version } = await this.#state.source(spec, release)
-    const row = await this.#services.ports.processes.inspect(source, () => this.#state.spec?.candidate === release)
-    const { membership } = this.#services
-    const where = membership.runnersOf(app).length > 1 ? `on the runner ${membership.name}, ` : ''
-    const value = 'error' in row ? { error: where + row.error.slice(0, LOAD_ERROR_LENGTH_MAX).toWellFormed() } : row
-    // The check keeps a manifest from outliving a release that has been erased meanwhile.
-    await tryBatch(db, [
-      { check: deployKeys.release(app, release), ifVersion: version },
-      { put: key, value, ifAbsent: true },
-    ])
   }
 }

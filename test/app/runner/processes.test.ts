@@ -81,6 +81,11 @@ it.each([
   expect(await setUp({}, 512).processes.inspect(source)).toEqual({ error: expect.stringContaining(message) })
 })
 
+it('warns of a migrate function that is exported, but not passed to defineApp', async () => {
+  const result = await setUp().processes.inspect(await sourceOf(`${APP}export async function migrate() {}`))
+  expect(result).toMatchObject({ manifest: { warnings: [expect.stringContaining('defineApp({ migrate })')] } })
+})
+
 it('lets a migration outlast the load timeout, and ends it with its deploy', async () => {
   const source = await sourceOf(`${APP}import { defineApp } from 'holdfast/app'
     export default defineApp({ migrate: () => new Promise(() => {}) })`)

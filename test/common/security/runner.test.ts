@@ -69,7 +69,7 @@ it("a deployed app migrates and uses tables, transactions, TTLs and locks with t
   cpSync(fixture.certs('host-app'), join(appCerts, 'app'), { recursive: true })
   const deploy = async (options = {}) => {
     await writeFile(join(appCerts, 'app.ts'), tablesSource(options))
-    return fixture.cli('user-ci', `deploy ${appCerts}/app.ts --app app`)
+    return fixture.cli('user-ci', `deploy ${appCerts}/app.ts --app app --migrate-timeout 1h`)
   }
   expect((await deploy()).err).toMatch(/not activated.*its migrate hook failed.*the user app /s)
 

@@ -27,6 +27,8 @@ export interface Runtime {
 /** Stands for the code in a bundle. */
 export interface Program {
   readonly settings: ScalingSettings
+  /** How long its `migrate` hook takes, if it has one. */
+  readonly migrateMs?: number
   load(runtime: Runtime): object[]
 }
 
@@ -56,6 +58,7 @@ export class Machine implements Processes {
   readonly children = new Set<Child>()
   /** The virtual times at which hosts were started. */
   readonly starts: number[] = []
+  readonly migrations = { started: 0, running: 0 }
   /** Called before each use of the store by the runner. See `intercept`. */
   beforeCall: Parameters<typeof intercept>[1] = () => {}
   readonly world: MachineWorld
@@ -79,13 +82,24 @@ export class Machine implements Processes {
     )
   }
 
-  async inspect(source: ReleaseSource): Promise<ManifestRow> {
-    const { load, settings } = await this.world.programOf(source)
+  async inspect(source: ReleaseSource, isWanted: () => boolean): Promise<ManifestRow> {
+    const { load, settings, migrateMs } = await this.world.programOf(source)
     try {
+      if (migrateMs !== undefined) await this.#migrate(migrateMs, isWanted)
       return { manifest: manifestOf(load({ ...source, sleep: async () => {} }), settings) }
     } catch (error) {
       return { error: messageOf(error) }
     }
+  }
+
+  async #migrate(durationMs: number, isWanted: () => boolean): Promise<void> {
+    this.migrations.started++
+    this.migrations.running++
+    let leftMs = durationMs
+    for (; leftMs > 0 && isWanted(); leftMs -= 1_000)
+      await new Promise<void>((resolve) => this.process.clock.setTimer(1_000, resolve))
+    this.migrations.running--
+    if (leftMs > 0) throw new Error('its migrate hook was interrupted')
   }
 
   start(launch: HostLaunch, events: ProcessEvents): HostProcess {

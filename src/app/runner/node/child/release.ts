@@ -41,6 +41,8 @@ export async function inspectRelease(file: string, onMigrating: () => void): Pro
   const warnings = [...defined]
     .filter((id) => !exported.has(id))
     .map((id) => `the task ${id} is defined but not exported, so this release will not run it`)
+  if (migrate === undefined && typeof module.migrate === 'function' && !isRunnable(module.migrate))
+    warnings.push('the exported function migrate was not run; to run it, add export default defineApp({ migrate })')
   const manifest = manifestOf([module], settings, warnings, availableParallelism())
   if (migrate !== undefined) {
     onMigrating()

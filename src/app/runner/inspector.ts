@@ -1,0 +1,108 @@
+import { deployKeys } from '../../common/base/app-keys.js'
+import type { Version } from '../../common/base/ids.js'
+import { versionMs } from '../../common/base/version.js'
+import { type AppSpec, DEPLOY_EXPIRY_MS, DEPLOY_HEARTBEAT_MS, type ManifestRow } from '../deploy/rows.js'
+import { tryBatch } from '../deploy/spec.js'
+import { coalesced, every } from '../host/timing.js'
+import type { AppState } from './app-state.js'
+import type { Membership } from './membership.js'
+import type { RunnerPorts } from './ports.js'
+
+const ERROR_LENGTH_MAX = 8_000
+const EXPIRED = { error: `the deploy sent no heartbeat for ${DEPLOY_EXPIRY_MS / 1_000} s` }
+
+/** What an inspector uses of its runner. */
+export interface InspectorServices {
+  readonly ports: RunnerPorts
+  readonly membership: Membership
+  onError(error: unknown): void
+}
+
+/**
+ * Loads the candidate release of one app, runs its `migrate` hook, and writes its manifest. The hook changes data, so
+ * it runs only while its deployer is alive and this runner is the app's scaler.
+ */
+export class Inspector {
+  readonly #services: InspectorServices
+  readonly #state: AppState
+  #inspected: number | null = null
+  #isBusy = false
+
+  constructor(services: InspectorServices, state: AppState) {
+    this.#services = services
+    this.#state = state
+  }
+
+  get isBusy(): boolean {
+    return this.#isBusy
+  }
+
+  /** Inspects the spec's candidate, unless that is done or under way. A later call repeats an interrupted inspection. */
+  async step(spec: AppSpec): Promise<void> {
+    const { candidate } = spec
+    if (candidate === null || candidate === this.#inspected || this.#isBusy) return
+    this.#isBusy = true
+    try {
+      if (await this.#hasManifest(candidate)) this.#inspected = candidate
+      else await this.#inspect(spec, candidate)
+    } finally {
+      this.#isBusy = false
+    }
+  }
+
+  async #inspect(spec: AppSpec, release: number): Promise<void> {
+    const { ports, membership, onError } = this.#services
+    const { source, version } = await this.#state.source(spec, release)
+    let heartbeat = version
+    let isInterrupted = false
+    const hasExpired = () => membership.nowMs() - versionMs(heartbeat as Version) > DEPLOY_EXPIRY_MS
+    const isWanted = () => {
+      isInterrupted ||= this.#state.spec?.candidate !== release || !membership.isScalerOf(source.app) || hasExpired()
+      return !isInterrupted
+    }
+    const refresh = coalesced(async () => {
+      heartbeat = (await this.#readHeartbeat(release)) ?? heartbeat
+    })
+    if (isWanted()) {
+      const stop = every(ports.clock, DEPLOY_HEARTBEAT_MS, () => void refresh().catch(onError))
+      const row = await ports.processes.inspect(source, isWanted).finally(stop)
+      if (!isInterrupted) return this.#write(release, row)
+    }
+    // If this runner has merely missed the later heartbeats, the write fails and the deploy goes on.
+    if (hasExpired()) await this.#tryWrite(EXPIRED, { release, heartbeat })
+  }
+
+  async #write(release: number, row: ManifestRow): Promise<void> {
+    const { membership } = this.#services
+    const where = membership.runnersOf(this.#state.app).length > 1 ? `on the runner ${membership.name}, ` : ''
+    const value = 'error' in row ? { error: where + row.error.slice(0, ERROR_LENGTH_MAX).toWellFormed() } : row
+    do {
+      const heartbeat = await this.#readHeartbeat(release)
+      if (heartbeat === undefined || (await this.#tryWrite(value, { release, heartbeat }))) return
+    } while (!(await this.#hasManifest(release)))
+  }
+
+  async #tryWrite(
+    value: ManifestRow,
+    { release, heartbeat }: { release: number; heartbeat: number },
+  ): Promise<boolean> {
+    const { db, app } = this.#state
+    // The check keeps a manifest from outliving a release that has been erased meanwhile.
+    const version = await tryBatch(db, [
+      { check: deployKeys.release(app, release), ifVersion: heartbeat },
+      { put: deployKeys.manifest(app, release), value, ifAbsent: true },
+    ])
+    return version !== null
+  }
+
+  /** Returns the version of the release's row, or undefined if the release has been erased. */
+  async #readHeartbeat(release: number): Promise<number | undefined> {
+    const { db, app } = this.#state
+    return (await db.getEntry(deployKeys.release(app, release)))?.version
+  }
+
+  async #hasManifest(release: number): Promise<boolean> {
+    const { db, app } = this.#state
+    return (await db.get(deployKeys.manifest(app, release))) !== undefined
+  }
+}
