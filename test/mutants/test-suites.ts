@@ -21,6 +21,7 @@ export const scenarios: readonly Suite[] = [
   { file: 'test/sim/ranges/gc.test.ts' },
   { file: 'test/sim/disk-faults/cloned-disk.test.ts' },
   { file: 'test/sim/disk-faults/corrupt-or-full.test.ts' },
+  { file: 'test/sim/disk-faults/disk-reserve.test.ts' },
   { file: 'test/sim/disk-faults/divergence.test.ts' },
   { file: 'test/sim/replication/rolling-restart.test.ts' },
   { file: 'test/sim/fault-plans/single-faults.test.ts' },

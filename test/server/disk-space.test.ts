@@ -1,12 +1,12 @@
 import { execFileSync, spawnSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
-import { mkdirSync, statfsSync, writeFileSync } from 'node:fs'
+import { mkdirSync, rmSync, statfsSync, statSync, truncateSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, afterEach, beforeAll, expect, it } from 'vitest'
 import { type Holdfast, type HoldfastError, initCluster } from '../../src/client/index.js'
 import { limits } from '../../src/common/base/limits.js'
-import { runHoldfast } from '../cli/cli-process.js'
+import { CliProcess, runHoldfast } from '../cli/cli-process.js'
 import { isFullVolume } from '../support/volume.js'
 import { ServerFixture, type TestNode } from './support.js'
 
@@ -28,14 +28,26 @@ afterEach(async () => {
 
 const start = (node: TestNode) => node.start({ walSegmentBytes: limits.walSegmentBytes })
 
+/** A node that has its own file system, and was not started yet. */
+async function nodeWithDisk(sizeMiB: number): Promise<TestNode> {
+  const node = await fixture.node()
+  mkdirSync(node.directory)
+  execFileSync('mount', ['-t', 'tmpfs', '-o', `size=${sizeMiB}m,mode=700`, 'tmpfs', node.directory])
+  return node
+}
+
+/** Takes all free space except `leftBytes`, as another program could. Returns the function that frees it. */
+function fillDisk({ directory }: TestNode, leftBytes = 0): () => void {
+  const path = join(directory, '.filler')
+  expect(() => writeFileSync(path, Buffer.alloc(200 * 2 ** 20))).toThrow('ENOSPC')
+  truncateSync(path, statSync(path).size - leftBytes)
+  return () => rmSync(path)
+}
+
 /** Starts a cluster in which each node has its own file system of the given size. */
 async function startCluster(sizesMiB: readonly number[]): Promise<Holdfast> {
   const { nodes } = fixture
-  for (const size of sizesMiB) {
-    const { directory } = await fixture.node()
-    mkdirSync(directory)
-    execFileSync('mount', ['-t', 'tmpfs', '-o', `size=${size}m,mode=700`, 'tmpfs', directory])
-  }
+  for (const size of sizesMiB) await nodeWithDisk(size)
   for (const node of nodes) node.join = nodes.map(({ peer }) => peer)
   await Promise.all(nodes.map(start))
   await initCluster(nodes[0]!.client)
@@ -107,3 +119,53 @@ it.skipIf(!canMount)(
     expect(await db.get('kept')).toBe(1)
   },
 )
+
+/** Deletes 'deleted', and enough other keys that LevelDB's log needs a new block. */
+async function deleteMany(db: Holdfast): Promise<void> {
+  await Promise.all(Array.from({ length: 200 }, (_, index) => db.delete(`absent ${index}`)))
+  await db.delete('deleted')
+}
+
+it.skipIf(!canMount).each(['stop()', 'stop() during a compaction', 'SIGTERM'])(
+  'a node without any free space stops on %s, and restarts with all acknowledged writes',
+  async (how) => {
+    const node = await nodeWithDisk(150)
+    const argv = ['start', '--data-dir', node.directory, '--listen', node.client, '--peer-listen', node.peer]
+    const cli = how === 'SIGTERM' ? new CliProcess(argv) : null
+    fixture.onCleanup(async () => cli?.stop('SIGKILL'))
+    await (cli?.until(/init/) ?? start(node))
+    await fixture.init(node)
+    const db = await fixture.connect([node])
+    await Promise.all([db.put('kept', 1), db.put('deleted', 1)])
+    const free = fillDisk(node)
+    if (how.endsWith('compaction')) db.cluster.compact(1).catch(() => {})
+    await deleteMany(db)
+
+    if (cli === null) await node.stop()
+    else expect(await cli.stop('SIGTERM')).toBe(0)
+    free()
+    await start(node)
+    expect(await db.getMany(['kept', 'deleted'])).toEqual([1, undefined])
+  },
+)
+
+it.skipIf(!canMount)('a node whose WAL has no space stops, and fails to start until space is freed', async () => {
+  const node = await nodeWithDisk(50)
+  const options = { walSegmentBytes: 2 ** 20 }
+  await fixture.init(await node.start(options))
+  const db = await fixture.connect([node])
+  await db.put('kept', 1)
+  const free = fillDisk(node, 2 ** 19)
+  await expect(async () => {
+    for (;;) await db.delete('absent', { timeout: 5_000 })
+  }).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' })
+
+  await node.stop()
+  // The end of the last segment may still have room to record a start.
+  await expect(async () => {
+    for (let attempt = 0; attempt < 10; attempt++) await (await node.start(options)).stop()
+  }).rejects.toMatchObject({ code: 'DISK_FULL' })
+  free()
+  await node.start(options)
+  expect(await db.get('kept')).toBe(1)
+})

@@ -87,6 +87,7 @@ export const SLOW = [
   'test/sim/fault-plans/single-faults.test.ts',
   'test/testing/simulator/linearizability.test.ts',
   'test/sim/fault-plans/random-seeds.test.ts',
+  'test/sim/disk-faults/disk-reserve.test.ts',
   'test/sim/disk-faults/leveldb-safeguards.test.ts',
   'test/store/raft/quiescence/quiescence.test.ts',
   'test/store/storage/leveldb-files.test.ts',

@@ -15,6 +15,7 @@ import { Store } from '../../store/replicas/store.js'
 import type { NodeSite } from '../../store/replicas/store-options.js'
 import { replicaCodec } from '../../store/storage/codec/replica-codec.js'
 import type { DataDirectory } from '../../store/storage/data-directory.js'
+import { unlessWalBlocks } from '../../store/storage/disk-full.js'
 import { DiskMonitor, defaultReserveBytes } from '../../store/storage/disk-monitor.js'
 import type { Files } from '../../store/storage/files.js'
 import { incarnationHistoryOf, type NodeIdentity } from '../../store/storage/identity.js'
@@ -143,7 +144,11 @@ export async function openNode(options: OpenNodeOptions): Promise<OpenNode> {
     cluster,
     self,
     site,
-    disk: new DiskMonitor({ directory: options.dataDir, reserveBytes, wal }),
+    disk: new DiskMonitor({
+      directory: options.dataDir,
+      reserveBytes,
+      writtenBytes: () => wal.appendedBytes + db.writtenBytes,
+    }),
     security: options.security,
     softwareVersion: packageVersion(),
     incarnation,
@@ -171,7 +176,7 @@ export async function openNode(options: OpenNodeOptions): Promise<OpenNode> {
     await state.close()
   }
   try {
-    await new Promise<void>((resolve) => store.start(resolve))
+    await unlessWalBlocks(wal, new Promise<void>((resolve) => store.start(resolve)))
   } catch (error) {
     await closeComponents()
     throw error

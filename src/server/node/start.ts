@@ -151,7 +151,8 @@ export interface RunningNode {
   readonly closed: Promise<HoldfastError>
   /**
    * Shuts the node down: transfers its leaderships to other nodes, completes the requests in flight, flushes its state
-   * and closes all files and ports. A second call waits for the first.
+   * and closes all files and ports. A second call waits for the first. If the disk has no space for the flush, the next
+   * start replays the WAL instead.
    *
    * @param options - `drain: false` skips the leadership transfers, which are pointless if the whole cluster is
    * stopping.

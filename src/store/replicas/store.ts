@@ -43,6 +43,8 @@ export class Store {
   #isReadingInputs = false
   #serving = false
   #stopped = false
+  /** Whether `stop` has finished, so that the WAL and the state store may be closed. */
+  #isClosed = false
 
   constructor(options: StoreOptions) {
     this.#options = options
@@ -81,7 +83,9 @@ export class Store {
 
   /**
    * Rejects all waiting and new requests, syncs the state so that the next startup has little to replay, and calls
-   * `done`. Replicas do no more work after this call, so by then no WAL write is in flight and the WAL may be closed.
+   * `done`. The store does not use the WAL or the state store after that, so they may be closed.
+   *
+   * The sync is abandoned if it would have to wait for disk space. All acknowledged writes are in the WAL already.
    */
   stop(done: () => void): void {
     if (this.#stopped) return done()
@@ -91,9 +95,18 @@ export class Store {
     ticker.stop()
     for (const replica of replicas.values()) requests.rejectAll(replica, STOPPING)
     ids.rejectAll(STOPPING)
-    stateSync.close(done)
+    const finish = (): void => {
+      if (this.#isClosed) return
+      this.#isClosed = true
+      done()
+    }
+    stateSync.close(finish)
     writer.force()
     this.#wake()
+    const { wal, state, clock } = this.#options
+    // Deferring lets the next iteration send the rejections first.
+    wal.whenBlocked(() => clock.defer(finish))
+    state.whenFull(() => clock.defer(finish))
   }
 
   /**
@@ -250,6 +263,10 @@ export class Store {
    */
   #runIteration(): void {
     const { ticker, time, writer, outbox, stateSync } = this.#components
+    if (this.#isClosed) {
+      this.#rejectIncomingRequests()
+      return outbox.flushReplies()
+    }
     ticker.resume()
     if (this.#serving) time.read()
     this.#isReadingInputs = this.#serving

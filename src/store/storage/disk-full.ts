@@ -1,3 +1,5 @@
+import type { Wal } from './types.js'
+
 /**
  * Whether the error or its cause means that the disk is full. LevelDB reports the errno only as part of the message.
  */
@@ -6,4 +8,12 @@ export function isDiskFull(error: Error): boolean {
   if (code === 'ENOSPC' || code === 'EDQUOT') return true
   if (/No space left on device|Disk quota exceeded/.test(error.message)) return true
   return error.cause instanceof Error && isDiskFull(error.cause)
+}
+
+/** Waits for work that appends to the WAL, but rejects with ENOSPC instead of waiting for disk space. */
+export function unlessWalBlocks(wal: Pick<Wal, 'whenBlocked'>, work: Promise<void>): Promise<void> {
+  return new Promise((resolve, reject) => {
+    work.then(resolve, reject)
+    wal.whenBlocked(() => reject(Object.assign(new Error('no space for a new WAL segment'), { code: 'ENOSPC' })))
+  })
 }

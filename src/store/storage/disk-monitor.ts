@@ -1,10 +1,10 @@
 import { statfs } from 'node:fs/promises'
-import type { DiskUsage, Wal } from './types.js'
+import type { DiskUsage } from './types.js'
 
 const MiB = 2 ** 20
 /** The minimum covers the Raft log between two checkpoints, two memtables and the output of a compaction. */
 const RESERVE = { fraction: 0.05, bytesMin: 256 * MiB, bytesMax: 2_048 * MiB }
-const REFRESH = { afterMs: 1_000, afterWalBytes: 2 * MiB }
+const REFRESH = { afterMs: 1_000, afterBytes: 4 * MiB }
 
 /** The default reserve for a disk of this size. It is 0 if the file system does not report its size. */
 export function defaultReserveBytes(capacityBytes: number | null): number {
@@ -20,31 +20,32 @@ export function defaultReserveBytes(capacityBytes: number | null): number {
 export class DiskMonitor implements DiskUsage {
   readonly reserveBytes: number
   readonly #directory: string
-  readonly #wal: Pick<Wal, 'appendedBytes'>
+  /** Counts the writes to the WAL and to LevelDB. A snapshot bypasses the WAL. */
+  readonly #writtenBytes: () => number
   #freeBytes: number | null = null
   /** When the next measurement is due. Null while one is running. */
-  #due: { readonly atMs: number; readonly walBytes: number } | null = null
+  #due: { readonly atMs: number; readonly bytes: number } | null = null
 
-  constructor(deps: { directory: string; reserveBytes: number; wal: Pick<Wal, 'appendedBytes'> }) {
+  constructor(deps: { directory: string; reserveBytes: number; writtenBytes: () => number }) {
     this.reserveBytes = deps.reserveBytes
     this.#directory = deps.directory
-    this.#wal = deps.wal
+    this.#writtenBytes = deps.writtenBytes
     void this.#measure()
   }
 
   get freeBytes(): number | null {
     const due = this.#due
-    if (due !== null && (this.#wal.appendedBytes >= due.walBytes || performance.now() >= due.atMs)) void this.#measure()
+    if (due !== null && (this.#writtenBytes() >= due.bytes || performance.now() >= due.atMs)) void this.#measure()
     return this.#freeBytes
   }
 
   async #measure(): Promise<void> {
     this.#due = null
-    const walBytes = this.#wal.appendedBytes + REFRESH.afterWalBytes
+    const bytes = this.#writtenBytes() + REFRESH.afterBytes
     const stats = await statfs(this.#directory).catch(() => null)
     // Some network file systems report no size, or exabytes.
     const isPlausible = stats !== null && stats.blocks > 0 && Number.isSafeInteger(stats.bavail * stats.bsize)
     this.#freeBytes = isPlausible ? stats.bavail * stats.bsize : null
-    this.#due = { atMs: performance.now() + REFRESH.afterMs, walBytes }
+    this.#due = { atMs: performance.now() + REFRESH.afterMs, bytes }
   }
 }

@@ -3,6 +3,7 @@ import type { IncarnationId } from '../../common/base/ids.js'
 import type { Limits } from '../../common/base/limits.js'
 import type { Buggify, Clock, Fatal, Logger } from '../../common/base/ports.js'
 import type { DataDirectory } from './data-directory.js'
+import { unlessWalBlocks } from './disk-full.js'
 import type { Files } from './files.js'
 import {
   holdsOnlyCopy,
@@ -34,6 +35,8 @@ export interface MemberWalDeps {
   readonly logger: Logger
   readonly fatal: Fatal
   readonly buggify?: Buggify
+  /** Wait for disk space instead of failing with ENOSPC. The simulator has no supervisor that would retry a start. */
+  readonly waitsForSpace?: boolean
   /** Generates a random directory token, for use when the node has to discard its replicas. */
   newToken(): string
 }
@@ -56,7 +59,8 @@ export async function openMemberWal(deps: MemberWalDeps): Promise<{ wal: Wal; id
   const { wal, identity } = typeof opened === 'string' ? await discardAndRejoin(deps, opened) : { ...deps, wal: opened }
   try {
     const node = { ...wal.node, directoryToken: identity.token, incarnationCounter: nextIncarnationCounter(identity) }
-    await new Promise<void>((resolve) => wal.append([{ kind: 'node', ...node }], resolve))
+    const appended = new Promise<void>((resolve) => wal.append([{ kind: 'node', ...node }], resolve))
+    await (deps.waitsForSpace ? appended : unlessWalBlocks(wal, appended))
     const updated = withIncarnation(identity, { id: deps.incarnation, batch: wal.lastBatch })
     await writeIdentity(deps.files, updated)
     return { wal, identity: updated }

@@ -58,16 +58,20 @@ export interface StateDb {
    * already been persisted.
    *
    * An error that satisfies `isDiskFull` means that there is not enough space yet; the database stays open for reads.
-   * If the disk fills up while the database is closed, `done` is delayed until space is available.
+   * If the disk fills up while the database is closed, `done` is delayed until space is available. Each failed attempt
+   * calls `shouldWait`. If that returns false, `done` gets the error and the database stays closed.
    */
   reopen(
     extent: Omit<StateExtent, 'highestStorage'>,
     done: (error: Error | null, corruption: StateCorruption | null) => void,
+    shouldWait?: () => boolean,
   ): void
   /** After a read hit corruption within the bounds, finds the table responsible so that `reopen` can repair it. */
   findCorruptTable(bounds: { gte: Uint8Array; lt: Uint8Array }, done: (isFound: boolean) => void): void
   /** Called when the scrub finds a corrupt table. */
   onCorruptTable: () => void
+  /** Called when a seek took long to find nothing, perhaps because it had to skip many deleted rows. */
+  onSlowMiss?: (miss: SlowMiss) => void
   /** All key intervals in which records are known to be missing. */
   readonly gaps: readonly StateGap[]
   /** Durably records corruption. Later opens report it again, even if compactions have erased the evidence. */
@@ -78,9 +82,16 @@ export interface StateDb {
   close(): Promise<void>
 }
 
+export interface SlowMiss {
+  readonly key: Uint8Array
+  readonly durationMs: number
+}
+
 export interface CompactionRequest {
   /** Whether to compact everything, instead of only the parts with much garbage. */
   readonly isForced: boolean
+  /** If set, only the deleted rows next to this absent key are compacted, provided that they are many. */
+  readonly around?: Uint8Array | undefined
   /** Calls `start` once no delete is running, and holds deletes back until `end` is called (see `ReadBarrier`). */
   read(start: (end: () => void) => void): void
   /** Calls `StateDb.remove` when that is safe. */
@@ -300,6 +311,9 @@ export interface Wal {
   readonly appendedBytes: number
   /** Size of all segment files. */
   readonly diskBytes: number
+  /** Calls `action` once, when an append is found to be waiting for disk space, which may be immediately. */
+  whenBlocked(action: () => void): void
+  /** An append in progress never completes. As after a crash, it may or may not be on disk. */
   close(): Promise<void>
 }
 
@@ -592,6 +606,8 @@ export interface StateStore {
   readonly writeBufferBytes: number
   /** Whether the disk is full. Writes stay in the write buffer until space is available. */
   readonly isFull: boolean
+  /** Calls `action` once, as soon as `isFull` is true, which may be immediately. */
+  whenFull(action: () => void): void
   /** Calls `action` once, as soon as `isFull` is false, which may be immediately. */
   whenSpaceAvailable(action: () => void): void
   /**

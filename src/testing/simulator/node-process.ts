@@ -151,6 +151,7 @@ export class SimNodeProcess<Node extends NodeMachine> {
       dataDir: this.#node.endpoint,
       identity: found,
       hasPeers: peerIncarnations.hasKnownPeers,
+      waitsForSpace: true,
       moveAside: (names) => this.#moveAside(names),
       newToken: () => this.#random.id().toString(16),
       limits: this.#options.limits,

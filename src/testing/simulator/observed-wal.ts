@@ -71,6 +71,10 @@ export class ObservedWal implements Wal {
     return this.#wal.corruptIndexes(range)
   }
 
+  whenBlocked(action: () => void): void {
+    this.#wal.whenBlocked(action)
+  }
+
   whenSpaceAvailable(action: () => void): void {
     this.#wal.whenSpaceAvailable(action)
   }

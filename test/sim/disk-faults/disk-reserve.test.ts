@@ -1,4 +1,4 @@
-import { expect, it } from 'vitest'
+import { describe, expect, it } from 'vitest'
 import type { HoldfastError } from '../../../src/common/base/errors.js'
 import { BackupWorkload } from '../../../src/testing/simulator/workload/backups.js'
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
@@ -92,3 +92,86 @@ it('a node does not accept two snapshots at once if only one fits', () =>
       expect(cluster.node(1).disk.usage.freeBytes).toBeLessThan(RESERVE_BYTES)
     },
   ))
+
+it.each([1, 3])('a cluster of %i stops without any free space, and loses nothing', (nodes) =>
+  withPlacementFixture({ ranges: 1, nodes }, async ({ db, cluster }) => {
+    await Promise.all([db.put('kept', 1), db.put('deleted', 1)])
+    for (const { disk } of cluster.nodes) disk.isFull = true
+    await db.delete('deleted')
+    await Promise.all(cluster.nodes.map(({ store }) => new Promise<void>((resolve) => store!.stop(resolve))))
+    for (const { id, disk } of cluster.nodes) {
+      cluster.crash(id)
+      disk.isFull = false
+      cluster.restart(id)
+    }
+    expect(await db.getMany(['kept', 'deleted'])).toEqual([1, undefined])
+  }),
+)
+
+describe('a snapshot of a range of 400 kB', () => {
+  interface Scenario {
+    /** How many of the 40 rows node 1 has. With none, it needs a full snapshot. */
+    readonly rowsBefore?: number
+    readonly freeBytes: number
+    /** The leader's estimate of the range's size, if it is wrong. */
+    readonly estimate?: number
+    readonly isOutage?: boolean
+    readonly snapshotMsMax?: number
+  }
+
+  /** Makes node 1 miss rows, and then gives it `freeBytes`. Afterwards, checks that it catches up on a larger disk. */
+  async function offer({ rowsBefore = 0, freeBytes, estimate, isOutage = false, snapshotMsMax = 60_000 }: Scenario) {
+    const result = { isInstalled: false, freeBytesMin: freeBytes }
+    const snapshotLimits = {
+      ...(rowsBefore === 0 ? limits : {}),
+      stateSyncEveryBytes: 5_000,
+      snapshotBytesPerSecondMax: 20_000,
+      snapshotChunkBytes: 5_000,
+      snapshotMsMax,
+    }
+    await withPlacementFixture({ ranges: 1, limits: snapshotLimits }, async (fixture) => {
+      const { db, cluster, sleep, replica } = fixture
+      const { usage } = cluster.node(1).disk
+      await db.cluster.transferLeader({ range: 2, to: 2 })
+      if (estimate !== undefined) cluster.node(2).disk.db.size = (_, done) => done(null, estimate)
+      const put = (row: number) => db.put(`row ${row}`, new Uint8Array(10_000))
+      for (let row = 0; row < rowsBefore; row++) await put(row)
+      const capacities = [10_000 * rowsBefore + RESERVE_BYTES / 2]
+      limitDisks(fixture, capacities)
+      await sleep(2_000)
+      for (let row = rowsBefore; row < 40; row++) await put(row)
+      const { applied } = replica(2, 2)!
+      await sleep(rowsBefore === 0 ? 25_000 : 2_000)
+      if (isOutage) cluster.crash(3)
+      capacities[0]! += freeBytes - usage.freeBytes!
+      for (let step = 0; step < 140; step++) {
+        await sleep(200)
+        result.freeBytesMin = Math.min(result.freeBytesMin, usage.freeBytes!)
+      }
+      result.isInstalled = replica(1, 2)!.applied >= applied
+      capacities[0] = 9_000_000
+      while (replica(1, 2)!.applied < applied) await sleep(500)
+    })
+    return result
+  }
+
+  it.each<[string, Scenario, number]>([
+    ['is rejected by a node that is not full yet', { freeBytes: 250_000 }, RESERVE_BYTES],
+    ['is aborted if its size was understated', { freeBytes: 250_000, estimate: 0 }, RESERVE_BYTES / 2],
+    ['is aborted if it is incremental', { freeBytes: 250_000, rowsBefore: 1 }, RESERVE_BYTES / 2],
+    ['leaves some space even if the quorum needs it', { freeBytes: 380_000, isOutage: true }, RESERVE_BYTES / 8],
+  ])('that does not fit %s', async (_, scenario, leftBytes) => {
+    const { isInstalled, freeBytesMin } = await offer(scenario)
+    expect(freeBytesMin).toBeGreaterThan(leftBytes)
+    expect(isInstalled).toBe(false)
+  })
+
+  it.each<[string, Scenario]>([
+    ['its size was overstated', { freeBytes: 580_000, estimate: 590_000 }],
+    ['the node becomes full between two renewals', { freeBytes: 545_000, snapshotMsMax: 3_000 }],
+    ['only its increment fits', { freeBytes: 190_000, rowsBefore: 37 }],
+    ['it takes most of the reserve, if the quorum needs it', { freeBytes: 480_000, isOutage: true }],
+  ])('is installed although %s', async (_, scenario) => {
+    expect((await offer(scenario)).isInstalled).toBe(true)
+  })
+})

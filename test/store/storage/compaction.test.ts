@@ -4,13 +4,17 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import type { StorageId, Version } from '../../../src/common/base/ids.js'
+import type { Key, StorageId, Version } from '../../../src/common/base/ids.js'
+import { limits } from '../../../src/common/base/limits.js'
 import { silentLogger } from '../../../src/common/base/ports.js'
+import { realClock } from '../../../src/server/node/real-ports.js'
 import { openStateDb } from '../../../src/store/storage/leveldb/open.js'
 import { CompactionScheduler } from '../../../src/store/storage/state/compaction-scheduler.js'
 import { recordKey } from '../../../src/store/storage/state/keys.js'
+import { openStateStore } from '../../../src/store/storage/state/state-store.js'
 import type { CompactionRequest, CompactionResult, StateDb } from '../../../src/store/storage/types.js'
 import { isFullVolume } from '../../support/volume.js'
+import { throwing } from './wal/support.js'
 
 /** A real database with `count` rows of incompressible values. */
 async function filledDatabase(count: number, valueBytes: number) {
@@ -36,12 +40,15 @@ async function filledDatabase(count: number, valueBytes: number) {
       ),
     count: async () => (await promisify(db.range).call(db, everything)).length,
     /** Resolves to the size afterwards. */
-    compact: (isForced = false) =>
+    compact: (isForced = false, aroundRow?: number) =>
       new Promise<number>((resolve, reject) =>
-        db.compact({ isForced, ...access }, (result) =>
+        db.compact({ isForced, around: aroundRow === undefined ? undefined : keys[aroundRow], ...access }, (result) =>
           result instanceof Error ? reject(result) : resolve(result.bytes),
         ),
       ),
+    bytes: () => promisify(db.size).call(db, everything),
+    openStore: () =>
+      openStateStore({ db, limits, clock: realClock, logger: silentLogger, fatal: throwing, onCorruption() {} }),
     async restart() {
       await db.close()
       db = (await openStateDb(join(directory, 'state'), options)).db
@@ -75,6 +82,26 @@ test('a few scattered deletes cause no rewrite, unless it is forced', async () =
   expect(await db.count()).toBe(480)
 })
 
+test('a get that has to skip many deleted rows gets them compacted, without waiting for a round', async () => {
+  const count = isFullVolume ? 200_000 : 30_000
+  const db = await filledDatabase(count, 10)
+  await db.remove((row) => row > 0 && row < count - 1)
+  await db.restart()
+  const store = db.openStore()
+  onTestFinished(() => store.close())
+  const lookup = { storage: 1 as StorageId, key: `${1e6 + 100}` as Key, upTo: 1 as Version }
+  expect(await new Promise((resolve) => store.fetch([lookup], resolve))).toEqual([null])
+  await expect.poll(db.bytes, { timeout: 20_000 }).toBeLessThan(1_000)
+  expect(await db.count()).toBe(2)
+})
+
+test('a slow get among a few deleted rows causes no rewrite, even if the rows are large', async () => {
+  const db = await filledDatabase(10, 500_000)
+  const before = await db.compact()
+  await db.remove((row) => row === 5)
+  expect(await db.compact(false, 5)).toBe(before)
+})
+
 test('rounds run one at a time, follow late requests, and are retried after a failure', () => {
   const compact = vi.fn<StateDb['compact']>()
   const timers: (() => void)[] = []
@@ -103,4 +130,13 @@ test('rounds run one at a time, follow late requests, and are retried after a fa
   timers.pop()!()
   finish()
   expect([compact.mock.calls.map(([{ isForced }]) => isForced), timers]).toEqual([[false, true, false, false], []])
+
+  // The slowest miss is examined, and a round that becomes due meanwhile waits for that.
+  compact.mockClear()
+  scheduler.request()
+  for (const durationMs of [2, 9, 3]) scheduler.onSlowMiss({ key: Uint8Array.of(durationMs), durationMs })
+  while (timers.length > 0) timers.pop()!()
+  expect(compact).toHaveBeenCalledOnce()
+  finish()
+  expect(compact.mock.calls.map(([{ around }]) => around)).toEqual([Uint8Array.of(9), undefined])
 })

@@ -3,6 +3,7 @@ import { type Logger, type Random, randomBelow } from '../../../common/base/port
 import type { DiskUsage, StateStore, Wal } from '../../storage/types.js'
 import type { DiskFullMessage, PeerMessage, SnapshotOfferMessage } from '../ports.js'
 import type { Replica } from '../replica.js'
+import type { SpaceDemand } from '../snapshots/receiver.js'
 import { URGENCY } from '../snapshots/urgency.js'
 import { transferTargetsOf } from './drain.js'
 
@@ -15,6 +16,13 @@ const CRITICAL_FRACTION = 3 / 4
 const EXHAUSTED_FRACTION = 1 / 2
 /** A snapshot counts as freeing space if it is smaller than this fraction of the replica. Both sizes are estimates. */
 const SHRUNK_FRACTION = 3 / 4
+/**
+ * The fraction of the reserve that a snapshot must leave free. After an ordinary one, the node is still ready. An
+ * essential one restores a quorum or frees space.
+ */
+const SNAPSHOT_FLOOR = { ordinary: 5 / 8, essential: 1 / 4 }
+/** Up to a quarter of a range's size on the sender's disk can stay garbage, which is not sent. */
+const LIVE_FRACTION_MIN = 3 / 4
 
 export interface DiskSpaceDeps {
   readonly self: NodeId
@@ -117,19 +125,29 @@ export class DiskSpace {
   }
 
   /**
-   * Whether the local disk can take the snapshot, besides the `incomingBytes` of those that it is already receiving. The
-   * sender repeats a rejected offer.
+   * Whether the local disk can take the snapshot, or more of it. The sender repeats a rejected offer.
+   *
+   * The offered size omits the sender's memtable and change log, and says nothing about an increment or the rest of a
+   * transfer. So it only rules out copies of a whole range that cannot fit. What protects the reserve is that the
+   * receiver asks again for each chunk.
    */
-  hasSpaceFor(replica: Replica, { bytes, urgency, bookkeeping }: SnapshotOfferMessage, incomingBytes: number): boolean {
+  hasSpaceFor(replica: Replica, offer: SnapshotOfferMessage, { kind, otherBytes }: SpaceDemand): boolean {
+    if (this.#areWritesFailing) return false
     const { self, disk } = this.#deps
-    const freeBytes = this.#freeBytes - incomingBytes
-    if (!this.isLocalDiskFull && freeBytes >= disk.reserveBytes) return true
-    // The data passes through LevelDB's log and compactions, and so briefly takes twice its size.
-    if (this.#areWritesFailing || bytes === null || 2 * (bytes + incomingBytes) >= this.#freeBytes) return false
-    const fits = !this.#isCritical(self) && freeBytes - bytes > EXHAUSTED_FRACTION * disk.reserveBytes
-    if (fits || urgency >= URGENCY.outage) return true
+    const neededBytes = kind === 'full' ? otherBytes + LIVE_FRACTION_MIN * (offer.bytes ?? 0) : 0
+    const leftBytes = this.#freeBytes - neededBytes
+    const mayStart = offer.bytes === null ? !this.isLocalDiskFull : !this.#isCritical(self)
+    if ((kind === 'running' || mayStart) && leftBytes > SNAPSHOT_FLOOR.ordinary * disk.reserveBytes) return true
+    if (offer.urgency < URGENCY.outage && !this.#freesSpace(replica, offer)) return false
+    if (leftBytes > SNAPSHOT_FLOOR.essential * disk.reserveBytes) return true
+    // A small range must recover even if other programs have used up the reserve. Its data passes through LevelDB's log
+    // and compactions, and so briefly takes twice its size.
+    return offer.bytes !== null && 2 * (offer.bytes + otherBytes) < this.#freeBytes
+  }
+
+  #freesSpace(replica: Replica, { bytes, bookkeeping }: SnapshotOfferMessage): boolean {
     // Only a snapshot that cannot be incremental replaces the replica's data.
-    if (!replica.hasState || replica.clock >= bookkeeping.gcThreshold) return false
+    if (bytes === null || !replica.hasState || replica.clock >= bookkeeping.gcThreshold) return false
     this.#deps.state.estimateSplit({ ...replica.storages[0]!, aboveBytes: Number.POSITIVE_INFINITY }, (estimate) =>
       this.#replicaBytes.set(replica, estimate?.bytes ?? 0),
     )

@@ -191,7 +191,7 @@ export class Maintenance {
       allocateStorage: (done) => lifecycle.allocateStorage(done),
       overlapping: (replica, offer) => lifecycle.overlapping(replica, offer),
       install: (replica, offer, target, done) => lifecycle.install(replica, offer, target, done),
-      hasSpaceFor: (replica, offer, incomingBytes) => deps.diskSpace.hasSpaceFor(replica, offer, incomingBytes),
+      hasSpaceFor: (replica, offer, demand) => deps.diskSpace.hasSpaceFor(replica, offer, demand),
       buggify: deps.buggify ?? neverBuggify,
       send,
       monotonicMs,

@@ -17,12 +17,22 @@ import type {
 import type { Replica } from '../replica.js'
 import { localAncestorLogEnd } from './ancestor-logs.js'
 import { type PartialSnapshot, PartialSnapshots, type SnapshotTarget, withChunk } from './partial-snapshots.js'
-import { canResumeFrom, changeLogStart, isSameProgress, NO_PROGRESS } from './plan.js'
+import { canResumeFrom, changeLogStart, includesKeys, isSameProgress, NO_PROGRESS } from './plan.js'
 import type { SnapshotThrottle } from './throttle.js'
 import { hasSlot, URGENCY } from './urgency.js'
 
 /** A pull that gets no answer is repeated after this time. */
 const PULL_AGAIN_MS = 1_000
+
+const DISK_FULL = "the receiver's disk is full"
+
+/** What a snapshot's need for disk space depends on, besides the size of its range. */
+export interface SpaceDemand {
+  /** A `partial` snapshot is incremental, or resumes an aborted transfer. A `running` one is past its admission. */
+  readonly kind: 'full' | 'partial' | 'running'
+  /** The estimated total size of the incoming snapshots of other ranges. */
+  readonly otherBytes: number
+}
 
 export interface SnapshotReceiverDeps {
   readonly limits: Limits
@@ -54,7 +64,7 @@ export interface SnapshotReceiverDeps {
   send(to: NodeId, message: PeerMessage): void
   monotonicMs(): number
   markActive(replica: Replica): void
-  hasSpaceFor(replica: Replica, offer: SnapshotOfferMessage, incomingBytes: number): boolean
+  hasSpaceFor(replica: Replica, offer: SnapshotOfferMessage, demand: SpaceDemand): boolean
   readonly buggify: Buggify
   readonly logger: Logger
   readonly metrics: Pick<Metrics, 'count'>
@@ -192,7 +202,7 @@ export class SnapshotReceiver {
     // After the repair, an incremental snapshot will be enough.
     if (replica.isBeingRepaired) return 'the replica is being repaired'
     // Reject instead of stalling, which would occupy a slot that the sender could use for another node.
-    if (!this.#deps.hasSpaceFor(replica, offer, this.#bytesBesides(existing))) return "the receiver's disk is full"
+    if (!this.#deps.hasSpaceFor(replica, offer, this.#demandOf(replica, offer, existing))) return DISK_FULL
     if (existing !== undefined && existing.phase === 'installing') return 'another snapshot is being installed'
     const slots = { limits: this.#deps.limits, limit: 'snapshotsInMax', nowMs: this.#deps.monotonicMs() } as const
     // Aborting an overlapping transfer does not count as freeing a slot, because that transfer's range will immediately
@@ -208,9 +218,21 @@ export class SnapshotReceiver {
     return other === null ? null : `the snapshot overlaps the receiver's replica of range ${other.range}`
   }
 
-  /** The estimated total size of the incoming snapshots, except one that is about to be replaced. */
-  #bytesBesides(replaced: IncomingSnapshot | undefined): number {
-    const others = [...this.#incoming.values()].filter((each) => each !== replaced)
+  #demandOf(replica: Replica, offer: SnapshotOfferMessage, existing: IncomingSnapshot | undefined): SpaceDemand {
+    const otherBytes = this.#bytesBesides(existing)
+    const partial = existing?.partial ?? this.#partials.of(offer.range)
+    if (
+      partial !== null &&
+      includesKeys(partial.progress) &&
+      canResumeFrom(partial.progress, offer.bookkeeping, partial.oldestLock)
+    )
+      return { kind: existing === undefined ? 'partial' : 'running', otherBytes }
+    return { kind: canBeIncremental(replica, offer) ? 'partial' : 'full', otherBytes }
+  }
+
+  /** The estimated total size of the other incoming snapshots. */
+  #bytesBesides(excluded: IncomingSnapshot | undefined): number {
+    const others = [...this.#incoming.values()].filter((each) => each !== excluded)
     return others.reduce((sum, { offer }) => sum + (offer.bytes ?? 0), 0)
   }
 
@@ -228,19 +250,14 @@ export class SnapshotReceiver {
     this.#deps.send(to, { type: 'snapshotRejected', range, from: self, to: from, id, reason })
   }
 
-  /**
-   * Returns what the offered snapshot can build on: a partial snapshot, or else the replica's own state. The meta range
-   * never builds on its own state, because it is small and its index is rebuilt from the installed records.
-   */
+  /** Returns what the offered snapshot can build on: a partial snapshot, or else the replica's own state. */
   #resumePoint(replica: Replica, offer: SnapshotOfferMessage): PartialSnapshot | null {
     const unfinished = this.#partials.take(offer)
     if (unfinished !== null) return unfinished
     const { bookkeeping } = offer
-    if (!replica.hasState || replica.range === META_RANGE || this.#deps.buggify('whole snapshot')) return null
+    if (!canBeIncremental(replica, offer) || this.#deps.buggify('whole snapshot')) return null
     const progress = { upTo: replica.clock, after: null }
-    if (replica.descriptor.generation !== bookkeeping.descriptor.generation) return null
     const oldestLock = replica.machine.transactions.oldestWriteLock()
-    if (!canResumeFrom(progress, bookkeeping, oldestLock)) return null
     const { storages, stateEpoch, machine } = replica
     const { digest } = machine.bookkeeping
     const digests = { upTo: digest, withNext: digest }
@@ -310,9 +327,19 @@ export class SnapshotReceiver {
       incoming.lastActivityMs = this.#deps.monotonicMs()
       incoming.sequence++
       if (message.last) return this.#install(incoming, incoming.partial)
-      incoming.isThrottled = true
-      this.resumeThrottled()
+      this.#continue(incoming)
     })
+  }
+
+  /** Pulls the next chunk when the throttle allows it. A transfer that is aborted for lack of space can be resumed. */
+  #continue(incoming: IncomingSnapshot): void {
+    const { node, replica, offer } = incoming
+    if (!this.#deps.hasSpaceFor(replica, offer, { kind: 'running', otherBytes: this.#bytesBesides(incoming) })) {
+      this.#abort(incoming)
+      return this.#reject(node, offer, DISK_FULL)
+    }
+    incoming.isThrottled = true
+    this.resumeThrottled()
   }
 
   /**
@@ -390,6 +417,17 @@ export class SnapshotReceiver {
   #count(outcome: 'done' | 'rejected' | 'failed'): void {
     this.#deps.metrics.count('snapshots_total', 1, `in ${outcome}`)
   }
+}
+
+/**
+ * Whether the snapshot can build on the replica's own state. The meta range never does, because it is small and its
+ * index is rebuilt from the installed records.
+ */
+function canBeIncremental(replica: Replica, { bookkeeping }: SnapshotOfferMessage): boolean {
+  if (!replica.hasState || replica.range === META_RANGE) return false
+  if (replica.descriptor.generation !== bookkeeping.descriptor.generation) return false
+  const oldestLock = replica.machine.transactions.oldestWriteLock()
+  return canResumeFrom({ upTo: replica.clock, after: null }, bookkeeping, oldestLock)
 }
 
 /** Whether the incoming snapshot predates a split that the offered one includes, and can still be aborted. */

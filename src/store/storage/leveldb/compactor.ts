@@ -4,8 +4,9 @@ import type { Backoff } from '../../../common/base/overload.js'
 import { singleKeyBounds } from '../state/bounds.js'
 import type { CompactionRequest, CompactionResult } from '../types.js'
 import { type LiveTable, type ManifestTail, userKey } from './manifest.js'
+import { MARKERS_END } from './reserved-keys.js'
 import { TableFile } from './table-file.js'
-import { sampleKeys } from './verify-table.js'
+import { countBlocks, sampleKeys } from './verify-table.js'
 
 const SAMPLES_PER_TABLE = 16
 /** Tables sampled between two pauses of an overloaded node. No space is freed until all tables have been sampled. */
@@ -15,6 +16,8 @@ const GARBAGE_FRACTION_MIN = 1 / 4
 const GARBAGE_BYTES_MIN = 64 * 1024
 /** Tables compacted in one call. This bounds the temporary disk space, and how long closing the database must wait. */
 const SLICE_BYTES = 64 * 1024 * 1024
+/** A run of deleted rows is compacted for a slow get if it has this size, which is several thousand small rows. */
+const RUN_MIN = { blocks: 64, bytes: 32 * 1024 }
 /** Sorts before all stored keys. */
 const NO_KEY = Uint8Array.of(0)
 
@@ -60,6 +63,15 @@ export class Compactor {
 
   /** Rejects if a table is corrupt, or the database is closed meanwhile. */
   async run(): Promise<CompactionResult> {
+    const { around } = this.#request
+    const candidates = await (around === undefined ? this.#sampleTables() : this.#deletedRunAround(around))
+    candidates.sort((a, b) => Buffer.compare(a.first, b.first))
+    for (const slice of await this.#plan(candidates)) await this.#compact(slice)
+    const tables = await this.#tables()
+    return { tables: tables.length, bytes: tables.reduce((sum, { bytes }) => sum + bytes, 0) }
+  }
+
+  async #sampleTables(): Promise<SampledTable[]> {
     // This only flushes the memtable, whose garbage could not be sampled.
     await this.#deps.level.compactRange(NO_KEY, NO_KEY)
     const sampled: SampledTable[] = []
@@ -68,10 +80,43 @@ export class Compactor {
       const garbageBytes = table.bytes * (this.#request.isForced ? 1 : await this.#garbageFraction(table))
       sampled.push({ first: userKey(table.smallest), last: userKey(table.largest), bytes: table.bytes, garbageBytes })
     }
-    sampled.sort((a, b) => Buffer.compare(a.first, b.first))
-    for (const slice of await this.#plan(sampled)) await this.#compact(slice)
-    const tables = await this.#tables()
-    return { tables: tables.length, bytes: tables.reduce((sum, { bytes }) => sum + bytes, 0) }
+    return sampled
+  }
+
+  /**
+   * Returns the tables between the live rows on both sides of `key`, clipped to that span, unless they hold little
+   * there. The size estimate alone cannot tell, because it may include the block of one large live row.
+   */
+  async #deletedRunAround(key: Uint8Array): Promise<SampledTable[]> {
+    const gt = (await this.#firstLiveKey({ lt: key, reverse: true })) ?? NO_KEY
+    const lt = (await this.#firstLiveKey({ gte: key })) ?? MARKERS_END
+    if ((await this.#deps.level.approximateSize(gt, lt)) < RUN_MIN.bytes) return []
+    const run: SampledTable[] = []
+    let blocks = 0
+    for (const table of await this.#tables()) {
+      const first = [userKey(table.smallest), gt].sort(Buffer.compare)[1]!
+      const last = [userKey(table.largest), lt].sort(Buffer.compare)[0]!
+      if (Buffer.compare(first, last) > 0) continue
+      run.push({ first, last, bytes: table.bytes, garbageBytes: table.bytes })
+      const file = blocks < RUN_MIN.blocks ? await TableFile.open(this.#deps.directory, table) : null
+      if (file !== null) blocks += await countBlocks(file, { gt, lt }).finally(() => file.close())
+    }
+    return blocks < RUN_MIN.blocks ? [] : run
+  }
+
+  async #firstLiveKey(
+    bounds: { gte: Uint8Array } | { lt: Uint8Array; reverse: true },
+  ): Promise<Uint8Array | undefined> {
+    return (await this.#read(() => this.#deps.level.keys({ ...bounds, limit: 1 }).all()))[0]
+  }
+
+  async #read<T>(read: () => Promise<T>): Promise<T> {
+    const endRead = await new Promise<() => void>((resolve) => this.#request.read(resolve))
+    try {
+      return await read()
+    } finally {
+      endRead()
+    }
   }
 
   async #tables(): Promise<LiveTable[]> {
@@ -83,18 +128,18 @@ export class Compactor {
     const file = await TableFile.open(this.#deps.directory, table)
     if (file === null) return 0
     const keys = await sampleKeys(file, SAMPLES_PER_TABLE).finally(() => file.close())
-    const endRead = await new Promise<() => void>((resolve) => this.#request.read(resolve))
     // `hasMany` would use an iterator, which steps over all the deleted rows that follow a key.
-    const values = await this.#deps.level.getMany(keys, { fillCache: false }).finally(endRead)
+    const values = await this.#read(() => this.#deps.level.getMany(keys, { fillCache: false }))
     return values.filter((value) => value === undefined).length / keys.length
   }
 
   /** Joins the spans that are worth compacting, and cuts them into slices. `tables` are sorted by their first key. */
   async #plan(tables: readonly SampledTable[]): Promise<Slice[]> {
     const slices: Slice[] = []
+    const choosesAll = this.#request.isForced || this.#request.around !== undefined
     let open: Slice | null = null
     for (const [index, { first, last, bytes }] of tables.entries()) {
-      const isChosen = this.#request.isForced || (await this.#isWorthCompacting(tables, index))
+      const isChosen = choosesAll || (await this.#isWorthCompacting(tables, index))
       if (!isChosen && (open === null || Buffer.compare(first, open.last) > 0)) {
         open = null
         continue

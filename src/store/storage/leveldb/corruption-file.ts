@@ -61,9 +61,11 @@ export class CorruptionFile {
     return this.#writing
   }
 
+  /** If the write fails, the call can be repeated with the same object. */
   add(corruption: StateCorruption): Promise<void> {
     const before = knownCorruption(this.#corruption)
-    this.#corruption = before === null ? corruption : mergeCorruption(before, corruption)
+    const isRetry = corruption.gaps.length > 0 && corruption.gaps.every((gap) => this.gaps.includes(gap))
+    if (!isRetry) this.#corruption = before === null ? corruption : mergeCorruption(before, corruption)
     return this.#write()
   }
 

@@ -14,6 +14,7 @@ import type {
   DbRow,
   KeyBounds,
   ScrubStatus,
+  SlowMiss,
   StateCorruption,
   StateDb,
   StateExtent,
@@ -64,6 +65,9 @@ const MANY_ROWS = 32
  * come from exports, snapshots and garbage collection, and would evict the blocks that clients use.
  */
 const CACHED_READ_ROWS_MAX = 128
+
+/** A seek takes this long to skip several thousand deleted rows. */
+const SLOW_MISS_MS = 1
 
 interface Batch {
   write(): Promise<void>
@@ -133,7 +137,9 @@ export class LevelDb implements StateDb {
   readonly #knownProblems = new Map<number, string>()
   /** A compaction hit a corrupt table without reporting which, so the next reopen must verify all of them. */
   #isCorrupt = false
+  #writtenBytes = 0
   onCorruptTable: () => void = () => {}
+  onSlowMiss: (miss: SlowMiss) => void = () => {}
 
   static async create(deps: LevelDbDeps): Promise<LevelDb> {
     const keys = await deps.level.keys({ gte: markerKey(0), lt: MARKERS_END }).all()
@@ -168,6 +174,11 @@ export class LevelDb implements StateDb {
     return this.#marker
   }
 
+  /** The size of all rows written by this process. */
+  get writtenBytes(): number {
+    return this.#writtenBytes
+  }
+
   get isBusy(): boolean {
     // While the database is being reopened it can't be queried.
     if (this.#level.status !== 'open') return true
@@ -196,6 +207,7 @@ export class LevelDb implements StateDb {
     done: (error: Error | null, found: readonly (DbRow | null)[]) => void,
   ): void {
     const found: (DbRow | null)[] = seeks.map(() => null)
+    const startMs = performance.now()
     let open = seeks.length
     let failure: Error | null = null
     // Wait for all iterators even if one fails, because a delete may begin after `done` (see ReadBarrier).
@@ -207,10 +219,15 @@ export class LevelDb implements StateDb {
     for (const [index, { gte, lt }] of seeks.entries()) {
       const onRows = (rows: readonly DbRow[]): void => {
         found[index] = rows[0] ?? null
+        if (rows.length === 0) this.#onMiss(gte, performance.now() - startMs)
         onClosed()
       }
       toCallbacks(this.#read({ gte, lt, reverse: false, limit: 1, bytesMax: 1 }), onRows, onClosed)
     }
+  }
+
+  #onMiss(key: Uint8Array, durationMs: number): void {
+    if (durationMs >= SLOW_MISS_MS) this.onSlowMiss({ key, durationMs })
   }
 
   range(
@@ -256,9 +273,10 @@ export class LevelDb implements StateDb {
   reopen(
     extent: Omit<StateExtent, 'highestStorage'>,
     done: (error: Error | null, corruption: StateCorruption | null) => void,
+    shouldWait = () => true,
   ): void {
     toCallbacks(
-      this.#reopen(extent),
+      this.#reopen(extent, shouldWait),
       (corruption) => done(null, corruption),
       (error) => done(error, null),
     )
@@ -298,6 +316,7 @@ export class LevelDb implements StateDb {
     const lastKey = last === undefined ? this.#lastWrittenKey : Uint8Array.from(last.key)
     const savesMemory = !this.#deps.isBulk && bytes > LARGE_PUT_BYTES * puts.length
     await this.#commit(savesMemory ? this.#arrayBatch(puts) : this.#chainedBatch(puts))
+    this.#writtenBytes += bytes
     this.#lastWrittenKey = lastKey
     this.#isLastKeyDeleted = false
   }
@@ -404,7 +423,10 @@ export class LevelDb implements StateDb {
     return false
   }
 
-  async #reopen(extent: Omit<StateExtent, 'highestStorage'>): Promise<StateCorruption | null> {
+  async #reopen(
+    extent: Omit<StateExtent, 'highestStorage'>,
+    shouldWait: () => boolean,
+  ): Promise<StateCorruption | null> {
     const { directory, sizes } = this.#deps
     const { bavail, bsize } = await statfs(directory)
     // `openLevel` deletes these if necessary. Listing them can fail while LevelDB is changing its files.
@@ -414,19 +436,21 @@ export class LevelDb implements StateDb {
     if (availableBytes < 3 * sizes.memtableBytes)
       throw Object.assign(new Error('not enough disk space to reopen the state database'), { code: 'ENOSPC' })
     await this.#level.close()
-    const { lossReason, corruption, repair } = await inspectDatabase(directory, {
-      sentinelKey: this.#lastWrittenKey,
-      markers: this.#markers.slice(-MARKERS_REFERENCED).map(markerKey),
-      bytesMax: this.#isCorrupt ? Number.POSITIVE_INFINITY : 0,
-      knownProblems: this.#knownProblems,
-      extent: { ...extent, highestStorage: this.#highestStorage },
-    })
+    const inspect = () =>
+      inspectDatabase(directory, {
+        sentinelKey: this.#lastWrittenKey,
+        markers: this.#markers.slice(-MARKERS_REFERENCED).map(markerKey),
+        bytesMax: this.#isCorrupt ? Number.POSITIVE_INFINITY : 0,
+        knownProblems: this.#knownProblems,
+        extent: { ...extent, highestStorage: this.#highestStorage },
+      })
+    const { lossReason, corruption, repair } = await retryWhileFull(inspect, shouldWait)
     if (lossReason !== null) throw new Error(`completed writes are missing: ${lossReason}`)
-    if (corruption !== null) await this.#deps.corruptionFile.add(corruption)
-    await repair()
+    if (corruption !== null) await retryWhileFull(() => this.#deps.corruptionFile.add(corruption), shouldWait)
+    await retryWhileFull(repair, shouldWait)
     this.#knownProblems.clear()
     this.#isCorrupt = false
-    this.#level = await openWhenSpaceAvailable(directory, sizes)
+    this.#level = await retryWhileFull(() => openLevel(directory, sizes), shouldWait)
     this.#isLastKeyDeleted ||= corruption !== null
     if (this.#lastWrittenKey !== null && !this.#isLastKeyDeleted) {
       const [found] = await this.#level.getMany([this.#lastWrittenKey])
@@ -437,16 +461,16 @@ export class LevelDb implements StateDb {
 }
 
 /**
- * Opens the database, retrying for as long as the disk is full. The disk may have filled up again since the check, and
- * a closed database cannot serve reads, so callers have to wait.
+ * Retries a step of reopening for as long as the disk is full. The disk may have filled up again since the check, and a
+ * closed database cannot serve reads, so callers have to wait.
  */
-async function openWhenSpaceAvailable(directory: string, sizes: LevelSizes): Promise<Level> {
+async function retryWhileFull<T>(step: () => Promise<T>, shouldWait: () => boolean): Promise<T> {
   for (;;) {
     try {
-      return await openLevel(directory, sizes)
+      return await step()
     } catch (error) {
-      if (!isDiskFull(error as Error)) throw error
-      await setTimeout(DISK_FULL_RETRY_MS, undefined, { ref: false })
+      if (!isDiskFull(error as Error) || !shouldWait()) throw error
+      await setTimeout(DISK_FULL_RETRY_MS)
     }
   }
 }

@@ -39,6 +39,17 @@ export async function sampleKeys(file: TableFile, count: number): Promise<Uint8A
   return keys
 }
 
+/** Counts the data blocks that end strictly between two keys. Throws CorruptionError. */
+export async function countBlocks(file: TableFile, { gt, lt }: { gt: Uint8Array; lt: Uint8Array }): Promise<number> {
+  const { index } = readFooter(await file.read(file.bytes - FOOTER_BYTES, file.bytes), file.bytes)
+  let count = 0
+  for (const { key } of entriesOf(blockContents(await check(file, index, 'index')))) {
+    if (Buffer.compare(userKey(key), lt) >= 0) break
+    if (Buffer.compare(userKey(key), gt) > 0) count++
+  }
+  return count
+}
+
 /**
  * Reads a block and verifies its checksum. Returns the block with its compression byte, as a view that the next read
  * overwrites.

@@ -44,6 +44,7 @@ export class DbWriter {
   #waiting: Job[] = []
   #repairWaiters: (() => void)[] = []
   #spaceWaiters: (() => void)[] = []
+  #fullWaiters: (() => void)[] = []
   #cancelRetry: (() => void) | null = null
   #closed = false
   #whenIdle: (() => void) | null = null
@@ -69,6 +70,11 @@ export class DbWriter {
 
   get isFull(): boolean {
     return this.#pauseReason === 'full'
+  }
+
+  whenFull(action: () => void): void {
+    if (this.isFull) action()
+    else this.#fullWaiters.push(action)
   }
 
   whenSpaceAvailable(action: () => void): void {
@@ -138,11 +144,15 @@ export class DbWriter {
   }
 
   #onFailed(error: Error): void {
-    if (isDiskFull(error)) {
-      if (!this.isFull) this.#logger.log('error', `the disk of the state database is full: ${error.message}`)
-      this.#pauseReason = 'full'
-    } else if (error instanceof CorruptionError) this.#pauseReason ??= 'corrupt'
+    if (isDiskFull(error)) this.#onFull(error.message)
+    else if (error instanceof CorruptionError) this.#pauseReason ??= 'corrupt'
     else this.#fatal(`writing to the state database failed: ${error.message}`, error)
+  }
+
+  #onFull(reason: string): void {
+    if (!this.isFull) this.#logger.log('error', `the disk of the state database is full: ${reason}`)
+    this.#pauseReason = 'full'
+    for (const action of this.#fullWaiters.splice(0)) action()
   }
 
   #reopenLater(): void {
@@ -154,11 +164,19 @@ export class DbWriter {
 
   #reopen(): void {
     this.#inFlight++
+    const shouldWait = (): boolean => {
+      this.#onFull('the database cannot be reopened')
+      return !this.#closed
+    }
     this.#barrier.close((release) =>
-      this.#db.reopen(this.#extent(), (error, corruption) => {
-        release()
-        this.#onReopened(error, corruption)
-      }),
+      this.#db.reopen(
+        this.#extent(),
+        (error, corruption) => {
+          release()
+          this.#onReopened(error, corruption)
+        },
+        shouldWait,
+      ),
     )
   }
 
@@ -169,7 +187,7 @@ export class DbWriter {
       this.#fatal(`the state database cannot be reopened: ${error.message}`, error)
     }
     if (error !== null) {
-      this.#pauseReason = 'full'
+      this.#onFull(error.message)
       this.#reopenLater()
       return this.#notifyRepaired()
     }

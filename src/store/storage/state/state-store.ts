@@ -154,6 +154,7 @@ class LevelStateStore implements StateStore {
       read: (start) => barrier.read(start),
       remove: (keys, done) => this.#deletions.remove(keys, () => done()),
     })
+    db.onSlowMiss = (miss) => this.#compactions.onSlowMiss(miss)
     this.#throttle = new GcThrottle(clock, backoff)
     this.#collector = new GarbageCollector({
       db,
@@ -186,6 +187,10 @@ class LevelStateStore implements StateStore {
 
   get scrub(): ScrubStatus {
     return this.#db.scrub
+  }
+
+  whenFull(action: () => void): void {
+    this.#writer.whenFull(action)
   }
 
   whenSpaceAvailable(action: () => void): void {

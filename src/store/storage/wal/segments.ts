@@ -65,6 +65,7 @@ export class WalSegments {
   #waiting: { readonly bytes: number; readonly done: (segment: Segment) => void } | null = null
   #isFull = false
   #spaceWaiters: (() => void)[] = []
+  #blockedWaiters: (() => void)[] = []
   /** Deletions are serialized, so that a crash never leaves a hole in the sequence of segments. */
   #deleting: Promise<void> = Promise.resolve()
 
@@ -99,6 +100,15 @@ export class WalSegments {
   whenSpaceAvailable(action: () => void): void {
     if (this.#isFull) this.#spaceWaiters.push(action)
     else action()
+  }
+
+  whenBlocked(action: () => void): void {
+    this.#blockedWaiters.push(action)
+    this.#notifyIfBlocked()
+  }
+
+  #notifyIfBlocked(): void {
+    if (this.#isFull && this.#waiting !== null) for (const action of this.#blockedWaiters.splice(0)) action()
   }
 
   get(sequence: number): Segment {
@@ -143,6 +153,7 @@ export class WalSegments {
   }
 
   async close(): Promise<void> {
+    this.#waiting = null
     await this.#deleting
     this.#cancelRetry?.()
     while (this.#creating !== null) await this.#creating
@@ -179,6 +190,7 @@ export class WalSegments {
     if (!this.#isFull) this.#options.logger.log('warn', reason)
     this.#isFull = true
     this.#cancelRetry = this.#options.clock.setTimer(RETRY_MS, () => this.#createSpare(bytes))
+    this.#notifyIfBlocked()
   }
 
   async #remove(segment: Segment): Promise<void> {

@@ -46,6 +46,9 @@ class SegmentedWal implements Wal {
   /** The size of the newest segment's preamble. */
   #preambleBytes = 0
   #isOpen = true
+  #isWriting = false
+  /** Set while `close` waits for a write. */
+  #onLastWrite: (() => void) | null = null
   /** Null if no append is in progress. */
   #appendingSinceMs: number | null = null
 
@@ -88,6 +91,10 @@ class SegmentedWal implements Wal {
 
   whenSpaceAvailable(action: () => void): void {
     this.#segments.whenSpaceAvailable(action)
+  }
+
+  whenBlocked(action: () => void): void {
+    this.#segments.whenBlocked(action)
   }
 
   get oldestUnsyncedMs(): number {
@@ -154,8 +161,12 @@ class SegmentedWal implements Wal {
   }
 
   async close(): Promise<void> {
-    assert(this.#appendingSinceMs === null, 'the WAL was closed during an append')
     this.#isOpen = false
+    if (this.#isWriting) {
+      await new Promise<void>((resolve) => {
+        this.#onLastWrite = resolve
+      })
+    }
     await this.#segments.close()
   }
 
@@ -197,9 +208,12 @@ class SegmentedWal implements Wal {
       segmentBytes: segment.bytes,
       nextSizeLog2,
     }
+    this.#isWriting = true
     segment.file.writeAndSync({ bytes: this.#encoder.seal(batch, location), at }, (error) => {
       if (error !== null)
         this.#options.fatal(failureMessage(`cannot write the WAL segment ${segment.path}`, error), error)
+      this.#isWriting = false
+      if (!this.#isOpen) return this.#onLastWrite?.()
       this.#nextBatchBytesMax = 2 ** nextSizeLog2
       this.#onSynced(segment, batch, at)
       done()

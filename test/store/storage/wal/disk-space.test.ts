@@ -1,4 +1,4 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import { silentLogger } from '../../../../src/common/base/ports.js'
 import type { Wal, WalItem } from '../../../../src/store/storage/types.js'
 import { openWal } from '../../../../src/store/storage/wal/wal.js'
@@ -105,6 +105,23 @@ describe('a WAL on a full disk', () => {
     expect(readAll(wal, 1, 1, 2)).toHaveLength(2)
     await wal.close()
     expect(contentsOf(await openTestWal(files, SEGMENT_BYTES)).ranges[0]).toMatchObject({ lastIndex: 2 })
+  })
+
+  it.each([
+    ['waits for space', 30_000, 1],
+    ['is being written', 10, 2],
+  ])('can be closed while an append %s, and never acknowledges it', async (_, bytes, lastIndex) => {
+    const files = memoryFiles()
+    const { wal } = await openWithTimers(files)
+    files.isFull = true
+    await append(wal, [entriesItem(1, [entry(1, 1, 'x'.repeat(30_000))])])
+    await until(() => wal.isFull)
+    const done = vi.fn()
+    wal.append([entriesItem(1, [entry(2, 1, 'x'.repeat(bytes))])], done)
+    await wal.close()
+    files.isFull = false
+    expect(contentsOf(await openTestWal(files, SEGMENT_BYTES)).ranges[0]).toMatchObject({ lastIndex })
+    expect(done).not.toHaveBeenCalled()
   })
 
   it('can be opened', async () => {
