@@ -166,7 +166,7 @@ const defaults = {
   snapshotBytesPerSecondMax: 256 * MiB,
   /** The snapshot rate of each node in each direction, until an operator configures another. */
   snapshotBytesPerSecond: 32 * MiB,
-  /** Both ends abort a snapshot that has made no progress for this long. */
+  /** Both ends abort a snapshot that has made no progress for this long. A receiver gives a live sender longer. */
   snapshotIdleMs: 10_000,
   /**
    * A snapshot that takes longer than this continues at a newer version. Until then it holds back log truncation and

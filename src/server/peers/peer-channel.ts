@@ -10,14 +10,27 @@ import { peerMethods } from '../../common/grpc/methods.js'
 import { errorFromStatus } from '../../common/grpc/statuses.js'
 import type { Channel } from '../../common/protocol/generated/peer.js'
 import { WireError } from '../../common/protocol/wire/reader.js'
+import type { PeerMessage } from '../../store/replicas/ports.js'
 import { checkHello, createHello } from './handshake-check.js'
-import { decodePeerHello, encodePeerHello, encodePeerPing, type FrameHeader } from './peer-frames.js'
+import { InFlightMessages } from './in-flight-messages.js'
+import {
+  decodePeerHello,
+  encodePeerHello,
+  encodePeerMessages,
+  encodePeerPing,
+  type FrameHeader,
+} from './peer-frames.js'
 import type { PeerIdentity } from './peer-types.js'
 
 /** The interval between keepalive pings while a session is not idle. */
 export const PING_INTERVAL_MS = 250
 /** A session or connection attempt is considered dead after this many silent intervals (2 s). */
 const SILENT_INTERVALS_MAX = 8
+/**
+ * The limit while the append or snapshot channel has data in flight (60 s), since its pings wait behind that data. The
+ * control channel still detects a dead peer in 2 s, and `Peer` then closes the others.
+ */
+const TRANSFER_SILENT_INTERVALS_MAX = 240
 /**
  * The longer ping intervals of an idle session, since pings are much of an idle node's work. A session is idle if all
  * its pings were answered and, on the channels for large data, nothing is in flight. Elections are not delayed by this,
@@ -47,6 +60,7 @@ interface Connection {
   readonly client: grpc.Client
   readonly call: grpc.ClientDuplexStream<Buffer, Buffer>
   readonly writer: FrameWriter
+  readonly inFlight: InFlightMessages
 }
 
 /**
@@ -122,11 +136,17 @@ export class PeerChannel {
     return this.#pongs > this.#pingsAtLastFrame
   }
 
-  /** Sends the frames. If there is no session or too many bytes are unsent, drops them and returns false. */
-  maybeSend(frames: readonly Buffer[]): boolean {
+  /**
+   * Sends the messages, except retries of large ones that are still in flight. If there is no session or too many bytes
+   * are unsent, drops them and returns false.
+   */
+  maybeSend(messages: readonly PeerMessage[]): boolean {
     const connection = this.#connection
     if (connection === null || !this.#isUp || this.#unsentBytes >= this.#unsentBytesMax) return false
-    for (const frame of frames) connection.writer.write(this.#trackUnsent(frame))
+    const needed =
+      this.#kind === 'control' ? messages : messages.filter((each) => connection.inFlight.maybeAdd(each, this.#pings))
+    if (needed.length === 0) return true
+    for (const frame of encodePeerMessages(needed, this.#header())) connection.writer.write(this.#trackUnsent(frame))
     this.#pingsAtLastFrame = this.#pings
     // Return to frequent pings, because only a pong can confirm that these frames have arrived (see `isDrained`).
     if (this.#isIdle && this.#kind !== 'control') {
@@ -146,6 +166,7 @@ export class PeerChannel {
     this.#maybeDial()
   }
 
+  /** Disconnects without reporting an event. The channel stays closed until `wake`. */
   close(): void {
     this.#disconnect()
   }
@@ -163,7 +184,7 @@ export class PeerChannel {
       this.#keepalive.onSent()
       this.#unsentBytes -= bytes
     })
-    const connection = { client, call, writer }
+    const connection = { client, call, writer, inFlight: new InFlightMessages() }
     this.#connection = connection
     call.on('data', (answer: Buffer) => this.#onData(connection, answer))
     call.on('error', (error: grpc.ServiceError) => this.#onError(connection, error))
@@ -188,10 +209,7 @@ export class PeerChannel {
     if (this.#connection !== connection) return
     this.#keepalive.onReceived()
     // After its hello, the peer sends only pongs on this stream. Its own messages use a connection that it dials.
-    if (this.#isUp) {
-      this.#pongs++
-      return
-    }
+    if (this.#isUp) return connection.inFlight.confirm(++this.#pongs)
     const rejection = this.#checkHandshake(bytes)
     if (rejection !== null) return this.#fail(connection, rejection)
     this.#isUp = true
@@ -229,7 +247,8 @@ export class PeerChannel {
     // After one normal interval, an idle session waits for the rest of the idle interval before it pings.
     if (isIdle && !this.#isIdle && this.#pings > 0) return this.#schedulePing(connection, true)
     const silentIntervals = this.#keepalive.endInterval()
-    if (silentIntervals >= SILENT_INTERVALS_MAX) {
+    const isTransferring = this.#kind !== 'control' && !this.isDrained
+    if (silentIntervals >= (isTransferring ? TRANSFER_SILENT_INTERVALS_MAX : SILENT_INTERVALS_MAX)) {
       const waited = `within ${silentIntervals * PING_INTERVAL_MS} ms`
       const what = this.#isUp ? `no ping was answered ${waited}` : `no answer to the connection attempt ${waited}`
       return this.#fail(connection, `${this.#peer.peerAddress}: ${what}`)

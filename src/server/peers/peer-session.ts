@@ -1,6 +1,7 @@
 import type grpc from '@grpc/grpc-js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { IncarnationId, NodeId } from '../../common/base/ids.js'
+import { observeChunks } from '../../common/grpc/frame-progress.js'
 import { trySetReceiveWindow } from '../../common/grpc/receive-window.js'
 import { holdfastErrorOf, statusOf } from '../../common/grpc/statuses.js'
 import type { Hello } from '../../common/protocol/generated/peer.js'
@@ -130,6 +131,10 @@ export class PeerSession {
     this.#report(nameOf(hello), null)
     this.#onEstablished({ node: hello.info.node, incarnation: hello.incarnation })
     trySetReceiveWindow(this.#call, RECEIVE_WINDOW_BYTES)
+    // On a slow link, one frame can take longer than the timeout.
+    observeChunks(this.#call, () => {
+      this.#silentTicks = 0
+    })
     this.#respond(own, hello)
     this.#handler.nodeSeen(hello.info, hello.rangeVersion)
     // Deliver an empty frame, so that the store learns the peer's clock without waiting for the first ping.

@@ -5,14 +5,16 @@ import type { IncarnationId } from '../../common/base/ids.js'
 import type { Clock, Random } from '../../common/base/ports.js'
 import type { Dialer } from '../../common/grpc/dialer.js'
 import type { Channel } from '../../common/protocol/generated/peer.js'
-import type { PeerMessage, SnapshotMessage } from '../../store/replicas/ports.js'
+import type { PeerMessage } from '../../store/replicas/ports.js'
+import { isLarge, payloadBytes } from './in-flight-messages.js'
 import { PeerChannel } from './peer-channel.js'
-import { encodePeerMessages, type FrameHeader } from './peer-frames.js'
 import type { PeerIdentity } from './peer-types.js'
 import type { ProblemLog } from './problem-log.js'
 
-/** A batch of messages smaller than this is sent as one frame on the control channel. */
+/** A batch of appends smaller than this may use the control channel. */
 const SMALL_BATCH_BYTES = 64 * 1024
+/** The approximate encoded size of an append without its payloads. */
+const APPEND_OVERHEAD_BYTES = 40
 /** New messages are dropped while a channel has this many unsent bytes. */
 const CONTROL_UNSENT_BYTES_MAX = 4 * 1024 * 1024
 const APPENDS_UNSENT_BYTES_MAX = 16 * 1024 * 1024
@@ -21,7 +23,7 @@ const SNAPSHOTS_UNSENT_BYTES_MAX = 8 * 1024 * 1024
 
 /**
  * The append and snapshot channels are opened this long after the control channel, because a node that has just started
- * has more urgent work. Until then, appends use the control channel, and snapshot messages are dropped and retried.
+ * has more urgent work. A message that needs them earlier opens them, and is dropped and retried.
  */
 const BULK_CHANNELS_DELAY_MS = 1_000
 
@@ -32,11 +34,11 @@ const BULK_CHANNELS_DELAY_MS = 1_000
 export class Peer {
   readonly info: NodeInfo
   readonly #identity: PeerIdentity
-  readonly #header: () => FrameHeader
   readonly #control: PeerChannel
   readonly #appends: PeerChannel
   readonly #snapshots: PeerChannel
-  #cancelTimer: () => void = () => {}
+  /** Null unless the append and snapshot channels are waiting to be opened. */
+  #cancelDelay: (() => void) | null = null
 
   constructor(options: {
     info: NodeInfo
@@ -57,7 +59,7 @@ export class Peer {
     this.#identity = options.identity
     const { info, identity, lastSeen, lastBatch, clock, random, problems } = options
     // The header is evaluated for each frame, so that it names the latest synced WAL batch.
-    this.#header = () => ({ wallMs: clock.wallMs(), batch: lastBatch() })
+    const header = () => ({ wallMs: clock.wallMs(), batch: lastBatch() })
     const isControlUp = (): boolean => this.#control.isUp
     const channel = (
       kind: Channel,
@@ -79,7 +81,7 @@ export class Peer {
         identity,
         peer: info,
         lastSeen,
-        header: this.#header,
+        header,
         dialer: options.dialer,
         clock,
         random,
@@ -91,14 +93,13 @@ export class Peer {
     // The other channels are dialled only once the control channel is up, so a node that is down costs one connection
     // attempt at a time.
     const onUp = (): void => {
-      this.#cancelTimer()
-      this.#cancelTimer = clock.setTimer(BULK_CHANNELS_DELAY_MS, () => {
-        this.#appends.wake()
-        this.#snapshots.wake()
-      })
+      this.#cancelDelay = clock.setTimer(BULK_CHANNELS_DELAY_MS, () => this.#openBulkChannels())
       options.onUp()
     }
-    const { onDown } = options
+    const onDown = (): void => {
+      this.#closeBulkChannels()
+      options.onDown()
+    }
     this.#control = channel('control', CONTROL_UNSENT_BYTES_MAX, { onUp, onDown, mayDial: () => true })
     // Losing the append channel does not mark the node as down. Raft resends the lost appends after the next rejection.
     this.#appends = channel('appends', APPENDS_UNSENT_BYTES_MAX, {})
@@ -123,35 +124,45 @@ export class Peer {
 
   send(all: readonly PeerMessage[]): void {
     if (!this.#control.isUp) return
-    const header = this.#header()
-    const messages = this.#sendSnapshots(all, header)
-    if (messages.length === 0) return
-    const { bytes, appends } = this.#measure(messages)
+    let messages = this.#divert(all, isRecoveryData, this.#snapshots)
     // Small appends normally use the control channel. But while earlier appends are in flight on the append channel,
-    // later ones must follow them there. Otherwise they could arrive first, and the follower would see a gap in its
-    // log.
-    const useAppendChannel =
-      appends > 0 && this.#appends.isUp && (bytes >= SMALL_BATCH_BYTES || !this.#appends.isDrained)
-    if (!useAppendChannel) {
-      this.#control.maybeSend(encodePeerMessages(messages, header))
-      return
-    }
-    const large = messages.filter(hasEntries)
-    this.#appends.maybeSend(encodePeerMessages(large, header))
-    if (large.length === messages.length) return
-    const rest = messages.filter((message) => !hasEntries(message))
-    this.#control.maybeSend(encodePeerMessages(rest, header))
+    // later ones, even empty ones, must follow them there. Otherwise they could arrive first, and the follower would
+    // see a gap in its log.
+    if (this.#appendBytes(messages) >= SMALL_BATCH_BYTES || (this.#appends.isUp && !this.#appends.isDrained))
+      messages = this.#divert(messages, isAppend, this.#appends)
+    this.#control.maybeSend(messages)
   }
 
   /**
-   * Sends the snapshot messages and returns the rest. Snapshots never fall back to another channel; a dropped message
-   * is requested again.
+   * Sends the matching messages on a bulk channel and returns the rest. They never fall back to the control channel,
+   * because on a slow link they would hold up its pings until the peer is declared dead.
    */
-  #sendSnapshots(messages: readonly PeerMessage[], header: FrameHeader): readonly PeerMessage[] {
-    const snapshots = messages.filter(isSnapshotMessage)
-    if (snapshots.length === 0) return messages
-    this.#snapshots.maybeSend(encodePeerMessages(snapshots, header))
-    return messages.filter((message) => !isSnapshotMessage(message))
+  #divert(
+    messages: readonly PeerMessage[],
+    matches: (message: PeerMessage) => boolean,
+    channel: PeerChannel,
+  ): readonly PeerMessage[] {
+    if (!messages.some(matches)) return messages
+    if (this.#cancelDelay !== null) this.#openBulkChannels()
+    channel.maybeSend(messages.filter(matches))
+    return messages.filter((message) => !matches(message))
+  }
+
+  #openBulkChannels(): void {
+    this.#endDelay()
+    this.#appends.wake()
+    this.#snapshots.wake()
+  }
+
+  #closeBulkChannels(): void {
+    this.#endDelay()
+    this.#appends.close()
+    this.#snapshots.close()
+  }
+
+  #endDelay(): void {
+    this.#cancelDelay?.()
+    this.#cancelDelay = null
   }
 
   /** Signals that the node is probably reachable, so that it is dialled without waiting for the backoff. */
@@ -160,39 +171,32 @@ export class Peer {
   }
 
   close(): void {
-    this.#cancelTimer()
-    for (const channel of this.#channels) channel.close()
+    this.#control.close()
+    this.#closeBulkChannels()
   }
 
-  /** Estimates the encoded size, at 40 bytes per message plus payloads, and counts the appends that carry entries. */
-  #measure(messages: readonly PeerMessage[]): { bytes: number; appends: number } {
+  /** Estimates the encoded size of the appends among the messages. */
+  #appendBytes(messages: readonly PeerMessage[]): number {
     let bytes = 0
-    let appends = 0
     for (const message of messages) {
       if ('incarnation' in message) {
         const own = message.incarnation === this.#identity.incarnation
         assert(own, 'a message belongs to another incarnation', message.incarnation, this.#identity.incarnation)
       }
-      bytes += 40
-      if (!hasEntries(message)) continue
-      appends++
-      for (const entry of message.entries) bytes += entry.payload.length
+      if (isAppend(message)) bytes += APPEND_OVERHEAD_BYTES + payloadBytes(message)
     }
-    return { bytes, appends }
+    return bytes
   }
 }
 
-function hasEntries(message: PeerMessage): message is Extract<PeerMessage, { type: 'append' }> {
-  return message.type === 'append' && message.entries.length > 0
+function isAppend({ type }: PeerMessage): boolean {
+  return type === 'append'
 }
 
-const snapshotTypes: readonly string[] = [
-  'snapshotOffer',
-  'snapshotPull',
-  'snapshotChunk',
-  'snapshotRejected',
-] satisfies SnapshotMessage['type'][]
-
-function isSnapshotMessage(message: PeerMessage): message is SnapshotMessage {
-  return snapshotTypes.includes(message.type)
+/**
+ * Whether a message is a snapshot chunk or a large reply to a repair. Offers and pulls are not included, because they
+ * would time out behind the chunks of other snapshots.
+ */
+function isRecoveryData(message: PeerMessage): boolean {
+  return message.type === 'snapshotChunk' || (!isAppend(message) && isLarge(message))
 }

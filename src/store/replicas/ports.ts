@@ -319,11 +319,7 @@ export type AllocatorMessage = StatsRequestMessage | StatsResponseMessage | Plac
 
 export type MoveMessage = AllocatorMessage | InviteMessage | InviteAcceptedMessage | RemovalCheckMessage
 
-export type SnapshotMessage =
-  | SnapshotOfferMessage
-  | SnapshotPullMessage
-  | SnapshotChunkMessage
-  | SnapshotRejectedMessage
+type SnapshotMessage = SnapshotOfferMessage | SnapshotPullMessage | SnapshotChunkMessage | SnapshotRejectedMessage
 
 export type ReplicaMessage =
   | AdvanceMessage

@@ -236,6 +236,7 @@ export class StoreComponents {
       ids,
       now: () => time.now,
       others: () => nodes.others,
+      silentMs: (node) => this.nodeHeartbeats.reachability.silentTicks(node) * options.limits.tickMs,
       syncNodesFromIndex: () => {
         for (const node of nodes.syncFromIndex(index)) options.onNodeLeft?.(node)
         this.recovery.maybeUpdateClockQuorum()

@@ -11,6 +11,7 @@ import { startPeerServer } from '../../../src/server/peers/peer-server.js'
 import type { JoinResponse, PeerHandler, PeerIdentity } from '../../../src/server/peers/peer-types.js'
 import { GrpcPeers } from '../../../src/server/peers/peers.js'
 import type { PeerFrame, PeerMessage } from '../../../src/store/replicas/ports.js'
+import { tunnelTo } from './slow-tunnel.js'
 import { CLUSTER, logTo, Mailbox, ManualClock } from './support.js'
 
 const cleanups: (() => unknown)[] = []
@@ -222,7 +223,7 @@ describe('peer transport', () => {
     await node.frames.find(({ messages }) => messages.length === 1 && messages[0]!.type === 'append')
   })
 
-  test('snapshots have their own connection', async () => {
+  test('snapshot chunks have their own connection', async () => {
     const node = await listen(2)
     const { peers, clock } = dialler(identity(1, 9))
     peers.setPeer(identity(2, node.port).info)
@@ -235,7 +236,7 @@ describe('peer transport', () => {
     await node.frames.find(({ messages }) => messages.some(({ type }) => type === 'snapshotChunk'))
     await node.frames.find(({ messages }) => messages.some(({ type }) => type === 'append'))
     const kinds = node.frames.items.filter(withMessages).map(({ messages }) => messages.map(({ type }) => type))
-    expect(kinds.map((each) => each.join()).sort()).toEqual(['append', 'heartbeat', 'snapshotChunk,snapshotPull'])
+    expect(kinds.map((each) => each.join()).sort()).toEqual(['append', 'heartbeat,snapshotPull', 'snapshotChunk'])
   })
 
   test('frames are split near the limit, a larger entry is alone in its frame', async () => {
@@ -612,5 +613,78 @@ describe('incarnations', () => {
     )
     peers.setPeer(identity(2, node.port).info)
     await lines.find((line) => line.includes("a node's history does not end with its current incarnation"))
+  })
+})
+
+describe('on a link of 80 kB/s', () => {
+  const between = { range: 1 as never, from: 1 as never, to: 2 as never, id: 7 }
+  const progress = { upTo: 1 as never, after: null }
+  const bytes = Buffer.alloc(limits.snapshotChunkBytes)
+  const chunk = { ...between, sequence: 1, progress, last: true, since: progress, urgency: 0, bytes }
+  const entry = {
+    index: 1 as never,
+    term: 1 as never,
+    timestamp: 5 as never,
+    kind: 'commands' as const,
+    payload: bytes,
+  }
+
+  /** Connects only the control channel. Each `step` is one ping interval. */
+  async function slowLink() {
+    vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] })
+    cleanups.push(() => vi.useRealTimers())
+    const node = await listen(2)
+    const { address, pump } = await tunnelTo(node.port)
+    const clock = new ManualClock()
+    const { peers, lines } = dialler(identity(1, 9), { clock })
+    peers.setPeer({ ...identity(2, node.port).info, peerAddress: address })
+    const untilConnections = async (count: number) => {
+      while (peers.stats().connections < count) await pump()
+    }
+    await untilConnections(1)
+    const step = () => {
+      clock.fire()
+      vi.advanceTimersByTime(PING_INTERVAL_MS)
+      return pump()
+    }
+    const received = () => node.frames.items.flatMap(({ messages }) => messages)
+    return { peers, clock, lines, step, received, untilConnections }
+  }
+
+  test.each<PeerMessage>([
+    append(0, 1_000_000),
+    { type: 'snapshotChunk', ...chunk },
+    { type: 'fetchedRecords', ...between, found: { gcThreshold: 1 as never, next: null, bytes } },
+    { type: 'fetchedEntry', ...between, index: entry.index, entry },
+  ])('a large $type drops no connection, and its retries do not pile up', async (message) => {
+    const { peers, lines, step, received } = await slowLink()
+    for (const expected of message.type === 'append' ? [2, 4] : [1, 2]) {
+      const before = received().length
+      for (let steps = 0; steps < 200 && received().length === before; steps++) {
+        peers.send(TWO, [message])
+        await step()
+      }
+      for (let steps = 0; steps < 120; steps++) await step()
+      expect({ copies: received().length, problems: lines.items }).toEqual({ copies: expected, problems: [] })
+    }
+  })
+
+  test('an empty append does not overtake a large one', async () => {
+    const { peers, step, received, untilConnections } = await slowLink()
+    await step()
+    await untilConnections(3)
+    peers.send(TWO, [append(0, 100_000)])
+    peers.send(TWO, [append(1, 0, 0)])
+    while (received().length < 2) await step()
+    expect(received().map((each) => each.type === 'append' && each.previousIndex)).toEqual([0, 1])
+  })
+
+  test('a peer that dies during a transfer loses all its connections as quickly as an idle one', async () => {
+    const { peers, clock, step, untilConnections } = await slowLink()
+    await step()
+    await untilConnections(3)
+    peers.send(TWO, [append(0, 1_000_000)])
+    for (let interval = 0; interval < 10; interval++) clock.fire()
+    expect(peers.stats().connections).toBe(0)
   })
 })

@@ -309,6 +309,17 @@ describe('a snapshot being sent', () => {
     expect(chunks()).toHaveLength(1)
   })
 
+  it('is not kept alive by pulls that it cannot answer', () => {
+    const { sender, replica, pull, advance, results } = senderFixture()
+    sender.start(replica, learner)
+    pull(1)
+    pull(2)
+    advance(limits.snapshotIdleMs)
+    pull(1)
+    advance(1)
+    expect(results).toEqual([null])
+  })
+
   it('waits for the common rate limit', () => {
     const { sender, replica, pull, chunks, advance } = senderFixture({ bytesPerSecond: 40 })
     sender.start(replica, learner)
@@ -525,6 +536,7 @@ function receiverFixture() {
   const replicas = new Map([[range, replica]])
   const diverged: Replica[] = []
   const receiver = new SnapshotReceiver({
+    silentMs: () => Number.POSITIVE_INFINITY,
     throttle,
     limits,
     replicas,

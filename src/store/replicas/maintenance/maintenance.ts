@@ -62,6 +62,8 @@ export interface MaintenanceDeps {
    * majority.
    */
   syncNodesFromIndex(): void
+  /** For how long this node and the other one have not exchanged heartbeats. */
+  silentMs(node: NodeId): number
   /** Tells the range's leader that this follower is serving reads at `version`. */
   reportReadToLeader(replica: Replica, version: Version): void
   /** The newest range version that the binary on that node supports; null if it has not announced it yet. */
@@ -184,6 +186,7 @@ export class Maintenance {
       limits,
       replicas,
       state,
+      silentMs: deps.silentMs,
       recordDigest: codec.recordDigest,
       onDivergence,
       decodeChunk: (bytes) => codec.decodeChunk(bytes),

@@ -23,6 +23,11 @@ import { hasSlot, URGENCY } from './urgency.js'
 
 /** A pull that gets no answer is repeated after this time. */
 const PULL_AGAIN_MS = 1_000
+/**
+ * A sender that is in contact gets this many times the usual timeout. It would reject the pull if it had given up, so
+ * its disk or link is merely slow, and a new snapshot would be no faster.
+ */
+const LIVE_SENDER_TIMEOUT_FACTOR = 6
 
 const DISK_FULL = "the receiver's disk is full"
 
@@ -62,6 +67,8 @@ export interface SnapshotReceiverDeps {
     done: (installed: boolean) => void,
   ): void
   send(to: NodeId, message: PeerMessage): void
+  /** For how long this node and the other one have not exchanged heartbeats. */
+  silentMs(node: NodeId): number
   monotonicMs(): number
   markActive(replica: Replica): void
   hasSpaceFor(replica: Replica, offer: SnapshotOfferMessage, demand: SpaceDemand): boolean
@@ -389,9 +396,15 @@ export class SnapshotReceiver {
     this.#partials.poll(nowMs)
     for (const incoming of this.#incoming.values()) {
       if (incoming.phase !== 'pulling') continue
-      if (this.#deps.limits.exceeds('snapshotIdleMs', nowMs - incoming.lastActivityMs)) this.#abort(incoming)
+      if (this.#deps.limits.exceeds('snapshotIdleMs', this.#idleMs(incoming, nowMs))) this.#abort(incoming)
       else if (nowMs - incoming.pulledMs >= PULL_AGAIN_MS) this.#pull(incoming)
     }
+  }
+
+  /** The part of the wait for a chunk that counts towards `snapshotIdleMs`. */
+  #idleMs({ node, lastActivityMs }: IncomingSnapshot, nowMs: number): number {
+    const waitedMs = nowMs - lastActivityMs
+    return Math.max(Math.min(waitedMs, this.#deps.silentMs(node)), waitedMs / LIVE_SENDER_TIMEOUT_FACTOR)
   }
 
   /** Discards the transfer and partial snapshot of a removed replica. */

@@ -281,6 +281,8 @@ export class SnapshotSender {
       this.#reject(from, message, 'the receiver lost its partial snapshot')
       return this.#end(message.id, 'failed')
     }
+    // A pull that cannot be answered must not keep the snapshot alive.
+    if (sequence === 0 || sequence < last || sequence > last + 1) return
     outgoing.lastActivityMs = this.#deps.monotonicMs()
     if (sequence === last + 1 && isAllRead(outgoing)) return this.#end(message.id, 'done')
     // The receiver repeats its pull during a slow read. The chunk that is being read answers it.
@@ -289,7 +291,6 @@ export class SnapshotSender {
     const confirmsChunk = last > 0 && sequence === last + 1
     const ageMs = outgoing.lastActivityMs - outgoing.startedMs
     if (confirmsChunk && this.#deps.limits.exceeds('snapshotMsMax', ageMs)) return this.#renew(outgoing)
-    if (sequence === 0 || sequence < last || sequence > last + 1) return
     if (sequence === 1 && !this.#maybeBegin(outgoing, message)) return
     outgoing.pendingPull = sequence
     // Serve all waiting pulls, or a quick receiver could take the tokens before the others' turn at the next tick.
