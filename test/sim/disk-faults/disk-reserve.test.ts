@@ -75,6 +75,22 @@ it('a full follower that the quorum needs keeps its reserve for deletes', () =>
     await expect(db.put('again', 1)).resolves.toBeDefined()
   }))
 
+it.each([0, 11_000])('a follower that stops replicating %i ms after the deletes still frees their space', (delayMs) =>
+  withPlacementFixture(
+    { ranges: 1, limits: { ...limits, historyRetentionMs: 20_000, sessionRetentionMs: 5_000 } },
+    async (fixture) => {
+      const { db, cluster, sleep } = fixture
+      await db.cluster.transferLeader({ range: 2, to: 2 })
+      for (let row = 0; row < 20; row++) await db.put(`row ${row}`, new Uint8Array(10_000))
+      for (let row = 0; row < 20; row++) await db.delete(`row ${row}`)
+      await sleep(delayMs)
+      limitDisks(fixture, [340_000])
+      await sleep(60_000)
+      expect(cluster.node(1).disk.usage.freeBytes).toBeGreaterThan(320_000)
+    },
+  ),
+)
+
 it('a node does not accept two snapshots at once if only one fits', () =>
   withPlacementFixture(
     { ranges: 2, limits: { ...limits, snapshotBytesPerSecondMax: 10_000, snapshotChunkBytes: 10_000 } },
@@ -160,6 +176,7 @@ describe('a snapshot of a range of 400 kB', () => {
     ['is aborted if its size was understated', { freeBytes: 250_000, estimate: 0 }, RESERVE_BYTES / 2],
     ['is aborted if it is incremental', { freeBytes: 250_000, rowsBefore: 1 }, RESERVE_BYTES / 2],
     ['leaves some space even if the quorum needs it', { freeBytes: 380_000, isOutage: true }, RESERVE_BYTES / 8],
+    ['never fills the disk, even if it is understated too', { freeBytes: 250_000, estimate: 0, isOutage: true }, 0],
   ])('that does not fit %s', async (_, scenario, leftBytes) => {
     const { isInstalled, freeBytesMin } = await offer(scenario)
     expect(freeBytesMin).toBeGreaterThan(leftBytes)

@@ -20,7 +20,7 @@ const SHRUNK_FRACTION = 3 / 4
  * The fraction of the reserve that a snapshot must leave free. After an ordinary one, the node is still ready. An
  * essential one restores a quorum or frees space.
  */
-const SNAPSHOT_FLOOR = { ordinary: 5 / 8, essential: 1 / 4 }
+const SNAPSHOT_FLOOR = { ordinary: 5 / 8, essential: 1 / 4, smallEssential: 1 / 8 }
 /** Up to a quarter of a range's size on the sender's disk can stay garbage, which is not sent. */
 const LIVE_FRACTION_MIN = 3 / 4
 
@@ -140,14 +140,16 @@ export class DiskSpace {
     if ((kind === 'running' || mayStart) && leftBytes > SNAPSHOT_FLOOR.ordinary * disk.reserveBytes) return true
     if (offer.urgency < URGENCY.outage && !this.#freesSpace(replica, offer)) return false
     if (leftBytes > SNAPSHOT_FLOOR.essential * disk.reserveBytes) return true
-    // A small range must recover even if other programs have used up the reserve. Its data passes through LevelDB's log
-    // and compactions, and so briefly takes twice its size.
-    return offer.bytes !== null && 2 * (offer.bytes + otherBytes) < this.#freeBytes
+    // A small range must recover even if other programs have taken most of the reserve. Its data passes through LevelDB's
+    // log and compactions, and so briefly takes twice its size.
+    const roomBytes = this.#freeBytes - SNAPSHOT_FLOOR.smallEssential * disk.reserveBytes
+    return offer.bytes !== null && 2 * (offer.bytes + otherBytes) < roomBytes
   }
 
+  /** A full snapshot replaces the replica's data. An incremental one brings the GC threshold that lets it shrink too. */
   #freesSpace(replica: Replica, { bytes, bookkeeping }: SnapshotOfferMessage): boolean {
-    // Only a snapshot that cannot be incremental replaces the replica's data.
-    if (bytes === null || !replica.hasState || replica.clock >= bookkeeping.gcThreshold) return false
+    if (bytes === null || !replica.hasState) return false
+    if (bookkeeping.gcThreshold <= replica.machine.bookkeeping.gcThreshold) return false
     this.#deps.state.estimateSplit({ ...replica.storages[0]!, aboveBytes: Number.POSITIVE_INFINITY }, (estimate) =>
       this.#replicaBytes.set(replica, estimate?.bytes ?? 0),
     )
