@@ -4,7 +4,13 @@ import type { NodeId } from '../../common/base/ids.js'
 import type { Clock } from '../../common/base/ports.js'
 import type { ClientConnection, ConnectionEvents, Connector } from '../../common/grpc/connector-port.js'
 import { CHARGE_TO_KEY, type Dialer, FORWARD_KEY, plainDialer } from '../../common/grpc/dialer.js'
-import { FrameProgress, observeChunks, PROGRESS_PONG } from '../../common/grpc/frame-progress.js'
+import {
+  FrameProgress,
+  observeChunks,
+  PROGRESS_PONG,
+  WriteProgress,
+  writeQueueOf,
+} from '../../common/grpc/frame-progress.js'
 import { FrameWriter } from '../../common/grpc/frame-writer.js'
 import { Keepalive } from '../../common/grpc/keepalive.js'
 import { streamMethods } from '../../common/grpc/methods.js'
@@ -75,6 +81,7 @@ class GrpcConnection implements PausableConnection {
   #isClosed = false
   readonly #keepalive = new Keepalive()
   readonly #progress = new FrameProgress(() => this.#events.onProgress?.())
+  readonly #writeProgress = new WriteProgress()
   #pings = 0
 
   constructor(
@@ -160,6 +167,10 @@ class GrpcConnection implements PausableConnection {
   #onKeepaliveTimer(): void {
     // The node is not to blame for the silence of a connection that is not being read.
     if (this.#call?.isPaused()) this.#keepalive.onReceived()
+    if (this.#writeProgress.poll(this.#call && writeQueueOf(this.#call))) {
+      this.#keepalive.onReceived()
+      this.#events.onProgress?.()
+    }
     const silentIntervals = this.#keepalive.endInterval()
     if (silentIntervals >= (this.#isOpen ? SILENT_INTERVALS_MAX : OPENING_INTERVALS_MAX)) {
       const waited = `within ${silentIntervals * PING_EVERY_MS} ms`

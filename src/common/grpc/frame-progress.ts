@@ -2,6 +2,8 @@ import type { Http2Stream } from 'node:http2'
 
 /** Well below an election timeout, after which a client fails over from a silent node. */
 const REPORT_EVERY_MS = 100
+/** The kernel accepts a slow write in large steps, so each step counts as progress for this many polls (4 s). */
+const WRITE_STEP_POLLS_MAX = 16
 
 /** The number of the unsolicited pong with which a node reports that a frame is still arriving. Pings start at 1. */
 export const PROGRESS_PONG = 0
@@ -28,6 +30,32 @@ export class FrameProgress {
   }
 }
 
+interface WriteQueue {
+  /** The total size of the writes that have started. */
+  readonly bytesWritten: number
+  /** How much of that the kernel has not accepted yet. */
+  readonly writeQueueSize: number
+}
+
+/**
+ * Detects a write that is slowly leaving its socket. Node's HTTP/2 reads nothing until a write is complete, so the
+ * sender hears no pong or progress report meanwhile. But a full socket accepts more only if the peer acknowledges data.
+ */
+export class WriteProgress {
+  #previous: WriteQueue | null = null
+  #pollsLeft = 0
+
+  /** Call this once per keepalive interval. Returns whether a slow write is making progress. */
+  poll(queue: WriteQueue | null): boolean {
+    const previous = this.#previous
+    this.#previous = queue
+    if (queue === null || queue.writeQueueSize === 0) this.#pollsLeft = 0
+    else if (queue.bytesWritten === previous?.bytesWritten && queue.writeQueueSize < previous.writeQueueSize)
+      this.#pollsLeft = WRITE_STEP_POLLS_MAX
+    return this.#pollsLeft-- > 0
+  }
+}
+
 /** The private properties through which the layers of a grpc-js call lead to its HTTP/2 stream. */
 interface CallLayer {
   readonly stream?: Http2Stream
@@ -43,10 +71,25 @@ interface CallLayer {
  * nothing if another version of grpc-js hides the stream.
  */
 export function observeChunks(call: object, listener: () => void): void {
-  const layer: CallLayer = call
-  const stream = layer.http2Stream ?? layer.stream
-  const inner = layer.call ?? layer.nextCall ?? layer.child ?? layer.underlyingCalls?.at(-1)
   // Unlike `on`, this never resumes the stream, and it sees a frame's last chunk before the frame is delivered.
-  if (stream) stream.prependListener('data', listener)
-  else if (inner) observeChunks(inner, listener)
+  streamOf(call)?.prependListener('data', listener)
+}
+
+/** The private handle of a Node socket. That of a TLS socket has the TCP handle as its parent. */
+interface SocketHandle extends WriteQueue {
+  readonly _parent?: SocketHandle
+}
+
+/** Reads the write queue of a call's TCP socket. Returns null if there is no socket, or if it is hidden. */
+export function writeQueueOf(call: object): WriteQueue | null {
+  const session = streamOf(call)?.session
+  if (session === undefined || session.destroyed) return null
+  const handle = (session.socket as { _handle?: SocketHandle })._handle
+  const tcp = handle?._parent ?? handle
+  return tcp ? { bytesWritten: tcp.bytesWritten, writeQueueSize: tcp.writeQueueSize } : null
+}
+
+function streamOf(layer: CallLayer): Http2Stream | undefined {
+  const inner = layer.call ?? layer.nextCall ?? layer.child ?? layer.underlyingCalls?.at(-1)
+  return layer.http2Stream ?? layer.stream ?? (inner ? streamOf(inner) : undefined)
 }

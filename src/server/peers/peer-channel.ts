@@ -4,6 +4,7 @@ import type { HoldfastError } from '../../common/base/errors.js'
 import type { IncarnationId } from '../../common/base/ids.js'
 import { type Clock, type Random, randomBelow } from '../../common/base/ports.js'
 import type { Dialer } from '../../common/grpc/dialer.js'
+import { WriteProgress, writeQueueOf } from '../../common/grpc/frame-progress.js'
 import { FrameWriter } from '../../common/grpc/frame-writer.js'
 import { Keepalive } from '../../common/grpc/keepalive.js'
 import { peerMethods } from '../../common/grpc/methods.js'
@@ -19,6 +20,7 @@ import {
   encodePeerMessages,
   encodePeerPing,
   type FrameHeader,
+  isPeerPong,
 } from './peer-frames.js'
 import type { PeerIdentity } from './peer-types.js'
 
@@ -27,10 +29,11 @@ export const PING_INTERVAL_MS = 250
 /** A session or connection attempt is considered dead after this many silent intervals (2 s). */
 const SILENT_INTERVALS_MAX = 8
 /**
- * The limit while the append or snapshot channel has data in flight (60 s), since its pings wait behind that data. The
- * control channel still detects a dead peer in 2 s, and `Peer` then closes the others.
+ * The limit while the append or snapshot channel has data in flight (5 s). The peer reports that data is arriving, but
+ * on a congested link, TCP retransmissions cause pauses. The control channel still detects a dead peer in 2 s, and
+ * `Peer` then closes the others.
  */
-const TRANSFER_SILENT_INTERVALS_MAX = 240
+const TRANSFER_SILENT_INTERVALS_MAX = 20
 /**
  * The longer ping intervals of an idle session, since pings are much of an idle node's work. A session is idle if all
  * its pings were answered and, on the channels for large data, nothing is in flight. Elections are not delayed by this,
@@ -61,6 +64,7 @@ interface Connection {
   readonly call: grpc.ClientDuplexStream<Buffer, Buffer>
   readonly writer: FrameWriter
   readonly inFlight: InFlightMessages
+  readonly writeProgress: WriteProgress
 }
 
 /**
@@ -184,7 +188,7 @@ export class PeerChannel {
       this.#keepalive.onSent()
       this.#unsentBytes -= bytes
     })
-    const connection = { client, call, writer, inFlight: new InFlightMessages() }
+    const connection = { client, call, writer, inFlight: new InFlightMessages(), writeProgress: new WriteProgress() }
     this.#connection = connection
     call.on('data', (answer: Buffer) => this.#onData(connection, answer))
     call.on('error', (error: grpc.ServiceError) => this.#onError(connection, error))
@@ -208,8 +212,11 @@ export class PeerChannel {
   #onData(connection: Connection, bytes: Buffer): void {
     if (this.#connection !== connection) return
     this.#keepalive.onReceived()
-    // After its hello, the peer sends only pongs on this stream. Its own messages use a connection that it dials.
-    if (this.#isUp) return connection.inFlight.confirm(++this.#pongs)
+    // After its hello, the peer sends only pongs and progress reports. Its own messages use a connection that it dials.
+    if (this.#isUp) {
+      if (isPeerPong(bytes)) connection.inFlight.confirm(++this.#pongs)
+      return
+    }
     const rejection = this.#checkHandshake(bytes)
     if (rejection !== null) return this.#fail(connection, rejection)
     this.#isUp = true
@@ -246,6 +253,7 @@ export class PeerChannel {
     const isIdle = this.#isUp && this.#pongs === this.#pings && (this.#kind === 'control' || this.isDrained)
     // After one normal interval, an idle session waits for the rest of the idle interval before it pings.
     if (isIdle && !this.#isIdle && this.#pings > 0) return this.#schedulePing(connection, true)
+    if (connection.writeProgress.poll(writeQueueOf(connection.call))) this.#keepalive.onReceived()
     const silentIntervals = this.#keepalive.endInterval()
     const isTransferring = this.#kind !== 'control' && !this.isDrained
     if (silentIntervals >= (isTransferring ? TRANSFER_SILENT_INTERVALS_MAX : SILENT_INTERVALS_MAX)) {

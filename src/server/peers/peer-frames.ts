@@ -34,7 +34,17 @@ export interface FrameHeader {
 
 /** Encodes the first frame in either direction. With null, it encodes the empty response to a ping. */
 export function encodePeerHello(hello: proto.Hello | null): Buffer {
-  return encodeMessage(proto.SessionResponse, { hello })
+  return encodeMessage(proto.SessionResponse, { hello, isProgress: false })
+}
+
+/** Encodes the response that tells a sender that its data is arriving, although its next ping has not. */
+export function encodePeerProgress(): Buffer {
+  return encodeMessage(proto.SessionResponse, { hello: null, isProgress: true })
+}
+
+/** Whether a response after the handshake answers a ping. */
+export function isPeerPong(frame: Uint8Array): boolean {
+  return frame.length === 0
 }
 
 /** Returns the hello in the first frame of either direction, or null if there is none. Throws WireError. */

@@ -1,13 +1,13 @@
 import type grpc from '@grpc/grpc-js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { IncarnationId, NodeId } from '../../common/base/ids.js'
-import { observeChunks } from '../../common/grpc/frame-progress.js'
+import { FrameProgress, observeChunks } from '../../common/grpc/frame-progress.js'
 import { trySetReceiveWindow } from '../../common/grpc/receive-window.js'
 import { holdfastErrorOf, statusOf } from '../../common/grpc/statuses.js'
 import type { Hello } from '../../common/protocol/generated/peer.js'
 import { WireError } from '../../common/protocol/wire/reader.js'
 import { admissionErrorFor, checkHello, createHello } from './handshake-check.js'
-import { decodePeerFrame, decodePeerHello, encodePeerHello } from './peer-frames.js'
+import { decodePeerFrame, decodePeerHello, encodePeerHello, encodePeerProgress } from './peer-frames.js'
 import type { PeerHandler, PeerIdentity } from './peer-types.js'
 
 /** A peer that sends pings but does not read is disconnected when this many pongs are unsent. */
@@ -39,6 +39,8 @@ export class PeerSession {
   #isAdmitting = false
   #unsentResponses = 0
   #silentTicks = 0
+  /** Reports on all the data between two pings, however many frames it has. */
+  readonly #progress = new FrameProgress(() => this.#respond(encodePeerProgress()))
   #isClosed = false
 
   constructor(options: {
@@ -134,8 +136,10 @@ export class PeerSession {
     // On a slow link, one frame can take longer than the timeout.
     observeChunks(this.#call, () => {
       this.#silentTicks = 0
+      if (hello.channel !== 'control') this.#progress.onChunk(performance.now())
     })
-    this.#respond(own, hello)
+    const to = { node: hello.info.node, channel: hello.channel, wallMs: Date.now(), isInitiator: false }
+    this.#respond(encodePeerHello(createHello(own, to)))
     this.#handler.nodeSeen(hello.info, hello.rangeVersion)
     // Deliver an empty frame, so that the store learns the peer's clock without waiting for the first ping.
     this.#handler.frame({ from: hello.info.node, incarnation: hello.incarnation, wallMs: hello.wallMs, messages: [] })
@@ -145,21 +149,20 @@ export class PeerSession {
     const { wallMs, batch, messages } = decodePeerFrame(bytes, incarnation)
     this.#handler.walSynced({ node: info.node, incarnation, batch })
     // A frame without messages is a ping.
-    if (messages.length === 0) this.#respond(null, null)
+    if (messages.length === 0) {
+      this.#progress.onFrame()
+      this.#respond(encodePeerHello(null))
+    }
     this.#handler.frame({ from: info.node, incarnation, wallMs, messages })
   }
 
-  /** Sends this node's hello in response to the hello `to`, or a pong if the arguments are null. */
-  #respond(own: PeerIdentity | null, to: Hello | null): void {
-    const hello =
-      own === null || to === null
-        ? null
-        : createHello(own, { node: to.info.node, channel: to.channel, wallMs: Date.now(), isInitiator: false })
+  #respond(frame: Buffer): void {
+    if (this.#isClosed) return
     if (this.#unsentResponses >= UNSENT_PONGS_MAX) {
       return this.#reject(new HoldfastError('OVERLOADED', `the peer has not read ${this.#unsentResponses} pongs`))
     }
     this.#unsentResponses++
-    this.#call.write(encodePeerHello(hello), () => {
+    this.#call.write(frame, () => {
       this.#unsentResponses--
     })
   }

@@ -631,7 +631,7 @@ describe('on a link of 80 kB/s', () => {
 
   /** Connects only the control channel. Each `step` is one ping interval. */
   async function slowLink() {
-    vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] })
+    vi.useFakeTimers({ toFake: ['performance', 'setInterval', 'clearInterval'] })
     cleanups.push(() => vi.useRealTimers())
     const node = await listen(2)
     const { address, pump } = await tunnelTo(node.port)
@@ -642,10 +642,10 @@ describe('on a link of 80 kB/s', () => {
       while (peers.stats().connections < count) await pump()
     }
     await untilConnections(1)
-    const step = () => {
+    const step = (connections?: number) => {
       clock.fire()
       vi.advanceTimersByTime(PING_INTERVAL_MS)
-      return pump()
+      return pump(connections)
     }
     const received = () => node.frames.items.flatMap(({ messages }) => messages)
     return { peers, clock, lines, step, received, untilConnections }
@@ -677,6 +677,16 @@ describe('on a link of 80 kB/s', () => {
     peers.send(TWO, [append(1, 0, 0)])
     while (received().length < 2) await step()
     expect(received().map((each) => each.type === 'append' && each.previousIndex)).toEqual([0, 1])
+  })
+
+  test('an append connection that alone stops delivering is dropped within six seconds', async () => {
+    const { peers, lines, step, untilConnections } = await slowLink()
+    await step()
+    await untilConnections(3)
+    peers.send(TWO, [append(0, 1_000_000)])
+    for (let ms = 0; ms < 6_000; ms += PING_INTERVAL_MS) await step(1)
+    expect(lines.items.join('\n')).toMatch(/\(appends\).*no ping was answered/)
+    expect(lines.items.join()).not.toContain('(control)')
   })
 
   test('a peer that dies during a transfer loses all its connections as quickly as an idle one', async () => {
