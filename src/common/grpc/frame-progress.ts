@@ -80,7 +80,7 @@ interface SocketHandle extends WriteQueue {
   readonly _parent?: SocketHandle
 }
 
-/** Reads the write queue of a call's TCP socket. Returns null if there is no socket, or if it is hidden. */
+/** Reads the write queue of a call's TCP socket. Null if there is none, or its private properties have changed. */
 export function writeQueueOf(call: object): WriteQueue | null {
   const session = streamOf(call)?.session
   if (session === undefined || session.destroyed) return null

@@ -90,7 +90,7 @@ export interface SlowMiss {
 export interface CompactionRequest {
   /** Whether to compact everything, instead of only the parts with much garbage. */
   readonly isForced: boolean
-  /** If set, only the deleted rows next to this absent key are compacted, provided that they are many. */
+  /** Limits the compaction to the run of LevelDB tombstones around this key. A short run is not compacted. */
   readonly around?: Uint8Array | undefined
   /** Calls `start` once no delete is running, and holds deletes back until `end` is called (see `ReadBarrier`). */
   read(start: (end: () => void) => void): void

@@ -21,7 +21,7 @@ const SHRUNK_FRACTION = 3 / 4
  * essential one restores a quorum or frees space.
  */
 const SNAPSHOT_FLOOR = { ordinary: 5 / 8, essential: 1 / 4, smallEssential: 1 / 8 }
-/** Up to a quarter of a range's size on the sender's disk can stay garbage, which is not sent. */
+/** The sender's size estimate can include up to 25% uncompacted garbage, which a snapshot does not contain. */
 const LIVE_FRACTION_MIN = 3 / 4
 
 export interface DiskSpaceDeps {

@@ -6,7 +6,7 @@ const DELAY_MS_MIN = 5_000
 /** A round samples every table, so rounds get rarer as the database grows. */
 const DELAY_MS_PER_TABLE = 200
 const RETRY_MS = 60_000
-/** Of the slow misses within this time, only the slowest is examined. */
+/** Slow gets of absent keys trigger at most one compaction per window, around the key of the slowest get. */
 const MISS_WINDOW_MS = 1_000
 
 interface CompactionSchedulerDeps extends Omit<CompactionRequest, 'isForced' | 'around'> {
