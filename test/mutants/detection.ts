@@ -35,7 +35,7 @@ export interface SearchOptions {
   readonly seeds: number | null
   /** A seed to try by itself before anything else, or null. */
   readonly firstSeed: number | null
-  /** The simulation that runs the patched code, unless it is the store's. Only its seeds and scenarios are run then. */
+  /** The simulation that runs the edited code, unless it is the store's. Only its seeds and scenarios are run then. */
   readonly simulation: SuiteName | undefined
   /** Only test files whose path contains one of these strings are run. */
   readonly tests: readonly string[]

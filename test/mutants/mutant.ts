@@ -1,65 +1,91 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
+import { parse as parseYaml } from 'yaml'
+import { z } from 'zod'
 import { type SuiteName, suites } from '../sim/entities/seeds.js'
 
-/** Maps the files that a patch changes to the simulation that runs them. The first match wins. */
+/** Maps the files that a mutant changes to the simulation that runs them. The first match wins. */
 const SIMULATIONS = [
-  ['transactions', /^\+{3} b\/src\/(client|store)\/.*\btransactions\b/m],
-  ['ttl', /^\+{3} b\/src\/(client\/locks|store\/.*\bttl|server\/backup\/chunks)\b/m],
-  ['tables', /^\+{3} b\/src\/client\/tables\b/m],
-  ['serverless', /^\+{3} b\/src\/app\/(deploy|runner|schedule|host\/routing\/waker)\b/m],
-  ['workflows', /^\+{3} b\/src\/app\/(workflow|consumer|host\/runs|host\/consumers|entity\/shard-summary)\b/m],
-  ['entities', /^\+{3} b\/src\/app\//m],
+  ['transactions', /^src\/(client|store)\/.*\btransactions\b/],
+  ['ttl', /^src\/(client\/locks|store\/.*\bttl|server\/backup\/chunks)\b/],
+  ['tables', /^src\/client\/tables\b/],
+  ['serverless', /^src\/app\/(deploy|runner|schedule|host\/routing\/waker)\b/],
+  ['workflows', /^src\/app\/(workflow|consumer|host\/runs|host\/consumers|entity\/shard-summary)\b/],
+  ['entities', /^src\/app\//],
 ] as const
 
-/** A deliberate bug that the tests must detect: a patch to the sources, preceded by `# field: value` header lines. */
+/** Replaces `text`, which must occur exactly once in `file`. The path is relative to the repository root. */
+export interface Edit {
+  readonly file: string
+  readonly text: string
+  readonly replacement: string
+}
+
+/** A deliberate bug that the tests must detect. It is stored as a YAML file with these fields. */
 export interface Mutant {
+  /** The name of the file, without its extension. */
   readonly name: string
   /** The rule that the bug breaks. */
   readonly breaks: string
   /** A real problem of this kind, or its consequence. */
   readonly standsFor: string
   /**
-   * The simulation that runs the patched code, or undefined for the main simulation of the store. It follows from the
-   * patched files, unless the optional header `# simulation: NAME` names it.
+   * The simulation that runs the edited code, or undefined for the main simulation of the store. By default, it
+   * follows from the edited files.
    */
   readonly simulation: SuiteName | undefined
-  /** A seed known to detect the bug, from the optional header `# quick: seed N`. `--quick` runs only such mutants. */
+  /** A seed known to detect the bug, if there is one. `--quick` runs only such mutants. */
   readonly quickSeed: number | null
-  /** Path of the patch. */
-  readonly path: string
+  /** The changes to the sources, which are applied in order. */
+  readonly edits: readonly Edit[]
 }
 
-/** Reads all patches in a folder, sorted by name. Throws if a header is incomplete or invalid. */
+const MutantFile = z.strictObject({
+  breaks: z.string(),
+  standsFor: z.string(),
+  simulation: z.enum(Object.keys(suites) as SuiteName[]).optional(),
+  quickSeed: z.int().optional(),
+  edits: z.array(z.strictObject({ file: z.string(), text: z.string().min(1), replacement: z.string() })).min(1),
+})
+
+/** Reads all mutants in a folder, sorted by name. Throws if one is incomplete or invalid. */
 export function readMutants(folder: string): readonly Mutant[] {
-  const names = readdirSync(folder).filter((name) => name.endsWith('.patch'))
+  const names = readdirSync(folder).filter((name) => name.endsWith('.yaml'))
   return names.sort().map((file) => parseMutant(join(folder, file), readFileSync(join(folder, file), 'utf8')))
 }
 
-/** Parses `text`, the content of the patch at `path`. */
-export function parseMutant(path: string, text: string): Mutant {
-  const optional = (field: string) => text.match(new RegExp(`^# ${field}: (.+)$`, 'm'))?.[1]
-  const required = (field: string): string => {
-    const value = optional(field)
-    if (value === undefined) throw new Error(`${path} has no line '# ${field}: …'`)
-    return value
-  }
-  const name = basename(path, '.patch')
-  if (required('name') !== name) throw new Error(`${path} has the name '${required('name')}'; expected '${name}'`)
-  const quick = optional('quick')
-  if (quick !== undefined && !/^seed \d+$/.test(quick)) {
-    throw new Error(`${path} has the line '# quick: ${quick}'; expected '# quick: seed N'`)
-  }
-  const simulation = optional('simulation') ?? SIMULATIONS.find(([, files]) => files.test(text))?.[0]
-  if (simulation !== undefined && !Object.hasOwn(suites, simulation)) {
-    throw new Error(`${path} names the simulation '${simulation}'; expected one of ${Object.keys(suites).join(', ')}`)
-  }
+/** Parses `yaml`, the content of the file at `path`. */
+export function parseMutant(path: string, yaml: string): Mutant {
+  const parsed = MutantFile.safeParse(parseYaml(yaml))
+  if (!parsed.success) throw new Error(`${path} is not a valid mutant:\n${z.prettifyError(parsed.error)}`)
+  const { breaks, standsFor, simulation, quickSeed, edits } = parsed.data
   return {
-    name,
-    breaks: required('breaks'),
-    standsFor: required('stands for'),
-    simulation: simulation as SuiteName | undefined,
-    quickSeed: quick === undefined ? null : Number(quick.slice('seed '.length)),
-    path,
+    name: basename(path, '.yaml'),
+    breaks,
+    standsFor,
+    simulation: simulation ?? simulationOf(edits),
+    quickSeed: quickSeed ?? null,
+    edits,
   }
+}
+
+function simulationOf(edits: readonly Edit[]): SuiteName | undefined {
+  const match = SIMULATIONS.find(([, pattern]) => edits.some(({ file }) => pattern.test(file)))
+  return match?.[0]
+}
+
+/**
+ * Applies edits to the sources in `root`, without writing them. Returns the new content of each edited file by its
+ * path. Throws if a text is missing or ambiguous.
+ */
+export function editSources(root: string, edits: readonly Edit[]): Map<string, string> {
+  const sources = new Map<string, string>()
+  for (const { file, text, replacement } of edits) {
+    const source = sources.get(file) ?? readFileSync(join(root, file), 'utf8')
+    const parts = source.split(text)
+    const count = parts.length - 1
+    if (count !== 1) throw new Error(`${file} contains this text ${count} times; expected exactly once:\n${text}`)
+    sources.set(file, parts.join(replacement))
+  }
+  return sources
 }

@@ -5,7 +5,7 @@ import type { Mutant } from './mutant.js'
 /** The share of mutants that must be detected, except with `--quick`, which requires all. */
 export const DETECTION_RATE_MIN = 0.9
 
-/** The result for one mutant. `failure` is set if its patch did not apply or compile. */
+/** The result for one mutant. `failure` is set if it did not apply or compile. */
 export type MutantResult =
   | { readonly mutant: Mutant; readonly search: DetectionSearch; readonly failure?: never }
   | { readonly mutant: Mutant; readonly failure: string; readonly search?: never }
@@ -55,9 +55,9 @@ export function verdictOf(
   const lines = [
     `${detected} of ${rows.length} mutants detected; at least ${Math.ceil(requiredRate * rows.length)} must be`,
   ]
-  if (rows.length === 0) lines.push("no mutants were selected; --quick needs patches with a '# quick: seed N' line")
+  if (rows.length === 0) lines.push('no mutants were selected; --quick needs mutants with a quickSeed')
   if (missed.length > 0) lines.push(`not detected: ${names(missed)}`)
-  if (broken.length > 0) lines.push(`patches that no longer apply or compile: ${names(broken)}`)
+  if (broken.length > 0) lines.push(`mutants that no longer apply or compile: ${names(broken)}`)
   return { hasPassed, text: lines.join('\n') }
 }
 

@@ -12,15 +12,15 @@ import { WorkingCopy } from './working-copy.js'
 const usage = `usage: npm run sim -- mutants [--quick] [--only NAME,…] [--seeds N] [--seeds-only] [--jobs N] [--soak] [--save FILE]
   Applies each mutant (a known bug) to a copy of this checkout, and reports the first test that detects it. Tries a few simulation seeds,
   then scenario, property and exhaustive tests, then the remaining seeds. Code with a simulation of its own faces only that and its scenarios.
-  Fails if fewer than ${DETECTION_RATE_MIN * 100} % are detected, or if a patch no longer applies or compiles.
-  --quick         only mutants with a '# quick: seed N' header line; tries that seed first, and requires all to be detected
+  Fails if fewer than ${DETECTION_RATE_MIN * 100} % are detected, or if a mutant no longer applies or compiles.
+  --quick         only mutants with a quickSeed; tries that seed first, and requires all to be detected
   --only NAME,…   only these mutants
   --seeds N       only the first N of the simulation's CI seeds (default: all)
   --seeds-only    skip the other tests, to show what random simulation finds by itself
   --tests TEXT,…  only test files whose path contains one of these strings
   --jobs N        number of processes that run seeds (default: one per core)
   --soak          also run tests with real processes if nothing else detects a mutant
-  --save FILE     save the results in FILE, and reuse those for unchanged patches and sources
+  --save FILE     save the results in FILE, and reuse those for unchanged mutants and sources
   --list          describe all mutants`
 
 const root = dirname(dirname(dirname(dirname(fileURLToPath(import.meta.url)))))

@@ -1,13 +1,16 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
+import { stringify } from 'yaml'
 import { root } from '../conventions/project.js'
-import { parseMutant } from './mutant.js'
+import { editSources, parseMutant } from './mutant.js'
 import { type MutantResult, verdictOf } from './report.js'
 import { blackBox, exhaustive, properties, scenarios, scenariosBySimulation } from './test-suites.js'
 
-const mutantOf = (file: string, header = '') =>
-  parseMutant('bug.patch', `# name: bug\n# breaks: a rule\n# stands for: an outage\n${header}\n+++ b/${file}\n`)
+function mutantOf(file: string, fields: object = {}) {
+  const edits = [{ file, text: 'a', replacement: 'b' }]
+  return parseMutant('bug.yaml', stringify({ breaks: 'a rule', standsFor: 'an outage', edits, ...fields }))
+}
 
 // Running a missing file fails, which would count as detecting every mutant. A missing title would detect none.
 describe('the tests that run against mutants', () => {
@@ -41,18 +44,38 @@ describe('a mutant', () => {
   })
 
   it('may name its simulation', () => {
-    expect(mutantOf('src/store/raft/', '# simulation: transactions').simulation).toBe('transactions')
-    expect(() => mutantOf('a.ts', '# simulation: other')).toThrow('expected one of transactions')
+    expect(mutantOf('src/store/raft/', { simulation: 'transactions' }).simulation).toBe('transactions')
   })
 
   it('may name a seed for --quick', () => {
     expect(mutantOf('a.ts').quickSeed).toBeNull()
-    expect(mutantOf('a.ts', '# quick: seed 17').quickSeed).toBe(17)
-    expect(() => mutantOf('a.ts', '# quick: 17')).toThrow("expected '# quick: seed N'")
+    expect(mutantOf('a.ts', { quickSeed: 17 }).quickSeed).toBe(17)
+  })
+
+  it.each([{ simulation: 'other' }, { quickSeed: 'seed 17' }, { edits: [] }, { quick: 17 }])(
+    'is rejected with %j',
+    (fields) => {
+      expect(() => mutantOf('a.ts', fields)).toThrow('bug.yaml is not a valid mutant')
+    },
+  )
+})
+
+describe('an edit', () => {
+  const edit = (text: string) => editSources(root, [{ file: 'package.json', text, replacement: '$&' }])
+
+  it('inserts its replacement literally', () => {
+    expect(edit('"Apache-2.0"').get('package.json')).toContain('"license": $&,')
+  })
+
+  it.each([
+    ['missing', 'no such text'],
+    ['ambiguous', 'tools/run.mjs'],
+  ])('fails if its text is %s', (_, text) => {
+    expect(() => edit(text)).toThrow('expected exactly once')
   })
 })
 
-it('a run fails if too few mutants are detected, a patch is broken, or no mutant was selected', () => {
+it('a run fails if too few mutants are detected, one is broken, or no mutant was selected', () => {
   const mutant = mutantOf('a.ts')
   const detected: MutantResult = {
     mutant,

@@ -7,8 +7,8 @@ import type { Mutant } from './mutant.js'
 /** One saved result, stored as a line of JSON. */
 interface Line {
   readonly mutant: string
-  /** The digest of the patch. */
-  readonly patch: string
+  /** The digest of the mutant's edits. */
+  readonly edits: string
   /** The digest of the sources. */
   readonly tree: string
   readonly testSelection: string
@@ -33,11 +33,11 @@ export class SavedResults {
     this.#lines = completeLines.filter((line) => line !== '').map((line) => JSON.parse(line) as Line)
   }
 
-  /** Returns the saved result for the same patch and sources, or null. */
+  /** Returns the saved result for the same edits and sources, or null. */
   find(mutant: Mutant): DetectionSearch | null {
-    const patch = patchDigest(mutant)
+    const edits = editsDigest(mutant)
     const found = this.#lines.findLast((line) => {
-      const isSame = line.mutant === mutant.name && line.patch === patch && line.tree === this.#tree
+      const isSame = line.mutant === mutant.name && line.edits === edits && line.tree === this.#tree
       return isSame && (line.search.detection !== null || line.testSelection === this.#testSelection)
     })
     return found?.search ?? null
@@ -46,7 +46,7 @@ export class SavedResults {
   add(mutant: Mutant, search: DetectionSearch): void {
     const line = {
       mutant: mutant.name,
-      patch: patchDigest(mutant),
+      edits: editsDigest(mutant),
       tree: this.#tree,
       testSelection: this.#testSelection,
       search,
@@ -55,11 +55,11 @@ export class SavedResults {
   }
 }
 
-function patchDigest({ path }: Mutant): string {
-  return digestOf(readFileSync(path, 'utf8'))
+function editsDigest({ edits }: Mutant): string {
+  return digestOf(JSON.stringify(edits))
 }
 
-/** Digest of all tracked files except the patches and the documentation. */
+/** Digest of all tracked files except the mutants and the documentation. */
 function treeDigest(root: string): string {
   const git = (...args: string[]) => execFileSync('git', args, { cwd: root, encoding: 'utf8', maxBuffer: 2 ** 28 })
   const isCode = (line: string) => !/\t(test\/mutants\/|docs\/)|\.md$/.test(line)

@@ -1,8 +1,8 @@
 import { execFileSync } from 'node:child_process'
-import { cpSync, existsSync, mkdirSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs'
+import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
-import type { Mutant } from './mutant.js'
+import { type Edit, editSources, type Mutant } from './mutant.js'
 import { runNode } from './run-node.js'
 
 const BUILD_MS_MAX = 600_000
@@ -10,7 +10,8 @@ const BUILD_MS_MAX = 600_000
 /** A temporary copy of the checkout to which mutants are applied. It includes the build output, so it compiles quickly. */
 export class WorkingCopy {
   readonly folder: string
-  readonly #applied: Mutant[] = []
+  /** The unedited content of each edited file, by its absolute path. */
+  readonly #originals = new Map<string, string>()
 
   /** Copies all tracked files of `root` in their present state, and the compiled files. */
   constructor(root: string) {
@@ -30,14 +31,11 @@ export class WorkingCopy {
 
   /** Reverts the previous mutants, applies these and compiles. Returns null on success, otherwise the error text. */
   async apply(...mutants: readonly Mutant[]): Promise<string | null> {
-    for (const applied of this.#applied.splice(0).reverse()) this.#gitApply(applied, '--reverse')
+    this.#revert()
     try {
-      for (const mutant of mutants) {
-        this.#gitApply(mutant)
-        this.#applied.push(mutant)
-      }
+      this.#edit(mutants.flatMap(({ edits }) => edits))
     } catch (error) {
-      return `does not apply: ${String((error as { stderr?: unknown }).stderr ?? error).trim()}`
+      return `does not apply: ${(error as Error).message}`
     }
     const tsc = join(this.folder, 'node_modules', 'typescript-native', 'bin', 'tsc')
     const rolldown = join(this.folder, 'node_modules', 'rolldown', 'bin', 'cli.mjs')
@@ -52,10 +50,17 @@ export class WorkingCopy {
     return null
   }
 
-  #gitApply({ path }: Mutant, ...flags: readonly string[]): void {
-    // Stop git from using a repository that happens to contain the temporary folder.
-    const env = { ...process.env, GIT_CEILING_DIRECTORIES: dirname(this.folder) }
-    execFileSync('git', ['apply', ...flags, path], { cwd: this.folder, env, stdio: 'pipe' })
+  #edit(edits: readonly Edit[]): void {
+    for (const [file, source] of editSources(this.folder, edits)) {
+      const path = join(this.folder, file)
+      this.#originals.set(path, readFileSync(path, 'utf8'))
+      writeFileSync(path, source)
+    }
+  }
+
+  #revert(): void {
+    for (const [path, source] of this.#originals) writeFileSync(path, source)
+    this.#originals.clear()
   }
 
   remove(): void {

@@ -21,7 +21,7 @@ export const SLOW = [
   'jepsen-like-tests/test',
   'test/app/console/console.test.ts',
   'test/app/http/nginx.test.ts',
-  'test/conventions/mutants.test.ts',
+  'test/mutants/compilation.test.ts',
   'test/deploy',
   'test/common/process/kill-process.test.ts',
   'test/server/python.test.ts',

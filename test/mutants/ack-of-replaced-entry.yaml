@@ -1,0 +1,7 @@
+breaks: a disk write does not count for an entry that was replaced during the sync
+standsFor: an acknowledgement for an unsynced entry that replaced another at the same index
+edits:
+  - file: src/store/raft/write-tracker.ts
+    text: |2
+          for (const write of this.#inFlight) if (write.validTo > before) write.validTo = before
+    replacement: ''

@@ -1,0 +1,8 @@
+breaks: an append is accepted only if the term of the previous entry matches (thesis 3.5)
+standsFor: a follower that appends new entries after those of a deposed leader
+edits:
+  - file: src/store/raft/follower.ts
+    text: |-
+      return previousIndex <= core.log.lastIndex && core.log.term(previousIndex) === previousTerm
+    replacement: |-
+      return previousIndex <= core.log.lastIndex && previousTerm <= core.term

@@ -1,0 +1,10 @@
+breaks: change logs are deleted by age, whatever the session table still holds
+standsFor: a change log that grows without bound while one client never pauses
+edits:
+  - file: src/store/replicas/maintenance/threshold-advancer.ts
+    text: |-
+      if (threshold > sessions.threshold)
+    replacement: |-
+      const outcomes = sessions.dump().flatMap((session) => session.outcomes)
+          const versions = outcomes.flatMap(({ outcome }) => ('version' in outcome ? [outcome.version] : []))
+          if (threshold > Math.min(...versions))

@@ -1,0 +1,8 @@
+breaks: a value read from disk is cached only if the key was not written meanwhile
+standsFor: a stale value in the cache
+edits:
+  - file: src/store/storage/state/state-store.ts
+    text: |-
+      if (!pending.isStale && !lookups[index]!.isHistorical) this.#cache.set(pending.storage, pending.key, each)
+    replacement: |-
+      if (!lookups[index]!.isHistorical) this.#cache.set(pending.storage, pending.key, each)

@@ -1,0 +1,8 @@
+breaks: a release becomes the candidate only when it is completely stored
+standsFor: a runner that loads half a bundle
+edits:
+  - file: src/app/deploy/operations.ts
+    text: |-
+      ({ lastReserved }) => ({ lastReserved: lastReserved + 1, candidate: null }),
+    replacement: |-
+      ({ lastReserved }) => ({ lastReserved: lastReserved + 1, candidate: lastReserved + 1 }),

@@ -1,0 +1,13 @@
+breaks: a checkpoint is written, and the Raft log truncated, only after the state is synced
+standsFor: a gap between the state and the first log entry (redis-raft 42, 43)
+quickSeed: 1
+edits:
+  - file: src/store/replicas/state/state-sync.ts
+    text: |-
+      this.#state.sync(() => {
+    replacement: |-
+      const sync = (synced: () => void): void => {
+            this.#state.sync(() => {})
+            synced()
+          }
+          sync(() => {

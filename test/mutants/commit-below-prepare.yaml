@@ -1,0 +1,8 @@
+breaks: a commit below its prepare counts as an abort
+standsFor: a client that rewrites history
+edits:
+  - file: src/store/kv/transactions/two-phase.ts
+    text: |-
+      if (commit !== null && commit > lock.version)
+    replacement: |-
+      if (commit !== null && commit > 0)

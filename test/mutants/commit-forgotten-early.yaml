@@ -1,0 +1,8 @@
+breaks: a commit record stays until all keys are resolved
+standsFor: a part that is rolled back after a split
+edits:
+  - file: src/store/replicas/transactions/resolver.ts
+    text: |-
+      progress.unresolved = progress.unresolved.flatMap((each) => difference(each, [span]))
+    replacement: |-
+      progress.unresolved = progress.unresolved.flatMap((each) => difference(each, [span, each]))

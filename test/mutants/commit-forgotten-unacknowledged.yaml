@@ -1,0 +1,10 @@
+breaks: a commit record stays until its resolves are acknowledged
+standsFor: a committed part that is rolled back after a lost message
+edits:
+  - file: src/store/replicas/transactions/resolver.ts
+    text: |-
+      else {
+              this.#markForgettable(replica, record)
+    replacement: |-
+      if (record.participants.length > 0) {
+              this.#markForgettable(replica, record)

@@ -1,0 +1,11 @@
+breaks: apply checks locks before conditions
+standsFor: a replay that remembers another outcome
+edits:
+  - file: src/store/kv/transactions/two-phase.ts
+    text: |-
+      if (transactions.locks.size > 0 && transactions.findConflict(footprintOf(command))) return { kind: 'locked' }
+    replacement: |-
+      if (transactions.locks.size > 0 && transactions.findConflict(footprintOf(command))) {
+          const early = applyWrite({ ...command, writes: [] }, descriptor, batch)
+          return early.kind === 'conditionFailed' ? early : { kind: 'locked' }
+        }

@@ -1,0 +1,11 @@
+breaks: a consumer commits its cursor, rows and messages atomically
+standsFor: a batch that is lost in a crash after its cursor was committed
+edits:
+  - file: src/app/host/consumers/driver.ts
+    text: |-
+      const step = (ctx: PartitionContext) => {
+            record(ctx)
+    replacement: |-
+      ;(await this.#activation()).step(record)
+          await this.#shard.commits.flushed()
+          const step = (ctx: PartitionContext) => {

@@ -1,0 +1,8 @@
+breaks: an incremental GC sweep also visits the keys that the previous sweep deferred
+standsFor: a garbage collector that never returns to what it skipped
+edits:
+  - file: src/store/replicas/maintenance/sweep.ts
+    text: |-
+      const keys = new Set(last.deferred)
+    replacement: |-
+      const keys = new Set<Key>()

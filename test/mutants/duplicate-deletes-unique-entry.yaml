@@ -1,0 +1,8 @@
+breaks: only its own row deletes the entry of a unique index
+standsFor: a row that is missing from a new unique index
+edits:
+  - file: src/client/tables/index-writes.ts
+    text: |-
+      const isOwner = !index.unique || index.state === 'ready' || isSameTuple(await tx.get(removed), key)
+    replacement: |-
+      const isOwner = !index.unique || index.state !== 'dropping' || isSameTuple(await tx.get(removed), key)

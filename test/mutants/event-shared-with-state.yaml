@@ -1,0 +1,8 @@
+breaks: a reducer receives a copy of the event
+standsFor: an event that is modified before it is encoded
+edits:
+  - file: src/app/entity/context.ts
+    text: |-
+      const result = expectSynchronous('it', reducer(state, copy()))
+    replacement: |-
+      const result = expectSynchronous('it', reducer(state, commit.events!.at(-1)![1]))

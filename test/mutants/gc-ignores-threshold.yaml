@@ -1,0 +1,8 @@
+breaks: garbage collection keeps every record that a read at or above the GC threshold may need
+standsFor: a scan whose later pages lack records
+edits:
+  - file: src/store/storage/state/gc-pass.ts
+    text: |-
+      this.#cutoff = work.gcThreshold < work.checkpointVersion ? work.gcThreshold : work.checkpointVersion
+    replacement: |-
+      this.#cutoff = work.checkpointVersion

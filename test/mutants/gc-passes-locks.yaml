@@ -1,0 +1,8 @@
+breaks: the GC threshold stays at the oldest open transaction
+standsFor: locks that a restart cannot rebuild
+edits:
+  - file: src/store/kv/transactions/table.ts
+    text: |-
+      return minVersion(version, oldest?.version ?? version)
+    replacement: |-
+      return minVersion(version, oldest?.version === version ? oldest.version : version)

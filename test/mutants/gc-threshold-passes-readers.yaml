@@ -1,0 +1,8 @@
+breaks: the GC threshold does not pass the oldest version that is being read
+standsFor: an export of a large range that fails after ten minutes
+edits:
+  - file: src/store/replicas/maintenance/threshold-advancer.ts
+    text: |-
+      const target = this.#deps.diskSpace.isLocalDiskFull ? retention.gcTarget : retention.gcTargetWithReaders
+    replacement: |-
+      const target = retention.gcTarget

@@ -1,0 +1,9 @@
+breaks: a linearizable get waits for the delete of an overdue key
+standsFor: an expired login that is still accepted
+simulation: ttl
+edits:
+  - file: src/store/replicas/reads/read-executor.ts
+    text: |-
+      const overdue = rows.filter((row): row is Row => row !== null && isOverdue(row, logTimeMs))
+    replacement: |-
+      const overdue = rows.filter((row): row is Row => row !== null && isOverdue(row, 0))

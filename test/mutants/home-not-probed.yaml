@@ -1,0 +1,8 @@
+breaks: nothing is locked unless the home range has answered recently
+standsFor: an outage of one range that spreads to others
+edits:
+  - file: src/client/transactions/commit-coordinator.ts
+    text: |-
+      const HOME_ANSWERED_MS = 1_000
+    replacement: |-
+      const HOME_ANSWERED_MS = Number.POSITIVE_INFINITY

@@ -1,0 +1,8 @@
+breaks: a host inherits nothing from the runner's environment
+standsFor: an app that finds the runner's password in its variables
+edits:
+  - file: src/app/runner/node/child-process.ts
+    text: |-
+      const child = spawnNodeGroup(args, env)
+    replacement: |-
+      const child = spawnNodeGroup(args, { ...process.env, ...env })

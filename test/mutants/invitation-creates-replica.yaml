@@ -1,0 +1,9 @@
+breaks: an invitation alone does not create a replica
+standsFor: two nodes that vote under one replica id after a skipped split
+edits:
+  - file: src/store/replicas/membership/replica-creator.ts
+    text: |-
+      send(from, { type: 'inviteAccepted', range, nonce: this.#nonceOf(range) })
+    replacement: |-
+      this.onPlace(from, { type: 'place', replica: nextReplica, descriptor, nonce: null })
+          send(from, { type: 'inviteAccepted', range, nonce: this.#nonceOf(range) })

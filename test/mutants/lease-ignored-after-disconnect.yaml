@@ -1,0 +1,8 @@
+breaks: a follower honours a disconnected leader's lease for an election timeout after its last frame
+standsFor: stale lease reads from a leader whose connections are broken
+edits:
+  - file: src/store/replicas/quiescence/reachability.ts
+    text: |-
+      if (!this.#heartbeats.has(node) && this.#nowMs() - atMs >= this.#silentMs) this.#lastFrameMs.delete(node)
+    replacement: |-
+      if (!this.#heartbeats.has(node) && this.#nowMs() >= atMs) this.#lastFrameMs.delete(node)

@@ -1,0 +1,12 @@
+breaks: a lease starts when its heartbeat round was sent, not when it was answered
+standsFor: stale lease reads under pauses and clock jumps (YugabyteDB)
+edits:
+  - file: src/store/replicas/reads/lease.ts
+    text: |-
+      this.#lastConfirmed = this.#unconfirmed.shift()!
+    replacement: |-
+      this.#lastConfirmed = {
+              round: this.#unconfirmed.shift()!.round,
+              monotonicMs: this.#clocks.monotonicMs(),
+              wallMs: this.#clocks.wallMs(),
+            }

@@ -1,0 +1,15 @@
+breaks: entities are loaded only after the claim of their shard is acknowledged
+standsFor: two histories with the same revision numbers (akka-core#30604)
+edits:
+  - file: src/app/host/owner/shard.ts
+    text: |-
+      const finish = (action: () => void) => {
+    replacement: |-
+      const earlyRead = this.phase === 'claiming' ? read() : null
+          earlyRead?.catch(() => {})
+          const finish = (action: () => void) => {
+  - file: src/app/host/owner/shard.ts
+    text: |-
+      retryTransient(this.host.ports, isOwned, () => read().catch(rethrowExpiredScan))
+    replacement: |-
+      retryTransient(this.host.ports, isOwned, (attempt) => ((attempt === 0 && earlyRead) || read()).catch(rethrowExpiredScan))

@@ -1,0 +1,8 @@
+breaks: the results of a map are in the order of its items
+standsFor: results that are appended as they arrive
+edits:
+  - file: src/app/workflow/children.ts
+    text: |-
+      children.results[item] = result.value
+    replacement: |-
+      children.results[children.completed - 1 + 0 * item] = result.value

@@ -1,0 +1,8 @@
+breaks: a prepare locks the spans that it has scanned
+standsFor: a phantom between prepare and commit
+edits:
+  - file: src/store/kv/transactions/two-phase.ts
+    text: |-
+      ...conditions.filter(({ kind, key }) => kind === 'span' || !written.has(key)).map(spanOfCondition),
+    replacement: |-
+      ...conditions.filter(({ kind, key }) => kind !== 'span' && !written.has(key)).map(spanOfCondition),

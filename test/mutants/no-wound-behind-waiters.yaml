@@ -1,0 +1,8 @@
+breaks: a transaction wounds a younger one that it waits for indirectly
+standsFor: a deadlock that lasts until a lock is old
+edits:
+  - file: src/store/replicas/transactions/lock-queue.ts
+    text: |-
+      return 'lock' in blocker ? blocker.lock : null
+    replacement: |-
+      return blocker.kind === 'lock' ? blocker.lock : null

@@ -1,0 +1,8 @@
+breaks: a transaction trusts a range only up to its oldest lock
+standsFor: a late resolve that is mistaken for old data
+edits:
+  - file: src/client/transactions/read-set.ts
+    text: |-
+      for (const { range, resolved } of fresh) this.#resolvedByRange.set(range, resolved)
+    replacement: |-
+      for (const { range, version: resolved } of fresh) this.#resolvedByRange.set(range, resolved)

@@ -1,0 +1,8 @@
+breaks: a leader pushes old locks
+standsFor: a dead client that blocks keys for ever
+edits:
+  - file: src/store/replicas/transactions/resolver.ts
+    text: |-
+      if (nowMs >= (pushedMs === null ? seenMs + patienceMs : pushedMs + RETRY_MS)) this.#sendPush(lock)
+    replacement: |-
+      if (nowMs >= (pushedMs === null ? seenMs + patienceMs * 1e6 : pushedMs + RETRY_MS)) this.#sendPush(lock)

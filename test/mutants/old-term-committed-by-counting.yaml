@@ -1,0 +1,8 @@
+breaks: an entry of an earlier term is committed only through an entry of the leader's own term (thesis 3.6.2)
+standsFor: "figure 8 of the Raft paper: a later leader replaces a committed entry"
+edits:
+  - file: src/store/raft/replication.ts
+    text: |-
+      if (index > core.commit && core.log.term(index) === core.term) commitAsLeader(core, leader, index)
+    replacement: |-
+      if (index > core.commit) commitAsLeader(core, leader, index)

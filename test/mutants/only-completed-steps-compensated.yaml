@@ -1,0 +1,8 @@
+breaks: every step that has started is compensated
+standsFor: a charge that timed out but went through, and is kept
+edits:
+  - file: src/app/workflow/compensation.ts
+    text: |-
+      if (spec.type === 'task') return 'run'
+    replacement: |-
+      if (spec.type === 'task') return step.status === 'completed' ? 'run' : 'skip'

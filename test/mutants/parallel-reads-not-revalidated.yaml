@@ -1,0 +1,8 @@
+breaks: several replies of one round are repeated too
+standsFor: a getMany across ranges that sees half of a transfer
+edits:
+  - file: src/client/transactions/read-set.ts
+    text: |-
+      await this.revalidate(fresh.length === 1 ? this.#observations : [...this.#observations, ...fresh])
+    replacement: |-
+      await this.revalidate(fresh.length > 0 ? this.#observations : [...this.#observations, ...fresh])

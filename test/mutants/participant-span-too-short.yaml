@@ -1,0 +1,8 @@
+breaks: a commit names all keys that it has prepared
+standsFor: a committed part that is rolled back after a split
+edits:
+  - file: src/client/transactions/commit-coordinator.ts
+    text: |-
+      return { start: spans[0]!.start, end: spans.at(-1)!.end }
+    replacement: |-
+      return { start: spans[0]!.start, end: spans[0]!.end }

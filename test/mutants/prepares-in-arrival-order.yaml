@@ -1,0 +1,9 @@
+breaks: the oldest waiting prepare goes first
+standsFor: transactions on a busy key that keep aborting each other
+simulation: transactions
+edits:
+  - file: src/store/replicas/transactions/lock-queue.ts
+    text: |-
+      return turn - TURNS[b.kind] || (turn === 0 ? 0 : comparePriorities(a.priority!, b.priority!))
+    replacement: |-
+      return turn - TURNS[b.kind] || (turn <= 1 ? 0 : comparePriorities(a.priority!, b.priority!))

@@ -1,0 +1,8 @@
+breaks: a push finds the commit record
+standsFor: a committed part that is rolled back
+edits:
+  - file: src/store/kv/transactions/two-phase.ts
+    text: |-
+      if (record !== undefined) return { kind: 'pushed', version, commit: record.version }
+    replacement: |-
+      if (record !== undefined) return { kind: 'pushed', version, commit: null }

@@ -1,0 +1,8 @@
+breaks: a push keeps a late commit out
+standsFor: a commit after its participants have rolled back
+edits:
+  - file: src/store/kv/transactions/two-phase.ts
+    text: |-
+      if (sessions.lookup(origin) === null && !sessions.isExpired(origin)) {
+    replacement: |-
+      if (sessions.lookup(origin) === null && sessions.isExpired(origin)) {

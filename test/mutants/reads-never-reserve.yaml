@@ -1,0 +1,8 @@
+breaks: a transaction reserves its keys after repeated conflicts
+standsFor: a transaction that a stream of puts starves
+edits:
+  - file: src/client/transactions/priority.ts
+    text: |-
+      const FIRST_RESERVING_ATTEMPT = 3
+    replacement: |-
+      const FIRST_RESERVING_ATTEMPT = Number.POSITIVE_INFINITY

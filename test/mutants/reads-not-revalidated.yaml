@@ -1,0 +1,8 @@
+breaks: a transaction repeats its earlier reads when it meets newer data
+standsFor: a callback that sees half of a transfer
+edits:
+  - file: src/client/transactions/read-set.ts
+    text: |-
+      await this.revalidate(fresh.length === 1 ? this.#observations : [...this.#observations, ...fresh])
+    replacement: |-
+      await this.revalidate(fresh.length === 1 ? [] : [...this.#observations, ...fresh])

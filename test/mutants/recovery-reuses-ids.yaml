@@ -1,0 +1,8 @@
+breaks: range ids are never reused
+standsFor: an id counter that is rolled back with the meta range
+edits:
+  - file: src/store/replicas/recovery/force-quorum.ts
+    text: |-
+      const writes = (['range', 'node'] as const).map(
+    replacement: |-
+      const writes = (['node'] as const).map(

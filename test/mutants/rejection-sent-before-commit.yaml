@@ -1,0 +1,11 @@
+breaks: no reply, not even a rejection, is sent before the state that it depends on is committed
+standsFor: a player told "not your turn" because of a bet that was never committed
+quickSeed: 2
+edits:
+  - file: src/app/host/owner/activation.ts
+    text: |-
+      this.shard.commits.afterCommit(() => respond({ type: 'outcomes', outcomes }))
+    replacement: |-
+      const isRejection = (outcome: Uint8Array) => Buffer.from(outcome).includes('rejected')
+          if (outcomes.every(isRejection)) return respond({ type: 'outcomes', outcomes })
+          this.shard.commits.afterCommit(() => respond({ type: 'outcomes', outcomes }))

@@ -1,0 +1,8 @@
+breaks: a removed replica first applies the splits that it has acknowledged
+standsFor: a copy of the child range that is deleted with the parent
+edits:
+  - file: src/store/replicas/membership/orphaned-replicas.ts
+    text: |-
+      if (replica?.id === id && !replica.catchUpTo(committed)) this.#deps.remove(replica)
+    replacement: |-
+      if (replica?.id === id && !replica.catchUpTo([])) this.#deps.remove(replica)

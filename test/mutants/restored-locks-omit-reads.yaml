@@ -1,0 +1,9 @@
+breaks: a restart or snapshot restores shared locks too
+standsFor: write skew after a failover
+simulation: transactions
+edits:
+  - file: src/store/replicas/state/restore-machines.ts
+    text: |-
+      if (part !== null) transactions.add(part, slice.to)
+    replacement: |-
+      if (part !== null) transactions.add(part.kind === 'prepared' ? { ...part, reads: [] } : part, slice.to)

@@ -1,0 +1,8 @@
+breaks: a sleeping app wakes for its timer index
+standsFor: timers that never fire after scaling to zero
+edits:
+  - file: src/app/runner/next-due.ts
+    text: |-
+      this.#first(keys.index(shard, 'timers')),
+    replacement: |-
+      this.#first(keys.index(shard, 'suspended')),

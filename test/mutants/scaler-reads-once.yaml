@@ -1,0 +1,8 @@
+breaks: the work of a sleeping app is read again every minute
+standsFor: a late commit by a host that was taken for dead
+edits:
+  - file: src/app/runner/due-tracker.ts
+    text: |-
+      const ASLEEP_INTERVAL_MS = 60_000
+    replacement: |-
+      const ASLEEP_INTERVAL_MS = Number.MAX_SAFE_INTEGER

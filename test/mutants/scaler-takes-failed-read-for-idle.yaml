@@ -1,0 +1,8 @@
+breaks: a failed read of an app's work is repeated
+standsFor: an app that sleeps through its work after a store outage
+edits:
+  - file: src/app/runner/due-tracker.ts
+    text: |-
+      throw error
+    replacement: |-
+      this.due = { atMs: Number.POSITIVE_INFINITY, reason: String(error) }

@@ -1,0 +1,8 @@
+breaks: a leader serves no reads until an entry of its own term is committed (thesis 6.4)
+standsFor: a new leader that serves stale reads (etcd 7331, redis-raft, TiKV 9240)
+edits:
+  - file: src/store/raft/leader.ts
+    text: |-
+      return core.state.role === 'leader' && core.commit >= core.state.noopIndex
+    replacement: |-
+      return core.state.role === 'leader'

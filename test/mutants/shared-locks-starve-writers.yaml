@@ -1,0 +1,8 @@
+breaks: conflicting requests wait first in, first out
+standsFor: a writer that never passes a stream of readers
+edits:
+  - file: src/store/replicas/transactions/lock-queue.ts
+    text: |-
+      return earlier.at === null && compareTurns(earlier, waiter) <= 0
+    replacement: |-
+      return earlier.kind !== 'write' && earlier.at === null && compareTurns(earlier, waiter) <= 0

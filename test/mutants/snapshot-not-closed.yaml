@@ -1,0 +1,8 @@
+breaks: opening a snapshot advances the clocks of its ranges
+standsFor: reads of a version that a range has not reached
+edits:
+  - file: src/client/transactions/snapshot.ts
+    text: |-
+      const behind = ranges.filter(({ clock }) => clock < version)
+    replacement: |-
+      const behind = ranges.filter(({ clock }) => clock > version)

@@ -1,0 +1,8 @@
+breaks: all reads of a snapshot use its version
+standsFor: a report whose total never existed
+edits:
+  - file: src/client/transactions/snapshot.ts
+    text: |-
+      return this.#core.get(keys, { ...this.#call, at: this.version })
+    replacement: |-
+      return this.#core.get(keys, this.#call)

@@ -1,0 +1,8 @@
+breaks: a replica gets an incremental snapshot only if it has all records up to the GC threshold
+standsFor: a node that returns after tombstones were garbage-collected and resurrects deleted keys
+edits:
+  - file: src/store/replicas/snapshots/plan.ts
+    text: |-
+      return progress.upTo <= clock && (oldestLock >= gcThreshold || !includesKeys(progress))
+    replacement: |-
+      return progress.upTo <= Math.max(clock, gcThreshold)

@@ -1,0 +1,9 @@
+breaks: an incremental snapshot needs the history since the oldest lock
+standsFor: a collected tombstone that counts as corruption
+simulation: transactions
+edits:
+  - file: src/store/replicas/snapshots/plan.ts
+    text: |-
+      return progress.upTo <= clock && (oldestLock >= gcThreshold || !includesKeys(progress))
+    replacement: |-
+      return progress.upTo <= clock && (maxVersion(oldestLock, progress.upTo) >= gcThreshold || !includesKeys(progress))

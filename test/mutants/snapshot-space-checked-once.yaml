@@ -1,0 +1,9 @@
+breaks: a snapshot is aborted before it uses up the disk reserve
+standsFor: trusting the sender's size estimate
+edits:
+  - file: src/store/replicas/maintenance/disk-space.ts
+    text: |-
+      const { self, disk } = this.#deps
+    replacement: |-
+      if (kind.startsWith('running')) return true
+          const { self, disk } = this.#deps

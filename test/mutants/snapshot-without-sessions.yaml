@@ -1,0 +1,8 @@
+breaks: a snapshot restores the session table
+standsFor: a retry that is executed again on a replica created from a snapshot
+edits:
+  - file: src/store/replicas/state/lifecycle.ts
+    text: |-
+      restoreMachine(state, machine, (isIntact) => {
+    replacement: |-
+      restoreMachine(state, new RangeStateMachine(replica.range, offer.bookkeeping, { ...codec, limits }), (isIntact) => {

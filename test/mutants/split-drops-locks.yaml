@@ -1,0 +1,9 @@
+breaks: a split hands locks to the new range
+standsFor: a committed part that is never written
+simulation: transactions
+edits:
+  - file: src/store/kv/state-machine.ts
+    text: |-
+      const childTransactions = this.#transactions.within(child.span)
+    replacement: |-
+      const childTransactions = new TransactionTable([])

@@ -1,0 +1,8 @@
+breaks: only the result of a task's current job is accepted
+standsFor: a result from before a replay, computed from the old inputs
+edits:
+  - file: src/app/workflow/jobs.ts
+    text: |-
+      run?.startedAt === startedAt && run.nodes[node]?.status === 'running' && run.nodes[node].jobNumber === jobNumber
+    replacement: |-
+      run?.startedAt === startedAt && run.nodes[node]?.status === 'running' && run.nodes[node].jobNumber >= jobNumber

@@ -1,0 +1,8 @@
+breaks: starting hosts count as capacity
+standsFor: a burst of processes at every cold start
+edits:
+  - file: src/app/runner/plan.ts
+    text: |-
+      for (let hosts = current.length; hosts < wanted; hosts++)
+    replacement: |-
+      for (let hosts = ready; hosts < wanted; hosts++)

@@ -1,0 +1,9 @@
+breaks: a batch is written to the state database only once it is durable in this node's WAL
+standsFor: state whose log entries were lost in a power cut (etcd 13766)
+quickSeed: 2
+edits:
+  - file: src/store/storage/state/write-queue.ts
+    text: |-
+      if (requiredWalBatch > this.#durableWalBatch) break
+    replacement: |-
+      if (requiredWalBatch > this.#durableWalBatch + 1) break

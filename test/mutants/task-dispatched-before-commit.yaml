@@ -1,0 +1,11 @@
+breaks: a task is dispatched only after the step that scheduled it is committed
+standsFor: side effects of a run that was never started
+edits:
+  - file: src/app/host/runs/driver.ts
+    text: |-
+      this.#afterConfirmation(() => {
+              for (const queued of created) this.#dispatcher.queueOf(queued).push(queued)
+            })
+    replacement: |-
+      this.#confirmedAtMs = this.#nowMs()
+            for (const queued of created) this.#dispatcher.queueOf(queued).push(queued)

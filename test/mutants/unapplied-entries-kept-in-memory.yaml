@@ -1,0 +1,8 @@
+breaks: unapplied entries stay in memory only up to a limit
+standsFor: a follower whose memory grows with every write while its state database stalls (512 MiB with a limit of 4)
+edits:
+  - file: src/store/raft/core.ts
+    text: |-
+      const index = Math.min(this.#commit, this.writes.persistedIndex) as LogIndex
+    replacement: |-
+      const index = Math.min(this.#applied, this.writes.persistedIndex) as LogIndex

@@ -1,0 +1,8 @@
+breaks: a write that was sent but not answered has an unknown outcome
+standsFor: a definite error for a write that was applied
+edits:
+  - file: src/client/errors.ts
+    text: |-
+      if (!progress.mutation || progress.unanswered === 0 || error.code === 'CONDITION_FAILED') return error
+    replacement: |-
+      if (!progress.mutation || isDefinite(error.code) || error.code === 'CONDITION_FAILED') return error

@@ -1,0 +1,17 @@
+breaks: a view is compared with a copy of its previous value
+standsFor: a view that shares objects with the state and so never appears to change (colyseus/schema#115)
+edits:
+  - file: src/app/host/owner/watchers.ts
+    text: |-
+      readonly #feeds = new Map<string, WatchFeed>()
+    replacement: |-
+      readonly #feeds = new Map<string, WatchFeed>()
+        readonly #lastValues = new WeakMap<WatchFeed, unknown>()
+  - file: src/app/host/owner/watchers.ts
+    text: |-
+      const { view, args } = feed
+    replacement: |-
+      const { view, args } = feed
+            const value = machine.definition.views.get(view ?? '')?.(machine.state, ...decode<unknown[]>(args))
+            if (view !== null && JSON.stringify(value) === JSON.stringify(this.#lastValues.get(feed))) continue
+            this.#lastValues.set(feed, value)

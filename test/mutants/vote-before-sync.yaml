@@ -1,0 +1,9 @@
+breaks: a vote is sent only once it is on disk (thesis 3.8)
+standsFor: two votes in one term after a restart, and so two leaders
+edits:
+  - file: src/store/raft/core.ts
+    text: |-
+      if (this.isHardStateDurable) this.outbox.sendNow(message)
+          else this.outbox.sendAfterPersist(message)
+    replacement: |-
+      this.outbox.sendNow(message)

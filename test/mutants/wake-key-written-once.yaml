@@ -1,0 +1,9 @@
+breaks: a waiting caller keeps rewriting the wake key
+standsFor: requests that time out while an app scales down (knative/serving#2078)
+edits:
+  - file: src/app/host/routing/waker.ts
+    text: |-
+      if (nowMs >= this.#nextWakeMs) {
+    replacement: |-
+      if (nowMs < this.#nextWakeMs) this.#nextWakeMs = nowMs + WAKE_INTERVAL_MS
+          if (nowMs >= this.#nextWakeMs) {
