@@ -4,7 +4,7 @@ import { eventually, ProcessCluster } from '../../jepsen-like-tests/cluster/proc
 import { runCommand } from '../../jepsen-like-tests/runner/command.js'
 import type { Holdfast, HoldfastError } from '../../src/client/index.js'
 import { limits } from '../../src/common/base/limits.js'
-import { scanIntervalFactor } from '../../src/store/replicas/maintenance/jobs.js'
+import { scanIntervalFactor } from '../../src/store/replicas/base/time/scheduler.js'
 import { findBusiestLeader } from '../lib/leader.js'
 import { KEY_COUNT, keyAt, measureLoad, VALUE } from '../lib/load.js'
 import { NodeMetrics } from '../lib/node-metrics.js'

@@ -11,7 +11,7 @@ import { fill, KEY_STRIDE, keyAt, VALUE } from '../lib/load.js'
 import { ProfileSession } from '../lib/profiled-node.js'
 import { printTable } from '../lib/report.js'
 
-/** The method that runs one iteration of the main loop, in src/store/replicas/store.ts. */
+/** The method that runs one iteration of the main loop, in src/store/replicas/loop/store.ts. */
 const MAIN_LOOP = '#runIteration'
 /** Maps each function that the store's main loop calls directly to the step that it is counted under. */
 const MAIN_LOOP_STEPS = new Map(

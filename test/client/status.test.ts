@@ -5,7 +5,7 @@ import type { Key, LogIndex, RangeId, Term } from '../../src/common/base/ids.js'
 import { type ReplicaStatus, status } from '../../src/common/protocol/status.js'
 import { Reader } from '../../src/common/protocol/wire/reader.js'
 import { Writer } from '../../src/common/protocol/wire/writer.js'
-import { placeholderBookkeeping } from '../../src/store/replicas/factory.js'
+import { placeholderBookkeeping } from '../../src/store/replicas/node/state/factory.js'
 import {
   addressOf,
   CLUSTER,

@@ -1,7 +1,7 @@
 breaks: change logs are deleted by age, whatever the session table still holds
 standsFor: a change log that grows without bound while one client never pauses
 edits:
-  - file: src/store/replicas/maintenance/threshold-advancer.ts
+  - file: src/store/replicas/background/gc/threshold-advancer.ts
     text: |-
       if (threshold > sessions.threshold)
     replacement: |-

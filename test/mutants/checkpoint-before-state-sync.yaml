@@ -2,7 +2,7 @@ breaks: a checkpoint is written, and the Raft log truncated, only after the stat
 standsFor: a gap between the state and the first log entry (redis-raft 42, 43)
 quickSeed: 1
 edits:
-  - file: src/store/replicas/state/state-sync.ts
+  - file: src/store/replicas/node/state/state-sync.ts
     text: |-
       this.#state.sync(() => {
     replacement: |-

@@ -1,7 +1,7 @@
 breaks: a commit record stays until all keys are resolved
 standsFor: a part that is rolled back after a split
 edits:
-  - file: src/store/replicas/transactions/resolver.ts
+  - file: src/store/replicas/requests/transactions/resolver.ts
     text: |-
       progress.unresolved = progress.unresolved.flatMap((each) => difference(each, [span]))
     replacement: |-

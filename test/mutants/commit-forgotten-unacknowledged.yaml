@@ -1,7 +1,7 @@
 breaks: a commit record stays until its resolves are acknowledged
 standsFor: a committed part that is rolled back after a lost message
 edits:
-  - file: src/store/replicas/transactions/resolver.ts
+  - file: src/store/replicas/requests/transactions/resolver.ts
     text: |-
       else {
               this.#markForgettable(replica, record)

@@ -1,7 +1,7 @@
 breaks: an incremental GC sweep also visits the keys that the previous sweep deferred
 standsFor: a garbage collector that never returns to what it skipped
 edits:
-  - file: src/store/replicas/maintenance/sweep.ts
+  - file: src/store/replicas/background/gc/sweep.ts
     text: |-
       const keys = new Set(last.deferred)
     replacement: |-

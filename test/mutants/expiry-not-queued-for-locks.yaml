@@ -1,7 +1,7 @@
 breaks: an expiry holds back new locks on its key
 standsFor: a dead worker that stays registered while transactions scan the registry
 edits:
-  - file: src/store/replicas/ttl/expirer.ts
+  - file: src/store/replicas/requests/ttl/expirer.ts
     text: |-
       if (remaining.length > 0 && isCurrent(range)) this.#deleteWhenUnlocked(range.replica, remaining)
     replacement: |-

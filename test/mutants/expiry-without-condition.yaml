@@ -1,7 +1,7 @@
 breaks: an expiry deletes only the version that is overdue
 standsFor: "etcd 15247: a renewed key is deleted"
 edits:
-  - file: src/store/replicas/ttl/propose-expiry.ts
+  - file: src/store/replicas/requests/ttl/propose-expiry.ts
     text: |-
       const conditions = [{ kind: 'version', key, version: record.version }] as const
     replacement: |-

@@ -1,7 +1,7 @@
 breaks: a follower read is at least as new as the latest version that the client has seen
 standsFor: reads that go back in time for one client
 edits:
-  - file: src/store/replicas/request-handler.ts
+  - file: src/store/replicas/requests/request-handler.ts
     text: |2
           if (weak.kind === 'follower') minVersion = maxVersion(minVersion, request.seen)
     replacement: ''

@@ -2,7 +2,7 @@ breaks: a resolved commit record is dropped with its range's next entry
 standsFor: a home range that stops at 1,000 commits a second
 simulation: transactions
 edits:
-  - file: src/store/replicas/store.ts
+  - file: src/store/replicas/loop/store.ts
     text: |2
           this.#components.resolver.beforePropose(replica)
     replacement: ''

@@ -1,7 +1,7 @@
 breaks: a leader whose disk is full transfers leadership to a voter with free space
 standsFor: one full disk out of three that stops all writes permanently
 edits:
-  - file: src/store/replicas/maintenance/disk-space.ts
+  - file: src/store/replicas/node/disk-space.ts
     text: |-
       for (const replica of replicas.values()) if (replica.isLeader) this.#transferLeadership(replica)
     replacement: |-

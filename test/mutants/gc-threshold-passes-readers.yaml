@@ -1,7 +1,7 @@
 breaks: the GC threshold does not pass the oldest version that is being read
 standsFor: an export of a large range that fails after ten minutes
 edits:
-  - file: src/store/replicas/maintenance/threshold-advancer.ts
+  - file: src/store/replicas/background/gc/threshold-advancer.ts
     text: |-
       const target = this.#deps.diskSpace.isLocalDiskFull ? retention.gcTarget : retention.gcTargetWithReaders
     replacement: |-

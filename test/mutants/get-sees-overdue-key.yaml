@@ -2,7 +2,7 @@ breaks: a linearizable get waits for the delete of an overdue key
 standsFor: an expired login that is still accepted
 simulation: ttl
 edits:
-  - file: src/store/replicas/reads/read-executor.ts
+  - file: src/store/replicas/requests/reads/read-executor.ts
     text: |-
       const overdue = rows.filter((row): row is Row => row !== null && isOverdue(row, logTimeMs))
     replacement: |-

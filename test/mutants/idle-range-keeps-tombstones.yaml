@@ -1,7 +1,7 @@
 breaks: garbage that waits for a sync is collected after it, even without further writes
 standsFor: disk space that an idle range never frees
 edits:
-  - file: src/store/replicas/maintenance/garbage-collector.ts
+  - file: src/store/replicas/background/gc/garbage-collector.ts
     text: |2
               if (hasDeferred) this.#awaitingSync.add(replica)
     replacement: ''

@@ -1,7 +1,7 @@
 breaks: an invitation alone does not create a replica
 standsFor: two nodes that vote under one replica id after a skipped split
 edits:
-  - file: src/store/replicas/membership/replica-creator.ts
+  - file: src/store/replicas/background/membership/replica-creator.ts
     text: |-
       send(from, { type: 'inviteAccepted', range, nonce: this.#nonceOf(range) })
     replacement: |-

@@ -1,7 +1,7 @@
 breaks: a replica's state is deleted only after another state has durably replaced it
 standsFor: one flipped bit that deletes the only copy of a range
 edits:
-  - file: src/store/replicas/replica.ts
+  - file: src/store/replicas/replica/replica.ts
     text: |-
       return [...this.#state.storages, ...this.#state.invalidatedStorages, ...this.#checkpoints.storages]
     replacement: |-

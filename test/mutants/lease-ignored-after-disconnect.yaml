@@ -1,7 +1,7 @@
 breaks: a follower honours a disconnected leader's lease for an election timeout after its last frame
 standsFor: stale lease reads from a leader whose connections are broken
 edits:
-  - file: src/store/replicas/quiescence/reachability.ts
+  - file: src/store/replicas/node/quiescence/reachability.ts
     text: |-
       if (!this.#heartbeats.has(node) && this.#nowMs() - atMs >= this.#silentMs) this.#lastFrameMs.delete(node)
     replacement: |-

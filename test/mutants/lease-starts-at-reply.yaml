@@ -1,7 +1,7 @@
 breaks: a lease starts when its heartbeat round was sent, not when it was answered
 standsFor: stale lease reads under pauses and clock jumps (YugabyteDB)
 edits:
-  - file: src/store/replicas/reads/lease.ts
+  - file: src/store/replicas/replica/lease.ts
     text: |-
       this.#lastConfirmed = this.#unconfirmed.shift()!
     replacement: |-

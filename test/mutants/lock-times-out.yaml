@@ -1,7 +1,7 @@
 breaks: only the home range decides the fate of a lock
 standsFor: a commit after its participants have rolled back
 edits:
-  - file: src/store/replicas/transactions/resolver.ts
+  - file: src/store/replicas/requests/transactions/resolver.ts
     text: |-
       this.deliver({ type: 'push', id, anchor, span: keySpan((writes[0] ?? reads[0]!).start), hops: 0 })
     replacement: |-

@@ -1,7 +1,7 @@
 breaks: the tick at which a replica is next due depends only on its own state
 standsFor: a node that crashes when LevelDB stalls briefly under heavy writes
 edits:
-  - file: src/store/replicas/replica.ts
+  - file: src/store/replicas/replica/replica.ts
     text: |-
       return this.#isRemoved ? Number.POSITIVE_INFINITY : this.#syncedTick + this.raft.ticksUntilDue
     replacement: |-

@@ -1,7 +1,7 @@
 breaks: a transaction wounds a younger one that it waits for indirectly
 standsFor: a deadlock that lasts until a lock is old
 edits:
-  - file: src/store/replicas/transactions/lock-queue.ts
+  - file: src/store/replicas/requests/transactions/lock-queue.ts
     text: |-
       return 'lock' in blocker ? blocker.lock : null
     replacement: |-

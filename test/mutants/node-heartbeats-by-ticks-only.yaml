@@ -1,7 +1,7 @@
 breaks: a slow node still sends heartbeats on time
 standsFor: a healthy node that loses all its leaderships
 edits:
-  - file: src/store/replicas/quiescence/node-heartbeats.ts
+  - file: src/store/replicas/node/quiescence/node-heartbeats.ts
     text: |-
       tick % limits.heartbeatTicks === 0 || monotonicMs() >= this.#nextHeartbeatMs || this.reachability.hasSilent(tick)
     replacement: |-

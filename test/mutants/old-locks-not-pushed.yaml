@@ -1,7 +1,7 @@
 breaks: a leader pushes old locks
 standsFor: a dead client that blocks keys for ever
 edits:
-  - file: src/store/replicas/transactions/resolver.ts
+  - file: src/store/replicas/requests/transactions/resolver.ts
     text: |-
       if (nowMs >= (pushedMs === null ? seenMs + patienceMs : pushedMs + RETRY_MS)) this.#sendPush(lock)
     replacement: |-

@@ -2,7 +2,7 @@ breaks: the oldest waiting prepare goes first
 standsFor: transactions on a busy key that keep aborting each other
 simulation: transactions
 edits:
-  - file: src/store/replicas/transactions/lock-queue.ts
+  - file: src/store/replicas/requests/transactions/lock-queue.ts
     text: |-
       return turn - TURNS[b.kind] || (turn === 0 ? 0 : comparePriorities(a.priority!, b.priority!))
     replacement: |-

@@ -1,7 +1,7 @@
 breaks: a read result is used only if the replica's state was not replaced during the read
 standsFor: acknowledged keys that read as absent while the state is being replaced
 edits:
-  - file: src/store/replicas/reads/read-executor.ts
+  - file: src/store/replicas/requests/reads/read-executor.ts
     text: |-
       if (replica.stateEpoch === stateEpoch && matchesDescriptor(replica, request)) return true
     replacement: |-

@@ -3,7 +3,7 @@ standsFor: a read that misses an acknowledged commit
 simulation: transactions
 quickSeed: 3
 edits:
-  - file: src/store/replicas/reads/read-executor.ts
+  - file: src/store/replicas/requests/reads/read-executor.ts
     text: |-
       if (this.#deps.maybeDelay(replica, read)) return
     replacement: |-

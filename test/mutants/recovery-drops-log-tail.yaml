@@ -1,7 +1,7 @@
 breaks: recovery keeps every write that a survivor has in its Raft log
 standsFor: acknowledged writes dropped because the survivor did not yet know that they were committed
 edits:
-  - file: src/store/replicas/recovery/inventory.ts
+  - file: src/store/replicas/background/recovery/inventory.ts
     text: |-
       const end = replica.hasState ? Math.min(firstCorrupt, raft.status().persisted + 1) : applied
     replacement: |-

@@ -1,7 +1,7 @@
 breaks: a watcher learns that changes it has seen may have been undone
 standsFor: caches that keep lost writes after a restore
 edits:
-  - file: src/store/replicas/recovery/force-quorum.ts
+  - file: src/store/replicas/background/recovery/force-quorum.ts
     text: |2
           gcThreshold: threshold,
     replacement: ''

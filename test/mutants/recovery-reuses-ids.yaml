@@ -1,7 +1,7 @@
 breaks: range ids are never reused
 standsFor: an id counter that is rolled back with the meta range
 edits:
-  - file: src/store/replicas/recovery/force-quorum.ts
+  - file: src/store/replicas/background/recovery/force-quorum.ts
     text: |-
       const writes = (['range', 'node'] as const).map(
     replacement: |-

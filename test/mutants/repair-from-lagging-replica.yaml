@@ -1,7 +1,7 @@
 breaks: lost records are fetched from a replica that has applied at least as much
 standsFor: a write that is lost because corruption is repaired from a replica that does not have it yet
 edits:
-  - file: src/store/replicas/maintenance/state-repair.ts
+  - file: src/store/replicas/background/repair/state-repair.ts
     text: |-
       if (!isRelated || replica.clock < upTo) continue
     replacement: |-

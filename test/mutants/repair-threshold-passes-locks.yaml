@@ -2,7 +2,7 @@ breaks: a repair adopts no GC threshold above an open transaction
 standsFor: locks that a repaired replica cannot rebuild
 simulation: transactions
 edits:
-  - file: src/store/replicas/maintenance/state-repair.ts
+  - file: src/store/replicas/background/repair/state-repair.ts
     text: |-
       gcThreshold <= (kind === 'records' ? capAtOldest(replica.clock, replica.machine.bookkeeping.open) : after.version)
     replacement: |-

@@ -1,7 +1,7 @@
 breaks: a replica id belongs to only one node
 standsFor: an id that the next leader assigns again after truncating the entry that assigned it
 edits:
-  - file: src/store/replicas/membership/membership-changer.ts
+  - file: src/store/replicas/background/membership/membership-changer.ts
     text: |-
       this.#deps.logger.log('info', 'membership change proposed', {
     replacement: |-

@@ -1,7 +1,7 @@
 breaks: a removed replica first applies the splits that it has acknowledged
 standsFor: a copy of the child range that is deleted with the parent
 edits:
-  - file: src/store/replicas/membership/orphaned-replicas.ts
+  - file: src/store/replicas/background/membership/orphaned-replicas.ts
     text: |-
       if (replica?.id === id && !replica.catchUpTo(committed)) this.#deps.remove(replica)
     replacement: |-

@@ -1,7 +1,7 @@
 breaks: a resolve advances its range's clock past the commit
 standsFor: a record from the future of its range
 edits:
-  - file: src/store/replicas/transactions/resolver.ts
+  - file: src/store/replicas/requests/transactions/resolver.ts
     text: |-
       seen: commit ?? NO_VERSION,
     replacement: |-

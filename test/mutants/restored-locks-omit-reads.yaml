@@ -2,7 +2,7 @@ breaks: a restart or snapshot restores shared locks too
 standsFor: write skew after a failover
 simulation: transactions
 edits:
-  - file: src/store/replicas/state/restore-machines.ts
+  - file: src/store/replicas/node/state/restore-machines.ts
     text: |-
       if (part !== null) transactions.add(part, slice.to)
     replacement: |-

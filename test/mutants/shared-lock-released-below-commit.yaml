@@ -1,7 +1,7 @@
 breaks: a resolve advances the clock even if it writes nothing
 standsFor: a snapshot that has a write, but not the transaction that must precede it
 edits:
-  - file: src/store/replicas/transactions/resolver.ts
+  - file: src/store/replicas/requests/transactions/resolver.ts
     text: |-
       seen: commit ?? NO_VERSION,
     replacement: |-

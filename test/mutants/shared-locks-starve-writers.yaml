@@ -1,7 +1,7 @@
 breaks: conflicting requests wait first in, first out
 standsFor: a writer that never passes a stream of readers
 edits:
-  - file: src/store/replicas/transactions/lock-queue.ts
+  - file: src/store/replicas/requests/transactions/lock-queue.ts
     text: |-
       return earlier.at === null && compareTurns(earlier, waiter) <= 0
     replacement: |-

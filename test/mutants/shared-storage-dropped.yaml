@@ -1,7 +1,7 @@
 breaks: a storage id is dropped only if no other range keeps its state under it
 standsFor: one side of a split that loses its data when the other side's state is replaced
 edits:
-  - file: src/store/replicas/state/orphaned-data.ts
+  - file: src/store/replicas/node/state/orphaned-data.ts
     text: |-
       const released = remaining === undefined ? [EVERYTHING] : releasedSpans(spans, remaining)
     replacement: |-

@@ -1,7 +1,7 @@
 breaks: orphaned records are deleted even if another range still uses their storage id
 standsFor: a disk that fills with the keys of ranges that were split and then replaced by a snapshot
 edits:
-  - file: src/store/replicas/state/orphaned-data.ts
+  - file: src/store/replicas/node/state/orphaned-data.ts
     text: |-
       const released = remaining === undefined ? [EVERYTHING] : releasedSpans(spans, remaining)
     replacement: |-

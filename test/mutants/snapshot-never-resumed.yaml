@@ -1,7 +1,7 @@
 breaks: an interrupted snapshot resumes from the part already received
 standsFor: a range above 20 GB that is never replicated because its snapshot restarts every ten minutes
 edits:
-  - file: src/store/replicas/snapshots/partial-snapshots.ts
+  - file: src/store/replicas/background/snapshots/partial-snapshots.ts
     text: |-
       if (!isAhead(partial)) return this.drop(partial)
     replacement: |-

@@ -1,7 +1,7 @@
 breaks: a replica gets an incremental snapshot only if it has all records up to the GC threshold
 standsFor: a node that returns after tombstones were garbage-collected and resurrects deleted keys
 edits:
-  - file: src/store/replicas/snapshots/plan.ts
+  - file: src/store/replicas/base/state/slices.ts
     text: |-
       return progress.upTo <= clock && (oldestLock >= gcThreshold || !includesKeys(progress))
     replacement: |-

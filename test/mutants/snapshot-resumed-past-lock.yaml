@@ -2,7 +2,7 @@ breaks: an incremental snapshot needs the history since the oldest lock
 standsFor: a collected tombstone that counts as corruption
 simulation: transactions
 edits:
-  - file: src/store/replicas/snapshots/plan.ts
+  - file: src/store/replicas/base/state/slices.ts
     text: |-
       return progress.upTo <= clock && (oldestLock >= gcThreshold || !includesKeys(progress))
     replacement: |-

@@ -1,7 +1,7 @@
 breaks: a snapshot is aborted before it uses up the disk reserve
 standsFor: trusting the sender's size estimate
 edits:
-  - file: src/store/replicas/maintenance/disk-space.ts
+  - file: src/store/replicas/node/disk-space.ts
     text: |-
       const { self, disk } = this.#deps
     replacement: |-

@@ -1,7 +1,7 @@
 breaks: a snapshot restores the session table
 standsFor: a retry that is executed again on a replica created from a snapshot
 edits:
-  - file: src/store/replicas/state/lifecycle.ts
+  - file: src/store/replicas/node/state/lifecycle.ts
     text: |-
       restoreMachine(state, machine, (isIntact) => {
     replacement: |-

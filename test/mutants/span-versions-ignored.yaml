@@ -2,7 +2,7 @@ breaks: a span condition checks the versions of its rows
 standsFor: an update that a scan does not conflict with
 simulation: transactions
 edits:
-  - file: src/store/replicas/state/span-checks.ts
+  - file: src/store/replicas/replica/span-checks.ts
     text: |-
       if (rows.length > count || rows.some(({ version }) => version > since)) return done('changed')
     replacement: |-

@@ -1,7 +1,7 @@
 breaks: a request behind an old lock holds nobody back
 standsFor: a backup that stops all transactions of a range
 edits:
-  - file: src/store/replicas/transactions/lock-queue.ts
+  - file: src/store/replicas/requests/transactions/lock-queue.ts
     text: |-
       return lock !== null && this.#deps.resolver.ageMs(lock) > STUCK_MS ? null : { kind: 'waiter', waiter, lock }
     replacement: |-

@@ -1,14 +1,14 @@
 breaks: a snapshot replaces a Raft log only once all ranges split from it have a checkpoint
 standsFor: a child range that is lost with its parent's log
 edits:
-  - file: src/store/replicas/state/lifecycle.ts
+  - file: src/store/replicas/node/state/lifecycle.ts
     text: |-
       stateSync.start(() =>
             restoreMachine(state, machine, (isIntact) => {
     replacement: |-
       state.sync(() =>
             restoreMachine(state, machine, (isIntact) => {
-  - file: src/store/replicas/state/lifecycle.ts
+  - file: src/store/replicas/node/state/lifecycle.ts
     text: |-
       if (!replica.isCheckpointed && descendsFrom(replica.lineage, parent.range)) return true
     replacement: |-

@@ -1,7 +1,7 @@
 breaks: a replica answers a watcher only if it has reached the watcher's position
 standsFor: events from the past after a partition (etcd 15271)
 edits:
-  - file: src/store/replicas/changes/watches.ts
+  - file: src/store/replicas/requests/changes/watches.ts
     text: |2
           if (replica.clock < after) return this.#unavailable(poll, `has not reached version ${after}`)
     replacement: ''

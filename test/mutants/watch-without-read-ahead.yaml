@@ -2,7 +2,7 @@ breaks: a page from the change log includes later resolves
 standsFor: a lagging watcher that skips a commit
 simulation: transactions
 edits:
-  - file: src/store/replicas/changes/read-ahead.ts
+  - file: src/store/replicas/requests/changes/read-ahead.ts
     text: |-
       const isLast = (summary: SectionSummary): boolean => summary.resolved >= upTo || summary.upTo >= clock
     replacement: |-

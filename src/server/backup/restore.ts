@@ -8,7 +8,7 @@ import { nextVersion, VERSION_TICKS_PER_MS, versionMs } from '../../common/base/
 import { RangeMap } from '../../common/range/range-map.js'
 import { extendExpiring } from '../../store/kv/ttl.js'
 import type { StateRecord } from '../../store/kv/types.js'
-import { initialBookkeeping, LOG_START } from '../../store/replicas/factory.js'
+import { initialBookkeeping, LOG_START } from '../../store/replicas/node/state/factory.js'
 import { encodeBatch } from '../../store/storage/state/encode-batch.js'
 import { readRecords, type SnapshotPage } from '../../store/storage/state/snapshot-read.js'
 import type { SnapshotPosition, StateDb, Wal, WalItem } from '../../store/storage/types.js'

@@ -1,5 +1,5 @@
 import type { Certificates } from '../../common/security/certificates.js'
-import type { StoreStats } from '../../store/replicas/stats.js'
+import type { StoreStats } from '../../store/replicas/loop/stats.js'
 import type { CompactionStats } from '../../store/storage/leveldb/compaction-stats.js'
 import { anonymousBytes } from '../../store/storage/memory.js'
 import type { ClientServer, ClientStats } from '../api/client-server.js'

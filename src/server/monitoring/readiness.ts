@@ -1,5 +1,5 @@
 import type { RangeId } from '../../common/base/ids.js'
-import type { StoreStats } from '../../store/replicas/stats.js'
+import type { StoreStats } from '../../store/replicas/loop/stats.js'
 
 /** The lifecycle of a node: `starting` until `startNode` returns, and `draining` while it shuts down. */
 export type NodePhase = 'starting' | 'running' | 'draining'

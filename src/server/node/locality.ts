@@ -1,5 +1,5 @@
 import { invalidArgument } from '../../common/base/arguments.js'
-import type { NodeSite } from '../../store/replicas/store-options.js'
+import type { NodeSite } from '../../store/replicas/loop/store-options.js'
 import { capacityBytesOf } from '../../store/storage/data-directory.js'
 
 const TIERS_MAX = 6

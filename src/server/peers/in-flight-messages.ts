@@ -1,4 +1,4 @@
-import type { PeerMessage } from '../../store/replicas/ports.js'
+import type { PeerMessage } from '../../store/replicas/base/ports.js'
 
 /** A payload of this size is worth tracking, because copies of it would congest a slow link. */
 const LARGE_PAYLOAD_BYTES = 16 * 1024

@@ -11,7 +11,7 @@ import { peerMethods } from '../../common/grpc/methods.js'
 import { errorFromStatus } from '../../common/grpc/statuses.js'
 import type { Channel } from '../../common/protocol/generated/peer.js'
 import { WireError } from '../../common/protocol/wire/reader.js'
-import type { PeerMessage } from '../../store/replicas/ports.js'
+import type { PeerMessage } from '../../store/replicas/base/ports.js'
 import { checkHello, createHello } from './handshake-check.js'
 import { InFlightMessages } from './in-flight-messages.js'
 import {

@@ -6,7 +6,7 @@ import { rangeId, replicaId } from '../../common/protocol/wire/validators.js'
 import type { Writer } from '../../common/protocol/wire/writer.js'
 import type { Lineage } from '../../store/kv/types.js'
 import type { Append, Entry, Message as RaftMessage } from '../../store/raft/types.js'
-import type { PeerMessage } from '../../store/replicas/ports.js'
+import type { PeerMessage } from '../../store/replicas/base/ports.js'
 
 /**
  * Codecs of the frames of a peer session. Framing and Raft appends are written by hand; all other messages use the

@@ -8,7 +8,7 @@ import type {
   JoinResponse,
   PrepareRequest,
 } from '../../common/protocol/generated/peer.js'
-import type { PeerFrame } from '../../store/replicas/ports.js'
+import type { PeerFrame } from '../../store/replicas/base/ports.js'
 
 export type { AcceptRequest, IdentifyResponse, JoinRequest, JoinResponse, PrepareRequest }
 

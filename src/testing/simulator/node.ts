@@ -6,9 +6,9 @@ import { RANGE_VERSION } from '../../common/base/range-version.js'
 import type { RecoveryRecord } from '../../common/base/recovery.js'
 import { versionMs } from '../../common/base/version.js'
 import type { RestoreTarget } from '../../server/backup/restore.js'
-import type { PeerMessage } from '../../store/replicas/ports.js'
-import { knownState } from '../../store/replicas/state/known-state.js'
-import type { Store } from '../../store/replicas/store.js'
+import type { PeerMessage } from '../../store/replicas/base/ports.js'
+import type { Store } from '../../store/replicas/loop/store.js'
+import { knownState } from '../../store/replicas/node/state/known-state.js'
 import {
   type NodeIdentity,
   newIdentity,

@@ -12,7 +12,7 @@ import type { NodeStatus } from '../../../src/common/protocol/status.js'
 import type { Write } from '../../../src/common/protocol/writes.js'
 import type { Lineage, RangeMetadata } from '../../../src/store/kv/types.js'
 import type { Entry } from '../../../src/store/raft/types.js'
-import type { PeerMessage, SnapshotProgress } from '../../../src/store/replicas/ports.js'
+import type { PeerMessage, SnapshotProgress } from '../../../src/store/replicas/base/ports.js'
 
 /** Random messages of every kind, with integers up to 2^53 - 1. */
 

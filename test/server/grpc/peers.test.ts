@@ -10,7 +10,7 @@ import { PING_INTERVAL_MS } from '../../../src/server/peers/peer-channel.js'
 import { startPeerServer } from '../../../src/server/peers/peer-server.js'
 import type { JoinResponse, PeerHandler, PeerIdentity } from '../../../src/server/peers/peer-types.js'
 import { GrpcPeers } from '../../../src/server/peers/peers.js'
-import type { PeerFrame, PeerMessage } from '../../../src/store/replicas/ports.js'
+import type { PeerFrame, PeerMessage } from '../../../src/store/replicas/base/ports.js'
 import { tunnelTo } from './slow-tunnel.js'
 import { CLUSTER, logTo, Mailbox, ManualClock } from './support.js'
 

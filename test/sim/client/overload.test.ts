@@ -1,7 +1,7 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import type { Holdfast, HoldfastError } from '../../../src/client/index.js'
 import { limits } from '../../../src/common/base/limits.js'
-import { ReadExecutor } from '../../../src/store/replicas/reads/read-executor.js'
+import { ReadExecutor } from '../../../src/store/replicas/requests/reads/read-executor.js'
 import { SimCluster } from '../../../src/testing/simulator/cluster.js'
 
 // Computing takes no virtual time, so the bottleneck is a slow disk. The limits are scaled down with it, which keeps the

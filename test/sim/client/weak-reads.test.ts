@@ -3,7 +3,7 @@ import type { NodeId, Version } from '../../../src/common/base/ids.js'
 import { limits } from '../../../src/common/base/limits.js'
 import type { GetRequest } from '../../../src/common/protocol/requests.js'
 import type { WeakRead } from '../../../src/common/protocol/weak-read.js'
-import { leaseMsOf } from '../../../src/store/replicas/reads/lease.js'
+import { leaseMsOf } from '../../../src/store/replicas/replica/lease.js'
 import { SimCluster } from '../../../src/testing/simulator/cluster.js'
 import { Client, DATA, get, put } from '../../store/replicas/requests.js'
 

@@ -1,5 +1,5 @@
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { ConsistencyChecker } from '../../../src/store/replicas/maintenance/consistency-checker.js'
+import { ConsistencyChecker } from '../../../src/store/replicas/background/repair/consistency-checker.js'
 import { SimCluster } from '../../../src/testing/simulator/cluster.js'
 import { rawKey } from '../../../src/testing/simulator/workload/registers.js'
 

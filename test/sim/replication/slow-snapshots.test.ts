@@ -1,5 +1,5 @@
 import { afterEach, expect, it, vi } from 'vitest'
-import { SnapshotReader } from '../../../src/store/replicas/snapshots/reader.js'
+import { SnapshotReader } from '../../../src/store/replicas/background/snapshots/reader.js'
 import { withPlacementFixture } from './placement-fixture.js'
 
 afterEach(() => void vi.restoreAllMocks())

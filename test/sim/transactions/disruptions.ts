@@ -1,5 +1,5 @@
 import type { AppliedEntry } from '../../../src/store/kv/state-machine.js'
-import type { Replica } from '../../../src/store/replicas/replica.js'
+import type { Replica } from '../../../src/store/replicas/replica/replica.js'
 import type { SimNode } from '../../../src/testing/simulator/node.js'
 
 const DISRUPTIONS = ['split', 'membership change', 'leader change', 'crash', 'snapshot'] as const

@@ -2,7 +2,7 @@ import { describe, expect, it, vi } from 'vitest'
 import type { StoredBatch } from '../../../src/client/changes/ports.js'
 import { keySpan } from '../../../src/common/base/span.js'
 import { VERSION_TICKS_PER_MS } from '../../../src/common/base/version.js'
-import { Resolver } from '../../../src/store/replicas/transactions/resolver.js'
+import { Resolver } from '../../../src/store/replicas/requests/transactions/resolver.js'
 import { k, put, putWrite, split, transfer, v, write } from '../../store/replicas/requests.js'
 import { type Stepper, stepwise } from './stepper.js'
 

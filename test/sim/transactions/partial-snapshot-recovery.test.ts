@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import type { PeerMessage } from '../../../src/store/replicas/ports.js'
+import type { PeerMessage } from '../../../src/store/replicas/base/ports.js'
 import { put, putWrite } from '../../store/replicas/requests.js'
 import { type Stepper, stepwise } from './stepper.js'
 

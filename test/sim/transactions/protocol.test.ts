@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import type { Version } from '../../../src/common/base/ids.js'
-import { INTERNAL_PROPOSAL } from '../../../src/store/replicas/writes/proposals.js'
+import { INTERNAL_PROPOSAL } from '../../../src/store/replicas/replica/proposals.js'
 import { changeLogKey } from '../../../src/store/storage/state/keys.js'
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import { del } from '../../store/kv/helpers.js'

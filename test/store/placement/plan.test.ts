@@ -18,7 +18,7 @@ import {
   planUntilBalanced,
   withOperationsCompleted,
 } from '../../../src/store/placement/plan.js'
-import { OperationTracker } from '../../../src/store/replicas/allocator/operation-tracker.js'
+import { OperationTracker } from '../../../src/store/replicas/background/allocator/operation-tracker.js'
 import { times } from '../../support/property.js'
 
 const MiB = 2 ** 20

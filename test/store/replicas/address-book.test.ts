@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import type { NodeId, RangeId, ReplicaId } from '../../../src/common/base/ids.js'
-import { placeholderBookkeeping } from '../../../src/store/replicas/factory.js'
-import { AddressBook } from '../../../src/store/replicas/index/address-book.js'
+import { placeholderBookkeeping } from '../../../src/store/replicas/node/state/factory.js'
+import { AddressBook } from '../../../src/store/replicas/replica/address-book.js'
 
 test('messages from a replica are ignored once its removal is applied', () => {
   const voter = { replica: 1 as ReplicaId, node: 7 as NodeId, role: 'voter' } as const

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import type { RangeId } from '../../../src/common/base/ids.js'
 import type { Lineage, RangeMetadata } from '../../../src/store/kv/types.js'
-import type { Replica } from '../../../src/store/replicas/replica.js'
-import { localAncestorLogEnd } from '../../../src/store/replicas/snapshots/ancestor-logs.js'
+import { localAncestorLogEnd } from '../../../src/store/replicas/background/snapshots/ancestor-logs.js'
+import type { Replica } from '../../../src/store/replicas/replica/replica.js'
 import type { ChangeLogSpan } from '../../../src/store/storage/types.js'
 import { v } from './requests.js'
 

@@ -3,7 +3,7 @@ import type { Key, Version } from '../../../src/common/base/ids.js'
 import { limits } from '../../../src/common/base/limits.js'
 import type { Row } from '../../../src/common/protocol/rows.js'
 import type { StoredValue } from '../../../src/store/kv/types.js'
-import { type ColdReadResult, ColdReads } from '../../../src/store/replicas/reads/cold-reads.js'
+import { type ColdReadResult, ColdReads } from '../../../src/store/replicas/requests/reads/cold-reads.js'
 import type { KeyLookup, PreparedFetch, StateStore } from '../../../src/store/storage/types.js'
 
 type Page = Parameters<StateStore['scan']>[0]

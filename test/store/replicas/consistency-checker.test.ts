@@ -2,9 +2,9 @@ import { describe, expect, it } from 'vitest'
 import type { ReplicaDescriptor } from '../../../src/common/base/descriptor.js'
 import type { LogIndex, NodeId, RangeId, ReplicaId } from '../../../src/common/base/ids.js'
 import { limits } from '../../../src/common/base/limits.js'
-import { ConsistencyChecker } from '../../../src/store/replicas/maintenance/consistency-checker.js'
-import type { DigestMessage, PeerMessage } from '../../../src/store/replicas/ports.js'
-import type { Replica } from '../../../src/store/replicas/replica.js'
+import { ConsistencyChecker } from '../../../src/store/replicas/background/repair/consistency-checker.js'
+import type { DigestMessage, PeerMessage } from '../../../src/store/replicas/base/ports.js'
+import type { Replica } from '../../../src/store/replicas/replica/replica.js'
 
 const range = 2 as RangeId
 const replicas: readonly ReplicaDescriptor[] = [1, 2, 3].map((id) => ({

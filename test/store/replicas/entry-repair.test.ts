@@ -3,10 +3,10 @@ import type { LogIndex, NodeId, RangeId, ReplicaId, Term, Version } from '../../
 import { limits } from '../../../src/common/base/limits.js'
 import { silentLogger } from '../../../src/common/base/ports.js'
 import type { Entry } from '../../../src/store/raft/types.js'
-import { WalWriter } from '../../../src/store/replicas/log/wal-writer.js'
-import { EntryRepair } from '../../../src/store/replicas/maintenance/entry-repair.js'
-import type { PeerMessage } from '../../../src/store/replicas/ports.js'
-import type { Replica } from '../../../src/store/replicas/replica.js'
+import { EntryRepair } from '../../../src/store/replicas/background/repair/entry-repair.js'
+import { WalWriter } from '../../../src/store/replicas/base/log/wal-writer.js'
+import type { PeerMessage } from '../../../src/store/replicas/base/ports.js'
+import type { Replica } from '../../../src/store/replicas/replica/replica.js'
 import type { Wal, WalItem } from '../../../src/store/storage/types.js'
 
 const range = 2 as RangeId

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest'
 import type { NodeId } from '../../../src/common/base/ids.js'
 import { limits } from '../../../src/common/base/limits.js'
-import type { PeerFrame } from '../../../src/store/replicas/ports.js'
-import { NodeHeartbeats, type NodeHeartbeatsDeps } from '../../../src/store/replicas/quiescence/node-heartbeats.js'
+import type { PeerFrame } from '../../../src/store/replicas/base/ports.js'
+import { NodeHeartbeats, type NodeHeartbeatsDeps } from '../../../src/store/replicas/node/quiescence/node-heartbeats.js'
 
 const OTHER = 2 as NodeId
 

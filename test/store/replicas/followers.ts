@@ -1,6 +1,6 @@
 import type { LogIndex, NodeId, RangeId, ReplicaId, Term } from '../../../src/common/base/ids.js'
 import type { Append, Entry, Message, PreVote, Vote } from '../../../src/store/raft/types.js'
-import type { PeerMessage } from '../../../src/store/replicas/ports.js'
+import type { PeerMessage } from '../../../src/store/replicas/base/ports.js'
 import { encodeCommands } from '../../../src/store/storage/codec/entry.js'
 import { BOOT, type StoreHarness } from './harness.js'
 import { DATA, v } from './requests.js'

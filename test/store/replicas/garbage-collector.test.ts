@@ -3,8 +3,8 @@ import type { RangeId } from '../../../src/common/base/ids.js'
 import { limits as usual } from '../../../src/common/base/limits.js'
 import { LAST_VERSION } from '../../../src/common/base/version.js'
 import type { RangeMetadata } from '../../../src/store/kv/types.js'
-import { GcScheduler } from '../../../src/store/replicas/maintenance/garbage-collector.js'
-import type { Replica } from '../../../src/store/replicas/replica.js'
+import { GcScheduler } from '../../../src/store/replicas/background/gc/garbage-collector.js'
+import type { Replica } from '../../../src/store/replicas/replica/replica.js'
 import { k, v } from './requests.js'
 
 const range = 2 as RangeId

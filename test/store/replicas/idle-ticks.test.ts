@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { META_RANGE, type NodeId } from '../../../src/common/base/ids.js'
-import type { PeerMessage } from '../../../src/store/replicas/ports.js'
+import type { PeerMessage } from '../../../src/store/replicas/base/ports.js'
 import { heartbeat } from './followers.js'
 import { StoreHarness } from './harness.js'
 import { DATA } from './requests.js'

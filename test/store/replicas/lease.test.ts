@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, it } from 'vitest'
 import type { Term } from '../../../src/common/base/ids.js'
 import { limits } from '../../../src/common/base/limits.js'
-import { Lease, leaseMsOf } from '../../../src/store/replicas/reads/lease.js'
+import { Lease, leaseMsOf } from '../../../src/store/replicas/replica/lease.js'
 
 const LEASE_MS = leaseMsOf(limits)
 const TERM = 3 as Term

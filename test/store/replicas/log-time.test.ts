@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import type { NodeId } from '../../../src/common/base/ids.js'
 import { limits } from '../../../src/common/base/limits.js'
 import { versionMs } from '../../../src/common/base/version.js'
-import { LogTime } from '../../../src/store/replicas/log/log-time.js'
+import { LogTime } from '../../../src/store/replicas/base/time/log-time.js'
 
 const NOW_MS = 1_800_000_000_000
 const DAY_MS = 86_400_000

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest'
 import type { RangeId, Version } from '../../../src/common/base/ids.js'
-import type { Replica } from '../../../src/store/replicas/replica.js'
-import { LostOutcomes } from '../../../src/store/replicas/state/lost-outcomes.js'
-import type { Proposal } from '../../../src/store/replicas/writes/proposals.js'
+import { LostOutcomes } from '../../../src/store/replicas/node/state/lost-outcomes.js'
+import type { Proposal } from '../../../src/store/replicas/replica/proposals.js'
+import type { Replica } from '../../../src/store/replicas/replica/replica.js'
 
 const leader = { isLeader: true, clock: 7, machine: { bookkeeping: { gcThreshold: 7 } } }
 

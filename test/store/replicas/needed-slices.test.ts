@@ -3,9 +3,9 @@ import type { IncarnationId, RangeId } from '../../../src/common/base/ids.js'
 import { limits } from '../../../src/common/base/limits.js'
 import { silentLogger } from '../../../src/common/base/ports.js'
 import type { Lineage } from '../../../src/store/kv/types.js'
-import { StateRepair, type StateRepairDeps } from '../../../src/store/replicas/maintenance/state-repair.js'
-import type { Replica } from '../../../src/store/replicas/replica.js'
-import { slicesNeededBy } from '../../../src/store/replicas/state/needed-slices.js'
+import { StateRepair, type StateRepairDeps } from '../../../src/store/replicas/background/repair/state-repair.js'
+import { slicesNeededBy } from '../../../src/store/replicas/node/state/needed-slices.js'
+import type { Replica } from '../../../src/store/replicas/replica/replica.js'
 import { v } from './requests.js'
 
 /** Each range was split from the one before. */

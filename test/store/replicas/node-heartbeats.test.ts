@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { limits } from '../../../src/common/base/limits.js'
-import type { PeerFrame } from '../../../src/store/replicas/ports.js'
-import { NodeHeartbeats, type NodeHeartbeatsDeps } from '../../../src/store/replicas/quiescence/node-heartbeats.js'
+import type { PeerFrame } from '../../../src/store/replicas/base/ports.js'
+import { NodeHeartbeats, type NodeHeartbeatsDeps } from '../../../src/store/replicas/node/quiescence/node-heartbeats.js'
 
 it('the last node heartbeat in a merged frame wins, and is handled outside the main loop', () => {
   const deps = { self: 1, limits, replicas: new Map(), tick: () => 0, monotonicMs: () => 0, wake() {} }

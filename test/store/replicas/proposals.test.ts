@@ -2,8 +2,8 @@ import { describe, expect, it } from 'vitest'
 import type { LogIndex, Term, Version } from '../../../src/common/base/ids.js'
 import { limits } from '../../../src/common/base/limits.js'
 import type { Command } from '../../../src/store/kv/types.js'
-import { failed, failure, type ProposalResult } from '../../../src/store/replicas/replies.js'
-import { type Proposal, Proposals } from '../../../src/store/replicas/writes/proposals.js'
+import { failed, failure, type ProposalResult } from '../../../src/store/replicas/base/replies.js'
+import { type Proposal, Proposals } from '../../../src/store/replicas/replica/proposals.js'
 import { v } from './requests.js'
 
 const NOW = { above: v(0), now: v(0), monotonicMs: 1_000 }

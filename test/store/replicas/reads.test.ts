@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import type { LogIndex } from '../../../src/common/base/ids.js'
 import { limits } from '../../../src/common/base/limits.js'
-import { type PendingRead, ReadIndexQueue } from '../../../src/store/replicas/reads/read-index-queue.js'
+import { type PendingRead, ReadIndexQueue } from '../../../src/store/replicas/replica/read-index-queue.js'
 import { Followers, heartbeat } from './followers.js'
 import { StoreHarness } from './harness.js'
 import { bytes, Client, DATA, get, k, put, putWrite, scan, split, v, write } from './requests.js'

@@ -5,9 +5,9 @@ import { limits } from '../../../src/common/base/limits.js'
 import { RANGE_VERSION } from '../../../src/common/base/range-version.js'
 import { RangeStateMachine } from '../../../src/store/kv/state-machine.js'
 import type { ChangeLogRecord, Lineage } from '../../../src/store/kv/types.js'
-import { placeholderBookkeeping } from '../../../src/store/replicas/factory.js'
-import { sessionChangeLog } from '../../../src/store/replicas/snapshots/plan.js'
-import { restoreAllSessions } from '../../../src/store/replicas/state/sessions-restore.js'
+import { sessionChangeLog } from '../../../src/store/replicas/base/state/slices.js'
+import { placeholderBookkeeping } from '../../../src/store/replicas/node/state/factory.js'
+import { restoreAllSessions } from '../../../src/store/replicas/node/state/sessions-restore.js'
 import type { StateStore } from '../../../src/store/storage/types.js'
 
 const step = fc.record({

@@ -1,8 +1,12 @@
 import { describe, expect, it } from 'vitest'
 import type { Descriptor } from '../../../src/common/base/descriptor.js'
 import type { Generation, LogIndex, RangeId, ReplicaId, Term } from '../../../src/common/base/ids.js'
-import { SkippedSplits, vacatedBy, vacatedByRemoval } from '../../../src/store/replicas/membership/skipped-splits.js'
-import type { Replica } from '../../../src/store/replicas/replica.js'
+import {
+  SkippedSplits,
+  vacatedBy,
+  vacatedByRemoval,
+} from '../../../src/store/replicas/background/membership/skipped-splits.js'
+import type { Replica } from '../../../src/store/replicas/replica/replica.js'
 import type { RecoveredRange, VacatedSpan } from '../../../src/store/storage/types.js'
 import { append, heartbeat, preVote, vote } from './followers.js'
 import { StoreHarness } from './harness.js'

@@ -13,18 +13,18 @@ import { limits } from '../../../src/common/base/limits.js'
 import { neverBuggify, silentLogger } from '../../../src/common/base/ports.js'
 import { TransactionTable } from '../../../src/store/kv/transactions/table.js'
 import type { ChangeLogRecord, StateRecord } from '../../../src/store/kv/types.js'
+import { SnapshotReceiver } from '../../../src/store/replicas/background/snapshots/receiver.js'
+import { SnapshotSender } from '../../../src/store/replicas/background/snapshots/sender.js'
+import { SnapshotThrottle } from '../../../src/store/replicas/background/snapshots/throttle.js'
+import { hasSlot, URGENCY } from '../../../src/store/replicas/background/snapshots/urgency.js'
 import type {
   PeerMessage,
   SnapshotChunkMessage,
   SnapshotOfferMessage,
   SnapshotProgress,
-} from '../../../src/store/replicas/ports.js'
-import type { Replica } from '../../../src/store/replicas/replica.js'
-import { NO_PROGRESS } from '../../../src/store/replicas/snapshots/plan.js'
-import { SnapshotReceiver } from '../../../src/store/replicas/snapshots/receiver.js'
-import { SnapshotSender } from '../../../src/store/replicas/snapshots/sender.js'
-import { SnapshotThrottle } from '../../../src/store/replicas/snapshots/throttle.js'
-import { hasSlot, URGENCY } from '../../../src/store/replicas/snapshots/urgency.js'
+} from '../../../src/store/replicas/base/ports.js'
+import { NO_PROGRESS } from '../../../src/store/replicas/base/state/slices.js'
+import type { Replica } from '../../../src/store/replicas/replica/replica.js'
 import type { RecordId, StateBatch, StateStore } from '../../../src/store/storage/types.js'
 import { previous } from '../../support/change-log.js'
 import { k, v } from './requests.js'

@@ -1,6 +1,6 @@
 import type { Descriptor } from '../../../src/common/base/descriptor.js'
 import type { LogIndex, ReplicaId, Term } from '../../../src/common/base/ids.js'
-import type { SnapshotPullMessage } from '../../../src/store/replicas/ports.js'
+import type { SnapshotPullMessage } from '../../../src/store/replicas/base/ports.js'
 import { replicaCodec } from '../../../src/store/storage/codec/replica-codec.js'
 import { append } from './followers.js'
 import type { StoreHarness } from './harness.js'

@@ -2,9 +2,9 @@ import { describe, expect, it } from 'vitest'
 import type { LogIndex, RangeId } from '../../../src/common/base/ids.js'
 import { limits } from '../../../src/common/base/limits.js'
 import { neverBuggify } from '../../../src/common/base/ports.js'
-import type { WalWriter } from '../../../src/store/replicas/log/wal-writer.js'
-import type { Replica } from '../../../src/store/replicas/replica.js'
-import { StateSync } from '../../../src/store/replicas/state/state-sync.js'
+import type { WalWriter } from '../../../src/store/replicas/base/log/wal-writer.js'
+import { StateSync } from '../../../src/store/replicas/node/state/state-sync.js'
+import type { Replica } from '../../../src/store/replicas/replica/replica.js'
 import type { StateStore, Wal } from '../../../src/store/storage/types.js'
 
 function replicaOf(range: number) {

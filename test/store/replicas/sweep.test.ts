@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import type { RangeId, StorageId } from '../../../src/common/base/ids.js'
 import { limits } from '../../../src/common/base/limits.js'
 import type { ChangeLogRecord, Lineage, RangeMetadata } from '../../../src/store/kv/types.js'
-import { type SweepDeps, sweep } from '../../../src/store/replicas/maintenance/sweep.js'
+import { type SweepDeps, sweep } from '../../../src/store/replicas/background/gc/sweep.js'
 import { k, v } from './requests.js'
 
 const span = { start: k('a'), end: k('b') }

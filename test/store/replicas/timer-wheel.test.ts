@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
-import { type Schedulable, TimerWheel } from '../../../src/store/replicas/timer-wheel.js'
+import { type Schedulable, TimerWheel } from '../../../src/store/replicas/base/time/timer-wheel.js'
 import { times } from '../../support/property.js'
 
 class Item implements Schedulable {

@@ -1,10 +1,10 @@
 import { expect, it, vi } from 'vitest'
 import { limits } from '../../../src/common/base/limits.js'
-import { StateRepair, type StateRepairDeps } from '../../../src/store/replicas/maintenance/state-repair.js'
-import type { Replica } from '../../../src/store/replicas/replica.js'
-import { type PartialSnapshot, withChunk } from '../../../src/store/replicas/snapshots/partial-snapshots.js'
-import { canResumeFrom } from '../../../src/store/replicas/snapshots/plan.js'
-import { type ReadChunk, SnapshotReader } from '../../../src/store/replicas/snapshots/reader.js'
+import { StateRepair, type StateRepairDeps } from '../../../src/store/replicas/background/repair/state-repair.js'
+import { type PartialSnapshot, withChunk } from '../../../src/store/replicas/background/snapshots/partial-snapshots.js'
+import { type ReadChunk, SnapshotReader } from '../../../src/store/replicas/background/snapshots/reader.js'
+import { canResumeFrom } from '../../../src/store/replicas/base/state/slices.js'
+import type { Replica } from '../../../src/store/replicas/replica/replica.js'
 import { bookkeeping, Harness, k, origin, put, RANGE, v, writeAt } from '../kv/helpers.js'
 
 /** Returns a range in which a transaction has locked 'x' at version 10, and 'y' was written at 30. */

@@ -1,6 +1,10 @@
 import { describe, expect, it } from 'vitest'
 import type { LogIndex } from '../../../src/common/base/ids.js'
-import { RaftLogSize, type TruncationBounds, truncationPoints } from '../../../src/store/replicas/log/truncation.js'
+import {
+  RaftLogSize,
+  type TruncationBounds,
+  truncationPoints,
+} from '../../../src/store/replicas/base/log/truncation.js'
 
 const at = (index: number) => index as LogIndex
 

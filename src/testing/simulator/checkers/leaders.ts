@@ -1,5 +1,5 @@
 import type { NodeId, RangeId, ReplicaId, Term } from '../../../common/base/ids.js'
-import type { PeerMessage } from '../../../store/replicas/ports.js'
+import type { PeerMessage } from '../../../store/replicas/base/ports.js'
 import type { Violations } from './violations.js'
 
 /**

@@ -1,7 +1,7 @@
 import { crc32 } from 'node:zlib'
 import { transactionName } from '../../../store/kv/transactions/table.js'
 import type { OpenTransaction } from '../../../store/kv/types.js'
-import type { Replica } from '../../../store/replicas/replica.js'
+import type { Replica } from '../../../store/replicas/replica/replica.js'
 import type { Violations } from './violations.js'
 
 /**

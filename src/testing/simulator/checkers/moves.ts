@@ -2,7 +2,7 @@ import { type Descriptor, voterNodes } from '../../../common/base/descriptor.js'
 import type { Key, NodeId, RangeId, ReplicaId } from '../../../common/base/ids.js'
 import { decodeSettings, SETTINGS_KEY } from '../../../store/kv/meta.js'
 import type { AppliedEntry } from '../../../store/kv/state-machine.js'
-import type { PeerMessage } from '../../../store/replicas/ports.js'
+import type { PeerMessage } from '../../../store/replicas/base/ports.js'
 import type { Violations } from './violations.js'
 
 /**

@@ -1,6 +1,6 @@
 import type { Key } from '../../../common/base/ids.js'
 import type { Row } from '../../../common/protocol/rows.js'
-import type { Replica } from '../../../store/replicas/replica.js'
+import type { Replica } from '../../../store/replicas/replica/replica.js'
 import type { StateStore } from '../../../store/storage/types.js'
 import { isSameRecord, type RecordsModel } from './records.js'
 import type { Violations } from './violations.js'

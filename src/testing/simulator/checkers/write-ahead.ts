@@ -1,7 +1,7 @@
 import type { Key, LogIndex, NodeId, RangeId, StorageId, Term, Version } from '../../../common/base/ids.js'
 import { contains } from '../../../common/base/span.js'
 import type { StateRecord } from '../../../store/kv/types.js'
-import type { Replica } from '../../../store/replicas/replica.js'
+import type { Replica } from '../../../store/replicas/replica/replica.js'
 import { decodeRecordKey } from '../../../store/storage/state/keys.js'
 import { CHANGE_LOG_STORAGE, storageOf } from '../storage-ids.js'
 import type { LogChecker } from './logs.js'

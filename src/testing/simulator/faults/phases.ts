@@ -1,6 +1,6 @@
 import type { Descriptor } from '../../../common/base/descriptor.js'
 import type { LogIndex, NodeId, RangeId, Term } from '../../../common/base/ids.js'
-import type { Replica } from '../../../store/replicas/replica.js'
+import type { Replica } from '../../../store/replicas/replica/replica.js'
 import { descriptorsOf, hasTransitionalRole } from '../health.js'
 import type { SimNode } from '../node.js'
 

@@ -5,7 +5,7 @@ import type { Random } from '../../../common/base/ports.js'
 import type { Hello } from '../../../common/protocol/generated/peer.js'
 import { admissionErrorFor, checkHello, createHello } from '../../../server/peers/handshake-check.js'
 import type { PeerIdentity } from '../../../server/peers/peer-types.js'
-import type { PeerFrame, PeerMessage } from '../../../store/replicas/ports.js'
+import type { PeerFrame, PeerMessage } from '../../../store/replicas/base/ports.js'
 import type { PeerIncarnations } from '../../../store/storage/peer-incarnations.js'
 import type { SimProcess } from './process.js'
 

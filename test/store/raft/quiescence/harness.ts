@@ -1,7 +1,7 @@
 import { assert } from '../../../../src/common/base/assert.js'
 import type { IncarnationId, NodeId, Version } from '../../../../src/common/base/ids.js'
 import type { Message } from '../../../../src/store/raft/types.js'
-import { RangeLiveness, Reachability } from '../../../../src/store/replicas/quiescence/reachability.js'
+import { RangeLiveness, Reachability } from '../../../../src/store/replicas/node/quiescence/reachability.js'
 import { voters } from '../configuration.js'
 import { Node, seededRandom, testConfig } from '../node.js'
 

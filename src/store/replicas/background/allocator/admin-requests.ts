@@ -1,0 +1,136 @@
+import { NO_VERSION, type NodeId } from '../../../../common/base/ids.js'
+import { PROBLEMS_MAX } from '../../../../common/base/placement.js'
+import type { NodePlacement, PlacementOperation } from '../../../../common/protocol/placement.js'
+import type { ConfigureRequest, PlacementRequest, Reply, ReplyError } from '../../../../common/protocol/requests.js'
+import type { ClusterSettings } from '../../../kv/meta.js'
+import {
+  type AllocatorOperation,
+  type ClusterView,
+  isBeingRemoved,
+  type NodeView,
+} from '../../../placement/cluster-view.js'
+import { explainPlacement, findPlacementProblems, whyCannotVacate } from '../../../placement/explain.js'
+import { planPlacement, previewOperations } from '../../../placement/plan.js'
+import { errorReply, failure, outcomeReply, type ProposalResult } from '../../base/replies.js'
+import type { Allocator } from './allocator.js'
+
+/**
+ * Builds the report behind `holdfast placement status`, `holdfast placement plan` and `holdfast range explain`.
+ *
+ * The cluster is reported as `balanced` only if it is steady and the planner finds nothing to do. Steady means that no
+ * operation or joint configuration change is in progress, and every range has a known leader and size.
+ */
+export function placementReply(allocator: Allocator, self: NodeId, request: PlacementRequest): Reply {
+  const { id, dryRun } = request
+  const view = allocator.view()
+  const explained = view.ranges.find(({ range }) => range === request.explain)
+  if (request.explain !== null && explained === undefined) {
+    return errorReply(
+      id,
+      failure(
+        'INVALID_ARGUMENT',
+        `the allocator does not know range ${request.explain}. List the ranges with \`holdfast range list\``,
+      ),
+    )
+  }
+  const { memberships: _, localities: __, ...settings } = allocator.settings
+  const isSteady =
+    view.running.length === 0 &&
+    view.ranges.every(({ bytes, isJoint, leader }) => bytes !== null && leader !== null && !isJoint)
+  const report = {
+    allocator: self,
+    settings: { ...settings, snapshotBytesPerSecond: allocator.snapshotBytesPerSecond },
+    progress: allocator.progress(view),
+    balanced: isSteady && planPlacement(view).length === 0,
+    nodes: view.nodes.map((node) => nodeRow(node, view)),
+    running: view.running.map(operationRow),
+    completed: allocator.operations.completed.map(operationRow),
+    planned: dryRun ? previewOperations(view).map(operationRow) : [],
+    problems: findPlacementProblems(view).slice(0, PROBLEMS_MAX),
+  }
+  const paused = settings.paused ? ['placement is paused: no new operations are started'] : []
+  const explanation = explained === undefined ? [] : [...explainPlacement(view, explained), ...paused]
+  return { kind: 'placement', id, version: NO_VERSION, report, explanation }
+}
+
+function operationRow({ range, kind, from, to, bytes, rule, reason }: AllocatorOperation): PlacementOperation {
+  return { range, kind, from, to, bytes, rule, reason }
+}
+
+function nodeRow(
+  { node: id, health, membership, locality, busyPercent }: NodeView,
+  { ranges }: ClusterView,
+): NodePlacement {
+  const hosted = ranges.filter(({ voters }) => voters.includes(id))
+  const led = hosted.filter(({ leader }) => leader === id)
+  const bytes = hosted.reduce((sum, each) => sum + (each.bytes ?? 0), 0)
+  const load = led.reduce((sum, each) => sum + each.load, 0)
+  return { id, health, membership, locality, replicas: hosted.length, bytes, leaders: led.length, load, busyPercent }
+}
+
+/** Validates and saves a change to the placement settings or to a node's membership status. */
+export function configure(allocator: Allocator, request: ConfigureRequest, reply: (reply: Reply) => void): void {
+  const { id } = request
+  const settings = applyChange(allocator.settings, request)
+  const rejection = validateChange({ ...allocator.view(), replicas: settings.replicas }, request)
+  if (rejection !== null) return reply(errorReply(id, rejection))
+  allocator.saveSettings(settings, (result) => reply(configuredReply(id, result)))
+}
+
+export function configuredReply(id: number, result: ProposalResult): Reply {
+  const isDone = result.kind === 'written' || result.kind === 'done'
+  return isDone ? { kind: 'configured', id, version: NO_VERSION } : outcomeReply(id, result, () => [])
+}
+
+/**
+ * Returns the settings with the request's non-null fields applied. Decommissioning a node that is already
+ * decommissioned changes nothing.
+ */
+function applyChange(
+  settings: ClusterSettings,
+  { replicas, deadAfterMs, paused, snapshotBytesPerSecond, node }: ConfigureRequest,
+): ClusterSettings {
+  const { memberships } = settings
+  const keepsMembership =
+    node === null || (node.membership === 'decommissioning' && memberships[node.id] === 'decommissioned')
+  return {
+    ...settings,
+    replicas: replicas ?? settings.replicas,
+    deadAfterMs: deadAfterMs ?? settings.deadAfterMs,
+    paused: paused ?? settings.paused,
+    snapshotBytesPerSecond: snapshotBytesPerSecond ?? settings.snapshotBytesPerSecond,
+    memberships: keepsMembership ? memberships : { ...memberships, [node.id]: node.membership },
+  }
+}
+
+/** Returns why the change is not allowed, or null if it is. `view` must already have the new replication factor. */
+function validateChange(view: ClusterView, { replicas, node: change }: ConfigureRequest): ReplyError | null {
+  const members = view.nodes.filter((each) => !isBeingRemoved(each)).map(({ node }) => node)
+  if (replicas !== null && replicas > members.length) {
+    return failure(
+      'PERMISSION_DENIED',
+      `${replicas} replicas require ${replicas} nodes, but the cluster has ${members.length}. Add nodes first`,
+    )
+  }
+  if (change === null) return null
+  const { id, membership } = change
+  const node = view.nodes.find((each) => each.node === id)
+  if (node === undefined)
+    return failure('INVALID_ARGUMENT', `there is no node ${id}; expected one of ${members.join(', ')}`)
+  if (membership === 'active' || membership === 'decommissioned' || membership === node.membership) return null
+  if (isBeingRemoved(node)) {
+    return membership === 'decommissioning'
+      ? null
+      : failure(
+          'PERMISSION_DENIED',
+          `node ${id} is ${node.membership}. Run \`holdfast node decommission ${id} --cancel\` first`,
+        )
+  }
+  const reason = whyCannotVacate(view, node.node, membership)
+  return reason === null
+    ? null
+    : failure(
+        'PERMISSION_DENIED',
+        `cannot ${membership === 'decommissioning' ? 'decommission' : 'drain'} node ${id}: ${reason}`,
+      )
+}

@@ -1,0 +1,105 @@
+import type { Descriptor } from '../../../../common/base/descriptor.js'
+import type { RangeId, ReplicaId } from '../../../../common/base/ids.js'
+import { overlaps } from '../../../../common/base/span.js'
+import type { VacatedSpan, Wal } from '../../../storage/types.js'
+
+interface LocalReplica {
+  readonly id: ReplicaId
+  readonly descriptor: Descriptor
+  /** The span that the replica had before a snapshot that may have skipped a split, or null. */
+  readonly vacated: VacatedSpan | null
+}
+
+/**
+ * Returns the replica's span and generation from before a snapshot, if the snapshot may have skipped splits. Splits
+ * raise the generation, and give keys to other ranges: the replica has "vacated" those keys. Returns null if the
+ * generation is unchanged, or the replica was not a member of the range.
+ */
+export function vacatedBy(
+  id: ReplicaId,
+  { before, after }: { before: Descriptor; after: Descriptor },
+): VacatedSpan | null {
+  return after.generation === before.generation ? null : spanIfMember(id, before)
+}
+
+/** Like `vacatedBy`, for a removed replica, which will never apply the splits in the rest of its range's log. */
+export function vacatedByRemoval(replica: LocalReplica): VacatedSpan | null {
+  return replica.vacated ?? spanIfMember(replica.id, replica.descriptor)
+}
+
+function spanIfMember(id: ReplicaId, { replicas, span, generation }: Descriptor): VacatedSpan | null {
+  return replicas.some(({ replica }) => replica === id) ? { span, generation } : null
+}
+
+/**
+ * Decides whether this node may create a voter for a range whose split it never applied.
+ *
+ * Suppose that range [a, z) splits at m while this node is down. The node then catches up through a snapshot of the
+ * parent, now [a, m), so it never applies the split and never creates its voter of the child [m, z). The child is one
+ * voter short, and replacing that voter under a new id takes a quorum of the others.
+ *
+ * Creating an empty voter under the original id needs no quorum. But it is safe only if that id has never voted or
+ * acknowledged an entry, not even on a disk that was since wiped (decision 0012). Two facts together prove this:
+ *
+ * 1. The current WAL has no trace of the child. A WAL records every vote and acknowledgement, and drops a range's
+ *   records only in exchange for a tombstone.
+ * 2. No earlier WAL can have known the child, because the split happened after the current WAL was created.
+ *
+ * The evidence for the second fact is `vacated`: the parent's span and generation before the snapshot, here [a, z). It
+ * is recorded only if the descriptor of that time listed the local replica, so the split came after that replica's id
+ * was assigned. The id in turn is no older than the WAL, because a node that loses its WAL loses `vacated` too and gets
+ * new ids. Being listed matters because a new replica may install a state that predates its own id, and even the loss
+ * of the WAL.
+ *
+ * The argument also holds if the parent's replica was removed before it reached the split, because the range moved
+ * while the node was down. Its tombstone then preserves `vacated`.
+ *
+ * If either fact cannot be shown, the range replaces the id, as it does after a disk loss.
+ *
+ * The new voter grants no votes for one election timeout, like the voters that a split creates, because the parent's
+ * leader may still be serving these keys.
+ */
+export class SkippedSplits {
+  readonly #replicas: ReadonlyMap<RangeId, LocalReplica>
+  readonly #wal: Pick<Wal, 'recovered' | 'vacated'>
+  readonly #minReplicaId: (range: RangeId) => ReplicaId
+
+  constructor(deps: {
+    readonly replicas: ReadonlyMap<RangeId, LocalReplica>
+    readonly wal: Pick<Wal, 'recovered' | 'vacated'>
+    minReplicaId(range: RangeId): ReplicaId
+  }) {
+    this.#replicas = deps.replicas
+    this.#wal = deps.wal
+    this.#minReplicaId = (range) => deps.minReplicaId(range)
+  }
+
+  /** Whether a split was skipped that may have created this range. */
+  mayHaveCreated(range: RangeId): boolean {
+    if (this.#hadReplica(range)) return false
+    for (const { vacated } of this.#replicas.values()) if (vacated !== null) return true
+    return this.#wal.vacated.size > 0
+  }
+
+  /**
+   * Whether a skipped split has created the descriptor's range. False if a replica of that range was ever here, under
+   * any id.
+   */
+  wasCreatedBySkippedSplit({ range, span, generation, replicas }: Descriptor, id?: ReplicaId): boolean {
+    if (this.#hadReplica(range)) return false
+    for (const { vacated, descriptor } of this.#replicas.values()) {
+      if (vacated === null || generation <= vacated.generation) continue
+      if (overlaps(vacated.span, span) && !overlaps(descriptor.span, span)) return true
+    }
+    const isChild = [...this.#wal.vacated.values()].some(
+      (parent) => generation > parent.generation && overlaps(parent.span, span),
+    )
+    // Only voters need this shortcut. A new learner is created the normal way, with a nonce.
+    return isChild && replicas.some(({ replica, role }) => replica === id && role !== 'learner')
+  }
+
+  /** Whether the range has or had a replica on this node. A removed one has left a tombstone. */
+  #hadReplica(range: RangeId): boolean {
+    return this.#replicas.has(range) || this.#wal.recovered.has(range) || this.#minReplicaId(range) > 0
+  }
+}

@@ -1,0 +1,390 @@
+import type { NodeId, Version } from '../../../common/base/ids.js'
+import { NO_VERSION } from '../../../common/base/ids.js'
+import { neverBuggify, silentMetrics } from '../../../common/base/ports.js'
+import { versionMs } from '../../../common/base/version.js'
+import type { NodeStatus } from '../../../common/protocol/status.js'
+import { BusyMeter } from '../background/allocator/busy-meter.js'
+import { PlacementAgent } from '../background/allocator/placement-agent.js'
+import { RecoveryHandler } from '../background/recovery/recovery.js'
+import { SnapshotThrottle } from '../background/snapshots/throttle.js'
+import { WalWriter } from '../base/log/wal-writer.js'
+import { StoreOutbox } from '../base/outbox.js'
+import type { PeerMessage } from '../base/ports.js'
+import { failure } from '../base/replies.js'
+import { LogTime } from '../base/time/log-time.js'
+import { Ticker } from '../base/time/ticker.js'
+import { TimerWheel } from '../base/time/timer-wheel.js'
+import { DiskSpace } from '../node/disk-space.js'
+import { KnownNodes } from '../node/index/known-nodes.js'
+import { MetaIndex } from '../node/index/meta-index.js'
+import { MetaPublisher } from '../node/index/meta-publisher.js'
+import { RangeIdPool } from '../node/index/range-id-pool.js'
+import { ReplicaMap } from '../node/index/replica-map.js'
+import { Routes } from '../node/index/routes.js'
+import { NodeHeartbeats } from '../node/quiescence/node-heartbeats.js'
+import { RecentReplicas } from '../node/quiescence/recent-replicas.js'
+import { ReplicaFactory } from '../node/state/factory.js'
+import { StateSync } from '../node/state/state-sync.js'
+import type { Replica } from '../replica/replica.js'
+import type { ReplicaHost } from '../replica/types.js'
+import { Watches } from '../requests/changes/watches.js'
+import { LeaderTransfers } from '../requests/leader-transfers.js'
+import { FollowerReads } from '../requests/reads/follower-reads.js'
+import { RequestHandler } from '../requests/request-handler.js'
+import { LockWaits } from '../requests/transactions/lock-waits.js'
+import { TransactionRequests } from '../requests/transactions/requests.js'
+import { Resolver } from '../requests/transactions/resolver.js'
+import { Maintenance } from './background-components.js'
+import { PeerDispatcher } from './peer-dispatcher.js'
+import { replicaEventHandlers } from './replica-events.js'
+import { nodeStatus } from './stats.js'
+import type { StoreOptions } from './store-options.js'
+
+const REMOVED = failure('UNAVAILABLE', 'this node no longer has a replica of the range')
+
+/** The store's main loop, as its components see it. */
+interface Loop {
+  /** Schedules another loop iteration. */
+  wake(): void
+  /** Ensures that a loop iteration runs within a few milliseconds. */
+  wakeSoon(): void
+  /** Includes the replica in this loop iteration or the next. */
+  markActive(replica: Replica): void
+  /**
+   * Whether any replica is waiting for an iteration. Such a replica may have a timeout that is not in the timer wheel
+   * yet.
+   */
+  hasActiveReplicas(): boolean
+}
+
+/** Creates the components of a node's store and wires them together, in dependency order. */
+export class StoreComponents {
+  readonly replicas = new ReplicaMap()
+  readonly recent = new RecentReplicas(this.replicas)
+  readonly index = new MetaIndex()
+  readonly outbox = new StoreOutbox()
+  /** Replicas by the tick at which they have a timeout. */
+  readonly timerWheel = new TimerWheel<Replica>()
+  /** Replicas that cannot apply entries because the write buffer is full. The next tick retries them. */
+  readonly applyBlocked = new Set<Replica>()
+  readonly nodes: KnownNodes
+  readonly writer: WalWriter
+  readonly ticker: Ticker
+  readonly busy: BusyMeter
+  readonly throttle: SnapshotThrottle
+  readonly time: LogTime
+  readonly stateSync: StateSync
+  readonly metaPublisher: MetaPublisher
+  readonly ids: RangeIdPool
+  readonly followerReads: FollowerReads
+  readonly watches: Watches
+  readonly diskSpace: DiskSpace
+  readonly transfers: LeaderTransfers
+  readonly resolver: Resolver
+  readonly lockWaits: LockWaits
+  readonly transactions: TransactionRequests
+  readonly requests: RequestHandler
+  readonly nodeHeartbeats: NodeHeartbeats
+  readonly factory: ReplicaFactory
+  readonly recovery: RecoveryHandler
+  readonly maintenance: Maintenance
+  readonly placement: PlacementAgent
+  readonly dispatcher: PeerDispatcher
+  readonly #options: StoreOptions
+  readonly #loop: Loop
+  readonly #startedMs: number
+
+  constructor(options: StoreOptions, loop: Loop) {
+    this.#options = options
+    this.#loop = loop
+    const { wake, markActive } = loop
+    const { wal, state, clock, bootstrap, random, incarnation, limits, buggify = neverBuggify } = options
+    const { replicas, index, outbox } = this
+    const monotonicMs = () => clock.monotonicMs()
+    const send = (to: NodeId, message: PeerMessage) => {
+      outbox.message(to, message)
+      wake()
+    }
+    this.#startedMs = monotonicMs()
+    this.busy = new BusyMeter({ monotonicMs, busyMs: options.busyMs })
+    this.throttle = new SnapshotThrottle({
+      limits,
+      overload: options.overload,
+      bytesPerSecond: () => index.settings?.snapshotBytesPerSecond ?? limits.snapshotBytesPerSecond,
+      writeBufferBytes: () => state.writeBufferBytes,
+      tick: () => this.ticker.now,
+      monotonicMs,
+    })
+    this.time = new LogTime(clock, limits)
+    this.nodes = new KnownNodes(options.self, bootstrap.nodes, (info) => options.onNode?.(info))
+    // A finished WAL batch may wait a few milliseconds for the next loop iteration. But only an iteration tells the
+    // state store that the batch is durable, so run one immediately if the state store is waiting.
+    const wakeSoon = () => (state.hasWaiters ? wake() : loop.wakeSoon())
+    this.writer = new WalWriter(wal, limits, { wake, wakeSoon })
+    this.ticker = new Ticker(clock, limits, { isIdle: (tick) => this.#isIdle(tick), wake, overload: options.overload })
+    const { nodes, writer, time } = this
+    this.stateSync = new StateSync({
+      wal,
+      state,
+      writer,
+      replicas,
+      wake,
+      buggify,
+      limits,
+      hasPausedReplica: (replica) =>
+        replica.descriptor.replicas.some(({ node }) => this.diskSpace.isPaused(replica, node)),
+      pinned: (replica) => this.maintenance.sender.pinnedLogIndex(replica),
+    })
+    const { stateSync } = this
+    const self = () => options.self
+    const peers = { others: () => nodes.others, isFenced: (node: NodeId) => options.peerRegistry.isFenced(node) }
+    this.metaPublisher = new MetaPublisher({ limits, self, index, bootstrap, replicas, ...peers, send, markActive })
+    const { metaPublisher } = this
+    this.ids = new RangeIdPool(random, limits, (request, count) => metaPublisher.requestIds(this.ids, request, count))
+    const { ids } = this
+    this.followerReads = new FollowerReads({
+      limits,
+      serve: (replica, read) => this.requests.serve(replica, read),
+      advance: (replica, to) => this.#advance(replica, to),
+      monotonicMs,
+    })
+    const routes = new Routes({ replicas, index, nodes: nodes.byId, limits })
+    const advance = (replica: Replica, to: Version) => this.#advance(replica, to)
+    this.watches = new Watches({ limits, state, outbox, routes, advance, monotonicMs, wake })
+    this.diskSpace = new DiskSpace({
+      self: options.self.node,
+      replicas,
+      random,
+      ...{ wal, state, disk: options.disk, logger: options.logger },
+      isReachable: (node) => this.nodeHeartbeats.reachability.unreachableTicks(node) < limits.electionTicksMax,
+      others: () => nodes.others,
+      send,
+      monotonicMs,
+      markActive,
+    })
+    const { diskSpace } = this
+    const pin = (replica: Replica, to: NodeId) => this.placement.pin(replica, to)
+    this.transfers = new LeaderTransfers({ limits, pin, routes, diskSpace, outbox, monotonicMs, markActive })
+    const { metrics = silentMetrics } = options
+    const resolver = new Resolver({
+      self: options.self.node,
+      limits,
+      replicas,
+      routes,
+      random,
+      send,
+      isInContact: (node) => this.nodeHeartbeats.reachability.mutualHeartbeat(node) !== undefined,
+      monotonicMs,
+      markActive,
+    })
+    this.resolver = resolver
+    this.lockWaits = new LockWaits({ limits, outbox, metrics, resolver, monotonicMs, markActive })
+    this.transactions = new TransactionRequests({ replicas, resolver, metrics })
+    this.requests = new RequestHandler({
+      lockWaits: this.lockWaits,
+      transactions: this.transactions,
+      throttle: this.throttle,
+      limits,
+      replicas,
+      routes,
+      ids,
+      state,
+      outbox,
+      buggify,
+      monotonicMs,
+      isTooFarAhead: (version) => this.#isTooFarAhead(version),
+      clusterMs: () => time.clusterMs,
+      logTimeMs: () => versionMs(time.now),
+      isTimeReliable: () => time.isReliable,
+      followerReads: this.followerReads,
+      watches: this.watches,
+      transfers: this.transfers,
+      handlePlacement: (request, sink) => this.placement.handleRequest(request, (reply) => outbox.reply(sink, reply)),
+      recover: (request) => this.recovery.reply(request),
+      markActive,
+      diskSpace,
+      status: (id) => ({ kind: 'status', id, version: NO_VERSION, status: this.status() }),
+    })
+    const host = this.#host()
+    this.nodeHeartbeats = new NodeHeartbeats({
+      ...host,
+      self: options.self.node,
+      replicas,
+      outbox,
+      others: () => nodes.others,
+      wake,
+    })
+    this.factory = new ReplicaFactory({
+      host,
+      incarnation,
+      random,
+      wal,
+      reachability: this.nodeHeartbeats.reachability,
+    })
+    const { factory } = this
+    this.maintenance = new Maintenance({
+      ...options,
+      lockWaits: this.lockWaits,
+      replicas,
+      recent: this.recent,
+      factory,
+      writer,
+      stateSync,
+      throttle: this.throttle,
+      diskSpace,
+      index,
+      ids,
+      now: () => time.now,
+      others: () => nodes.others,
+      silentMs: (node) => this.nodeHeartbeats.reachability.silentTicks(node) * options.limits.tickMs,
+      syncNodesFromIndex: () => {
+        for (const node of nodes.syncFromIndex(index)) options.onNodeLeft?.(node)
+        this.recovery.maybeUpdateClockQuorum()
+      },
+      reportReadToLeader: (replica, version) => this.#advance(replica, version),
+      maxRangeVersionOf: (node) =>
+        node === options.self.node ? options.codec.rangeVersion : nodes.maxRangeVersionOf(node),
+      send,
+      markActive,
+      rejectAll: (replica) => this.requests.rejectAll(replica, REMOVED),
+    })
+    this.placement = this.#placement(send)
+    this.recovery = new RecoveryHandler({
+      ...options,
+      ...{ replicas, index, nodes, ids, time, writer, stateSync, factory, send, markActive, wake },
+      lifecycle: this.maintenance.lifecycle,
+    })
+    this.dispatcher = new PeerDispatcher({
+      resolver,
+      recovery: this.recovery,
+      placement: this.placement,
+      advance: (replica, to) => this.#advance(replica, to),
+      ...this.maintenance.messageHandlers,
+      replicas,
+      nodes,
+      metaPublisher,
+      ids,
+      diskSpace,
+      monotonicMs,
+      send,
+      markActive,
+    })
+  }
+
+  #placement(send: (to: NodeId, message: PeerMessage) => void): PlacementAgent {
+    const { replicas, index } = this
+    const { membership, splitter } = this.maintenance
+    const { markActive } = this.#loop
+    return new PlacementAgent({
+      ...this.#options,
+      ...{ replicas, index, membership, send, markActive },
+      node: this.#options.self.node,
+      others: () => this.nodes.others,
+      unreachableTicks: (node) => this.nodeHeartbeats.reachability.unreachableTicks(node),
+      bytesOf: (replica) => splitter.bytesOf(replica),
+      busyShare: () => this.busy.share,
+      isFull: () => this.diskSpace.isLocalDiskFull,
+      splitByLoad: (replica) => splitter.splitByLoad(replica),
+      finalizeUpgrade: (meta, done) => this.maintenance.versions.finalizeUpgrade(meta, done),
+      transferLeadership: (replica, to) => {
+        this.transfers.tryTransfer(replica, to)
+        markActive(replica)
+      },
+    })
+  }
+
+  #host(): ReplicaHost<Replica> {
+    const { limits, state, codec, clock, logger, buggify = neverBuggify } = this.#options
+    const { index, nodes, outbox } = this
+    return {
+      limits,
+      state,
+      codec,
+      buggify,
+      walBatch: () => this.writer.lastNumber,
+      tick: () => this.ticker.now,
+      now: () => this.time.now,
+      monotonicMs: () => clock.monotonicMs(),
+      wallMs: () => clock.wallMs(),
+      markActive: this.#loop.markActive,
+      ...replicaEventHandlers({
+        index,
+        nodes,
+        outbox,
+        logger,
+        metaPublisher: () => this.metaPublisher,
+        requests: () => this.requests,
+        maintenance: () => this.maintenance,
+        onLeading: (replica) => this.placement.stats.markDirty(replica),
+        onApplied: (replica, applied) => {
+          this.stateSync.countApplied(applied.outcomes.length)
+          if (applied.outcomes.length > 0) this.throttle.onRequest()
+          this.watches.onApplied(replica, applied)
+          this.#options.onApplied?.(replica, applied)
+        },
+      }),
+    }
+  }
+
+  /** Whether nothing is due at `tick`, so that it needs no loop iteration. */
+  #isIdle(tick: number): boolean {
+    return !(
+      this.#loop.hasActiveReplicas() ||
+      this.timerWheel.hasDue(tick, this.ticker.now) ||
+      this.nodeHeartbeats.isDue(tick) ||
+      this.applyBlocked.size > 0 ||
+      this.metaPublisher.isDue(tick) ||
+      this.ids.isWaiting ||
+      this.placement.isDue(tick) ||
+      this.followerReads.isWaiting ||
+      this.watches.isDue(tick) ||
+      this.transfers.isWaiting ||
+      this.lockWaits.isWaiting ||
+      this.resolver.isDue(tick) ||
+      this.maintenance.scheduler.isDue(tick)
+    )
+  }
+
+  /**
+   * Whether a version (an MVCC timestamp) is too far in the future to be genuine. A version that a local Raft log has
+   * reached is always accepted, because it may have been assigned while the clocks were ahead. Comparing with `LogTime`
+   * alone would reject it once the clocks are corrected and the process has restarted.
+   */
+  #isTooFarAhead(version: Version, limit = this.time.versionMax): boolean {
+    if (version <= limit) return false
+    for (const { raft } of this.replicas.values()) if (raft.lastTimestamp >= version) return false
+    return true
+  }
+
+  /**
+   * Advances a range's Raft log to `version`, unless that is too far in the future. A follower asks its leader to do
+   * so.
+   */
+  #advance(replica: Replica, version: Version): void {
+    if (replica.isLeader) {
+      // Use the stricter `horizon` as the limit. The default, `versionMax`, can be far ahead if only two clocks are
+      // known and one is wrong, and all later writes to the range would get versions that far in the future.
+      if (this.#isTooFarAhead(version, this.time.horizon)) return
+      replica.advanceTo(version)
+      return this.#loop.markActive(replica)
+    }
+    const { leader } = replica.raft
+    const node = replica.leaderNode
+    if (leader === null || node === null) return
+    this.outbox.message(node, { type: 'advance', range: replica.range, from: replica.id, to: leader, version })
+  }
+
+  status(): NodeStatus {
+    const uptimeMs = Math.round(this.#options.clock.monotonicMs() - this.#startedMs)
+    const replicationFactor = this.index.settings?.replicas ?? this.#options.bootstrap.replicationFactor ?? null
+    return nodeStatus({
+      ...this.#options,
+      nodes: this.nodes.all,
+      replicas: this.replicas.values(),
+      uptimeMs,
+      transactions: this.transactions.status,
+      replicationFactor,
+      diskFreeBytes: this.#options.disk.freeBytes,
+    })
+  }
+}

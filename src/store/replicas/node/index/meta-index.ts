@@ -1,0 +1,122 @@
+import type { Descriptor, NodeInfo } from '../../../../common/base/descriptor.js'
+import type { Key, NodeId, RangeId } from '../../../../common/base/ids.js'
+import { contains } from '../../../../common/base/span.js'
+import { RangeMap } from '../../../../common/range/range-map.js'
+import {
+  type ClusterSettings,
+  DESCRIPTOR_SPAN,
+  decodeDescriptor,
+  decodeNode,
+  decodeSettings,
+  NODE_SPAN,
+  SETTINGS_KEY,
+} from '../../../kv/meta.js'
+import type { StateRecord } from '../../../kv/types.js'
+
+/**
+ * An in-memory copy of the meta range, the system range that lists all range descriptors, nodes and cluster settings.
+ * It is updated whenever this node's replica of that range applies an entry.
+ */
+export class MetaIndex {
+  #ranges = new RangeMap<Descriptor>((descriptor) => descriptor)
+  readonly #byId = new Map<RangeId, Descriptor>()
+  readonly #nodes = new Map<NodeId, NodeInfo>()
+  /** The cluster settings, or null if none are stored yet. */
+  settings: ClusterSettings | null = null
+  /** Rises with every change. */
+  revision = 0
+
+  /** Applies a record of the meta range; call it in log order. Returns the node if the record describes one. */
+  apply(record: Pick<StateRecord, 'key' | 'value'>): NodeInfo | null {
+    if (record.value === null) return null
+    this.revision++
+    if (record.key === SETTINGS_KEY) this.settings = decodeSettings(record.value)
+    if (contains(DESCRIPTOR_SPAN, record.key)) {
+      this.#add(decodeDescriptor(record.value))
+    } else if (contains(NODE_SPAN, record.key)) {
+      const node = decodeNode(record.value)
+      this.#nodes.set(node.node, node)
+      return node
+    }
+    return null
+  }
+
+  #add(descriptor: Descriptor): void {
+    this.#ranges.insert(descriptor)
+    // At startup, records arrive in key order. If only the left range of a split is indexed, the older descriptor from
+    // before the split comes after it and must not replace it.
+    if (!this.has(descriptor)) this.#byId.set(descriptor.range, descriptor)
+  }
+
+  /**
+   * Adds the descriptors and nodes that this node has just published (written to the meta range).
+   *
+   * Usually `apply` has already added them. The exception is a record that was unreadable at startup, because the only
+   * copy of the meta range is corrupt. Publishing it again writes nothing, so `apply` never sees it, and it would be
+   * republished forever.
+   */
+  onPublished({
+    ranges,
+    nodes,
+  }: {
+    readonly ranges: readonly Descriptor[]
+    readonly nodes: readonly NodeInfo[]
+  }): void {
+    for (const descriptor of ranges) if (!this.has(descriptor)) this.#add(descriptor)
+    for (const node of nodes) if (!this.#nodes.has(node.node)) this.#nodes.set(node.node, node)
+  }
+
+  /** Rebuilds the index from all records of the meta range, in key order, for example after a snapshot. */
+  replace(records: readonly Pick<StateRecord, 'key' | 'value'>[]): void {
+    this.#ranges = new RangeMap<Descriptor>((descriptor) => descriptor)
+    this.#byId.clear()
+    this.#nodes.clear()
+    this.settings = null
+    for (const record of records) this.apply(record)
+  }
+
+  /** True if nothing was ever published. */
+  get isEmpty(): boolean {
+    return this.#byId.size === 0
+  }
+
+  /** Number of ranges. */
+  get size(): number {
+    return this.#ranges.size
+  }
+
+  get nodes(): readonly NodeInfo[] {
+    return [...this.#nodes.values()]
+  }
+
+  /** All descriptors in key order. There is a gap while only one range of a split is indexed. */
+  get all(): readonly Descriptor[] {
+    return this.#ranges.overlapping({ start: '' as Key, end: null })
+  }
+
+  descriptorOf(range: RangeId): Descriptor | undefined {
+    return this.#byId.get(range)
+  }
+
+  /** Whether the index has this descriptor or a newer one of the same range. */
+  has(descriptor: Descriptor): boolean {
+    const known = this.#byId.get(descriptor.range)
+    if (known === undefined || known.generation < descriptor.generation) return false
+    return known.generation > descriptor.generation || known.epoch >= descriptor.epoch
+  }
+
+  hasNode(info: NodeInfo): boolean {
+    const known = this.#nodes.get(info.node)
+    return (
+      known !== undefined &&
+      known.clientAddress === info.clientAddress &&
+      known.peerAddress === info.peerAddress &&
+      known.pid === info.pid
+    )
+  }
+
+  /** Up to `limit` descriptors that cover [from, …), in key order. */
+  from(from: Key, limit: number): readonly Descriptor[] {
+    return this.#ranges.from(from, limit)
+  }
+}

@@ -1,0 +1,93 @@
+import type { RangeId } from '../../../../common/base/ids.js'
+import type { Limits } from '../../../../common/base/limits.js'
+import { type Random, randomBelow } from '../../../../common/base/ports.js'
+import type { ReplyError } from '../../../../common/protocol/requests.js'
+import { failure } from '../../base/replies.js'
+
+/** The minimum number of ids per request. Ids that are unused when the node stops are never reused. */
+const IDS_PER_REQUEST = 4
+/** Ticks after which an unanswered request is repeated. */
+const REPEAT_TICKS = 25
+/** The number of outstanding requests whose replies are still accepted. */
+const UNANSWERED_MAX = 64
+
+/** A split that is waiting for a range id. Either `use` or `reject` is called, exactly once. */
+export interface IdWaiter {
+  use(id: RangeId): void
+  reject(error: ReplyError): void
+  /** In milliseconds of the monotonic clock. */
+  readonly expiresAt: number
+}
+
+/** A supply of new range ids from the meta range's counter, for splits of ranges that this node leads. */
+export class RangeIdPool {
+  #ids: RangeId[] = []
+  #waiting: IdWaiter[] = []
+  /** Starts at a random number, so that answers to requests from before a restart are not accepted. */
+  #request: number
+  /** Unanswered requests with their counts, so that a repeated answer does not provide its ids twice. */
+  readonly #unanswered = new Map<number, number>()
+  #ticksUntilRepeat = 0
+  readonly #limits: Limits
+  readonly #requestIds: (request: number, count: number) => void
+
+  constructor(random: Random, limits: Limits, requestIds: (request: number, count: number) => void) {
+    this.#limits = limits
+    this.#request = randomBelow(random, 2 ** 32) * 2 ** 16
+    this.#requestIds = requestIds
+  }
+
+  get isWaiting(): boolean {
+    return this.#waiting.length > 0
+  }
+
+  get unused(): readonly RangeId[] {
+    return this.#ids
+  }
+
+  /** Passes an id to the waiter, now or when one arrives. Returns false if too many splits are already waiting. */
+  take(waiter: IdWaiter): boolean {
+    if (this.#limits.exceeds('splitsWaitingMax', this.#waiting.length + 1)) return false
+    const id = this.#ids.shift()
+    if (id !== undefined) waiter.use(id)
+    else if (this.#waiting.push(waiter) === 1) this.#send()
+    return true
+  }
+
+  #send(): void {
+    this.#ticksUntilRepeat = REPEAT_TICKS
+    this.#request++
+    const count = Math.max(IDS_PER_REQUEST, this.#waiting.length)
+    this.#unanswered.set(this.#request, count)
+    if (this.#unanswered.size > UNANSWERED_MAX) this.#unanswered.delete(this.#unanswered.keys().next().value!)
+    this.#requestIds(this.#request, count)
+  }
+
+  /**
+   * Handles a reply that grants ids from `first` on. A late reply to an earlier request is still usable. A refusal
+   * (null) is ignored, because the request may have gone to several nodes, and the meta range's leader may yet grant
+   * it.
+   */
+  onAllocated(request: number, first: number | null): void {
+    const count = this.#unanswered.get(request)
+    if (first === null || count === undefined) return
+    this.#unanswered.delete(request)
+    for (let index = 0; index < count; index++) this.#ids.push((first + index) as RangeId)
+    while (this.#waiting.length > 0 && this.#ids.length > 0) this.#waiting.shift()!.use(this.#ids.shift()!)
+    if (this.isWaiting) this.#send()
+  }
+
+  rejectAll(error: ReplyError): void {
+    for (const waiter of this.#waiting.splice(0)) waiter.reject(error)
+  }
+
+  tick(monotonicMs: number): void {
+    const expired = this.#waiting.filter(({ expiresAt }) => expiresAt <= monotonicMs)
+    if (expired.length > 0) {
+      this.#waiting = this.#waiting.filter(({ expiresAt }) => expiresAt > monotonicMs)
+      const error = failure('DEADLINE_EXCEEDED', 'the deadline passed while the split waited for a range id')
+      for (const waiter of expired) waiter.reject(error)
+    }
+    if (this.#waiting.length > 0 && --this.#ticksUntilRepeat <= 0) this.#send()
+  }
+}
