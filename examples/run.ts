@@ -1,6 +1,6 @@
 // Runs an example on a temporary three-node cluster: npm run demo -- counter | cart | sessions
 import { readFileSync } from 'node:fs'
-import { startLocalCluster } from 'holdfast/testing'
+import { startLocalCluster } from 'holdfast-server/testing'
 
 const [name = '', ...extraArgs] = process.argv.slice(2)
 const example = new URL(`./${name}.js`, import.meta.url)

@@ -1,4 +1,4 @@
-import { simulate, testEntity } from 'holdfast/testing'
+import { simulate, testEntity } from 'holdfast-server/testing'
 import { expect, it } from 'vitest'
 import { Counter as OldCounter } from './counter.js'
 import { Counter } from './counter-2.js'

@@ -1,4 +1,4 @@
-import { testEntity } from 'holdfast/testing'
+import { testEntity } from 'holdfast-server/testing'
 import { expect, it } from 'vitest'
 import { Show } from './show.js'
 

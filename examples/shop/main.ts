@@ -1,5 +1,5 @@
 import { createApp } from 'holdfast/app'
-import { startLocalCluster } from 'holdfast/testing'
+import { startLocalCluster } from 'holdfast-server/testing'
 import * as shop from './app.js'
 import { customers } from './customers.js'
 import { hashPassword } from './passwords.js'

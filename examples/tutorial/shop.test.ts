@@ -1,4 +1,4 @@
-import { simulate } from 'holdfast/testing'
+import { simulate } from 'holdfast-server/testing'
 import { expect, it } from 'vitest'
 import { charge, notify, order } from './order.js'
 import { Product } from './product.js'

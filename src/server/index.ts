@@ -1,7 +1,7 @@
 /**
- * Embeds a node in your process: `import { startNode } from 'holdfast/server'`.
+ * Embeds a node in your process: `import { startNode } from 'holdfast-server'`.
  *
- * @module holdfast/server
+ * @module holdfast-server
  */
 
 export { HoldfastError } from '../common/base/errors.js'

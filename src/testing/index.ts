@@ -1,5 +1,5 @@
 /**
- * `holdfast/testing`: test your service on a simulated cluster (a whole cluster in one process, on virtual time,
+ * `holdfast-server/testing`: test your service on a simulated cluster (a whole cluster in one process, on virtual time,
  * reproducible from a seed), or on a real local cluster.
  *
  * ```ts
@@ -15,7 +15,7 @@
  * A simulated cluster runs the same code as a real one; only clock, random numbers, network and disk are simulated. Its
  * time passes only while `run` is executing, and nothing really waits.
  *
- * @module holdfast/testing
+ * @module holdfast-server/testing
  */
 
 export type { Duration } from '../common/base/duration.js'

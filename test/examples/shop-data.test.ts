@@ -1,5 +1,5 @@
 import type { TaskContext } from 'holdfast/app'
-import { type SimulatedCluster, simulate } from 'holdfast/testing'
+import { type SimulatedCluster, simulate } from 'holdfast-server/testing'
 import { expect, it } from 'vitest'
 import { migrate } from '../../examples/shop/app.js'
 import type { Order } from '../../examples/shop/catalog.js'

@@ -1,5 +1,5 @@
 import type { Run } from 'holdfast/app'
-import { type SimulatedCluster, simulate } from 'holdfast/testing'
+import { type SimulatedCluster, simulate } from 'holdfast-server/testing'
 import { afterEach, describe, expect, it, vi } from 'vitest'
 import { REVENUE, WELCOME_CENTS } from '../../examples/shop/account.js'
 import * as definitions from '../../examples/shop/app.js'

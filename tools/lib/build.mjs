@@ -1,7 +1,8 @@
-import { existsSync, readdirSync, rmSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join, relative } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { generate } from './generate.mjs'
+import { SERVER } from './packages.mjs'
 import { runOrExit } from './processes.mjs'
 
 const OUTPUT_SUFFIXES = ['.d.ts', '.js.map', '.js']
@@ -14,6 +15,7 @@ export async function build(root) {
   // The native compiler is ten times faster. The `typescript` package remains for tools that need its API.
   const tsc = join(root, 'node_modules', 'typescript-native', 'bin', 'tsc')
   await runOrExit(process.execPath, [tsc, '-p', root], { cwd: root })
+  linkServerPackage(root)
   // Throws if a call in proto/ declares no permission.
   const { declaredPermissions } = await import(
     pathToFileURL(join(root, 'dist/src/common/grpc/declared-permissions.js'))
@@ -22,6 +24,22 @@ export async function build(root) {
   // Discard rolldown's stdout, which only lists the output files.
   const rolldown = join(root, 'node_modules', 'rolldown', 'bin', 'cli.mjs')
   await runOrExit(process.execPath, [rolldown, '-c'], { cwd: root, stdio: ['ignore', 'ignore', 'inherit'] })
+}
+
+/**
+ * Lets the compiled examples import the server package by its name, as users do. The SDK needs no such link, because
+ * the checkout has its name.
+ */
+function linkServerPackage(root) {
+  const folder = join(root, 'dist', 'node_modules', SERVER.name)
+  mkdirSync(folder, { recursive: true })
+  const exports = {}
+  for (const [subpath, module] of Object.entries(SERVER.exports)) {
+    const file = `${module.replaceAll('/', '-')}.mjs`
+    writeFileSync(join(folder, file), `export * from '../../${module}.js'\n`)
+    exports[subpath] = `./${file}`
+  }
+  writeFileSync(join(folder, 'package.json'), JSON.stringify({ name: SERVER.name, exports }))
 }
 
 function pruneOrphans(root) {

@@ -1,5 +1,5 @@
 import fc from 'fast-check'
-import { simulate, startLocalCluster } from 'holdfast/testing'
+import { simulate, startLocalCluster } from 'holdfast-server/testing'
 import { expect, test } from 'vitest'
 import { Carts } from './cart.js'
 

@@ -1,4 +1,4 @@
-import { simulate, startLocalCluster } from 'holdfast/testing'
+import { simulate, startLocalCluster } from 'holdfast-server/testing'
 import { expect, test } from 'vitest'
 
 test('a write survives a crash of the leader', async () => {
