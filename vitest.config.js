@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs'
 import { defineConfig } from 'vitest/config'
-import { SHARED_PROCESS, SLOW, TIERS, UNIT } from './tools/lib/tiers.mjs'
+import { SHARED_PROCESS, TIERS, UNIT } from './tools/lib/tiers.mjs'
 
 const tier = process.env.HOLDFAST_TIER ?? 'default'
 if (!TIERS.includes(tier)) throw new Error(`HOLDFAST_TIER is '${tier}'; expected one of ${TIERS.join(', ')}`)
@@ -12,7 +12,7 @@ function toGlob(path) {
 }
 
 const shared = (tier === 'unit' ? UNIT : SHARED_PROCESS).map(toGlob)
-const excluded = tier === 'unit' || tier === 'default' ? SLOW.map(toGlob) : []
+const excluded = tier === 'unit' || tier === 'default' ? ['**/*.slow.test.js'] : []
 const projects = [{ name: 'shared', include: shared, exclude: excluded, isolate: false }]
 if (tier !== 'unit') projects.push({ name: 'isolated', include: ['**/*.test.js'], exclude: [...shared, ...excluded] })
 

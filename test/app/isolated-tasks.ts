@@ -1,4 +1,4 @@
-/** The tasks of isolated-tasks.test.ts, in a module that subprocesses can import. */
+/** The tasks of isolated-tasks.slow.test.ts, in a module that subprocesses can import. */
 import { once } from 'node:events'
 import { context, type Span, trace } from '@opentelemetry/api'
 import { NodeTracerProvider } from '@opentelemetry/sdk-trace-node'

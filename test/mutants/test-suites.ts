@@ -16,22 +16,22 @@ export const scenarios: readonly Suite[] = [
   { file: 'test/sim/recovery/backup.test.ts' },
   { file: 'test/sim/client/watch.test.ts' },
   { file: 'test/sim/client/spans.test.ts' },
-  { file: 'test/sim/client/transactions.test.ts' },
+  { file: 'test/sim/client/transactions.slow.test.ts' },
   { file: 'test/sim/client/basics.test.ts' },
   { file: 'test/sim/ranges/gc.test.ts' },
   { file: 'test/sim/disk-faults/cloned-disk.test.ts' },
   { file: 'test/sim/disk-faults/corrupt-or-full.test.ts' },
-  { file: 'test/sim/disk-faults/disk-reserve.test.ts' },
+  { file: 'test/sim/disk-faults/disk-reserve.slow.test.ts' },
   { file: 'test/sim/disk-faults/divergence.test.ts' },
   { file: 'test/sim/replication/rolling-restart.test.ts' },
-  { file: 'test/sim/fault-plans/single-faults.test.ts' },
+  { file: 'test/sim/fault-plans/single-faults.slow.test.ts' },
   { file: 'test/sim/ranges/key-groups.test.ts' },
   { file: 'test/sim/client/long-scan.test.ts' },
   { file: 'test/sim/disk-faults/rolled-back-disk.test.ts' },
   { file: 'test/sim/disk-faults/single-replica.test.ts' },
   { file: 'test/sim/replication/placement.test.ts' },
   { file: 'test/sim/recovery/lost-majority.test.ts' },
-  { file: 'test/sim/replication/replacement.test.ts' },
+  { file: 'test/sim/replication/replacement.slow.test.ts' },
   { file: 'test/sim/ranges/splits.test.ts' },
   { file: 'test/sim/ranges/quiescence.test.ts' },
   { file: 'test/sim/client/unknown-outcome.test.ts' },
@@ -48,7 +48,7 @@ export const scenariosBySimulation: Partial<Record<SuiteName, readonly Suite[]>>
     { file: 'test/sim/transactions/protocol.test.ts' },
     { file: 'test/sim/transactions/faults-and-limits.test.ts' },
     { file: 'test/sim/client/spans.test.ts' },
-    { file: 'test/sim/client/transactions.test.ts' },
+    { file: 'test/sim/client/transactions.slow.test.ts' },
   ],
   ttl: [{ file: 'test/sim/client/ttl.test.ts' }, { file: 'test/sim/client/locks.test.ts' }],
   tables: [{ file: 'test/sim/client/tables.test.ts' }],
@@ -57,7 +57,7 @@ export const scenariosBySimulation: Partial<Record<SuiteName, readonly Suite[]>>
 /** Randomised tests that compare the code with a simple model. */
 export const properties: readonly Suite[] = [
   { file: 'test/common/base/key-group.test.ts' },
-  { file: 'test/store/raft/schedule.test.ts' },
+  { file: 'test/store/raft/schedule.slow.test.ts' },
   { file: 'test/store/raft/quorum.test.ts' },
   { file: 'test/common/range/recovery.test.ts' },
   { file: 'test/client/schedules.property.test.ts' },
@@ -69,7 +69,7 @@ export const properties: readonly Suite[] = [
 
 /** Tests that try every possible position, for instance of a corrupt byte. */
 export const exhaustive: readonly Suite[] = [
-  { file: 'test/store/raft/quiescence/quiescence.test.ts' },
+  { file: 'test/store/raft/quiescence/quiescence.slow.test.ts' },
   {
     file: 'test/store/storage/wal/corruption.test.ts',
     tests: [
@@ -80,7 +80,7 @@ export const exhaustive: readonly Suite[] = [
     ],
   },
   {
-    file: 'test/store/storage/leveldb-files.test.ts',
+    file: 'test/store/storage/leveldb-files.slow.test.ts',
     tests: [
       'a single flipped bit in any file is corrected without data loss',
       'a corrupt table loses only the affected blocks, and the lost records are reported',

@@ -13,7 +13,9 @@ export async function test({ root, args }) {
   const { tier, vitestArgs } = selectTier(args)
   const reportPath = join(root, 'dist', `test-report-${process.pid}.json`)
   const vitest = join(root, 'node_modules', 'vitest', 'vitest.mjs')
-  const reporters = ['--reporter=default', '--reporter=json', `--outputFile.json=${reportPath}`]
+  const hasOwnReporter = vitestArgs.some((arg) => arg.startsWith('--reporter'))
+  const progress = hasOwnReporter ? [] : [`--reporter=${join(root, 'tools', 'lib', 'progress-reporter.mjs')}`]
+  const reporters = [...progress, '--reporter=json', `--outputFile.json=${reportPath}`]
   const code = await run(process.execPath, [vitest, 'run', ...reporters, ...vitestArgs], {
     cwd: root,
     env: { ...process.env, HOLDFAST_TIER: tier },
