@@ -21,6 +21,8 @@ const afterRejections: Record<ErrorCode, ExpectedError> = {
   TOO_LARGE: definite('TOO_LARGE'),
   CONFLICT: definite('CONFLICT'),
   INVALID_ARGUMENT: definite('INVALID_ARGUMENT'),
+  NOT_FOUND: definite('NOT_FOUND'),
+  FAILED_PRECONDITION: definite('FAILED_PRECONDITION'),
   OVERLOADED: definite('OVERLOADED'),
   DISK_FULL: definite('DISK_FULL'),
   DATA_LOSS: definite('DATA_LOSS'),

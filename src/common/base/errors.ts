@@ -60,6 +60,20 @@ export const errorCatalogue = {
     exit: 2,
     text: 'the request is malformed',
   },
+  NOT_FOUND: {
+    grpc: 'NOT_FOUND',
+    mayHaveBeenApplied: 'no',
+    retry: 'never',
+    exit: 1,
+    text: 'the named resource does not exist',
+  },
+  FAILED_PRECONDITION: {
+    grpc: 'FAILED_PRECONDITION',
+    mayHaveBeenApplied: 'no',
+    retry: 'never',
+    exit: 5,
+    text: 'the system is not in the state that the operation requires',
+  },
   OVERLOADED: { grpc: 'RESOURCE_EXHAUSTED', mayHaveBeenApplied: 'no', retry: 'sdk', exit: 3, text: 'a queue is full' },
   DISK_FULL: {
     grpc: 'RESOURCE_EXHAUSTED',
@@ -129,7 +143,7 @@ export const errorCatalogue = {
     mayHaveBeenApplied: 'no',
     retry: 'never',
     exit: 5,
-    text: 'the operation is not allowed',
+    text: 'the caller is not allowed to do this',
   },
   UNAUTHENTICATED: {
     grpc: 'UNAUTHENTICATED',
