@@ -1,4 +1,4 @@
-import type { Operation } from '../../src/testing/index.js'
+import type { Operation } from '../../test/histories/linearizability.js'
 
 /** The effect of one client call on one key. */
 export type KeyOperation = Operation extends infer Each

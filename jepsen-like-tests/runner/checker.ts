@@ -1,4 +1,4 @@
-import { checkLinearizability, describeOperations, type Operation } from '../../src/testing/index.js'
+import { checkLinearizability, describeOperations, type Operation } from '../../test/histories/linearizability.js'
 import type { Violation } from '../workloads/types.js'
 
 const KEYS_SHOWN_MAX = 5

@@ -3,7 +3,7 @@ import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
-import { formatOperation } from '../../src/testing/index.js'
+import { formatOperation } from '../../test/histories/history-file.js'
 import { timelineHtml } from './timeline.js'
 import type { RunOptions, RunResult } from './types.js'
 

@@ -1,6 +1,6 @@
 import { mkdir } from 'node:fs/promises'
 import { type Holdfast, HoldfastError } from '../../src/client/index.js'
-import { validateHistory } from '../../src/testing/index.js'
+import { validateHistory } from '../../test/histories/check-history.js'
 import { HistoryRecorder } from '../clients/history.js'
 import { differingDigests, STUCK_AFTER_MS, waitUntilHealthy } from '../cluster/health.js'
 import { eventually, type ProcessCluster } from '../cluster/processes.js'

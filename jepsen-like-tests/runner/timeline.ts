@@ -1,4 +1,4 @@
-import type { Operation } from '../../src/testing/index.js'
+import type { Operation } from '../../test/histories/linearizability.js'
 import type { Violation } from '../workloads/types.js'
 import type { FaultRecord } from './scheduler.js'
 import { SCRIPT, STYLE } from './timeline-page.js'

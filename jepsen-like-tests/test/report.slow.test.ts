@@ -1,6 +1,6 @@
 import { runInNewContext } from 'node:vm'
 import { describe, expect, it } from 'vitest'
-import type { Operation } from '../../src/testing/index.js'
+import type { Operation } from '../../test/histories/linearizability.js'
 import { HistoryRecorder } from '../clients/history.js'
 import { checkKeys } from '../runner/checker.js'
 import { findNemeses, findWorkloads } from '../runner/choices.js'

@@ -1,5 +1,5 @@
 import type { Holdfast } from '../../src/client/index.js'
-import { findListAnomaly, type ListTransaction } from '../../src/testing/index.js'
+import { findListAnomaly, type ListTransaction } from '../../test/histories/list-append.js'
 import type { TransactionAttempt } from '../clients/history.js'
 import { pick, shuffled } from '../runner/random.js'
 import { ClientLoops } from './client-loops.js'

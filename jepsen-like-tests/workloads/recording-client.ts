@@ -1,5 +1,5 @@
 import type { ConditionFailedError, Holdfast, HoldfastError } from '../../src/client/index.js'
-import type { Operation } from '../../src/testing/index.js'
+import type { Operation } from '../../test/histories/linearizability.js'
 import type { HistoryRecorder, KeyOperation } from '../clients/history.js'
 
 /** Calls time out quickly, because a blocked client adds nothing to the history. */

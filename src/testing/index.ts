@@ -27,28 +27,6 @@ export {
   type SimulateOptions,
   simulate,
 } from './simulate.js'
-export {
-  checkHistory,
-  type HistoryRejectionReason,
-  type HistoryRequirements,
-  type HistoryVerdict,
-  validateHistory,
-} from './simulator/histories/check-history.js'
-export { formatOperation, HistoryFileError, parseHistory, parseOperation } from './simulator/histories/history-file.js'
-export {
-  checkLinearizability,
-  describeOperations,
-  type LinearizabilityOptions,
-  type LinearizabilityVerdict,
-} from './simulator/histories/linearizability.js'
-export { findListAnomaly, type ListTransaction } from './simulator/histories/list-append.js'
-export type {
-  CasOperation,
-  DeleteOperation,
-  GetOperation,
-  Operation,
-  PutOperation,
-} from './simulator/histories/operation.js'
 export type { PartitionedFrom, SimulatedAppOptions, SimulatedHost } from './simulator/hosts/types.js'
 export type { FaultTarget, PartitionShape } from './simulator/plans/fault-plan.js'
 export { SeededRandom } from './simulator/world/random.js'

@@ -13,7 +13,7 @@ import { check, cloneValue, consumer, createApp, entity, RejectedError, task, wo
 import { expose, fn, type Occurrence, schedule, defineApp, RetryAfter } from 'holdfast/app'
 import { forkNode, rejoinNode, restoreNode, startNode } from 'holdfast-server'
 import { table } from 'holdfast/tables'
-import { checkHistory, checkLinearizability, describeOperations, SeededRandom } from 'holdfast-server/testing'
+import { SeededRandom } from 'holdfast-server/testing'
 import { simulate, startLocalCluster, testEntity } from 'holdfast-server/testing'
 import { Wallet } from './examples/cards/wallet.js'
 import { Counter } from './examples/entities/counter.js'

@@ -165,6 +165,7 @@ describe('restricted packages', () => {
             target === null ||
             target.startsWith('bench/') ||
             target.startsWith('jepsen-like-tests/') ||
+            target.startsWith('test/histories/') ||
             target === 'src/common/process/free-ports.ts'
           return own || ENTRY_POINTS.includes(target) ? [] : [`${source.path}:${line} imports ${target}`]
         }),
@@ -198,6 +199,12 @@ describe('a real and a simulated node differ only in their ports', () => {
   it('only the simulator uses the simulated ones', () => {
     const onlyTesting = [...testing].filter((path) => !server.has(path))
     expect(onlyTesting.filter((path) => !/^src\/(testing|app|common\/base|server\/backup)\//.test(path))).toEqual([])
+  })
+
+  it('src/testing holds only what users can reach', () => {
+    const files = sources.map(({ path }) => path).filter((path) => isUnder(path, ['src/testing']))
+    const imported = closure(sources, 'src/testing/index.ts', () => true)
+    expect(files.filter((path) => !imported.has(path))).toEqual([])
   })
 
   it('both run the same log, state, consensus, store and client', () => {
@@ -257,9 +264,13 @@ function graphOf(files: readonly SourceFile[], counts: (each: Import) => boolean
   return graph
 }
 
-/** The files that are loaded when `start` is imported. */
-function closure(files: readonly SourceFile[], start: string): Set<string> {
-  const graph = graphOf(files, ({ typeOnly, lazy }) => !typeOnly && !lazy)
+/** The files that `start` imports, directly or not. By default, only imports that load a file at once are followed. */
+function closure(
+  files: readonly SourceFile[],
+  start: string,
+  isFollowed = ({ typeOnly, lazy }: Import) => !typeOnly && !lazy,
+): Set<string> {
+  const graph = graphOf(files, isFollowed)
   const seen = new Set<string>()
   const open = [start]
   for (let next = open.pop(); next !== undefined; next = open.pop()) {

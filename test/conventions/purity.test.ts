@@ -21,8 +21,8 @@ const PORT_MODULES = [
   'src/app/runner',
   'src/app/http',
   'src/server/backup',
-  'src/testing/simulator',
   'src/testing',
+  'test/sim/store',
 ]
 
 const CLOCK = 'use the injected Clock'

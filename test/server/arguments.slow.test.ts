@@ -44,7 +44,6 @@ const JUNK_VALUES: readonly unknown[] = [
   Symbol('odd'),
 ]
 
-const operation = { client: 1, key: 'a', op: 'put', value: 'x', status: 'ok', invoke: 1, complete: 2 }
 const callOptions = { timeout: 1_000, signal: new AbortController().signal }
 const faults = [
   { kind: 'partition', target: 1, shape: 'peers', at: 1, duration: '1s' },
@@ -103,26 +102,6 @@ const functions: Record<string, CallCase> = {
     args: [{ seed: 1, nodes: 3, faults, faultDuration: 1, keepEvents: 1 }],
   },
   testEntity: { call: testing.testEntity, args: [Object.assign(Object.create(null), List), 'a'] },
-  checkHistory: {
-    call: testing.checkHistory,
-    args: [[operation], { minSuccessful: 1, minBusyKeys: { keys: 1, ok: 1 } }],
-  },
-  validateHistory: {
-    call: testing.validateHistory,
-    args: [[operation], { minSuccessful: 1, minBusyKeys: { keys: 1, ok: 1 } }],
-  },
-  checkLinearizability: { call: testing.checkLinearizability, args: [[operation], { maxSteps: 10 }] },
-  findListAnomaly: {
-    call: testing.findListAnomaly,
-    args: [
-      [{ invoke: 1, complete: 2, status: 'ok', reads: [{ key: 'a', list: [] }], appends: [{ key: 'a', element: 1 }] }],
-      new Map([['a', [1]]]),
-    ],
-  },
-  describeOperations: { call: testing.describeOperations, args: [[operation]] },
-  formatOperation: { call: testing.formatOperation, args: [operation] },
-  parseHistory: { call: testing.parseHistory, args: [testing.formatOperation(operation as testing.Operation)] },
-  parseOperation: { call: testing.parseOperation, args: [testing.formatOperation(operation as testing.Operation), 1] },
 }
 
 /** Avoids the default options, with which the call would start a real cluster and take seconds. */
@@ -236,7 +215,7 @@ async function unexpectedErrors(createCase: () => CallCase): Promise<string[]> {
   const unexpected: string[] = []
   for (const args of mutations(createCase().args)) {
     const error = await errorOf({ ...createCase(), args: args as Args })
-    if (error === null || error instanceof HoldfastError || error instanceof testing.HistoryFileError) continue
+    if (error === null || error instanceof HoldfastError) continue
     // A plain Error comes from the system or from whatever was started. This test looks for TypeError and the like.
     if (error instanceof Error && error.name === 'Error') continue
     unexpected.push(

@@ -3,7 +3,6 @@ import { availableParallelism } from 'node:os'
 import { dirname } from 'node:path'
 import { parseArgs } from 'node:util'
 import { describePlan } from '../../src/testing/simulator/plans/fault-plan.js'
-import { planForSeed } from '../../src/testing/simulator/simulation.js'
 import { runAllScenarios, runCi } from './runner/ci.js'
 import { type SimJob, type SimOutcome, seedsFrom } from './runner/jobs.js'
 import { formatPlanFile, parsePlanFile } from './runner/plan-file.js'
@@ -17,6 +16,7 @@ import {
   totalLimitHits,
 } from './runner/report.js'
 import { runJob } from './runner/run-job.js'
+import { planForSeed } from './store/simulation.js'
 
 const usage = `usage: npm run sim -- [--seed N | --plan FILE | --seeds COUNT --from SEED --minutes M | --ci]
   Simulates a cluster with random faults on virtual time, and checks all guarantees. The same seed gives the same run.

@@ -21,6 +21,7 @@ export const SHARED_PROCESS = [
   'test/app/host',
   'test/app/workflow',
   'test/client',
+  'test/histories',
   'test/sim',
   'test/store/replicas',
   'test/testing',

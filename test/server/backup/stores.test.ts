@@ -6,8 +6,8 @@ import { join } from 'node:path'
 import { afterAll, expect, it, onTestFinished, vi } from 'vitest'
 import type { BackupStore } from '../../../src/server/backup/store.js'
 import { openStore } from '../../../src/server/backup/stores/open.js'
-import { MemoryBackupStore } from '../../../src/testing/simulator/world/backup-store.js'
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
+import { MemoryBackupStore } from '../../sim/store/backup-store.js'
 import { startFakeS3 } from './fake-s3.js'
 
 const folder = mkdtempSync(join(tmpdir(), 'holdfast-stores-'))

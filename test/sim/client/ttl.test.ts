@@ -2,9 +2,9 @@ import { describe, expect, it, onTestFinished } from 'vitest'
 import { DATA_SPAN } from '../../../src/common/base/keyspace.js'
 import { LAST_VERSION, versionMs } from '../../../src/common/base/version.js'
 import { SimCluster, type SimClusterOptions } from '../../../src/testing/simulator/cluster.js'
-import { startRestoredCluster } from '../../../src/testing/simulator/restore.js'
-import { BackupWorkload } from '../../../src/testing/simulator/workload/backups.js'
 import { rawKey } from '../../../src/testing/simulator/workload/registers.js'
+import { BackupWorkload } from '../store/backups.js'
+import { startRestoredCluster } from '../store/restore.js'
 
 async function start(options: Partial<SimClusterOptions> = {}) {
   const cluster = new SimCluster({ seed: 'ttl', ...options })

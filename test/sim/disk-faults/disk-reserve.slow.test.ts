@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import type { HoldfastError } from '../../../src/common/base/errors.js'
-import { BackupWorkload } from '../../../src/testing/simulator/workload/backups.js'
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import { type PlacementFixture, rangeKeys, withPlacementFixture } from '../replication/placement-fixture.js'
+import { BackupWorkload } from '../store/backups.js'
 
 const RESERVE_BYTES = 200_000
 const ROWS_MAX = 100

@@ -2,8 +2,8 @@ import { describe, expect, it } from 'vitest'
 import type { RangeId, Version } from '../../../src/common/base/ids.js'
 import type { LimitValues } from '../../../src/common/base/limits.js'
 import { SimCluster } from '../../../src/testing/simulator/cluster.js'
-import { injectDivergentRecord } from '../../../src/testing/simulator/faults/divergent-record.js'
 import { rawKey } from '../../../src/testing/simulator/workload/registers.js'
+import { injectDivergentRecord } from '../store/divergent-record.js'
 
 const DATA = 2 as RangeId
 

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import type { Fault, FaultPlan } from '../../../src/testing/simulator/plans/fault-plan.js'
-import { simulateSeed } from '../../../src/testing/simulator/simulation.js'
 import { healthyLink } from '../../../src/testing/simulator/world/network.js'
 import type { StateSafeguard } from '../../../src/testing/simulator/world/state-db.js'
+import { simulateSeed } from '../store/simulation.js'
 
 interface Case {
   readonly faults: readonly Fault[]

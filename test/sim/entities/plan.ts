@@ -1,10 +1,10 @@
 import type { AppLimitName } from '../../../src/app/entity/limits.js'
 import { HOST_FAULTS, type HostFault } from '../../../src/testing/simulator/hosts/host-faults.js'
 import type { FaultPlan } from '../../../src/testing/simulator/plans/fault-plan.js'
-import { withPlacementFaults } from '../../../src/testing/simulator/plans/random-placement.js'
 import { randomFaultPlan } from '../../../src/testing/simulator/plans/random-plan.js'
 import { healthyLink } from '../../../src/testing/simulator/world/network.js'
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
+import { withPlacementFaults } from '../store/random-placement.js'
 
 /** The parameters of one simulation, derived from its seed. Times are in milliseconds. */
 export interface EntityPlan {

@@ -6,9 +6,9 @@ import type { FaultPlan } from '../../../src/testing/simulator/plans/fault-plan.
 import { simulatedLimits } from '../../../src/testing/simulator/plans/random-limits.js'
 import { randomFaultPlan } from '../../../src/testing/simulator/plans/random-plan.js'
 import type { RareChances } from '../../../src/testing/simulator/plans/rare-paths.js'
-import { RUN_KINDS, runKindOf } from '../../../src/testing/simulator/plans/run-kinds.js'
-import { planForSeed, simulateSeed } from '../../../src/testing/simulator/simulation.js'
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
+import { RUN_KINDS, runKindOf } from '../store/run-kinds.js'
+import { planForSeed, simulateSeed } from '../store/simulation.js'
 
 const highChances: RareChances = {
   'short entry': 0.5,

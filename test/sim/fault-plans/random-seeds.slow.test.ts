@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import { describeFailure, simulateSeed } from '../../../src/testing/simulator/simulation.js'
 import { DETERMINISM_SEEDS, SMOKE_SEEDS } from '../runner/ci-seeds.js'
+import { describeFailure, simulateSeed } from '../store/simulation.js'
 
 describe('a simulated minute with faults', () => {
   it.each(SMOKE_SEEDS)('loses no acknowledged write and returns only correct reads (seed %i)', async (seed) => {

@@ -1,8 +1,8 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, it } from 'vitest'
-import { describeFailure, simulateSeed } from '../../../src/testing/simulator/simulation.js'
 import { parsePlanFile } from '../runner/plan-file.js'
+import { describeFailure, simulateSeed } from '../store/simulation.js'
 
 const folder = new URL('../../../../test/sim/seeds/', import.meta.url)
 const plans = readdirSync(folder).map((name) => {

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import type { Fault, FaultAction } from '../../../src/testing/simulator/plans/fault-plan.js'
 import { type FaultPlan, faultName } from '../../../src/testing/simulator/plans/fault-plan.js'
-import { type SimulationResult, simulateSeed } from '../../../src/testing/simulator/simulation.js'
 import { healthyLink } from '../../../src/testing/simulator/world/network.js'
+import { type SimulationResult, simulateSeed } from '../store/simulation.js'
 
 const KiB = 1024
 const FAULT_AT_MS = 1_000

@@ -10,12 +10,12 @@ import { backupId } from '../../../src/server/backup/catalog.js'
 import { planRestore } from '../../../src/server/backup/restore.js'
 import { SimCluster, type SimClusterOptions } from '../../../src/testing/simulator/cluster.js'
 import { SimHosts } from '../../../src/testing/simulator/hosts/hosts.js'
-import { checkRestores, startRestoredCluster } from '../../../src/testing/simulator/restore.js'
-import { BackupWorkload } from '../../../src/testing/simulator/workload/backups.js'
 import { rawKey } from '../../../src/testing/simulator/workload/registers.js'
 import { EPOCH_MS } from '../../../src/testing/simulator/world/process.js'
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import { errorOf, List, upTo } from '../../app/host/fixtures.js'
+import { BackupWorkload } from '../store/backups.js'
+import { checkRestores, startRestoredCluster } from '../store/restore.js'
 
 async function startCluster(options: Partial<SimClusterOptions> = {}) {
   const cluster = new SimCluster({ seed: 'backup', splitAt: [rawKey('m')], ...options })

@@ -1,9 +1,9 @@
 import { describe, expect, it, vi } from 'vitest'
 import type { ChangeBatch, WatchOptions } from '../../../src/client/types.js'
 import { SimCluster } from '../../../src/testing/simulator/cluster.js'
-import { startRestoredCluster } from '../../../src/testing/simulator/restore.js'
-import { BackupWorkload } from '../../../src/testing/simulator/workload/backups.js'
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
+import { BackupWorkload } from '../store/backups.js'
+import { startRestoredCluster } from '../store/restore.js'
 
 /** Starts a cluster with the keys a and b. `copyDisks` returns a function that puts the copies back. */
 async function startCluster(nodes: number) {

@@ -1,4 +1,4 @@
-import { runKindOf } from '../../../src/testing/simulator/plans/run-kinds.js'
+import { runKindOf } from '../store/run-kinds.js'
 
 /** The number of one-minute runs with enough activity that `npm run sim -- --ci` requires. Sized for two cores. */
 export const ACTIVE_RUNS_MIN = 200

@@ -1,6 +1,6 @@
 import type { Coverage } from '../../../src/testing/simulator/coverage.js'
 import type { CoverageCell } from '../../../src/testing/simulator/plans/directed.js'
-import { runKindOf } from '../../../src/testing/simulator/plans/run-kinds.js'
+import { runKindOf } from '../store/run-kinds.js'
 import { ACTIVE_RUNS_MIN, CI_SEEDS, DETERMINISM_SEEDS } from './ci-seeds.js'
 import { REQUIRED_CELLS } from './coverage-exceptions.js'
 import type { SimJob, SimOutcome } from './jobs.js'

@@ -2,7 +2,7 @@ import { LIMIT_NAMES, type LimitName } from '../../../src/common/base/limits.js'
 import { Coverage } from '../../../src/testing/simulator/coverage.js'
 import { PHASES } from '../../../src/testing/simulator/faults/phases.js'
 import { FAULT_NAMES } from '../../../src/testing/simulator/plans/fault-groups.js'
-import { runKindOf } from '../../../src/testing/simulator/plans/run-kinds.js'
+import { runKindOf } from '../store/run-kinds.js'
 import type { SimOutcome } from './jobs.js'
 import { limitExceptions } from './limit-exceptions.js'
 

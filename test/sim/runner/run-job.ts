@@ -2,13 +2,8 @@ import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type CoverageCell, scenarioPlan } from '../../../src/testing/simulator/plans/directed.js'
 import { describePlan } from '../../../src/testing/simulator/plans/fault-plan.js'
-import { kindOfViolation, shrinkPlan } from '../../../src/testing/simulator/plans/shrink.js'
-import {
-  describeFailure,
-  type SimulationOptions,
-  type SimulationResult,
-  simulateSeed,
-} from '../../../src/testing/simulator/simulation.js'
+import { kindOfViolation, shrinkPlan } from '../store/shrink.js'
+import { describeFailure, type SimulationOptions, type SimulationResult, simulateSeed } from '../store/simulation.js'
 import type { SimJob, SimOutcome } from './jobs.js'
 import { formatPlanFile } from './plan-file.js'
 

@@ -1,6 +1,6 @@
 import type { FaultPlan } from '../../../src/testing/simulator/plans/fault-plan.js'
-import { randomPlanOfKind } from '../../../src/testing/simulator/plans/run-kinds.js'
 import type { EntityJob, EntityOutcome } from '../entities/simulation.js'
+import { randomPlanOfKind } from '../store/run-kinds.js'
 import { simulateWorkloads } from '../ttl/simulate-workload.js'
 import { PREFIX } from './check-indexes.js'
 import { Users } from './users.js'

@@ -1,5 +1,5 @@
 import type { Holdfast, Transaction } from '../../../src/client/index.js'
-import { findListAnomaly, type ListTransaction } from '../../../src/testing/simulator/histories/list-append.js'
+import { findListAnomaly, type ListTransaction } from '../../histories/list-append.js'
 import type { Caller, Workload, World } from './world.js'
 
 const KEYS = ['06', '07', '08', '09', '10']

@@ -1,9 +1,5 @@
 import type { BatchOperation, Holdfast, Reader, Transaction } from '../../../src/client/index.js'
-import {
-  isStrictlySerializable,
-  type RegisterTransaction,
-  type RegisterWrite,
-} from '../../../src/testing/simulator/histories/serial-order.js'
+import { isStrictlySerializable, type RegisterTransaction, type RegisterWrite } from '../../histories/serial-order.js'
 import type { Caller, Status, Workload, World } from './world.js'
 
 const REGISTERS = [0, 1, 2, 3, 4, 5]

@@ -3,9 +3,9 @@ import { decodeValue } from '../../../src/client/data/values.js'
 import { type CallOptions, ConditionFailedError, type Entry, type Holdfast } from '../../../src/client/index.js'
 import { versionMs } from '../../../src/common/base/version.js'
 import type { StateRecord } from '../../../src/store/kv/types.js'
-import { checkBackups } from '../../../src/testing/simulator/checkers/backups.js'
-import { BackupWorkload } from '../../../src/testing/simulator/workload/backups.js'
 import { rawKey } from '../../../src/testing/simulator/workload/registers.js'
+import { BackupWorkload } from '../store/backups.js'
+import { checkBackups } from '../store/check-backups.js'
 import type { Workload, World } from '../transactions/world.js'
 
 const HOT_KEYS = ['a/hot', 'b/hot', 'c/hot']

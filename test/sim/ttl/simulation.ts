@@ -1,6 +1,6 @@
 import type { FaultPlan } from '../../../src/testing/simulator/plans/fault-plan.js'
-import { randomPlanOfKind } from '../../../src/testing/simulator/plans/run-kinds.js'
 import type { EntityJob, EntityOutcome } from '../entities/simulation.js'
+import { randomPlanOfKind } from '../store/run-kinds.js'
 import { ExpiringKeys } from './expiring-keys.js'
 import { LockHolders } from './lock-holders.js'
 import { simulateWorkloads } from './simulate-workload.js'

@@ -1,7 +1,7 @@
 import type { Span } from '../../../common/base/descriptor.js'
 import type { Version } from '../../../common/base/ids.js'
 import type { Row } from '../../../common/protocol/rows.js'
-import type { Operation } from '../histories/operation.js'
+import type { Operation } from './operation.js'
 
 type Untimed<T> = T extends Operation ? Omit<T, 'client' | 'invoke' | 'complete' | 'status'> : never
 

@@ -1,12 +1,12 @@
-import type { Version } from '../../common/base/ids.js'
-import { DATA_SPAN } from '../../common/base/keyspace.js'
-import { planRestore, restoreReplicas } from '../../server/backup/restore.js'
-import { readRecord } from '../../store/storage/state/read-record.js'
-import { checkBackups, describeDifference } from './checkers/backups.js'
-import { SimCluster } from './cluster.js'
-import type { SimClusterOptions } from './cluster-options.js'
-import type { BackupWorkload } from './workload/backups.js'
-import type { SeededRandom } from './world/random.js'
+import type { Version } from '../../../src/common/base/ids.js'
+import { DATA_SPAN } from '../../../src/common/base/keyspace.js'
+import { planRestore, restoreReplicas } from '../../../src/server/backup/restore.js'
+import { readRecord } from '../../../src/store/storage/state/read-record.js'
+import { SimCluster } from '../../../src/testing/simulator/cluster.js'
+import type { SimClusterOptions } from '../../../src/testing/simulator/cluster-options.js'
+import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
+import type { BackupWorkload } from './backups.js'
+import { checkBackups, describeDifference } from './check-backups.js'
 
 /**
  * Starts a new cluster from a backup of `original`. Its virtual time starts at the original's current time, and

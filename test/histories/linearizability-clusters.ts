@@ -1,4 +1,4 @@
-import type { CasOperation, Operation, PutOperation } from './operation.js'
+import type { CasOperation, Operation, PutOperation } from '../../src/testing/simulator/workload/operation.js'
 
 type Write = PutOperation | CasOperation
 

@@ -1,6 +1,6 @@
-import type { LimitName } from '../../../common/base/limits.js'
-import { healthyLink } from '../world/network.js'
-import type { Fault, FaultPlan } from './fault-plan.js'
+import type { LimitName } from '../../../src/common/base/limits.js'
+import type { Fault, FaultPlan } from '../../../src/testing/simulator/plans/fault-plan.js'
+import { healthyLink } from '../../../src/testing/simulator/world/network.js'
 
 export interface ShrinkOptions {
   readonly plan: FaultPlan

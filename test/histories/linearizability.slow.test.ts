@@ -1,11 +1,11 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { checkLinearizability } from '../../../src/testing/simulator/histories/linearizability.js'
-import { condenseClusters } from '../../../src/testing/simulator/histories/linearizability-clusters.js'
-import type { Operation } from '../../../src/testing/simulator/histories/operation.js'
-import { isFullVolume } from '../../support/volume.js'
+import type { Operation } from '../../src/testing/simulator/workload/operation.js'
+import { isFullVolume } from '../support/volume.js'
 import { isExplainable } from './brute-force.js'
 import { corpus } from './corpus.js'
+import { checkLinearizability } from './linearizability.js'
+import { condenseClusters } from './linearizability-clusters.js'
 
 describe('histories that are known to be legal or illegal', () => {
   it.each(corpus())('$verdict: $name', ({ history, verdict }) => {

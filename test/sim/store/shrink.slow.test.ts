@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import type { SimCluster } from '../../../src/testing/simulator/cluster.js'
 import type { FaultPlan } from '../../../src/testing/simulator/plans/fault-plan.js'
-import { kindOfViolation, shrinkPlan } from '../../../src/testing/simulator/plans/shrink.js'
-import { planForSeed, type SimulationResult, simulateSeed } from '../../../src/testing/simulator/simulation.js'
+import { kindOfViolation, shrinkPlan } from './shrink.js'
+import { planForSeed, type SimulationResult, simulateSeed } from './simulation.js'
 
 const plan = planForSeed({ seed: 5 })
 const failedAtMs = plan.healedMs

@@ -1,15 +1,21 @@
-import type { ClientCore, CoreCallOptions } from '../../../client/core.js'
-import { encodeKey } from '../../../client/data/keys.js'
-import type { HoldfastError } from '../../../common/base/errors.js'
-import type { Key, Version } from '../../../common/base/ids.js'
-import type { Condition } from '../../../common/protocol/conditions.js'
-import type { Row } from '../../../common/protocol/rows.js'
-import type { Write } from '../../../common/protocol/writes.js'
-import type { SimProcess } from '../world/process.js'
-import type { SeededRandom } from '../world/random.js'
-import type { ClientCounters } from './client-counters.js'
-import type { KeyEffect, WorkloadHistory } from './history.js'
-import { paddedValue } from './padding.js'
+import type { ClientCore, CoreCallOptions } from '../../../src/client/core.js'
+import { encodeKey } from '../../../src/client/data/keys.js'
+import type { HoldfastError } from '../../../src/common/base/errors.js'
+import type { Key, Version } from '../../../src/common/base/ids.js'
+import type { Condition } from '../../../src/common/protocol/conditions.js'
+import type { Row } from '../../../src/common/protocol/rows.js'
+import type { Write } from '../../../src/common/protocol/writes.js'
+import type { ClientCounters } from '../../../src/testing/simulator/workload/client-counters.js'
+import type { KeyEffect, WorkloadHistory } from '../../../src/testing/simulator/workload/history.js'
+import { paddedValue } from '../../../src/testing/simulator/workload/padding.js'
+import {
+  allKeyNames,
+  keysOfPair,
+  rawKey,
+  type WorkloadKeys,
+} from '../../../src/testing/simulator/workload/registers.js'
+import type { SimProcess } from '../../../src/testing/simulator/world/process.js'
+import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import {
   type ActualValue,
   type AnyReplicaRead,
@@ -17,7 +23,6 @@ import {
   RecordingClient,
   rowText,
 } from './recording-client.js'
-import { allKeyNames, keysOfPair, rawKey, type WorkloadKeys } from './registers.js'
 
 /** The longest pause of a slow reader between two pages of a scan. */
 const LONG_PAUSE_MS_MAX = 800

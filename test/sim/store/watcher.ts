@@ -1,12 +1,12 @@
-import type { FeedRequest } from '../../../client/changes/ports.js'
-import type { ClientCore } from '../../../client/core.js'
-import { type ErrorCode, HoldfastError } from '../../../common/base/errors.js'
-import type { CallChecker } from '../checkers/calls.js'
-import type { WatchChecker } from '../checkers/watch.js'
-import type { SimProcess } from '../world/process.js'
-import type { SeededRandom } from '../world/random.js'
-import type { ClientCounters } from './client-counters.js'
-import { rawKey, type WorkloadKeys } from './registers.js'
+import type { FeedRequest } from '../../../src/client/changes/ports.js'
+import type { ClientCore } from '../../../src/client/core.js'
+import { type ErrorCode, HoldfastError } from '../../../src/common/base/errors.js'
+import type { CallChecker } from '../../../src/testing/simulator/checkers/calls.js'
+import type { WatchChecker } from '../../../src/testing/simulator/checkers/watch.js'
+import type { ClientCounters } from '../../../src/testing/simulator/workload/client-counters.js'
+import { rawKey, type WorkloadKeys } from '../../../src/testing/simulator/workload/registers.js'
+import type { SimProcess } from '../../../src/testing/simulator/world/process.js'
+import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 
 /** The probability, after each batch, that the watcher ends its call and resumes from the cursor. */
 const RESUME_CHANCE = 0.05

@@ -1,13 +1,8 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import {
-  formatOperation,
-  HistoryFileError,
-  parseHistory,
-  parseOperation,
-} from '../../../src/testing/simulator/histories/history-file.js'
-import type { Operation } from '../../../src/testing/simulator/histories/operation.js'
+import type { Operation } from '../../src/testing/simulator/workload/operation.js'
 import { corpus } from './corpus.js'
+import { formatOperation, HistoryFileError, parseHistory, parseOperation } from './history-file.js'
 
 const line =
   '{"client":1,"op":"cas","key":"k","value":"b","expect":null,"result":true,"status":"ok","start_ns":10,"end_ns":20}'

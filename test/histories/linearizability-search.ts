@@ -1,5 +1,5 @@
+import type { CasOperation, Operation } from '../../src/testing/simulator/workload/operation.js'
 import { condenseClusters } from './linearizability-clusters.js'
-import type { CasOperation, Operation } from './operation.js'
 
 /** The operations of one key. */
 export type KeyHistory = readonly Operation[]

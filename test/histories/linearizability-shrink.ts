@@ -1,5 +1,5 @@
+import type { Operation } from '../../src/testing/simulator/workload/operation.js'
 import { checkKey, type KeyHistory } from './linearizability-search.js'
-import type { Operation } from './operation.js'
 
 const CHECKS_MAX = 3_000
 

@@ -1,8 +1,8 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { parseHistory } from '../../../src/testing/simulator/histories/history-file.js'
-import type { Operation } from '../../../src/testing/simulator/histories/operation.js'
-import { root } from '../../conventions/project.js'
+import type { Operation } from '../../src/testing/simulator/workload/operation.js'
+import { root } from '../conventions/project.js'
+import { parseHistory } from './history-file.js'
 
 export interface Case {
   readonly name: string
@@ -11,7 +11,7 @@ export interface Case {
   readonly history: readonly Operation[]
 }
 
-const folder = join(root, 'test/testing/simulator/histories')
+const folder = join(root, 'test/histories/corpus')
 
 /** Small histories whose verdict is obvious: `legal.NAME.jsonl` and `illegal.NAME.jsonl`. */
 export function corpus(): Case[] {

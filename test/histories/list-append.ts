@@ -1,4 +1,4 @@
-import { expectArgument, invalidArgument } from '../../../common/base/arguments.js'
+import { expectArgument, invalidArgument } from '../../src/common/base/arguments.js'
 
 /** A transaction that reads lists and then appends to some. Every appended element is unique in the history. */
 export interface ListTransaction {

@@ -1,9 +1,9 @@
-import { registerAt } from '../workload/registers.js'
-import { SeededRandom } from '../world/random.js'
-import { type Fault, type FaultPlan, faultName } from './fault-plan.js'
-import { randomWatchLimits } from './random-limits.js'
+import { type Fault, type FaultPlan, faultName } from '../../../src/testing/simulator/plans/fault-plan.js'
+import { randomWatchLimits } from '../../../src/testing/simulator/plans/random-limits.js'
+import { type RandomPlanOptions, randomFaultPlan } from '../../../src/testing/simulator/plans/random-plan.js'
+import { registerAt } from '../../../src/testing/simulator/workload/registers.js'
+import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import { withPlacementFaults } from './random-placement.js'
-import { type RandomPlanOptions, randomFaultPlan } from './random-plan.js'
 
 /**
  * The kinds of simulation runs. The seed selects the kind.

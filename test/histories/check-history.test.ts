@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import { checkHistory, type HistoryRequirements } from '../../../src/testing/simulator/histories/check-history.js'
-import type { Operation } from '../../../src/testing/simulator/histories/operation.js'
+import type { Operation } from '../../src/testing/simulator/workload/operation.js'
+import { checkHistory, type HistoryRequirements } from './check-history.js'
 import { corpus } from './corpus.js'
 
 function put(client: number, value: string, [invoke, complete]: readonly [number, number], status = 'ok'): Operation {

@@ -1,6 +1,6 @@
-import type { SeededRandom } from '../world/random.js'
-import type { Fault, FaultPlan } from './fault-plan.js'
-import type { PlacementAction } from './placement-actions.js'
+import type { Fault, FaultPlan } from '../../../src/testing/simulator/plans/fault-plan.js'
+import type { PlacementAction } from '../../../src/testing/simulator/plans/placement-actions.js'
+import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 
 const ACTIONS: readonly PlacementAction[] = [
   'random operations',

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import { findListAnomaly, type ListTransaction } from '../../src/testing/simulator/histories/list-append.js'
-import { isStrictlySerializable, type RegisterTransaction } from '../../src/testing/simulator/histories/serial-order.js'
+import { findListAnomaly, type ListTransaction } from './list-append.js'
+import { isStrictlySerializable, type RegisterTransaction } from './serial-order.js'
 
 type Values = Record<number, number | null>
 const LATER = { invoke: 2, complete: 3 }

@@ -1,8 +1,8 @@
-import { HoldfastError } from '../../../common/base/errors.js'
-import type { Clock } from '../../../common/base/ports.js'
-import { BackupRepository } from '../../../server/backup/repository.js'
-import type { BackupFolder, BackupStore } from '../../../server/backup/store.js'
-import type { SeededRandom } from './random.js'
+import { HoldfastError } from '../../../src/common/base/errors.js'
+import type { Clock } from '../../../src/common/base/ports.js'
+import { BackupRepository } from '../../../src/server/backup/repository.js'
+import type { BackupFolder, BackupStore } from '../../../src/server/backup/store.js'
+import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 
 const LATENCY_MS_MAX = 5
 

@@ -1,23 +1,30 @@
-import { type LimitName, limits } from '../../common/base/limits.js'
-import type { CallChecker } from './checkers/calls.js'
-import { checkFailover } from './checkers/failover.js'
-import { checkPlacementConverges } from './checkers/placement.js'
-import { SimCluster, type SimClusterOptions } from './cluster.js'
-import type { CoverageTable } from './coverage.js'
-import { FaultInjector } from './faults/fault-injector.js'
-import { descriptorsOf } from './health.js'
-import { checkLinearizability, describeOperations } from './histories/linearizability.js'
+import { type LimitName, limits } from '../../../src/common/base/limits.js'
+import type { CallChecker } from '../../../src/testing/simulator/checkers/calls.js'
+import { SimCluster, type SimClusterOptions } from '../../../src/testing/simulator/cluster.js'
+import type { CoverageTable } from '../../../src/testing/simulator/coverage.js'
+import { FaultInjector } from '../../../src/testing/simulator/faults/fault-injector.js'
+import { descriptorsOf } from '../../../src/testing/simulator/health.js'
+import { describePlan, type FaultPlan } from '../../../src/testing/simulator/plans/fault-plan.js'
+import { WorkloadHistory } from '../../../src/testing/simulator/workload/history.js'
+import {
+  allKeyNames,
+  REGISTERS,
+  rawKey,
+  registerAt,
+  type WorkloadKeys,
+  workloadKeys,
+} from '../../../src/testing/simulator/workload/registers.js'
+import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
+import { RESEND_MS } from '../../../src/testing/simulator/world/stream.js'
+import { checkLinearizability, describeOperations } from '../../histories/linearizability.js'
+import { BackupWorkload } from './backups.js'
+import { checkFailover } from './check-failover.js'
+import { checkPlacementConverges } from './check-placement.js'
 import { LogCounters } from './log-counters.js'
-import { describePlan, type FaultPlan } from './plans/fault-plan.js'
-import { randomPlanOfKind, runKindOf } from './plans/run-kinds.js'
 import { checkRestores } from './restore.js'
-import { BackupWorkload } from './workload/backups.js'
-import { WorkloadHistory } from './workload/history.js'
-import { allKeyNames, REGISTERS, rawKey, registerAt, type WorkloadKeys, workloadKeys } from './workload/registers.js'
-import { Watcher } from './workload/watcher.js'
-import { WorkloadClient } from './workload/workload.js'
-import { SeededRandom } from './world/random.js'
-import { RESEND_MS } from './world/stream.js'
+import { randomPlanOfKind, runKindOf } from './run-kinds.js'
+import { Watcher } from './watcher.js'
+import { WorkloadClient } from './workload.js'
 
 export interface SimulationOptions {
   readonly seed: number

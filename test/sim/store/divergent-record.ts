@@ -1,8 +1,8 @@
-import { assert } from '../../../common/base/assert.js'
-import type { RangeId, StorageId } from '../../../common/base/ids.js'
-import type { StateRecord } from '../../../store/kv/types.js'
-import { encodeBatch } from '../../../store/storage/state/encode-batch.js'
-import type { SimCluster } from '../cluster.js'
+import { assert } from '../../../src/common/base/assert.js'
+import type { RangeId, StorageId } from '../../../src/common/base/ids.js'
+import type { StateRecord } from '../../../src/store/kv/types.js'
+import { encodeBatch } from '../../../src/store/storage/state/encode-batch.js'
+import type { SimCluster } from '../../../src/testing/simulator/cluster.js'
 
 /**
  * Makes a replica diverge by storing a record, with valid checksums, that no Raft entry wrote. The node must be down.

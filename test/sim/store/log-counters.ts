@@ -1,4 +1,4 @@
-import type { Logger, LogLevel } from '../../common/base/ports.js'
+import type { Logger, LogLevel } from '../../../src/common/base/ports.js'
 
 /** Counts the nodes' log messages by their text up to the first colon. Messages of level 'debug' are ignored. */
 export class LogCounters implements Logger {

@@ -1,7 +1,9 @@
-import { expectArgument, invalidArgument } from '../../../common/base/arguments.js'
+import { expectArgument, invalidArgument } from '../../src/common/base/arguments.js'
+import type { Operation } from '../../src/testing/simulator/workload/operation.js'
 import { checkKey } from './linearizability-search.js'
 import { shrinkCounterexample } from './linearizability-shrink.js'
-import type { Operation } from './operation.js'
+
+export type { Operation }
 
 /** The result of {@link checkLinearizability}. `'legal'` means that the history is linearizable. */
 export type LinearizabilityVerdict =

@@ -1,8 +1,8 @@
-import { voterNodes } from '../../../common/base/descriptor.js'
-import type { RangeId, Term } from '../../../common/base/ids.js'
-import type { SimCluster } from '../cluster.js'
-import { healthyLink } from '../world/network.js'
-import type { SeededRandom } from '../world/random.js'
+import { voterNodes } from '../../../src/common/base/descriptor.js'
+import type { RangeId, Term } from '../../../src/common/base/ids.js'
+import type { SimCluster } from '../../../src/testing/simulator/cluster.js'
+import { healthyLink } from '../../../src/testing/simulator/world/network.js'
+import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 
 /** How far a range's term may rise while one node fails and returns. */
 const TERMS_MAX = 2

@@ -1,11 +1,11 @@
-import { type ExpectedType, expectOptions } from '../../../common/base/arguments.js'
+import { type ExpectedType, expectOptions } from '../../src/common/base/arguments.js'
+import type { Operation } from '../../src/testing/simulator/workload/operation.js'
 import {
   checkLinearizability,
   expectOperations,
   type LinearizabilityOptions,
   type LinearizabilityVerdict,
 } from './linearizability.js'
-import type { Operation } from './operation.js'
 
 /** Minimum requirements for a history, so that the result "legal" is meaningful. */
 export interface HistoryRequirements extends LinearizabilityOptions {

@@ -1,6 +1,6 @@
-import { expectArgument } from '../../../common/base/arguments.js'
+import { expectArgument } from '../../src/common/base/arguments.js'
+import type { Operation } from '../../src/testing/simulator/workload/operation.js'
 import { expectOperations } from './linearizability.js'
-import type { Operation } from './operation.js'
 
 /** Thrown if a line of a history file is not a valid operation. */
 export class HistoryFileError extends Error {

@@ -1,4 +1,4 @@
-import type { Operation } from '../../../src/testing/simulator/histories/operation.js'
+import type { Operation } from '../../src/testing/simulator/workload/operation.js'
 
 /**
  * The definition itself: is there an order of the operations, with or without the unknown ones, that is consistent with

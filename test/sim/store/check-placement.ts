@@ -1,7 +1,7 @@
-import { describeOperation } from '../../../common/base/placement.js'
-import type { PlacementReport } from '../../../common/protocol/placement.js'
-import type { SimCluster } from '../cluster.js'
-import { descriptorsOf } from '../health.js'
+import { describeOperation } from '../../../src/common/base/placement.js'
+import type { PlacementReport } from '../../../src/common/protocol/placement.js'
+import type { SimCluster } from '../../../src/testing/simulator/cluster.js'
+import { descriptorsOf } from '../../../src/testing/simulator/health.js'
 
 const POLL_TICKS = 50
 /** How long a balanced cluster is watched for further moves. All ranges report their size within this time. */

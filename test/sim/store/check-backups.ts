@@ -1,10 +1,10 @@
-import type { Key, Version } from '../../../common/base/ids.js'
-import { DATA_SPAN } from '../../../common/base/keyspace.js'
-import type { BackupRepository } from '../../../server/backup/repository.js'
-import { recordsOf } from '../../../server/backup/restore.js'
-import type { StateRecord } from '../../../store/kv/types.js'
-import type { SeededRandom } from '../world/random.js'
-import { isSameRecord, type RecordsModel } from './records.js'
+import type { Key, Version } from '../../../src/common/base/ids.js'
+import { DATA_SPAN } from '../../../src/common/base/keyspace.js'
+import type { BackupRepository } from '../../../src/server/backup/repository.js'
+import { recordsOf } from '../../../src/server/backup/restore.js'
+import type { StateRecord } from '../../../src/store/kv/types.js'
+import { isSameRecord, type RecordsModel } from '../../../src/testing/simulator/checkers/records.js'
+import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 
 const VERSIONS_SAMPLED = 12
 

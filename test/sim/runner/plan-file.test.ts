@@ -3,8 +3,8 @@ import { COVERAGE_CELLS } from '../../../src/testing/simulator/plans/directed.js
 import { FAULT_NAMES } from '../../../src/testing/simulator/plans/fault-groups.js'
 import { type FaultPlan, faultName } from '../../../src/testing/simulator/plans/fault-plan.js'
 import { PLACEMENT_ACTIONS } from '../../../src/testing/simulator/plans/placement-actions.js'
-import { planForSeed } from '../../../src/testing/simulator/simulation.js'
-import { formatPlanFile, parsePlanFile } from '../../sim/runner/plan-file.js'
+import { planForSeed } from '../store/simulation.js'
+import { formatPlanFile, parsePlanFile } from './plan-file.js'
 
 const some = planForSeed({ seed: 5 })
 const parse = (plan: unknown) => () => parsePlanFile(JSON.stringify({ format: 2, seed: 5, plan }))
