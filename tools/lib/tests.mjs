@@ -14,7 +14,7 @@ export async function test({ root, args }) {
   const reportPath = join(root, 'dist', `test-report-${process.pid}.json`)
   const vitest = join(root, 'node_modules', 'vitest', 'vitest.mjs')
   const hasOwnReporter = vitestArgs.some((arg) => arg.startsWith('--reporter'))
-  const progress = hasOwnReporter ? [] : [`--reporter=${join(root, 'tools', 'lib', 'progress-reporter.mjs')}`]
+  const progress = hasOwnReporter ? [] : [`--reporter=${join(root, 'dist/test/support/progress-reporter.js')}`]
   const reporters = [...progress, '--reporter=json', `--outputFile.json=${reportPath}`]
   const code = await run(process.execPath, [vitest, 'run', ...reporters, ...vitestArgs], {
     cwd: root,
