@@ -1,3 +1,4 @@
+import { posix } from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { type Import, parseSource, readSources, resolveImport, type SourceFile } from './project.js'
 
@@ -81,6 +82,78 @@ describe('imports between folders', () => {
       'src/common/a.ts:1: src/common may not import src/client/b.ts',
     ])
     expect(findCycles([lower, upper])).toEqual(['src/common/a.ts -> src/client/b.ts -> src/common/a.ts'])
+  })
+})
+
+const REPLICAS = 'src/store/replicas'
+
+/** The layers of src/store/replicas, lowest first. Layers of the same level may not import each other. */
+const REPLICA_LEVELS: readonly (readonly string[])[] = [
+  ['base'],
+  ['replica'],
+  ['node'],
+  ['requests', 'background'],
+  ['loop'],
+]
+
+/** The folders between src/store/replicas and the file: its layer, and its subfolder if it has one. */
+function replicaFoldersOf(path: string): string[] {
+  return path.split('/').slice(REPLICAS.split('/').length, -1)
+}
+
+function replicaImportsOf({ path, imports }: SourceFile): string[] {
+  const targets = imports.flatMap(({ specifier }) => resolveImport(path, specifier) ?? [])
+  return targets.filter((target) => isUnder(target, [REPLICAS]))
+}
+
+function layerViolations(source: SourceFile): string[] {
+  const [layer = ''] = replicaFoldersOf(source.path)
+  const level = REPLICA_LEVELS.findIndex((layers) => layers.includes(layer))
+  if (level === -1) return [`${source.path} is in no layer: move it to one of ${REPLICA_LEVELS.flat().join(', ')}`]
+  const permitted = [layer, ...REPLICA_LEVELS.slice(0, level).flat()].map((each) => `${REPLICAS}/${each}`)
+  return replicaImportsOf(source)
+    .filter((target) => !isUnder(target, permitted))
+    .map((target) => `${source.path} may not import ${target}: move what it needs down, or inject a callback`)
+}
+
+/** Finds cycles between the subfolders of the layers. A file that is in no subfolder counts as one of its own. */
+function subfolderCycles(files: readonly SourceFile[]): string[] {
+  const partOf = (path: string) => (replicaFoldersOf(path).length > 1 ? posix.dirname(path) : path)
+  const graph = new Map<string, string[]>()
+  for (const file of files) {
+    const part = partOf(file.path)
+    const targets = replicaImportsOf(file).map(partOf)
+    graph.set(part, [...(graph.get(part) ?? []), ...targets.filter((target) => target !== part)])
+  }
+  return cyclesIn(graph)
+}
+
+describe('the layers of src/store/replicas', () => {
+  const files = readSources(REPLICAS)
+  const importing = (path: string, specifier: string) =>
+    parseSource({ path: `${REPLICAS}/${path}`, text: `import type { B } from '${specifier}'` })
+
+  it('every file is in a layer, and imports only that layer and lower ones', () => {
+    expect(files.flatMap(layerViolations)).toEqual([])
+  })
+
+  it('there are no cycles between subfolders', () => {
+    expect(subfolderCycles(files)).toEqual([])
+  })
+
+  it.each([
+    ['a type import that points upwards', 'replica/a.ts', '../node/index/b.js', 'may not import'],
+    ['an import of background from requests', 'requests/a.ts', '../background/b.js', 'may not import'],
+    ['an import of requests from background', 'background/gc/a.ts', '../../requests/b.js', 'may not import'],
+    ['a loose file', 'a.ts', './base/b.js', 'is in no layer'],
+    ['a folder that is no layer', 'misc/a.ts', '../base/b.js', 'is in no layer'],
+  ])('the check detects %s', (_, path, specifier, message) => {
+    expect(layerViolations(importing(path, specifier))).toEqual([expect.stringContaining(message)])
+  })
+
+  it('the check detects two subfolders that import each other through different files', () => {
+    const pair = [importing('node/x/a.ts', '../y/b.js'), importing('node/y/c.ts', '../x/d.js')]
+    expect(subfolderCycles(pair)).toEqual([`${REPLICAS}/node/x -> ${REPLICAS}/node/y -> ${REPLICAS}/node/x`])
   })
 })
 
@@ -282,7 +355,10 @@ function closure(
 }
 
 function findCycles(files: readonly SourceFile[]): string[] {
-  const graph = graphOf(files, () => true)
+  return cyclesIn(graphOf(files, () => true))
+}
+
+function cyclesIn(graph: ReadonlyMap<string, readonly string[]>): string[] {
   const state = new Map<string, 'open' | 'done'>()
   const cycles: string[] = []
   const walk = (path: string, trail: readonly string[]): void => {

@@ -1,7 +1,7 @@
 breaks: a node can prove that it never voted in a range whose split it skipped
 standsFor: a range without a majority after one lost disk
 edits:
-  - file: src/store/replicas/background/membership/skipped-splits.ts
+  - file: src/store/replicas/replica/vacated.ts
     text: |-
       return replica.vacated ?? spanIfMember(replica.id, replica.descriptor)
     replacement: |-

@@ -1,5 +1,5 @@
 import { invalidArgument } from '../../common/base/arguments.js'
-import type { NodeSite } from '../../store/replicas/loop/store-options.js'
+import type { NodeSite } from '../../store/replicas/base/ports.js'
 import { capacityBytesOf } from '../../store/storage/data-directory.js'
 
 const TIERS_MAX = 6

@@ -2,7 +2,7 @@ import type { Descriptor, NodeInfo, Span } from '../../common/base/descriptor.js
 import type { Generation, Key, NodeId, RangeId, ReplicaId } from '../../common/base/ids.js'
 import { META_RANGE } from '../../common/base/ids.js'
 import { DATA_SPAN, META_SPAN } from '../../common/base/keyspace.js'
-import type { BootstrapConfig } from '../../store/replicas/node/state/factory.js'
+import type { BootstrapConfig } from '../../store/replicas/base/bootstrap-config.js'
 
 interface BootstrapOptions {
   readonly nodes: number

@@ -1,12 +1,9 @@
 import { describe, expect, it } from 'vitest'
 import type { Descriptor } from '../../../src/common/base/descriptor.js'
 import type { Generation, LogIndex, RangeId, ReplicaId, Term } from '../../../src/common/base/ids.js'
-import {
-  SkippedSplits,
-  vacatedBy,
-  vacatedByRemoval,
-} from '../../../src/store/replicas/background/membership/skipped-splits.js'
+import { SkippedSplits } from '../../../src/store/replicas/background/membership/skipped-splits.js'
 import type { Replica } from '../../../src/store/replicas/replica/replica.js'
+import { vacatedBy, vacatedByRemoval } from '../../../src/store/replicas/replica/vacated.js'
 import type { RecoveredRange, VacatedSpan } from '../../../src/store/storage/types.js'
 import { append, heartbeat, preVote, vote } from './followers.js'
 import { StoreHarness } from './harness.js'

@@ -16,13 +16,14 @@ import type { ChangeLogRecord, StateRecord } from '../../../src/store/kv/types.j
 import { SnapshotReceiver } from '../../../src/store/replicas/background/snapshots/receiver.js'
 import { SnapshotSender } from '../../../src/store/replicas/background/snapshots/sender.js'
 import { SnapshotThrottle } from '../../../src/store/replicas/background/snapshots/throttle.js'
-import { hasSlot, URGENCY } from '../../../src/store/replicas/background/snapshots/urgency.js'
+import { hasSlot } from '../../../src/store/replicas/background/snapshots/urgency.js'
 import type {
   PeerMessage,
   SnapshotChunkMessage,
   SnapshotOfferMessage,
   SnapshotProgress,
 } from '../../../src/store/replicas/base/ports.js'
+import { URGENCY } from '../../../src/store/replicas/base/ports.js'
 import { NO_PROGRESS } from '../../../src/store/replicas/base/state/slices.js'
 import type { Replica } from '../../../src/store/replicas/replica/replica.js'
 import type { RecordId, StateBatch, StateStore } from '../../../src/store/storage/types.js'

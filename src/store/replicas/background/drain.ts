@@ -1,5 +1,6 @@
-import type { RangeId, ReplicaId } from '../../../common/base/ids.js'
+import type { RangeId } from '../../../common/base/ids.js'
 import type { Replica } from '../replica/replica.js'
+import { transferTargetsOf } from '../replica/transfer-targets.js'
 
 /** After this time draining ends, even if this node still leads ranges. */
 const DRAIN_TIMEOUT_MS = 5_000
@@ -53,13 +54,4 @@ export class Drain {
     this.#isFinished = true
     this.#done()
   }
-}
-
-/** The other voters, the one with the most up-to-date log first. */
-export function transferTargetsOf(replica: Replica): readonly ReplicaId[] {
-  const { progress, configuration } = replica.raft.status()
-  return progress
-    .filter((each) => configuration.voters.includes(each.replica) && !each.hasLostEntries)
-    .sort((a, b) => b.match - a.match)
-    .map((each) => each.replica)
 }

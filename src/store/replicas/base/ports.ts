@@ -140,6 +140,12 @@ export interface DigestMessage extends BetweenReplicas {
   readonly digest: number
 }
 
+/**
+ * Snapshot priorities. For a `move` the range is healthy, for a `repair` it is under-replicated, and in an `outage` it
+ * has no quorum without the receiver. The numbers are part of the wire protocol.
+ */
+export const URGENCY = { move: 0, repair: 1, outage: 2 } as const
+
 /** Offers the range's state at `index` as a snapshot. `id` is unique within the sender's incarnation. */
 export interface SnapshotOfferMessage extends BetweenReplicas {
   readonly type: 'snapshotOffer'
@@ -277,11 +283,17 @@ export interface RangeStats {
   readonly isPinned: boolean
 }
 
-export interface StatsResponseMessage {
+/** A node's locality and capacity, which the allocator uses to place replicas. */
+export interface NodeSite {
+  /** Locality tiers, from the widest failure domain down to the host. */
+  readonly locality: readonly string[]
+  /** The size of the node's disk, or null if it is unknown. */
+  readonly capacityBytes: number | null
+}
+
+export interface StatsResponseMessage extends NodeSite {
   readonly type: 'statsResponse'
   readonly poll: number
-  readonly locality: readonly string[]
-  readonly capacityBytes: number | null
   readonly busyPercent: number
   readonly isFull: boolean
   /** Whether the node has a replica of any range other than the meta range. */

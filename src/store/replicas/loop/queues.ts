@@ -1,15 +1,9 @@
 import type { Limits } from '../../../common/base/limits.js'
 import type { StateStore } from '../../storage/types.js'
 import { slotsMax } from '../background/snapshots/urgency.js'
+import type { QueueUsage } from '../base/queue-usage.js'
 import { proposalBytesBound } from '../replica/proposals.js'
 import type { Replica } from '../replica/replica.js'
-
-/** The current size of a queue, and its limit. `length` and `bound` have the same unit, which `name` states. */
-export interface QueueUsage {
-  readonly name: string
-  readonly length: number
-  readonly bound: number
-}
 
 /**
  * Lists every queue that clients or peers can fill, so that tests can check that memory use is bounded. For per-range

@@ -183,7 +183,7 @@ export class StoreComponents {
     this.requests = new RequestHandler({
       lockWaits: this.lockWaits,
       transactions: this.transactions,
-      throttle: this.throttle,
+      onRead: () => this.throttle.onRequest(),
       limits,
       replicas,
       routes,

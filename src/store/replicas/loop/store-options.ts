@@ -6,18 +6,10 @@ import type { Buggify, Clock, Fatal, Logger, Metrics, Random } from '../../../co
 import type { NodeSecurity } from '../../../common/protocol/status.js'
 import type { AppliedEntry } from '../../kv/state-machine.js'
 import type { DiskUsage, StateDbHealth, StateStore, Wal } from '../../storage/types.js'
-import type { PeerRegistry, PeerTransport } from '../base/ports.js'
-import type { BootstrapConfig } from '../node/state/factory.js'
+import type { BootstrapConfig } from '../base/bootstrap-config.js'
+import type { NodeSite, PeerRegistry, PeerTransport } from '../base/ports.js'
 import type { Replica } from '../replica/replica.js'
 import type { EntryCodec } from '../replica/types.js'
-
-/** A node's locality and capacity, which the allocator uses to place replicas. */
-export interface NodeSite {
-  /** Locality tiers, from the widest failure domain down to the host. */
-  readonly locality: readonly string[]
-  /** The size of the node's disk, or null if it is unknown. */
-  readonly capacityBytes: number | null
-}
 
 /** The configuration and ports of a `Store`. The server passes real ports, and the simulator passes simulated ones. */
 export interface StoreOptions {

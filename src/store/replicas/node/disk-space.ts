@@ -1,11 +1,10 @@
 import { META_RANGE, type NodeId, type RangeId, type ReplicaId } from '../../../common/base/ids.js'
 import { type Logger, type Random, randomBelow } from '../../../common/base/ports.js'
 import type { DiskUsage, StateStore, Wal } from '../../storage/types.js'
-import { transferTargetsOf } from '../background/drain.js'
-import type { SpaceDemand } from '../background/snapshots/receiver.js'
-import { URGENCY } from '../background/snapshots/urgency.js'
 import type { DiskFullMessage, PeerMessage, SnapshotOfferMessage } from '../base/ports.js'
+import { URGENCY } from '../base/ports.js'
 import type { Replica } from '../replica/replica.js'
+import { transferTargetsOf } from '../replica/transfer-targets.js'
 
 /** How long a peer's disk-full report stays valid. A full node repeats it every 200 ms. */
 const REPORT_TTL_MS = 1_000
@@ -23,6 +22,14 @@ const SHRUNK_FRACTION = 3 / 4
 const SNAPSHOT_FLOOR = { ordinary: 5 / 8, essential: 1 / 4, smallEssential: 1 / 8 }
 /** The sender's size estimate can include up to 25% uncompacted garbage, which a snapshot does not contain. */
 const LIVE_FRACTION_MIN = 3 / 4
+
+/** What a snapshot's need for disk space depends on, besides the size of its range. */
+export interface SpaceDemand {
+  /** A `partial` snapshot is incremental, or resumes an aborted transfer. A `running` one is past its admission. */
+  readonly kind: 'full' | 'partial' | 'running'
+  /** The estimated total size of the incoming snapshots of other ranges. */
+  readonly otherBytes: number
+}
 
 export interface DiskSpaceDeps {
   readonly self: NodeId

@@ -9,7 +9,6 @@ import type { Raft } from '../../raft/raft.js'
 import type { Entry, Message, Ready } from '../../raft/types.js'
 import type { PersistedWrite } from '../../raft/write-tracker.js'
 import type { Checkpoint, VacatedSpan } from '../../storage/types.js'
-import { vacatedBy } from '../background/membership/skipped-splits.js'
 import type { WalClient } from '../base/log/wal-writer.js'
 import type { SnapshotOfferMessage } from '../base/ports.js'
 import type { Schedulable } from '../base/time/timer-wheel.js'
@@ -23,6 +22,7 @@ import { RangeLoad } from './range-load.js'
 import { ReadIndexQueue } from './read-index-queue.js'
 import { Retention } from './retention.js'
 import type { ReplicaHost, ReplicaInit, StagedState } from './types.js'
+import { vacatedBy } from './vacated.js'
 
 type SnapshotPosition = Pick<SnapshotOfferMessage, 'index' | 'entryTerm' | 'bookkeeping'>
 

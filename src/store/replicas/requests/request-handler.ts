@@ -32,10 +32,9 @@ import { isCommit } from '../../../common/protocol/write.js'
 import { ttlOf, writeKind } from '../../../common/protocol/writes.js'
 import { needsLogTime } from '../../kv/ttl.js'
 import type { StateStore } from '../../storage/types.js'
-import type { SnapshotThrottle } from '../background/snapshots/throttle.js'
 import type { StoreOutbox } from '../base/outbox.js'
+import type { QueueUsage } from '../base/queue-usage.js'
 import { errorReply, failed, failure, outcomeReply, overloaded, type ProposalResult } from '../base/replies.js'
-import type { QueueUsage } from '../loop/queues.js'
 import type { DiskSpace } from '../node/disk-space.js'
 import type { RangeIdPool } from '../node/index/range-id-pool.js'
 import type { Routes } from '../node/index/routes.js'
@@ -60,7 +59,6 @@ export interface RequestHandlerDeps {
   readonly replicas: ReadonlyMap<RangeId, Replica>
   readonly routes: Routes
   readonly ids: RangeIdPool
-  readonly throttle: Pick<SnapshotThrottle, 'onRequest'>
   readonly state: StateStore
   readonly outbox: StoreOutbox
   readonly buggify: Buggify
@@ -81,6 +79,8 @@ export interface RequestHandlerDeps {
   readonly transfers: Pick<LeaderTransfers, 'begin' | 'takeAll'>
   /** Includes the replica in this loop iteration or the next. */
   markActive(replica: Replica): void
+  /** Called for each read that arrives, so that background work can yield to clients. */
+  onRead(): void
   recover(request: RecoverRequest): Reply
   status(id: number): Reply
   handlePlacement(request: PlacementRequest | ConfigureRequest, sink: ReplySink): void
@@ -270,7 +270,7 @@ export class RequestHandler {
   }
 
   #read(request: GetRequest | ScanRequest, sink: ReplySink): void {
-    this.#deps.throttle.onRequest()
+    this.#deps.onRead()
     const { weak } = request
     const replica = isForAnyReplica(weak) ? this.#replicaFor(request, sink) : this.#leaderFor(request, sink)
     if (replica === null) return

@@ -1,5 +1,5 @@
 import type { NodeId } from '../../../common/base/ids.js'
-import type { QueueUsage } from '../../../store/replicas/loop/queues.js'
+import type { QueueUsage } from '../../../store/replicas/base/queue-usage.js'
 import type { Violations } from './violations.js'
 
 /** Checks that every queue stays within its limit. */

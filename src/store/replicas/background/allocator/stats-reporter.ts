@@ -1,7 +1,6 @@
 import { META_RANGE, type NodeId, type RangeId, type Term } from '../../../../common/base/ids.js'
-import type { RangeStats, StatsRequestMessage, StatsResponseMessage } from '../../base/ports.js'
+import type { NodeSite, RangeStats, StatsRequestMessage, StatsResponseMessage } from '../../base/ports.js'
 import { scanIntervalFactor } from '../../base/time/scheduler.js'
-import type { NodeSite } from '../../loop/store-options.js'
 import type { Replica } from '../../replica/replica.js'
 
 const RANGES_PER_MESSAGE = 2_000

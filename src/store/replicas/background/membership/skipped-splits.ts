@@ -1,35 +1,8 @@
 import type { Descriptor } from '../../../../common/base/descriptor.js'
 import type { RangeId, ReplicaId } from '../../../../common/base/ids.js'
 import { overlaps } from '../../../../common/base/span.js'
-import type { VacatedSpan, Wal } from '../../../storage/types.js'
-
-interface LocalReplica {
-  readonly id: ReplicaId
-  readonly descriptor: Descriptor
-  /** The span that the replica had before a snapshot that may have skipped a split, or null. */
-  readonly vacated: VacatedSpan | null
-}
-
-/**
- * Returns the replica's span and generation from before a snapshot, if the snapshot may have skipped splits. Splits
- * raise the generation, and give keys to other ranges: the replica has "vacated" those keys. Returns null if the
- * generation is unchanged, or the replica was not a member of the range.
- */
-export function vacatedBy(
-  id: ReplicaId,
-  { before, after }: { before: Descriptor; after: Descriptor },
-): VacatedSpan | null {
-  return after.generation === before.generation ? null : spanIfMember(id, before)
-}
-
-/** Like `vacatedBy`, for a removed replica, which will never apply the splits in the rest of its range's log. */
-export function vacatedByRemoval(replica: LocalReplica): VacatedSpan | null {
-  return replica.vacated ?? spanIfMember(replica.id, replica.descriptor)
-}
-
-function spanIfMember(id: ReplicaId, { replicas, span, generation }: Descriptor): VacatedSpan | null {
-  return replicas.some(({ replica }) => replica === id) ? { span, generation } : null
-}
+import type { Wal } from '../../../storage/types.js'
+import type { LocalReplica } from '../../replica/vacated.js'
 
 /**
  * Decides whether this node may create a voter for a range whose split it never applied.

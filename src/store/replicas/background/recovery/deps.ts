@@ -1,8 +1,10 @@
+import type { NodeInfo } from '../../../../common/base/descriptor.js'
 import type { NodeId, RangeId } from '../../../../common/base/ids.js'
+import type { Clock, Logger } from '../../../../common/base/ports.js'
+import type { StateStore, Wal } from '../../../storage/types.js'
 import type { WalWriter } from '../../base/log/wal-writer.js'
-import type { PeerMessage } from '../../base/ports.js'
+import type { PeerMessage, PeerRegistry } from '../../base/ports.js'
 import type { LogTime } from '../../base/time/log-time.js'
-import type { StoreOptions } from '../../loop/store-options.js'
 import type { KnownNodes } from '../../node/index/known-nodes.js'
 import type { MetaIndex } from '../../node/index/meta-index.js'
 import type { RangeIdPool } from '../../node/index/range-id-pool.js'
@@ -10,13 +12,20 @@ import type { ReplicaFactory } from '../../node/state/factory.js'
 import type { ReplicaLifecycle } from '../../node/state/lifecycle.js'
 import type { StateSync } from '../../node/state/state-sync.js'
 import type { Replica } from '../../replica/replica.js'
+import type { EntryCodec } from '../../replica/types.js'
 
 /**
  * The store components used by loss-of-quorum recovery, in which an operator rebuilds ranges that have permanently lost
  * a majority of their voters. The entry point is `RecoveryHandler`.
  */
-export interface RecoveryDeps
-  extends Pick<StoreOptions, 'self' | 'wal' | 'state' | 'codec' | 'clock' | 'logger' | 'peerRegistry'> {
+export interface RecoveryDeps {
+  readonly self: NodeInfo
+  readonly wal: Wal
+  readonly state: StateStore
+  readonly codec: EntryCodec
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly peerRegistry: PeerRegistry
   readonly replicas: ReadonlyMap<RangeId, Replica>
   readonly index: MetaIndex
   readonly nodes: KnownNodes

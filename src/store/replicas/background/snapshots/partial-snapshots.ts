@@ -4,24 +4,15 @@ import type { Limits } from '../../../../common/base/limits.js'
 import { difference } from '../../../../common/base/span.js'
 import { addToDigest } from '../../../kv/digest.js'
 import type { RangeMetadata, StateRecord } from '../../../kv/types.js'
-import type { Checkpoint, StateChunk } from '../../../storage/types.js'
+import type { StateChunk } from '../../../storage/types.js'
 import type { SnapshotOfferMessage, SnapshotProgress } from '../../base/ports.js'
 import { canResumeFrom } from '../../base/state/slices.js'
 import { clipStorages } from '../../base/state/storages.js'
+import type { SnapshotTarget } from '../../node/state/lifecycle.js'
 import type { Replica } from '../../replica/replica.js'
 
 // A full snapshot copies a whole range, and is written under a new storage id (a node-local LevelDB key prefix). An
 // incremental snapshot adds only newer records to the replica's existing state. Either can be interrupted and resumed.
-
-/** Where the records of a snapshot are written. */
-export interface SnapshotTarget {
-  readonly storages: Checkpoint['storages']
-  /**
-   * For an incremental snapshot, the replica's `stateEpoch` when it began. That counter changes if the state is
-   * replaced or found corrupt, which makes the snapshot useless. Null for a full snapshot.
-   */
-  readonly stateEpoch: number | null
-}
 
 /** What a replica has received of its range's state, and where it is stored. */
 export interface PartialSnapshot {

@@ -14,12 +14,15 @@ import type {
   SnapshotProgress,
   SnapshotRejectedMessage,
 } from '../../base/ports.js'
+import { URGENCY } from '../../base/ports.js'
 import { canResumeFrom, changeLogStart, includesKeys, isSameProgress, NO_PROGRESS } from '../../base/state/slices.js'
+import type { SpaceDemand } from '../../node/disk-space.js'
+import type { SnapshotTarget } from '../../node/state/lifecycle.js'
 import type { Replica } from '../../replica/replica.js'
 import { localAncestorLogEnd } from './ancestor-logs.js'
-import { type PartialSnapshot, PartialSnapshots, type SnapshotTarget, withChunk } from './partial-snapshots.js'
+import { type PartialSnapshot, PartialSnapshots, withChunk } from './partial-snapshots.js'
 import type { SnapshotThrottle } from './throttle.js'
-import { hasSlot, URGENCY } from './urgency.js'
+import { hasSlot } from './urgency.js'
 
 /** A pull that gets no answer is repeated after this time. */
 const PULL_AGAIN_MS = 1_000
@@ -30,14 +33,6 @@ const PULL_AGAIN_MS = 1_000
 const LIVE_SENDER_TIMEOUT_FACTOR = 6
 
 const DISK_FULL = "the receiver's disk is full"
-
-/** What a snapshot's need for disk space depends on, besides the size of its range. */
-export interface SpaceDemand {
-  /** A `partial` snapshot is incremental, or resumes an aborted transfer. A `running` one is past its admission. */
-  readonly kind: 'full' | 'partial' | 'running'
-  /** The estimated total size of the incoming snapshots of other ranges. */
-  readonly otherBytes: number
-}
 
 export interface SnapshotReceiverDeps {
   readonly limits: Limits

@@ -12,12 +12,13 @@ import type {
   SnapshotPullMessage,
   SnapshotRejectedMessage,
 } from '../../base/ports.js'
+import { URGENCY } from '../../base/ports.js'
 import { canResumeFrom, isSameProgress, NO_PROGRESS } from '../../base/state/slices.js'
 import type { Replica } from '../../replica/replica.js'
 import { type SnapshotCursor, SnapshotReader } from './reader.js'
 import type { SnapshotThrottle } from './throttle.js'
 import { TokenBucket } from './token-bucket.js'
-import { hasSlot, URGENCY, urgencyOf } from './urgency.js'
+import { hasSlot, urgencyOf } from './urgency.js'
 
 /**
  * An unanswered offer is repeated after this time. It is also repeated after the last chunk, because the receiver's

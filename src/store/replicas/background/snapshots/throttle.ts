@@ -1,7 +1,7 @@
 import type { Limits } from '../../../../common/base/limits.js'
 import type { OverloadDetector } from '../../../../common/base/overload.js'
+import { URGENCY } from '../../base/ports.js'
 import { TokenBucket } from './token-bucket.js'
-import { URGENCY } from './urgency.js'
 
 /** A node has clients for this long after a request. */
 const CLIENT_IDLE_MS = 2_000

@@ -2,13 +2,8 @@ import type { ReplicaId } from '../../../../common/base/ids.js'
 import type { Limits } from '../../../../common/base/limits.js'
 import { isUnderReplicated } from '../../../../common/base/placement.js'
 import type { SnapshotOfferMessage } from '../../base/ports.js'
+import { URGENCY } from '../../base/ports.js'
 import type { Replica } from '../../replica/replica.js'
-
-/**
- * Snapshot priorities. For a `move` the range is healthy, for a `repair` it is under-replicated, and in an `outage` it
- * has no quorum without the receiver. The numbers are part of the wire protocol.
- */
-export const URGENCY = { move: 0, repair: 1, outage: 2 } as const
 
 /** The urgency of a snapshot from this leader to follower `to`. */
 export function urgencyOf({ id, raft }: Replica, to: ReplicaId, { electionTicksMin }: Limits): number {

@@ -1,5 +1,5 @@
 import { assert } from '../../../../common/base/assert.js'
-import type { Descriptor, NodeInfo, ReplicaDescriptor, Span } from '../../../../common/base/descriptor.js'
+import type { Descriptor, ReplicaDescriptor, Span } from '../../../../common/base/descriptor.js'
 import type {
   Generation,
   IncarnationId,
@@ -26,14 +26,6 @@ import { AddressBook } from '../../replica/address-book.js'
 import { Replica } from '../../replica/replica.js'
 import type { ReplicaHost } from '../../replica/types.js'
 import { RangeLiveness, type Reachability } from '../quiescence/reachability.js'
-
-/** The nodes and ranges that a new cluster starts with. */
-export interface BootstrapConfig {
-  /** How many voters each range should have. Default: as many as the initial ranges have. */
-  readonly replicationFactor?: number
-  readonly nodes: readonly NodeInfo[]
-  readonly ranges: readonly Descriptor[]
-}
 
 export const LOG_START = { index: NO_INDEX, term: NO_TERM }
 export const EMPTY_RAFT_STATE: Omit<RecoveredRange, 'checkpoint'> = {

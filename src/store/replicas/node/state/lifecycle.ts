@@ -10,13 +10,12 @@ import type { SplitEffect } from '../../../kv/state-machine.js'
 import { RangeStateMachine, type StateMachinePorts } from '../../../kv/state-machine.js'
 import type { Ready } from '../../../raft/types.js'
 import type { Checkpoint, StateCorruption, StateSlice, StateStore, Wal, WalItem } from '../../../storage/types.js'
-import { vacatedByRemoval } from '../../background/membership/skipped-splits.js'
-import type { SnapshotTarget } from '../../background/snapshots/partial-snapshots.js'
 import { configurationOf, isSoleVoter } from '../../base/configuration.js'
 import type { WalWriter } from '../../base/log/wal-writer.js'
 import type { SnapshotOfferMessage } from '../../base/ports.js'
 import { NO_PROGRESS, snapshotSlices } from '../../base/state/slices.js'
 import type { Replica } from '../../replica/replica.js'
+import { vacatedByRemoval } from '../../replica/vacated.js'
 import { readIndex } from '../index/index-rows.js'
 import type { MetaIndex } from '../index/meta-index.js'
 import { EMPTY_RAFT_STATE, LOG_START, placeholderBookkeeping, type ReplicaFactory } from './factory.js'
@@ -62,6 +61,16 @@ export interface ReplicaLifecycleDeps {
   onChild(replica: Replica): void
   /** The storages that are being read for other nodes or repaired, whether or not their replicas still have them. */
   inUse(): Checkpoint['storages']
+}
+
+/** Where the records of a snapshot are written. */
+export interface SnapshotTarget {
+  readonly storages: Checkpoint['storages']
+  /**
+   * For an incremental snapshot, the replica's `stateEpoch` when it began. That counter changes if the state is
+   * replaced or found corrupt, which makes the snapshot useless. Null for a full snapshot.
+   */
+  readonly stateEpoch: number | null
 }
 
 /** A snapshot that was received completely and is durable. */

@@ -6,18 +6,13 @@ import type { Logger } from '../../../../common/base/ports.js'
 import { checkRangeVersion } from '../../../../common/base/range-version.js'
 import { neededChangeLogs } from '../../../kv/lineage.js'
 import type { Checkpoint, RecoveredRange, StateDbHealth, StateStore, Wal } from '../../../storage/types.js'
+import type { BootstrapConfig } from '../../base/bootstrap-config.js'
 import type { WalWriter } from '../../base/log/wal-writer.js'
 import type { Replica } from '../../replica/replica.js'
 import type { EntryCodec } from '../../replica/types.js'
 import { readIndex } from '../index/index-rows.js'
 import type { MetaIndex } from '../index/meta-index.js'
-import {
-  type BootstrapConfig,
-  EMPTY_RAFT_STATE,
-  initialBookkeeping,
-  LOG_START,
-  type ReplicaFactory,
-} from './factory.js'
+import { EMPTY_RAFT_STATE, initialBookkeeping, LOG_START, type ReplicaFactory } from './factory.js'
 import { isSoleVoterIn, logLostState, logUnrepairableState } from './lost-state.js'
 import { restoreMachines } from './restore-machines.js'
 

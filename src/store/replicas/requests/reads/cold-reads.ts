@@ -1,7 +1,7 @@
 import type { Limits } from '../../../../common/base/limits.js'
 import type { StoredValue } from '../../../kv/types.js'
 import type { KeyLookup, PreparedFetch, ScanCallback, StateStore } from '../../../storage/types.js'
-import type { QueueUsage } from '../../loop/queues.js'
+import type { QueueUsage } from '../../base/queue-usage.js'
 
 /**
  * The first batch is small because a few large values can fill a reply, and the remaining keys then need not be read.
