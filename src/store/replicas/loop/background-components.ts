@@ -21,7 +21,7 @@ import type { SnapshotThrottle } from '../background/snapshots/throttle.js'
 import { Splitter } from '../background/splitter.js'
 import type { WalWriter } from '../base/log/wal-writer.js'
 import type { PeerMessage } from '../base/ports.js'
-import { JobScheduler, type PeriodicJob, scanIntervalFactor } from '../base/time/scheduler.js'
+import { type JobScheduler, type PeriodicJob, scanIntervalFactor } from '../base/time/scheduler.js'
 import type { DiskSpace } from '../node/disk-space.js'
 import type { MetaIndex } from '../node/index/meta-index.js'
 import type { RangeIdPool } from '../node/index/range-id-pool.js'
@@ -34,7 +34,7 @@ import type { EntryCodec } from '../replica/types.js'
 import type { LockWaits } from '../requests/transactions/lock-waits.js'
 import { Expirer } from '../requests/ttl/expirer.js'
 
-export interface MaintenanceDeps {
+export interface BackgroundDeps {
   readonly replicas: Map<RangeId, Replica>
   readonly recent: RecentReplicas
   readonly factory: ReplicaFactory
@@ -102,7 +102,7 @@ const INTERVAL_TICKS = {
  * Creates and schedules a node's background work: membership changes, snapshots, repairs, garbage collection, splits,
  * the expiry of keys, and draining.
  */
-export class Maintenance {
+export class BackgroundComponents {
   readonly lifecycle: ReplicaLifecycle
   readonly creator: ReplicaCreator
   readonly membership: MembershipChanger
@@ -115,11 +115,12 @@ export class Maintenance {
   readonly splitter: Splitter
   readonly expirer: Expirer
   readonly versions: RangeVersions
-  readonly scheduler: JobScheduler
-  readonly #deps: MaintenanceDeps
+  readonly #collector: GcScheduler
+  readonly #thresholds: ThresholdAdvancer
+  readonly #deps: BackgroundDeps
   #drain: Drain | null = null
 
-  constructor(deps: MaintenanceDeps) {
+  constructor(deps: BackgroundDeps) {
     this.#deps = deps
     const { replicas, factory, wal, state, writer, stateSync, index, codec, random, logger, limits, send, markActive } =
       deps
@@ -230,59 +231,51 @@ export class Maintenance {
     this.expirer = new Expirer({ ...deps, monotonicMs })
     const sync = (done: () => void) => stateSync.start(done)
     const snapshots = () => [...this.sender.pinnedStates, ...this.receiver.pinnedStates]
-    this.scheduler = this.#jobs(
-      new GcScheduler({ limits, state, replicas, lifecycle, snapshots, sync, monotonicMs }),
-      new ThresholdAdvancer({ ...deps, replicas: deps.recent }),
-    )
+    this.#collector = new GcScheduler({ limits, state, replicas, lifecycle, snapshots, sync, monotonicMs })
+    this.#thresholds = new ThresholdAdvancer({ ...deps, replicas: deps.recent })
   }
 
-  #jobs(collector: GcScheduler, thresholds: ThresholdAdvancer): JobScheduler {
-    const { sender, receiver, repair, stateRepair, membership, consistency, versions } = this
-    const { now, recent, diskSpace, stateSync } = this.#deps
-    const fullScanJob = (everyTicks: number, run: () => void): PeriodicJob => ({
-      everyTicks,
-      isWaiting: (tick) => tick % (everyTicks * scanIntervalFactor(this.#deps.replicas)) === 0,
-      run,
+  registerJobs(scheduler: JobScheduler): void {
+    const { sender, receiver, repair, stateRepair, membership, consistency, expirer, versions } = this
+    const { now, replicas, recent, diskSpace, stateSync } = this.#deps
+    const every = (everyTicks: number, job: PeriodicJob) => scheduler.register({ ...job, everyTicks })
+    const pollWhileWaiting = (everyTicks: number, part: { readonly isWaiting: boolean; poll(): void }) =>
+      every(everyTicks, { hasWork: () => part.isWaiting, run: () => part.poll() })
+    const scanAllReplicas = (everyTicks: number, run: () => void) =>
+      every(everyTicks, { hasWork: (tick) => tick % (everyTicks * scanIntervalFactor(replicas)) === 0, run })
+
+    every(INTERVAL_TICKS.chunks, { hasWork: () => sender.isThrottled, run: () => sender.resumeThrottled() })
+    every(INTERVAL_TICKS.chunks, { hasWork: () => receiver.isThrottled, run: () => receiver.resumeThrottled() })
+    pollWhileWaiting(INTERVAL_TICKS.snapshots, sender)
+    pollWhileWaiting(INTERVAL_TICKS.snapshots, receiver)
+    pollWhileWaiting(INTERVAL_TICKS.repair, repair)
+    pollWhileWaiting(INTERVAL_TICKS.stateRepair, stateRepair)
+    pollWhileWaiting(INTERVAL_TICKS.membership, membership)
+    scanAllReplicas(INTERVAL_TICKS.orphans, () => this.orphans.poll())
+    every(INTERVAL_TICKS.nodes, { run: () => this.#deps.syncNodesFromIndex() })
+    pollWhileWaiting(INTERVAL_TICKS.diskSpace, diskSpace)
+    every(INTERVAL_TICKS.drain, { hasWork: () => this.#drain !== null, run: () => this.#pollDrain() })
+    every(INTERVAL_TICKS.floors, { run: () => this.#thresholds.poll() })
+    every(INTERVAL_TICKS.expiringRanges, { run: () => expirer.discover(recent.values()) })
+    scheduler.register({ hasWork: (tick) => expirer.isDue(tick), run: () => expirer.poll() })
+    scanAllReplicas(INTERVAL_TICKS.gc, () => this.#runGc())
+    every(PERIOD_TICKS, {
+      hasWork: (tick) => !recent.coversAll || tick % INTERVAL_TICKS.digests === 0,
+      run: () => consistency.poll(recent.rotation(), now()),
     })
-    return new JobScheduler([
-      { everyTicks: INTERVAL_TICKS.chunks, isWaiting: () => sender.isThrottled, run: () => sender.resumeThrottled() },
-      {
-        everyTicks: INTERVAL_TICKS.chunks,
-        isWaiting: () => receiver.isThrottled,
-        run: () => receiver.resumeThrottled(),
-      },
-      { everyTicks: INTERVAL_TICKS.snapshots, isWaiting: () => sender.isWaiting, run: () => sender.poll() },
-      { everyTicks: INTERVAL_TICKS.snapshots, isWaiting: () => receiver.isWaiting, run: () => receiver.poll() },
-      { everyTicks: INTERVAL_TICKS.repair, isWaiting: () => repair.isWaiting, run: () => repair.poll() },
-      { everyTicks: INTERVAL_TICKS.stateRepair, isWaiting: () => stateRepair.isWaiting, run: () => stateRepair.poll() },
-      { everyTicks: INTERVAL_TICKS.membership, isWaiting: () => membership.isWaiting, run: () => membership.poll() },
-      fullScanJob(INTERVAL_TICKS.orphans, () => this.orphans.poll()),
-      { everyTicks: INTERVAL_TICKS.nodes, run: () => this.#deps.syncNodesFromIndex() },
-      { everyTicks: INTERVAL_TICKS.diskSpace, isWaiting: () => diskSpace.isWaiting, run: () => diskSpace.poll() },
-      { everyTicks: INTERVAL_TICKS.drain, isWaiting: () => this.#drain !== null, run: () => this.#pollDrain() },
-      { everyTicks: INTERVAL_TICKS.floors, run: () => thresholds.poll() },
-      { everyTicks: INTERVAL_TICKS.expiringRanges, run: () => this.expirer.discover(recent.values()) },
-      { everyTicks: 1, isWaiting: (tick) => this.expirer.isDue(tick), run: () => this.expirer.poll() },
-      fullScanJob(INTERVAL_TICKS.gc, () => this.#runGc(collector)),
-      {
-        everyTicks: PERIOD_TICKS,
-        isWaiting: (tick) => !recent.coversAll || tick % INTERVAL_TICKS.digests === 0,
-        run: () => consistency.poll(recent.rotation(), now()),
-      },
-      { everyTicks: INTERVAL_TICKS.sizes, run: () => this.splitter.poll() },
-      { everyTicks: INTERVAL_TICKS.replay, isWaiting: () => stateSync.isReplayLong, run: () => stateSync.request() },
-      { everyTicks: INTERVAL_TICKS.rangeVersions, isWaiting: () => versions.isWaiting, run: () => versions.poll() },
-    ])
+    every(INTERVAL_TICKS.sizes, { run: () => this.splitter.poll() })
+    every(INTERVAL_TICKS.replay, { hasWork: () => stateSync.isReplayLong, run: () => stateSync.request() })
+    pollWhileWaiting(INTERVAL_TICKS.rangeVersions, versions)
   }
 
   /**
    * Garbage collection uses the thresholds of the last durable checkpoint. A node with few writes rarely checkpoints,
    * so this requests a sync when they have risen.
    */
-  #runGc(collector: GcScheduler): void {
+  #runGc(): void {
     this.lifecycle.deleteOrphanedData()
     if ([...this.#deps.replicas.values()].some(hasUncheckpointedThresholds)) this.#deps.stateSync.request()
-    collector.poll()
+    this.#collector.poll()
   }
 
   /** The components that handle messages from other nodes. */

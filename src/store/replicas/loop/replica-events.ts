@@ -9,7 +9,7 @@ import type { MetaPublisher } from '../node/index/meta-publisher.js'
 import type { Replica } from '../replica/replica.js'
 import type { ReplicaHost } from '../replica/types.js'
 import type { RequestHandler } from '../requests/request-handler.js'
-import type { Maintenance } from './background-components.js'
+import type { BackgroundComponents } from './background-components.js'
 
 /** The callbacks by which replicas report events during a loop iteration. */
 export type ReplicaEvents = Pick<
@@ -25,7 +25,7 @@ interface ReplicaEventDeps {
   /** These three are getters because the components are created after the event handlers. */
   metaPublisher(): MetaPublisher
   requests(): RequestHandler
-  maintenance(): Maintenance
+  background(): BackgroundComponents
   /** Called when the replica becomes the leader, and when a split changes a leader's span. */
   onLeading(replica: Replica): void
   onApplied(replica: Replica, applied: AppliedEntry): void
@@ -33,7 +33,7 @@ interface ReplicaEventDeps {
 
 /** Creates the callbacks that forward replica events to the store components that react to them. */
 export function replicaEventHandlers(deps: ReplicaEventDeps): ReplicaEvents {
-  const { index, nodes, outbox, logger, metaPublisher, requests, maintenance } = deps
+  const { index, nodes, outbox, logger, metaPublisher, requests, background } = deps
   return {
     send(replica, message) {
       const node = replica.nodeOf(message.to)
@@ -47,17 +47,17 @@ export function replicaEventHandlers(deps: ReplicaEventDeps): ReplicaEvents {
         }
       }
       if (applied.changeLog !== null) replica.retention.recordWrite(replica.clock)
-      maintenance().lifecycle.onApplied(replica)
+      background().lifecycle.onApplied(replica)
       deps.onApplied(replica, applied)
-      maintenance().expirer.onApplied(replica, applied.records)
+      background().expirer.onApplied(replica, applied.records)
       // This comes last because the check may find that the replica has diverged and invalidate its state.
-      if (applied.digest !== null) maintenance().consistency.applied(replica, applied.digest)
+      if (applied.digest !== null) background().consistency.applied(replica, applied.digest)
     },
     onSplit(parent, effect, storages) {
       parent.load.reset()
-      maintenance().splitter.measureSoon(parent)
+      background().splitter.measureSoon(parent)
       if (parent.isLeader) deps.onLeading(parent)
-      if (maintenance().lifecycle.split(parent, effect, storages)) metaPublisher().reportSoon()
+      if (background().lifecycle.split(parent, effect, storages)) metaPublisher().reportSoon()
     },
     onLeadership(replica) {
       const { raft, leaderNode, range } = replica
@@ -69,18 +69,18 @@ export function replicaEventHandlers(deps: ReplicaEventDeps): ReplicaEvents {
       if (!replica.isLeader) return requests().onLeadershipLost(replica)
       replica.retention.readers.markUnknown()
       if (!index.has(replica.descriptor)) metaPublisher().reportSoon()
-      maintenance().lifecycle.onBecameLeader(replica)
-      maintenance().membership.onRangeChanged(replica)
-      maintenance().splitter.onBecameLeader(replica)
+      background().lifecycle.onBecameLeader(replica)
+      background().membership.onRangeChanged(replica)
+      background().splitter.onBecameLeader(replica)
       deps.onLeading(replica)
     },
     onMembershipChange(replica) {
       metaPublisher().reportSoon()
-      maintenance().membership.onRangeChanged(replica)
-      if (isRemovedFrom(replica, replica.descriptor)) maintenance().lifecycle.remove(replica)
+      background().membership.onRangeChanged(replica)
+      if (isRemovedFrom(replica, replica.descriptor)) background().lifecycle.remove(replica)
     },
     onSnapshotsNeeded(replica, to) {
-      for (const each of to) maintenance().sender.start(replica, each)
+      for (const each of to) background().sender.start(replica, each)
     },
   }
 }

@@ -12,8 +12,8 @@ import { StoreOutbox } from '../base/outbox.js'
 import type { PeerMessage } from '../base/ports.js'
 import { failure } from '../base/replies.js'
 import { LogTime } from '../base/time/log-time.js'
+import { JobScheduler } from '../base/time/scheduler.js'
 import { Ticker } from '../base/time/ticker.js'
-import { TimerWheel } from '../base/time/timer-wheel.js'
 import { DiskSpace } from '../node/disk-space.js'
 import { KnownNodes } from '../node/index/known-nodes.js'
 import { MetaIndex } from '../node/index/meta-index.js'
@@ -22,7 +22,7 @@ import { RangeIdPool } from '../node/index/range-id-pool.js'
 import { ReplicaMap } from '../node/index/replica-map.js'
 import { Routes } from '../node/index/routes.js'
 import { NodeHeartbeats } from '../node/quiescence/node-heartbeats.js'
-import { RecentReplicas } from '../node/quiescence/recent-replicas.js'
+import { PERIOD_TICKS, RecentReplicas } from '../node/quiescence/recent-replicas.js'
 import { ReplicaFactory } from '../node/state/factory.js'
 import { StateSync } from '../node/state/state-sync.js'
 import type { Replica } from '../replica/replica.js'
@@ -34,7 +34,7 @@ import { RequestHandler } from '../requests/request-handler.js'
 import { LockWaits } from '../requests/transactions/lock-waits.js'
 import { TransactionRequests } from '../requests/transactions/requests.js'
 import { Resolver } from '../requests/transactions/resolver.js'
-import { Maintenance } from './background-components.js'
+import { BackgroundComponents } from './background-components.js'
 import { PeerDispatcher } from './peer-dispatcher.js'
 import { replicaEventHandlers } from './replica-events.js'
 import { nodeStatus } from './stats.js'
@@ -50,11 +50,8 @@ interface Loop {
   wakeSoon(): void
   /** Includes the replica in this loop iteration or the next. */
   markActive(replica: Replica): void
-  /**
-   * Whether any replica is waiting for an iteration. Such a replica may have a timeout that is not in the timer wheel
-   * yet.
-   */
-  hasActiveReplicas(): boolean
+  /** Whether nothing is due at `tick`, so that it needs no loop iteration. */
+  isIdle(tick: number): boolean
 }
 
 /** Creates the components of a node's store and wires them together, in dependency order. */
@@ -63,10 +60,7 @@ export class StoreComponents {
   readonly recent = new RecentReplicas(this.replicas)
   readonly index = new MetaIndex()
   readonly outbox = new StoreOutbox()
-  /** Replicas by the tick at which they have a timeout. */
-  readonly timerWheel = new TimerWheel<Replica>()
-  /** Replicas that cannot apply entries because the write buffer is full. The next tick retries them. */
-  readonly applyBlocked = new Set<Replica>()
+  readonly scheduler = new JobScheduler()
   readonly nodes: KnownNodes
   readonly writer: WalWriter
   readonly ticker: Ticker
@@ -87,7 +81,7 @@ export class StoreComponents {
   readonly nodeHeartbeats: NodeHeartbeats
   readonly factory: ReplicaFactory
   readonly recovery: RecoveryHandler
-  readonly maintenance: Maintenance
+  readonly background: BackgroundComponents
   readonly placement: PlacementAgent
   readonly dispatcher: PeerDispatcher
   readonly #options: StoreOptions
@@ -121,7 +115,7 @@ export class StoreComponents {
     // state store that the batch is durable, so run one immediately if the state store is waiting.
     const wakeSoon = () => (state.hasWaiters ? wake() : loop.wakeSoon())
     this.writer = new WalWriter(wal, limits, { wake, wakeSoon })
-    this.ticker = new Ticker(clock, limits, { isIdle: (tick) => this.#isIdle(tick), wake, overload: options.overload })
+    this.ticker = new Ticker(clock, limits, { isIdle: loop.isIdle, wake, overload: options.overload })
     const { nodes, writer, time } = this
     this.stateSync = new StateSync({
       wal,
@@ -133,7 +127,7 @@ export class StoreComponents {
       limits,
       hasPausedReplica: (replica) =>
         replica.descriptor.replicas.some(({ node }) => this.diskSpace.isPaused(replica, node)),
-      pinned: (replica) => this.maintenance.sender.pinnedLogIndex(replica),
+      pinned: (replica) => this.background.sender.pinnedLogIndex(replica),
     })
     const { stateSync } = this
     const self = () => options.self
@@ -222,7 +216,7 @@ export class StoreComponents {
       reachability: this.nodeHeartbeats.reachability,
     })
     const { factory } = this
-    this.maintenance = new Maintenance({
+    this.background = new BackgroundComponents({
       ...options,
       lockWaits: this.lockWaits,
       replicas,
@@ -252,14 +246,14 @@ export class StoreComponents {
     this.recovery = new RecoveryHandler({
       ...options,
       ...{ replicas, index, nodes, ids, time, writer, stateSync, factory, send, markActive, wake },
-      lifecycle: this.maintenance.lifecycle,
+      lifecycle: this.background.lifecycle,
     })
     this.dispatcher = new PeerDispatcher({
       resolver,
       recovery: this.recovery,
       placement: this.placement,
       advance: (replica, to) => this.#advance(replica, to),
-      ...this.maintenance.messageHandlers,
+      ...this.background.messageHandlers,
       replicas,
       nodes,
       metaPublisher,
@@ -269,11 +263,38 @@ export class StoreComponents {
       send,
       markActive,
     })
+    this.#registerJobs()
+  }
+
+  /** The order is that within a tick. The recent replicas come first, because later jobs visit them. */
+  #registerJobs(): void {
+    const { scheduler, recent, nodeHeartbeats, metaPublisher, ids, placement } = this
+    const { followerReads, watches, transfers, resolver, lockWaits } = this
+    const { clock } = this.#options
+    scheduler.register({ everyTicks: PERIOD_TICKS, run: () => recent.startPeriod() })
+    scheduler.register({
+      hasWork: (tick) => nodeHeartbeats.isDue(tick),
+      // On an overloaded node ticks fall behind, so a peer can be silent for too long before the tick count shows it.
+      isOpportunistic: true,
+      run: (tick) => nodeHeartbeats.tick(tick),
+    })
+    this.background.registerJobs(scheduler)
+    scheduler.register({
+      hasWork: (tick) => metaPublisher.isDue(tick),
+      run: (tick) => metaPublisher.report(tick, recent.values()),
+    })
+    scheduler.register({ hasWork: () => ids.isWaiting, run: () => ids.tick(clock.monotonicMs()) })
+    scheduler.register({ hasWork: (tick) => placement.isDue(tick), run: () => placement.runCycle() })
+    scheduler.register({ hasWork: () => followerReads.isWaiting, run: () => followerReads.tick() })
+    scheduler.register({ hasWork: (tick) => watches.isDue(tick), run: (tick) => watches.tick(tick) })
+    scheduler.register({ hasWork: () => transfers.isWaiting, run: () => transfers.tick() })
+    scheduler.register({ hasWork: (tick) => resolver.isDue(tick), run: (tick) => resolver.tick(tick) })
+    scheduler.register({ hasWork: () => lockWaits.isWaiting, run: () => lockWaits.tick() })
   }
 
   #placement(send: (to: NodeId, message: PeerMessage) => void): PlacementAgent {
     const { replicas, index } = this
-    const { membership, splitter } = this.maintenance
+    const { membership, splitter } = this.background
     const { markActive } = this.#loop
     return new PlacementAgent({
       ...this.#options,
@@ -285,7 +306,7 @@ export class StoreComponents {
       busyShare: () => this.busy.share,
       isFull: () => this.diskSpace.isLocalDiskFull,
       splitByLoad: (replica) => splitter.splitByLoad(replica),
-      finalizeUpgrade: (meta, done) => this.maintenance.versions.finalizeUpgrade(meta, done),
+      finalizeUpgrade: (meta, done) => this.background.versions.finalizeUpgrade(meta, done),
       transferLeadership: (replica, to) => {
         this.transfers.tryTransfer(replica, to)
         markActive(replica)
@@ -314,7 +335,7 @@ export class StoreComponents {
         logger,
         metaPublisher: () => this.metaPublisher,
         requests: () => this.requests,
-        maintenance: () => this.maintenance,
+        background: () => this.background,
         onLeading: (replica) => this.placement.stats.markDirty(replica),
         onApplied: (replica, applied) => {
           this.stateSync.countApplied(applied.outcomes.length)
@@ -324,25 +345,6 @@ export class StoreComponents {
         },
       }),
     }
-  }
-
-  /** Whether nothing is due at `tick`, so that it needs no loop iteration. */
-  #isIdle(tick: number): boolean {
-    return !(
-      this.#loop.hasActiveReplicas() ||
-      this.timerWheel.hasDue(tick, this.ticker.now) ||
-      this.nodeHeartbeats.isDue(tick) ||
-      this.applyBlocked.size > 0 ||
-      this.metaPublisher.isDue(tick) ||
-      this.ids.isWaiting ||
-      this.placement.isDue(tick) ||
-      this.followerReads.isWaiting ||
-      this.watches.isDue(tick) ||
-      this.transfers.isWaiting ||
-      this.lockWaits.isWaiting ||
-      this.resolver.isDue(tick) ||
-      this.maintenance.scheduler.isDue(tick)
-    )
   }
 
   /**

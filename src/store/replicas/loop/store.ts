@@ -8,6 +8,7 @@ import type { StateCorruption } from '../../storage/types.js'
 import type { PeerFrame, PeerMessage } from '../base/ports.js'
 import type { QueueUsage } from '../base/queue-usage.js'
 import { failure } from '../base/replies.js'
+import { TimerWheel } from '../base/time/timer-wheel.js'
 import type { JoinResult } from '../node/index/meta-publisher.js'
 import { openReplicas } from '../node/state/open-replicas.js'
 import type { Replica } from '../replica/replica.js'
@@ -36,6 +37,10 @@ export class Store {
   #incomingRequests: { readonly requests: readonly Request[]; readonly sink: ReplySink }[] = []
   /** Replicas with something to do in this loop iteration. */
   #active = new Set<Replica>()
+  /** Replicas by the tick at which they have a timeout. */
+  readonly #timerWheel = new TimerWheel<Replica>()
+  /** Replicas that cannot apply entries because the write buffer is full. The next tick retries them. */
+  readonly #applyBlocked = new Set<Replica>()
   #scheduled = false
   #isLazyWakeArmed = false
   /**
@@ -54,7 +59,7 @@ export class Store {
       wake: () => this.#wake(),
       wakeSoon: () => this.#wakeSoon(),
       markActive: (replica) => this.#markActive(replica),
-      hasActiveReplicas: () => this.#active.size > 0,
+      isIdle: (tick) => this.#isIdle(tick),
     })
   }
 
@@ -63,7 +68,7 @@ export class Store {
   /** Restores all replicas from the WAL and the state store, then starts serving and calls `done`. */
   start(done: () => void): void {
     const { stateVerdict = { kind: 'intact' } } = this.#options
-    const { writer, factory, index, nodes, recovery, maintenance, ticker } = this.#components
+    const { writer, factory, index, nodes, recovery, background, ticker } = this.#components
     openReplicas({ ...this.#options, stateVerdict, writer, factory, index }, ({ replicas, broken }) => {
       for (const replica of replicas) {
         this.#components.replicas.set(replica.range, replica)
@@ -72,7 +77,7 @@ export class Store {
       nodes.syncFromIndex(index)
       recovery.updateClockQuorum()
       this.#serving = true
-      maintenance.onStartup(broken)
+      background.onStartup(broken)
       this.#components.nodeHeartbeats.unquiesceQueue.onStartup()
       ticker.start()
       this.#wake()
@@ -116,7 +121,7 @@ export class Store {
    */
   drain(done: () => void): void {
     if (this.#stopped || !this.#serving) return done()
-    this.#components.maintenance.drain(done)
+    this.#components.background.drain(done)
     this.#wake()
   }
 
@@ -162,7 +167,7 @@ export class Store {
   peerDown(node: NodeId): void {
     this.#components.nodes.onDisconnected(node)
     this.#components.nodeHeartbeats.disconnected(node)
-    this.#components.maintenance.sender.peerDown(node)
+    this.#components.background.sender.peerDown(node)
     for (const replica of this.#components.replicas.values()) {
       // A quiescent replica has no messages in flight.
       if (replica.raft.isQuiescent) continue
@@ -237,7 +242,7 @@ export class Store {
   #markActive(replica: Replica): void {
     this.#active.add(replica)
     // Schedule a new replica now, because ticks may pass before its first iteration.
-    if (replica.scheduledTick === 0) this.#components.timerWheel.schedule(replica, this.#components.ticker.now)
+    if (replica.scheduledTick === 0) this.#timerWheel.schedule(replica, this.#components.ticker.now)
     if (!this.#isReadingInputs) this.#wake()
   }
 
@@ -345,8 +350,8 @@ export class Store {
     if (replica.proposals.waiting > 0 && replica.raft.canPropose()) this.#markActive(replica)
     this.#components.recent.add(replica)
     this.#components.replicas.counters.update(replica)
-    if (replica.isApplyBlocked) this.#components.applyBlocked.add(replica)
-    this.#components.timerWheel.schedule(replica, this.#components.ticker.now)
+    if (replica.isApplyBlocked) this.#applyBlocked.add(replica)
+    this.#timerWheel.schedule(replica, this.#components.ticker.now)
   }
 
   #handleReady(replica: Replica): void {
@@ -355,7 +360,7 @@ export class Store {
       replica.handleReady(ready)
       for (const context of ready.failedReads)
         this.#components.requests.rejectReads(replica.reads.fail(context), replica)
-      if (ready.restored !== null) this.#components.maintenance.lifecycle.persistSwitch(replica, ready.restored)
+      if (ready.restored !== null) this.#components.background.lifecycle.persistSwitch(replica, ready.restored)
       this.#components.writer.add(replica.range, replica, ready)
       if (replica.raft.hasMoreToSend) this.#markActive(replica)
     }
@@ -363,8 +368,7 @@ export class Store {
   }
 
   #handleCorruptions(): void {
-    for (const corruption of this.#corruptions.splice(0))
-      this.#components.maintenance.lifecycle.onCorruption(corruption)
+    for (const corruption of this.#corruptions.splice(0)) this.#components.background.lifecycle.onCorruption(corruption)
   }
 
   #handleFrames(): void {
@@ -392,22 +396,22 @@ export class Store {
     }
   }
 
+  /** Whether `#tick` would have nothing to do at `tick`, which is one of the next few. */
+  #isIdle(tick: number): boolean {
+    return !this.#hasDueReplicas(tick) && !this.#components.scheduler.isDue(tick)
+  }
+
+  #hasDueReplicas(tick: number): boolean {
+    // An active replica may have a timeout that is not in the timer wheel yet.
+    if (this.#active.size > 0) return true
+    return this.#timerWheel.hasDue(tick, this.#components.ticker.now) || this.#applyBlocked.size > 0
+  }
+
   #tick(now: number): void {
-    const { timerWheel, applyBlocked, maintenance, metaPublisher, ids, followerReads, watches, transfers } =
-      this.#components
-    for (const replica of [...timerWheel.take(now), ...applyBlocked]) this.#active.add(replica)
-    applyBlocked.clear()
-    this.#components.recent.tick(now)
-    this.#components.nodeHeartbeats.tick(now)
-    maintenance.scheduler.run(now)
-    if (metaPublisher.isDue(now)) metaPublisher.report(now, this.#components.recent.values())
-    ids.tick(this.#options.clock.monotonicMs())
-    if (this.#components.placement.isDue(now)) this.#components.placement.runCycle()
-    followerReads.tick()
-    if (watches.isDue(now)) watches.tick(now)
-    transfers.tick()
-    if (this.#components.resolver.isDue(now)) this.#components.resolver.tick(now)
-    this.#components.lockWaits.tick()
+    for (const replica of this.#timerWheel.take(now)) this.#active.add(replica)
+    for (const replica of this.#applyBlocked) this.#active.add(replica)
+    this.#applyBlocked.clear()
+    this.#components.scheduler.run(now)
   }
 
   // ---- status and inspection ----
@@ -434,7 +438,7 @@ export class Store {
   /** Starts a consistency check of the range now, if this node leads it. */
   compareDigests(range: RangeId): void {
     const replica = this.#components.replicas.get(range)
-    if (replica?.isLeader) this.#components.maintenance.consistency.startCheck(replica)
+    if (replica?.isLeader) this.#components.background.consistency.startCheck(replica)
   }
 
   node(id: NodeId): NodeInfo | undefined {
@@ -447,7 +451,7 @@ export class Store {
 
   /** Number of snapshots being received and sent. */
   get snapshots(): StoreStats['snapshots'] {
-    const { sender, receiver } = this.#components.maintenance
+    const { sender, receiver } = this.#components.background
     return { in: receiver.activeCount, out: sender.activeCount }
   }
 
@@ -476,8 +480,8 @@ export class Store {
 
   /** The size and limit of every queue in the store. */
   queues(): readonly QueueUsage[] {
-    const { requests, replicas, maintenance, transfers, followerReads, watches } = this.#components
-    const { sender, receiver } = maintenance
+    const { requests, replicas, background, transfers, followerReads, watches } = this.#components
+    const { sender, receiver } = background
     return queueUsages({
       limits: this.#options.limits,
       replicas: replicas.values(),

@@ -8,31 +8,41 @@ export function scanIntervalFactor(replicas: { readonly size: number }): number 
   return Math.max(1, Math.ceil(replicas.size / REPLICAS_PER_SCAN))
 }
 
-/** A periodic task. */
+/** Work that a node repeats at the ticks of its main loop. */
 export interface PeriodicJob {
-  readonly everyTicks: number
-  /** Whether the job has work. If not, it causes no loop iteration. By default a job always runs. */
-  isWaiting?(tick: number): boolean
-  run(): void
+  /** The job runs only at multiples of this. By default, every tick qualifies. */
+  readonly everyTicks?: number
+  /**
+   * Whether the job has something to do at `tick`. By default it always has. This is also asked about the next few
+   * ticks, to find out for how long the node may sleep, so it must not change anything.
+   */
+  hasWork?(tick: number): boolean
+  /** Whether the job also runs without `hasWork`, at ticks that get a loop iteration for another reason. */
+  readonly isOpportunistic?: boolean
+  run(tick: number): void
 }
 
-/** Runs a node's periodic tasks, each at its own interval. */
+/**
+ * Runs all of a node's periodic jobs, in the order in which they were registered. It also tells which ticks need a loop
+ * iteration, so a job cannot be left out of that decision.
+ */
 export class JobScheduler {
-  readonly #jobs: readonly PeriodicJob[]
+  readonly #jobs: Required<PeriodicJob>[] = []
 
-  constructor(jobs: readonly PeriodicJob[]) {
-    this.#jobs = jobs
+  register({ everyTicks = 1, hasWork = () => true, isOpportunistic = false, run }: PeriodicJob): void {
+    this.#jobs.push({ everyTicks, hasWork, isOpportunistic, run })
   }
 
+  /** Whether any job needs a loop iteration at `tick`. */
   isDue(tick: number): boolean {
-    return this.#jobs.some((job) => isDue(job, tick))
+    return this.#jobs.some((job) => tick % job.everyTicks === 0 && job.hasWork(tick))
   }
 
+  /** Runs the jobs of `tick`. Each is asked only when its turn comes, because an earlier job may give it work. */
   run(tick: number): void {
-    for (const job of this.#jobs) if (isDue(job, tick)) job.run()
+    for (const job of this.#jobs) {
+      if (tick % job.everyTicks !== 0) continue
+      if (job.isOpportunistic || job.hasWork(tick)) job.run(tick)
+    }
   }
-}
-
-function isDue({ everyTicks, isWaiting }: PeriodicJob, tick: number): boolean {
-  return tick % everyTicks === 0 && (isWaiting === undefined || isWaiting(tick))
 }

@@ -30,8 +30,8 @@ export class RecentReplicas {
     if (!this.coversAll) this.#currentPeriod.add(replica)
   }
 
-  tick(tick: number): void {
-    if (tick % PERIOD_TICKS !== 0) return
+  /** Call this every `PERIOD_TICKS`. */
+  startPeriod(): void {
     this.#previousPeriod = this.#currentPeriod
     this.#currentPeriod = new Set()
     this.#rotation = []
