@@ -18,106 +18,139 @@ const CONCURRENT_READS_MAX = 64
 
 type ChangeLogSource = Pick<StateStore, 'forEachChangeLogRecord' | 'readChangeLog'>
 
-interface Reader {
+/** How far the session table of one state machine is rebuilt. */
+class Replay {
   readonly machine: RangeStateMachine
-  /** The change log slices that remain to be replayed for this machine, oldest first. */
+  /** Whether a read of one of its slices has failed. The later slices are still replayed. */
+  isCorrupt = false
+  /** The version of the first record that was found to have vanished, if any. */
+  firstMissing: Version | null = null
+  /** The slices that remain to be replayed, oldest first. */
   readonly slices: ChangeLogSpan[]
-  /** How far the replay has come. A link to a later record means that this record has vanished. */
-  replayedUpTo: Version
-  /** The first record that was found to have vanished. */
-  missing?: Version
+  /** The version up to which records have been replayed. */
+  upTo: Version
+
+  constructor(machine: RangeStateMachine) {
+    this.machine = machine
+    this.slices = [...sessionChangeLog(machine.bookkeeping)]
+    this.upTo = this.slices[0]?.from ?? machine.bookkeeping.clock
+  }
+
+  get nextSlice(): ChangeLogSpan {
+    return this.slices[0]!
+  }
+
+  add(record: ChangeLogRecord): void {
+    this.checkLink(record.previous.version)
+    this.upTo = record.timestamp
+    this.machine.restore(record)
+  }
+
+  /** Each record links to the one before it. A link to a record that was not replayed means that it has vanished. */
+  checkLink(link: Version): void {
+    if (link > this.upTo) this.firstMissing ??= link
+  }
 }
 
 /**
- * Rebuilds the session tables of many state machines, and passes `done` those whose change logs were corrupt.
- *
- * Each machine must replay its slices oldest first. To be read only once, a shared change log waits until it is next in
- * line for every machine that needs it. This cannot deadlock, because no range is its own ancestor.
+ * Rebuilds the session tables of many state machines, and passes `done` those whose change logs were corrupt or lacked
+ * a record.
  */
 export function restoreAllSessions(
   state: ChangeLogSource,
   machines: readonly RangeStateMachine[],
   done: (incomplete: ReadonlySet<RangeStateMachine>) => void,
 ): void {
-  const all = machines.map(readerOf)
-  const changeLogs = new Map<RangeId, { wantedBy: number; readonly waiting: Reader[] }>()
-  for (const { range } of all.flatMap(({ slices }) => slices)) {
-    changeLogs.set(range, { wantedBy: 1 + (changeLogs.get(range)?.wantedBy ?? 0), waiting: [] })
-  }
-  const incomplete = new Set<RangeStateMachine>()
-  const ready: Reader[][] = []
-  let [unfinished, reading] = [all.length, 0]
-  // Corruption in a shared change log may affect only some of its readers, so each then reads its own slice.
-  const readSeparately = (readers: readonly Reader[]): void => void ready.push(...readers.map((reader) => [reader]))
-  const queueNextSlice = (reader: Reader): void => {
-    const changeLog = reader.slices[0] && changeLogs.get(reader.slices[0].range)
-    if (changeLog === undefined) unfinished--
-    else if (changeLog.waiting.push(reader) === changeLog.wantedBy) {
-      if (changeLog.waiting.some(({ machine }) => incomplete.has(machine))) readSeparately(changeLog.waiting)
-      else ready.push(changeLog.waiting)
+  const replays = machines.map((machine) => new Replay(machine))
+  const reads = new ChangeLogReads(state, replays, () => {
+    // No record links to the last one, but the range's metadata does.
+    for (const replay of replays) replay.checkLink(replay.machine.bookkeeping.lastLogged)
+    const corrupt = replays.filter(({ isCorrupt }) => isCorrupt)
+    const withGaps = replays.filter(({ isCorrupt, firstMissing }) => !isCorrupt && firstMissing !== null)
+    const incomplete = new Set([...corrupt, ...withGaps].map(({ machine }) => machine))
+    reportGaps(state, withGaps, () => done(incomplete))
+  })
+  reads.start()
+}
+
+/**
+ * Decides in which order the change logs are read. Each replay must get its slices oldest first. To be read only once,
+ * a shared change log waits until it is next in line for every replay that needs it. This cannot deadlock, because no
+ * range is its own ancestor.
+ */
+class ChangeLogReads {
+  readonly #state: ChangeLogSource
+  readonly #replays: readonly Replay[]
+  readonly #done: () => void
+  /** For each range's change log, how many replays need it, and those for which it is next in line. */
+  readonly #logs = new Map<RangeId, { neededBy: number; readonly waiting: Replay[] }>()
+  /** The reads that may start. Each is a group of replays whose next slices are in the same change log. */
+  readonly #ready: (readonly Replay[])[] = []
+  #readsInFlight = 0
+  #finishedReplays = 0
+
+  constructor(state: ChangeLogSource, replays: readonly Replay[], done: () => void) {
+    this.#state = state
+    this.#replays = replays
+    this.#done = done
+    for (const { range } of replays.flatMap(({ slices }) => slices)) {
+      const log = this.#logs.get(range) ?? { neededBy: 0, waiting: [] }
+      log.neededBy++
+      this.#logs.set(range, log)
     }
   }
-  const finishRead = (readers: readonly Reader[], isIntact: boolean): void => {
-    reading--
-    if (!isIntact && readers.length > 1) return readSeparately(readers)
-    for (const reader of readers) {
-      if (!isIntact) incomplete.add(reader.machine)
-      reader.slices.shift()
-      queueNextSlice(reader)
+
+  start(): void {
+    for (const replay of this.#replays) this.#queueNextSlice(replay)
+    this.#startReads()
+  }
+
+  #queueNextSlice(replay: Replay): void {
+    if (replay.slices.length === 0) {
+      this.#finishedReplays++
+      return
+    }
+    const { neededBy, waiting } = this.#logs.get(replay.nextSlice.range)!
+    waiting.push(replay)
+    if (waiting.length < neededBy) return
+    // A shared read assumes that the tables have the same history so far, which a failed read has left in doubt.
+    if (waiting.some(({ isCorrupt }) => isCorrupt)) this.#queueSeparately(waiting)
+    else this.#ready.push(waiting)
+  }
+
+  #queueSeparately(group: readonly Replay[]): void {
+    for (const replay of group) this.#ready.push([replay])
+  }
+
+  #startReads(): void {
+    if (this.#finishedReplays === this.#replays.length) return this.#done()
+    while (this.#readsInFlight < CONCURRENT_READS_MAX && this.#ready.length > 0) {
+      const group = this.#ready.pop()!
+      this.#readsInFlight++
+      const onRead = (isIntact: boolean) => this.#onRead(group, isIntact)
+      if (group.length > 1) readTogether(this.#state, group, onRead)
+      else readAlone(this.#state, group[0]!, onRead)
     }
   }
-  const startReads = (): void => {
-    if (unfinished === 0) return reportMissing(state, all, incomplete, () => done(incomplete))
-    while (reading < CONCURRENT_READS_MAX && ready.length > 0) {
-      const readers = ready.pop()!
-      reading++
-      const onRead = (isIntact: boolean): void => {
-        finishRead(readers, isIntact)
-        startReads()
+
+  #onRead(group: readonly Replay[], isIntact: boolean): void {
+    this.#readsInFlight--
+    if (!isIntact && group.length > 1) {
+      // The damage may lie outside the slices of some of them, so each tries again with only its own.
+      this.#queueSeparately(group)
+    } else {
+      for (const replay of group) {
+        if (!isIntact) replay.isCorrupt = true
+        replay.slices.shift()
+        this.#queueNextSlice(replay)
       }
-      if (readers.length > 1) readTogether(state, readers, onRead)
-      else readAlone(state, readers[0]!, onRead)
     }
+    this.#startReads()
   }
-  for (const reader of all) queueNextSlice(reader)
-  startReads()
 }
 
-function readerOf(machine: RangeStateMachine): Reader {
-  const slices = [...sessionChangeLog(machine.bookkeeping)]
-  return { machine, slices, replayedUpTo: slices[0]?.from ?? machine.bookkeeping.clock }
-}
-
-function checkLink(reader: Reader, link: Version): void {
-  if (link > reader.replayedUpTo) reader.missing ??= link
-}
-
-/** Treats vanished records like corrupt ones: reports them to the state store, and adds their machines to `incomplete`. */
-function reportMissing(
-  state: ChangeLogSource,
-  readers: readonly Reader[],
-  incomplete: Set<RangeStateMachine>,
-  done: () => void,
-): void {
-  for (const reader of readers) checkLink(reader, reader.machine.bookkeeping.lastLogged)
-  const affected = readers.filter(({ machine, missing }) => missing !== undefined && !incomplete.has(machine))
-  const reportNext = (): void => {
-    const reader = affected.pop()
-    if (reader === undefined) return done()
-    incomplete.add(reader.machine)
-    const slices = sessionChangeLog(reader.machine.bookkeeping)
-    reportMissingRecord(state, { slices, timestamp: reader.missing!, isRetained: () => true }, reportNext)
-  }
-  reportNext()
-}
-
-function readAlone(state: ChangeLogSource, reader: Reader, done: (isIntact: boolean) => void): void {
-  const each = (record: ChangeLogRecord): void => {
-    checkLink(reader, record.previous.version)
-    reader.replayedUpTo = record.timestamp
-    reader.machine.restore(record)
-  }
-  state.forEachChangeLogRecord(reader.slices[0]!, each, done)
+function readAlone(state: ChangeLogSource, replay: Replay, done: (isIntact: boolean) => void): void {
+  state.forEachChangeLogRecord(replay.nextSlice, (record) => replay.add(record), done)
 }
 
 /**
@@ -126,26 +159,66 @@ function readAlone(state: ChangeLogSource, reader: Reader, done: (isIntact: bool
  * that table, and each range gets a copy at the version where it was split off. If the change log is corrupt or has a
  * broken link, no table is changed.
  */
-function readTogether(state: ChangeLogSource, readers: readonly Reader[], done: (isIntact: boolean) => void): void {
-  const oldest = readers.reduce((a, b) => (b.machine.sessions.threshold < a.machine.sessions.threshold ? b : a))
-  const table = oldest.machine.sessions.clone()
-  const ends = [...new Set(readers.map(({ slices }) => slices[0]!.to))].sort((a, b) => b - a)
-  const copies = new Map<Version, { table: SessionTable; upTo: Version }>()
-  let upTo = oldest.replayedUpTo
-  let isLinked = true
-  const each = ({ timestamp, outcomes, previous }: ChangeLogRecord): void => {
-    while (ends.at(-1)! < timestamp) copies.set(ends.pop()!, { table: table.clone(), upTo })
-    isLinked &&= previous.version <= upTo
-    upTo = timestamp
-    for (const { origin, outcome } of outcomes) table.record(origin, outcome)
-  }
-  state.forEachChangeLogRecord({ ...oldest.slices[0]!, to: ends[0]! }, each, (isIntact) => {
-    if (!isIntact || !isLinked) return done(false)
-    for (const reader of readers) {
-      const copy = copies.get(reader.slices[0]!.to) ?? { table, upTo }
-      reader.machine.restoreFrom(copy.table)
-      reader.replayedUpTo = maxVersion(reader.replayedUpTo, copy.upTo)
+function readTogether(state: ChangeLogSource, group: readonly Replay[], done: (isIntact: boolean) => void): void {
+  const fullest = group.reduce((a, b) => (b.machine.sessions.threshold < a.machine.sessions.threshold ? b : a))
+  const ends = group.map(({ nextSlice }) => nextSlice.to)
+  const shared = new SharedTable(fullest, ends)
+  const slice = { ...fullest.nextSlice, to: ends.reduce((a, b) => maxVersion(a, b)) }
+  const onRead = (isIntact: boolean): void => {
+    if (!isIntact || shared.hasBrokenLink) return done(false)
+    for (const replay of group) {
+      const { table, upTo } = shared.asOf(replay.nextSlice.to)
+      replay.machine.restoreFrom(table)
+      replay.upTo = maxVersion(replay.upTo, upTo)
     }
     done(true)
-  })
+  }
+  state.forEachChangeLogRecord(slice, (record) => shared.add(record), onRead)
+}
+
+/** A session table, and the version up to which records have been replayed into it. */
+interface ReplayedTable {
+  readonly table: SessionTable
+  readonly upTo: Version
+}
+
+/** The session table of a shared read. It keeps a copy of itself at each version where a slice ends. */
+class SharedTable {
+  hasBrokenLink = false
+  readonly #table: SessionTable
+  #upTo: Version
+  /** The ends that no record has passed yet, with the earliest last. */
+  readonly #endsAhead: Version[]
+  readonly #copies = new Map<Version, ReplayedTable>()
+
+  constructor(startFrom: Replay, ends: readonly Version[]) {
+    this.#table = startFrom.machine.sessions.clone()
+    this.#upTo = startFrom.upTo
+    this.#endsAhead = [...new Set(ends)].sort((a, b) => b - a)
+  }
+
+  add({ timestamp, outcomes, previous }: ChangeLogRecord): void {
+    // No record passes the latest end, so the list never runs empty.
+    while (this.#endsAhead.at(-1)! < timestamp) {
+      const end = this.#endsAhead.pop()!
+      this.#copies.set(end, { table: this.#table.clone(), upTo: this.#upTo })
+    }
+    if (previous.version > this.#upTo) this.hasBrokenLink = true
+    this.#upTo = timestamp
+    for (const { origin, outcome } of outcomes) this.#table.record(origin, outcome)
+  }
+
+  /** The table at one of the ends. An end that no record has passed needs no copy. */
+  asOf(end: Version): ReplayedTable {
+    return this.#copies.get(end) ?? { table: this.#table, upTo: this.#upTo }
+  }
+}
+
+/** Reports each replay's vanished record to the state store, which treats it like a corrupt one. Empties `replays`. */
+function reportGaps(state: ChangeLogSource, replays: Replay[], done: () => void): void {
+  const replay = replays.pop()
+  if (replay === undefined) return done()
+  const slices = sessionChangeLog(replay.machine.bookkeeping)
+  const missing = { slices, timestamp: replay.firstMissing!, isRetained: () => true }
+  reportMissingRecord(state, missing, () => reportGaps(state, replays, done))
 }
