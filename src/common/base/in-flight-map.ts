@@ -32,7 +32,8 @@ export class InFlightMap<K, V> {
 
   delete(key: K): void {
     this.#entries.delete(key)
-    if (++this.#deletions < DELETIONS_PER_COPY + DELETIONS_PER_ENTRY * this.size) return
+    this.#deletions++
+    if (this.#deletions < DELETIONS_PER_COPY + DELETIONS_PER_ENTRY * this.size) return
     this.#entries = new Map(this.#entries)
     this.#deletions = 0
   }

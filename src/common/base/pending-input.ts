@@ -13,12 +13,15 @@ const ITERATIONS = 4
  */
 export function afterPendingInput(clock: Pick<Clock, 'defer'>, action: () => void): () => void {
   let remaining = ITERATIONS
+  let isCancelled = false
   const step = (): void => {
-    if (remaining === 0) action()
-    else if (remaining-- > 0) clock.defer(step)
+    if (isCancelled) return
+    if (remaining === 0) return action()
+    remaining--
+    clock.defer(step)
   }
   step()
   return () => {
-    remaining = -1
+    isCancelled = true
   }
 }

@@ -29,7 +29,8 @@ export interface PortReservation {
 export async function reservePorts(count: number): Promise<PortReservation> {
   assert(count < BLOCK_SIZE, 'too many ports for one block', count)
   for (let attempt = 0; attempt < BLOCK_COUNT; attempt++) {
-    const first = FIRST_PORT + ((process.pid + blocksTried++) % BLOCK_COUNT) * BLOCK_SIZE
+    const first = FIRST_PORT + ((process.pid + blocksTried) % BLOCK_COUNT) * BLOCK_SIZE
+    blocksTried++
     const guard = await listenOn(first)
     if (guard === null) continue
     const ports = await freeAmong(first + 1, first + BLOCK_SIZE, count)

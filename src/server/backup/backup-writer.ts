@@ -42,7 +42,9 @@ export class BackupWriter {
     const flush = async () => {
       if (buffered.length === 0) return
       bytes = 0
-      this.#chunks.push(await this.#repository.writeChunk(this.backup, this.#nextChunkNumber++, buffered.splice(0)))
+      const number = this.#nextChunkNumber++
+      const chunk = await this.#repository.writeChunk(this.backup, number, buffered.splice(0))
+      this.#chunks.push(chunk)
     }
     return {
       add: async (records) => {

@@ -89,7 +89,8 @@ export class NodeMetrics implements Metrics {
 
   observe(name: HistogramName, value: number): void {
     const { values, flush } = this.#buffers.get(name)!
-    if (values.push(value) === OBSERVATION_BATCH_SIZE) flush()
+    values.push(value)
+    if (values.length === OBSERVATION_BATCH_SIZE) flush()
   }
 
   /** Increments a counter. `label` holds the values of all its labels, separated by spaces, such as 'get OK'. */

@@ -214,7 +214,9 @@ export class PeerChannel {
     this.#keepalive.onReceived()
     // After its hello, the peer sends only pongs and progress reports. Its own messages use a connection that it dials.
     if (this.#isUp) {
-      if (isPeerPong(bytes)) connection.inFlight.confirm(++this.#pongs)
+      if (!isPeerPong(bytes)) return
+      this.#pongs++
+      connection.inFlight.confirm(this.#pongs)
       return
     }
     const rejection = this.#checkHandshake(bytes)

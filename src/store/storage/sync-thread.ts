@@ -54,7 +54,8 @@ export class SyncThread {
    * buffer may stay allocated for hours.
    */
   write(write: Write, done: (error: Error | null) => void): void {
-    if (this.#queue.push({ write, done }) === 1) this.#submit(write)
+    this.#queue.push({ write, done })
+    if (this.#queue.length === 1) this.#submit(write)
   }
 
   async close(): Promise<void> {

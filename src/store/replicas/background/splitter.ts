@@ -115,7 +115,8 @@ export class Splitter {
     if (this.#round !== null) return
     const leaders = [...this.#deps.replicas.values()].filter(({ isLeader }) => isLeader)
     const every = Math.ceil(leaders.length / IDLE_PER_ROUND)
-    const offset = this.#rounds++ % every
+    const offset = this.#rounds % every
+    this.#rounds++
     this.#round = leaders.filter(
       (each, index) => index % every === offset || each.applied !== this.#measured.get(each)?.settledAt,
     )

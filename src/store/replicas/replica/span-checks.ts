@@ -36,7 +36,8 @@ export function checkSpans(
       const condition = conditions[started++]!
       checkSpan(source, condition, (verdict) => {
         verdicts.set(condition, verdict)
-        if (++finished === conditions.length) done(verdicts)
+        finished++
+        if (finished === conditions.length) done(verdicts)
         else startScans()
       })
     }

@@ -44,11 +44,13 @@ export class StallMeter {
   }
 
   async track(write: Promise<void>): Promise<void> {
-    if (this.#pending++ === 0) this.#timer = setInterval(() => this.#count(), STALL_MS).unref()
+    this.#pending++
+    if (this.#pending === 1) this.#timer = setInterval(() => this.#count(), STALL_MS).unref()
     try {
       await write
     } finally {
-      if (--this.#pending === 0) clearInterval(this.#timer)
+      this.#pending--
+      if (this.#pending === 0) clearInterval(this.#timer)
       else this.#timer?.refresh()
     }
   }

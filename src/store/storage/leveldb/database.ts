@@ -213,7 +213,8 @@ export class LevelDb implements StateDb {
     // Wait for all iterators even if one fails, because a delete may begin after `done` (see ReadBarrier).
     const onClosed = (error?: Error): void => {
       if (error !== undefined) failure ??= readError(error)
-      if (--open <= 0) done(failure, failure === null ? found : [])
+      open--
+      if (open <= 0) done(failure, failure === null ? found : [])
     }
     if (open === 0) queueMicrotask(onClosed)
     for (const [index, { gte, lt }] of seeks.entries()) {

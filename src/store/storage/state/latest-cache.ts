@@ -140,7 +140,8 @@ export class LatestCache {
 
   /** Invalidates everything cached for the storage id, in constant time. */
   invalidate(storage: StorageId): void {
-    this.#aliases.set(storage, -++this.#aliasCount as StorageId)
+    this.#aliasCount++
+    this.#aliases.set(storage, -this.#aliasCount as StorageId)
   }
 
   /** Returns the key's slot in the index, or -1. */

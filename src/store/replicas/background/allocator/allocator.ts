@@ -170,7 +170,9 @@ export class Allocator {
     if (this.#cycles % COOLDOWN_SWEEP_CYCLES === 0) this.operations.expireCooldowns()
     for (const { node, membership } of this.#nodes) if (membership === 'active') this.#activeAt.set(node, this.#cycles)
     this.operations.checkProgress((range) => this.#observe(range))
-    if (this.#cycles++ % POLL_CYCLES === 0) this.#poll()
+    const isPollDue = this.#cycles % POLL_CYCLES === 0
+    this.#cycles++
+    if (isPollDue) this.#poll()
     if (!this.isReady || this.#cycles < this.#lastPass.nextCycle) return
     const { index } = this.#deps
     const nodes = this.#nodes.map((node) => ({

@@ -27,7 +27,8 @@ export function runRecoverySteps(
 ): void {
   let pending = steps.length + 1
   const finishOne = (): void => {
-    if (--pending === 0) done()
+    pending--
+    if (pending === 0) done()
   }
   const created: Span[] = []
   const sourceOf = ({ source }: RecoveryStep) => (source === null ? null : findIfUnchanged(deps, source))

@@ -131,9 +131,13 @@ export class StateRepair {
     let open = 0
     for (const [range, repair] of [...this.#repairs]) {
       const { replica, phase, request } = repair
-      if (phase === 'writing') open++
-      else if (!this.#isCurrent(repair)) this.#repairs.delete(range)
-      else if (limits.exceeds('repairsMax', ++open)) repair.progressMs = nowMs
+      if (phase !== 'writing' && !this.#isCurrent(repair)) {
+        this.#repairs.delete(range)
+        continue
+      }
+      open++
+      if (phase === 'writing') continue
+      if (limits.exceeds('repairsMax', open)) repair.progressMs = nowMs
       // This check scans all replicas, so it is skipped for queued repairs.
       else if (finalizer.requiresSnapshot(replica)) {
         this.#repairs.delete(range)
@@ -261,8 +265,9 @@ export class StateRepair {
     const chunk = found === null ? null : this.#deps.decodeChunk(found.bytes)
     if (found === null || chunk === null || !isEnough(found, repair, slice)) {
       repair.failures++
+      repair.rejections++
       // Try the next replica immediately. Once all have declined, wait for the next poll.
-      if (++repair.rejections % repairSources(repair.replica).length !== 0)
+      if (repair.rejections % repairSources(repair.replica).length !== 0)
         this.#fetchNext(repair, repair.request?.timeoutMs)
       else repair.request = null
       return
@@ -275,8 +280,8 @@ export class StateRepair {
       repair.rejections = 0
       repair.progressMs = this.#deps.monotonicMs()
       if (slice.kind === 'records') repair.gcThreshold = maxVersion(repair.gcThreshold, found.gcThreshold)
-      if (found.next === null) repair.after = startOf(repair.slices![++repair.sliceIndex])
-      else repair.after = found.next
+      if (found.next === null) repair.sliceIndex++
+      repair.after = found.next ?? startOf(repair.slices![repair.sliceIndex])
       if (this.#isCurrent(repair)) this.#fetchNext(repair)
     })
   }

@@ -157,8 +157,10 @@ export class SnapshotReader {
         if (records === null) return done(null)
         let recordsRead = cursor.recordsRead + records.length
         let completeCount = 0
-        while (completeCount < found.length && recordsRead >= recordIds[completeCount]!.length)
-          recordsRead -= recordIds[completeCount++]!.length
+        while (completeCount < found.length && recordsRead >= recordIds[completeCount]!.length) {
+          recordsRead -= recordIds[completeCount]!.length
+          completeCount++
+        }
         const changeLogs = found.slice(0, completeCount).map((record) => ({ range, record }))
         const afterChangeLog = changeLogs.at(-1)?.record.timestamp ?? cursor.afterChangeLog
         const verifiedUpTo = maxVersion(cursor.verifiedUpTo, afterChangeLog ?? NO_VERSION)

@@ -49,8 +49,12 @@ export class RangeIdPool {
   take(waiter: IdWaiter): boolean {
     if (this.#limits.exceeds('splitsWaitingMax', this.#waiting.length + 1)) return false
     const id = this.#ids.shift()
-    if (id !== undefined) waiter.use(id)
-    else if (this.#waiting.push(waiter) === 1) this.#send()
+    if (id !== undefined) {
+      waiter.use(id)
+    } else {
+      this.#waiting.push(waiter)
+      if (this.#waiting.length === 1) this.#send()
+    }
     return true
   }
 
@@ -88,6 +92,8 @@ export class RangeIdPool {
       const error = failure('DEADLINE_EXCEEDED', 'the deadline passed while the split waited for a range id')
       for (const waiter of expired) waiter.reject(error)
     }
-    if (this.#waiting.length > 0 && --this.#ticksUntilRepeat <= 0) this.#send()
+    if (this.#waiting.length === 0) return
+    this.#ticksUntilRepeat--
+    if (this.#ticksUntilRepeat <= 0) this.#send()
   }
 }

@@ -24,9 +24,11 @@ export function restoreMachines(
     let readers = CONCURRENT_READS_MAX
     const next = (): void => {
       const machine = queue.pop()
-      if (machine !== undefined) restoreTransactions(state, machine, next)
-      else if (--readers === 0)
-        done(new Set([...lackingSessions, ...machines.filter((each) => each.lostTransactions.length > 0)]))
+      if (machine !== undefined) return restoreTransactions(state, machine, next)
+      readers--
+      if (readers > 0) return
+      const lackingTransactions = machines.filter((each) => each.lostTransactions.length > 0)
+      done(new Set([...lackingSessions, ...lackingTransactions]))
     }
     for (let count = 0; count < CONCURRENT_READS_MAX; count++) next()
   })

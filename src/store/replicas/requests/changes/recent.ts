@@ -42,7 +42,10 @@ export class RecentChanges {
   maybeTrim(bytesMax: number): boolean {
     if (this.#bytes <= bytesMax) return false
     let count = 0
-    while (this.#bytes > bytesMax * TRIM_TARGET_FRACTION) this.#bytes -= bytesOfChange(this.#changes[count++]!)
+    while (this.#bytes > bytesMax * TRIM_TARGET_FRACTION) {
+      this.#bytes -= bytesOfChange(this.#changes[count]!)
+      count++
+    }
     this.#after = this.#changes[count - 1]!.version
     this.#changes.splice(0, count)
     return true

@@ -32,7 +32,8 @@ export function proposeExpiry(
     const writes = [{ kind: 'delete', key }] as const
     const finish = (isFinal: boolean): void => {
       if (!isFinal) remaining.push(record)
-      if (--pending === 0) done(remaining)
+      pending--
+      if (pending === 0) done(remaining)
     }
     const accepted = replica.proposals.offer({
       ...INTERNAL_PROPOSAL,
